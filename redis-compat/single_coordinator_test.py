@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""`coordinators single` on real servers: the choice of the coordinator, its eviction, long commands,
-a rolling restart under BullMQ, and a cluster that grows and shrinks under transfers.
+"""`coordinators single` on real servers: the choice of the coordinator, its eviction, elections, long
+commands, a rolling restart under BullMQ, and a cluster that grows and shrinks under transfers.
 """
 
 import contextlib
 import json
 import random
+import signal
 import subprocess
 import threading
 import unittest
@@ -13,6 +14,7 @@ import unittest
 import application_loads
 import cluster as cluster_module
 import compat_case
+import server as server_module
 import starvation
 import wire
 from deployment import Deployment
@@ -83,6 +85,46 @@ class Choice(ClusterCase):
                 self.assertEqual(connection.pipeline(writes), [b"OK"] * 100)
             self.assertLess(connection.call("DBSIZE"), 9000)
             self.assertGreater(connection.call("DBSIZE"), 3000)
+
+
+class Elections(ClusterCase):
+    def depose_after(self, cluster, deposed, *writes):
+        """The node runs writes that no other one receives. The others then elect one of them."""
+        others = [node for node in cluster.nodes if node is not deposed]
+        with deposed.connect() as connection, starvation.Probe() as probe:
+            wait_until("all slots are settled", lambda: deposed.info("quorum")["settled_slots"] == "16384", WITHIN_S)
+            for node in others:
+                node.process.send_signal(signal.SIGSTOP)
+            errors = {reply.split()[0] for reply in connection.pipeline(writes)}
+        deposed.process.send_signal(signal.SIGSTOP)
+        try:
+            for node in others:
+                node.kill()
+            if errors != {"UNCERTAIN"}:
+                self.skip_if_starved(probe)
+            self.assertEqual(errors, {"UNCERTAIN"})
+            for node in others:
+                node.start()
+            wait_until("a write", lambda: call(others[0], "SET", "later", 1) == b"OK", WITHIN_S)
+        finally:
+            deposed.process.send_signal(signal.SIGCONT)
+
+    def test_a_discarded_write_is_gone_from_all_nodes_and_from_a_redis_replica(self):
+        cluster = self.start()
+        coordinator = cluster.nodes[0]
+        call(coordinator, "CONFIG", "SET", "coordinator-priority", 9)
+        wait_for_coordinator(cluster.nodes, coordinator)
+        replica = self.enterContext(server_module.Server(compat_case.binary()))
+        call(replica, "REPLICAOF", coordinator.host, coordinator.port)
+        call(coordinator, "RPUSH", "waiting", "job")
+        wait_until("the replica follows", lambda: call(replica, "LLEN", "waiting") == 1, WITHIN_S)
+
+        self.depose_after(cluster, coordinator, ("LMOVE", "waiting", "active", "LEFT", "LEFT"), ("INCR", "runs"))
+        for node in (*cluster.nodes, replica):
+            wait_until("the later write", lambda node=node: call(node, "GET", "later") == b"1", WITHIN_S)
+            wait_until("the discard", lambda node=node: call(node, "EXISTS", "active", "runs") == 0, WITHIN_S)
+            self.assertEqual(call(node, "LRANGE", "waiting", 0, -1), [b"job"])
+        self.assertEqual(coordinator.info("quorum")["election_discarded_keys"], "3")
 
 
 class LongCommands(ClusterCase):

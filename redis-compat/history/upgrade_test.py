@@ -7,6 +7,7 @@ is refused must work within moments. A command whose connection ends, or that is
 -UNCERTAIN, may have taken effect or not; its keys are then left alone until the end.
 
 The released server is built from the history of this repository (--commit), unless --old names one.
+With --take-back the nodes first upgrade under `hold-data-format`, and return to the released server.
 """
 
 import argparse
@@ -186,6 +187,24 @@ def upgrade(nodes, binary, options, clients, seconds):
     time.sleep(seconds)
 
 
+def take_back(nodes, binary, options, clients, seconds):
+    """Upgrades all nodes under `hold-data-format`, and then returns them to their former server."""
+    before = [(node.binary, list(node.options)) for node in nodes.nodes]
+    upgrade(nodes, binary, [*options, ("hold-data-format", "yes")], clients, seconds)
+    assert terms(nodes) == {0}
+    for node, (released, its_options) in zip(nodes.nodes, before):
+        node.stop()
+        node.binary, node.options = released, its_options
+        node.start()
+        nodes.wait_until_agreed()
+        print(f"the node at {node.port} runs the released server again", flush=True)
+        time.sleep(seconds)
+
+
+def terms(nodes):
+    return {int(node.info("quorum").get("election_term", 0)) for node in nodes.nodes}
+
+
 def check_outside(released, nodes):
     """Nodes of the released server stayed as members; now that there is none, no other is let in."""
     name = dict(nodes.nodes[0].options)["cluster-name"]
@@ -207,6 +226,7 @@ def main():
     parser.add_argument("--old", help="the binary of that commit, if it is built already")
     parser.add_argument("--seconds", type=float, default=3, help="between two restarts")
     parser.add_argument("--new-option", action="append", default=[], metavar="NAME=VALUE", help="of upgraded nodes")
+    parser.add_argument("--take-back", action="store_true", help="return once before the upgrade")
     parser.set_defaults(nodes=3)
     arguments = parser.parse_args()
     binary = arguments.server
@@ -217,7 +237,12 @@ def main():
         for client in clients:
             client.start()
         try:
-            upgrade(nodes, binary, server_module.parse_options(arguments.new_option), clients, arguments.seconds)
+            options = server_module.parse_options(arguments.new_option)
+            if arguments.take_back:
+                take_back(nodes, binary, options, clients, arguments.seconds)
+            upgrade(nodes, binary, options, clients, arguments.seconds)
+            if ("coordinators", "single") in options:
+                wait_until("an election", lambda: 0 not in terms(nodes), PATIENCE_S, details=nodes.log_tail)
         finally:
             halt.set()
             for client in clients:
@@ -229,7 +254,8 @@ def main():
         if arguments.commit in WITHOUT_PROOF:
             failures += check_outside(arguments.server, nodes)
         doubts = sum(client.doubts for client in clients)
-        if doubts > 2 * CLIENTS * len(nodes.nodes):  # each has one command under way at a time
+        restarts = len(nodes.nodes) * (3 if arguments.take_back else 1)
+        if doubts > 2 * CLIENTS * restarts:  # each has one command under way at a time
             failures.append(f"{doubts} commands were in doubt")
         commands = sum(client.commands for client in clients)
         print(f"{commands} commands, {doubts} in doubt, {len(failures)} failures")

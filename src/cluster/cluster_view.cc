@@ -184,6 +184,11 @@ void ClusterView::set_other_ring(std::shared_ptr<const Ring> ring) {
   other_ = std::move(other);
 }
 
+bool ClusterView::has_elections() const {
+  return has_one_coordinator() && quorum_.replicas > 1 && 2 * quorum_.write > quorum_.replicas &&
+         mover_ == kNobody && !regions_.is_linked() && data_format_ >= kElectionsFormat;
+}
+
 bool ClusterView::holds(uint16_t slot, Place place) const {
   const auto of = replicas(slot);
   return std::ranges::find(of, place) != of.end();

@@ -8,8 +8,8 @@
 namespace quorate::cluster {
 
 // The format is the setting's version, so the announcement of a newer release wins.
-Setting data_format_setting(const object::NodeId& node) {
-  return {"data-format " + object::node_id_text(node), kNewestDataFormat, node, ""};
+Setting data_format_setting(const object::NodeId& node, uint64_t format) {
+  return {"data-format " + object::node_id_text(node), format, node, ""};
 }
 
 uint64_t common_data_format(const MemberList& members) {

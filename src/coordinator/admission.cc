@@ -9,6 +9,8 @@
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 
+#include "coordinator/election/elections.h"
+
 namespace quorate::coordinator {
 namespace {
 
@@ -258,7 +260,9 @@ bool Admission::check_key(const TicketRef& ticket, Progress& at) {
   // Stand-ins give no promises. Concurrent writes at other nodes become siblings.
   if (!ticket->changes() || has_stand_ins(*ticket, key)) return await_read(ticket, at);
   const bool settled = parts_.settled.settled(key.slot) || is_blind();
-  if (!settled && !parts_.settled.promised(key.slot)) return await_promise(ticket, at);
+  if (!settled && (!parts_.settled.promised(key.slot) || lacks_term(*ticket, key))) {
+    return await_promise(ticket, at);
+  }
   const uint32_t before = std::exchange(at.generation, parts_.settled.generation(key.slot));
   if (settled) return ticket->need == Need::read_and_change && await_read(ticket, at);
   // Another node may have changed the key between two promises.
@@ -301,6 +305,10 @@ bool Admission::await_promise(const TicketRef& ticket, Progress& at) {
 
 bool Admission::await_read(const TicketRef& ticket, Progress& at) {
   const object::Key& key = at.key;
+  if (is_stale(*ticket, at)) {
+    ticket->status = runtime::fail("TRYAGAIN an election must decide about a write of the key");
+    return false;
+  }
   const bool may_use_lease = ticket->own.empty() || is_collection(key);
   if (at.read) return false;
   if (may_use_lease && is_current(key, Certainty::to_read)) {
@@ -390,6 +398,21 @@ unsigned Admission::read_quorum(const Ticket& ticket, const Progress& at) const 
 }
 
 // ---- refusals
+
+bool Admission::lacks_term(const Ticket& ticket, const object::Key& key) const {
+  return parts_.elections.lacks_term() &&
+         !parts_.elections.is_loose(key.name, ticket.own.in(view_->quorum()).write);
+}
+
+// Whether the command would read a change that may be discarded. That is allowed with quorums that
+// need not overlap. If too few replicas are healthy, the quorum read reports that instead.
+bool Admission::is_stale(const Ticket& ticket, const Progress& at) const {
+  if (!parts_.elections.tail().is_stale(at.key)) return false;
+  const cluster::Quorum quorum = ticket.own.in(view_->quorum());
+  const unsigned read = read_quorum(ticket, at);
+  if (read == 1) return read + quorum.write > quorum.replicas;
+  return view_->healthy_replicas(at.key.slot) >= read;
+}
 
 // Commands on several keys do not use stand-ins.
 bool Admission::has_stand_ins(const Ticket& ticket, const object::Key& key) const {
@@ -486,7 +509,8 @@ runtime::Status Admission::may_change(const object::SlotSet& slots) const {
   runtime::Status status = can_store(store);
   slots.for_each([&](uint16_t slot) {
     if (!status || !store.shape().owns(slot)) return;
-    if (!view_->alone() && (parts_.promises.leased(slot) || !parts_.settled.promised(slot))) {
+    if (!view_->alone() && (parts_.promises.leased(slot) || !parts_.settled.promised(slot) ||
+                            parts_.elections.lacks_term())) {
       status = runtime::fail("TRYAGAIN another node may still answer for some of the slots");
     } else if (store.damage().is_lost(slot)) {
       status =

@@ -7,6 +7,8 @@
 #include "quorate/runtime/log.h"
 #include "quorate/storage/store/commit_records.h"
 
+#include "coordinator/election/elections.h"
+
 namespace quorate::coordinator {
 namespace {
 
@@ -41,6 +43,38 @@ bool is_empty(const storage::ShardStore& store) {
 
 }  // namespace
 
+// Connects Elections to the promises of slots, the leases and replication.
+class ShardCluster::ElectionEvents final : public ElectionHost {
+ public:
+  explicit ElectionEvents(ShardCluster& of) : of_(of) {}
+
+  bool may_promise(const NodeId& candidate) override {
+    const bool withholds_slots = !of_.before_promises_().empty();
+    return of_.promises_.claim_all(candidate) && !withholds_slots &&
+           of_.has_finished_coordinating();
+  }
+  void on_promised(const NodeId& candidate) override { of_.promises_.end_all_except(candidate); }
+  void on_role_changed() override {
+    of_.turn_of_loss_ = last_turn();
+    of_.settled_.doubt_all();
+    of_.settled_.retry_now();
+  }
+  void on_installed(const NodeId& voter) override { of_.replicator_.on_up(voter); }
+  void on_replaced(uint16_t slot) override { of_.replica_reads_.merged(slot); }
+  void hurry(uint16_t slot) override { of_.admission_.hurry(slot); }
+  bool is_settled() const override {
+    const storage::StoreShape& shape = of_.coordinator_.store().shape();
+    return of_.settled_.count() == (object::kSlots - shape.shard + shape.shards - 1) / shape.shards;
+  }
+  uint64_t last_turn() const override { return of_.replicator_.turn_of_last_change(); }
+  unsigned copies(uint64_t turn) const override {
+    return of_.replicator_.write_quorum().copies(0, turn);
+  }
+
+ private:
+  ShardCluster& of_;
+};
+
 ShardCluster::ShardCluster(Parts parts, Settings settings)
     : coordinator_(parts.coordinator),
       shards_(settings.shards),
@@ -53,10 +87,11 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
       promises_(SlotPromises::Parts{
           parts.loop, parts.random, [this](const NodeId& node) { send_doubt(node); },
           [this] {
-            return !recovers_transactions() && !replica_reads_.grants().fenced() &&
-                   replicator_.has_delivered(turn_of_loss_, SettledSlots::kWaitUs);
+            return has_finished_coordinating() &&
+                   (elections_->is_enabled() || elections_->tail().empty());
           },
-          [this] { return before_promises_(); }}),
+          [this] { return before_promises_(); },
+          [this](const NodeId& node) { elections_->voter().renounce_except(node); }}),
       lease_grantor_(parts.loop, promises_, settings.shard, settings.shards),
       replicator_(Replicator::Parts{parts.loop, calls_, parts.coordinator, parts.actors,
                                     parts.directory, this},
@@ -75,6 +110,9 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
                                 range_source_, range_puller_},
              settings.reads),
       uses_(parts.loop, parts.random, calls_, parts.coordinator.store()),
+      election_events_(std::make_unique<ElectionEvents>(*this)),
+      elections_(
+          std::make_unique<Elections>(*election_events_, repair_, puller_, parts.coordinator)),
       settles_(settings.settles),
       settled_(settling(parts.loop), settings.shard, settings.shards),
       leases_(
@@ -86,7 +124,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
       replica_reads_({parts.loop, parts.random, calls_, parts.coordinator.store(), parts.actors,
                       replicator_, puller_, catch_up_, promises_, settled_}),
       admission_({parts.coordinator, replicator_, reads_, promises_, settled_, leases_,
-                  replica_reads_, catch_up_, puller_, settles_, settings.heartbeat}),
+                  replica_reads_, catch_up_, puller_, *elections_, settles_, settings.heartbeat}),
       transfer_(SlotTransfer::Parts{parts.loop, calls_, puller_,
                                     [this] {
                                       return replicator_.has_delivered(turn_of_ring_) &&
@@ -99,6 +137,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
           [this](const NodeId& node) { replicator_.offer(node); },
           [this](uint16_t slot) { renew(slot); }) {
   serve_promises();
+  replicator_.set_elections(*elections_);
   coordinator_.set_barrier(&replicator_);
   // No key may expire or be evicted until the first view names the coordinators.
   coordinator_.store().removals().restrict_to([](uint16_t, Removal) { return false; });
@@ -108,6 +147,9 @@ SettledSlots::Parts ShardCluster::settling(runtime::Loop& loop) {
   return {loop,
           [this](const NodeId& replica, auto what, std::span<const uint16_t> slots, auto done) {
             before_promises_();
+            if (what == SlotPromises::RequestKind::promise) {
+              elections_->voter().renounce_except(view_->self_id());
+            }
             calls_.call(replica, cluster::PeerService::promise,
                         SlotPromises::encode_request(what, slots),
                         cluster::CallTimeout::while_healthy(kPromiseTimeoutUs),
@@ -120,12 +162,22 @@ SettledSlots::Parts ShardCluster::settling(runtime::Loop& loop) {
             if (settles_) settle(slot, std::move(done));
           },
           [this](const NodeId& node) { send_doubt(node); },
-          [this](uint16_t slot) { return !recovers_transactions() && promises_.claim(slot); }};
+          [this](uint16_t slot) {
+            return !recovers_transactions() && elections_->may_claim_slots() &&
+                   promises_.claim(slot);
+          }};
 }
 
 // No slot gets a coordinator before the keys here have the changes of committed transactions.
 bool ShardCluster::recovers_transactions() {
   return coordinator_.store().commit_records().recovering();
+}
+
+// Whether the changes that this node made as a coordinator have reached the other replicas, and the
+// read leases that it has granted no longer matter.
+bool ShardCluster::has_finished_coordinating() {
+  return !recovers_transactions() && !replica_reads_.grants().fenced() &&
+         replicator_.has_delivered(turn_of_loss_, SettledSlots::kWaitUs);
 }
 
 void ShardCluster::request_leases(const NodeId& replica, const CoordinatorLeaseRequest& request,
@@ -214,6 +266,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   lease_grantor_.set_view(view_);
   if (before != nullptr) apply_health_changes(*before);
   settled_.set_view(view_);
+  elections_->set_view(view_);
   leases_.set_view(view_);
   replica_reads_.set_view(view_);
   handoff_.offer_hints(*view_, before.get());
@@ -233,6 +286,7 @@ void ShardCluster::set_regions(LinkedRegions& regions) {
 bool ShardCluster::may_remove(uint16_t slot, Removal why) {
   if (!view_->self_coordinates(slot)) return false;
   if (why == Removal::evicted) return true;
+  if (elections_->lacks_term()) return false;
   if (why == Removal::expired_unless_prolonged) {
     const auto is_alive = [this](ClusterView::Place place) {
       return view_->member(place).liveness == cluster::Liveness::alive;
@@ -351,6 +405,7 @@ void ShardCluster::end_turn() {
   admission_.end_turn();
   report_liveness();
   replica_reads_.end_turn();
+  elections_->end_turn();
   if (alone_) return;
   reads_.end_turn();
   puller_.end_turn();
@@ -378,7 +433,30 @@ void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
   if (others.size() + 1 < view_->quorum().read) {
     return done(runtime::fail("too few other replicas can be reached"));
   }
+  if (elections_->is_enabled()) return settle_in_term(slot, others, std::move(done));
   puller_.pull(slot, std::move(others), std::move(done));
+}
+
+// A replica that must discard changes of the slot sends nothing of it until this node has caught up
+// with a majority. So the pulls do not wait for each other.
+void ShardCluster::settle_in_term(uint16_t slot, const std::vector<NodeId>& others,
+                                  repair::SlotPuller::Done done) {
+  const std::optional<Ballot> term = elections_->served_ballot();
+  const size_t needed = view_->quorum().replicas / 2;
+  if (!term || others.size() < needed) return done(runtime::fail("this node has no majority"));
+  struct Pulls {
+    size_t open = 0, needed = 0;
+    runtime::Status status;
+    repair::SlotPuller::Done done;
+  };
+  const auto pulls = std::make_shared<Pulls>(Pulls{others.size(), needed, {}, std::move(done)});
+  for (const NodeId& other : others) {
+    puller_.pull(slot, other, [this, pulls, slot, term = *term](runtime::Status status) {
+      if (status && --pulls->needed == 0) elections_->note_caught_up(term, slot);
+      if (!status) pulls->status = std::move(status);
+      if (--pulls->open == 0) pulls->done(std::move(pulls->status));
+    });
+  }
 }
 
 // Every other replica has all that this node had, so one source is enough.
@@ -400,6 +478,14 @@ void ShardCluster::renew(uint16_t slot) {
 }
 
 // ---- cluster::PeerDirectory
+
+void ShardCluster::on_up(const NodeId& node) {
+  replicator_.on_up(node);
+  elections_->on_connected(node);
+  settled_.doubt(node);
+  replica_reads_.grants().on_connected(node);
+  range_source_.on_connected(node);
+}
 
 std::optional<cluster::NodeAddress> ShardCluster::address_of(const NodeId& node) {
   if (view_ == nullptr) return {};
@@ -440,6 +526,9 @@ ClusterStats ShardCluster::stats() const {
   stats.catching_up = catch_up_.progress();
   stats.repair = comparison_.progress();
   stats.settled_slots = settled_.count();
+  stats.term = elections_->term();
+  stats.elections_won = elections_->won();
+  stats.discarded_keys = elections_->discarded_keys();
   stats.read_lease_slots = replica_reads_.leases().held_slots();
   stats.read_lease_revocations = replica_reads_.grants().revocations();
   stats.slots_to_take = transfer_.progress().slots;

@@ -21,7 +21,7 @@ runtime::Result<RangeState> RangeState::decode(std::string_view bytes) {
   state.mode = static_cast<Mode>(in.byte());
   state.range.from = in.sized();
   state.range.until = in.sized();
-  if (!in.ok() || state.mode > Mode::unite) return runtime::fail("range state: malformed");
+  if (!in.ok() || state.mode > Mode::replace) return runtime::fail("range state: malformed");
   auto object = Object::decode(in.raw(in.remaining()));
   if (!object) return std::unexpected(object.error());
   state.object = *std::move(object);

@@ -22,7 +22,10 @@ RegionInbox::RegionInbox(RegionContext& context)
               [this](const object::Change& change, uint64_t hash, const auto&, bool is_new) {
                 if (is_new) applied(change, hash);
               }) {
-  intake_.keep_slot_order(std::bind_front(&RegionInbox::admit, this));
+  intake_.keep_slot_order();
+  intake_.set_admit([this](const object::Change& change, uint64_t hash, const auto&) {
+    return admit(change, hash);
+  });
 }
 
 runtime::Status RegionInbox::check_open() const {

@@ -42,6 +42,10 @@ class RegionInbox final : public repair::ReplicaAccess {
     replicator_.when_ready(key, std::move(run));
   }
   void after_journal(runtime::Task task) override { replicator_.after_journal(std::move(task)); }
+  void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done) override {
+    replicator_.when_shareable(to, key, std::move(done));
+  }
+  uint64_t discards() const override { return replicator_.discards(); }
 
  private:
   struct Item {

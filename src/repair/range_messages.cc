@@ -9,6 +9,8 @@
 namespace quorate::repair {
 namespace {
 
+constexpr uint8_t kReplacesByte = 2;
+
 bool read_flag(object::ByteReader& in) {
   const uint8_t flag = in.byte();
   if (flag > 1) in.reject();
@@ -22,7 +24,7 @@ std::string encode_range_request(const RangeRequest& request) {
   object::ByteWriter out(body);
   out.varint(request.key.db);
   out.sized(request.key.name);
-  out.byte(request.unites ? 1 : 0);
+  out.byte(request.replaces ? kReplacesByte : static_cast<uint8_t>(request.unites));
   out.varint(request.ranges.size());
   for (const RangeRequest::Range& range : request.ranges) {
     out.sized(range.ids.from);
@@ -36,9 +38,12 @@ std::string encode_range_request(const RangeRequest& request) {
 std::optional<RangeRequest> decode_range_request(std::string_view body) {
   object::ByteReader in(body);
   const uint64_t db = in.varint();
-  RangeRequest request{{static_cast<uint16_t>(db), std::string(in.sized())}, read_flag(in)};
+  RangeRequest request{{static_cast<uint16_t>(db), std::string(in.sized())}};
+  const uint8_t mode = in.byte();
+  request.unites = mode == 1;
+  request.replaces = mode == kReplacesByte;
   const uint64_t count = in.varint();
-  if (db > UINT16_MAX || count > kRequestedRangesMax) return std::nullopt;
+  if (db > UINT16_MAX || mode > kReplacesByte || count > kRequestedRangesMax) return std::nullopt;
   request.ranges.resize(count);
   for (RangeRequest::Range& range : request.ranges) {
     range.ids.from = in.sized();

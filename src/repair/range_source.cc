@@ -65,8 +65,8 @@ RangeSource::RangeSource(const RepairParts& parts, Settings settings)
     : parts_(parts), settings_(settings), incarnation_(parts.random.next()) {
   if (!settings.enabled) return;
   parts.bulk.serve(cluster::PeerService::ranges,
-                   [this](const object::NodeId&, std::string_view body,
-                          cluster::PeerCalls::Reply reply) { serve(body, reply); });
+                   [this](const object::NodeId& from, std::string_view body,
+                          cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
 }
 
 void RangeSource::on_connected(const object::NodeId& node) {
@@ -86,7 +86,8 @@ storage::Merger::Ranges RangeSource::ranges_for(const object::NodeId& node) cons
 }
 
 // A malformed request gets no response, so the requester times out.
-void RangeSource::serve(std::string_view body, cluster::PeerCalls::Reply reply) {
+void RangeSource::serve(const object::NodeId& from, std::string_view body,
+                        cluster::PeerCalls::Reply reply) {
   auto decoded = decode_range_request(body);
   const storage::StoreShape& shape = parts_.store.shape();
   if (!decoded || decoded->key.db >= shape.databases) return;
@@ -95,19 +96,29 @@ void RangeSource::serve(std::string_view body, cluster::PeerCalls::Reply reply) 
   if (!shape.owns(key.slot)) return;
   ++statistics_.requests;
   statistics_.bytes += body.size();
-  parts_.access.when_ready(key, [this, key, request, reply](const runtime::Status& status) {
+  parts_.access.when_ready(key, [this, from, key, request, reply](const runtime::Status& status) {
     std::string response;
     try {
       const bool is_here = status && parts_.store.find(key) != nullptr;
-      response = is_here ? respond(key, *request) : encode_range_response({});
+      const bool is_absent = status && request->replaces;
+      response =
+          is_here ? respond(key, *request) : encode_range_response({is_absent ? incarnation() : 0});
     } catch (const storage::UnreadableSegment&) {
       response = encode_range_response({});
     }
     statistics_.bytes += response.size();
-    parts_.access.after_journal([reply, response = std::move(response)]() mutable {
-      reply.when_free([reply, response = std::move(response)] { reply(response); });
-    });
+    auto send = [this, reply, response = std::move(response)](bool is_shareable) mutable {
+      if (!is_shareable) return reply(encode_range_response({}));
+      parts_.access.after_journal([reply, response = std::move(response)]() mutable {
+        reply.when_free([reply, response = std::move(response)] { reply(response); });
+      });
+    };
+    parts_.access.when_shareable(from, key, std::move(send));
   });
+}
+
+uint64_t RangeSource::incarnation() const {
+  return (incarnation_ + 2 * parts_.store.flusher().dropped_slots()) | 1;
 }
 
 std::string RangeSource::respond(const object::Key& key, const RangeRequest& request) {
@@ -115,9 +126,10 @@ std::string RangeSource::respond(const object::Key& key, const RangeRequest& req
   using Outcome = RangeResponse::Outcome;
   const KeyElements elements(parts_.store, key);
   const storage::ElementTree& tree = elements.tree();
-  const Mode mode = request.unites ? Mode::unite : Mode::merge;
+  Mode mode = request.unites ? Mode::unite : Mode::merge;
+  if (request.replaces) mode = Mode::replace;
   RangeBatch batch(parts_, key, request.ranges.empty() ? Mode::announce : mode);
-  RangeResponse response{(incarnation_ + 2 * parts_.store.flusher().dropped_slots()) | 1};
+  RangeResponse response{incarnation()};
   if (request.ranges.empty()) {
     const storage::Entry* const entry = parts_.store.find(key);
     response.versions_digest = tree.sum().digest;

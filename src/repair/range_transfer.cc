@@ -30,6 +30,11 @@ RangeTransfer::RangeTransfer(const RepairParts& parts, KeyName name, const objec
       request_{std::move(name)},
       key_(object::Key::of(request_.key.name, request_.key.db, parts.store.shape().hash_seed)) {}
 
+void RangeTransfer::replace_while(std::function<bool()> is_wanted) {
+  is_wanted_ = std::move(is_wanted);
+  request_.replaces = true;
+}
+
 // Ranges may also come from a transfer between regions. While this transfer's own ranges are being
 // applied, only their number tells the two apart.
 void RangeTransfer::will_apply(const object::Change& change) {
@@ -62,6 +67,7 @@ void RangeTransfer::end_step(runtime::Result<bool> result) {
 void RangeTransfer::with_key(Action action) {
   parts_.access.when_ready(key_, [self = shared_from_this(), action](const auto& status) {
     if (!status) return self->end_step(std::unexpected(status.error()));
+    if (self->is_wanted_ && !self->is_wanted_()) return self->end_step(true);
     try {
       std::invoke(action, *self);
     } catch (const storage::UnreadableSegment& error) {
@@ -118,6 +124,9 @@ void RangeTransfer::received(cluster::PeerCalls::Response peer_response) {
   if (response_.incarnation == 0 || (source_ && response_.incarnation != source_->incarnation)) {
     return end_step(runtime::fail("the other replica has restarted, or does not have the key"));
   }
+  if (request_.replaces && response_.outcomes.empty() && response_.changes.empty()) {
+    return with_key(&RangeTransfer::remove_key);
+  }
   if (source_) return merge_ranges();
   const auto reader = object::ChangeReader::open(response_.changes);
   if (!reader) return end_step(unreadable_ranges());
@@ -143,7 +152,7 @@ void RangeTransfer::read_context(std::span<const object::ActorId> handles) {
 void RangeTransfer::begin_passes() {
   const storage::ShardStore& store = parts_.store;
   const object::CausalContext& theirs = source_.value().seen;
-  if (store.clocks().covers(key_.slot, theirs)) {
+  if (!request_.replaces && store.clocks().covers(key_.slot, theirs)) {
     // Replicas that have seen the same changes but still differ have lost data.
     const storage::Entry* const entry = store.find(key_);
     const bool both_live = response_.shown_digest != 0 && (entry == nullptr || is_visible(entry));
@@ -165,6 +174,15 @@ void RangeTransfer::merge_ranges() {
   const size_t outcomes = response_.outcomes.size();
   if (outcomes == 0 || outcomes > request_.ranges.size()) return end_step(unreadable_ranges());
   if (response_.changes.empty()) return with_key(&RangeTransfer::note_outcomes);
+  if (request_.replaces) {
+    const auto reader = object::ChangeReader::open(response_.changes);
+    if (!reader) return end_step(unreadable_ranges());
+    return parts_.access.intern(reader->actors(), [self = shared_from_this()](const auto& handles) {
+      if (!handles) return self->end_step(std::unexpected(handles.error()));
+      self->handles_ = *handles;
+      self->with_key(&RangeTransfer::replace_ranges);
+    });
+  }
   own_ranges_ = std::ranges::count(response_.outcomes, RangeResponse::Outcome::sent);
   parts_.access.apply(from_, response_.changes, [self = shared_from_this()](auto applied) {
     self->own_ranges_.reset();
@@ -172,6 +190,38 @@ void RangeTransfer::merge_ranges() {
       return self->with_key(&RangeTransfer::note_outcomes);
     self->end_step(runtime::fail("the other replica's ranges cannot be applied"));
   });
+}
+
+// ReplicaAccess::apply() would refuse these ranges, like any repair of a key that is being
+// replaced.
+void RangeTransfer::replace_ranges() {
+  auto reader = object::ChangeReader::open(response_.changes);
+  for (object::Change change; reader;) {
+    const auto has_more = reader->next(handles_, change);
+    if (has_more && !*has_more) return note_outcomes();
+    const bool is_of_key = has_more && change.kind == object::ChangeKind::range &&
+                           change.db == key_.db && change.key == key_.name;
+    if (!is_of_key) break;
+    if (auto status = replace(change); !status) return end_step(std::unexpected(status.error()));
+  }
+  end_step(unreadable_ranges());
+}
+
+// The source has nothing of the key.
+void RangeTransfer::remove_key() {
+  if (const storage::Entry* const entry = parts_.store.find(key_)) {
+    const object::RangeState nothing{object::RangeState::Mode::replace};
+    const auto status = replace(range_change(key_, entry->dot(), entry->hlc(), nothing, body_));
+    if (!status) return end_step(std::unexpected(status.error()));
+  }
+  end_step(true);
+}
+
+runtime::Status RangeTransfer::replace(const object::Change& change) {
+  const uint64_t position = parts_.store.journal().end_position();
+  runtime::Status status = parts_.store.merger().apply(change);
+  has_replaced_ = has_replaced_ || parts_.store.journal().end_position() != position;
+  return status;
 }
 
 // The unfinished ranges go to the front of the queue, in order. Going depth-first keeps it short.

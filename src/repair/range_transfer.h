@@ -19,6 +19,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "quorate/repair/range_messages.h"
 #include "quorate/repair/replica_access.h"
@@ -34,6 +35,11 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
   RangeTransfer(const RepairParts& parts, KeyName name, const object::NodeId& from);
   RangeTransfer(const RangeTransfer&) = delete;
   RangeTransfer& operator=(const RangeTransfer&) = delete;
+
+  // Makes the transfer replace the key (key_replacement.h). It ends early once `is_wanted` returns
+  // false. REQUIRES: called before the first step.
+  void replace_while(std::function<bool()> is_wanted);
+  bool has_replaced() const { return has_replaced_; }
 
   // Sends at most one request. REQUIRES: a shared_ptr owns this object, and no step is running.
   void step(Stepped done);
@@ -64,6 +70,9 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
   void read_context(std::span<const object::ActorId> handles);
   void begin_passes();
   void merge_ranges();
+  void replace_ranges();
+  void remove_key();
+  runtime::Status replace(const object::Change& change);
   void note_outcomes();
   void remember_context();
   void end_step(runtime::Result<bool> result);
@@ -79,6 +88,9 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
   bool disturbed_ = false;
   std::optional<int64_t> own_ranges_;  // those of response_ that have yet to be applied
   Stepped done_;
+  std::function<bool()> is_wanted_;       // null unless the key is replaced
+  std::vector<object::ActorId> handles_;  // of response_, if the key is replaced
+  bool has_replaced_ = false;
 };
 
 }  // namespace quorate::repair

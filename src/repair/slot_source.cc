@@ -132,8 +132,9 @@ class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
   // This node does not wait for other regions before it drops a slot. Their walks must then start
   // again, or they would take the missing keys as removed.
   uint64_t walk() const {
-    return source_.walk_ +
-           (is_for_region() ? 2 * source_.parts_.store.flusher().dropped_slots() : 0);
+    const RepairParts& parts = source_.parts_;
+    const uint64_t dropped = is_for_region() ? parts.store.flusher().dropped_slots() : 0;
+    return source_.walk_ + 2 * (dropped + parts.access.discards());
   }
 
   void start_page(size_t index) {
@@ -141,13 +142,17 @@ class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
     const SourcePage::Parts parts{
         source_.parts_,      source_.recent_, source_.settings_,
         source_.statistics_, walk(),          source_.ranges_.ranges_for(from_)};
-    std::make_shared<SourcePage>(
-        parts, std::move(requests_[index]),
-        [self = shared_from_this(), index, walk = walk()](std::string page, size_t weight) {
-          if (walk != self->walk()) page = encode_page({}, self->source_.parts_.actors);
-          self->add(index, std::move(page), weight);
-        })
-        ->start();
+    const object::Key slot{{}, 0, requests_[index].slot, 0};
+    auto built = [self = shared_from_this(), index, slot, walk = walk()](std::string page,
+                                                                         size_t weight) {
+      auto add = [self, index, walk, page = std::move(page), weight](bool is_shareable) mutable {
+        const bool is_valid = is_shareable && walk == self->walk();
+        self->add(index, is_valid ? std::move(page) : encode_page({}, self->source_.parts_.actors),
+                  weight);
+      };
+      self->source_.parts_.access.when_shareable(self->from_, slot, std::move(add));
+    };
+    std::make_shared<SourcePage>(parts, std::move(requests_[index]), std::move(built))->start();
   }
 
   void add(size_t index, std::string page, size_t weight) {

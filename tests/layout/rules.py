@@ -35,7 +35,7 @@ DIRECTLY_BELOW = {
 # itself stands above them.
 FOLDERS = {
     "storage": ("journal", "lmdb", "value", "table", "compression", "store"),
-    "coordinator": ("values", "locks", "leadership", "rebalancing", "replication", "reads"),
+    "coordinator": ("values", "locks", "leadership", "election", "rebalancing", "replication", "reads"),
     "protocol": ("resp", "table"),
     "dispatch": (
         *("engine", "acl", "scripts", "listeners", "routing", "transactions", "notifications"),

@@ -21,24 +21,6 @@ constexpr uint64_t kPartedUs = 2'000'000;
 constexpr uint64_t kRecoveryUs = 15'000'000;
 constexpr uint64_t kLongestCommandUs = 600'000'000;
 
-redis::Words words_of(const history::Operation& operation) {
-  switch (operation.kind) {
-    case Kind::get:
-      return {"GET", operation.key};
-    case Kind::set:
-      return {"SET", operation.key, operation.argument};
-    case Kind::set_nx:
-      return {"SET", operation.key, operation.argument, "NX"};
-    case Kind::incr:
-      return {"INCR", operation.key};
-    case Kind::append:
-      return {"APPEND", operation.key, operation.argument};
-    case Kind::del:
-      return {"DEL", operation.key};
-  }
-  return {};
-}
-
 redis::Words words_of_field(const history::Operation& operation) {
   const std::string hash = "hash";
   switch (operation.kind) {
@@ -54,6 +36,26 @@ redis::Words words_of_field(const history::Operation& operation) {
       return {"HDEL", hash, operation.key};
     case Kind::append:
       break;
+  }
+  return {};
+}
+
+}  // namespace
+
+redis::Words words_of(const history::Operation& operation) {
+  switch (operation.kind) {
+    case Kind::get:
+      return {"GET", operation.key};
+    case Kind::set:
+      return {"SET", operation.key, operation.argument};
+    case Kind::set_nx:
+      return {"SET", operation.key, operation.argument, "NX"};
+    case Kind::incr:
+      return {"INCR", operation.key};
+    case Kind::append:
+      return {"APPEND", operation.key, operation.argument};
+    case Kind::del:
+      return {"DEL", operation.key};
   }
   return {};
 }
@@ -77,8 +79,6 @@ history::Result result_of(std::string_view reply) {
   const size_t begin = line.size() + 3;
   return history::Result::value(std::string(reply.substr(begin, reply.size() - begin - 2)));
 }
-
-}  // namespace
 
 ClusterHistory::ClusterHistory(uint64_t seed, ClusterHistoryOptions options)
     : options_(options),

@@ -17,6 +17,10 @@
 
 namespace quorate::sim {
 
+// The request of an operation on a string, and the result that its reply stands for.
+redis::Words words_of(const history::Operation& operation);
+history::Result result_of(std::string_view reply);
+
 struct ClusterHistoryOptions {
   unsigned nodes = 3;
   cluster::Quorum quorum = {};

@@ -132,8 +132,9 @@ server::ClusterControlSettings GossipMembership::settings_of(unsigned node) cons
   settings.quorum = config.quorum;
   settings.conflict_policies = cluster::ConflictPolicies(config.conflict_rules);
   if (node < config.weights.size()) settings.weight = config.weights[node];
-  settings.candidacy.priority = settings.weight;
+  settings.candidacy = cluster::Candidacy{settings.weight};
   settings.coordinators = config.coordinators;
+  if (config.holds_data_format) settings.data_format = cluster::kHeldDataFormat;
   for (unsigned seed = 0; seed < config.founders; ++seed) {
     settings.seeds.push_back({SimNetwork::ip(parts_.nodes[seed]->number()), SimNode::kPeerPort});
   }

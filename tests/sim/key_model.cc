@@ -68,6 +68,7 @@ void apply_change(KeyStates& states, const Change& change) {
     case storage::RecordType::done:
     case storage::RecordType::dropped:
     case storage::RecordType::commit:
+    case storage::RecordType::election:
     case storage::RecordType::range:
       std::abort();  // not written by a lone node, or no change
   }
@@ -105,6 +106,7 @@ void KeyModel::apply(unsigned shard, size_t index, const Change& change) {
     case storage::RecordType::done:
     case storage::RecordType::dropped:
     case storage::RecordType::commit:
+    case storage::RecordType::election:
     case storage::RecordType::range:
       std::abort();  // not written by a lone node, or no change
   }

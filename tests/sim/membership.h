@@ -25,6 +25,7 @@ struct ClusterConfig {
   cluster::Quorum quorum = {};
   std::vector<cluster::ConflictRule> conflict_rules = {};
   cluster::Coordinators coordinators = cluster::Coordinators::spread;
+  bool holds_data_format = false;
   std::vector<uint32_t> weights = {};  // by node; the nodes without one have the default weight
 };
 

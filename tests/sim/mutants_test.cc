@@ -19,6 +19,7 @@
 #include "redis/reply_text.h"
 #include "sim/cluster_history.h"
 #include "sim/dump_after_join.h"
+#include "sim/failover_history.h"
 #include "sim/key_group_history.h"
 #include "sim/lease_histories.h"
 #include "sim/power_loss_history.h"
@@ -352,6 +353,33 @@ TEST(LeaseMutants, RenewalOfASlowHolderIsCaught) {
 }
 TEST(LeaseMutants, UnannouncedTransactionIsCaught) {
   expect_caught(Mutant::transaction_unannounced, run_each<commit_transactions_past_holders>, 1);
+}
+
+std::string fail_over(uint64_t seed) { return FailoverHistory(seed, {}).run(); }
+std::string fail_over_among_five(uint64_t seed) {
+  return FailoverHistory(seed, {.nodes = 5, .quorum = {5, 3, 3}}).run();
+}
+
+TEST(ElectionMutants, WinnerWithoutAMajorityIsCaught) {
+  expect_caught(Mutant::no_majority, run_each<fail_over>, 2);
+}
+TEST(ElectionMutants, TurnOfAnOldBallotIsCaught) {
+  expect_caught(Mutant::old_ballot_accepted, run_each<fail_over>, 3);
+}
+TEST(ElectionMutants, UnrecordedTailIsCaught) {
+  expect_caught(Mutant::tail_not_recorded, run_each<fail_over>, 2);
+}
+TEST(ElectionMutants, SharedTailIsCaught) {
+  expect_caught(Mutant::tail_shared, run_each<fail_over>, 2);
+}
+TEST(ElectionMutants, KeptTailIsCaught) {
+  expect_caught(Mutant::tail_not_discarded, run_each<fail_over>, 4);
+}
+TEST(ElectionMutants, DiscardedTailOfTheLatestTermIsCaught) {
+  expect_caught(Mutant::tail_never_adopted, run_each<fail_over_among_five>, 4);
+}
+TEST(ElectionMutants, AdoptedTailOfAnEarlierTermIsCaught) {
+  expect_caught(Mutant::old_tail_adopted, run_each<fail_over>, 2);
 }
 
 #endif

@@ -37,6 +37,10 @@ class SimClient {
   // Waits for the replies to all requests that were sent, but no longer than a minute.
   Replies replies() {
     world_.run_until([&] { return has_all_replies(); }, world_.now_us() + 60 * kSecond);
+    return take_replies();
+  }
+  // Takes the replies that has_all_replies() has found.
+  Replies take_replies() {
     expected_ = 0;
     return std::exchange(replies_, {});
   }

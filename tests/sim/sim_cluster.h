@@ -33,6 +33,7 @@ struct ClusterSetup {
   MembershipKind membership = MembershipKind::oracle;
   unsigned shards = 1;  // per node
   cluster::Coordinators coordinators = cluster::Coordinators::spread;
+  bool holds_data_format = false;  // This rules out elections. REQUIRES: gossip.
 };
 
 class SimCluster {
@@ -82,6 +83,9 @@ class SimCluster {
   // Holds back what one node sends to another. The membership is not told.
   void block(unsigned from, unsigned to) {
     network_.block(nodes_[from]->number(), nodes_[to]->number());
+  }
+  void unblock(unsigned from, unsigned to) {
+    network_.unblock(nodes_[from]->number(), nodes_[to]->number());
   }
   // Resets the connections between two nodes, so that what is in flight is lost.
   void cut(unsigned one, unsigned other) {

@@ -84,6 +84,7 @@ std::vector<Record> records() {
   all.push_back({RecordType::done, Before::unknown, 0, 0, "", operation});
   all.push_back({RecordType::dropped, Before::unknown, 5, 0, "", change});
   all.push_back({RecordType::commit, Before::unknown, 0, 0, "", {}, "record"});
+  all.push_back({RecordType::election, Before::unknown, 0, 0, "", {}, "update"});
   return all;
 }
 

@@ -159,6 +159,11 @@ class ClusterView {
   // Whether `coordinators single` is in effect, so that all slots have the same preference list.
   bool has_one_coordinator() const { return !common_list_.empty(); }
 
+  // Whether the single coordinator must win an election before it commits
+  // (docs/internals/elections.md). That needs a majority for each write, and one ring in one
+  // region.
+  bool has_elections() const;
+
   // The slot's replicas on the active ring, in order of preference and regardless of liveness.
   std::span<const Place> preference_list(uint16_t slot) const {
     return has_one_coordinator() ? std::span(common_list_) : ring_->preference_list(slot);

@@ -15,10 +15,14 @@ namespace quorate::cluster {
 inline constexpr uint64_t kConflictMetadataFormat = 9;
 // The format that added JSON documents, Bloom filters, count-min sketches and search.
 inline constexpr uint64_t kModuleTypesFormat = 10;
-inline constexpr uint64_t kNewestDataFormat = kModuleTypesFormat;
+// The format that added elections (docs/internals/elections.md).
+inline constexpr uint64_t kElectionsFormat = 11;
+inline constexpr uint64_t kNewestDataFormat = kElectionsFormat;
+// The format of the last release, which a node keeps under `hold-data-format`.
+inline constexpr uint64_t kHeldDataFormat = kModuleTypesFormat;
 
-// Returns the setting with which a node of this release announces its format.
-Setting data_format_setting(const object::NodeId& node);
+// Returns the setting with which a node announces its format.
+Setting data_format_setting(const object::NodeId& node, uint64_t format = kNewestDataFormat);
 // Returns the newest format that all members can read, or 0 if one has announced none.
 uint64_t common_data_format(const MemberList& members);
 

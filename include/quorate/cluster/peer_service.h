@@ -16,7 +16,7 @@ namespace quorate::cluster {
 enum class PeerService : uint8_t {
   // A node that is shutting down tells its peers to send no more requests. PeerCalls handles it.
   drain = 0,
-  // A node sends its changes, or a read repair, to another replica. Replicator handles it.
+  // A node sends its changes, or a read repair, to another replica. ChangeReceiver handles it.
   replicate = 1,
   // A node that reads a key compares it with another replica. QuorumReads handles it.
   quorum_read = 2,
@@ -104,6 +104,11 @@ enum class PeerService : uint8_t {
   // A node looks for the target of CLIENT TRACKING REDIRECT, or sends it an invalidation.
   // RedirectTargets handles it. Releases up to 0.12.1 do not serve it.
   redirected_invalidation = 57,
+  // A candidate requests a vote, a coordinator has its term installed, or a node requests access to
+  // uncommitted keys. Elections handles it.
+  election = 58,
+  // An elected coordinator sends the changes of a turn. ChangeReceiver handles it.
+  replicate_turn = 59,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

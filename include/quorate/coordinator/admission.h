@@ -7,7 +7,7 @@
 //   another node coordinates, too few replicas  refuse (writes)
 //   read leases are being revoked               wait until they have ended
 //   the key is on disk or locked                load it, or wait for the lock
-//   the slot is not promised (writes)           wait for the promises
+//   the slot is not promised (writes)           wait for the election and the promises
 //   the local copy of the key may be stale      run a quorum read
 //
 // Invariant: `run` is called in the same turn as the last check, so all conditions hold when the
@@ -38,6 +38,8 @@
 #include "quorate/runtime/heartbeat.h"
 
 namespace quorate::coordinator {
+
+class Elections;
 
 class Admission {
  public:
@@ -71,6 +73,7 @@ class Admission {
     ReplicaReads& replica_reads;
     const CatchUp& catch_up;
     repair::SlotPuller& puller;
+    const Elections& elections;
     bool settles = true;                            // ShardCluster::Settings::settles
     const runtime::Heartbeat* heartbeat = nullptr;  // ShardCluster::Settings::heartbeat
   };
@@ -126,6 +129,8 @@ class Admission {
   // Missing read leases are requested.
   bool leases_all_slots();
 
+  // Settles the slot ahead of others, because something waits for it.
+  void hurry(uint16_t slot);
   // Fails with the reason if this node cannot flush the slots now.
   runtime::Status may_change(const object::SlotSet& slots) const;
   // Fails if some slot has too few healthy replicas for a write at any node.
@@ -148,6 +153,8 @@ class Admission {
   bool await_lease(const TicketRef& ticket, Progress& at);
   bool await_quorum(const TicketRef& ticket, Progress& at, unsigned read);
 
+  bool lacks_term(const Ticket& ticket, const object::Key& key) const;
+  bool is_stale(const Ticket& ticket, const Progress& at) const;
   runtime::Status refusal(const Ticket& ticket, const object::Key& key) const;
   runtime::Status enough_replicas(uint16_t slot, unsigned write, std::string_view of) const;
   bool has_stand_ins(const Ticket& ticket, const object::Key& key) const;
@@ -160,7 +167,6 @@ class Admission {
   bool send_window_open(const Ticket& ticket) const;
   void arm_send_window_timer();
   void end_large_reads();
-  void hurry(uint16_t slot);
 
   const Parts parts_;
   std::shared_ptr<const cluster::ClusterView> view_;

@@ -1,5 +1,5 @@
 // ShardCluster is one shard's part of the cluster. It owns and connects the classes of this module:
-// peer calls, replication, quorum reads, promises, leases, anti-entropy and rebalancing
+// peer calls, replication, quorum reads, elections, promises, leases, anti-entropy and rebalancing
 // (docs/internals/cluster.md, "A request").
 //
 // To run a request, call route() to find the node that runs it, and on that node use admission() to
@@ -39,6 +39,8 @@
 #include "quorate/repair/slot_source.h"
 
 namespace quorate::coordinator {
+
+class Elections;
 
 class ShardCluster final : private cluster::PeerDirectory, private Promises {
  public:
@@ -153,12 +155,15 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   QuorumReads& reads() { return reads_; }
   ReplicaReads& replica_reads() { return replica_reads_; }
   CopyWaits& copy_waits() { return copy_waits_; }
+  const Elections& elections() const { return *elections_; }
   const SettledSlots& settled() const { return settled_; }
   const SlotTransfer& transfer() const { return transfer_; }
   // REQUIRES: a view is set.
   ClusterStats stats() const;
 
  private:
+  class ElectionEvents;
+
   // The directory for the bulk lane. It ignores silence and lost connections, which on that lane
   // say nothing about a node's health.
   class BulkDirectory final : public cluster::PeerDirectory {
@@ -182,12 +187,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   std::vector<object::NodeId> relays_for(const object::NodeId& node) override {
     return view_ == nullptr ? std::vector<object::NodeId>() : view_->relays_for(node);
   }
-  void on_up(const object::NodeId& node) override {
-    replicator_.on_up(node);
-    settled_.doubt(node);
-    replica_reads_.grants().on_connected(node);
-    range_source_.on_connected(node);
-  }
+  void on_up(const object::NodeId& node) override;
   void on_down(const object::NodeId& node, const std::string& reason) override {
     // Bulk links may be idle for hours, so nothing else would reveal that the node has restarted.
     bulk_.links().drop(node, reason);
@@ -221,6 +221,9 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   void serve_promises();
   void report_liveness();
   bool recovers_transactions();
+  bool has_finished_coordinating();
+  void settle_in_term(uint16_t slot, const std::vector<object::NodeId>& others,
+                      repair::SlotPuller::Done done);
   // Returns the healthy ones, without this node.
   std::vector<object::NodeId> healthy_among(
       std::span<const cluster::ClusterView::Place> holders) const;
@@ -269,6 +272,8 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   CatchUp catch_up_;
   QuorumReads reads_;
   UseReports uses_;
+  const std::unique_ptr<ElectionEvents> election_events_;
+  const std::unique_ptr<Elections> elections_;
   const bool settles_;
   SettledSlots settled_;
   CoordinatorLeaseHolder leases_;

@@ -35,6 +35,7 @@ struct RangeState {
     merge,     // merge the range, and use the context only for that merge
     remember,  // merge the range, then add the context to that of the whole key
     unite,     // use object::unite(), for a replica that has lost data on disk
+    replace,   // take exactly these elements, whatever this replica has seen
   };
 
   Mode mode = Mode::announce;

@@ -37,6 +37,8 @@ struct RangeRequest {
   KeyName key;
   bool unites = false;  // requests the elements in RangeState::Mode::unite
   std::vector<Range> ranges = {};
+  // Requests them in Mode::replace. An absent key then has a response without changes.
+  bool replaces = false;
 
   friend bool operator==(const RangeRequest&, const RangeRequest&) = default;
 };

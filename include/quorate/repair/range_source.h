@@ -41,7 +41,8 @@ class RangeSource {
   const Statistics& statistics() const { return statistics_; }
 
  private:
-  void serve(std::string_view body, cluster::PeerCalls::Reply reply);
+  void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
+  uint64_t incarnation() const;
   std::string respond(const object::Key& key, const RangeRequest& request);
 
   const RepairParts parts_;

@@ -38,6 +38,14 @@ class ReplicaAccess {
   virtual void when_ready(const object::Key& key, Ready run) = 0;
   // Calls `task` once all of the shard's changes so far are in the journal.
   virtual void after_journal(runtime::Task task) = 0;
+  // Calls `done`, perhaps at once, with whether the present state of the key may be sent to the
+  // node. It may not if it has a change that does not commit. A key without a name stands for all
+  // keys of its slot.
+  using Shareable = std::move_only_function<void(bool)>;
+  virtual void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done) = 0;
+  // Returns a number that changes when uncommitted changes have been discarded. States that were
+  // read before that must not be sent.
+  virtual uint64_t discards() const = 0;
 };
 
 // The dependencies that all classes of this module share. Comparisons use the data lane (`calls`),

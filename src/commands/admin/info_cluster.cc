@@ -39,6 +39,9 @@ void write_quorum(const NodeStats& stats, InfoSection& out) {
     const cluster::NodeAddress& address = view.member(view.coordinator(0)).address;
     out.field("coordinator", fmt::format("{}:{}", address.ip, address.port));
   }
+  out.field("election_term", cluster.term);
+  out.field("elections_won", cluster.elections_won);
+  out.field("election_discarded_keys", cluster.discarded_keys);
   out.field("coordinated_slots", cluster.coordinated_slots);
   out.field("settled_slots", cluster.settled_slots);
   out.field("read_lease_slots", cluster.read_lease_slots);

@@ -297,15 +297,26 @@ void SettledSlots::retry_later() {
   ++statistics_.failed;
   if (retry_ != nullptr) return;
   const uint64_t delay_us = std::exchange(retry_us_, std::min(retry_us_ * 2, kRetryUs));
-  retry_ = parts_.loop.start_timer(delay_us, 0, [this] {
-    const auto timer = std::move(retry_);
-    for (const uint16_t failed : std::exchange(failed_, {})) queue_.push_back(failed);
-    for (const SlotVersion& version : std::exchange(unsettled_, {}))
-      promised_queue_.push_back(version);
-    failing_.reset();
-    start();
-    settle_some();
-  });
+  retry_ = parts_.loop.start_timer(delay_us, 0, [this] { retry(); });
+}
+
+void SettledSlots::retry_now() {
+  retry_us_ = kRetryFirstUs;
+  if (retry_ != nullptr) retry_ = parts_.loop.start_timer(0, 0, [this] { retry(); });
+}
+
+void SettledSlots::retry() {
+  const auto timer = std::move(retry_);
+  // The slots that commands wait for go first.
+  for (const Waiter& waiter : waiters_) {
+    if (queued_[waiter.slot]) queue_.push_front(waiter.slot);
+  }
+  for (const uint16_t failed : std::exchange(failed_, {})) queue_.push_back(failed);
+  for (const SlotVersion& version : std::exchange(unsettled_, {}))
+    promised_queue_.push_back(version);
+  failing_.reset();
+  start();
+  settle_some();
 }
 
 }  // namespace quorate::coordinator

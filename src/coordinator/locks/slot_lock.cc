@@ -109,7 +109,7 @@ void SlotLock::keep_keys() {
 bool SlotLock::end(bool changed) {
   changed = changed || std::ranges::any_of(visits_, &Visit::changed);
   if (transaction_id_ != 0 && (changed || all_slots_)) {
-    unjournaled_ = std::make_shared<std::atomic<size_t>>(visits_.size());
+    unsynced_ = std::make_shared<std::atomic<size_t>>(visits_.size());
   }
   bool on_connection_shard = false;
   for (Visit& visit : visits_) {
@@ -129,14 +129,14 @@ bool SlotLock::end(bool changed) {
 
 void SlotLock::mark_done(ShardCoordinator& shard) {
   shard.store().log().end_transaction(transaction_id_);
-  shard.store().commit_records().keep_marker(transaction_id_, unjournaled_);
+  shard.store().commit_records().keep_marker(transaction_id_, unsynced_);
 }
 
 void SlotLock::release(Visit& visit, bool changed) {
   ShardCoordinator& shard = *visit.shard;
   if (all_slots_) changed = shard.store().log().end_part() || changed;
   if (changed && transaction_id_ != 0) mark_done(shard);
-  if (unjournaled_ != nullptr) shard.store().commit_records().count_when_synced(unjournaled_);
+  if (unsynced_ != nullptr) shard.store().commit_records().count_when_synced(unsynced_);
   if (all_slots_) return shard.lock_table().release_all();
   for (const uint16_t slot : visit.slots) {
     shard.store().pins().unpin(slot);

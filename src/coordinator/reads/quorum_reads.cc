@@ -365,7 +365,11 @@ void QuorumReads::write_back(const NodeId& to, const CheckRef& check, const obje
   writer.add(state);
   std::string body;
   writer.finish(body);
-  parts_.replicator.push(to, body, std::move(done));
+  auto push = [this, to, body = std::move(body), done = std::move(done)](bool shareable) mutable {
+    if (!shareable) return done(false);
+    parts_.replicator.push(to, body, std::move(done));
+  };
+  parts_.replicator.when_shareable(to, check->key, std::move(push));
 }
 
 // The replica that differed now has the local state. That is enough if it was the only one needed
@@ -512,10 +516,16 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
         if (const auto state = reads_.state_of(requested.key, from_, scratch)) states_.add(*state);
       }
     }
-    one_done();
+    // Not even the response `same` may vouch for a change that has not committed.
+    reads_.parts_.replicator.when_shareable(from_, requested.key,
+                                            [self = shared_from_this()](bool is_shareable) {
+                                              self->is_withheld_ |= !is_shareable;
+                                              self->one_done();
+                                            });
   }
   void one_done() {
     if (--missing_ != 0 || failed_) return;
+    if (is_withheld_) return reply_({});  // The requester turns to another replica.
     // The response `same` vouches for a durable copy, so it waits for the journal.
     reads_.parts_.coordinator.after_journal([self = shared_from_this()] { self->await_holders(); });
   }
@@ -549,6 +559,7 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
   object::ChangeWriter states_;
   size_t missing_ = 0;
   bool failed_ = false;
+  bool is_withheld_ = false;
 };
 
 void QuorumReads::serve(const NodeId& from, std::string_view body,

@@ -79,8 +79,14 @@ struct ChangeIntake::Flush {
 // The state of one batch, which lives until all its changes are applied.
 class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
  public:
-  Batch(ChangeIntake& intake, const ChangeSender& from, std::string_view body, Done done)
-      : intake_(intake), from_(from), body_(body), done_(std::move(done)) {}
+  // `accept` is null unless the batch is applied as a whole.
+  Batch(ChangeIntake& intake, const ChangeSender& from, std::string_view body, Accept accept,
+        Done done)
+      : intake_(intake),
+        from_(from),
+        body_(body),
+        accept_(std::move(accept)),
+        done_(std::move(done)) {}
 
   void start() {
     auto reader = object::ChangeReader::open(body_);
@@ -88,24 +94,78 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     reader_.emplace(std::move(*reader));
     intake_.directory_.intern(
         reader_->actors(),
-        [self = shared_from_this()](const runtime::Result<std::vector<object::ActorId>>& handles) {
-          self->interned_ = true;
+        [self = shared_from_this()](runtime::Result<std::vector<object::ActorId>> handles) {
           if (!handles) return self->end(Applied::later);
-          self->apply_all(*handles);
+          if (!self->accept_) return self->apply_all(*handles);
+          self->handles_ = *std::move(handles);
+          self->state_ = State::ready;
+          if (self->intake_.whole_batches_.front() != self) self->load_keys();
+          self->intake_.advance_whole_batches();
         });
-    if (!interned_) keep_body();
+    if (state_ < State::applying) keep_body();
+  }
+
+  // Applies a whole batch whose predecessors are applied. Returns false while it has to wait.
+  bool advance() {
+    if (state_ == State::ready) load_keys();
+    if (state_ == State::ready && accept_()) apply_all(handles_);
+    if (state_ != State::ready && state_ != State::applied) return false;
+    for (const uint16_t slot : std::exchange(retained_, {})) intake_.store().pins().release(slot);
+    state_ = State::applied;
+    return true;
   }
 
  private:
   using SlotParts = std::map<uint16_t, std::list<object::OwnedChange>>;
+  // Only a whole batch is ever loading or ready.
+  enum class State : uint8_t { interning, loading, ready, applying, applied };
 
-  // Copies the body in the rare case that it is decoded later, after new actors were persisted.
+  // Copies the body in the rare case that it is decoded later.
   void keep_body() {
     kept_body_ = body_;
     reader_.emplace(std::move(*object::ChangeReader::open(kept_body_)));
   }
 
+  // Waits for the keys that are cold or locked. Their slots are retained from then on, so a key
+  // that is not in memory afterwards does not exist.
+  void load_keys() {
+    ShardCoordinator& coordinator = intake_.coordinator_;
+    if (coordinator.lock_table().idle() && intake_.store().cold_rows() == 0) return;
+    std::vector<uint16_t> slots;
+    std::vector<std::shared_ptr<object::OwnedChange>> absent;
+    object::ChangeReader reader = reader_.value();
+    for (object::Change change; reader.next_untranslated(handles_, change).value_or(false);) {
+      if (!is_for_this_shard(change)) break;
+      slots.push_back(change.slot);
+      const object::Key key = key_of(change);
+      const bool is_repeated = !absent.empty() && key_of(absent.back()->change) == key;
+      const bool is_ready =
+          retained_.empty() ? coordinator.ready({&key, 1}) : !coordinator.lock_table().taken(key);
+      if (object::is_flush(change.kind) || is_repeated || is_ready) continue;
+      absent.push_back(std::make_shared<object::OwnedChange>(
+          object::Change{.slot = change.slot, .db = change.db, .key = change.key}));
+    }
+    if (absent.empty()) return;
+    if (retained_.empty()) {
+      retained_ = std::move(slots);
+      for (const uint16_t slot : retained_) intake_.store().pins().retain(slot);
+    }
+    state_ = State::loading;
+    missing_ = absent.size();
+    for (const auto& kept : absent) {
+      coordinator.when_ready(key_of(kept->change),
+                             [self = shared_from_this(), kept](const runtime::Status& status) {
+                               self->keep_first_error(status);
+                               if (--self->missing_ != 0) return;
+                               if (!self->status_) return self->end(Applied::later);
+                               self->state_ = State::ready;
+                               self->intake_.advance_whole_batches();
+                             });
+    }
+  }
+
   void apply_all(std::span<const object::ActorId> handles) {
+    state_ = State::applying;
     missing_ = 1;
     ChangeChunk& chunk = *intake_.chunk_;
     chunk.clear();
@@ -185,7 +245,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   }
 
   void apply_change(const object::Change& change, const object::Key& key) {
-    const bool ready = intake_.coordinator_.ready({&key, 1});
+    const bool ready = accept_ != nullptr || intake_.coordinator_.ready({&key, 1});
     if (ready && !intake_.must_wait(change, from_))
       return keep_first_error(intake_.apply(from_, change, key.hash));
     ++missing_;
@@ -239,6 +299,12 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     if (--missing_ != 0) return;
     if (!status_) return end(Applied::later);
     intake_.coordinator_.after_journal([self = shared_from_this()] { self->end(Applied::yes); });
+    leave_queue();
+  }
+  void leave_queue() {
+    if (std::exchange(state_, State::applied) != State::applied && accept_) {
+      intake_.advance_whole_batches();
+    }
   }
 
   void refuse(const std::string& why) {
@@ -247,14 +313,18 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   }
   void end(Applied applied) {
     if (done_) std::exchange(done_, nullptr)(applied);
+    leave_queue();
   }
 
   ChangeIntake& intake_;
   const ChangeSender from_;
   const std::string_view body_;  // valid until start() returns
   std::string kept_body_;
-  bool interned_ = false;
+  State state_ = State::interning;
+  Accept accept_;
   Done done_;
+  std::vector<object::ActorId> handles_;  // only for a whole batch
+  std::vector<uint16_t> retained_;        // the slots whose keys it keeps in memory
   std::optional<object::ChangeReader> reader_;
   runtime::Status status_;
   size_t missing_ = 0;
@@ -270,18 +340,31 @@ ChangeIntake::ChangeIntake(ShardCoordinator& coordinator, ActorDirectory& direct
 
 ChangeIntake::~ChangeIntake() = default;
 
-void ChangeIntake::keep_slot_order(Admit admit) {
-  admit_ = std::move(admit);
-  slot_queues_ = std::make_unique<SlotQueues>(coordinator_);
-}
+void ChangeIntake::keep_slot_order() { slot_queues_ = std::make_unique<SlotQueues>(coordinator_); }
 
 void ChangeIntake::apply_batch(const ChangeSender& from, std::string_view batch, Done done) {
-  std::make_shared<Batch>(*this, from, batch, std::move(done))->start();
+  std::make_shared<Batch>(*this, from, batch, nullptr, std::move(done))->start();
+}
+
+void ChangeIntake::apply_whole(const ChangeSender& from, std::string_view batch, Accept accept,
+                               Done done) {
+  const auto whole =
+      std::make_shared<Batch>(*this, from, batch, std::move(accept), std::move(done));
+  whole_batches_.push_back(whole);
+  whole->start();
+}
+
+void ChangeIntake::advance_whole_batches() {
+  if (std::exchange(advancing_, true)) return;
+  while (!whole_batches_.empty() && whole_batches_.front()->advance()) whole_batches_.pop_front();
+  advancing_ = false;
 }
 
 runtime::Status ChangeIntake::apply(const ChangeSender& from, const object::Change& change,
                                     uint64_t hash, bool all_loaded) {
-  if (admit_ && !admit_(change, hash)) return runtime::fail("the slot cannot be changed here now");
+  if (admit_ && !admit_(change, hash, from)) {
+    return runtime::fail("the slot cannot be changed here now");
+  }
   const uint64_t position = store().journal().end_position();
   auto status = store().merger().apply(change, all_loaded);
   if (status) on_applied_(change, hash, from, store().journal().end_position() != position);

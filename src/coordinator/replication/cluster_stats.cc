@@ -15,6 +15,9 @@ void ClusterStats::add(const ClusterStats& other) {
   uncertain_writes += other.uncertain_writes;
   coordinated_slots += other.coordinated_slots;
   settled_slots += other.settled_slots;
+  term = std::max(term, other.term);
+  elections_won += other.elections_won;
+  discarded_keys += other.discarded_keys;
   read_lease_slots += other.read_lease_slots;
   read_lease_revocations += other.read_lease_revocations;
   slots_to_take += other.slots_to_take;

@@ -4,11 +4,12 @@
 #include <utility>
 
 #include "quorate/coordinator/replication/catch_up.h"
-#include "quorate/coordinator/replication/change_intake.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
 
+#include "coordinator/election/elections.h"
 #include "coordinator/replication/change_message.h"
+#include "coordinator/replication/change_receiver.h"
 #include "coordinator/replication/message_memory.h"
 
 namespace quorate::coordinator {
@@ -32,23 +33,8 @@ size_t weight_of(size_t message_bytes) {
 Replicator::Replicator(Parts parts, ReplicatorSettings settings)
     : parts_(parts),
       settings_(settings),
-      intake_(std::make_unique<ChangeIntake>(parts.coordinator, parts.directory, parts.promises,
-                                             [this](const object::Change& change, uint64_t hash,
-                                                    const ChangeSender& from, bool is_new) {
-                                               ++statistics_.changes_applied;
-                                               recent_.add(change, hash);
-                                               if (parts_.promises != nullptr)
-                                                 parts_.promises->applied(change, from);
-                                               if (leases_ != nullptr)
-                                                 leases_->applied(change, hash, from, is_new);
-                                               if (regions_ != nullptr && is_new)
-                                                 regions_->merged(change.slot);
-                                             })),
-      memory_(std::make_unique<MessageMemory>()) {
-  parts_.calls.serve(cluster::PeerService::replicate,
-                     [this](const NodeId& from, std::string_view body,
-                            cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
-}
+      receiver_(std::make_unique<ChangeReceiver>(*this)),
+      memory_(std::make_unique<MessageMemory>()) {}
 
 Replicator::~Replicator() = default;
 
@@ -132,7 +118,15 @@ void Replicator::changed(const object::Change& change) {
     }
   }
   ++statistics_.changes_sent;
-  recent_.add(change, object::key_hash(change.key, parts_.coordinator.store().shape().hash_seed));
+  const uint64_t hash = object::key_hash(change.key, parts_.coordinator.store().shape().hash_seed);
+  recent_.add(change, hash);
+  if (elections_ != nullptr) add_to_term(change, hash);
+}
+
+void Replicator::add_to_term(const object::Change& change, uint64_t key_hash) {
+  const bool is_loose = changes_are_loose_ || elections_->is_loose(change.key, needed_max_ + 1);
+  elections_->add(tracker_.last_turn() + 1, change, key_hash,
+                  is_loose ? Durability::loose : Durability::strict);
 }
 
 void Replicator::rely(uint16_t slot) {
@@ -145,7 +139,7 @@ void Replicator::rely(uint16_t slot) {
 }
 
 void Replicator::end_turn(uint64_t position) {
-  intake_->end_turn();
+  receiver_->end_turn();
   if (deadline_ != nullptr || !turn_groups_.empty()) allow_for_long_turn();
   for (const auto& peer : peers_) {
     if (peer->changes.empty()) peer->relied.clear();
@@ -164,8 +158,10 @@ void Replicator::end_turn(uint64_t position) {
   const uint64_t turn = tracker_.open(position, groups, turn_deadline_us_);
   opened_us_.push_back(now);
   record_latencies();
+  const auto in_term = elections_ == nullptr ? Elections::OpenedTurn() : elections_->open(turn);
   for (PeerIndex peer = 0; peer < peers_.size(); ++peer) {
-    if (!peers_[peer]->changes.empty()) queue_turn(peer, turn);
+    if (peers_[peer]->changes.empty()) continue;
+    queue_turn(peer, {.turn = turn, .since_us = now, .term = in_term.log}, in_term.header);
   }
   arm_deadline_timer();
 }
@@ -189,15 +185,18 @@ uint64_t Replicator::write_timeout_us() const {
   return settings_.write_timeout_us + cluster::CallTimeout::travel_us(bytes);
 }
 
-void Replicator::queue_turn(PeerIndex index, uint64_t turn) {
+// A ballot takes the place of the promises of single slots.
+void Replicator::queue_turn(PeerIndex index, Message message, const TurnHeader& header) {
   Peer& peer = *peers_[index];
-  const bool relies = !peer.relied.empty();
+  const uint64_t turn = message.turn;
+  const bool relies = !peer.relied.empty() && message.term == nullptr;
   QUORATE_ASSERT(!relies || parts_.promises != nullptr);
-  const uint64_t promise = relies ? parts_.promises->number_of(peer.id) : 0;
-  const bool counts = !relies || promise != 0;
+  if (relies) message.promise = parts_.promises->number_of(peer.id);
+  const bool counts = !relies || message.promise != 0;
   if (!counts) tracker_.rejected(index, turn);
-  const uint64_t now = parts_.loop.clock().monotonic_us();
-  Message message{turn, now, promise, begin_message(index, turn, promise, counts)};
+  message.body = memory_->take();
+  if (message.term != nullptr) header.encode(message.body);
+  encode_message_head(index, message, counts);
   peer.changes.finish(message.body);
   constexpr size_t kPooledDivisor = 8;
   memory_->set_bytes_max(std::min(MessageMemory::kBytesMax, memory_share() / kPooledDivisor));
@@ -217,27 +216,26 @@ void Replicator::queue_turn(PeerIndex index, uint64_t turn) {
   send_message(index, peer.queue.back());
 }
 
-// Returns a buffer with the message's header, to which the batch is appended.
-std::string Replicator::begin_message(PeerIndex index, uint64_t turn, uint64_t promise,
-                                      bool counts) {
+void Replicator::encode_message_head(PeerIndex index, Message& message, bool counts) {
   Peer& peer = *peers_[index];
-  ChangeMessage message;
-  message.promise = promise;
-  message.is_copy = counts;
-  if (tracker_.holds_lease(index)) message.stamp = leases_->stamp(peer.id, turn);
-  if (promise != 0) message.relied.swap(peer.relied);
-  std::string body = memory_->take();
-  encode_head(message, body);
-  if (promise != 0) message.relied.swap(peer.relied);  // keeps the vector's capacity
+  ChangeMessage head;
+  head.promise = message.promise;
+  head.is_copy = counts;
+  if (tracker_.holds_lease(index)) head.stamp = leases_->stamp(peer.id, message.turn);
+  if (head.promise != 0) head.relied.swap(peer.relied);
+  encode_head(head, message.body);
+  if (head.promise != 0) head.relied.swap(peer.relied);  // keeps the vector's capacity
   peer.relied.clear();
-  return body;
 }
 
 void Replicator::send_message(PeerIndex index, Message& message) {
+  using cluster::PeerService;
   QUORATE_ASSERT(message.state == Message::State::queued);
   message.state = Message::State::in_flight;
-  parts_.calls.call(peers_[index]->id, cluster::PeerService::replicate, message.body,
-                    settings_.response_timeout_us,
+  if (message.term != nullptr) TurnHeader::set_committed(message.body, message.term->committed());
+  const auto service =
+      message.term != nullptr ? PeerService::replicate_turn : PeerService::replicate;
+  parts_.calls.call(peers_[index]->id, service, message.body, settings_.response_timeout_us,
                     [this, index, turn = message.turn](cluster::PeerCalls::Response response) {
                       on_response(index, turn, response);
                     });
@@ -260,14 +258,29 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
       return release_replies();
     case Verdict::applied:
     case Verdict::unanswered:
+      if (at->term != nullptr) elections_->acknowledge(*at->term, peer.id, turn);
       return acknowledged(index, *at);
+    case Verdict::superseded:
+      return superseded(index, *at);
     case Verdict::malformed:
       fall_behind(index, "it cannot decode them");
       return release_replies();
     case Verdict::later:
+      if (response && at->term != nullptr) elections_->on_refused(*at->term, peer.id, false);
       break;
   }
   retry_later(index);
+}
+
+// If an election adopts the turn, or it has loose changes, the replica gets them by catching up.
+void Replicator::superseded(PeerIndex index, Message& message) {
+  const std::shared_ptr<TermLog> term = message.term;
+  tracker_.rejected(index, message.turn);
+  peers_[index]->progress.miss(message.turn);
+  begin_round(index);
+  acknowledged(index, message);
+  if (term != nullptr) elections_->on_refused(*term, peers_[index]->id, true);
+  release_replies();
 }
 
 void Replicator::acknowledged(PeerIndex index, Message& message) {
@@ -526,6 +539,7 @@ bool Replicator::behind(const NodeId& node) const {
 }
 
 void Replicator::release_replies() {
+  if (elections_ != nullptr) elections_->on_turns_resolved(tracker_.first_pending_turn());
   record_latencies();
   parts_.coordinator.release_waiters();
 }
@@ -565,39 +579,24 @@ void Replicator::arm_deadline_timer() {
   });
 }
 
-// ---- receiving changes
-
-void Replicator::serve(const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
-  const auto respond = [reply](Verdict verdict) {
-    const char byte = static_cast<char>(verdict);
-    reply({&byte, 1});
-  };
-  auto message = decode_message(body);
-  if (!message) return respond(Verdict::malformed);
-  if (leases_ != nullptr) leases_->received(from, message->stamp);
-  intake_->apply_batch(
-      {from, !message->is_copy, message->stamp}, message->batch,
-      [this, from, respond, promise = message->promise, relied = std::move(message->relied),
-       has_responses = message->has_responses, is_copy = message->is_copy](Applied applied) {
-        if (applied == Applied::malformed) return respond(Verdict::malformed);
-        if (applied == Applied::later) return respond(Verdict::later);
-        // The promise is checked only now, because the slot may have been promised to another node
-        // while a key was being loaded.
-        const bool kept = promise == 0 || (parts_.promises != nullptr &&
-                                           parts_.promises->kept(from, promise, relied));
-        const Verdict verdict = !kept           ? Verdict::unpromised
-                                : has_responses ? Verdict::unanswered
-                                                : Verdict::applied;
-        if (leases_ == nullptr) return respond(verdict);
-        // A read repair may return a change of this node that has not committed.
-        const uint64_t turn = is_copy ? 0 : tracker_.last_turn();
-        leases_->after_holders(turn, [respond, verdict] { respond(verdict); });
-      });
-}
+// ---- anti-entropy and read repair
 
 void Replicator::apply(const NodeId& from, std::string_view batch,
                        std::move_only_function<void(Applied)> done) {
-  intake_->apply_batch({from, true}, batch, std::move(done));
+  receiver_->apply_repair(from, batch, std::move(done));
+}
+
+void Replicator::when_shareable(const NodeId& to, const object::Key& key, Shareable done) {
+  if (elections_ == nullptr) return done(true);
+  elections_->tail().when_shareable(to, key, std::move(done));
+}
+
+uint64_t Replicator::discards() const {
+  return elections_ == nullptr ? 0 : elections_->tail().resolutions();
+}
+
+void Replicator::protect(const object::Change& change) {
+  if (elections_ != nullptr) elections_->tail().protect(change);
 }
 
 void Replicator::push(const NodeId& to, std::string_view batch,

@@ -81,6 +81,7 @@ void ChangeApplier::apply_as_replica(const std::function<bool(const object::Key&
   for (const object::OwnedChange& of : changes_) {
     if (!is_locked(key_of(of.change, store.shape()))) continue;
     const uint64_t position = store.journal().end_position();
+    engine_.shard_cluster()->replicator().protect(of.change);
     if (!store.merger().apply(of.change)) return;  // commit() reports the error
     if (store.journal().end_position() == position) continue;
     engine_.shard_cluster()->replica_reads().merged(of.change.slot);

@@ -388,7 +388,11 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
   }
   void apply_changes() {
     const uint64_t begin = engine_.store().journal().end_position();
+    // A commit record has decided the outcome, so no election may discard these changes.
+    coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
+    replicator.set_changes_loose(!has(kOnePhase));
     const auto status = applier_->commit(branch_ == nullptr ? 0 : branch_->origin);
+    replicator.set_changes_loose(false);
     if (!status) return refuse("ERR " + status.error().message);
     if (branch_ != nullptr) branch_->prepared.clear();
     if (has(kEndBranch)) participant_.end(transaction_id_);

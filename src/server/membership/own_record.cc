@@ -39,9 +39,11 @@ Member record_of(const ClusterControlSettings& settings, const Member& before) {
 
 // Adds the settings that a node announces at each start.
 void announce(const ClusterControlSettings& settings, MemberList& list) {
-  list.merge(cluster::data_format_setting(settings.node));
-  for (const auto& setting : candidacy_settings(list, settings.node, settings.candidacy)) {
-    list.merge(setting);
+  list.merge(cluster::data_format_setting(settings.node, settings.data_format));
+  if (settings.candidacy) {
+    for (const auto& setting : candidacy_settings(list, settings.node, *settings.candidacy)) {
+      list.merge(setting);
+    }
   }
   if (settings.coordinators != cluster::Coordinators::spread) {
     list.merge(cluster::configured_coordinators(settings.coordinators, settings.node));

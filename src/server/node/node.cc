@@ -113,26 +113,20 @@ runtime::Status NodeImpl::open_shards() {
   };
   const object::ActorId actor = *data_.identity().actors.find(data_.identity().actor());
   for (unsigned i = 0; i < threads; ++i) {
-    const storage::Journal::Options journal{
-        data_.path(), data_.identity().starts,           i,
-        threads,      config.journal_segment_size_bytes, sync_policy(config)};
+    const storage::Journal::Options journal{data_.path(),
+                                            data_.identity().starts,
+                                            i,
+                                            threads,
+                                            config.journal_segment_size_bytes,
+                                            sync_policy(config),
+                                            static_cast<uint32_t>(data_format(config))};
     const storage::ShardStore::Shape shape{i, threads, config.databases, actor,
                                            data_.identity().hash_seed};
     auto shard = ShardThread::make(shared, journal, shape, config);
     if (!shard) return std::unexpected(shard.error());
     shards_.push_back(std::move(*shard));
   }
-  std::vector<coordinator::ShardCoordinator*> coordinators;
-  std::vector<redis::ShardEngine*> engines;
-  for (auto& shard : shards_) {
-    coordinators.push_back(&shard->coordinator());
-    engines.push_back(&shard->engine());
-  }
-  for (auto& shard : shards_) {
-    shard->coordinator().connect(coordinators);
-    shard->engine().connect(engines);
-    shard->engine().set_cluster_key(data_.identity().cluster_key);
-  }
+  connect_shards(shards_, data_.identity().cluster_key);
   apply(config);
   return {};
 }
@@ -375,13 +369,14 @@ void NodeImpl::publish_own_settings() {
     return;
   const cluster::ClusterView::Node& known = view->member(view->self());
   const uint16_t port = announced_tls_port(*config_.current());
-  const cluster::Candidacy own = candidacy(*config_.current());
-  if (known.tls_port == port && (view->alone() || known.candidacy == own)) return;
+  const std::optional<cluster::Candidacy> own = candidacy(*config_.current());
+  if (known.tls_port == port && (view->alone() || !own || known.candidacy == own)) return;
   publishing_settings_ = true;
   cluster_->change_settings(
       [self = data_.identity().node, port, own](const cluster::MemberList& members) {
         auto settings = cluster::tls_port_settings(members, self, port);
-        for (auto& setting : candidacy_settings(members, self, own)) {
+        if (!own) return settings;
+        for (auto& setting : candidacy_settings(members, self, *own)) {
           settings.push_back(std::move(setting));
         }
         return settings;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/acl/acl_text.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/memory_limit.h"
@@ -150,9 +151,16 @@ storage::StoreSettings within_limits_of_replicas(storage::StoreSettings own,
   return own;
 }
 
-cluster::Candidacy candidacy(const Config& config) {
-  return {config.coordinator_priority != 0 ? config.coordinator_priority : config.weight,
-          config.maxmemory_bytes, config.max_disk_bytes};
+std::optional<cluster::Candidacy> candidacy(const Config& config) {
+  if (config.hold_data_format) return std::nullopt;
+  return cluster::Candidacy{
+      config.coordinator_priority != 0 ? config.coordinator_priority : config.weight,
+      config.maxmemory_bytes, config.max_disk_bytes};
+}
+
+uint64_t data_format(const Config& config) {
+  static_assert(cluster::kNewestDataFormat == storage::kJournalVersion);
+  return config.hold_data_format ? cluster::kHeldDataFormat : cluster::kNewestDataFormat;
 }
 
 storage::SyncPolicy sync_policy(const Config& config) {
@@ -197,6 +205,7 @@ ClusterControlSettings cluster_settings(const Config& config) {
   settings.zone = config.zone;
   settings.weight = config.weight;
   settings.candidacy = candidacy(config);
+  settings.data_format = data_format(config);
   settings.coordinators = config.coordinators;
   settings.cluster_name = config.cluster_name;
   settings.secret = config.cluster_secret;

@@ -25,7 +25,9 @@ storage::StoreSettings store_settings(const Config& config, unsigned shards);
 // all replicas. Any other node keeps its own.
 storage::StoreSettings within_limits_of_replicas(storage::StoreSettings own,
                                                  const cluster::ClusterView& view, unsigned shards);
-cluster::Candidacy candidacy(const Config& config);
+// Returns nothing under `hold-data-format`, so that the cluster keeps the last release's protocol.
+std::optional<cluster::Candidacy> candidacy(const Config& config);
+uint64_t data_format(const Config& config);
 storage::SyncPolicy sync_policy(const Config& config);
 std::string policy_name(MaxmemoryPolicy policy);
 

@@ -251,4 +251,18 @@ void ShardThread::join() {
   if (thread_.joinable()) thread_.join();
 }
 
+void connect_shards(const std::vector<std::unique_ptr<ShardThread>>& shards, uint64_t cluster_key) {
+  std::vector<coordinator::ShardCoordinator*> coordinators;
+  std::vector<redis::ShardEngine*> engines;
+  for (const auto& shard : shards) {
+    coordinators.push_back(&shard->coordinator());
+    engines.push_back(&shard->engine());
+  }
+  for (const auto& shard : shards) {
+    shard->coordinator().connect(coordinators);
+    shard->engine().connect(engines);
+    shard->engine().set_cluster_key(cluster_key);
+  }
+}
+
 }  // namespace quorate::server

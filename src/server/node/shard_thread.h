@@ -117,4 +117,7 @@ class ShardThread {
   std::thread thread_;
 };
 
+// Lets the shards of a node reach each other. REQUIRES: none of them has started.
+void connect_shards(const std::vector<std::unique_ptr<ShardThread>>& shards, uint64_t cluster_key);
+
 }  // namespace quorate::server

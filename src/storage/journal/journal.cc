@@ -310,6 +310,7 @@ SegmentHeader SegmentedJournal::next_header() {
   // finishes late on the sync thread cannot collide with another.
   next_start_ = std::max(next_start_, current().start + current().capacity);
   SegmentHeader header;
+  header.version = options_.version;
   header.name = {options_.generation, options_.shard, next_start_++};
   header.shards = options_.shards;
   header.synced = synced_;
@@ -500,6 +501,7 @@ Result<std::unique_ptr<Journal>> Journal::open(runtime::FileSystem& files, runti
   constexpr uint64_t kSegmentBytesMin = 4096;
   options.segment_bytes = std::max(options.segment_bytes, kSegmentBytesMin);
   SegmentHeader header;
+  header.version = options.version;
   header.name = {options.generation, options.shard, 0};
   header.shards = options.shards;
   uint64_t bytes = options.segment_bytes;

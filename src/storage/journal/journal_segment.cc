@@ -106,7 +106,7 @@ runtime::Result<std::vector<SegmentName>> list_segments(runtime::FileSystem& fil
 void encode_segment_header(const SegmentHeader& header, char* out) {
   std::memset(out, 0, kSegmentHeaderBytes);
   std::memcpy(out, kSegmentMagic.data(), kSegmentMagic.size());
-  store(out + segment_field::kVersion, kJournalVersion);
+  store(out + segment_field::kVersion, header.version);
   store(out + segment_field::kShard, header.name.shard);
   store(out + segment_field::kShards, header.shards);
   store(out + segment_field::kGeneration, header.name.generation);

@@ -17,13 +17,14 @@
 
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/files.h"
+#include "quorate/storage/journal/journal.h"
 
 namespace quorate::storage {
 
 inline constexpr size_t kSegmentHeaderBytes = 64;
 inline constexpr size_t kBatchHeaderBytes = 40;
-inline constexpr uint32_t kJournalVersion = 10;
-// Versions 5 to 9 were released and are read without conversion. Version 9 has no composite types,
+// Versions 5 to 10 were released and are read without conversion. Version 10 has no records of
+// elections, 9 also has no composite types,
 // 8 also has no metadata of writes that may conflict, 7 also has no ranges or segment rows, 6 also
 // has no commit records, and a store with version 5 also has no compressed rows.
 inline constexpr uint32_t kPlainRowsVersion = 5;
@@ -50,6 +51,7 @@ struct SegmentHeader {
   uint32_t shards = 0;
   uint64_t synced = 0;  // the newest synced position when the segment was created
   uint64_t needed = 0;  // a checkpoint covers everything below this position
+  uint32_t version = kJournalVersion;
 };
 
 enum class HeaderState : uint8_t { intact, damaged, other_version };

@@ -62,13 +62,15 @@ RangeMerge::RangeMerge(ShardStore& store, const object::Key& key, const object::
 }
 
 bool RangeMerge::run(object::Dot dot, object::Hlc hlc) {
-  const bool most_may_go = state_.range.is_all() && !unites_ && core_.is_large(*elements_) &&
+  const bool replaces = state_.mode == Mode::replace;
+  const bool most_may_go = state_.range.is_all() && !unites_ && !replaces &&
+                           core_.is_large(*elements_) &&
                            state_.object.elements.size() < elements_->tree().size() / 2;
-  const ColdLeaves cold = misses_cold_segments() ? ColdLeaves::skip : ColdLeaves::read;
+  const ColdLeaves cold = !replaces && misses_cold_segments() ? ColdLeaves::skip : ColdLeaves::read;
   if (most_may_go && cold == ColdLeaves::read) keep_only_survivors();
   std::vector<std::string> only_here;
   const auto check = [&](const ElementView& element) {
-    const bool may_go = !unites_ && may_be_superseded(element.state);
+    const bool may_go = replaces || (!unites_ && may_be_superseded(element.state));
     if (may_go && state_.object.find(element.id) == nullptr) only_here.emplace_back(element.id);
   };
   visit_range(elements_->tree(), state_.range, check, cold);
@@ -177,13 +179,15 @@ void RangeMerge::merge_element(std::string_view id, const object::Element* their
                                             &object::Version::dot) != 0;
       const bool was_accepted =
           from_ == From::journal && !runtime::mutant(runtime::Mutant::ranges_replayed_as_new);
-      if (is_here || was_accepted || !store_.contexts().has_seen(key_, elements_, version.dot))
+      if (is_here || was_accepted || state_.mode == Mode::replace ||
+          !store_.contexts().has_seen(key_, elements_, version.dot))
         continue;
       own.seen.add(version.dot);
       refused_.push_back(version.dot);
     }
   }
   object::Object after = unites_ ? object::unite(own, other) : object::merge(own, other);
+  if (state_.mode == Mode::replace) after = std::move(other);
   if (after.elements == own.elements) return;
   after.seen = {};
   const EntryState state = element_state_of(after, core_.actors(), {}, 0, scratch_);

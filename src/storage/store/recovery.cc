@@ -8,6 +8,7 @@
 
 #include "quorate/runtime/log.h"
 #include "quorate/storage/store/commit_records.h"
+#include "quorate/storage/store/election_state.h"
 #include "quorate/storage/store/journal_replayer.h"
 
 namespace quorate::storage {
@@ -101,9 +102,10 @@ class Replay {
       while (!rest.empty()) {
         const std::string_view from = rest;
         auto record = decode_record(rest);
-        const bool is_commit = record && record->type == RecordType::commit;
-        if (is_commit && commits_.replay(batch.shard, record->context)) continue;
-        if (!record || is_commit || record->slot >= object::kSlots) {
+        const bool is_of_shard =
+            record && (record->type == RecordType::commit || record->type == RecordType::election);
+        if (is_of_shard && replay_of_shard(batch.shard, *record)) continue;
+        if (!record || is_of_shard || record->slot >= object::kSlots) {
           return runtime::fail("the journal of generation " + std::to_string(batch.generation) +
                                ", shard " + std::to_string(batch.shard) +
                                " has a malformed record in the batch at position " +
@@ -131,6 +133,13 @@ class Replay {
       }
     }
     return {};
+  }
+
+  // Replays a record that concerns no key. Returns false if it is malformed.
+  bool replay_of_shard(unsigned shard, const Record& record) {
+    if (record.type == RecordType::commit) return commits_.replay(shard, record.context);
+    return shard >= shards_.size() ||
+           shards_[shard].store().election_state().replay(record.context);
   }
 
   void add(Record record) {
@@ -228,6 +237,10 @@ runtime::Result<RecoveryReport> recover(const RecoveryTask& task) {
     auto reading = task.rows.begin_read();
     if (!reading) return std::unexpected(reading.error());
     if (auto read = commits.read_saved(**reading); !read) return std::unexpected(read.error());
+    for (ShardStore* const store : task.shards) {
+      const auto read = store->election_state().read_saved(**reading);
+      if (!read) return std::unexpected(read.error());
+    }
     auto saved = read_saved_slots(**reading);
     if (!saved) return std::unexpected(saved.error());
     for (const SavedSlot& slot : *saved) {

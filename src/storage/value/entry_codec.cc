@@ -153,10 +153,11 @@ size_t encode_record(const Record& record, char* out) {
     case RecordType::done:
     case RecordType::dropped:
     case RecordType::commit:
+    case RecordType::election:
       write_change(writer, record.state);
       if (record.type == RecordType::remove) write_sized(record.key);
       if (record.type == RecordType::flushed || record.type == RecordType::clock ||
-          record.type == RecordType::commit) {
+          record.type >= RecordType::commit) {
         write_sized(record.context);
       }
       break;
@@ -171,7 +172,7 @@ std::optional<Record> decode_record(std::string_view& bytes) {
   const unsigned before = (first >> kBeforeShift) & kBeforeMask;
   const bool of_element = (first & kOfElement) != 0;
   if (type < static_cast<unsigned>(RecordType::put) ||
-      type > static_cast<unsigned>(RecordType::range) || first >= 2 * kOfElement ||
+      type > static_cast<unsigned>(RecordType::election) || first >= 2 * kOfElement ||
       (of_element && type != static_cast<unsigned>(RecordType::put) &&
        type != static_cast<unsigned>(RecordType::merged))) {
     return std::nullopt;
@@ -215,6 +216,7 @@ std::optional<Record> decode_record(std::string_view& bytes) {
     case RecordType::flushed:
     case RecordType::clock:
     case RecordType::commit:
+    case RecordType::election:
       read_change(in, record.state);
       record.context = in.sized();
       break;

@@ -71,6 +71,8 @@ class SettledSlots {
   void doubt(const object::NodeId& node);
   // Unsettles all slots, because any node may have coordinated any of them.
   void doubt_all();
+  // Repeats the attempts that have failed now, because their obstacle is gone.
+  void retry_now();
   // The replica has reported that the promise of that number no longer holds. The report is ignored
   // if a later promise exists: a node that was down for long may still respond to thousands of
   // messages that were sent before that promise.
@@ -138,6 +140,7 @@ class SettledSlots {
   void take_effect();
   void try_later(uint16_t slot);
   void retry_later();
+  void retry();
   void release_waiters();
 
   Parts parts_;

@@ -50,6 +50,7 @@ class SlotPromises {
     // the other replicas. No promise is given before that.
     std::function<bool()> changes_delivered;
     Withheld withheld = nullptr;  // returns the slots that must not be promised now
+    std::function<void(const object::NodeId& node)> on_promise = nullptr;  // before it is given
   };
   // A coordinator first checks that all replicas are ready to promise, which binds none of them.
   enum class RequestKind : uint8_t { ready = 0, promise = 1 };
@@ -87,6 +88,10 @@ class SlotPromises {
     claimed_.set(slot);
     return false;
   }
+  // The same for all slots that are not promised to the node.
+  bool claim_all(const object::NodeId& node);
+  // Ends the promises to all other nodes. Their leases stay valid, but are not renewed.
+  void end_all_except(const object::NodeId& node);
   // Whether another node may still rely on the slot's lease.
   bool leased(uint16_t slot) const {
     return to_[slot] != kNobody && until_us_[slot] > parts_.loop.clock().monotonic_us();

@@ -86,7 +86,7 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   std::vector<Visit> visits_;
   size_t next_ = 0;
   // The number of visited shards that have yet to journal the end of the transaction.
-  std::shared_ptr<std::atomic<size_t>> unjournaled_;
+  std::shared_ptr<std::atomic<size_t>> unsynced_;
 };
 
 }  // namespace quorate::coordinator

@@ -8,7 +8,8 @@
 //   them.
 //
 // Changes from another region become visible as they are applied, so these keep their order within
-// each slot instead (keep_slot_order).
+// each slot instead (keep_slot_order). The turns of an elected coordinator keep their order
+// entirely, and each is applied at once (apply_whole).
 //
 // Thread: the shard's.
 #pragma once
@@ -40,14 +41,20 @@ class ChangeIntake {
   ~ChangeIntake();
 
   // From now on, a batch's changes of one slot are applied in one turn, after those of earlier
-  // batches. Only a flush that has to load keys may be overtaken. `admit` is called just before
-  // each change; if it returns false, the change is left out and the batch ends with
-  // Applied::later.
-  using Admit = std::function<bool(const object::Change&, uint64_t key_hash)>;
-  void keep_slot_order(Admit admit);
+  // batches. Only a flush that has to load keys may be overtaken.
+  void keep_slot_order();
+  // `admit` is called just before each change. If it returns false, the change is left out and the
+  // batch ends with Applied::later.
+  using Admit = std::function<bool(const object::Change&, uint64_t key_hash, const ChangeSender&)>;
+  void set_admit(Admit admit) { admit_ = std::move(admit); }
 
   // Applies the batch, and calls `done` when the journal has all of it, or when it has failed.
   void apply_batch(const ChangeSender& from, std::string_view batch, Done done);
+  // The same, but all changes are applied in one turn, after the earlier batches of this kind.
+  // `accept` is called just before that. If it returns false, nothing is applied and `done` is not
+  // called.
+  using Accept = std::move_only_function<bool()>;
+  void apply_whole(const ChangeSender& from, std::string_view batch, Accept accept, Done done);
   // Schedules the changes that no longer have to wait for a lease.
   void end_turn();
 
@@ -64,10 +71,11 @@ class ChangeIntake {
   runtime::Status apply(const ChangeSender& from, const object::Change& change, uint64_t hash,
                         bool all_loaded = false);
   bool must_wait(const object::Change& change, const ChangeSender& from) const {
-    return promises_ != nullptr && promises_->must_wait(change, from);
+    return promises_ != nullptr && !from.is_elected && promises_->must_wait(change, from);
   }
   bool waits(const Waiting& of) const;
   void resume_waiting();
+  void advance_whole_batches();
   void queue_flush(Flush flush);
   void next_flush();
   void load_for_flush(uint64_t from);
@@ -81,8 +89,10 @@ class ChangeIntake {
   std::unique_ptr<SlotQueues> slot_queues_;   // null unless the order within slots is kept
   const std::unique_ptr<ChangeChunk> chunk_;  // scratch space for the batch that is being decoded
   std::deque<std::unique_ptr<Flush>> flushes_;
-  bool flushing_ = false;         // the first of flushes_ is running
-  std::vector<Waiting> waiting_;  // changes that wait for a lease to end
+  bool flushing_ = false;                             // the first of flushes_ is running
+  std::vector<Waiting> waiting_;                      // changes that wait for a lease to end
+  std::deque<std::shared_ptr<Batch>> whole_batches_;  // those that are not applied yet, in order
+  bool advancing_ = false;                            // advance_whole_batches() is on the stack
 };
 
 }  // namespace quorate::coordinator

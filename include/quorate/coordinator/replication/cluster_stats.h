@@ -29,6 +29,9 @@ struct ClusterStats {
   LatencyHistogram read_latency, write_latency;       // until R or W replicas responded
   uint64_t uncertain_writes = 0;                      // turns that timed out
   uint64_t coordinated_slots = 0, settled_slots = 0;  // only coordinated slots can be settled
+  uint64_t term = 0;  // the highest round that a shard has installed, or 0 without elections
+  uint64_t elections_won = 0;
+  uint64_t discarded_keys = 0;                  // keys whose uncommitted changes were discarded
   uint64_t read_lease_slots = 0;                // slots that this node may read under a read lease
   uint64_t read_lease_revocations = 0;          // counts granted leases that were revoked
   uint64_t slots_to_take = 0, slots_taken = 0;  // while the node joins

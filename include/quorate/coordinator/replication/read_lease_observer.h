@@ -24,6 +24,7 @@ struct ChangeSender {
   // True for anti-entropy and read repair, false for a new change of the sender.
   bool repairs = false;
   LeaseStamp stamp = {};
+  bool is_elected = false;  // The changes are a turn of a term, which this replica has accepted.
 };
 
 class ReadLeaseObserver {

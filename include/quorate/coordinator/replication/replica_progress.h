@@ -8,6 +8,7 @@
 //   all but probing          probing      its send queue overflows, it cannot decode a message, or
 //                                         it no longer shares a slot with this node
 //   probing                  catching_up  it responds to a probe, or shares a slot again
+//   all but probing          catching_up  it refuses a turn of a term that has ended
 //
 // The `missed` range holds the turns that the replica may lack and that will not be sent again.
 // Only a catch-up (anti-entropy) repairs them. Thread: the shard's.
@@ -66,6 +67,13 @@ class ReplicaProgress {
   void become_catching_up(uint64_t last_turn) {
     QUORATE_ASSERT(state_ == State::probing);
     missed_to_ = last_turn;
+    state_ = State::catching_up;
+  }
+  // The replica has refused the turn for good.
+  void miss(uint64_t turn) {
+    QUORATE_ASSERT(state_ != State::probing);
+    missed_from_ = has_missed_turns() ? std::min(missed_from_, turn) : turn;
+    missed_to_ = std::max(missed_to_, turn);
     state_ = State::catching_up;
   }
   void become_replicating() {

@@ -1,5 +1,5 @@
-// Replicator sends the changes that a shard makes to the other replicas of their slots, and applies
-// the changes that other nodes send (docs/internals/cluster.md, "A request").
+// Replicator sends the changes that a shard makes to the other replicas of their slots
+// (docs/internals/cluster.md, "A request"). Its ChangeReceiver applies those of other nodes.
 //
 // Once the local journal has the changes of a turn, they go to each replica in one message
 // (change_message.h). A replica acknowledges the message when its own journal has all of it, as
@@ -88,8 +88,11 @@ class Promises {
   virtual void applied(const object::Change& change, const ChangeSender& from) = 0;
 };
 
-class ChangeIntake;
+class ChangeReceiver;
+class Elections;
 class MessageMemory;
+class TermLog;
+struct TurnHeader;
 
 class Replicator final : public storage::StoreSubscriber,
                          public WriteBarrier,
@@ -102,7 +105,8 @@ class Replicator final : public storage::StoreSubscriber,
   //   unpromised  It applied them, but another node may have changed the slot without the sender's
   //               knowledge, so the copy does not count towards the quorum.
   //   unanswered  It applied them, but ignored the responses that an old release piggybacked.
-  enum class Verdict : uint8_t { applied, malformed, later, unpromised, unanswered };
+  //   superseded  It has promised a higher ballot than that of the turn, and applied nothing.
+  enum class Verdict : uint8_t { applied, malformed, later, unpromised, unanswered, superseded };
 
   struct Parts {
     runtime::Loop& loop;
@@ -117,7 +121,7 @@ class Replicator final : public storage::StoreSubscriber,
     uint64_t fell_behind = 0;
   };
 
-  // Serves PeerService::replicate from now on. REQUIRES: the parts outlive it.
+  // Receives changes from now on. REQUIRES: the parts outlive it.
   Replicator(Parts parts, ReplicatorSettings settings);
   ~Replicator() override;
 
@@ -136,6 +140,12 @@ class Replicator final : public storage::StoreSubscriber,
   bool has_too_few_copies(uint16_t slot) const { return turn_of_slot_[slot] == kTooFewCopies; }
   uint64_t changes_made() const { return statistics_.changes_sent; }
 
+  // REQUIRES: they outlive all messages.
+  void set_elections(Elections& elections) { elections_ = &elections; }
+  // While this is on, this node's changes are loose, so that no election discards them.
+  void set_changes_loose(bool on) { changes_are_loose_ = on; }
+  // Does the same for a change that was merged without ChangeReceiver.
+  void protect(const object::Change& change);
   // REQUIRES: the observer outlives all messages.
   void set_lease_observer(ReadLeaseObserver& observer) { leases_ = &observer; }
   // `regions` is null while no other region is linked.
@@ -167,6 +177,8 @@ class Replicator final : public storage::StoreSubscriber,
   void after_journal(runtime::Task task) override {
     parts_.coordinator.after_journal(std::move(task));
   }
+  void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done) override;
+  uint64_t discards() const override;
 
   ActorDirectory& directory() const { return parts_.directory; }
   const WriteQuorumTracker& write_quorum() const { return tracker_; }
@@ -226,6 +238,7 @@ class Replicator final : public storage::StoreSubscriber,
   ClusterStats::Peer stats_of(const object::NodeId& node) const;
 
  private:
+  friend class ChangeReceiver;
   using PeerIndex = WriteQuorumTracker::Peer;
   static constexpr uint64_t kTooFewCopies = UINT64_MAX;
 
@@ -239,9 +252,10 @@ class Replicator final : public storage::StoreSubscriber,
     uint64_t turn = 0;
     uint64_t since_us = 0;  // when it was queued
     uint64_t promise = 0;   // the replica's promise that it relies on, or 0
-    std::string body;
+    std::string body = {};
     State state = State::queued;
-    uint64_t overtaken_us = 0;  // when another replica acknowledged the turn, or 0
+    uint64_t overtaken_us = 0;                // when another replica acknowledged the turn, or 0
+    std::shared_ptr<TermLog> term = nullptr;  // null unless the turn belongs to a term
   };
   // The sending side of replication to one other node.
   struct Peer {
@@ -271,16 +285,17 @@ class Replicator final : public storage::StoreSubscriber,
     return map_ == nullptr ? ReplicaMap::kNoGroup : map_->widest_group(slot);
   }
   PeerIndex peer_index(const object::NodeId& node);
-  void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
-  std::string begin_message(PeerIndex index, uint64_t turn, uint64_t promise, bool counts);
+  void add_to_term(const object::Change& change, uint64_t key_hash);
+  void encode_message_head(PeerIndex index, Message& message, bool counts);
   void update_holder_limit();
   void add_quorums(uint16_t number, std::vector<ReplicaMap::Requirement>& quorums) const;
   void allow_for_long_turn();
   uint64_t write_timeout_us() const;
-  void queue_turn(PeerIndex index, uint64_t turn);
+  void queue_turn(PeerIndex index, Message message, const TurnHeader& header);
   void send_message(PeerIndex index, Message& message);
   void resend(PeerIndex index);
   void on_response(PeerIndex index, uint64_t turn, cluster::PeerCalls::Response response);
+  void superseded(PeerIndex index, Message& message);
   void acknowledged(PeerIndex index, Message& message);
   void retry_later(PeerIndex index);
   void fall_behind(PeerIndex index, const char* why);
@@ -299,7 +314,7 @@ class Replicator final : public storage::StoreSubscriber,
 
   const Parts parts_;
   const ReplicatorSettings settings_;
-  std::unique_ptr<ChangeIntake> intake_;
+  std::unique_ptr<ChangeReceiver> receiver_;
   std::unique_ptr<MessageMemory> memory_;  // reuses the buffers of acknowledged messages
   repair::RecentDots recent_{settings_.recent_dots};
   uint64_t rounds_ = 0;
@@ -320,6 +335,8 @@ class Replicator final : public storage::StoreSubscriber,
   unsigned needed_max_ = kWriteQuorumOfCluster - 1;
   ReadLeaseObserver* leases_ = nullptr;
   LinkedRegions* regions_ = nullptr;
+  Elections* elections_ = nullptr;
+  bool changes_are_loose_ = false;
   AcknowledgementListener on_acknowledged_;
   std::function<void()> on_send_window_open_;
   mutable bool send_window_was_full_ = false;  // send_window_open() returned false

@@ -147,6 +147,7 @@ struct Config {
   std::vector<SavePoint> save;
   uint64_t journal_segment_size_bytes = uint64_t{64} << 20;
   bool repair_journal = false;
+  bool hold_data_format = false;
   uint32_t cold_read_threads = 2;
 
   // Limits of a client

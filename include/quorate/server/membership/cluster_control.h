@@ -42,6 +42,7 @@
 #include <vector>
 
 #include "quorate/cluster/cluster_view.h"
+#include "quorate/cluster/data_format.h"
 #include "quorate/cluster/gossip.h"
 #include "quorate/cluster/peer_links.h"
 #include "quorate/dispatch/engine/cluster_admin.h"
@@ -84,7 +85,8 @@ struct ClusterControlSettings {
   cluster::NodeAddress address;
   std::string zone, machine;  // replicas are spread over zones, then over machines
   uint32_t weight = 1;
-  cluster::Candidacy candidacy;
+  std::optional<cluster::Candidacy> candidacy = cluster::Candidacy();
+  uint64_t data_format = cluster::kNewestDataFormat;
   uint16_t shards = 1;
   std::string cluster_name, secret;
   // The initial settings of a cluster that is founded by this node.

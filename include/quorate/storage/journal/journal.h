@@ -50,6 +50,8 @@
 
 namespace quorate::storage {
 
+inline constexpr uint32_t kJournalVersion = 11;
+
 enum class SyncPolicy : uint8_t { always, everysec, no };
 
 class Journal {
@@ -61,6 +63,8 @@ class Journal {
     uint32_t shards = 1;
     uint64_t segment_bytes = 64ull << 20;
     SyncPolicy policy = SyncPolicy::everysec;
+    // The version in new segments. REQUIRES: no record of a later version is appended.
+    uint32_t version = kJournalVersion;
   };
 
   // Creates and syncs the first segment. `loop` is the shard's. `sync_thread` runs fdatasync and

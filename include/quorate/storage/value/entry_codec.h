@@ -44,8 +44,9 @@ enum class RecordType : uint8_t {
 
   // The slot has moved to other nodes and its data here is gone. The dot is the last one issued.
   dropped = 10,
-  commit = 11,  // A distributed transaction's commit record, or its erasure (commit_records.h).
-  range = 12,   // Its sequence number in the slot, and a RangeState for the key. It uses no dot.
+  commit = 11,    // A distributed transaction's commit record, or its erasure (commit_records.h).
+  range = 12,     // Its sequence number in the slot, and a RangeState for the key. It uses no dot.
+  election = 13,  // An update of the shard's ElectionState (election_state.h).
 };
 
 // The state that a put or remove replaced. It lets recovery count keys without reading the row.
@@ -64,7 +65,7 @@ struct Record {
   std::string_view key;  // empty for flush
   // Complete for put and merged. Other types use only dot and hlc. A flush has one record per slot.
   EntryState state;
-  std::string_view context{};  // merged, joined, flushed, clock, commit, range: the payload
+  std::string_view context{};  // the payload of the types from merged on that have one
   // For put and merged: the element that `state` belongs to (collection.h); empty for the key.
   std::string_view element{};
   // Set during recovery if the record belongs to a long-running transaction. Newer changes to other

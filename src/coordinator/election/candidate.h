@@ -1,0 +1,51 @@
+// Candidate wins an election for this node, up to the point at which it has installed the new term
+// itself (docs/internals/elections.md, "An election"). Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <vector>
+
+#include "quorate/runtime/async.h"
+
+#include "coordinator/election/election_messages.h"
+#include "coordinator/election/election_parts.h"
+#include "coordinator/election/election_plan.h"
+#include "coordinator/election/tail_repair.h"
+#include "coordinator/election/voter.h"
+
+namespace quorate::coordinator {
+
+class Candidate {
+ public:
+  // For this long a candidate waits for all healthy replicas, so that a coordinator which hands
+  // over can finish its writes. After that a majority is enough.
+  static constexpr uint64_t kPatienceUs = 1'000'000;
+
+  // REQUIRES: all three outlive it.
+  Candidate(const ElectionParts& parts, Voter& voter, TailRepair& repair)
+      : parts_(parts), voter_(voter), repair_(repair) {}
+
+  // Makes one attempt. `since_us` is when the first attempt began. The result is the set of slots
+  // of which this node has every committed change.
+  runtime::Async<runtime::Result<object::SlotSet>> stand(uint64_t since_us);
+
+ private:
+  struct Poll {
+    std::vector<Vote> granted;  // The first is this node's own.
+    uint64_t highest_round = 0;
+    bool is_unanimous = false;  // All healthy replicas have granted their votes.
+  };
+
+  runtime::Async<Poll> poll(Ballot ballot, uint64_t patience_us);
+  void request_votes(const VoteRequest& request, const std::vector<object::NodeId>& voters,
+                     const std::shared_ptr<Poll>& poll, const runtime::Future<bool>& has_majority,
+                     const runtime::Future<bool>& has_all);
+  runtime::Async<runtime::Result<object::SlotSet>> adopt(Ballot ballot, ElectionPlan plan);
+
+  const ElectionParts& parts_;
+  Voter& voter_;
+  TailRepair& repair_;
+};
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,79 @@
+// These are the messages of elections (docs/internals/elections.md). A request of
+// PeerService::election is one byte for its kind, followed by its fields. A message is decoded
+// completely or rejected. Thread: any; these are plain values.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <variant>
+#include <vector>
+
+#include "quorate/object/codec.h"
+#include "quorate/object/slot_set.h"
+#include "quorate/storage/store/election_state.h"
+
+namespace quorate::coordinator {
+
+using storage::Ballot;
+
+// A candidate requests a promise. Without a ballot it only checks whether it would get one.
+struct VoteRequest {
+  Ballot ballot;
+  uint64_t ring_digest = 0;
+};
+struct Vote {
+  object::NodeId voter{};  // not sent
+  bool is_granted = false;
+  storage::Standing standing;
+  bool has_tail = false;
+  std::string tail;  // only with a promise
+};
+
+// A node that has recorded the receiver's tail requests access to those keys. The response is one
+// byte, which is 1 if access is granted and the receiver has every committed change of `slots`.
+struct ShareRequest {
+  Ballot ballot;
+  object::SlotSet slots;
+  std::vector<object::NodeId> sources;  // The receiver first pulls the slots from these.
+};
+
+// The winner of an election tells a voter to install its term. It repeats that as the term
+// advances.
+struct InstallRequest {
+  enum class Stage : uint8_t {
+    proposed,     // No majority is known to have installed it yet.
+    established,  // The coordinator serves.
+    complete,     // In addition, the coordinator has caught up in all slots.
+  };
+  storage::Term term;
+  Stage stage = Stage::proposed;
+  uint64_t committed = 0;  // the last committed turn, unless the term is only proposed
+  std::string tail;        // the adopted tail, while the term is only proposed
+};
+// The response is one byte.
+enum class Installation : uint8_t { failed, installed, complete, superseded };
+
+using ElectionRequest = std::variant<VoteRequest, ShareRequest, InstallRequest>;
+
+std::string encode_election_request(const ElectionRequest& request);
+std::optional<ElectionRequest> decode_election_request(std::string_view body);
+std::string encode_vote(const Vote& vote);
+std::optional<Vote> decode_vote(const object::NodeId& voter, std::string_view body);
+
+// A request of PeerService::replicate_turn is this header, followed by a ChangeMessage.
+struct TurnHeader {
+  // The term's last committed turn. It comes first, so that it can be updated for a retry.
+  uint64_t committed = 0;
+  Ballot ballot;
+  uint64_t turn = 0, previous = 0;  // this turn, and the term's turn before it
+  // The turn's keys, if the receiver's copy does not make a majority yet.
+  std::optional<std::string_view> keys;
+
+  void encode(std::string& out) const;
+  static TurnHeader decode(object::ByteReader& in);
+  static void set_committed(std::string& message, uint64_t committed);
+};
+
+}  // namespace quorate::coordinator

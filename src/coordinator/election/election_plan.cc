@@ -1,0 +1,151 @@
+#include "coordinator/election/election_plan.h"
+
+#include <algorithm>
+#include <functional>
+#include <iterator>
+#include <utility>
+
+#include "quorate/runtime/mutants.h"
+
+namespace quorate::coordinator {
+namespace {
+
+using object::NodeId;
+using runtime::Mutant;
+using Votes = std::vector<const Vote*>;
+
+bool is_among(std::span<const NodeId> nodes, const NodeId& node) {
+  return std::ranges::find(nodes, node) != nodes.end();
+}
+
+// Whether the complete voter has every committed change that the other one's tail hides.
+bool can_replace(const Vote& complete, const Vote& polluted) {
+  const Ballot& term = polluted.standing.tail_term;
+  return complete.standing.complete > term ||
+         (complete.standing.complete == term && term.node == complete.voter);
+}
+
+class Planner {
+ public:
+  Planner(std::span<const Vote> votes, std::span<const NodeId> voters)
+      : own_(votes.front()), voters_(voters) {
+    for (const Vote& vote : votes) {
+      all_.push_back(&vote);
+      if (vote.standing.installed.ballot > last_.ballot) last_ = vote.standing.installed;
+      if (vote.has_tail && !vote.standing.torn)
+        latest_ = std::max(latest_, vote.standing.tail_term);
+    }
+    latest_ = std::max(latest_, last_.ballot);
+  }
+
+  runtime::Result<ElectionPlan> plan() {
+    // A tail that is not needed for the majority cannot have been committed without the others.
+    Votes without_tails{&own_};
+    std::ranges::copy_if(all_, std::back_inserter(without_tails),
+                         [this](const Vote* vote) { return vote != &own_ && !vote->has_tail; });
+    if (check(without_tails)) return plan_with(without_tails);
+    const runtime::Status enough = check(all_);
+    is_forced_ = !enough && all_.size() == voters_.size();
+    if (enough || is_forced_) return plan_with(all_);
+    return std::unexpected(enough.error());
+  }
+
+ private:
+  size_t majority() const {
+    return runtime::mutant(Mutant::no_majority) ? 1 : voters_.size() / 2 + 1;
+  }
+
+  // Whether the voter has changes that must be discarded.
+  bool is_polluted(const Vote& vote) const {
+    if (!vote.has_tail || is_forced_ || runtime::mutant(Mutant::old_tail_adopted)) return false;
+    return vote.standing.torn || vote.standing.tail_term < latest_ ||
+           runtime::mutant(Mutant::tail_never_adopted);
+  }
+
+  Votes usable_among(const Votes& votes) const {
+    Votes usable = votes;
+    std::erase_if(usable, [this](const Vote* vote) { return is_polluted(*vote); });
+    return usable;
+  }
+
+  static const Vote* most_complete(const Votes& votes) {
+    return *std::ranges::max_element(votes, {}, [](const Vote* vote) {
+      return std::pair(vote->standing.complete, vote->standing.complete.node == vote->voter);
+    });
+  }
+
+  // The last term's voters that have left since cannot be waited for.
+  bool has_majority_of_last_term(const Votes& votes) const {
+    const auto remain = std::ranges::count_if(last_.voters, std::bind_front(is_among, voters_));
+    const auto voted = std::ranges::count_if(
+        votes, [this](const Vote* vote) { return is_among(last_.voters, vote->voter); });
+    return voted >= std::min(remain, static_cast<ptrdiff_t>(last_.majority()));
+  }
+
+  runtime::Status check(const Votes& votes) const {
+    if (votes.size() < majority() ||
+        (!has_majority_of_last_term(votes) && !runtime::mutant(Mutant::no_majority))) {
+      return runtime::fail("no majority of the replicas votes for this node");
+    }
+    const Votes usable = usable_among(votes);
+    if (usable.empty() || most_complete(usable)->standing.complete < last_.base) {
+      return runtime::fail("no replica that has all keys can be reached");
+    }
+    const auto is_covered = [&](const Vote* vote) {
+      return !is_polluted(*vote) || can_replace(*most_complete(usable), *vote) ||
+             runtime::mutant(Mutant::tail_never_adopted);
+    };
+    if (usable.size() >= majority() || std::ranges::all_of(votes, is_covered)) return {};
+    return runtime::fail("a replica that may have the last committed changes cannot be reached");
+  }
+
+  // Whether every majority of the new voters has a copy of each change of the last term.
+  bool majorities_intersect() const {
+    const auto left = std::ranges::count_if(
+        last_.voters, [this](const NodeId& node) { return !is_among(voters_, node); });
+    return last_.ballot != Ballot() &&
+           last_.majority() + voters_.size() / 2 >= voters_.size() + static_cast<size_t>(left);
+  }
+
+  ElectionPlan plan_with(const Votes& votes) const {
+    ElectionPlan plan;
+    plan.is_forced = is_forced_ && std::ranges::any_of(votes, &Vote::has_tail);
+    if (majorities_intersect()) plan.base = last_.base;
+    const Votes usable = usable_among(votes);
+    for (const Vote* const vote : votes) {
+      if (vote != &own_) plan.urgent += vote->tail;
+    }
+    for (const Vote* const vote : usable) {
+      plan.adopted += vote->tail;
+      if (vote == &own_) continue;
+      plan.sources.push_back(vote->voter);
+      plan.copies_tail = plan.copies_tail || vote->has_tail;
+    }
+    std::ranges::sort(plan.sources);
+    const Vote& best = *most_complete(usable);
+    if (is_polluted(own_)) {
+      plan.discards_from = best.voter;
+      plan.source_is_complete = can_replace(best, own_);
+    }
+    if (own_.standing.complete < last_.base && &best != &own_) plan.pulls_all_from = best.voter;
+    plan.is_complete = latest_.node == own_.voter && own_.standing.complete == latest_ &&
+                       std::ranges::equal(last_.voters, voters_) && !is_polluted(own_);
+    return plan;
+  }
+
+  const Vote& own_;
+  const std::span<const NodeId> voters_;
+  Votes all_;
+  storage::Term last_;  // the latest term that a voter has installed
+  Ballot latest_;       // the latest term that a voter has installed or has a tail of
+  bool is_forced_ = false;
+};
+
+}  // namespace
+
+runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,
+                                            std::span<const object::NodeId> voters) {
+  return Planner(votes, voters).plan();
+}
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,39 @@
+// plan_election() decides from the votes what the winner of an election must adopt, discard and
+// fetch (docs/internals/elections.md, "An election"). Thread: any; it is a pure function.
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "quorate/runtime/error.h"
+
+#include "coordinator/election/election_messages.h"
+
+namespace quorate::coordinator {
+
+struct ElectionPlan {
+  std::optional<Ballot> base;  // of the new term, unless that is its own base
+  // The other voters whose data is committed or adopted, in ascending order.
+  std::vector<object::NodeId> sources;
+  std::string adopted;       // the keys of the adopted tails
+  bool copies_tail = false;  // Some of them are those of other voters.
+  // The tails of the other voters that are needed for the majority. The winner catches up in their
+  // slots before it installs the term, so that these voters can replace their keys at once.
+  std::string urgent;
+  // If the candidate's own tail is discarded, this is the source of its keys.
+  std::optional<object::NodeId> discards_from;
+  bool source_is_complete = false;  // That source has every committed change of those keys.
+  // A source from which the candidate must pull all slots, because no other may have the old data.
+  std::optional<object::NodeId> pulls_all_from;
+  bool is_complete = false;  // The candidate has every committed change already.
+  bool is_forced = false;    // All tails are merged, because no voter can replace them.
+};
+
+// `votes` are granted and begin with the candidate's own. `voters` are all replicas, in ascending
+// order. The error says which voter is missing.
+runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,
+                                            std::span<const object::NodeId> voters);
+
+}  // namespace quorate::coordinator

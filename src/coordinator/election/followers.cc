@@ -1,0 +1,101 @@
+#include "coordinator/election/followers.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace quorate::coordinator {
+namespace {
+
+using Stage = InstallRequest::Stage;
+
+constexpr uint64_t kInstallTimeoutUs = 5'000'000;
+constexpr uint64_t kInstallRetryUs = 20'000;
+constexpr uint64_t kCatchUpPollUs = 200'000;
+
+}  // namespace
+
+Followers::Followers(const ElectionParts& parts, std::shared_ptr<const TermLog> log,
+                     std::function<void()> on_change)
+    : parts_(parts), log_(std::move(log)), on_change_(std::move(on_change)) {
+  for (const object::NodeId& voter : log_->term().voters) {
+    if (voter != log_->term().ballot.node) followers_.push_back({voter});
+  }
+}
+
+bool Followers::has_majority() const {
+  const auto has_installed = [](const Follower& of) { return of.state != Installation::failed; };
+  return 1 + static_cast<size_t>(std::ranges::count_if(followers_, has_installed)) >=
+         log_->term().majority();
+}
+
+void Followers::doubt(const object::NodeId& voter) {
+  const auto at = std::ranges::find(followers_, voter, &Follower::id);
+  if (at != followers_.end()) at->is_in_doubt = true;
+}
+
+bool Followers::is_due(const Follower& follower) const {
+  if (follower.has_request) return false;
+  const bool lacks_commit = stage_ != Stage::proposed && log_->followers_have_tails() &&
+                            !log_->has_uncommitted() && follower.committed != log_->committed() &&
+                            follower.state != Installation::failed;
+  if (lacks_commit) return parts_.is_healthy(follower.id);
+  const bool has_work = follower.state == Installation::failed || follower.is_in_doubt ||
+                        (stage_ == Stage::complete && follower.state != Installation::complete);
+  return has_work && parts_.loop().clock().monotonic_us() >= follower.retry_at_us &&
+         parts_.is_healthy(follower.id);
+}
+
+void Followers::update() {
+  for (size_t i = 0; i < followers_.size(); ++i) {
+    if (is_due(followers_[i])) send(i);
+  }
+}
+
+// The response is handled in a task of its own, because a call may fail at once.
+void Followers::send(size_t index) {
+  Follower& follower = followers_[index];
+  follower.has_request = true;
+  follower.is_in_doubt = false;
+  InstallRequest request{log_->term(), stage_, log_->committed(), {}};
+  std::optional<uint64_t> committed;
+  if (stage_ == Stage::proposed) {
+    request.tail = parts_.tail.encoded();
+  } else {
+    committed = request.committed;
+  }
+  auto done = [weak = weak_from_this(), &loop = parts_.loop(), index,
+               committed](cluster::PeerCalls::Response response) {
+    auto result = Installation::failed;
+    if (response && response->size() == 1) result = static_cast<Installation>(response->front());
+    if (result > Installation::superseded) result = Installation::failed;
+    loop.post([weak, index, committed, result] {
+      if (const auto self = weak.lock()) self->on_response(index, committed, result);
+    });
+  };
+  parts_.repair.calls.call(follower.id, cluster::PeerService::election,
+                           encode_election_request(std::move(request)),
+                           cluster::CallTimeout::while_healthy(kInstallTimeoutUs), std::move(done));
+}
+
+void Followers::on_response(size_t index, std::optional<uint64_t> committed, Installation result) {
+  Follower& follower = followers_[index];
+  follower.has_request = false;
+  if (result == Installation::superseded) {
+    is_superseded_ = true;
+    return on_change_();
+  }
+  const bool is_installed = result != Installation::failed;
+  const bool is_catching_up = result == Installation::installed && stage_ == Stage::complete;
+  follower.state = result;
+  follower.retry_at_us =
+      parts_.loop().clock().monotonic_us() + (is_catching_up ? kCatchUpPollUs : kInstallRetryUs);
+  if (is_installed) {
+    follower.committed = committed;
+    parts_.host.on_installed(follower.id);
+  } else {
+    retry_ = parts_.loop().start_timer(kInstallRetryUs, 0, [] {});  // The turn ends with update().
+  }
+  on_change_();
+}
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,61 @@
+// Followers has the other voters install the term that this node has won, and keeps doing so for
+// voters that return. It also tells them when they can catch up with this node, and which turns are
+// committed if no further turn does that.
+//
+// Ownership: a shared_ptr owns it, and responses are ignored once it is destroyed. Thread: the
+// shard's.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "coordinator/election/election_messages.h"
+#include "coordinator/election/election_parts.h"
+#include "coordinator/election/term_log.h"
+
+namespace quorate::coordinator {
+
+class Followers : public std::enable_shared_from_this<Followers> {
+ public:
+  // `on_change` is called when has_majority() or is_superseded() may have changed. It may destroy
+  // this object. REQUIRES: the parts outlive it.
+  Followers(const ElectionParts& parts, std::shared_ptr<const TermLog> log,
+            std::function<void()> on_change);
+
+  bool has_majority() const;
+  // Whether a voter has promised a higher ballot.
+  bool is_superseded() const { return is_superseded_; }
+  InstallRequest::Stage stage() const { return stage_; }
+  void set_stage(InstallRequest::Stage stage) { stage_ = stage; }
+  // The voter has refused a turn or has reconnected, so it may have lost track of the term.
+  void doubt(const object::NodeId& voter);
+  // Sends the requests that are due.
+  void update();
+
+ private:
+  struct Follower {
+    object::NodeId id{};
+    Installation state = Installation::failed;
+    bool is_in_doubt = false;
+    bool has_request = false;
+    std::optional<uint64_t> committed = {};  // as it was last told
+    uint64_t retry_at_us = 0;
+  };
+
+  bool is_due(const Follower& follower) const;
+  void send(size_t index);
+  void on_response(size_t index, std::optional<uint64_t> committed, Installation result);
+
+  const ElectionParts& parts_;
+  const std::shared_ptr<const TermLog> log_;
+  const std::function<void()> on_change_;
+  std::vector<Follower> followers_;
+  InstallRequest::Stage stage_ = InstallRequest::Stage::proposed;
+  bool is_superseded_ = false;
+  std::unique_ptr<runtime::Timer> retry_;
+};
+
+}  // namespace quorate::coordinator

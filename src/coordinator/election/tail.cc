@@ -1,0 +1,182 @@
+#include "coordinator/election/tail.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "quorate/object/codec.h"
+#include "quorate/runtime/assert.h"
+#include "quorate/runtime/mutants.h"
+
+namespace quorate::coordinator {
+namespace {
+
+constexpr uint8_t kLooseFlag = 1, kFlushFlag = 2;
+
+object::Key key_of(const object::Change& change) {
+  return {object::is_flush(change.kind) ? std::string_view() : change.key, 0, change.slot,
+          change.db};
+}
+
+}  // namespace
+
+bool TailKeys::add(std::string_view encoded, const storage::StoreShape& shape) {
+  for (object::ByteReader in(encoded); !in.finished();) {
+    const uint8_t flags = in.byte();
+    const uint64_t slot_number = in.varint();
+    const uint64_t db = in.varint();
+    const std::string_view name = in.sized();
+    if (!in.ok() || slot_number >= object::kSlots || db >= shape.databases) return false;
+    const auto slot = static_cast<uint16_t>(slot_number);
+    const bool is_flush = (flags & kFlushFlag) != 0, is_loose = (flags & kLooseFlag) != 0;
+    if (!shape.owns(slot)) return false;
+    if (!is_flush && object::key_slot(name, static_cast<uint16_t>(db)) != slot) return false;
+    (is_loose ? loose_slots : slots).add(slot);
+    if (!is_flush) {
+      (is_loose ? loose : strict).emplace(db, name);
+    } else if (!is_loose) {
+      flushed.add(slot);
+    }
+  }
+  return true;
+}
+
+bool TailKeys::is_strict(uint16_t slot, const Name& name) const {
+  return flushed.contains(slot) ? !loose_slots.contains(slot)
+                                : strict.contains(name) && !loose.contains(name);
+}
+
+// Keys of a database that is no longer configured end the decoding, but recovery refuses those.
+const TailKeys& Tail::keys() const {
+  if (std::exchange(decoded_version_, state_.tail_version()) == state_.tail_version()) return keys_;
+  keys_ = {};
+  for (const storage::ElectionState::Turn& turn : state_.tail()) (void)keys_.add(turn.keys, shape_);
+  return keys_;
+}
+
+std::string Tail::encoded() const {
+  std::string all;
+  for (const storage::ElectionState::Turn& turn : state_.tail()) all += turn.keys;
+  return all;
+}
+
+std::string_view Tail::encoded(uint64_t turn) const {
+  if (empty() || state_.tail().back().number != turn) return {};
+  return state_.tail().back().keys;
+}
+
+bool Tail::has_strict_change(const object::Key& key) const {
+  if (empty() || !keys().slots.contains(key.slot)) return false;
+  return key.name.empty() || keys().is_strict(key.slot, {key.db, std::string(key.name)});
+}
+
+bool Tail::is_stale(const object::Key& key) const { return !is_live_ && has_strict_change(key); }
+
+void Tail::label(const storage::Ballot& term, bool torn) {
+  storage::Standing standing = state_.standing();
+  standing.tail_term = term;
+  standing.torn = torn;
+  state_.save(standing);
+}
+
+// ---- a live tail
+
+void Tail::follow(const storage::Ballot& term) {
+  const storage::Standing& standing = state_.standing();
+  if (standing.tail_term != term || standing.torn) {
+    QUORATE_ASSERT(empty());
+    label(term, false);
+  }
+  is_live_ = true;
+  shared_with_.clear();
+}
+
+void Tail::add(uint64_t turn, const object::Change& change, Durability durability) {
+  if (runtime::mutant(runtime::Mutant::tail_not_recorded)) return;
+  std::array<char, 1 + 3 * object::PlaceWriter::kVarintBytesMax> bytes{};
+  object::PlaceWriter out(bytes.data());
+  out.byte((durability == Durability::loose ? kLooseFlag : 0) |
+           (object::is_flush(change.kind) ? kFlushFlag : 0));
+  out.varint(change.slot);
+  out.varint(change.db);
+  out.varint(change.key.size());
+  const std::string_view head(bytes.data(), out.end());
+  std::string& keys = state_.extend_tail(turn);
+  // A command often changes many elements of one key.
+  const size_t key_bytes = head.size() + change.key.size();
+  if (std::exchange(last_key_bytes_, key_bytes) == key_bytes && keys.size() >= key_bytes &&
+      keys.ends_with(change.key) && keys.compare(keys.size() - key_bytes, head.size(), head) == 0) {
+    return;
+  }
+  keys += head;
+  keys += change.key;
+}
+
+void Tail::add(uint64_t turn, std::string_view keys) {
+  state_.extend_tail(turn) += keys;
+  last_key_bytes_ = 0;
+}
+
+void Tail::commit(const storage::Ballot& term, uint64_t turn) {
+  const storage::Standing& standing = state_.standing();
+  if (standing.tail_term != term || standing.torn) return;
+  state_.retire(turn);
+  while (!waiters_.empty() && waiters_.front().turn <= turn) {
+    Shareable done = std::move(waiters_.front().done);
+    waiters_.pop_front();
+    done(true);
+  }
+}
+
+void Tail::freeze() {
+  is_live_ = allows_repairs_ = false;
+  shared_with_.clear();
+  for (Waiter& waiter : std::exchange(waiters_, {})) waiter.done(false);
+}
+
+// ---- a frozen tail
+
+// The keys may have committed changes of any term that this replica has taken part in.
+void Tail::tear(std::string_view keys) {
+  QUORATE_ASSERT(!is_live_);
+  allows_repairs_ = false;
+  label(std::max(state_.standing().tail_term, state_.standing().installed.ballot), true);
+  if (!keys.empty() && !encoded().ends_with(keys)) add(0, keys);
+}
+
+void Tail::resolve(const storage::Ballot& term, std::string keys) {
+  QUORATE_ASSERT(!is_live_);
+  allows_repairs_ = false;
+  if (!empty()) ++resolutions_;
+  label(term, false);
+  state_.set_tail(std::move(keys));
+}
+
+// ---- changes and requests of other nodes
+
+void Tail::protect(const object::Change& change) {
+  if (empty() || !keys().slots.contains(change.slot)) return;
+  const bool is_flushed = keys().flushed.contains(change.slot);
+  if (is_flushed ? keys().loose_slots.contains(change.slot) : !has_strict_change(key_of(change))) {
+    return;
+  }
+  if (!object::is_flush(change.kind)) return add(0, change, Durability::loose);
+  // A replaced key would bring back versions that the flush covers.
+  const std::set<TailKeys::Name> strict = keys().strict;
+  for (const auto& [db, name] : strict) {
+    if (db != change.db || object::key_slot(name, db) != change.slot) continue;
+    protect({.slot = change.slot, .db = db, .key = name});
+  }
+}
+
+bool Tail::refuses_repair(const object::Change& change) const {
+  return !allows_repairs_ && is_stale(key_of(change));
+}
+
+void Tail::when_shareable(const object::NodeId& to, const object::Key& key, Shareable done) {
+  if (!has_strict_change(key) || runtime::mutant(runtime::Mutant::tail_shared)) return done(true);
+  if (!is_live_) return done(std::ranges::find(shared_with_, to) != shared_with_.end());
+  waiters_.push_back({state_.tail().back().number, std::move(done)});
+}
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,121 @@
+// Tail tracks the keys that have changes which are not known to be committed, and keeps those
+// changes from spreading (docs/internals/elections.md, "Tails").
+//
+// Invariant: every strict change outside the tail is committed. Anti-entropy and read repair may
+// therefore merge whatever a replica sends them, provided that it sends no key of its tail.
+//
+// The tail is *live* while its term goes on, so that its turns commit soon. Otherwise it is
+// *frozen*, and an election adopts or discards it. A key with a loose change is never discarded.
+//
+//   keys = (flags u8, slot, database, name sized) …
+//
+// Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "quorate/object/change.h"
+#include "quorate/object/key.h"
+#include "quorate/object/slot_set.h"
+#include "quorate/storage/store/election_state.h"
+
+namespace quorate::coordinator {
+
+// A strict change needs a majority, and is discarded if it does not commit. A loose change may be
+// acknowledged without one, and always merges.
+enum class Durability : uint8_t { strict, loose };
+
+// The decoded keys of a tail.
+struct TailKeys {
+  using Name = std::pair<uint16_t, std::string>;  // with its database
+
+  // Adds encoded keys. Returns false if they are malformed, or not all of this shard.
+  [[nodiscard]] bool add(std::string_view encoded, const storage::StoreShape& shape);
+  // Whether the key would be discarded.
+  bool is_strict(uint16_t slot, const Name& name) const;
+
+  std::set<Name> strict, loose;
+  object::SlotSet slots, loose_slots;  // with strict changes, and with loose ones
+  object::SlotSet flushed;             // with a strict flush
+};
+
+class Tail {
+ public:
+  // Receives whether the data may leave this node.
+  using Shareable = std::move_only_function<void(bool)>;
+
+  // The tail begins frozen. REQUIRES: the state outlives it.
+  Tail(storage::ElectionState& state, const storage::StoreShape& shape)
+      : state_(state), shape_(shape) {}
+
+  bool empty() const { return state_.tail().empty(); }
+  const TailKeys& keys() const;
+  std::string encoded() const;
+  // Returns the keys of the last turn, if it has this number.
+  std::string_view encoded(uint64_t turn) const;
+  // Whether the key has a strict change that can no longer commit in its term.
+  bool is_stale(const object::Key& key) const;
+  bool is_frozen() const { return !is_live_; }
+  // The number of times that a frozen tail has ended.
+  uint64_t resolutions() const { return resolutions_; }
+
+  // ---- a live tail
+  // Makes the tail live, as that of the term. REQUIRES: it is empty, or of that term and not torn.
+  void follow(const storage::Ballot& term);
+  void add(uint64_t turn, const object::Change& change, Durability durability);
+  void add(uint64_t turn, std::string_view keys);
+  // The turns of the term up to this one are committed.
+  void commit(const storage::Ballot& term, uint64_t turn);
+  void freeze();
+
+  // ---- a frozen tail
+  // Adds keys that are about to be copied, and marks all keys as torn.
+  void tear(std::string_view keys);
+  // Makes `keys` the whole tail, as turn 0 of the term.
+  void resolve(const storage::Ballot& term, std::string keys);
+  // Lets the node fetch the tail's keys, until the next freeze() or follow(). REQUIRES: that node
+  // has added them to its own tail.
+  void share_with(const object::NodeId& node) { shared_with_.push_back(node); }
+  // Lets repairs reach the keys again, until the next freeze() or tear().
+  void allow_repairs() { allows_repairs_ = true; }
+
+  // ---- changes and requests of other nodes
+  // Exempts the key of a loose change from being discarded.
+  void protect(const object::Change& change);
+  // Whether a repair must not be merged, because its key may be replaced afterwards.
+  bool refuses_repair(const object::Change& change) const;
+  // Calls `done`, perhaps at once, when the present state of the key has committed or cannot be
+  // sent to the node. A key without a name stands for all keys of its slot.
+  void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done);
+
+ private:
+  struct Waiter {
+    uint64_t turn = 0;
+    Shareable done;
+  };
+
+  bool has_strict_change(const object::Key& key) const;
+  void label(const storage::Ballot& term, bool torn);
+
+  storage::ElectionState& state_;
+  const storage::StoreShape shape_;
+  bool is_live_ = false;
+  bool allows_repairs_ = false;
+  std::vector<object::NodeId> shared_with_;
+  std::deque<Waiter> waiters_;  // only while the tail is live
+  uint64_t resolutions_ = 0;
+  size_t last_key_bytes_ = 0;  // the size of the key that add() has encoded last
+  mutable TailKeys keys_;
+  mutable std::optional<uint64_t> decoded_version_;  // the version of the tail in keys_
+};
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,68 @@
+// Voter is a replica's side of elections (docs/internals/elections.md). It promises ballots,
+// installs terms, and decides which turns the replica accepts. It corresponds to an acceptor in
+// Paxos, or to a follower in Raft.
+//
+// Invariants:
+// - The promised ballot only grows, and a promise is synced before the candidate learns of it.
+// - A turn is accepted only under the promised ballot, after all uncommitted turns before it, and
+//   while the tail has nothing of another term. A turn that has committed needs no ballot.
+//
+// Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <vector>
+
+#include "quorate/cluster/peer_calls.h"
+#include "quorate/runtime/async.h"
+
+#include "coordinator/election/election_messages.h"
+#include "coordinator/election/election_parts.h"
+#include "coordinator/election/tail_repair.h"
+
+namespace quorate::coordinator {
+
+class Voter {
+ public:
+  enum class Acceptance : uint8_t { accepted, not_yet, superseded };
+
+  // `on_promise` is called after the promised ballot has grown. REQUIRES: the parts and `repair`
+  // outlive it.
+  Voter(const ElectionParts& parts, TailRepair& repair, std::function<void()> on_promise);
+
+  // Returns the vote for this node or another one. If the request has a ballot and the vote is
+  // granted, the caller must sync the journal before anyone relies on it.
+  Vote vote(const object::NodeId& candidate, const VoteRequest& request);
+  void install(const object::NodeId& from, InstallRequest request, cluster::PeerCalls::Reply reply);
+  // REQUIRES: an accepted turn is applied at once.
+  Acceptance accept(const TurnHeader& header);
+  // Ends the promise, unless it was given to `node`.
+  void renounce_except(const object::NodeId& node);
+  // Ends the installation of a term and the catch-up that follows it.
+  void stop();
+
+ private:
+  const storage::Standing& standing() const { return parts_.state.standing(); }
+  void promise(const Ballot& ballot);
+  bool has_foreign_tail() const;
+  void note_committed(uint64_t turn);
+  runtime::Async<runtime::Status> run_installation(InstallRequest request, bool discards);
+  void finish_installation(const InstallRequest& request);
+  runtime::Async<runtime::Status> catch_up(Ballot term);
+  void respond_to_installation(Installation result);
+
+  const ElectionParts& parts_;
+  TailRepair& repair_;
+  const std::function<void()> on_promise_;
+  // No promise is given before this, because the previous incarnation may have granted a lease.
+  uint64_t leases_end_us_;
+  // This replica has all turns of the promised term up to this one, or they are committed.
+  uint64_t position_ = 0;
+  std::optional<uint64_t> committed_;  // the last turn of that term that is known to be committed
+  runtime::Async<runtime::Status> installation_, catch_up_;
+  std::vector<cluster::PeerCalls::Reply> waiting_;  // for the end of the installation
+};
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,106 @@
+#include "coordinator/replication/change_receiver.h"
+
+#include <functional>
+#include <string>
+#include <utility>
+
+#include "coordinator/election/elections.h"
+
+namespace quorate::coordinator {
+namespace {
+
+using Applied = ChangeIntake::Applied;
+using Verdict = Replicator::Verdict;
+
+void send_verdict(const cluster::PeerCalls::Reply& reply, Verdict verdict) {
+  const char byte = static_cast<char>(verdict);
+  reply({&byte, 1});
+}
+
+}  // namespace
+
+ChangeReceiver::ChangeReceiver(Replicator& replicator)
+    : replicator_(replicator),
+      intake_(replicator.parts_.coordinator, replicator.parts_.directory,
+              replicator.parts_.promises, std::bind_front(&ChangeReceiver::applied, this)) {
+  intake_.set_admit([this](const object::Change& change, uint64_t, const ChangeSender& from) {
+    return admit(change, from);
+  });
+  cluster::PeerCalls& calls = replicator.parts_.calls;
+  calls.serve(cluster::PeerService::replicate, std::bind_front(&ChangeReceiver::serve, this));
+  calls.serve(cluster::PeerService::replicate_turn,
+              std::bind_front(&ChangeReceiver::serve_turn, this));
+}
+
+void ChangeReceiver::serve(const object::NodeId& from, std::string_view body,
+                           cluster::PeerCalls::Reply reply) {
+  auto message = decode_message(body);
+  if (!message) return send_verdict(reply, Verdict::malformed);
+  if (replicator_.leases_ != nullptr) replicator_.leases_->received(from, message->stamp);
+  const ChangeSender sender{from, !message->is_copy, message->stamp};
+  const std::string_view batch = message->batch;
+  intake_.apply_batch(sender, batch, responder(from, *std::move(message), reply));
+}
+
+void ChangeReceiver::serve_turn(const object::NodeId& from, std::string_view body,
+                                cluster::PeerCalls::Reply reply) {
+  object::ByteReader in(body);
+  TurnHeader header = TurnHeader::decode(in);
+  auto message = in.ok() ? decode_message(in.raw(in.remaining())) : std::nullopt;
+  if (!message || header.ballot.node != from || replicator_.elections_ == nullptr) {
+    return send_verdict(reply, Verdict::malformed);
+  }
+  if (replicator_.leases_ != nullptr) replicator_.leases_->received(from, message->stamp);
+  // The ballot is checked only when the keys are in memory, since it may be superseded meanwhile.
+  auto accept = [this, reply, header, keys = std::string(header.keys.value_or(""))]() mutable {
+    if (header.keys) header.keys = keys;
+    const Voter::Acceptance acceptance = replicator_.elections_->voter().accept(header);
+    if (acceptance == Voter::Acceptance::accepted) return true;
+    send_verdict(
+        reply, acceptance == Voter::Acceptance::superseded ? Verdict::superseded : Verdict::later);
+    return false;
+  };
+  const ChangeSender sender{from, true, message->stamp, true};
+  const std::string_view batch = message->batch;
+  intake_.apply_whole(sender, batch, std::move(accept),
+                      responder(from, *std::move(message), reply));
+}
+
+ChangeIntake::Done ChangeReceiver::responder(const object::NodeId& from, ChangeMessage message,
+                                             cluster::PeerCalls::Reply reply) {
+  return [this, from, reply, message = std::move(message)](Applied applied) {
+    if (applied == Applied::malformed) return send_verdict(reply, Verdict::malformed);
+    if (applied == Applied::later) return send_verdict(reply, Verdict::later);
+    // The promise is checked only now, because the slot may have been promised to another node
+    // while a key was being loaded.
+    const Promises* const promises = replicator_.parts_.promises;
+    const bool kept =
+        message.promise == 0 ||
+        (promises != nullptr && promises->kept(from, message.promise, message.relied));
+    const Verdict verdict = !kept                   ? Verdict::unpromised
+                            : message.has_responses ? Verdict::unanswered
+                                                    : Verdict::applied;
+    if (replicator_.leases_ == nullptr) return send_verdict(reply, verdict);
+    // A read repair may return a change of this node that has not committed.
+    const uint64_t turn = message.is_copy ? 0 : replicator_.tracker_.last_turn();
+    replicator_.leases_->after_holders(turn, [reply, verdict] { send_verdict(reply, verdict); });
+  };
+}
+
+bool ChangeReceiver::admit(const object::Change& change, const ChangeSender& from) {
+  Elections* const elections = replicator_.elections_;
+  return from.is_elected || elections == nullptr || elections->tail().empty() ||
+         elections->admit(change, from.node, from.repairs);
+}
+
+void ChangeReceiver::applied(const object::Change& change, uint64_t key_hash,
+                             const ChangeSender& from, bool is_new) {
+  Replicator& of = replicator_;
+  ++of.statistics_.changes_applied;
+  of.recent_.add(change, key_hash);
+  if (of.parts_.promises != nullptr && !from.is_elected) of.parts_.promises->applied(change, from);
+  if (of.leases_ != nullptr) of.leases_->applied(change, key_hash, from, is_new);
+  if (of.regions_ != nullptr && is_new) of.regions_->merged(change.slot);
+}
+
+}  // namespace quorate::coordinator

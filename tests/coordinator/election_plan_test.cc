@@ -1,0 +1,79 @@
+#include "coordinator/election/election_plan.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <string>
+#include <vector>
+
+namespace quorate::coordinator {
+namespace {
+
+using testing::ElementsAre;
+using testing::HasSubstr;
+
+class ElectionPlanTest : public testing::Test {
+ protected:
+  // The vote of a replica that has installed the term and has caught up in it.
+  Vote vote_of(const object::NodeId& voter, const Ballot& term, const std::string& tail = {}) {
+    return {voter, true, {term, {term, first_, voters_}, term, term, false}, !tail.empty(), tail};
+  }
+  ElectionPlan plan(const std::vector<Vote>& votes) {
+    return plan_election(votes, voters_).value();
+  }
+  std::string refusal(const std::vector<Vote>& votes) {
+    const auto planned = plan_election(votes, voters_);
+    return planned ? "" : planned.error().message;
+  }
+
+  const object::NodeId a_{1}, b_{2}, c_{3};
+  const std::vector<object::NodeId> voters_{a_, b_, c_};
+  const Ballot first_{1, a_}, second_{2, b_};
+};
+
+TEST_F(ElectionPlanTest, NeedsAMajority) {
+  EXPECT_THAT(refusal({vote_of(b_, first_)}), HasSubstr("no majority"));
+  EXPECT_THAT(plan({vote_of(b_, first_), vote_of(c_, first_)}).sources, ElementsAre(c_));
+}
+
+TEST_F(ElectionPlanTest, AdoptsATailOfTheLatestTermIfItsVoterIsNeeded) {
+  const ElectionPlan planned = plan({vote_of(b_, first_), vote_of(a_, first_, "keys")});
+  EXPECT_EQ(planned.adopted, "keys");
+  EXPECT_TRUE(planned.copies_tail);
+}
+
+TEST_F(ElectionPlanTest, LeavesOutATailIfTheOtherVotersAreAMajority) {
+  const ElectionPlan planned =
+      plan({vote_of(b_, first_), vote_of(a_, first_, "keys"), vote_of(c_, first_)});
+  EXPECT_EQ(planned.adopted, "");
+  EXPECT_THAT(planned.sources, ElementsAre(c_));
+}
+
+TEST_F(ElectionPlanTest, DiscardsTheCandidatesTailOfAnEarlierTerm) {
+  const ElectionPlan planned = plan({vote_of(a_, first_, "keys"), vote_of(c_, second_)});
+  EXPECT_EQ(planned.adopted, "");
+  EXPECT_EQ(planned.discards_from, c_);
+  EXPECT_TRUE(planned.source_is_complete);
+}
+
+TEST_F(ElectionPlanTest, WaitsIfATailMayHideCommittedChangesThatTheOtherVoterLacks) {
+  Vote behind = vote_of(c_, second_);
+  behind.standing.complete = first_;
+  EXPECT_THAT(refusal({vote_of(a_, first_, "keys"), behind}), HasSubstr("last committed changes"));
+  EXPECT_EQ(refusal({vote_of(a_, first_, "keys"), behind, vote_of(b_, second_)}), "");
+}
+
+TEST_F(ElectionPlanTest, NeverAdoptsATornTail) {
+  Vote torn = vote_of(c_, first_, "keys");
+  torn.standing.torn = true;
+  const ElectionPlan planned = plan({vote_of(a_, first_), torn});
+  EXPECT_EQ(planned.adopted, "");
+  EXPECT_TRUE(planned.sources.empty());
+}
+
+TEST_F(ElectionPlanTest, NeedsNoCatchUpIfTheLastCoordinatorWinsAgain) {
+  EXPECT_TRUE(plan({vote_of(a_, first_, "keys"), vote_of(b_, first_)}).is_complete);
+  EXPECT_FALSE(plan({vote_of(b_, first_), vote_of(a_, first_)}).is_complete);
+}
+
+}  // namespace
+}  // namespace quorate::coordinator

@@ -1,0 +1,50 @@
+// The input is decoded as each message of an election, and as the keys of a tail. Nothing may
+// crash, and a message that decodes must be the same after it is encoded and decoded again.
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "coordinator/election/election_messages.h"
+#include "coordinator/election/election_plan.h"
+#include "coordinator/election/tail.h"
+#include "fuzz/require.h"
+
+namespace election_messages_fuzzer {
+
+namespace object = quorate::object;
+namespace redis = quorate::redis;
+using quorate::coordinator::decode_election_request;
+using quorate::coordinator::decode_vote;
+using quorate::coordinator::TailKeys;
+using quorate::coordinator::TurnHeader;
+using quorate::coordinator::Vote;
+
+int test_one_input(const uint8_t* data, size_t size) {
+  const std::string_view input(reinterpret_cast<const char*>(data), size);
+  if (const auto request = decode_election_request(input)) {
+    const std::string encoded = encode_election_request(*request);
+    const auto again = decode_election_request(encoded);
+    redis::require(again && encode_election_request(*again) == encoded);
+  }
+  const std::vector<object::NodeId> voters{{1}, {2}, {3}};
+  if (const auto vote = decode_vote(voters[1], input)) {
+    const auto again = decode_vote(voters[1], encode_vote(*vote));
+    redis::require(again && again->standing == vote->standing && again->tail == vote->tail);
+    const std::vector<Vote> votes{{voters[0], true, {}, false, {}}, *vote};
+    const auto plan = plan_election(votes, voters);
+    redis::require(!plan || !vote->standing.torn || !vote->has_tail || plan->adopted.empty());
+  }
+  object::ByteReader in(input);
+  const TurnHeader header = TurnHeader::decode(in);
+  TailKeys keys;
+  if (in.ok() && keys.add(header.keys.value_or(""), {.shards = 1, .databases = 16})) {
+    for (const auto& [db, name] : keys.strict) {
+      redis::require(keys.slots.contains(object::key_slot(name, db)));
+    }
+  }
+  return 0;
+}
+
+}  // namespace election_messages_fuzzer

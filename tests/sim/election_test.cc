@@ -1,0 +1,216 @@
+// An election adopts or discards the last writes of a coordinator, whatever they have changed.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <string>
+#include <vector>
+
+#include "redis/reply_text.h"
+#include "sim/cluster_setup_fixture.h"
+#include "sim/sim_client.h"
+
+namespace quorate::sim {
+namespace {
+
+using redis::bulk;
+using redis::integer;
+using redis::kOk;
+using redis::Words;
+using testing::Each;
+using testing::HasSubstr;
+using testing::Not;
+using testing::StartsWith;
+
+// Node 0 coordinates whenever it can, and node 1 takes over from it.
+class Election : public ClusterSetupFixture {
+ protected:
+  void start() {
+    cluster_.set_up({MembershipKind::gossip, 1, cluster::Coordinators::single});
+    cluster_.set_weights({3, 2, 1});
+    cluster_.start();
+    cluster_.world().run_for(4 * kSecond);
+  }
+  void write(unsigned node, const std::vector<Words>& requests) {
+    EXPECT_THAT(SimClient(cluster_, node).pipeline(requests), Each(Not(StartsWith("-"))));
+  }
+  // Node 0 runs the requests, and crashes. Only the `reached` node gets their changes.
+  void crash_during(const std::vector<Words>& requests, unsigned reached = 0) {
+    SimClient client(cluster_, 0);
+    for (const unsigned other : {1U, 2U}) {
+      other == reached ? cluster_.block(other, 0) : cluster_.block(0, other);
+    }
+    client.send(requests);
+    cluster_.world().run_for(100 * kMs);
+    cluster_.crash(0);
+    for (const unsigned other : {1U, 2U}) {
+      cluster_.cut(0, other);
+      cluster_.unblock(0, other);
+      cluster_.unblock(other, 0);
+    }
+    cluster_.world().run_for(3 * kSecond);
+  }
+  void restart(unsigned node) {
+    cluster_.start(node);
+    cluster_.world().run_for(6 * kSecond);
+  }
+  // Returns the replies that the node gives from its own replica.
+  SimClient::Replies read_at(unsigned node, const std::vector<Words>& requests) {
+    SimClient client(cluster_, node);
+    EXPECT_EQ(client.run({"DYN.QUORUM", "R", "1"}), kOk);
+    return client.pipeline(requests);
+  }
+  void expect_everywhere(const std::vector<Words>& requests, const SimClient::Replies& replies) {
+    for (unsigned node = 0; node < 3; ++node) EXPECT_EQ(read_at(node, requests), replies) << node;
+  }
+  uint64_t discarded_keys() { return cluster_.node(0).shards()[0].cluster->stats().discarded_keys; }
+
+  SimCluster cluster_{5, 3, {}, {.delay = {100, 500}}};
+};
+
+TEST_F(Election, DiscardsUnreplicatedChangesOfEveryTypeForGood) {
+  start();
+  write(0, {{"MSET", "string", "old", "counter", "5", "removed", "old", "expiring", "old"},
+            {"HSET", "hash", "a", "1", "b", "2"},
+            {"RPUSH", "list", "a", "b"},
+            {"SADD", "set", "a"},
+            {"ZADD", "zset", "1", "a"},
+            {"XADD", "stream", "1-1", "a", "1"},
+            {"JSON.SET", "json", "$", R"({"a":1})"}});
+  const std::vector<Words> reads{
+      {"GET", "string"},    {"GET", "counter"},          {"GET", "removed"},
+      {"TTL", "expiring"},  {"HMGET", "hash", "a", "b"}, {"LRANGE", "list", "0", "-1"},
+      {"SMEMBERS", "set"},  {"ZSCORE", "zset", "a"},     {"XLEN", "stream"},
+      {"JSON.GET", "json"}, {"EXISTS", "new"},           {"DBSIZE"}};
+  const SimClient::Replies before = read_at(0, reads);
+  crash_during({{"APPEND", "string", "er"},
+                {"INCR", "counter"},
+                {"DEL", "removed"},
+                {"EXPIRE", "expiring", "1000"},
+                {"HDEL", "hash", "a"},
+                {"HINCRBY", "hash", "b", "1"},
+                {"LMOVE", "list", "new", "LEFT", "LEFT"},
+                {"SADD", "set", "b"},
+                {"ZINCRBY", "zset", "1", "a"},
+                {"XADD", "stream", "2-1", "a", "1"},
+                {"JSON.SET", "json", "$.a", "2"}});
+  restart(0);
+  EXPECT_EQ(discarded_keys(), 11U);
+  expect_everywhere(reads, before);
+  cluster_.crash(0);
+  restart(0);
+  expect_everywhere(reads, before);
+  EXPECT_EQ(cluster_.run(0, {"INCR", "counter"}), integer(6));
+}
+
+TEST_F(Election, AdoptsAWriteThatOneReplicaHas) {
+  start();
+  crash_during({{"MSET", "a", "1", "b", "1"}}, 2);
+  EXPECT_EQ(cluster_.run(1, {"INCR", "a"}), integer(2));
+  restart(0);
+  expect_everywhere({{"GET", "a"}, {"GET", "b"}}, {bulk("2"), bulk("1")});
+}
+
+TEST_F(Election, DiscardsAFlush) {
+  start();
+  write(0, {{"MSET", "a", "1", "b", "1"}, {"EVAL", "return 1", "0"}});
+  crash_during({{"FLUSHALL"}, {"SET", "c", "1"}});
+  const std::vector<Words> reads{{"MGET", "a", "b", "c"}, {"DBSIZE"}};
+  const SimClient::Replies without_node = SimClient(cluster_, 1).pipeline(reads);
+  EXPECT_EQ(without_node.back(), integer(2));
+  restart(0);
+  expect_everywhere(reads, without_node);
+}
+
+TEST_F(Election, ReplacesOnlyWhatDiffersOfALargeKey) {
+  cluster_.options().store.large_collection_bytes = 2048;
+  start();
+  Words fill{"SADD", "large"};
+  for (int i = 0; i < 20'000; ++i) fill.push_back(key_of(i));
+  write(0, {fill});
+  cluster_.world().run_for(kSecond);
+  crash_during({{"SREM", "large", key_of(7)}, {"SADD", "large", "discarded"}});
+  write(1, {{"SREM", "large", key_of(8)}});
+  restart(0);
+  expect_everywhere(
+      {{"SCARD", "large"}, {"SMISMEMBER", "large", key_of(7), key_of(8), "discarded"}},
+      {integer(19'999), "*3\r\n:1\r\n:0\r\n:0\r\n"});
+  const uint64_t sent_bytes =
+      cluster_.node(1).shards()[0].cluster->range_source().statistics().bytes;
+  EXPECT_GT(sent_bytes, 0U);
+  EXPECT_LT(sent_bytes, 100'000U);
+}
+
+TEST_F(Election, UpdatesTheIndexOfADiscardedDocument) {
+  start();
+  write(0, {{"FT.CREATE", "i", "SCHEMA", "n", "NUMERIC"}, {"HSET", "a", "n", "1"}});
+  crash_during({{"HSET", "a", "n", "2"}, {"HSET", "b", "n", "2"}});
+  restart(0);
+  EXPECT_EQ(discarded_keys(), 2U);
+  EXPECT_EQ(cluster_.run(0, {"FT.SEARCH", "i", "@n:[2 2]", "NOCONTENT"}), "*1\r\n:0\r\n");
+  EXPECT_THAT(cluster_.run(0, {"FT.SEARCH", "i", "@n:[1 1]", "NOCONTENT"}), HasSubstr(bulk("a")));
+}
+
+TEST_F(Election, KeepsWritesThatNeededNoMajority) {
+  cluster_.set_conflict_rules({{"cart:", cluster::ConflictPolicy::sloppy}});
+  start();
+  crash_during({{"DYN.QUORUM", "W", "1"},
+                {"SADD", "loose", "a"},
+                {"DYN.QUORUM", "W", "2"},
+                {"SADD", "cart:1", "milk"}});
+  write(1, {{"SADD", "cart:1", "tea"}, {"SADD", "loose", "b"}});
+  restart(0);
+  expect_everywhere({{"SCARD", "cart:1"}, {"SCARD", "loose"}}, {integer(2), integer(2)});
+}
+
+TEST_F(Election, DiscardsAWriteWhileItsSuccessorIsDown) {
+  start();
+  write(0, {{"SET", "a", "1"}});
+  crash_during({{"INCRBY", "a", "100"}});
+  EXPECT_EQ(cluster_.run(1, {"INCR", "a"}), integer(2));
+  cluster_.world().run_for(2 * kSecond);
+  cluster_.crash(1);
+  restart(0);
+  EXPECT_EQ(cluster_.run(2, {"INCR", "a"}), integer(3));
+  restart(1);
+  expect_everywhere({{"GET", "a"}}, {bulk("3")});
+}
+
+TEST_F(Election, ShowsNoErrorThatResultsFromADiscardedWrite) {
+  start();
+  cluster_.part({0}, {1, 2});
+  EXPECT_THAT(
+      SimClient(cluster_, 0).pipeline({{"SET", "a", "x"}, {"LPUSH", "a", "1"}, {"LLEN", "a"}}),
+      Each(StartsWith("-UNCERTAIN")));
+  cluster_.heal();
+  cluster_.world().run_for(6 * kSecond);
+  EXPECT_EQ(cluster_.run(0, {"LPUSH", "a", "1"}), integer(1));
+}
+
+TEST_F(Election, LetsStrictWritesGenerateTheStreamIdsOfRedis) {
+  start();
+  EXPECT_THAT(cluster_.run(1, {"XADD", "strict", "*", "a", "1"}), testing::EndsWith("-0\r\n"));
+  EXPECT_THAT(SimClient(cluster_, 1)
+                  .pipeline({{"DYN.QUORUM", "W", "1"}, {"XADD", "loose", "*", "a", "1"}})
+                  .back(),
+              testing::ContainsRegex("-[0-9]{4}"));
+}
+
+TEST_F(Election, RemembersATailAcrossCheckpoints) {
+  cluster_.options().store.checkpoint_bytes_min = 1024;
+  start();
+  std::vector<Words> writes;
+  writes.reserve(200);
+  for (int i = 0; i < 200; ++i) writes.push_back({"SET", key_of(i), std::string(100, 'x')});
+  crash_during(writes);
+  // The node restarts twice before it can reach the others.
+  cluster_.part({0}, {1, 2});
+  restart(0);
+  cluster_.crash(0);
+  restart(0);
+  cluster_.heal();
+  cluster_.world().run_for(10 * kSecond);
+  EXPECT_EQ(discarded_keys(), 200U);
+  expect_everywhere({{"DBSIZE"}}, {integer(0)});
+}
+
+}  // namespace
+}  // namespace quorate::sim

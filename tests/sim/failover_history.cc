@@ -1,0 +1,378 @@
+#include "sim/failover_history.h"
+
+#include <algorithm>
+#include <array>
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+#include <map>
+#include <sstream>
+#include <utility>
+
+#include "history/linearizability.h"
+#include "redis/reply_text.h"
+#include "sim/cluster_history.h"
+#include "sim/fault_schedule.h"
+
+namespace quorate::sim {
+namespace {
+
+using redis::Words;
+
+constexpr unsigned kFailoverClients = 18, kLogsPerType = 2, kStrings = 6, kAccounts = 4, kJobs = 12;
+constexpr int kBalance = 100;
+constexpr size_t kElementBytes = 24;
+
+// The name of a log ends in the letter of its type, and a digit.
+struct LogType {
+  char letter;
+  const char* length;
+  const char* read_all;  // its arguments follow the key
+};
+constexpr std::array<LogType, 6> kLogTypes{{{'t', "STRLEN", "GET"},
+                                            {'l', "LLEN", "LRANGE 0 -1"},
+                                            {'h', "HLEN", "HVALS"},
+                                            {'s', "SCARD", "SMEMBERS"},
+                                            {'z', "ZCARD", "ZRANGE 0 -1"},
+                                            {'x', "XLEN", "XRANGE - +"}}};
+
+// Each element records its transaction and what that has read, so the reads of an uncertain
+// transaction are known if it has taken effect.
+constexpr const char* kAppendScript = R"(
+  local lengths = {t = 'strlen', l = 'llen', h = 'hlen', s = 'scard', z = 'zcard', x = 'xlen'}
+  local function length(key)
+    local type = key:sub(-2, -2)
+    return redis.call(lengths[type], key) / (type == 't' and 24 or 1)
+  end
+  local read = {length(KEYS[1]), length(KEYS[2])}
+  local element = string.format('<%10d %5d %5d>', ARGV[1], read[1], read[2])
+  for i = 1, tonumber(ARGV[2]) do
+    local key, type = KEYS[i], KEYS[i]:sub(-2, -2)
+    if type == 't' then redis.call('append', key, element)
+    elseif type == 'l' then redis.call('rpush', key, element)
+    elseif type == 'h' then redis.call('hset', key, read[i], element)
+    elseif type == 's' then redis.call('sadd', key, element)
+    elseif type == 'z' then redis.call('zadd', key, read[i], element)
+    else redis.call('xadd', key, '*', 'element', element) end
+  end
+  return read)";
+// An account is a counter, or a field of the hash `bank`.
+constexpr const char* kTransferScript = R"(
+  local amount = tonumber(ARGV[2])
+  local balance = amount > 0 and redis.call('get', KEYS[1]) or redis.call('hget', KEYS[2], ARGV[1])
+  if tonumber(balance) < math.abs(amount) then return 0 end
+  redis.call('decrby', KEYS[1], amount)
+  return redis.call('hincrby', KEYS[2], ARGV[1], amount))";
+constexpr const char* kJobScript = R"(
+  local job = redis.call('hkeys', KEYS[4])[1]
+  if job then redis.call('hdel', KEYS[4], job) redis.call('lpush', KEYS[1], job) end
+  job = redis.call('zpopmin', KEYS[3])[1]
+  if job then redis.call('hset', KEYS[4], job, 'done') end
+  job = redis.call('spop', KEYS[2])
+  if job then redis.call('zadd', KEYS[3], ARGV[1], job) end
+  job = redis.call('rpop', KEYS[1])
+  if job then redis.call('sadd', KEYS[2], job) end)";
+// Returns the sum of the accounts, whether one is overdrawn, and the number of jobs and of places.
+constexpr const char* kAuditScript = R"(
+  local tag, sum, overdrawn, jobs, places, seen = ARGV[1], 0, 0, 0, 0, {}
+  local balances = redis.call('hvals', KEYS[1])
+  for i = 0, tonumber(ARGV[2]) - 1 do table.insert(balances, redis.call('get', tag .. 'account' .. i)) end
+  for _, balance in ipairs(balances) do
+    sum = sum + balance
+    if tonumber(balance) < 0 then overdrawn = 1 end
+  end
+  for _, place in ipairs({redis.call('lrange', tag .. 'waiting', 0, -1),
+      redis.call('lrange', tag .. 'active', 0, -1), redis.call('smembers', tag .. 'checked'),
+      redis.call('zrange', tag .. 'delayed', 0, -1), redis.call('hkeys', tag .. 'results')}) do
+    for _, job in ipairs(place) do
+      places = places + 1
+      if not seen[job] then jobs = jobs + 1 end
+      seen[job] = true
+    end
+  end
+  return {sum, overdrawn, jobs, places})";
+
+Words audit_of(const std::string& tag) {
+  return {"EVAL", kAuditScript, "1", tag + "bank", tag, std::to_string(kAccounts)};
+}
+
+std::string log_key(const std::string& tag, size_t number) {
+  return fmt::format("{}log-{}{}", tag, kLogTypes.at(number / kLogsPerType).letter,
+                     number % kLogsPerType);
+}
+
+const LogType& log_type_of(const std::string& key) {
+  return *std::ranges::find(kLogTypes, key[key.size() - 2], &LogType::letter);
+}
+
+std::vector<size_t> integers_in(const std::string& reply) {
+  std::vector<size_t> numbers;
+  for (size_t at = reply.find(':'); at != std::string::npos; at = reply.find(':', at + 1)) {
+    numbers.push_back(std::stoul(reply.substr(at + 1)));
+  }
+  return numbers;
+}
+
+}  // namespace
+
+FailoverHistory::FailoverHistory(uint64_t seed, FailoverOptions options)
+    : options_(options),
+      random_(runtime::make_seeded_random(seed * 37 + 11)),
+      cluster_(seed, options.nodes, options.quorum, {{0, seed % 2 == 0 ? 2 * kMs : 15 * kMs}}),
+      tags_(options.has_tags ? std::vector<std::string>{"{a}", "{b}"}
+                             : std::vector<std::string>{""}) {
+  cluster_.set_up({MembershipKind::gossip, options.shards, cluster::Coordinators::single,
+                   !options.has_elections});
+  SimNode::Options& node = cluster_.options();
+  node.policy = below(2) == 0 ? storage::SyncPolicy::always : storage::SyncPolicy::everysec;
+  node.compress_in_some(seed);
+  if (below(2) == 0) node.store.large_collection_bytes = 2048;
+  if (below(2) == 0) node.store.checkpoint_bytes_min = 16 << 10;
+  if (below(3) == 0) node.replicator.unacknowledged_bytes_max = 32 << 10;
+  for (unsigned i = 0; i < cluster_.size(); ++i) {
+    if (below(2) == 0) cluster_.world().speed_up_clock(cluster_.node(i).number());
+  }
+}
+
+void FailoverHistory::fail(const std::string& violation) {
+  if (violation_.empty() && !violation.empty()) {
+    violation_ = fmt::format("at {} us: {}", now_us(), violation);
+  }
+}
+
+std::string FailoverHistory::run() {
+  cluster_.start();
+  if (testing::Test::HasFatalFailure()) return "the cluster has not started";
+  cluster_.world().run_for(3 * kSecond);
+  for (const std::string& tag : tags_) fill(tag);
+  for (unsigned i = 0; i < kFailoverClients; ++i) clients_.push_back({i % options_.nodes});
+  std::vector<FaultSchedule> schedules;
+  schedules.reserve(2);
+  for (uint64_t left = 1 + below(2); left > 0; --left) {
+    schedules.emplace_back(cluster_, *random_, tags_.front());
+  }
+  for (const uint64_t end_us = now_us() + options_.duration_us; now_us() < end_us;) {
+    cluster_.world().run_for(500);
+    for (Client& client : clients_) step(client);
+    for (FaultSchedule& schedule : schedules) schedule.step();
+    if (!violation_.empty()) return violation_;
+  }
+  for (FaultSchedule& schedule : schedules) schedule.finish();
+  for (Client& client : clients_) {
+    if (client.ended) end(client, {});
+  }
+  cluster_.world().run_for(12 * kSecond);
+  check_final_state();
+  return violation_;
+}
+
+uint64_t FailoverHistory::discarded_keys() {
+  uint64_t keys = 0;
+  for (unsigned node = 0; node < cluster_.size(); ++node) {
+    for (const SimNode::Shard& shard : cluster_.node(node).shards()) {
+      keys += shard.cluster->stats().discarded_keys;
+    }
+  }
+  return keys;
+}
+
+void FailoverHistory::fill(const std::string& tag) {
+  std::vector<Words> requests;
+  for (unsigned i = 0; i < kAccounts; ++i) {
+    requests.push_back({"SET", tag + "account" + std::to_string(i), std::to_string(kBalance)});
+    requests.push_back({"HSET", tag + "bank", std::to_string(i), std::to_string(kBalance)});
+  }
+  for (unsigned i = 0; i < kJobs; ++i) {
+    requests.push_back({"LPUSH", tag + "waiting", "job" + std::to_string(i)});
+  }
+  for (const std::string& reply : SimClient(cluster_, 0).pipeline(requests)) {
+    if (reply.starts_with('-')) fail("a healthy cluster replies " + reply);
+  }
+}
+
+// ---- clients
+
+void FailoverHistory::step(Client& client) {
+  SimNode& node = cluster_.node(client.node);
+  if (!node.running() || node.identity().epoch != client.epoch) {
+    if (client.ended) end(client, {});
+    client.connection.reset();
+    if (!node.running()) return;
+    client.epoch = node.identity().epoch;
+  }
+  if (!client.connection) client.connection.emplace(cluster_, client.node);
+  if (!client.ended) {
+    if (now_us() >= client.next_us) begin(client);
+  } else if (client.connection->has_all_replies()) {
+    end(client, client.connection->take_replies().back());
+  }
+}
+
+// The reply is empty if the connection has ended.
+void FailoverHistory::end(Client& client, const std::string& reply) {
+  client.next_us = now_us() + below(100 * kMs);
+  const Ended ended = std::exchange(client.ended, nullptr);
+  if (reply.empty() || reply.starts_with("-UNCERTAIN")) return ended(Outcome::uncertain, {});
+  if (!reply.starts_with('-')) {
+    ++acknowledged_;
+    return ended(Outcome::acknowledged, reply);
+  }
+  // A script's error may come after some of its writes.
+  const bool is_refusal = reply.starts_with("-TRYAGAIN") || reply.starts_with("-NOQUORUM");
+  if (!is_refusal) fail("a client gets " + reply);
+  ended(reply.contains("script:") ? Outcome::uncertain : Outcome::refused, {});
+}
+
+void FailoverHistory::begin(Client& client) {
+  const std::string& tag = tags_[below(tags_.size())];
+  SimClient& connection = client.connection.value();
+  client.ended = [](Outcome, const std::string&) {};
+  const uint64_t kind = below(16);
+  if (kind < 3) return append(client, tag);
+  if (kind < 7) return read_logs(client, tag);
+  if (kind < 11) return use_string(client, tag);
+  if (kind < 13) return move_job(client, tag);
+  if (kind < 15) {
+    const int amount = (below(2) == 0 ? 1 : -1) * static_cast<int>(1 + below(kBalance));
+    return connection.send(
+        {{"EVAL", kTransferScript, "2", tag + "account" + std::to_string(below(kAccounts)),
+          tag + "bank", std::to_string(below(kAccounts)), std::to_string(amount)}});
+  }
+  connection.send({audit_of(tag)});
+  client.ended = [this](Outcome outcome, const std::string& reply) {
+    if (outcome == Outcome::acknowledged) check_audit(reply);
+  };
+}
+
+void FailoverHistory::append(Client& client, const std::string& tag) {
+  constexpr size_t kLogs = kLogTypes.size() * kLogsPerType;
+  const size_t first = below(kLogs), id = transactions_.size();
+  const std::string one = log_key(tag, first);
+  const std::string other = log_key(tag, (first + 1 + below(kLogs - 1)) % kLogs);
+  history::Transaction& transaction = transactions_.emplace_back();
+  transaction.invoked = now_us();
+  transaction.reads = {{one}, {other}};
+  transaction.appends = {one, other};
+  transaction.appends.resize(1 + below(2));
+  client.connection.value().send({{"EVAL", kAppendScript, "2", one, other, std::to_string(id),
+                                   std::to_string(transaction.appends.size())}});
+  client.ended = [this, id](Outcome outcome, const std::string&) {
+    transactions_[id].outcome = outcome;
+    transactions_[id].returned = now_us();
+  };
+}
+
+void FailoverHistory::read_logs(Client& client, const std::string& tag) {
+  const size_t id = transactions_.size();
+  history::Transaction& transaction = transactions_.emplace_back();
+  transaction.invoked = now_us();
+  std::vector<Words> requests;
+  for (uint64_t left = below(4) == 0 ? 2 : 1; left > 0; --left) {
+    const std::string key = log_key(tag, below(kLogTypes.size() * kLogsPerType));
+    transaction.reads.push_back({key});
+    requests.push_back({log_type_of(key).length, key});
+  }
+  if (requests.size() > 1) requests = {{"MULTI"}, requests[0], requests[1], {"EXEC"}};
+  client.connection.value().send(requests);
+  client.ended = [this, id](Outcome outcome, const std::string& reply) {
+    history::Transaction& read = transactions_[id];
+    read.outcome = outcome;
+    read.returned = now_us();
+    const std::vector<size_t> lengths = integers_in(reply);
+    for (size_t i = 0; i < lengths.size(); ++i) {
+      const bool is_string = log_type_of(read.reads.at(i).key).letter == 't';
+      read.reads[i].length = lengths[i] / (is_string ? kElementBytes : 1);
+    }
+  };
+}
+
+// EXPIRE rewrites the value, but no command of the history can observe it.
+void FailoverHistory::use_string(Client& client, const std::string& tag) {
+  using history::Kind;
+  constexpr std::array kKinds{Kind::get, Kind::get,  Kind::get, Kind::set_nx,
+                              Kind::set, Kind::incr, Kind::del};
+  history::Operation operation;
+  operation.key = tag + "session" + std::to_string(below(kStrings));
+  if (below(6) == 0) return client.connection.value().send({{"EXPIRE", operation.key, "3600"}});
+  operation.client = static_cast<uint32_t>(&client - clients_.data());
+  operation.kind = kKinds.at(below(kKinds.size()));
+  if (history::has_argument(operation.kind)) operation.argument = std::to_string(++values_ * 1000);
+  operation.invoked = now_us();
+  client.connection.value().send({words_of(operation)});
+  client.ended = [this, operation](Outcome outcome, const std::string& reply) mutable {
+    if (outcome == Outcome::refused) return;
+    if (outcome == Outcome::acknowledged) {
+      operation.returned = now_us();
+      operation.result = result_of(reply);
+    }
+    operations_.push_back(std::move(operation));
+  };
+}
+
+void FailoverHistory::move_job(Client& client, const std::string& tag) {
+  const std::array<Words, 3> moves{
+      Words{"LMOVE", tag + "waiting", tag + "active", "RIGHT", "LEFT"},
+      Words{"RPOPLPUSH", tag + "active", tag + "waiting"},
+      Words{"EVAL", kJobScript, "4", tag + "waiting", tag + "checked", tag + "delayed",
+            tag + "results", std::to_string(++values_)}};
+  client.connection.value().send({moves.at(below(moves.size()))});
+}
+
+// ---- checks
+
+void FailoverHistory::check_audit(const std::string& reply) {
+  if (integers_in(reply) ==
+      std::vector<size_t>{size_t{2} * kAccounts * kBalance, 0, kJobs, kJobs}) {
+    return;
+  }
+  fail(fmt::format("the sum, the overdraft, the jobs and their places are {}",
+                   fmt::join(integers_in(reply), ", ")));
+}
+
+// Sets and hashes have no order, so the elements are ordered by what their writers have read.
+void FailoverHistory::collect_log(const std::string& key, const std::string& reply,
+                                  history::Logs& logs) {
+  std::multimap<size_t, size_t> writers;
+  for (size_t at = reply.find('<'); at != std::string::npos; at = reply.find('<', at + 1)) {
+    size_t id = 0;
+    std::array<size_t, 2> lengths{};
+    std::istringstream(reply.substr(at + 1, kElementBytes)) >> id >> lengths[0] >> lengths[1];
+    auto& reads = transactions_.at(id).reads;
+    reads.at(0).length = lengths[0];
+    reads.at(1).length = lengths[1];
+    writers.emplace(reads[0].key == key ? lengths[0] : lengths[1], id);
+  }
+  for (const auto& [position, id] : writers) logs[key].push_back(id);
+}
+
+void FailoverHistory::check_final_state() {
+  history::Logs logs;
+  const auto run = [this](const Words& request) {
+    std::string reply = cluster_.run(static_cast<unsigned>(below(options_.nodes)), request);
+    if (reply.empty() || reply.starts_with('-')) fail("after the faults a client gets " + reply);
+    return reply;
+  };
+  for (const std::string& tag : tags_) {
+    check_audit(run(audit_of(tag)));
+    std::vector<std::string> keys{tag + "bank", tag + "waiting", tag + "account0",
+                                  tag + "session0"};
+    for (size_t number = 0; number < kLogTypes.size() * kLogsPerType; ++number) {
+      const std::string key = keys.emplace_back(log_key(tag, number));
+      Words request;
+      std::istringstream words(log_type_of(key).read_all);
+      for (std::string word; words >> word;) request.push_back(word);
+      request.insert(request.begin() + 1, key);
+      collect_log(key, run(request), logs);
+    }
+    for (const std::string& key : keys) {
+      const std::string compared = run({"DYN.REPAIR", std::to_string(cluster_.slot_of(key))});
+      const bool is_equal = compared.contains(redis::bulk("slots") + redis::integer(1)) &&
+                            !compared.contains(redis::bulk("differing") + redis::integer(1));
+      if (!is_equal) fail("the replicas of " + key + " differ");
+    }
+  }
+  fail(history::check_strict_serializability(transactions_, logs));
+  const history::Report report = history::check_linearizability(operations_);
+  if (!report.linearizable()) fail(report.text());
+}
+
+}  // namespace quorate::sim

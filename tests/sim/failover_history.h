@@ -1,0 +1,84 @@
+// FailoverHistory runs applications whose writes depend on their reads, under the faults of
+// FaultSchedule, and checks that no client could tell the cluster from one Redis:
+//
+// - Scripts read two keys of any types and append to them. These and plain reads must be strictly
+//   serializable (history/serializability.h).
+// - Guarded transfers keep the sum of all accounts, and overdraw none.
+// - Jobs move between lists, a set, a sorted set and a hash, and each is always in one place.
+// - Locks and sliding sessions must be linearizable (history/linearizability.h).
+//
+// The seed decides everything. SPDLOG_LEVEL=info shows the faults.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "history/history.h"
+#include "history/serializability.h"
+#include "sim/sim_client.h"
+
+namespace quorate::sim {
+
+struct FailoverOptions {
+  unsigned nodes = 3;
+  cluster::Quorum quorum = {};
+  unsigned shards = 1;
+  bool has_elections = true;
+  // Whether the keys of each request share a hash tag, so that it needs no distributed transaction.
+  bool has_tags = false;
+  uint64_t duration_us = 15 * kSecond;
+};
+
+class FailoverHistory {
+ public:
+  FailoverHistory(uint64_t seed, FailoverOptions options);
+
+  // Returns the first violation, or an empty string.
+  std::string run();
+  size_t acknowledged() const { return acknowledged_; }
+  // The number of keys whose uncommitted changes were discarded by nodes that still run.
+  uint64_t discarded_keys();
+
+ private:
+  using Outcome = history::Transaction::Outcome;
+  // Receives the last reply of a request, which is empty unless it was acknowledged.
+  using Ended = std::function<void(Outcome outcome, const std::string& reply)>;
+  struct Client {
+    unsigned node = 0;
+    uint32_t epoch = 0;  // of that node when the client connected
+    std::optional<SimClient> connection = {};
+    Ended ended = nullptr;  // null between requests
+    uint64_t next_us = 0;
+  };
+
+  uint64_t below(uint64_t bound) { return random_->below(bound); }
+  uint64_t now_us() { return cluster_.world().now_us(); }
+  void fail(const std::string& violation);
+  void fill(const std::string& tag);
+  void step(Client& client);
+  void end(Client& client, const std::string& reply);
+  void begin(Client& client);
+  void append(Client& client, const std::string& tag);
+  void read_logs(Client& client, const std::string& tag);
+  void use_string(Client& client, const std::string& tag);
+  void move_job(Client& client, const std::string& tag);
+  void check_audit(const std::string& reply);
+  void collect_log(const std::string& key, const std::string& reply, history::Logs& logs);
+  void check_final_state();
+
+  const FailoverOptions options_;
+  std::unique_ptr<runtime::Random> random_;
+  SimCluster cluster_;
+  std::vector<std::string> tags_;
+  std::vector<Client> clients_;
+  std::vector<history::Transaction> transactions_;
+  history::History operations_;
+  size_t acknowledged_ = 0, values_ = 0;
+  std::string violation_;
+};
+
+}  // namespace quorate::sim

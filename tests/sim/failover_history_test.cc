@@ -1,0 +1,51 @@
+// With elections, no crash, pause or partition lets a client tell the cluster from one Redis.
+#include "sim/failover_history.h"
+
+#include <gtest/gtest.h>
+#include <string>
+
+#include "sim/cluster_setup_fixture.h"
+#include "sim/seeds.h"
+
+namespace quorate::sim {
+namespace {
+
+class FailoverHistories : public ClusterSetupFixture {
+ protected:
+  static void expect_strictly_serializable(FailoverOptions options, uint64_t usual_seeds) {
+    const Seeds seeds = Seeds::from_environment(usual_seeds);
+    size_t acknowledged = 0;
+    for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
+      FailoverHistory history(seed, options);
+      EXPECT_EQ(history.run(), "") << "QUORATE_SEED=" << seed;
+      acknowledged += history.acknowledged();
+    }
+    EXPECT_GT(acknowledged, 100 * seeds.count);
+  }
+};
+
+TEST_F(FailoverHistories, AreStrictlySerializableOnThreeNodes) {
+  expect_strictly_serializable({}, 32);
+}
+
+TEST_F(FailoverHistories, AreStrictlySerializableWithinEachOfTwoShards) {
+  expect_strictly_serializable({.shards = 2, .has_tags = true}, 8);
+}
+
+TEST_F(FailoverHistories, AreStrictlySerializableWithFiveReplicas) {
+  expect_strictly_serializable({.nodes = 5, .quorum = {5, 3, 3}}, 8);
+}
+
+// Without elections the same histories find the anomalies that the manual describes.
+TEST_F(FailoverHistories, AreNotSerializableWithoutElections) {
+  std::string violation;
+  const uint64_t first = Seeds::from_environment(1).first;
+  for (uint64_t seed = first; seed < first + 20 && violation.empty(); ++seed) {
+    violation = FailoverHistory(seed, {.has_elections = false}).run();
+  }
+  EXPECT_NE(violation, "");
+  spdlog::info("Without elections: {}", violation);
+}
+
+}  // namespace
+}  // namespace quorate::sim

@@ -1,0 +1,113 @@
+#include "sim/fault_schedule.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/runtime/log.h"
+
+namespace quorate::sim {
+
+FaultSchedule::FaultSchedule(SimCluster& cluster, runtime::Random& random, std::string key)
+    : cluster_(cluster), random_(random), key_(std::move(key)) {
+  add(below(2 * kSecond), "the faults begin", [] {});
+  last_us_ = cluster_.world().now_us();
+}
+
+void FaultSchedule::step() {
+  if (actions_.empty()) plan_fault();
+  const uint64_t now_us = cluster_.world().now_us();
+  if (now_us < last_us_ + actions_.back().delay_us) return;
+  last_us_ = now_us;
+  const Action action = std::move(actions_.back());
+  actions_.pop_back();
+  action.run();
+}
+
+void FaultSchedule::finish() {
+  for (; !actions_.empty(); actions_.pop_back()) actions_.back().run();
+}
+
+void FaultSchedule::add(uint64_t delay_us, std::string what, std::function<void()> run) {
+  auto logged = [this, what = std::move(what), run = std::move(run)] {
+    spdlog::info("At {} us: {}", cluster_.world().now_us(), what);
+    run();
+  };
+  actions_.insert(actions_.begin(), {delay_us, std::move(logged)});
+}
+
+unsigned FaultSchedule::choose_victim() {
+  const auto any = static_cast<unsigned>(below(cluster_.size()));
+  return below(4) == 0 ? any : cluster_.coordinator_of(any, key_);
+}
+
+void FaultSchedule::plan_fault() {
+  const unsigned victim = choose_victim();
+  // Many faults end just when the others notice them.
+  const uint64_t duration_us = below(3) == 0 ? 600 * kMs + below(600 * kMs) : below(4 * kSecond);
+  const uint64_t kind = below(6);
+  if (kind == 0) {
+    add(0, fmt::format("node {} pauses for {} us", victim, duration_us),
+        [=, this] { cluster_.pause(victim, duration_us); });
+    add(duration_us, "the pause ends", [] {});
+  } else if (kind <= 2) {
+    plan_crash(victim, duration_us, kind == 2);
+  } else {
+    plan_cut(victim, duration_us);
+  }
+  add(below(below(3) == 0 ? 300 * kMs : 3 * kSecond), "the next fault is due", [] {});
+}
+
+void FaultSchedule::set_links(unsigned victim, const std::vector<unsigned>& others, bool outgoing,
+                              bool incoming) {
+  for (const unsigned other : others) {
+    outgoing ? cluster_.unblock(victim, other) : cluster_.block(victim, other);
+    incoming ? cluster_.unblock(other, victim) : cluster_.block(other, victim);
+  }
+}
+
+void FaultSchedule::plan_crash(unsigned victim, uint64_t duration_us, bool loses_packets) {
+  std::vector<unsigned> others;
+  for (unsigned node = 0; node < cluster_.size() && loses_packets; ++node) {
+    if (node != victim && below(4) != 0) others.push_back(node);
+  }
+  const bool loses_power =
+      cluster_.options().policy == storage::SyncPolicy::always && below(2) == 0;
+  add(0, fmt::format("what node {} sends to [{}] is lost", victim, fmt::join(others, " ")),
+      [=, this] { set_links(victim, others, false, true); });
+  add(below(50 * kMs), fmt::format("node {} crashes", victim), [=, this] {
+    if (cluster_.node(victim).running()) {
+      loses_power ? cluster_.node(victim).lose_power() : cluster_.crash(victim);
+    }
+    for (const unsigned other : others) cluster_.cut(victim, other);
+    set_links(victim, others, true, true);
+  });
+  add(duration_us, fmt::format("node {} starts", victim), [=, this] {
+    if (!cluster_.node(victim).running()) cluster_.start(victim);
+  });
+}
+
+// The cut affects one link or all of them, in one direction or in both, and may flap.
+void FaultSchedule::plan_cut(unsigned victim, uint64_t duration_us) {
+  std::vector<unsigned> others;
+  for (unsigned node = 0; node < cluster_.size(); ++node) {
+    if (node != victim) others.push_back(node);
+  }
+  if (below(3) == 0) others.erase(others.begin() + static_cast<ptrdiff_t>(below(others.size())));
+  const uint64_t direction = below(4);
+  const bool resets = below(2) == 0;
+  const uint64_t times = below(4) == 0 ? 2 + below(4) : 1;
+  for (uint64_t i = 0; i < times; ++i) {
+    add(i == 0 ? 0 : below(300 * kMs),
+        fmt::format("node {} is cut off from [{}], direction {}", victim, fmt::join(others, " "),
+                    direction),
+        [=, this] { set_links(victim, others, direction == 0, direction == 1); });
+    add(times == 1 ? duration_us : below(1500 * kMs), "the cut heals", [=, this] {
+      for (const unsigned other : resets ? others : std::vector<unsigned>()) {
+        cluster_.cut(victim, other);
+      }
+      set_links(victim, others, true, true);
+    });
+  }
+}
+
+}  // namespace quorate::sim

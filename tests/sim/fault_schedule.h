@@ -1,0 +1,51 @@
+// FaultSchedule injects one random fault after another into a cluster with real gossip, mostly into
+// the node that coordinates. Two schedules on one cluster make faults overlap, so that majorities
+// are lost and elections are interrupted.
+//
+// Thread: the simulator's one. The cluster and the random numbers outlive it.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "quorate/runtime/random.h"
+
+#include "sim/sim_cluster.h"
+
+namespace quorate::sim {
+
+class FaultSchedule {
+ public:
+  // The coordinator of `key` is the usual victim.
+  FaultSchedule(SimCluster& cluster, runtime::Random& random, std::string key);
+
+  // Does what is due.
+  void step();
+  // Ends the current fault at once.
+  void finish();
+
+ private:
+  struct Action {
+    uint64_t delay_us = 0;  // after the previous action
+    std::function<void()> run;
+  };
+
+  uint64_t below(uint64_t bound) { return random_.below(bound); }
+  unsigned choose_victim();
+  void plan_fault();
+  void plan_crash(unsigned victim, uint64_t duration_us, bool loses_packets);
+  void plan_cut(unsigned victim, uint64_t duration_us);
+  void add(uint64_t delay_us, std::string what, std::function<void()> run);
+  void set_links(unsigned victim, const std::vector<unsigned>& others, bool outgoing,
+                 bool incoming);
+
+  SimCluster& cluster_;
+  runtime::Random& random_;
+  const std::string key_;
+  std::vector<Action> actions_;  // of the current fault; the last is due next
+  uint64_t last_us_ = 0;         // when the previous action ran
+};
+
+}  // namespace quorate::sim

@@ -89,7 +89,7 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
   std::optional<int64_t> own_ranges_;  // those of response_ that have yet to be applied
   Stepped done_;
   std::function<bool()> is_wanted_;       // null unless the key is replaced
-  std::vector<object::ActorId> handles_;  // of response_, if the key is replaced
+  std::vector<object::ActorId> handles_;  // the actors in response_, if the key is replaced
   bool has_replaced_ = false;
 };
 

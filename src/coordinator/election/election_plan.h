@@ -14,7 +14,7 @@
 namespace quorate::coordinator {
 
 struct ElectionPlan {
-  std::optional<Ballot> base;  // of the new term, unless that is its own base
+  std::optional<Ballot> base;  // the new term's Term::base, if that is an earlier term
   // The other voters whose data is committed or adopted, in ascending order.
   std::vector<object::NodeId> sources;
   std::string adopted;       // the keys of the adopted tails

@@ -23,7 +23,7 @@ class TailRepair {
   struct Task {
     Ballot ballot;
     std::string adopted;                  // the keys to copy
-    std::vector<object::NodeId> sources;  // of those keys, in ascending order
+    std::vector<object::NodeId> sources;  // the replicas that have them, in ascending order
     // The source of the keys of this replica's own tail, if that is discarded.
     std::optional<object::NodeId> discards_from;
     // If this is false, that source must first catch up with the others.

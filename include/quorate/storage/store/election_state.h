@@ -116,7 +116,7 @@ class ElectionState {
 
   Journal& journal_;
   const StoreShape shape_;
-  uint64_t sequence_ = 0;  // of the last record
+  uint64_t sequence_ = 0;  // the last record's sequence number
   Standing standing_;
   std::deque<Turn> tail_;
   uint64_t tail_version_ = 0;

@@ -5,9 +5,7 @@ tests/sim/regions_test.cc has the same situations for three regions, and real po
 
 import contextlib
 import os
-import pathlib
 import shutil
-import struct
 import subprocess
 import tempfile
 import threading
@@ -18,6 +16,7 @@ import regions
 import server as server_module
 from region_case import RegionCase, Tally
 from replication_case import call
+from shifted_clock import shifted_clock
 from waiting import wait_until
 
 
@@ -34,14 +33,6 @@ class Failures(RegionCase):
         eu, us = self.region("eu", nodes, **arguments), self.region("us", nodes, **arguments)
         regions.link(eu, us, 0.08)
         return eu, us
-
-    def shifted_clock(self):
-        """Returns a wrapper for servers, and a function that sets how many seconds their clocks are ahead."""
-        file = self.enterContext(tempfile.NamedTemporaryFile())
-        file.truncate(8)
-        library = pathlib.Path(compat_case.binary()).resolve().parent / "redis-compat" / "libclock_shift.so"
-        wrapper = ["env", f"LD_PRELOAD={library}", f"QUORATE_CLOCK_SHIFT={file.name}"]
-        return wrapper, lambda seconds: os.pwrite(file.fileno(), struct.pack("q", seconds), 0)
 
     def test_coordinators_die_in_mid_batch_and_in_mid_catch_up_and_a_node_joins(self):
         eu, us = self.linked(3)
@@ -143,7 +134,7 @@ class Failures(RegionCase):
         tally.check(self)
 
     def test_clocks_differ_by_a_minute(self):
-        wrapper, shift = self.shifted_clock()
+        wrapper, shift = self.enterContext(shifted_clock(compat_case.binary()))
         shift(60)
         eu, us = self.region("eu"), self.region("us", wrapper=wrapper)
         regions.link(eu, us, 0.08)
@@ -192,7 +183,7 @@ class Failures(RegionCase):
             self.assertEqual(int(call(node, "HGET", "big", "count")), len(changes))
 
     def test_a_region_is_away_for_a_week(self):
-        wrapper, shift = self.shifted_clock()
+        wrapper, shift = self.enterContext(shifted_clock(compat_case.binary()))
         eu, us = self.linked(maxmemory="32mb", wrapper=wrapper)
         with Tally(eu, us) as tally:
             tally.wait_for_writes(500)

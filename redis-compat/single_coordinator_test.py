@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""`coordinators single` on real servers: the choice of the coordinator, its eviction, elections, long
-commands, a rolling restart under BullMQ, and a cluster that grows and shrinks under transfers.
+"""`coordinators single` on real servers: the choice of the coordinator, its eviction, elections, a
+wrong clock, long commands, a rolling restart under BullMQ, and a cluster that grows and shrinks under
+transfers.
 """
 
 import contextlib
@@ -18,15 +19,21 @@ import server as server_module
 import starvation
 import wire
 from deployment import Deployment
+from shifted_clock import shifted_clock
 from waiting import wait_until
 
-SINGLE = [("coordinators", "single")]
+SPREAD = [("coordinators", "spread")]
 WITHIN_S = 60
 
 
 def call(node, *words):
     with node.connect(timeout_s=120) as connection:
         return connection.call(*words)
+
+
+def status_of(node):
+    command = [compat_case.binary(), "--status", f"redis://{node.host}:{node.port}"]
+    return subprocess.run(command, capture_output=True, text=True, check=False).stdout
 
 
 def coordinators(nodes):
@@ -41,7 +48,7 @@ def wait_for_coordinator(nodes, wanted):
 
 
 class ClusterCase(unittest.TestCase):
-    def start(self, nodes=3, options=SINGLE):
+    def start(self, nodes=3, options=()):
         return self.enterContext(cluster_module.Cluster(compat_case.binary(), nodes, options))
 
     def skip_if_starved(self, probe):
@@ -51,7 +58,7 @@ class ClusterCase(unittest.TestCase):
 
 class Choice(ClusterCase):
     def test_config_set_changes_all_nodes_and_survives_a_restart(self):
-        cluster = self.start(options=[])
+        cluster = self.start(options=SPREAD)
         nodes = cluster.nodes
         self.assertEqual(len(coordinators(nodes)), 3)
         self.assertIsInstance(call(nodes[0], "CONFIG", "SET", "coordinators", "two"), wire.ReplyError)
@@ -59,9 +66,7 @@ class Choice(ClusterCase):
         for node, priority in ((nodes[2], 5), (nodes[1], 9)):
             self.assertEqual(call(node, "CONFIG", "SET", "coordinator-priority", priority), b"OK")
             wait_for_coordinator(nodes, node)
-        command = [compat_case.binary(), "--status", f"redis://{cluster.addresses[0]}"]
-        status = subprocess.run(command, capture_output=True, text=True, check=False).stdout
-        self.assertRegex(status, rf"coordinator +{cluster.addresses[1]}")
+        self.assertRegex(status_of(nodes[0]), rf"coordinator +{cluster.addresses[1]}")
 
         cluster.stop()
         cluster.start()
@@ -71,7 +76,7 @@ class Choice(ClusterCase):
         wait_until("all nodes coordinate", lambda: len(coordinators(nodes)) == 3, WITHIN_S)
 
     def test_the_coordinator_evicts_at_the_limit_of_the_smallest_replica(self):
-        cache = [*SINGLE, ("maxmemory-policy", "allkeys-lru")]
+        cache = [("maxmemory-policy", "allkeys-lru")]
         cluster = cluster_module.Cluster(compat_case.binary(), 3, cache)
         large, _, small = cluster.nodes
         large.options.append(("coordinator-priority", 9))
@@ -127,6 +132,27 @@ class Elections(ClusterCase):
         self.assertEqual(coordinator.info("quorum")["election_discarded_keys"], "3")
 
 
+class Clocks(ClusterCase):
+    def test_a_coordinator_whose_clock_is_set_ahead_hands_over_and_is_reported(self):
+        cluster = cluster_module.Cluster(compat_case.binary(), 3)
+        wrong, right, _ = cluster.nodes
+        wrong.options.append(("coordinator-priority", 9))
+        wrong.wrapper, shift = self.enterContext(shifted_clock(compat_case.binary()))
+        self.enterContext(cluster)
+        wait_for_coordinator(cluster.nodes, wrong)
+        sessions = [f"session:{i}" for i in range(500)]
+        with right.connect() as connection:
+            connection.pipeline([("SET", key, "data", "EX", 1800) for key in sessions])
+        shift(3600)
+        self.assertEqual(call(wrong, "EXISTS", *sessions), len(sessions))
+        self.assertEqual(wrong.info("quorum")["coordinated_slots"], "0")
+        self.assertIn("The clock of this node is 60 min ahead", wrong.log())
+        self.assertIn(f"The clock of {cluster.addresses[0]} is 60 min ahead", status_of(right))
+        shift(0)
+        wait_for_coordinator(cluster.nodes, wrong)
+        self.assertEqual(call(wrong, "EXISTS", *sessions), len(sessions))
+
+
 class LongCommands(ClusterCase):
     def test_a_script_of_three_seconds_runs_once_through_another_node(self):
         cluster = self.start()
@@ -142,7 +168,7 @@ class LongCommands(ClusterCase):
 
     def test_a_large_intersection_runs_once_on_every_placement(self):
         members = 200_000
-        cluster = self.start(options=[])
+        cluster = self.start(options=SPREAD)
         with cluster.nodes[0].connect(timeout_s=120) as connection:
             for key, first in (("{topics}a", 0), ("{topics}b", members // 2)):
                 for at in range(first, first + members, 5000):
@@ -170,8 +196,8 @@ class RollingRestart(ClusterCase):
     def test_bullmq_on_the_other_nodes_gets_no_error_and_loses_no_job(self):
         cluster = self.start()
         for node in cluster.nodes:
-            ports = [str(other.port) for other in cluster.nodes if other is not node]
-            command = [*application_loads.BULLMQ, "steady", *ports]
+            others = [f"{other.host}:{other.port}" for other in cluster.nodes if other is not node]
+            command = [*application_loads.BULLMQ, "steady", *others]
             with starvation.Probe() as probe:
                 with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as load:
                     self.assertEqual(load.stdout.readline(), "running\n")
@@ -183,7 +209,7 @@ class RollingRestart(ClusterCase):
             print(result, flush=True)
             if result["errors"]:
                 self.skip_if_starved(probe)
-            self.assertEqual((result["errors"], result["lost"]), ([], 0), cluster.log_tail())
+            self.assertEqual((result["errors"], result["lost"], result["repeated"]), ([], 0, 0), cluster.log_tail())
 
 
 class Transfers(threading.Thread):

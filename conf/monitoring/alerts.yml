@@ -90,6 +90,11 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "Region {{ $labels.link }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}."}
+      - alert: QuorateClockIsWrong
+        expr: quorate_clock_wrong == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "The clock of {{ $labels.instance }} differs from those of the other nodes, so it coordinates nothing."}
       - alert: QuorateRegionClockSkew
         expr: abs(quorate_region_clock_skew_seconds) > 1
         for: 5m

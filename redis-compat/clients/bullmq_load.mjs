@@ -1,8 +1,8 @@
 // Runs jobs through unmodified BullMQ, and prints one line of JSON with the result.
 //
 //   bullmq_load.mjs rate JOBS PORT       adds the jobs, then processes them, and prints both rates
-//   bullmq_load.mjs steady PORT…         adds and processes jobs through each port until shortly after
-//                                        its input ends, and prints how many were added, lost or failed
+//   bullmq_load.mjs steady HOST:PORT…    adds and processes jobs through each node until shortly after
+//                                        its input ends, and prints how many were added, lost or repeated
 //
 // It finds BullMQ in node_modules under QUORATE_TEST_MODULES.
 
@@ -14,11 +14,11 @@ const { Queue, Worker } = createRequire(process.env.QUORATE_TEST_MODULES + "/")(
 const NAME = `load-${process.pid}`;
 const PRODUCERS = 20;
 const CONCURRENCY = 50;
-const LAST_JOBS = 300;
+const FIRST_JOBS = 100, LAST_JOBS = 300;
 const DRAIN_MS = 60000;
 
-const at = (port) => ({ connection: { host: "127.0.0.1", port: Number(port) } });
-const add = (queue) => queue.add("job", { text: "x".repeat(100) }, { removeOnComplete: true });
+const at = (port, host = "127.0.0.1") => ({ connection: { host, port: Number(port) } });
+const add = (queue, data = { text: "x".repeat(100) }) => queue.add("job", data, { removeOnComplete: true });
 
 async function rate(jobs, port) {
   const perSecond = async (work) => {
@@ -40,18 +40,24 @@ async function rate(jobs, port) {
   return { added, processed };
 }
 
-async function steady(ports) {
-  const added = new Set(), completed = new Set(), errors = [];
+async function steady(addresses) {
+  const added = new Set(), completed = new Set(), started = new Set(), errors = [];
   const note = (error) => errors.push(error.message);
-  let running = true;
-  const producers = ports.map(async (port) => {
-    const queue = new Queue(NAME, at(port)).on("error", note);
-    new Worker(NAME, async () => 1, { ...at(port), concurrency: CONCURRENCY })
+  let running = true, repeated = 0;
+  const work = async ({ data }) => {
+    if (started.has(data.number)) ++repeated;
+    started.add(data.number);
+  };
+  let jobs = 0;
+  const producers = addresses.map(async (address) => {
+    const node = at(...address.split(":").reverse());
+    const queue = new Queue(NAME, node).on("error", note);
+    new Worker(NAME, work, { ...node, concurrency: CONCURRENCY })
       .on("completed", (job) => completed.add(job.id))
       .on("error", note);
-    while (running) await add(queue).then((job) => added.add(job.id), note);
+    while (running) await add(queue, { number: ++jobs }).then((job) => added.add(job.id), note);
   });
-  while (completed.size === 0) await sleep(10);
+  while (completed.size < FIRST_JOBS) await sleep(10);
   console.log("running");
   await once(process.stdin.resume(), "end");
   for (const enough = added.size + LAST_JOBS; added.size < enough && errors.length === 0;) await sleep(10);
@@ -59,7 +65,7 @@ async function steady(ports) {
   await Promise.all(producers);
   const lost = () => [...added].filter((id) => !completed.has(id)).length;
   for (let waited = 0; lost() > 0 && waited < DRAIN_MS; waited += 50) await sleep(50);
-  return { added: added.size, lost: lost(), errors };
+  return { added: added.size, lost: lost(), repeated, errors };
 }
 
 const [mode, ...rest] = process.argv.slice(2);

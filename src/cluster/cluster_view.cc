@@ -88,6 +88,7 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   view->self_id_ = source.self;
   view->yet_to_join_ = source.yet_to_join;
   view->seed_conflict_ = source.seed_conflict;
+  view->clock_ = source.clock;
   view->configured_ = quorum_of(source.members);
   view->conflict_policies_ =
       std::make_shared<const ConflictPolicies>(ConflictPolicies::of(source.members));
@@ -159,7 +160,7 @@ void ClusterView::make_rings(const Source& source, const ClusterView* previous) 
     }
   }
   set_members(source);
-  set_common_list();
+  set_common_list(incumbent_of(source.members));
   mover_ = mover == nullptr ? kNobody : find(mover->id);
   if (other != nullptr) set_other_ring(std::move(other));
 }
@@ -212,7 +213,7 @@ void ClusterView::set_members(const Source& source) {
 }
 
 // The ring's members are sorted by id, which therefore breaks ties.
-void ClusterView::set_common_list() {
+void ClusterView::set_common_list(const NodeId& incumbent) {
   const auto is_candidate = [](const Node& node) { return node.candidacy.has_value(); };
   const bool all_hold_all_slots = on_ring().size() == ring_->replicas();
   if (coordinators_setting_ != Coordinators::single || !all_hold_all_slots ||
@@ -221,8 +222,8 @@ void ClusterView::set_common_list() {
   }
   common_list_.resize(on_ring().size());
   std::iota(common_list_.begin(), common_list_.end(), Place{0});
-  std::ranges::stable_sort(common_list_, std::greater(), [this](Place of) {
-    return members_[of].candidacy.value_or(Candidacy()).priority;
+  std::ranges::stable_sort(common_list_, std::greater(), [&](Place of) {
+    return std::pair(members_[of].id == incumbent, members_[of].priority());
   });
 }
 

@@ -1,5 +1,6 @@
 #include "quorate/cluster/coordinator_choice.h"
 
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -10,6 +11,8 @@
 namespace quorate::cluster {
 namespace {
 
+constexpr std::string_view kIncumbentSetting = "incumbent";
+
 std::string candidacy_name(const object::NodeId& node) {
   return "candidacy " + object::node_id_text(node);
 }
@@ -17,10 +20,10 @@ std::string candidacy_name(const object::NodeId& node) {
 }  // namespace
 
 Coordinators coordinators_of(const MemberList& members) {
-  const Setting single = configured_coordinators(Coordinators::single, {});
-  const Setting* const setting = members.setting(single.name);
-  const bool is_single = setting != nullptr && setting->value == single.value;
-  return is_single ? Coordinators::single : Coordinators::spread;
+  const Setting spread = configured_coordinators(Coordinators::spread, {});
+  const Setting* const setting = members.setting(spread.name);
+  const bool is_spread = setting != nullptr && setting->value == spread.value;
+  return is_spread ? Coordinators::spread : Coordinators::single;
 }
 
 Setting configured_coordinators(Coordinators value, const object::NodeId& writer) {
@@ -31,6 +34,20 @@ Setting configured_coordinators(Coordinators value, const object::NodeId& writer
   setting.version = 1;
   setting.writer = writer;
   return setting;
+}
+
+object::NodeId incumbent_of(const MemberList& members) {
+  const Setting* const setting = members.setting(kIncumbentSetting);
+  if (setting == nullptr) return {};
+  return object::parse_node_id(setting->value).value_or(object::NodeId());
+}
+
+// Each round has two versions: one for its winner, and one for a handover.
+Setting incumbent_setting(const MemberList& members, const object::NodeId& incumbent,
+                          const object::NodeId& writer, uint64_t round) {
+  const Setting* const before = members.setting(kIncumbentSetting);
+  const uint64_t version = std::max(2 * round, before == nullptr ? 0 : before->version + 1);
+  return {std::string(kIncumbentSetting), version, writer, object::node_id_text(incumbent)};
 }
 
 // A later release may append fields to the value.

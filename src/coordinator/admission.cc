@@ -61,14 +61,14 @@ struct Admission::LargeRead {
   bool ended = false;
 };
 
-Admission::Admission(Parts parts) : parts_(parts) {
+Admission::Admission(Parts parts) : parts_(parts), clock_(parts.coordinator.loop().clock()) {
   parts_.replicator.on_send_window_open([this] { admit_send_window_waiters(); });
 }
 
 // If this process was stopped or got no CPU time, other nodes may have coordinated its slots since
 // the last turn. The view does not show that yet, and old requests in the sockets are read first.
 void Admission::check_for_pause() {
-  const uint64_t now = parts_.coordinator.loop().clock().monotonic_us();
+  const uint64_t now = clock_.monotonic_us();
   if (now < last_turn_us_ + kPauseUs) [[likely]]
     return;
   const uint64_t since_us = std::exchange(last_turn_us_, now);
@@ -79,7 +79,7 @@ void Admission::check_for_pause() {
 
 void Admission::end_turn() {
   check_for_pause();
-  last_turn_us_ = parts_.coordinator.loop().clock().monotonic_us();
+  last_turn_us_ = clock_.monotonic_us();
   if (!large_reads_.empty()) end_large_reads();
 }
 
@@ -99,7 +99,8 @@ void Admission::end_large_reads() {
 bool Admission::is_current(const object::Key& key, Certainty wanted) const {
   const uint16_t slot = key.slot;
   if (!view_->self_coordinates(slot)) {
-    return wanted != Certainty::to_change && parts_.replica_reads.leases().may_read(key, now_us());
+    return wanted != Certainty::to_change && trusts_clock() &&
+           parts_.replica_reads.leases().may_read(key, now_us());
   }
   if (parts_.replica_reads.grants().fenced()) return false;
   if (wanted == Certainty::to_change) {
@@ -116,13 +117,13 @@ bool Admission::is_current(const object::Key& key, Certainty wanted) const {
 }
 
 uint64_t Admission::now_us() const {
-  if (now_us_ == 0) now_us_ = parts_.coordinator.loop().clock().latest_us();
+  if (now_us_ == 0) now_us_ = clock_.latest_us();
   return now_us_;
 }
 
 // A lease only says that no other node changes the slot.
 bool Admission::lease_counts(const object::Key& key) const {
-  return !closed_ && !parts_.catch_up.behind() && parts_.replicator.has_delivered_timed_out() &&
+  return !is_closed() && !parts_.catch_up.behind() && parts_.replicator.has_delivered_timed_out() &&
          !view_->conflict_policies().sloppy(key.name);
 }
 
@@ -145,7 +146,7 @@ bool Admission::has_expired(const object::Key& key) const {
 // ---- fast paths
 
 bool Admission::pass(const object::Key& key, Need need, QuorumChoice own) {
-  if (closed_ || view_->alone() || !parts_.coordinator.ready({&key, 1})) return false;
+  if (is_closed() || view_->alone() || !parts_.coordinator.ready({&key, 1})) return false;
   if (need != Need::change) {
     return need == Need::read && own.empty() && is_current(key, Certainty::to_read_after_commit);
   }
@@ -161,11 +162,11 @@ bool Admission::pass(const object::Key& key, Need need, QuorumChoice own) {
 bool Admission::rely_on(std::span<const uint16_t> slots) {
   if (view_->alone()) return true;
   check_for_pause();
-  const bool all =
-      can_store(parts_.coordinator.store()) && std::ranges::all_of(slots, [&](uint16_t slot) {
-        return view_->self_coordinates(slot) && parts_.settled.settled(slot) &&
-               view_->healthy_replicas(slot) >= view_->quorum().write;
-      });
+  const bool all = trusts_clock() && can_store(parts_.coordinator.store()) &&
+                   std::ranges::all_of(slots, [&](uint16_t slot) {
+                     return view_->self_coordinates(slot) && parts_.settled.settled(slot) &&
+                            view_->healthy_replicas(slot) >= view_->quorum().write;
+                   });
   for (const uint16_t slot : slots) all ? parts_.replicator.rely(slot) : hurry(slot);
   return all;
 }
@@ -421,10 +422,12 @@ bool Admission::has_stand_ins(const Ticket& ticket, const object::Key& key) cons
 
 runtime::Status Admission::refusal(const Ticket& ticket, const object::Key& key) const {
   if (view_->alone()) return {};
+  if (!trusts_clock())
+    return runtime::fail("TRYAGAIN the other nodes do not confirm this node's clock");
   const unsigned write = ticket.own.in(view_->quorum()).write;
   if (has_stand_ins(ticket, key)) {
     const auto stand_ins = view_->stand_ins(key);
-    if (closed_ || stand_ins[0] != view_->self()) {
+    if (is_closed() || stand_ins[0] != view_->self()) {
       return runtime::fail("TRYAGAIN this node does not stand in for the key any more");
     }
     if (!ticket.changes()) return {};
@@ -434,10 +437,10 @@ runtime::Status Admission::refusal(const Ticket& ticket, const object::Key& key)
   }
   if (!ticket.changes()) {
     const auto list = view_->preference_list(key.slot);
-    if (!closed_ && std::ranges::find(list, view_->self()) != list.end()) return {};
+    if (!is_closed() && std::ranges::find(list, view_->self()) != list.end()) return {};
     return runtime::fail("TRYAGAIN this node holds no copy of the key any more");
   }
-  if (closed_ || !view_->self_coordinates(key.slot)) {
+  if (is_closed() || !view_->self_coordinates(key.slot)) {
     return runtime::fail("TRYAGAIN this node does not coordinate the slot of the key any more");
   }
   const auto enough = enough_replicas(key.slot, write, "the key");
@@ -464,7 +467,7 @@ runtime::Status Admission::enough_replicas(const object::SlotSet& slots) const {
 }
 
 runtime::Status Admission::has_all_keys(const object::SlotSet& slots, QuorumChoice own) {
-  if (closed_ || !view_->self_coordinates(slots)) {
+  if (is_closed() || !view_->self_coordinates(slots)) {
     return runtime::fail("TRYAGAIN this node does not coordinate all of the slots");
   }
   if (view_->alone() || runtime::mutant(runtime::Mutant::unsettled_slots_read)) return {};
@@ -490,11 +493,11 @@ runtime::Status Admission::has_all_keys(const object::SlotSet& slots, QuorumChoi
 
 bool Admission::leases_all_slots() {
   const storage::ShardStore& store = parts_.coordinator.store();
-  if (closed_ || parts_.catch_up.behind() || view_->conflict_policies().any_sloppy() ||
+  if (is_closed() || parts_.catch_up.behind() || view_->conflict_policies().any_sloppy() ||
       !store.damage().all().empty()) {
     return false;
   }
-  const uint64_t now = parts_.coordinator.loop().clock().latest_us();
+  const uint64_t now = clock_.latest_us();
   object::SlotSet leased = parts_.replica_reads.leases().readable_slots(now);
   leased.add(parts_.leases.held(now));
   const storage::ShardStore::Shape& shape = store.shape();
@@ -502,7 +505,7 @@ bool Admission::leases_all_slots() {
 }
 
 runtime::Status Admission::may_change(const object::SlotSet& slots) const {
-  if (closed_ || !view_->self_coordinates(slots)) {
+  if (is_closed() || !view_->self_coordinates(slots)) {
     return runtime::fail("TRYAGAIN this node does not coordinate all of the slots any more");
   }
   const storage::ShardStore& store = parts_.coordinator.store();

@@ -46,7 +46,8 @@ bool is_empty(const storage::ShardStore& store) {
 // Connects Elections to the promises of slots, the leases and replication.
 class ShardCluster::ElectionEvents final : public ElectionHost {
  public:
-  explicit ElectionEvents(ShardCluster& of) : of_(of) {}
+  ElectionEvents(ShardCluster& of, std::function<void(uint64_t)> on_elected)
+      : of_(of), on_elected_(std::move(on_elected)) {}
 
   bool may_promise(const NodeId& candidate) override {
     const bool withholds_slots = !of_.before_promises_().empty();
@@ -58,6 +59,9 @@ class ShardCluster::ElectionEvents final : public ElectionHost {
     of_.turn_of_loss_ = last_turn();
     of_.settled_.doubt_all();
     of_.settled_.retry_now();
+  }
+  void on_elected(uint64_t round) override {
+    if (on_elected_) on_elected_(round);
   }
   void on_installed(const NodeId& voter) override { of_.replicator_.on_up(voter); }
   void on_replaced(uint16_t slot) override { of_.replica_reads_.merged(slot); }
@@ -73,6 +77,7 @@ class ShardCluster::ElectionEvents final : public ElectionHost {
 
  private:
   ShardCluster& of_;
+  const std::function<void(uint64_t)> on_elected_;
 };
 
 ShardCluster::ShardCluster(Parts parts, Settings settings)
@@ -110,9 +115,11 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
                                 range_source_, range_puller_},
              settings.reads),
       uses_(parts.loop, parts.random, calls_, parts.coordinator.store()),
-      election_events_(std::make_unique<ElectionEvents>(*this)),
+      election_events_(std::make_unique<ElectionEvents>(*this, std::move(settings.on_elected))),
       elections_(
           std::make_unique<Elections>(*election_events_, repair_, puller_, parts.coordinator)),
+      receipts_(elections_->receipts()),
+      receipt_client_(elections_->receipt_client()),
       settles_(settings.settles),
       settled_(settling(parts.loop), settings.shard, settings.shards),
       leases_(
@@ -257,6 +264,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   }
   linked_ = view_->regions().is_linked();
   store.set_keeps_tombstones(!alone_ || linked_);
+  store.removals().set_clock_check(view_->clock());
   coordinator_.set_alone(alone_);
   replicator_.set_regions(linked_ ? regions_ : nullptr);
   store.removals().restrict_to(
@@ -286,7 +294,7 @@ void ShardCluster::set_regions(LinkedRegions& regions) {
 bool ShardCluster::may_remove(uint16_t slot, Removal why) {
   if (!view_->self_coordinates(slot)) return false;
   if (why == Removal::evicted) return true;
-  if (elections_->lacks_term()) return false;
+  if (elections_->lacks_term() || !view_->trusts(coordinator_.loop().clock())) return false;
   if (why == Removal::expired_unless_prolonged) {
     const auto is_alive = [this](ClusterView::Place place) {
       return view_->member(place).liveness == cluster::Liveness::alive;
@@ -375,6 +383,14 @@ std::optional<NodeId> ShardCluster::route(const object::Key& key, Access access,
 
 bool ShardCluster::keeps_hints() const {
   return std::ranges::any_of(handoff_.count_hints(*view_), [](uint64_t keys) { return keys != 0; });
+}
+
+bool ShardCluster::has_undecided_changes() const {
+  return elections_->tail().is_frozen() && !elections_->tail().empty();
+}
+
+void ShardCluster::when_committed(std::move_only_function<void(bool)> done) {
+  elections_->tail().when_committed(std::move(done));
 }
 
 // Only the key's own shard knows its leases. It refuses the read if it cannot answer it.

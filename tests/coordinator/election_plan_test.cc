@@ -2,6 +2,7 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -39,6 +40,26 @@ TEST_F(ElectionPlanTest, AdoptsATailOfTheLatestTermIfItsVoterIsNeeded) {
   const ElectionPlan planned = plan({vote_of(b_, first_), vote_of(a_, first_, "keys")});
   EXPECT_EQ(planned.adopted, "keys");
   EXPECT_TRUE(planned.copies_tail);
+}
+
+TEST_F(ElectionPlanTest, TakesTheReceiptsOfTheTurnsThatAreKept) {
+  const auto with_turns = [this](Vote vote, uint64_t turns, uint64_t forgotten_until = 0) {
+    vote.receipts = ReceiptLog(first_, forgotten_until);
+    for (uint64_t turn = 1; turn <= turns; ++turn) vote.receipts.append(turn, turn - 1, {});
+    return vote;
+  };
+  const auto last_turn = [this](const std::vector<Vote>& votes) {
+    const std::optional<ReceiptLog> receipts = plan(votes).receipts;
+    return receipts ? static_cast<int>(receipts->to()) : -1;
+  };
+  const Vote deposed = with_turns(vote_of(a_, first_, "keys"), 9);
+  const Vote own = with_turns(vote_of(b_, first_), 5);
+  EXPECT_EQ(last_turn({own, deposed}), 9);
+  EXPECT_EQ(last_turn({own, deposed, with_turns(vote_of(c_, first_), 7)}), 7);
+  // A voter that has restarted may have had later turns than those that are known.
+  EXPECT_EQ(last_turn({own, with_turns(vote_of(c_, first_), 0, 5)}), 5);
+  EXPECT_EQ(last_turn({own, with_turns(vote_of(c_, first_), 0, 6)}), -1);
+  EXPECT_EQ(last_turn({own, with_turns(vote_of(a_, first_, "keys"), 0, UINT64_MAX)}), -1);
 }
 
 TEST_F(ElectionPlanTest, LeavesOutATailIfTheOtherVotersAreAMajority) {

@@ -16,7 +16,10 @@ namespace election_messages_fuzzer {
 namespace object = quorate::object;
 namespace redis = quorate::redis;
 using quorate::coordinator::decode_election_request;
+using quorate::coordinator::decode_receipt_response;
 using quorate::coordinator::decode_vote;
+using quorate::coordinator::ReceiptLog;
+using quorate::coordinator::RecordedReplies;
 using quorate::coordinator::TailKeys;
 using quorate::coordinator::TurnHeader;
 using quorate::coordinator::Vote;
@@ -36,6 +39,15 @@ int test_one_input(const uint8_t* data, size_t size) {
     const auto plan = plan_election(votes, voters);
     redis::require(!plan || !vote->standing.torn || !vote->has_tail || plan->adopted.empty());
   }
+  if (const auto response = decode_receipt_response(input)) {
+    const auto again = decode_receipt_response(encode_receipt_response(*response));
+    redis::require(again && again->replies == response->replies);
+  }
+  ReceiptLog log;
+  log.append(1, 0, input);
+  RecordedReplies replies;
+  redis::require((log.find(object::ByteReader(input).fixed64(), 1, replies) == 0) ==
+                 replies.empty());
   object::ByteReader in(input);
   const TurnHeader header = TurnHeader::decode(in);
   TailKeys keys;

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "redis/reply_text.h"
@@ -20,12 +21,12 @@ using testing::HasSubstr;
 using testing::Not;
 using testing::StartsWith;
 
-// Node 0 coordinates whenever it can, and node 1 takes over from it.
+// Node 0 has the highest priority and coordinates at first. Node 1 takes over from it.
 class Election : public ClusterSetupFixture {
  protected:
-  void start() {
+  void start(std::vector<uint32_t> priorities = {3, 2, 1}) {
     cluster_.set_up({MembershipKind::gossip, 1, cluster::Coordinators::single});
-    cluster_.set_weights({3, 2, 1});
+    cluster_.set_weights(std::move(priorities));
     cluster_.start();
     cluster_.world().run_for(4 * kSecond);
   }
@@ -192,6 +193,64 @@ TEST_F(Election, LetsStrictWritesGenerateTheStreamIdsOfRedis) {
                   .pipeline({{"DYN.QUORUM", "W", "1"}, {"XADD", "loose", "*", "a", "1"}})
                   .back(),
               testing::ContainsRegex("-[0-9]{4}"));
+}
+
+TEST_F(Election, HandsOverToAHigherPriorityOnlyAfterItsProbation) {
+  start();
+  crash_during({{"SET", "a", "1"}});
+  restart(0);
+  cluster_.world().run_for(20 * kSecond);
+  for (unsigned node = 0; node < 3; ++node) EXPECT_EQ(cluster_.coordinator_of(node, "a"), 1U);
+  cluster_.world().run_for(6 * kSecond);
+  for (unsigned node = 0; node < 3; ++node) EXPECT_EQ(cluster_.coordinator_of(node, "a"), 0U);
+  EXPECT_EQ(cluster_.run(2, {"INCR", "a"}), integer(1));
+}
+
+TEST_F(Election, IsNotRepeatedForANodeThatReturnsOrFlaps) {
+  start({1, 1, 1});
+  const unsigned first = cluster_.coordinator_of(0, "a"), other = (first + 1) % 3;
+  const auto term = [&] { return cluster_.node(other).shards()[0].cluster->stats().term; };
+  cluster_.crash(first);
+  cluster_.world().run_for(3 * kSecond);
+  const uint64_t after_crash = term();
+  restart(first);
+  for (uint64_t flap = 1; flap <= 8; ++flap) {
+    cluster_.part({first}, {other, (first + 2) % 3});
+    cluster_.world().run_for(flap * 400 * kMs);
+    cluster_.heal();
+    cluster_.world().run_for(kSecond);
+    EXPECT_EQ(cluster_.run(other, {"INCR", "a"}), integer(static_cast<int64_t>(flap)));
+  }
+  cluster_.pause(first, 2 * kSecond);
+  cluster_.world().run_for(40 * kSecond);
+  EXPECT_EQ(cluster_.run(first, {"INCR", "a"}), integer(9));
+  EXPECT_EQ(term(), after_crash);
+}
+
+TEST_F(Election, DoesNotRepeatTheFirstCallOfAScriptAfterACrash) {
+  start();
+  const Words known{"EVAL", "return redis.call('incr', KEYS[1])", "1", "known"};
+  SimClient client(cluster_, 2);
+  EXPECT_EQ(client.run(known), integer(1));
+  cluster_.block(2, 0);
+  client.send({{"EVAL", "return redis.call('incr', KEYS[1]) + 0", "1", "new"}, known});
+  crash_during({});
+  EXPECT_THAT(client.replies(), testing::ElementsAre(StartsWith("-UNCERTAIN"), integer(2)));
+  EXPECT_EQ(client.run({"EXISTS", "new"}), integer(0));
+}
+
+TEST_F(Election, RepeatsNoWriteWhoseReplyWasTooLongForAReceipt) {
+  start();
+  const std::string large(300'000, 'x');
+  write(0, {{"RPUSH", "list", large, "next"}, {"SET", "string", large}});
+  SimClient client(cluster_, 2);
+  cluster_.block(0, 2);
+  client.send({{"GET", "string"}, {"LPOP", "list"}, {"INCR", "counter"}, {"GET", "string"}});
+  crash_during({}, 1);
+  EXPECT_THAT(client.replies(),
+              testing::ElementsAre(StartsWith("-TRYAGAIN"), StartsWith("-UNCERTAIN"), integer(1),
+                                   bulk(large)));
+  EXPECT_EQ(client.run({"LLEN", "list"}), integer(1));
 }
 
 TEST_F(Election, RemembersATailAcrossCheckpoints) {

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "sim/cluster_setup_fixture.h"
+#include "sim/coordinator_loss.h"
 #include "sim/seeds.h"
 
 namespace quorate::sim {
@@ -45,6 +46,26 @@ TEST_F(FailoverHistories, AreNotSerializableWithoutElections) {
   }
   EXPECT_NE(violation, "");
   spdlog::info("Without elections: {}", violation);
+}
+
+class ClientsOfHealthyNodes : public ClusterSetupFixture {
+ protected:
+  static void expect_exact_replies(CoordinatorLoss::Options options, uint64_t usual_seeds) {
+    const Seeds seeds = Seeds::from_environment(usual_seeds);
+    for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
+      EXPECT_EQ(CoordinatorLoss(seed, options).run(), "") << "QUORATE_SEED=" << seed;
+    }
+  }
+};
+
+TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverOnThreeNodes) { expect_exact_replies({}, 24); }
+
+TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverWithTwoShards) {
+  expect_exact_replies({.shards = 2}, 8);
+}
+
+TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverWithFiveReplicas) {
+  expect_exact_replies({.nodes = 5}, 8);
 }
 
 }  // namespace

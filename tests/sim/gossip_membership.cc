@@ -48,6 +48,9 @@ class GossipControlPlane final : public SimNode::ControlPlane, private server::C
   void on_liveness(unsigned shard, cluster::Liveness own) override {
     loop_.post([this, shard, own] { control_->set_liveness(shard, own); });
   }
+  void on_elected(uint64_t round) override {
+    loop_.post([this, round] { control_->elected(round); });
+  }
   void on_transferred(unsigned shard, uint64_t ring_digest) override {
     loop_.post([this, shard, ring_digest] { control_->transferred(shard, ring_digest); });
   }

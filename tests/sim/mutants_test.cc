@@ -18,6 +18,7 @@
 #include "history/linearizability.h"
 #include "redis/reply_text.h"
 #include "sim/cluster_history.h"
+#include "sim/coordinator_loss.h"
 #include "sim/dump_after_join.h"
 #include "sim/failover_history.h"
 #include "sim/key_group_history.h"
@@ -360,6 +361,8 @@ std::string fail_over_among_five(uint64_t seed) {
   return FailoverHistory(seed, {.nodes = 5, .quorum = {5, 3, 3}}).run();
 }
 
+std::string lose_the_coordinator(uint64_t seed) { return CoordinatorLoss(seed, {}).run(); }
+
 TEST(ElectionMutants, WinnerWithoutAMajorityIsCaught) {
   expect_caught(Mutant::no_majority, run_each<fail_over>, 2);
 }
@@ -380,6 +383,9 @@ TEST(ElectionMutants, DiscardedTailOfTheLatestTermIsCaught) {
 }
 TEST(ElectionMutants, AdoptedTailOfAnEarlierTermIsCaught) {
   expect_caught(Mutant::old_tail_adopted, run_each<fail_over>, 2);
+}
+TEST(ElectionMutants, MissingReceiptIsCaught) {
+  expect_caught(Mutant::receipt_not_recorded, run_each<lose_the_coordinator>, 1);
 }
 
 #endif

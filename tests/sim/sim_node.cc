@@ -249,6 +249,9 @@ void SimNode::join_network(Shard& shard, unsigned index, const Options& options)
   settings.on_liveness = [this, index](cluster::Liveness own) {
     if (control_plane_ != nullptr) control_plane_->on_liveness(index, own);
   };
+  settings.on_elected = [this, index](uint64_t round) {
+    if (control_plane_ != nullptr && index == 0) control_plane_->on_elected(round);
+  };
   settings.on_transferred = [this, index](uint64_t ring_digest) {
     if (control_plane_ != nullptr) control_plane_->on_transferred(index, ring_digest);
   };

@@ -79,6 +79,7 @@ class SimNode : private coordinator::ActorDirectory {
    public:
     virtual ~ControlPlane() = default;
     virtual void on_liveness(unsigned shard, cluster::Liveness own) = 0;
+    virtual void on_elected(uint64_t /*round*/) {}
     virtual void on_transferred(unsigned shard, uint64_t ring_digest) = 0;
     virtual void on_silent(const object::NodeId& node) = 0;
     // This alone is called in a turn of the control loop.

@@ -35,6 +35,7 @@
 #include "quorate/cluster/shared_texts.h"
 #include "quorate/object/key.h"
 #include "quorate/object/slot_set.h"
+#include "quorate/runtime/clock_check.h"
 
 namespace quorate::cluster {
 
@@ -74,6 +75,7 @@ class ClusterView {
     uint16_t tls_port = 0;
     std::optional<Candidacy> candidacy = {};  // A member of an older release has none.
 
+    uint32_t priority() const { return candidacy.value_or(Candidacy()).priority; }
     // Whether the member's replicas count towards quorums.
     bool healthy() const { return liveness <= Liveness::returning; }
     bool responds() const { return liveness <= Liveness::impaired; }
@@ -88,6 +90,7 @@ class ClusterView {
     std::function<Liveness(const object::NodeId&)> liveness;
     bool yet_to_join = false;
     bool seed_conflict = false;
+    runtime::ClockCheck clock = {};
   };
 
   // Builds a view. `previous` is the preceding view, or null.
@@ -117,6 +120,9 @@ class ClusterView {
   // Whether a seed has the data of another cluster with the same name, which may be the right one.
   bool seed_conflict() const { return seed_conflict_; }
   size_t healthy_members() const { return healthy_; }
+  const runtime::ClockCheck& clock() const { return clock_; }
+  // Whether this node may decide by its own wall clock which keys have expired.
+  bool trusts(const runtime::Clock& clock) const { return clock_.holds_for(clock); }
 
   // The active ring, which decides where reads go and who coordinates a slot.
   const Ring& ring() const { return *ring_; }
@@ -221,7 +227,7 @@ class ClusterView {
   void make_rings(const Source& source, const ClusterView* previous);
   void set_other_ring(std::shared_ptr<const Ring> ring);
   void set_members(const Source& source);
-  void set_common_list();
+  void set_common_list(const object::NodeId& incumbent);
   void set_liveness(const std::function<Liveness(const object::NodeId&)>& liveness);
   void choose_stand_ins();
   std::span<const Node> on_ring() const { return members().first(ring_->members().size()); }
@@ -231,11 +237,12 @@ class ClusterView {
   Place self_ = kNobody;
   bool yet_to_join_ = false;
   bool seed_conflict_ = false;
+  runtime::ClockCheck clock_;
   std::vector<Node> members_;
   size_t healthy_ = 0;
   std::shared_ptr<const Ring> ring_;
   std::shared_ptr<const OtherRing> other_;  // null unless a member is joining or leaving
-  Coordinators coordinators_setting_ = Coordinators::spread;
+  Coordinators coordinators_setting_ = kDefaultCoordinators;
   std::vector<Place> common_list_;  // empty unless has_one_coordinator()
   Place mover_ = kNobody;
   uint64_t ring_digest_ = 0;

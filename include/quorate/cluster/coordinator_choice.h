@@ -22,6 +22,7 @@ enum class Coordinators : uint8_t {
   spread,  // The ring decides, so each member coordinates a share of the slots.
   single,  // One member coordinates all slots, while there are no more members than replicas.
 };
+inline constexpr Coordinators kDefaultCoordinators = Coordinators::single;
 inline constexpr std::string_view kCoordinatorsDirective = "coordinators";
 inline constexpr std::array<std::string_view, 2> kCoordinatorsNames{"spread", "single"};
 
@@ -29,6 +30,13 @@ inline constexpr std::array<std::string_view, 2> kCoordinatorsNames{"spread", "s
 Coordinators coordinators_of(const MemberList& members);
 // Returns the setting for the value in a node's configuration. Any CONFIG SET supersedes it.
 Setting configured_coordinators(Coordinators value, const object::NodeId& writer);
+
+// The incumbent is the member that has last won an election, or to which that one has handed over.
+// It comes first among the members with the best liveness. The ID is zero if there is none.
+object::NodeId incumbent_of(const MemberList& members);
+// Returns the setting that names a new incumbent. That of a later election's round supersedes it.
+Setting incumbent_setting(const MemberList& members, const object::NodeId& incumbent,
+                          const object::NodeId& writer, uint64_t round);
 
 // What a member announces for the choice of a single coordinator, and for that coordinator's
 // eviction.

@@ -109,6 +109,9 @@ enum class PeerService : uint8_t {
   election = 58,
   // An elected coordinator sends the changes of a turn. ChangeReceiver handles it.
   replicate_turn = 59,
+  // Like forward_batch, for an elected coordinator, which records a receipt. serve_peer_requests()
+  // handles it.
+  forward_with_receipt = 60,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

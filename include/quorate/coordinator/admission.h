@@ -160,6 +160,9 @@ class Admission {
   bool has_stand_ins(const Ticket& ticket, const object::Key& key) const;
   unsigned read_quorum(const Ticket& ticket, const Progress& at) const;
   uint64_t now_us() const;
+  bool trusts_clock() const { return view_->trusts(clock_); }
+  // Whether all commands are refused.
+  bool is_closed() const { return closed_ || !trusts_clock(); }
   bool belongs_to_coordinator(const Ticket& ticket, const object::Key& key) const;
   bool lease_counts(const object::Key& key) const;
   bool is_collection(const object::Key& key) const;
@@ -169,6 +172,7 @@ class Admission {
   void end_large_reads();
 
   const Parts parts_;
+  const runtime::Clock& clock_;
   std::shared_ptr<const cluster::ClusterView> view_;
   bool closed_ = false;
   mutable uint64_t now_us_ = 0;  // cached; 0 if the clock must be read

@@ -41,6 +41,8 @@
 namespace quorate::coordinator {
 
 class Elections;
+class ReceiptClient;
+class Receipts;
 
 class ShardCluster final : private cluster::PeerDirectory, private Promises {
  public:
@@ -74,6 +76,8 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     // Called when the shard has caught up after its start (alive), cannot store changes (impaired),
     // or can again.
     std::function<void(cluster::Liveness)> on_liveness = {};
+    // Called when the shard has won the election of that round.
+    std::function<void(uint64_t round)> on_elected = {};
   };
 
   // REQUIRES: the parts outlive it.
@@ -134,6 +138,11 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   bool all_can_read(uint64_t format) const;
   // Whether this node stores keys as a stand-in for other nodes (hinted_handoff.h).
   bool keeps_hints() const;
+  // Whether the shard has changes that only an election can commit or discard.
+  bool has_undecided_changes() const;
+  // Calls `done`, perhaps at once, when no election can discard the shard's present changes any
+  // more. It gets false if their term ends first.
+  void when_committed(std::move_only_function<void(bool)> done);
   // Sends the turn's peer requests. Call it after ShardCoordinator::end_turn().
   void end_turn();
 
@@ -156,6 +165,8 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   ReplicaReads& replica_reads() { return replica_reads_; }
   CopyWaits& copy_waits() { return copy_waits_; }
   const Elections& elections() const { return *elections_; }
+  Receipts& receipts() { return receipts_; }
+  ReceiptClient& receipt_client() { return receipt_client_; }
   const SettledSlots& settled() const { return settled_; }
   const SlotTransfer& transfer() const { return transfer_; }
   // REQUIRES: a view is set.
@@ -274,6 +285,8 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   UseReports uses_;
   const std::unique_ptr<ElectionEvents> election_events_;
   const std::unique_ptr<Elections> elections_;
+  Receipts& receipts_;
+  ReceiptClient& receipt_client_;
   const bool settles_;
   SettledSlots settled_;
   CoordinatorLeaseHolder leases_;

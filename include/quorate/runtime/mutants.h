@@ -59,14 +59,16 @@ enum class Mutant : uint8_t {
   transaction_unannounced,      // holders learn of a transaction only from its changes
   slow_holder_kept,             // a holder that delays every commit gets its lease renewed
   // These break the rules of elections.
-  no_majority,          // a candidate is elected without a majority
-  old_ballot_accepted,  // a replica accepts turns under a lower ballot than it has promised
-  gap_accepted,         // a replica accepts a turn although it lacks an uncommitted one before it
-  tail_not_recorded,    // a coordinator does not record the keys of its uncommitted turns
-  tail_shared,          // anti-entropy and read repair send changes that have not committed
-  tail_not_discarded,   // a replica keeps the changes that an election has not adopted
-  tail_never_adopted,   // an election discards a tail that may have committed
-  old_tail_adopted,     // an election adopts a tail that an earlier one has discarded
+  no_majority,           // a candidate is elected without a majority
+  old_ballot_accepted,   // a replica accepts turns under a lower ballot than it has promised
+  gap_accepted,          // a replica accepts a turn although it lacks an uncommitted one before it
+  tail_not_recorded,     // a coordinator does not record the keys of its uncommitted turns
+  tail_shared,           // anti-entropy and read repair send changes that have not committed
+  tail_not_discarded,    // a replica keeps the changes that an election has not adopted
+  tail_never_adopted,    // an election discards a tail that may have committed
+  old_tail_adopted,      // an election adopts a tail that an earlier one has discarded
+  receipt_not_recorded,  // a write that has taken effect is sent again after a failover
+  receipt_term_ignored,  // a batch runs in another term than the one that its sender asks about
   // These affect linked regions.
   lost_batch_counts_as_delivered,   // a slot stays in sync although its changes were refused
   open_transaction_sent_to_region,  // a lone node sends changes that its recovery could undo

@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <array>
+#include <cmath>
 #include <fmt/format.h>
 #include <functional>
 #include <utility>
 
 #include "quorate/commands/admin/info_section.h"
+#include "quorate/object/counter.h"
 #include "quorate/runtime/readable_numbers.h"
 
 #include "commands/admin/region_diagnosis.h"
@@ -217,7 +219,17 @@ void Diagnosis::check_disks() {
 void Diagnosis::check_liveness(const MemberReport& member) {
   const std::string address = member.address();
   if (member.node.removed()) return;
-  if (member.node.liveness == Liveness::returning) {
+  if (member.report.number("clock_wrong") != 0) {
+    const int64_t offset_ms =
+        object::parse_integer(member.report.text("clock_offset_ms")).value_or(0);
+    add(critical,
+        fmt::format("The clock of {} is {} {}.", address,
+                    readable_duration(std::abs(static_cast<double>(offset_ms)) / 1000),
+                    offset_ms > 0 ? "ahead" : "behind"),
+        "The node coordinates nothing and serves no reads itself until its clock is corrected. "
+        "This shows whether NTP is working there:",
+        "timedatectl");
+  } else if (member.node.liveness == Liveness::returning) {
     add(warning, fmt::format("Node {} is catching up.", address),
         "It coordinates its slots again once it has the writes that it missed. Stop no other node "
         "until then." +

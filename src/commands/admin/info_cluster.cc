@@ -39,6 +39,8 @@ void write_quorum(const NodeStats& stats, InfoSection& out) {
     const cluster::NodeAddress& address = view.member(view.coordinator(0)).address;
     out.field("coordinator", fmt::format("{}:{}", address.ip, address.port));
   }
+  out.field("clock_wrong", view.clock().status == runtime::ClockCheck::Status::wrong ? 1 : 0);
+  out.field("clock_offset_ms", view.clock().offset_ms);
   out.field("election_term", cluster.term);
   out.field("elections_won", cluster.elections_won);
   out.field("election_discarded_keys", cluster.discarded_keys);

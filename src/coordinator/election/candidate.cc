@@ -12,7 +12,7 @@ namespace {
 using object::NodeId;
 using runtime::Async;
 using runtime::Status;
-using KnownSlots = runtime::Result<object::SlotSet>;
+using Attempt = runtime::Result<Candidate::Victory>;
 
 constexpr uint64_t kVoteTimeoutUs = 5'000'000;
 // Once a majority has voted, the others get at least this long.
@@ -20,7 +20,7 @@ constexpr uint64_t kLateVoteUs = 100'000;
 
 }  // namespace
 
-Async<KnownSlots> Candidate::stand(uint64_t since_us) {
+Async<Attempt> Candidate::stand(uint64_t since_us) {
   // A ballot deposes the coordinator, so none is taken before the election is likely to succeed.
   const uint64_t waited_us = parts_.loop().clock().monotonic_us() - since_us;
   const uint64_t patience_us = kPatienceUs - std::min(waited_us, kPatienceUs);
@@ -40,7 +40,7 @@ Async<KnownSlots> Candidate::stand(uint64_t since_us) {
   plan = plan_election(votes.granted, parts_.voters);
   if (!plan) co_return std::unexpected(plan.error());
 
-  Async<KnownSlots> adopting = adopt(ballot, *std::move(plan));
+  Async<Attempt> adopting = adopt(ballot, *std::move(plan));
   co_return co_await adopting;
 }
 
@@ -95,7 +95,7 @@ void Candidate::request_votes(const VoteRequest& request, const std::vector<Node
   }
 }
 
-Async<KnownSlots> Candidate::adopt(Ballot ballot, ElectionPlan plan) {
+Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan) {
   TailKeys urgent;
   if (!urgent.add(plan.urgent, parts_.shape())) co_return runtime::fail("invalid keys of a tail");
   if (plan.is_forced) {
@@ -125,7 +125,8 @@ Async<KnownSlots> Candidate::adopt(Ballot ballot, ElectionPlan plan) {
   standing.installed = {ballot, plan.base.value_or(ballot), parts_.voters};
   if (plan.is_complete) standing.complete = ballot;
   parts_.state.save(standing);
-  co_return plan.is_complete ? parts_.slots : urgent.slots;
+  Victory victory{plan.is_complete ? parts_.slots : urgent.slots, std::move(plan.receipts)};
+  co_return victory;
 }
 
 }  // namespace quorate::coordinator

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "quorate/runtime/async.h"
@@ -26,9 +27,12 @@ class Candidate {
   Candidate(const ElectionParts& parts, Voter& voter, TailRepair& repair)
       : parts_(parts), voter_(voter), repair_(repair) {}
 
-  // Makes one attempt. `since_us` is when the first attempt began. The result is the set of slots
-  // of which this node has every committed change.
-  runtime::Async<runtime::Result<object::SlotSet>> stand(uint64_t since_us);
+  struct Victory {
+    object::SlotSet caught_up;           // This node has every committed change of these slots.
+    std::optional<ReceiptLog> receipts;  // ElectionPlan::receipts
+  };
+  // Makes one attempt. `since_us` is when the first attempt began.
+  runtime::Async<runtime::Result<Victory>> stand(uint64_t since_us);
 
  private:
   struct Poll {
@@ -41,7 +45,7 @@ class Candidate {
   void request_votes(const VoteRequest& request, const std::vector<object::NodeId>& voters,
                      const std::shared_ptr<Poll>& poll, const runtime::Future<bool>& has_majority,
                      const runtime::Future<bool>& has_all);
-  runtime::Async<runtime::Result<object::SlotSet>> adopt(Ballot ballot, ElectionPlan plan);
+  runtime::Async<runtime::Result<Victory>> adopt(Ballot ballot, ElectionPlan plan);
 
   const ElectionParts& parts_;
   Voter& voter_;

@@ -6,7 +6,8 @@
 namespace quorate::coordinator {
 namespace {
 
-enum class ElectionKind : uint8_t { vote, share, install };  // in the order of ElectionRequest
+// These are in the order of ElectionRequest.
+enum class ElectionKind : uint8_t { vote, share, install, receipt };
 
 void encode_fields(const VoteRequest& request, std::string& body) {
   object::ByteWriter out(body);
@@ -26,6 +27,15 @@ void encode_fields(const InstallRequest& request, std::string& body) {
   out.byte(static_cast<uint8_t>(request.stage));
   out.varint(request.committed);
   out.sized(request.tail);
+  out.varint(request.last_turn);
+}
+
+void encode_fields(const ReceiptRequest& request, std::string& body) {
+  object::ByteWriter out(body);
+  request.term.encode(out);
+  out.fixed64(request.sender);
+  out.varint(request.number);
+  out.varint(request.since);
 }
 
 ShareRequest decode_share(object::ByteReader& in) {
@@ -37,7 +47,7 @@ ShareRequest decode_share(object::ByteReader& in) {
 
 InstallRequest decode_install(object::ByteReader& in) {
   InstallRequest request{storage::Term::decode(in), static_cast<InstallRequest::Stage>(in.byte()),
-                         in.varint(), std::string(in.sized())};
+                         in.varint(), std::string(in.sized()), in.varint()};
   if (request.stage > InstallRequest::Stage::complete) in.reject();
   return request;
 }
@@ -60,6 +70,8 @@ std::optional<ElectionRequest> decode_election_request(std::string_view body) {
     request = decode_share(in);
   } else if (kind == ElectionKind::install) {
     request = decode_install(in);
+  } else if (kind == ElectionKind::receipt) {
+    request = ReceiptRequest{Ballot::decode(in), in.fixed64(), in.varint(), in.varint()};
   } else {
     in.reject();
   }
@@ -74,15 +86,32 @@ std::string encode_vote(const Vote& vote) {
   vote.standing.encode(out);
   out.byte(vote.has_tail ? 1 : 0);
   out.sized(vote.tail);
+  vote.receipts.encode(out);
   return body;
 }
 
 std::optional<Vote> decode_vote(const object::NodeId& voter, std::string_view body) {
   object::ByteReader in(body);
-  Vote vote{voter, in.byte() != 0, storage::Standing::decode(in), in.byte() != 0,
-            std::string(in.sized())};
+  Vote vote{voter,          in.byte() != 0,          storage::Standing::decode(in),
+            in.byte() != 0, std::string(in.sized()), ReceiptLog::decode(in)};
   if (!in.finished()) return std::nullopt;
   return vote;
+}
+
+std::string encode_receipt_response(const ReceiptResponse& response) {
+  std::string body;
+  object::ByteWriter out(body);
+  out.byte(static_cast<uint8_t>(response.state));
+  for (const std::string& reply : response.replies) out.sized(reply);
+  return body;
+}
+
+std::optional<ReceiptResponse> decode_receipt_response(std::string_view body) {
+  object::ByteReader in(body);
+  ReceiptResponse response{static_cast<ReceiptResponse::State>(in.byte())};
+  while (in.remaining() != 0) response.replies.emplace_back(in.sized());
+  if (!in.ok() || response.state > ReceiptResponse::State::known) return std::nullopt;
+  return response;
 }
 
 void TurnHeader::encode(std::string& out) const {
@@ -93,11 +122,13 @@ void TurnHeader::encode(std::string& out) const {
   writer.varint(previous);
   writer.byte(keys ? 1 : 0);
   if (keys) writer.sized(*keys);
+  writer.sized(receipts);
 }
 
 TurnHeader TurnHeader::decode(object::ByteReader& in) {
   TurnHeader header{in.fixed64(), Ballot::decode(in), in.varint(), in.varint(), std::nullopt};
   if (in.byte() != 0) header.keys = in.sized();
+  header.receipts = in.sized();
   return header;
 }
 

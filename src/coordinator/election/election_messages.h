@@ -10,6 +10,7 @@
 #include <variant>
 #include <vector>
 
+#include "quorate/coordinator/election/receipt_log.h"
 #include "quorate/object/codec.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/storage/store/election_state.h"
@@ -28,7 +29,8 @@ struct Vote {
   bool is_granted = false;
   storage::Standing standing;
   bool has_tail = false;
-  std::string tail;  // only with a promise
+  std::string tail;          // only with a promise
+  ReceiptLog receipts = {};  // likewise
 };
 
 // A node that has recorded the receiver's tail requests access to those keys. The response is one
@@ -51,25 +53,45 @@ struct InstallRequest {
   Stage stage = Stage::proposed;
   uint64_t committed = 0;  // the last committed turn, unless the term is only proposed
   std::string tail;        // the adopted tail, while the term is only proposed
+  uint64_t last_turn = 0;  // the last turn of the term so far, or 0
 };
 // The response is one byte.
 enum class Installation : uint8_t { failed, installed, complete, superseded };
 
-using ElectionRequest = std::variant<VoteRequest, ShareRequest, InstallRequest>;
+// A node asks which requests of a batch that it has forwarded have taken effect.
+struct ReceiptRequest {
+  Ballot term;
+  uint64_t sender = 0, number = 0;  // as in the ReceiptId
+  uint64_t since = 0;               // The batch was sent after this turn of the term.
+};
+struct ReceiptResponse {
+  enum class State : uint8_t {
+    undecided,  // An election or a commit is still open, so the question must be repeated.
+    unknown,    // The receipts do not reach back far enough.
+    known,
+  };
+  State state = State::undecided;
+  RecordedReplies replies = {};
+};
+
+using ElectionRequest = std::variant<VoteRequest, ShareRequest, InstallRequest, ReceiptRequest>;
 
 std::string encode_election_request(const ElectionRequest& request);
 std::optional<ElectionRequest> decode_election_request(std::string_view body);
 std::string encode_vote(const Vote& vote);
 std::optional<Vote> decode_vote(const object::NodeId& voter, std::string_view body);
+std::string encode_receipt_response(const ReceiptResponse& response);
+std::optional<ReceiptResponse> decode_receipt_response(std::string_view body);
 
 // A request of PeerService::replicate_turn is this header, followed by a ChangeMessage.
 struct TurnHeader {
   // The term's last committed turn. It comes first, so that it can be updated for a retry.
   uint64_t committed = 0;
   Ballot ballot;
-  uint64_t turn = 0, previous = 0;  // this turn, and the term's turn before it
+  uint64_t turn = 0, previous = 0;  // this turn, and the term's turn before it or 0
   // The turn's keys, if the receiver's copy does not make a majority yet.
   std::optional<std::string_view> keys;
+  std::string_view receipts = {};  // the sections of receipt_log.h
 
   void encode(std::string& out) const;
   static TurnHeader decode(object::ByteReader& in);

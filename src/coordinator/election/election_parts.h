@@ -27,6 +27,8 @@ class ElectionHost {
   // This node has begun or ceased to serve as the coordinator, or elections were switched on or
   // off.
   virtual void on_role_changed() = 0;
+  // This node has won the election of that round.
+  virtual void on_elected(uint64_t round) = 0;
   // A voter has installed this node's term, and accepts its turns now.
   virtual void on_installed(const object::NodeId& voter) = 0;
   // Keys of the slot were replaced.
@@ -58,6 +60,9 @@ struct ElectionParts {
   bool is_healthy(const object::NodeId& node) const {
     const cluster::ClusterView::Place place = view->find(node);
     return place != cluster::ClusterView::kNobody && view->member(place).healthy();
+  }
+  bool has_healthy_majority() const {
+    return !voters.empty() && size_t{2} * view->healthy_replicas(0) > voters.size();
   }
 };
 

@@ -107,8 +107,35 @@ class Planner {
            last_.majority() + voters_.size() / 2 >= voters_.size() + static_cast<size_t>(left);
   }
 
+  // A turn is kept if one of these voters has it. Each log ends with the voter's last turn, unless
+  // the voter has restarted since then.
+  std::optional<ReceiptLog> receipts_among(const Votes& votes) const {
+    const ReceiptLog none(latest_);
+    const ReceiptLog* best = &none;
+    for (const Vote* const vote : votes) {
+      const ReceiptLog& log = vote->receipts;
+      const bool is_better =
+          log.to() > best->to() || (log.to() == best->to() && log.from() < best->from());
+      if (log.term() == latest_ && is_better) best = &log;
+    }
+    const auto knows_its_turns = [&](const Vote* vote) {
+      const ReceiptLog& log = vote->receipts;
+      return log.term() < latest_ || (log.term() == latest_ && log.forgotten_until() <= best->to());
+    };
+    const auto has_unknown_tail = [&](const Vote* vote) {
+      return vote->has_tail && (vote->standing.torn || !knows_its_turns(vote));
+    };
+    if (is_forced_ || !std::ranges::equal(last_.voters, voters_) ||
+        std::cmp_less(std::ranges::count_if(votes, knows_its_turns), majority()) ||
+        std::ranges::any_of(votes, has_unknown_tail)) {
+      return std::nullopt;
+    }
+    return *best;
+  }
+
   ElectionPlan plan_with(const Votes& votes) const {
     ElectionPlan plan;
+    plan.receipts = receipts_among(votes);
     plan.is_forced = is_forced_ && std::ranges::any_of(votes, &Vote::has_tail);
     if (majorities_intersect()) plan.base = last_.base;
     const Votes usable = usable_among(votes);

@@ -29,6 +29,8 @@ struct ElectionPlan {
   std::optional<object::NodeId> pulls_all_from;
   bool is_complete = false;  // The candidate has every committed change already.
   bool is_forced = false;    // All tails are merged, because no voter can replace them.
+  // The receipts of exactly those turns of the last term that are kept, if the voters know them.
+  std::optional<ReceiptLog> receipts;
 };
 
 // `votes` are granted and begin with the candidate's own. `voters` are all replicas, in ascending

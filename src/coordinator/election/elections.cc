@@ -57,7 +57,9 @@ Elections::Elections(ElectionHost& host, const repair::RepairParts& repair,
              tail_,
              slots_of(repair.store.shape())},
       repair_(parts_),
-      voter_(parts_, repair_, [this] { on_promise(); }),
+      receipts_(parts_),
+      voter_(parts_, repair_, receipts_, [this] { on_promise(); }),
+      receipt_client_(parts_, voter_),
       candidate_(parts_, voter_, repair_) {
   repair.calls.serve(cluster::PeerService::election, std::bind_front(&Elections::serve, this));
 }
@@ -91,13 +93,9 @@ void Elections::abandon_tail() {
 
 bool Elections::is_chosen() const { return is_enabled() && parts_.view->self_coordinates(0); }
 
-bool Elections::has_healthy_majority() const {
-  return 2 * parts_.view->healthy_replicas(0) > parts_.voters.size();
-}
-
 bool Elections::may_claim_slots() const {
   if (!is_enabled()) return tail_.empty();
-  if (is_serving() || !has_healthy_majority()) return true;
+  if (is_serving() || !parts_.has_healthy_majority()) return true;
   return role_ != Role::follower &&
          parts_.loop().clock().monotonic_us() > role_since_us_ + 2 * Candidate::kPatienceUs;
 }
@@ -121,6 +119,7 @@ void Elections::end_turn() {
     campaign_.start();
   }
   if (followers_ != nullptr) followers_->update();
+  receipts_.end_turn(is_serving() ? log_.get() : nullptr, first_pending_turn_);
   if (tick_ == nullptr && parts_.view != nullptr && (is_enabled() || !tail_.empty())) {
     tick_ = parts_.loop().start_timer(kElectionTickUs, kElectionTickUs, [this] { tick(); });
   }
@@ -134,16 +133,17 @@ Async<Status> Elections::campaign() {
     delay.set_after(delay_us, true);
     co_await delay;
     auto attempt = candidate_.stand(role_since_us_);
-    const runtime::Result<object::SlotSet> caught_up = co_await attempt;
-    if (caught_up) {
-      caught_up_ = *caught_up;
+    runtime::Result<Candidate::Victory> victory = co_await attempt;
+    if (victory) {
+      caught_up_ = victory->caught_up;
+      adopted_receipts_ = std::move(victory->receipts);
       break;
     }
     const uint64_t waited_us = parts_.loop().clock().monotonic_us() - role_since_us_;
     delay_us = std::clamp(waited_us / 16, kCampaignRetryUsMin, kCampaignRetryUsMax);
     if (waited_us > kComplainAfterUs && !std::exchange(has_complained, true)) {
       spdlog::warn("Shard {} cannot be elected as the coordinator yet: {}", parts_.shape().shard,
-                   caught_up.error().message);
+                   victory.error().message);
     }
   }
   role_ = Role::proposed;
@@ -160,11 +160,14 @@ void Elections::on_followers_changed() {
   if (role_ != Role::proposed || !followers_->has_majority()) return;
   role_ = Role::serving;
   ++won_;
+  if (auto adopted = std::exchange(adopted_receipts_, {}))
+    receipts_.keep_decided(*std::move(adopted));
   followers_->set_stage(Stage::established);
   tail_.follow(log_->term().ballot);
   tail_.commit(log_->term().ballot, log_->committed());
   spdlog::info("Shard {} coordinates in term {}", parts_.shape().shard, log_->term().ballot.round);
   parts_.host.on_role_changed();
+  parts_.host.on_elected(log_->term().ballot.round);
 }
 
 void Elections::tick() {
@@ -228,6 +231,7 @@ Elections::OpenedTurn Elections::open(uint64_t turn) {
   TurnHeader header =
       log_->open(turn, *strictest == Durability::strict, parts_.loop().clock().monotonic_us());
   if (log_->followers_have_tails()) header.keys = tail_.encoded(turn);
+  receipts_.attach(header);
   return {log_, header};
 }
 
@@ -261,6 +265,9 @@ void Elections::serve(const NodeId& from, std::string_view body, cluster::PeerCa
   }
   if (auto* const access = std::get_if<ShareRequest>(&*request)) {
     return share(from, std::move(*access), reply);
+  }
+  if (const auto* const question = std::get_if<ReceiptRequest>(&*request)) {
+    return receipts_.serve(*question, reply);
   }
   const VoteRequest& asked = std::get<VoteRequest>(*request);
   const Vote vote = voter_.vote(from, asked);

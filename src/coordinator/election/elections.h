@@ -17,6 +17,8 @@
 #include <optional>
 #include <string_view>
 
+#include "quorate/coordinator/election/receipt_client.h"
+#include "quorate/coordinator/election/receipts.h"
 #include "quorate/runtime/async.h"
 
 #include "coordinator/election/candidate.h"
@@ -44,6 +46,8 @@ class Elections {
   Tail& tail() { return tail_; }
   const Tail& tail() const { return tail_; }
   Voter& voter() { return voter_; }
+  Receipts& receipts() { return receipts_; }
+  ReceiptClient& receipt_client() { return receipt_client_; }
   bool is_enabled() const { return !parts_.voters.empty(); }
   bool is_serving() const { return role_ == Role::serving; }
   // Whether a change that needs a majority must wait, because this node has no term.
@@ -88,7 +92,6 @@ class Elections {
 
   const storage::Standing& standing() const { return parts_.state.standing(); }
   bool is_chosen() const;
-  bool has_healthy_majority() const;
   void abandon_tail();
   void step_down();
   runtime::Async<runtime::Status> campaign();
@@ -101,16 +104,19 @@ class Elections {
   Tail tail_;
   ElectionParts parts_;
   TailRepair repair_;
+  Receipts receipts_;
   Voter voter_;
+  ReceiptClient receipt_client_;
   Candidate candidate_;
   Role role_ = Role::follower;
   uint64_t role_since_us_ = 0;  // when this node became a candidate, or elections were switched off
   runtime::Async<runtime::Status> campaign_;
   // These describe the last term that this node has won. Its turns may commit after it has ended.
   std::shared_ptr<TermLog> log_;
-  std::shared_ptr<Followers> followers_;  // null unless the role is `proposed` or `serving`
-  object::SlotSet caught_up_;             // It has every committed change of these slots.
-  std::optional<Durability> unopened_;    // the strictest change of the term that is not sent yet
+  std::shared_ptr<Followers> followers_;        // null unless the role is `proposed` or `serving`
+  object::SlotSet caught_up_;                   // It has every committed change of these slots.
+  std::optional<ReceiptLog> adopted_receipts_;  // while the role is `proposed`
+  std::optional<Durability> unopened_;  // the strictest change of the term that is not sent yet
   uint64_t first_pending_turn_ = 1;
   // The hashes of the keys that this node has changed without a term, until a majority has them.
   boost::unordered_flat_set<uint64_t> loose_keys_;

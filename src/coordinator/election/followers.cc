@@ -56,7 +56,7 @@ void Followers::send(size_t index) {
   Follower& follower = followers_[index];
   follower.has_request = true;
   follower.is_in_doubt = false;
-  InstallRequest request{log_->term(), stage_, log_->committed(), {}};
+  InstallRequest request{log_->term(), stage_, log_->committed(), {}, log_->last()};
   std::optional<uint64_t> committed;
   if (stage_ == Stage::proposed) {
     request.tail = parts_.tail.encoded();

@@ -179,4 +179,9 @@ void Tail::when_shareable(const object::NodeId& to, const object::Key& key, Shar
   waiters_.push_back({state_.tail().back().number, std::move(done)});
 }
 
+void Tail::when_committed(Shareable done) {
+  if (empty() || !is_live_) return done(empty());
+  waiters_.push_back({state_.tail().back().number, std::move(done)});
+}
+
 }  // namespace quorate::coordinator

@@ -96,6 +96,8 @@ class Tail {
   // Calls `done`, perhaps at once, when the present state of the key has committed or cannot be
   // sent to the node. A key without a name stands for all keys of its slot.
   void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done);
+  // Does the same for all keys, and for a receiver outside the cluster.
+  void when_committed(Shareable done);
 
  private:
   struct Waiter {

@@ -23,11 +23,12 @@ class TermLog {
   TermLog(storage::Term term, uint64_t last_turn)
       : term_(std::move(term)),
         committed_(last_turn),
-        last_(last_turn),
         acknowledged_(term_.voters.size(), last_turn) {}
 
   const storage::Term& term() const { return term_; }
   uint64_t committed() const { return committed_; }
+  // The term's last turn, or 0 if it has none yet.
+  uint64_t last() const { return last_; }
   bool has_uncommitted() const { return committed_ < last_; }
   // Whether a follower cannot tell by its own copy that a turn is committed.
   bool followers_have_tails() const { return term_.majority() > 2; }
@@ -63,7 +64,7 @@ class TermLog {
 
  private:
   const storage::Term term_;
-  uint64_t committed_, last_;
+  uint64_t committed_, last_ = 0;
   std::vector<uint64_t> acknowledged_;                     // by voter
   std::deque<std::pair<uint64_t, uint64_t>> uncommitted_;  // turns, and when they were opened
   std::deque<uint64_t> strict_;                            // those of them with strict changes

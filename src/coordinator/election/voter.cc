@@ -22,9 +22,11 @@ void respond(const cluster::PeerCalls::Reply& reply, Installation result) {
 
 }  // namespace
 
-Voter::Voter(const ElectionParts& parts, TailRepair& repair, std::function<void()> on_promise)
+Voter::Voter(const ElectionParts& parts, TailRepair& repair, Receipts& receipts,
+             std::function<void()> on_promise)
     : parts_(parts),
       repair_(repair),
+      receipts_(receipts),
       on_promise_(std::move(on_promise)),
       leases_end_us_(parts.loop().clock().monotonic_us() + SlotPromises::kLeaseUs) {}
 
@@ -45,6 +47,7 @@ Vote Voter::vote(const object::NodeId& candidate, const VoteRequest& request) {
   if (vote.is_granted && binds) {
     promise(request.ballot);
     vote.tail = parts_.tail.encoded();
+    vote.receipts = receipts_.log();
   }
   vote.standing = standing();
   vote.has_tail = !parts_.tail.empty();
@@ -92,8 +95,14 @@ void Voter::note_committed(uint64_t turn) {
   parts_.tail.commit(standing().promised, turn);
 }
 
-// Only the coordinator of an established term sends turns, so a higher ballot needs no vote.
 Voter::Acceptance Voter::accept(const TurnHeader& header) {
+  const Acceptance acceptance = check(header);
+  if (acceptance == Acceptance::accepted) receipts_.accept(header);
+  return acceptance;
+}
+
+// Only the coordinator of an established term sends turns, so a higher ballot needs no vote.
+Voter::Acceptance Voter::check(const TurnHeader& header) {
   if (header.ballot > standing().promised && !parts_.voters.empty()) promise(header.ballot);
   const bool is_promised = header.ballot == standing().promised;
   if (is_promised) note_committed(header.committed);
@@ -122,6 +131,7 @@ void Voter::install(const object::NodeId& from, InstallRequest request,
     return respond(reply, Installation::failed);
   }
   if (ballot > standing().promised) promise(ballot);
+  receipts_.note_last_turn(ballot, request.last_turn);
   if (request.stage != InstallRequest::Stage::proposed) note_committed(request.committed);
   if (committed_) request.tail.clear();  // It has committed, and arrives like any other change.
   if (standing().installed.ballot != ballot || has_foreign_tail()) {

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
+#include "quorate/coordinator/election/receipts.h"
 #include "quorate/runtime/async.h"
 
 #include "coordinator/election/election_messages.h"
@@ -28,9 +29,13 @@ class Voter {
  public:
   enum class Acceptance : uint8_t { accepted, not_yet, superseded };
 
-  // `on_promise` is called after the promised ballot has grown. REQUIRES: the parts and `repair`
+  // `on_promise` is called after the promised ballot has grown. REQUIRES: the other arguments
   // outlive it.
-  Voter(const ElectionParts& parts, TailRepair& repair, std::function<void()> on_promise);
+  Voter(const ElectionParts& parts, TailRepair& repair, Receipts& receipts,
+        std::function<void()> on_promise);
+
+  // This replica has all turns of the promised term up to this one, or they are committed.
+  uint64_t position() const { return position_; }
 
   // Returns the vote for this node or another one. If the request has a ballot and the vote is
   // granted, the caller must sync the journal before anyone relies on it.
@@ -46,6 +51,7 @@ class Voter {
  private:
   const storage::Standing& standing() const { return parts_.state.standing(); }
   void promise(const Ballot& ballot);
+  Acceptance check(const TurnHeader& header);
   bool has_foreign_tail() const;
   void note_committed(uint64_t turn);
   runtime::Async<runtime::Status> run_installation(InstallRequest request, bool discards);
@@ -55,10 +61,10 @@ class Voter {
 
   const ElectionParts& parts_;
   TailRepair& repair_;
+  Receipts& receipts_;
   const std::function<void()> on_promise_;
   // No promise is given before this, because the previous incarnation may have granted a lease.
   uint64_t leases_end_us_;
-  // This replica has all turns of the promised term up to this one, or they are committed.
   uint64_t position_ = 0;
   std::optional<uint64_t> committed_;  // the last turn of that term that is known to be committed
   runtime::Async<runtime::Status> installation_, catch_up_;

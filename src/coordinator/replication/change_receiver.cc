@@ -52,8 +52,10 @@ void ChangeReceiver::serve_turn(const object::NodeId& from, std::string_view bod
   }
   if (replicator_.leases_ != nullptr) replicator_.leases_->received(from, message->stamp);
   // The ballot is checked only when the keys are in memory, since it may be superseded meanwhile.
-  auto accept = [this, reply, header, keys = std::string(header.keys.value_or(""))]() mutable {
+  auto accept = [this, reply, header, keys = std::string(header.keys.value_or("")),
+                 receipts = std::string(header.receipts)]() mutable {
     if (header.keys) header.keys = keys;
+    header.receipts = receipts;
     const Voter::Acceptance acceptance = replicator_.elections_->voter().accept(header);
     if (acceptance == Voter::Acceptance::accepted) return true;
     send_verdict(

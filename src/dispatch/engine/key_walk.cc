@@ -71,7 +71,7 @@ void KeyWalk::slice() {
 
 // Walks to the slot's end or until the budget is spent, but never ends within a position.
 void KeyWalk::walk_resident(uint16_t slot, size_t& budget) {
-  const uint64_t now_ms = store_.now_ms();
+  const uint64_t now_ms = store_.trusted_now_ms();
   Position at = position_;
   const bool whole = store_.table().visit_slot(
       range_.db, slot, hash_of(position_), [&](uint64_t hash, auto* entry) {
@@ -160,7 +160,7 @@ void KeyWalk::add_row(const storage::ColdResult& result) {
 
 // Whether what was in memory or on disk when the read began is a key that clients see now.
 bool KeyWalk::visible(uint16_t slot, const Found& found) const {
-  const uint64_t now_ms = store_.now_ms();
+  const uint64_t now_ms = store_.trusted_now_ms();
   const storage::Entry* entry = store_.find({found.name, found.hash, slot, range_.db});
   if (entry != nullptr) return entry->live_at(now_ms);
   const storage::SlotCounts& counts = store_.table().counts(range_.db, slot);

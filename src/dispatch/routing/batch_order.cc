@@ -15,11 +15,12 @@ BatchOrder::Verdict BatchOrder::Connection::begin(const BatchId& id) {
   return id.previous == 0 || id.previous == completed ? Verdict::run : Verdict::skip;
 }
 
-BatchOrder::Verdict BatchOrder::enter(const BatchId& id) {
+BatchOrder::Verdict BatchOrder::enter(const BatchId& id, uint64_t term) {
   Connection& connection = connections_[id.connection];
   if (id.sequence <= connection.arrived) return Verdict::stale;
   connection.arrived = id.sequence;
   connection.idle_s = 0;
+  if (std::exchange(connection.term, term) != term) connection.completed = 0;
   if (connection.running || !connection.waiting.empty()) return Verdict::wait;
   return connection.begin(id);
 }

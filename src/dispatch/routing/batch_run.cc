@@ -5,6 +5,7 @@
 #include <ranges>
 #include <utility>
 
+#include "quorate/coordinator/election/receipts.h"
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/engine/shard_engine.h"
@@ -29,6 +30,7 @@ constexpr size_t kResponseBytesMax = size_t{32} << 20;
 
 constexpr std::string_view kNeedsTransaction =
     "TRYAGAIN the request must run as a distributed transaction";
+constexpr std::string_view kOtherTerm = "TRYAGAIN the coordinator of the key has just changed";
 constexpr std::string_view kSkipped =
     "-TRYAGAIN an earlier request of the connection could not run\r\n";
 // How many requests of a batch may wait for loads and quorum reads at the same time.
@@ -225,7 +227,7 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
     const bool full = (i < parts_ && part_bytes_ > reply_bytes_max(engine_)) ||
                       (charge_.budget() != nullptr && charge_.budget()->is_exceeded());
     if (full && is_refusable_read(*request(i).spec)) return reply.error(kReplyTooLarge);
-    if (in_cluster_ && request(i).has_scripts) [[unlikely]] {
+    if (in_cluster_ && (request(i).has_scripts || (has_receipt(i) && is_script(i)))) {
       Speculation speculation(engine_);
       engine_.runner().run(request(i), replies_, nullptr, {});
       abandoned_ = !speculation.end(request(i));
@@ -254,7 +256,8 @@ void BatchRun::start_in_cluster() {
 void BatchRun::enter(Batch batch) {
   using Verdict = BatchOrder::Verdict;
   BatchId& id = batches_[batch].id;
-  const Verdict verdict = id.connection == 0 ? Verdict::run : engine_.batch_order().enter(id);
+  const uint64_t term = engine_.store().election_state().standing().promised.round;
+  const Verdict verdict = id.connection == 0 ? Verdict::run : engine_.batch_order().enter(id, term);
   if (verdict == Verdict::stale) id = {};  // It has no turn that it could pass on.
   if (verdict != Verdict::wait) return begin(batch, verdict);
   engine_.batch_order().wait(id, [self = shared_from_this(), batch](Verdict at_its_turn) {
@@ -302,7 +305,10 @@ void BatchRun::resume(size_t i, const Continuation& continuation) {
 }
 
 void BatchRun::try_request(size_t i) {
-  if (locks_its_keys(i)) return run_admitted(i, Need::read_and_change);
+  if (locks_its_keys(i)) {
+    if (has_receipt(i)) return demand_transaction(i);
+    return run_admitted(i, Need::read_and_change);
+  }
   const Need need = need_of(i);
   if (passes(i, need)) [[likely]]
     return run_admitted(i, need);
@@ -395,6 +401,9 @@ bool BatchRun::may_read_stale(size_t i, Need admitted) const {
 
 void BatchRun::run_admitted(size_t i, Need admitted) {
   if (is_congested()) return refuse(i, runtime::fail(std::string(kCongested)));
+  if (has_receipt(i) && !engine_.shard_cluster()->receipts().may_run(receipt(states_[i].batch))) {
+    return refuse(i, runtime::fail(std::string(kOtherTerm)));
+  }
   if (has_id(i) && transfers_large_value(engine_, request(i))) return demand_transaction(i);
   const uint64_t position = engine_.store().journal().end_position();
   const size_t written = replies_.size();
@@ -453,14 +462,20 @@ void BatchRun::refuse(size_t i, const runtime::Status& why, BatchEnding ending) 
   step_past(i, is_refusal(i) ? ending : BatchEnding::complete);
 }
 
-bool BatchRun::is_refusal(size_t i) const {
-  const RequestState& state = states_[i];
-  return replies_.view().substr(state.begin, state.end - state.begin).starts_with(kTryAgain);
+std::string_view BatchRun::written_reply(size_t i) const {
+  return replies_.view().substr(states_[i].begin, states_[i].end - states_[i].begin);
 }
 
+bool BatchRun::is_refusal(size_t i) const { return written_reply(i).starts_with(kTryAgain); }
+
 void BatchRun::step_past(size_t i, BatchEnding ending) {
-  count_reply(i);
   BatchState& batch = batches_[states_[i].batch];
+  if (has_receipt(i) && ending == BatchEnding::complete) {
+    const bool is_write = access_of(request(i)) == coordinator::Access::change;
+    engine_.shard_cluster()->receipts().record(batch.receipt, batch.replies, written_reply(i),
+                                               is_write || is_script(i));
+  }
+  count_reply(i);
   batch.next = states_[i].next;
   if (ending != BatchEnding::complete) skip_rest(batch, ending);
 }
@@ -586,7 +601,7 @@ std::string_view BatchRun::reply(size_t i) const {
   const RequestState& reply = states_[i];
   if (reply.outcome == Outcome::skipped) return kSkipped;
   const BatchState& batch = batches_[reply.batch];
-  const auto bytes = replies_.view().substr(reply.begin, reply.end - reply.begin);
+  const std::string_view bytes = written_reply(i);
   const bool may_be_uncertain =
       batch.uncertain || batch.reads_uncertain || reply.outcome == Outcome::uncertain;
   if (!may_be_uncertain || is_independent_of_data(bytes)) [[likely]]

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/coordinator/election/receipts.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/object/codec.h"
@@ -27,18 +28,46 @@ bool decode_peer_requests(std::string_view body, BatchRun& run,
   return in.ok() && !body.empty();
 }
 
-// Serves both services. The batches of the older one have no id.
+void respond_to_batch(BatchRun& run, BatchRun::Batch batch, size_t first, size_t end,
+                      cluster::PeerService service, const cluster::PeerCalls::Reply& reply) {
+  std::string response;
+  object::ByteWriter out(response);
+  uint8_t flags = 0;
+  if (service == cluster::PeerService::forward_with_receipt) {
+    if (run.is_uncertain(batch)) flags |= kBatchInDoubt;
+    const coordinator::Receipts& receipts = run.engine().shard_cluster()->receipts();
+    if (!receipts.is_of_term(run.receipt(batch))) flags |= kBatchOfOtherTerm;
+  }
+  if (service != cluster::PeerService::forward_commands) {
+    out.byte(std::to_underlying(run.ending(batch)) | flags);
+    end = first + run.replies(batch);
+  }
+  for (size_t i = first; i < end; ++i) out.sized(run.reply(i));
+  reply(response);
+}
+
+// Serves one of the three services.
 class BatchServer {
  public:
-  BatchServer(ShardEngine& engine, TurnBatches& batches, bool has_ids)
-      : engine_(engine), batches_(batches), has_ids_(has_ids) {}
+  BatchServer(ShardEngine& engine, TurnBatches& batches, cluster::PeerService service)
+      : engine_(engine), batches_(batches), service_(service) {}
 
   void operator()(const object::NodeId& from, std::string_view body,
                   cluster::PeerCalls::Reply reply) {
+    using coordinator::ReceiptId;
+    ReceiptId receipt;
+    if (service_ == cluster::PeerService::forward_with_receipt) {
+      if (body.size() < ReceiptId::kBytes) return;
+      object::ByteReader trailer(body.substr(body.size() - ReceiptId::kBytes));
+      receipt = ReceiptId::decode(trailer);
+      body.remove_suffix(ReceiptId::kBytes);
+    }
     object::ByteReader in(body);
     BatchId id;
-    if (has_ids_) id = {in.varint(), in.varint(), in.varint()};
-    if (!in.ok() || (has_ids_ && id.connection == 0)) return;
+    if (service_ != cluster::PeerService::forward_commands) {
+      id = {in.varint(), in.varint(), in.varint()};
+      if (!in.ok() || id.connection == 0) return;
+    }
     BatchRun& run = *batches_.open(engine_, from);
     const size_t first = run.size();
     const BatchRun::Batch batch = run.add_batch();
@@ -47,20 +76,16 @@ class BatchServer {
     if (!decoded) return run.truncate(first);
     engine_.statistics().peer_commands += run.size() - first;
     run.set_id(batch, id);
-    run.on_ended(batch, [&run, batch, first, end = run.size(), reply, has_ids = has_ids_] {
-      std::string response;
-      object::ByteWriter out(response);
-      if (has_ids) out.byte(std::to_underlying(run.ending(batch)));
-      const size_t replied_end = has_ids ? first + run.replies(batch) : end;
-      for (size_t i = first; i < replied_end; ++i) out.sized(run.reply(i));
-      reply(response);
+    run.set_receipt(batch, receipt);
+    run.on_ended(batch, [&run, batch, first, end = run.size(), service = service_, reply] {
+      respond_to_batch(run, batch, first, end, service, reply);
     });
   }
 
  private:
   ShardEngine& engine_;
   TurnBatches& batches_;
-  bool has_ids_;
+  cluster::PeerService service_;
   std::vector<std::string_view> args_;  // scratch
 };
 
@@ -84,8 +109,10 @@ size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
 }
 
 void serve_peer_requests(ShardEngine& engine, TurnBatches& batches, cluster::PeerCalls& calls) {
-  calls.serve(cluster::PeerService::forward_batch, BatchServer(engine, batches, true));
-  calls.serve(cluster::PeerService::forward_commands, BatchServer(engine, batches, false));
+  using enum cluster::PeerService;
+  for (const auto service : {forward_commands, forward_batch, forward_with_receipt}) {
+    calls.serve(service, BatchServer(engine, batches, service));
+  }
 }
 
 }  // namespace quorate::redis

@@ -37,6 +37,11 @@ bool reads_may_be_stale(ShardEngine& engine, const Request& request) {
   return quorum.read == 1 || quorum.read + quorum.write <= quorum.replicas;
 }
 
+bool discards_uncommitted_writes(ShardEngine& engine) {
+  const cluster::ClusterView& view = *engine.shard_cluster()->view();
+  return view.has_elections() && !view.conflict_policies().any_sloppy();
+}
+
 // MGET, MSET and their relatives can still run key by key when they cannot be atomic any more.
 bool may_have_to_split(ShardEngine& engine, const Request& request) {
   const cluster::ClusterView& view = *engine.shard_cluster()->view();
@@ -56,7 +61,7 @@ Destination coordinator_of(ShardEngine& engine, const Request& request) {
 
 bool fits_into_batch(ShardEngine& engine, const Request& request) {
   const CommandSpec& spec = *request.spec;
-  if (needs_commit_record(request)) return false;
+  if (needs_commit_record(request) && !discards_uncommitted_writes(engine)) return false;
   if (request.keys.size() == 1 && !request.has_scripts && !spec.transfers_value) [[likely]]
     return request.keys[0].db == request.db;
   const Destination to = coordinator_of(engine, request);
@@ -88,8 +93,8 @@ class Pipeline::TransactionSink final : public ReplySink {
   const Recipient recipient_;
 };
 
-Pipeline::Pipeline(std::shared_ptr<Session> session)
-    : session_(std::move(session)), engine_(session_->engine()) {}
+Pipeline::Pipeline(std::shared_ptr<Session> session, Receipts receipts)
+    : session_(std::move(session)), engine_(session_->engine()), receipts_(receipts) {}
 
 Pipeline::~Pipeline() { session_->router().forget(*this); }
 
@@ -207,7 +212,8 @@ std::shared_ptr<RoutedBatch> Pipeline::make_batch(const Destination& to) {
   BatchId id;
   if (engine_.clustered() || state_ != State::flowing) {
     if (unanswered_.empty()) view_version_ = engine_.shard_cluster()->view()->version();
-    const RoutedBatch* const last = last_batch_to(to);
+    RoutedBatch* const last = last_batch_to(to);
+    if (last != nullptr) last->note_successor();
     // The node may have been found to be older by another connection since the last batch.
     if (last != nullptr ? last->id().connection != 0 : !is_older(engine_, to)) {
       id = session_->router().next_batch_id();
@@ -215,6 +221,7 @@ std::shared_ptr<RoutedBatch> Pipeline::make_batch(const Destination& to) {
     }
   }
   auto batch = std::make_shared<RoutedBatch>(shared_from_this(), to, id);
+  batch->may_have_receipt = receipts_ == Receipts::wanted;
   unanswered_.push_back(*batch);
   return batch;
 }

@@ -45,7 +45,9 @@ class Pipeline : public std::enable_shared_from_this<Pipeline> {
     bool needs_transaction = false;
   };
 
-  explicit Pipeline(std::shared_ptr<Session> session);
+  enum class Receipts : uint8_t { wanted, none };
+
+  explicit Pipeline(std::shared_ptr<Session> session, Receipts receipts = Receipts::wanted);
   ~Pipeline();
   Pipeline(const Pipeline&) = delete;
   Pipeline& operator=(const Pipeline&) = delete;
@@ -111,6 +113,7 @@ class Pipeline : public std::enable_shared_from_this<Pipeline> {
 
   const std::shared_ptr<Session> session_;
   ShardEngine& engine_;
+  const Receipts receipts_;
   boost::intrusive::list<RoutedBatch, boost::intrusive::constant_time_size<false>> unanswered_;
   uint64_t view_version_ = 0;  // under which the unanswered batches were routed
   uint64_t requests_ = 0;

@@ -62,6 +62,14 @@ class WatchedVersions : public ReplySink {
   std::vector<WatchedKey> keys_;
 };
 
+// Sends the request to the coordinator of its first key, in a batch of its own.
+void send_separately(Session& session, const Request& request, std::shared_ptr<ReplySink> sink,
+                     Pipeline::Receipts receipts) {
+  const auto pipeline = std::make_shared<Pipeline>(session.shared_from_this(), receipts);
+  pipeline->add(pipeline->batch_to(coordinator_of(session.engine(), request)), request,
+                {nullptr, std::move(sink)});
+}
+
 }  // namespace
 
 // Receives the reply to a request for which the session is blocked.
@@ -232,21 +240,16 @@ Dispatch RequestRouter::send_to_owners(const Request& request) {
 
 void RequestRouter::send(const Request& request, std::shared_ptr<ReplySink> sink) {
   if (engine_.clustered() && fits_into_batch(engine_, request)) {
-    return send_separately(request, std::move(sink));
+    return send_separately(session_, request, std::move(sink), Pipeline::Receipts::wanted);
   }
   run_alone(request, std::move(sink));
 }
 
-// Sends the request to the coordinator of its first key, in a batch of its own.
-void RequestRouter::send_separately(const Request& request, std::shared_ptr<ReplySink> sink) {
-  const auto pipeline = std::make_shared<Pipeline>(session_.shared_from_this());
-  pipeline->add(pipeline->batch_to(coordinator_of(engine_, request)), request,
-                {nullptr, std::move(sink)});
-}
-
 void RequestRouter::run_alone(const Request& request, std::shared_ptr<ReplySink> sink) {
   // A script goes to the coordinator of its first key, and locks the other keys from there.
-  if (runs_script(*request.spec)) return send_separately(request, std::move(sink));
+  if (runs_script(*request.spec)) {
+    return send_separately(session_, request, std::move(sink), Pipeline::Receipts::none);
+  }
   if (engine_.clustered() && SplitRequest::divides(request)) {
     return run_divisible(request, std::move(sink));
   }

@@ -29,6 +29,26 @@ constexpr std::string_view kNoResponse =
 constexpr std::string_view kNoResponseToScript =
     "-UNCERTAIN the coordinator of the key does not answer; the script is not sent again\r\n";
 
+using KeptResponse = std::expected<std::string, cluster::CallFailure>;
+
+KeptResponse copy_of(cluster::PeerCalls::Response response) {
+  if (!response) return std::unexpected(response.error());
+  return std::string(*response);
+}
+
+cluster::PeerCalls::Response view_of(const KeptResponse& kept) {
+  if (!kept) return std::unexpected(kept.error());
+  return *kept;
+}
+
+// No election discards such a write, so it may take effect although no receipt says so.
+bool may_be_loose(ShardEngine& engine, const Request& request, bool runs_scripts) {
+  if (!request.quorums.empty()) return true;
+  const cluster::ConflictPolicies& policies = engine.shard_cluster()->view()->conflict_policies();
+  const auto is_sloppy = [&](const object::Key& key) { return policies.sloppy(key.name); };
+  return policies.any_sloppy() && (runs_scripts || std::ranges::any_of(request.keys, is_sloppy));
+}
+
 }  // namespace
 
 RoutedBatch::RoutedBatch(std::shared_ptr<Pipeline> pipeline, const Destination& to,
@@ -60,6 +80,8 @@ void RoutedBatch::add(const Request& request, Recipient recipient) {
   for (const object::Key& key : request.keys.subspan(1)) other_slots_.push_back(key.slot);
   item.other_slots_end = static_cast<uint32_t>(other_slots_.size());
   if (to_.node) {
+    if (item.runs_scripts) item.scripts = CompletedScripts::id_of(origin_, request);
+    if (may_be_loose(origin_, request, item.runs_scripts)) may_have_receipt = false;
     item.position = message_.size();
     message_.resize(item.position + request_bytes_max(request), boost::container::default_init);
     object::PlaceWriter out(message_.data() + item.position);
@@ -117,34 +139,66 @@ void RoutedBatch::start_run(std::shared_ptr<RoutedBatch> batch) {
 }
 
 void RoutedBatch::call_peer(std::shared_ptr<RoutedBatch> batch) {
-  const std::string_view message(batch->message_.data(), batch->message_.size());
+  using cluster::PeerService;
   const object::NodeId node = *batch->to_.node;
-  const auto service = batch->id_.connection != 0 ? cluster::PeerService::forward_batch
-                                                  : cluster::PeerService::forward_commands;
-  coordinator::ShardCluster& cluster = *batch->origin_.engine(batch->to_.shard).shard_cluster();
+  coordinator::ShardCluster& cluster = batch->sending_cluster();
   const bool only_reads = std::ranges::none_of(batch->items_, &Item::changes);
+  // A write that is not sent has certainly not been applied.
+  if (!only_reads && !cluster.seems_reachable(node)) {
+    return return_to_origin(std::move(batch), std::unexpected(cluster::CallFailure::not_sent));
+  }
+  auto service = PeerService::forward_commands;
+  if (batch->id_.connection != 0) {
+    service = PeerService::forward_batch;
+    if (batch->may_have_receipt) batch->claim_ = cluster.receipt_client().open(node);
+  }
+  auto& bytes = batch->message_;
+  if (const auto& claim = batch->claim_) {
+    service = PeerService::forward_with_receipt;
+    const size_t end = bytes.size();
+    bytes.resize(end + coordinator::ReceiptId::kBytes, boost::container::default_init);
+    object::PlaceWriter trailer(bytes.data() + end);
+    claim->id.encode(trailer);
+  }
+  const std::string_view message(bytes.data(), bytes.size());
   // A batch also waits for those before it, which may have scripts.
   const bool may_wait_for_script =
       batch->id_.previous != 0 || std::ranges::any_of(batch->items_, &Item::runs_scripts);
-  auto done = [self = std::move(batch)](cluster::PeerCalls::Response response) mutable {
-    if (self->to_.shard == self->origin_.shard()) return self->on_response(response);
-    using Kept = std::expected<std::string, cluster::CallFailure>;
-    Kept kept = response ? Kept(std::string(*response)) : Kept(std::unexpected(response.error()));
-    runtime::Loop& origin = self->origin_.loop();
-    origin.post([self = std::move(self), kept = std::move(kept)] {
-      self->on_response(kept ? cluster::PeerCalls::Response(*kept)
-                             : cluster::PeerCalls::Response(std::unexpected(kept.error())));
-    });
-  };
-  // A write that is not sent has certainly not been applied.
-  if (!only_reads && !cluster.seems_reachable(node)) {
-    return done(std::unexpected(cluster::CallFailure::not_sent));
-  }
   const auto timeout =
       only_reads && !cluster.seems_healthy(node)
           ? cluster::CallTimeout::while_healthy(kUnhealthyTimeoutUs)
           : cluster::CallTimeout::while_working(may_wait_for_script ? kScriptUs : kTimeoutUs);
-  cluster.calls().call(node, service, message, timeout, std::move(done));
+  cluster.calls().call(node, service, message, timeout,
+                       [self = std::move(batch)](cluster::PeerCalls::Response response) mutable {
+                         on_call_ended(std::move(self), response);
+                       });
+}
+
+void RoutedBatch::on_call_ended(std::shared_ptr<RoutedBatch> batch,
+                                cluster::PeerCalls::Response response) {
+  const auto claim = batch->claim_;
+  if (!claim) return return_to_origin(std::move(batch), response);
+  coordinator::ReceiptClient& receipts = batch->sending_cluster().receipt_client();
+  const uint8_t flags = response ? object::ByteReader(*response).byte() : 0;
+  if ((flags & kBatchOfOtherTerm) != 0) receipts.distrust(*claim);
+  const bool is_lost = !response && response.error() == cluster::CallFailure::no_response;
+  if (!is_lost && (flags & kBatchInDoubt) == 0) [[likely]] {
+    receipts.close(*claim);
+    return return_to_origin(std::move(batch), response);
+  }
+  receipts.recover(*claim, [self = std::move(batch), kept = copy_of(response)](
+                               std::optional<coordinator::RecordedReplies> replies) mutable {
+    self->receipt_ = std::move(replies);
+    return_to_origin(std::move(self), view_of(kept));
+  });
+}
+
+void RoutedBatch::return_to_origin(std::shared_ptr<RoutedBatch> batch,
+                                   cluster::PeerCalls::Response response) {
+  if (batch->to_.shard == batch->origin_.shard()) return batch->on_response(response);
+  runtime::Loop& origin = batch->origin_.loop();
+  origin.post(
+      [self = std::move(batch), kept = copy_of(response)] { self->on_response(view_of(kept)); });
 }
 
 // ---- responses
@@ -161,7 +215,9 @@ void RoutedBatch::on_run_ended(const BatchRun& run) {
 }
 
 void RoutedBatch::on_response(cluster::PeerCalls::Response response) {
-  if (response) {
+  if (receipt_) [[unlikely]] {
+    on_receipt(*receipt_, response.has_value());
+  } else if (response) {
     on_replies(*response);
   } else if (response.error() == cluster::CallFailure::no_response) {
     on_no_response();
@@ -180,7 +236,8 @@ void RoutedBatch::on_replies(std::string_view response) {
   prefetch_places();
   object::ByteReader in(response);
   const bool has_ending = id_.connection != 0;
-  const auto ending = has_ending ? static_cast<BatchEnding>(in.byte()) : BatchEnding::complete;
+  const auto ending =
+      has_ending ? static_cast<BatchEnding>(in.byte() & kBatchEndingMask) : BatchEnding::complete;
   if (ending > BatchEnding::needs_transaction) in.reject();
   size_t i = 0;
   for (; i < items_.size() && (ending == BatchEnding::complete || !in.finished()); ++i) {
@@ -198,8 +255,31 @@ void RoutedBatch::on_replies(std::string_view response) {
   skip_from(i);
 }
 
-// The requests may have run. A read is sent again, unless it could then see a later write of its
-// own connection.
+// A read whose reply was not recorded is sent again only if no later request has run. A coordinator
+// that has responded has not crashed.
+void RoutedBatch::on_receipt(const coordinator::RecordedReplies& replies, bool has_response) {
+  size_t ran = std::min(replies.size(), items_.size());
+  for (size_t i = ran; !has_successor_ && i > 0 && !items_[i - 1].changes; --i) {
+    if (replies[i - 1].empty()) ran = i - 1;
+  }
+  const CompletedScripts& completed = origin_.sessions().completed_scripts();
+  for (size_t i = 0; i < items_.size(); ++i) {
+    Item& item = items_[i];
+    if (i < ran && !replies[i].empty()) {
+      finish(i, replies[i]);
+    } else if (i < ran) {
+      on_reply_lost(i, true);
+    } else if (item.runs_scripts && !has_response &&
+               (std::exchange(item.recipient.is_repeated_script, true) ||
+                !completed.contains(item.scripts))) {
+      finish(i, kNoResponseToScript);
+    } else {
+      unfinished_.push_back({i, BatchEnding::refused, kUnreachable});
+    }
+  }
+}
+
+// A request counts as overtaken if a later one of its connection may have changed its keys.
 void RoutedBatch::on_no_response() {
   ChangedKeys later;
   if (!std::ranges::all_of(items_, &Item::changes)) later = pipeline_->keys_changed_behind(*this);
@@ -213,15 +293,18 @@ void RoutedBatch::on_no_response() {
     later.numbers.insert(item.key);
     later.any = later.any || item.has_several_keys || item.runs_scripts;
   }
-  for (size_t i = 0; i < items_.size(); ++i) {
-    const Item& item = items_[i];
-    if (item.changes || item.runs_scripts) {
-      finish(i, item.changes ? kNoResponse : kNoResponseToScript);
-    } else if (is_overtaken[i]) {
-      finish(i, kUnreachable);
-    } else {
-      unfinished_.push_back({i, BatchEnding::refused, kUnreachable});
-    }
+  for (size_t i = 0; i < items_.size(); ++i) on_reply_lost(i, is_overtaken[i]);
+}
+
+// The request may have run. A read is sent again, unless a later request has overtaken it.
+void RoutedBatch::on_reply_lost(size_t i, bool is_overtaken) {
+  const Item& item = items_[i];
+  if (item.changes || item.runs_scripts) {
+    finish(i, item.changes ? kNoResponse : kNoResponseToScript);
+  } else if (is_overtaken) {
+    finish(i, kUnreachable);
+  } else {
+    unfinished_.push_back({i, BatchEnding::refused, kUnreachable});
   }
 }
 
@@ -261,6 +344,9 @@ void RoutedBatch::finish(size_t i, std::string_view reply) {
     for (size_t at = first; at < item.other_slots_end; ++at)
       written.note(to_.node, other_slots_[at]);
     if (item.runs_scripts) written.note_everywhere();
+  }
+  if (item.scripts != 0 && !reply.starts_with('-')) {
+    origin_.sessions().completed_scripts().add(item.scripts);
   }
   pipeline_->deliver(item.recipient, reply);
 }

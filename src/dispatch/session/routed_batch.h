@@ -6,9 +6,11 @@
 // kept only as the bytes of that message. Those for the connection's own shard usually join a run
 // that all its connections share (TurnBatches).
 //
-// A request that has not run, or that was certainly not delivered, goes back to the Pipeline. A
-// write that may have arrived is never sent twice: its reply is -UNCERTAIN. The same holds for a
-// read-only script, which may be what crashed the coordinator.
+// A request that has not run, or that was certainly not delivered, goes back to the Pipeline. If a
+// batch for an elected coordinator gets no response, its receipt says which requests those are, and
+// has the replies of the others. Without a receipt, a write that may have arrived is never sent
+// twice: its reply is -UNCERTAIN. The same holds for a script that may have crashed the coordinator
+// (CompletedScripts).
 //
 // Thread: the connection's shard (the origin).
 #pragma once
@@ -19,10 +21,12 @@
 #include <boost/unordered/unordered_flat_set.hpp>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string_view>
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
+#include "quorate/coordinator/election/receipt_client.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/destination.h"
@@ -37,7 +41,8 @@ class Pipeline;
 struct Recipient {
   PendingReply* place = nullptr;
   std::shared_ptr<ReplySink> sink = nullptr;
-  uint64_t number = 0;  // the position of the request in its Pipeline
+  uint64_t number = 0;              // the position of the request in its Pipeline
+  bool is_repeated_script = false;  // A coordinator has failed while it had the request.
 };
 
 // A batch is in its Pipeline's list until it has its response.
@@ -70,6 +75,8 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   // read whose coordinator is not the destination.
   bool leaves_its_group = false;
   bool has_replica_reads = false;
+  // The Pipeline clears this for a script that must run as a distributed transaction.
+  bool may_have_receipt = true;
 
   // Writes that were applied, or may have been, are recorded in the session's WrittenSlots.
   // REQUIRES: !is_sent().
@@ -80,6 +87,8 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   void collect_changed_keys(const RoutedBatch& reader, ChangedKeys& keys) const;
   // Notes that a later batch with writes has ended before this one.
   void note_overtaken() { is_overtaken_ = true; }
+  // Notes that a later batch has the same destination.
+  void note_successor() { has_successor_ = true; }
 
  private:
   // What is needed of a request when its reply comes.
@@ -87,6 +96,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
     Recipient recipient;
     size_t position = 0;           // its index in the run, or its offset in message_
     uint64_t key = 0;              // key_number() of its first key
+    uint64_t scripts = 0;          // CompletedScripts::id_of(), for another node
     uint32_t other_slots_end = 0;  // an index in other_slots_
     uint16_t slot = 0;             // the slot of its first key
     bool changes = false;
@@ -107,10 +117,19 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   void choose_run(bool has_sink);
   static void start_run(std::shared_ptr<RoutedBatch> batch);
   static void call_peer(std::shared_ptr<RoutedBatch> batch);
+  static void on_call_ended(std::shared_ptr<RoutedBatch> batch,
+                            cluster::PeerCalls::Response response);
+  static void return_to_origin(std::shared_ptr<RoutedBatch> batch,
+                               cluster::PeerCalls::Response response);
+  coordinator::ShardCluster& sending_cluster() {
+    return *origin_.engine(to_.shard).shard_cluster();
+  }
   void on_run_ended(const BatchRun& run);
   void on_response(cluster::PeerCalls::Response response);
   void on_replies(std::string_view response);
   void on_no_response();
+  void on_receipt(const coordinator::RecordedReplies& replies, bool has_response);
+  void on_reply_lost(size_t i, bool is_overtaken);
   void log_large_reply(const Item& item, size_t bytes);
   void prefetch_places() const;
   void replied(size_t i, std::string_view reply, BatchEnding ending);
@@ -126,9 +145,12 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   const BatchId id_;
   const uint64_t began_us_;
   bool sent_ = false;
-  bool is_overtaken_ = false;
+  bool is_overtaken_ = false, has_successor_ = false;
   std::shared_ptr<BatchRun> run_;  // for a shard of this node, until it is sent
   BatchRun::Batch in_run_ = BatchRun::kSoleBatch;
+  // The shard that calls the other node sets these two.
+  std::optional<coordinator::ReceiptClient::Claim> claim_;
+  std::optional<coordinator::RecordedReplies> receipt_;
   std::bitset<kKeyFilterBits> keys_;
   std::vector<uint16_t> other_slots_;   // the slots of each request's further keys
   std::vector<Unfinished> unfinished_;  // while a response is processed

@@ -29,6 +29,8 @@ constexpr size_t kBatchBytesMax = size_t{1} << 20;
 constexpr size_t kSmallBytesMax = size_t{64} << 10;
 constexpr size_t kSmallLagKeysMax = 16'384;
 constexpr size_t kDbBytes = 2;
+// The delay before a shard whose changes await an election is checked again.
+constexpr uint64_t kUndecidedDelayUs = 100'000;
 
 void write_id(const object::Key& key, std::string& id) {
   id.assign({static_cast<char>(key.db >> 8), static_cast<char>(key.db)});
@@ -42,6 +44,10 @@ object::Key key_of(std::string_view id, uint64_t hash_seed) {
 
 const TypeOps& type_ops_in(const ShardEngine& engine, ElementType tag) {
   return engine.commands().types().of(tag);
+}
+
+bool awaits_election(ShardEngine& engine) {
+  return engine.clustered() && engine.shard_cluster()->has_undecided_changes();
 }
 
 // Calls write(KeyCommands&) for the batch's commands of that database.
@@ -91,7 +97,7 @@ void ShardChanges::note(const object::Key& key, std::string_view element) {
   const bool ordered =
       storage::is_visible(entry) && type_ops_in(engine_, storage::type_of(entry->state())).ordered;
   // The write may revive a key that has expired here, and that the replica therefore lacks.
-  const bool exists = entry != nullptr && entry->live_at(engine_.store().now_ms());
+  const bool exists = entry != nullptr && entry->live_at(engine_.store().trusted_now_ms());
   if (element.empty() || !exists || (ordered && copying_)) {
     change.whole = true;
     change.elements.clear();
@@ -154,6 +160,10 @@ bool ShardChanges::note_all(uint16_t db) {
 // ---- full resynchronisation
 
 void ShardChanges::begin_full_sync() {
+  // The RDB file will include the changes of a held batch, which must not follow it. Withdrawing
+  // the piece of a large key would make the other replicas start over.
+  if (held_ != nullptr && held_->has_transfer) send_held();
+  if (held_ != nullptr) withdraw();
   copying_ = true;
   // The new replica has missed the pieces so far.
   if (transfer_) change_of(key_of(transfer_->id, engine_.hash_seed())).whole = true;
@@ -182,8 +192,9 @@ void ShardChanges::pause_pieces(bool paused) {
 
 void ShardChanges::schedule_send() {
   if (sending_ || std::exchange(send_scheduled_, true)) return;
+  const uint64_t delay_us_min = awaits_election(engine_) ? kUndecidedDelayUs : kBatchDelayUs;
   const uint64_t delay_us =
-      std::clamp(repeated_bytes_ / kRepeatedBytesPerUs, kBatchDelayUs, kRepeatDelayUsMax);
+      std::clamp(repeated_bytes_ / kRepeatedBytesPerUs, delay_us_min, kRepeatDelayUsMax);
   engine_.run_after(delay_us, [this, alive = std::weak_ptr(alive_)] {
     if (!alive.expired()) send();
   });
@@ -196,7 +207,8 @@ void ShardChanges::acknowledge_batch() {
 
 StreamLag ShardChanges::flush() {
   const auto has_large_key = [this] { return transfer_ || !postponed_.empty(); };
-  if (has_large_key() || order_.size() > kSmallLagKeysMax) return StreamLag::large;
+  if (has_large_key() || order_.size() > kSmallLagKeysMax || awaits_election(engine_))
+    return StreamLag::large;
   send();
   if (has_large_key()) return StreamLag::large;
   return sending_ || !changes_.empty() ? StreamLag::small : StreamLag::none;
@@ -206,13 +218,15 @@ void ShardChanges::send() {
   send_scheduled_ = false;
   // Keys that expired while the batch in flight was built go into the next one.
   if (sending_) return;
-  Batch batch;
+  if (awaits_election(engine_)) return schedule_send();
+  HeldBatch held{{}, {}, transfer_ || has_piece_to_send()};
+  Batch& batch = held.batch;
   repeated_bytes_ = 0;
   batch.flushed = std::exchange(flushed_, {});
   batch.lost = std::exchange(lost_, false);
   try {
     while (!order_.empty() && batch.bytes < kBatchBytesMax) {
-      const std::string id = std::move(order_.front());
+      const std::string& id = held.ids.emplace_back(std::move(order_.front()));
       order_.pop_front();
       write(batch, id);
     }
@@ -222,7 +236,30 @@ void ShardChanges::send() {
   }
   if (batch.parts.empty() && batch.flushed.empty() && !batch.lost) return;
   sending_ = true;
-  send_(std::move(batch));
+  if (!engine_.clustered()) return send_(std::move(batch));
+  send_when_committed(std::move(held));
+}
+
+void ShardChanges::send_when_committed(HeldBatch held) {
+  held_ = std::make_shared<HeldBatch>(std::move(held));
+  engine_.shard_cluster()->when_committed([this, weak = std::weak_ptr(held_)](bool has_committed) {
+    if (weak.expired()) return;
+    if (!has_committed) return withdraw();
+    send_held();
+  });
+}
+
+void ShardChanges::send_held() { send_(std::move(std::exchange(held_, nullptr)->batch)); }
+
+// The keys of the held batch are sent again as a whole, in whatever state they have by then.
+void ShardChanges::withdraw() {
+  const std::shared_ptr<HeldBatch> held = std::exchange(held_, nullptr);
+  for (const std::string& id : held->ids) change_of(key_of(id, engine_.hash_seed())).whole = true;
+  for (const uint16_t db : held->batch.flushed) {
+    if (std::ranges::find(flushed_, db) == flushed_.end()) flushed_.push_back(db);
+  }
+  lost_ = lost_ || held->batch.lost || held->has_transfer;
+  acknowledge_batch();
 }
 
 void ShardChanges::write(Batch& batch, const std::string& id) {

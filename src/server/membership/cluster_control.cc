@@ -6,9 +6,10 @@
 #include <utility>
 
 #include "quorate/runtime/log.h"
-#include "quorate/runtime/tls.h"
 
+#include "server/membership/clock_watch.h"
 #include "server/membership/gossip_lane.h"
+#include "server/membership/incumbency.h"
 #include "server/membership/joining.h"
 #include "server/membership/link_stats.h"
 #include "server/membership/meetings.h"
@@ -16,8 +17,8 @@
 #include "server/membership/move_wait.h"
 #include "server/membership/own_record.h"
 #include "server/membership/proving_nodes.h"
+#include "server/membership/refusal_log.h"
 #include "server/membership/seed_conflict.h"
-#include "server/process/log_limiter.h"
 
 namespace quorate::server {
 namespace {
@@ -65,8 +66,9 @@ class ClusterControlImpl final : public ClusterControl,
   void doubt(const NodeId& node) override { gossip_->doubt(node); }
   void set_liveness(unsigned shard, Liveness own) override {
     own_[shard] = own;
-    gossip_->set_own_liveness(std::ranges::max(own_));
+    gossip_->set_own_liveness(own_liveness());
   }
+  void elected(uint64_t round) override { incumbency_.on_elected(*gossip_, *view_, round); }
   void step_down() override { set_liveness(0, Liveness::impaired); }
   const MemberList& members() const override { return gossip_->members(); }
   const std::shared_ptr<const cluster::ClusterView>& view() const override { return view_; }
@@ -100,10 +102,16 @@ class ClusterControlImpl final : public ClusterControl,
   void handle_message(const NodeId& from, uint8_t type, std::string_view body);
   void on_up(const NodeId& node) override {
     if (to_reach_ == node) introduce(std::exchange(to_reach_, {}));
+    clocks_.on_connected(node);
   }
-  void on_down(const NodeId& node, const std::string& reason) override;
+  void on_down(const NodeId& node, const std::string& reason) override {
+    gossip_->doubt(node);
+    refusals_.link_ended(name_of(node), reason);
+  }
   void on_proved(const PeerHello& peer, const std::string& local_address) override;
-  void on_refused(const std::string& peer_address, const std::string& reason) override;
+  void on_refused(const std::string& peer_address, const std::string& reason) override {
+    refusals_.connection_refused(peer_address, reason);
+  }
 
   // cluster::GossipTransport
   void send(const NodeId& to, std::string message) override {
@@ -137,13 +145,15 @@ class ClusterControlImpl final : public ClusterControl,
   std::function<Liveness(const NodeId&)> liveness() const {
     return [this](const NodeId& node) { return gossip_->liveness(node); };
   }
+  Liveness own_liveness() const {
+    return std::max(std::ranges::max(own_), clocks_.best_liveness());
+  }
 
   void make_gossip(MemberList list);
   bool holds_data() { return parts_.host.holds_data() || has_data_settings(members()); }
   // Whether the cluster key can no longer change, because this node or another member has data. A
   // key that empty nodes have agreed on can still change when they meet other nodes.
-  bool key_is_fixed() { return cluster_has_fixed_key() || holds_data(); }
-  bool cluster_has_fixed_key() const { return has_fixed_key(members()); }
+  bool key_is_fixed() { return has_fixed_key(members()) || holds_data(); }
   void fix_key();
   void agree_on_key();
   void introduce(const NodeId& node);
@@ -165,7 +175,9 @@ class ClusterControlImpl final : public ClusterControl,
   uint64_t key_;
   cluster::PeerLinks links_;
   Meetings meetings_;
-  LogLimiter refusals_{parts_.loop};
+  ClockWatch clocks_{parts_.loop, links_, settings_.node};
+  Incumbency incumbency_{parts_.loop, settings_.node};
+  RefusalLog refusals_{parts_.loop};
   ProvingNodes proving_;
   SeedConflict conflict_;
   std::set<NodeId> empty_peers_;  // peers whose cluster had no data when they last connected
@@ -220,9 +232,8 @@ void ClusterControlImpl::make_gossip(MemberList list) {
                                                                                 << kRestartShift;
   was_alone_ = list.size() == 1;
   gossip_.reset();
-  gossip_ =
-      cluster::Gossip::make({parts_.loop, parts_.random, *this, *this}, settings_.gossip,
-                            std::move(list), settings_.node, incarnation, std::ranges::max(own_));
+  gossip_ = cluster::Gossip::make({parts_.loop, parts_.random, *this, *this}, settings_.gossip,
+                                  std::move(list), settings_.node, incarnation, own_liveness());
 }
 
 void ClusterControlImpl::start() {
@@ -245,7 +256,7 @@ void ClusterControlImpl::start() {
 
 // Announces the key as fixed once this node has data, so that nodes that meet it learn the key.
 void ClusterControlImpl::fix_key() {
-  if (!cluster_has_fixed_key() && holds_data())
+  if (!has_fixed_key(members()) && holds_data())
     gossip_->announce(fixed_key_setting(key_, settings_.node));
 }
 
@@ -332,9 +343,7 @@ runtime::Status ClusterControlImpl::make_joining(std::span<const NodeId> nodes) 
 
 void ClusterControlImpl::refuse(const NodeId& stranger, std::span<const Member> theirs,
                                 const std::string& reason) {
-  if (refusals_.should_log(object::node_id_text(stranger))) {
-    spdlog::warn("Node {} cannot join: {}", name_of(stranger), reason);
-  }
+  refusals_.cannot_join(stranger, name_of(stranger), reason);
   met_.erase(stranger);
   const auto record = std::ranges::find(theirs, stranger, &Member::id);
   if (record == theirs.end()) return;
@@ -374,7 +383,7 @@ void ClusterControlImpl::expect_data() {
   constexpr uint64_t kJoinTimeoutUs = 3'000'000;
   const auto replace = [this](Liveness from, Liveness to) {
     std::ranges::replace(own_, from, to);
-    gossip_->set_own_liveness(std::ranges::max(own_));
+    gossip_->set_own_liveness(own_liveness());
   };
   replace(Liveness::alive, Liveness::returning);
   join_timeout_ = parts_.loop.start_timer(kJoinTimeoutUs, 0, [this, replace] {
@@ -495,6 +504,7 @@ std::optional<cluster::NodeAddress> ClusterControlImpl::address_of(const NodeId&
 
 void ClusterControlImpl::on_message(const NodeId& from, uint8_t type, std::string_view body) {
   if (type == kGossipMessage && belongs(from)) return gossip_->receive(from, body);
+  if (belongs(from) && clocks_.receive(from, type, body)) return;
   // The message may make this node join, which only an empty node can do.
   parts_.host.check_for_data(
       [this, from, type, body = std::string(body)] { handle_message(from, type, body); });
@@ -518,21 +528,6 @@ void ClusterControlImpl::handle_message(const NodeId& from, uint8_t type, std::s
   } else if (type == kGossipMessage && (met_.contains(from) || members().find(from) != nullptr)) {
     gossip_->receive(from, body);
   }
-}
-
-void ClusterControlImpl::on_down(const NodeId& node, const std::string& reason) {
-  gossip_->doubt(node);
-  const bool refused =
-      reason.starts_with(cluster::kRefusedPrefix) || reason.starts_with(runtime::kTlsErrorPrefix);
-  if (!refused) spdlog::debug("No connection to node {}: {}", name_of(node), reason);
-  if (refused && refusals_.should_log(name_of(node) + reason)) {
-    spdlog::warn("Node {}: {}", name_of(node), reason);
-  }
-}
-
-void ClusterControlImpl::on_refused(const std::string& peer_address, const std::string& reason) {
-  if (!refusals_.should_log(ip_of(peer_address) + reason)) return;
-  spdlog::warn("Connection from {}: {}", peer_address, reason);
 }
 
 // ---- changes
@@ -573,6 +568,7 @@ void ClusterControlImpl::members_changed() {
 void ClusterControlImpl::liveness_changed(const NodeId& member, Liveness liveness) {
   liveness_changed_ = true;
   wait_to_move();
+  incumbency_.on_liveness(*gossip_, member, liveness);
   if (belongs(member)) spdlog::info("Node {} is {}", name_of(member), liveness_text(liveness));
   if (liveness == Liveness::suspected) links_.renew(member);
   // Do not wait for TCP's timeout, which is longer.
@@ -584,7 +580,7 @@ bool ClusterControlImpl::may_serve() const {
   const bool joined = members().size() > 1;
   const bool agreed = !joined || members().setting(kClusterKeySetting) != nullptr;
   using Joined = Meetings::Joined;
-  const Joined others = cluster_has_fixed_key() ? Joined::nodes_with_data : Joined::empty_nodes;
+  const Joined others = has_fixed_key(members()) ? Joined::nodes_with_data : Joined::empty_nodes;
   if (!joined && settings_.has_region_links && meetings_.has_unmet_seed()) return false;
   return agreed && (joined || !expelled_) &&
          !meetings_.may_lead_to_a_cluster(joined ? others : Joined::none);
@@ -604,6 +600,10 @@ void ClusterControlImpl::end_turn() {
     list_changed_ = true;
   }
   watch_seeds();
+  if (started_ && clocks_.update(*gossip_, list_changed_ || liveness_changed_)) {
+    list_changed_ = true;
+    gossip_->set_own_liveness(own_liveness());
+  }
   // A removed node publishes no new list until become_lone_node() has run, which happens shortly.
   const bool removed = !belongs(settings_.node);
   // The file must keep the record of a removal, so that the next incarnation knows of it.
@@ -615,12 +615,14 @@ void ClusterControlImpl::end_turn() {
     list_changed_ = liveness_changed_ = false;
     update_link_credentials();
     view_ = cluster::ClusterView::make(
-        {members(), settings_.node, liveness(), yet_to_join_, conflict_.active()}, view_.get());
+        {members(), settings_.node, liveness(), yet_to_join_, conflict_.active(), clocks_.check()},
+        view_.get());
     parts_.host.view_changed(view_);
   } else if (started_ && std::exchange(liveness_changed_, false)) {
     view_ = cluster::ClusterView::make(liveness(), *view_);
     parts_.host.view_changed(view_);
   }
+  if (started_ && !leaving_) incumbency_.check(*gossip_, *view_);
   // Gossip sends changes at once. They must be in effect here by then, but need not be on disk yet.
   if (should_save) file_.keep(members());
   if (!list_changed_) {

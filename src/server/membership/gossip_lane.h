@@ -13,6 +13,8 @@ inline constexpr uint8_t kMeetMessage = 2;
 inline constexpr uint8_t kRefusal = 3;
 // The body lists nodes that must become `joining` and then meet again.
 inline constexpr uint8_t kJoinFirst = 4;
+// These two compare wall clocks (clock_watch.h).
+inline constexpr uint8_t kClockRequest = 5, kClockResponse = 6;
 inline constexpr size_t kRefusalBytesMax = 512;
 
 }  // namespace quorate::server

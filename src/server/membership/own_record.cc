@@ -45,7 +45,7 @@ void announce(const ClusterControlSettings& settings, MemberList& list) {
       list.merge(setting);
     }
   }
-  if (settings.coordinators != cluster::Coordinators::spread) {
+  if (settings.coordinators != cluster::kDefaultCoordinators) {
     list.merge(cluster::configured_coordinators(settings.coordinators, settings.node));
   }
 }

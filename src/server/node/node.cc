@@ -108,6 +108,9 @@ runtime::Status NodeImpl::open_shards() {
   shared.liveness = [this](unsigned shard, cluster::Liveness own) {
     loop_->post([this, shard, own] { cluster_->set_liveness(shard, own); });
   };
+  shared.elected = [this](uint64_t round) {
+    loop_->post([this, round] { cluster_->elected(round); });
+  };
   shared.publish_master_link = [this](bool linked) {
     loop_->post([this, linked] { publish_master_link(linked); });
   };

@@ -103,6 +103,7 @@ void ShardThread::join_peers(const Shared& shared, const storage::ShardStore::Sh
   settings.heartbeat = shared.heartbeat;
   settings.on_silent = shared.doubted;
   settings.on_liveness = std::bind_front(shared.liveness, shape.shard);
+  if (shape.shard == 0) settings.on_elected = shared.elected;
   if (shared.node_tls != nullptr) tls_connector_ = connector_over(shared.node_tls, *loop_);
   runtime::Connector& connector = tls_connector_ != nullptr ? *tls_connector_ : *loop_;
   cluster_ = std::make_unique<coordinator::ShardCluster>(

@@ -53,6 +53,8 @@ class ShardThread {
     std::function<void(bool linked)> publish_master_link = {};
     // Reports that the shard has caught up, cannot store writes, or can store them again.
     std::function<void(unsigned shard, cluster::Liveness own)> liveness = {};
+    // Reports that the shard has won an election. Only shard 0 calls it.
+    std::function<void(uint64_t round)> elected = {};
   };
 
   static runtime::Result<std::unique_ptr<ShardThread>> make(

@@ -34,7 +34,9 @@ class BatchOrder {
   // Receives `run` or `skip`.
   using Resume = std::move_only_function<void(Verdict)>;
 
-  Verdict enter(const BatchId& id);
+  // `term` is that of the shard's elections. A batch of an earlier one may have been discarded, so
+  // it does not count as complete.
+  Verdict enter(const BatchId& id, uint64_t term);
   // Calls `resume` when all earlier batches of the connection have left.
   void wait(const BatchId& id, Resume resume);
   // `complete` says that all requests of the batch have run. The next batch may begin in this call.
@@ -46,6 +48,7 @@ class BatchOrder {
   struct Connection {
     uint64_t arrived = 0;    // the highest sequence so far
     uint64_t completed = 0;  // the sequence of the last batch that left, if that was complete
+    uint64_t term = 0;       // when the last batch arrived
     uint32_t idle_s = 0;
     bool running = false;   // a batch has entered and not left
     bool resuming = false;  // leave() is on the stack

@@ -28,6 +28,7 @@
 #include <vector>
 
 #include "quorate/coordinator/admission.h"
+#include "quorate/coordinator/election/receipt_id.h"
 #include "quorate/coordinator/replication/copy_waits.h"
 #include "quorate/dispatch/engine/command_context.h"
 #include "quorate/dispatch/engine/request.h"
@@ -75,6 +76,10 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   Batch add_batch();
   // Makes the batch run in order, even if the node has become a lone one meanwhile.
   void set_id(Batch batch, const BatchId& id) { batches_[batch].id = id; }
+  // Makes the batch record its replies (coordinator/election/receipts.h). Its scripts are refused
+  // if they need a distributed transaction, whose outcome no receipt would tell. REQUIRES: it has
+  // an id.
+  void set_receipt(Batch batch, const coordinator::ReceiptId& id) { batches_[batch].receipt = id; }
   // REQUIRES: the request has one key, the batch has an id, or the caller locks the keys.
   void add(const Request& request, Batch batch = kSoleBatch) {
     requests_.add(request);
@@ -133,9 +138,11 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   void fail_all(std::string_view text);
   // For a request that was skipped, this is a -TRYAGAIN.
   std::string_view reply(size_t i) const;
-  // REQUIRES, of both: the batch has ended. The replies are those of its first requests.
+  // REQUIRES, of these three: the batch has ended. The replies are those of its first requests.
   BatchEnding ending(Batch batch) const { return batches_[batch].ending; }
   size_t replies(Batch batch) const { return batches_[batch].replies; }
+  bool is_uncertain(Batch batch) const { return batches_[batch].reads_uncertain; }
+  const coordinator::ReceiptId& receipt(Batch batch) const { return batches_[batch].receipt; }
 
  private:
   static constexpr uint32_t kNone = UINT32_MAX;
@@ -168,6 +175,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     runtime::Task ended;
     std::unique_ptr<OwnQuorums> own;
     BatchId id;
+    coordinator::ReceiptId receipt;
     uint32_t next = kNone;  // the request that runs next, in a cluster
     uint32_t requests = 0;
     uint32_t replies = 0;    // how many requests have their reply
@@ -208,6 +216,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   void step_past(size_t i, BatchEnding ending = BatchEnding::complete);
   void skip_rest(BatchState& batch, BatchEnding ending);
   bool has_id(size_t i) const { return batches_[states_[i].batch].id.connection != 0; }
+  bool has_receipt(size_t i) const { return receipt(states_[i].batch).sender != 0; }
+  std::string_view written_reply(size_t i) const;
   bool is_refusal(size_t i) const;
   uint16_t dropped_slots() const;
   bool is_script(size_t i) const;

@@ -46,7 +46,8 @@ bool runs_script(const CommandSpec& spec);
 // or is about the server or all keys.
 bool may_be_queued(const CommandSpec& spec);
 // Whether the request is the EXEC of an internal client. That repeats a transaction with an
-// uncertain outcome if it finds no effect, so the first attempt must not take effect later.
+// uncertain outcome if it finds no effect, so the first attempt must not take effect later. Within
+// one group, elections ensure that without a record.
 inline bool needs_commit_record(const Request& request) {
   return request.by_internal_client && request.client != nullptr;
 }

@@ -5,7 +5,8 @@
 //   response = ending u8, reply …      reply = the bytes that the client gets, sized
 //
 // The header of the request is a BatchId, and `ending` is a BatchEnding. The replies are in the
-// order of the commands.
+// order of the commands. With PeerService::forward_with_receipt a ReceiptId follows the request,
+// and `ending` may have the flags below.
 //
 // Releases up to 0.12.1 use PeerService::forward_commands, which has neither the header nor the
 // ending. There each command has a reply, and any that begins with -TRYAGAIN means that its command
@@ -28,6 +29,12 @@ class ShardEngine;
 class TurnBatches;
 
 inline constexpr std::string_view kTryAgain = "-TRYAGAIN ";
+
+inline constexpr uint8_t kBatchEndingMask = 0x0f;
+// The batch names another ballot than the coordinator's.
+inline constexpr uint8_t kBatchOfOtherTerm = 0x40;
+// A turn has timed out, so only the receipt tells what has taken effect.
+inline constexpr uint8_t kBatchInDoubt = 0x80;
 
 // Decodes one command, adds it to the last batch of `run`, and returns its number of keys, or 0 if
 // it is malformed. `args` is scratch memory. All keys must belong to this shard, unless the command

@@ -89,7 +89,6 @@ class RequestRouter {
   std::shared_ptr<Pipeline> open_pipeline();
   bool can_read_locally(const Request& request) const;
   Dispatch send_to_owners(const Request& request);
-  void send_separately(const Request& request, std::shared_ptr<ReplySink> sink);
   void run_divisible(const Request& request, std::shared_ptr<ReplySink> sink);
   void send_parts(const Request& request, std::shared_ptr<ReplySink> whole);
   Dispatch watch_in_cluster(const Request& request);

@@ -4,7 +4,8 @@
 // Replication is state-based: a batch carries the current state of a key, not the command that
 // changed it. So it also covers changes that other nodes have made or that were merged, and a key
 // that changes often is sent once for many changes. A batch reflects one moment of the shard. Only
-// one batch is in flight; until it is acknowledged, changes accumulate here.
+// one batch is in flight; until it is acknowledged, changes accumulate here. Under elections a
+// batch is held until the changes in it have committed.
 //
 //   shard                                     shard 0 (through change_sources.h)
 //   on_write() … send() ──────── Batch ─────> ReplicationStream
@@ -93,11 +94,20 @@ class ShardChanges {
     KeyTransfer pieces;
   };
 
+  struct HeldBatch {
+    Batch batch;
+    std::vector<std::string> ids;  // of its keys
+    bool has_transfer = false;     // It continues or ends the transfer of a large key.
+  };
+
   void note(const object::Key& key, std::string_view element);
   Change& change_of(const object::Key& key);
   bool has_element(const object::Key& key, storage::Entry& entry, std::string_view element) const;
   void schedule_send();
   void send();
+  void send_when_committed(HeldBatch held);
+  void send_held();
+  void withdraw();
   void write(Batch& batch, const std::string& id);
   bool must_postpone(const object::Key& key, const KeyChanges& changes) const;
   bool has_piece_to_send() const;
@@ -119,7 +129,8 @@ class ShardChanges {
   bool copying_ = false;
   bool paused_ = false;
   bool send_scheduled_ = false;  // A call of send() is scheduled.
-  bool sending_ = false;         // A batch is in flight.
+  bool sending_ = false;         // A batch is held or in flight.
+  std::shared_ptr<HeldBatch> held_;
   std::string id_;
   std::shared_ptr<ShardChanges*> alive_ = std::make_shared<ShardChanges*>(this);
 };

@@ -193,7 +193,7 @@ struct Config {
   std::string availability_zone;  // empty: the same as `zone`
   uint32_t weight = 1;
   uint32_t replicas = 3, read_quorum = 2, write_quorum = 2;
-  cluster::Coordinators coordinators = cluster::Coordinators::spread;
+  cluster::Coordinators coordinators = cluster::kDefaultCoordinators;
   uint32_t coordinator_priority = 0;  // 0: the same as `weight`
   bool read_leases = true;
   uint32_t siblings_max = 64;

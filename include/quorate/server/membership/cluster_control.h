@@ -91,7 +91,7 @@ struct ClusterControlSettings {
   std::string cluster_name, secret;
   // The initial settings of a cluster that is founded by this node.
   cluster::Quorum quorum;
-  cluster::Coordinators coordinators = cluster::Coordinators::spread;
+  cluster::Coordinators coordinators = cluster::kDefaultCoordinators;
   cluster::ConflictPolicies conflict_policies;
   cluster::SharedTexts users;
   std::vector<ClusterSeed> seeds;
@@ -132,6 +132,8 @@ class ClusterControl : public redis::ClusterAdmin {
   // coordinate its slots while that is not `alive`. If the node starts as a member of a larger
   // cluster, its shards are `returning` until they report otherwise.
   virtual void set_liveness(unsigned shard, cluster::Liveness own) = 0;
+  // Reports that the first shard has won the election of that round (incumbency.h).
+  virtual void elected(uint64_t round) = 0;
   // Marks this node as impaired, so that others coordinate its slots. REQUIRES: the shards have
   // stopped.
   virtual void step_down() = 0;

@@ -10,6 +10,7 @@
 #include <functional>
 #include <utility>
 
+#include "quorate/runtime/clock_check.h"
 #include "quorate/storage/value/entry.h"
 
 namespace quorate::storage {
@@ -52,6 +53,10 @@ class RemovalPolicy {
   void hide_expired(bool on) { hides_expired_ = on; }
   bool shows_expired() const { return suspended_ && !hides_expired_; }
 
+  // No key counts as expired while the other members do not confirm this node's clock.
+  void set_clock_check(const runtime::ClockCheck& check) { clock_check_ = check; }
+  bool trusts(const runtime::Clock& clock) const { return clock_check_.holds_for(clock); }
+
   // Pauses active expiry for a moment. Commands still remove the expired keys that they use.
   void pause_active_expiry(bool on) { active_expiry_paused_ = on; }
   bool is_active_expiry_paused() const { return active_expiry_paused_; }
@@ -59,6 +64,7 @@ class RemovalPolicy {
  private:
   bool suspended_ = false, hides_expired_ = false, active_expiry_paused_ = false;
   bool eviction_forbidden_ = false;
+  runtime::ClockCheck clock_check_;
   std::function<bool(uint16_t, Removal)> may_;
   std::function<uint64_t(uint16_t, Form)> horizon_;
 };

@@ -1,0 +1,89 @@
+// ReceiptLog has the receipts that came with the turns of one term, until their senders no longer
+// need them (docs/internals/elections.md, "Receipts"). A receipt is the reply to one request of a
+// forwarded batch. The log is only in memory, and decodes a receipt only when it is asked for.
+//
+//   sections = (sender fixed64, first open varint, last number varint, records sized) …
+//   records  = (number varint, index in the batch varint, reply sized) …
+//
+// Thread: any; it is a plain value.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/object/codec.h"
+#include "quorate/storage/store/election_state.h"
+
+namespace quorate::coordinator {
+
+// The replies to those requests of a batch that have run, which are its first ones. A reply that
+// was too long to be recorded is empty.
+using RecordedReplies = std::vector<std::string>;
+
+struct ReceiptRecord {
+  uint64_t number = 0, index = 0;
+  std::string_view reply;
+
+  void encode(std::string& records) const;
+  static ReceiptRecord decode(object::ByteReader& in);
+  // Appends the replies of that batch to `replies`, and returns whether there are any.
+  static bool collect(std::string_view records, uint64_t number, RecordedReplies& replies);
+};
+
+struct ReceiptSection {
+  uint64_t sender = 0, first_open = 0, last_number = 0;
+  std::string_view records;
+
+  void encode(std::string& sections) const;
+  static ReceiptSection decode(object::ByteReader& in);
+};
+
+class ReceiptLog {
+ public:
+  // Beyond this size the oldest receipts are dropped.
+  static constexpr size_t kBytesMax = size_t{8} << 20;
+
+  ReceiptLog() = default;
+  explicit ReceiptLog(const storage::Ballot& term, uint64_t forgotten_until = 0)
+      : term_(term), forgotten_until_(forgotten_until) {}
+
+  const storage::Ballot& term() const { return term_; }
+  // The log has the receipts of all turns after from(), up to and including to().
+  uint64_t from() const { return from_; }
+  uint64_t to() const { return to_; }
+  // An earlier incarnation of the replica may have accepted the turns up to this one.
+  uint64_t forgotten_until() const { return forgotten_until_; }
+  void limit_forgotten(uint64_t turn);
+
+  // `previous` is the term's turn before this one, or 0. A turn that comes late is ignored.
+  void append(uint64_t turn, uint64_t previous, std::string_view sections);
+  // Appends the batch's replies, and returns the last turn that has one, or 0.
+  uint64_t find(uint64_t sender, uint64_t number, RecordedReplies& replies) const;
+
+  void encode(object::ByteWriter& out) const;
+  static ReceiptLog decode(object::ByteReader& in);
+
+ private:
+  // The records of one sender in one turn.
+  struct Chunk {
+    uint64_t turn = 0, last_number = 0;
+    std::string records;
+  };
+  using Chunks = std::deque<Chunk>;
+
+  void push(Chunks& chunks, Chunk chunk);
+  void pop(Chunks& chunks);
+  void drop_oldest();
+
+  storage::Ballot term_;
+  uint64_t from_ = 0, to_ = 0, forgotten_until_ = 0;
+  std::map<uint64_t, Chunks> senders_;
+  size_t bytes_ = 0;
+};
+
+}  // namespace quorate::coordinator

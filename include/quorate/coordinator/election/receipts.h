@@ -1,0 +1,94 @@
+// Receipts lets another node find out which requests of its batch have taken effect, so that it can
+// send the others again (docs/internals/elections.md, "Receipts").
+//
+// The coordinator records the replies of such a batch, and sends them to the replicas with the turn
+// that has its changes. The winner of the next election takes the ReceiptLog that ends with the
+// last turn that it adopts.
+//
+// Invariant: a batch runs only in the term that its ReceiptId names, and not after its sender has
+// asked for its receipt. So the response to that question is final. Thread: the shard's.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/cluster/peer_calls.h"
+#include "quorate/coordinator/election/receipt_id.h"
+#include "quorate/coordinator/election/receipt_log.h"
+
+namespace quorate::coordinator {
+
+struct ElectionParts;
+struct ReceiptRequest;
+struct ReceiptResponse;
+struct TurnHeader;
+class TermLog;
+
+class Receipts {
+ public:
+  // Longer replies are not recorded. A read can usually be repeated instead.
+  static constexpr size_t kWriteReplyBytesMax = size_t{256} << 10,
+                          kReadReplyBytesMax = size_t{16} << 10;
+
+  // REQUIRES: the parts outlive it.
+  explicit Receipts(const ElectionParts& parts);
+  ~Receipts();
+  Receipts(const Receipts&) = delete;
+  Receipts& operator=(const Receipts&) = delete;
+
+  // ---- for the requests of a batch
+  // Whether the batch names the ballot under which this node coordinates, or is about to.
+  bool is_of_term(const ReceiptId& id) const;
+  bool may_run(const ReceiptId& id);
+  // REQUIRES: the request has run in this turn, and all before it in the batch were recorded.
+  void record(const ReceiptId& id, size_t index, std::string_view reply, bool is_write);
+
+  // ---- for Elections and Voter
+  // Adds the receipts since the previous turn to the header, which views them until the next call.
+  void attach(TurnHeader& header);
+  // This replica has accepted the turn.
+  void accept(const TurnHeader& header);
+  // The coordinator of the term has opened no turn after this one before this node started.
+  void note_last_turn(const storage::Ballot& term, uint64_t turn);
+  const ReceiptLog& log() const { return log_; }
+  // This node has established a term, and the turns of `log` are all that is kept of an earlier
+  // one.
+  void keep_decided(ReceiptLog log);
+  void serve(const ReceiptRequest& request, cluster::PeerCalls::Reply reply);
+  // Responds to the requests that can be answered. `served` is null unless this node serves a term.
+  // Replies wait for the turns from `first_pending_turn` on. REQUIRES: the turn's changes were
+  // sent.
+  void end_turn(const TermLog* served, uint64_t first_pending_turn);
+
+ private:
+  // What the coordinator knows of one sender in the current term.
+  struct Sender {
+    uint64_t id = 0, first_open = 0;
+    std::set<uint64_t> withdrawn = {};  // The sender has asked for these receipts.
+    std::string records = {};           // not sent yet
+    uint64_t last_number = 0;           // the highest in `records`
+    size_t prune_at_bytes = 0;
+  };
+  struct Question;
+
+  Sender& sender_of(uint64_t id, uint64_t round);
+  static void prune(Sender& sender);
+  std::optional<ReceiptResponse> answer(const ReceiptRequest& request, const TermLog& served,
+                                        uint64_t first_pending_turn);
+
+  const ElectionParts& parts_;
+  ReceiptLog log_;                  // of the last term of which this replica has accepted turns
+  std::deque<ReceiptLog> decided_;  // of the terms before those that this node has won
+  uint64_t round_ = 0;              // of the term to which `senders_` belong
+  std::vector<Sender> senders_;
+  std::string sections_;  // of the last turn
+  std::vector<Question> questions_;
+};
+
+}  // namespace quorate::coordinator

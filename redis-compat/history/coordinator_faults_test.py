@@ -1,0 +1,152 @@
+#!/usr/bin/env python3
+"""Clients of the other nodes get no error while the coordinator is killed, paused and cut off.
+
+Each client increments a counter of its own, so every reply is known in advance. With --application,
+a job queue runs through the same nodes, and no job may be lost or run twice. The test prints how
+long each kind of fault has delayed the clients.
+
+The nodes are hosts of a network of this test's own (network.py). It exits with 77, skipped, where
+that is not allowed, or if the machine was starved and only errors or delays were found.
+"""
+
+import argparse
+import contextlib
+import json
+import math
+import pathlib
+import signal
+import subprocess
+import sys
+import threading
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import application_loads
+import cluster as cluster_module
+import network as network_module
+import starvation
+import wire
+from deployment import Deployment
+from waiting import wait_until
+
+APPLICATIONS = {"bullmq": application_loads.BULLMQ, "sidekiq": application_loads.SIDEKIQ}
+CLIENTS_PER_NODE = 3
+FAULT_S = 2
+USUAL_WAIT_S, USUAL_SHARE, LONGEST_WAIT_S = 1.5, 0.95, 3
+WITHIN_S = 60
+
+
+class Counter(threading.Thread):
+    def __init__(self, node, key):
+        super().__init__()
+        self.node, self.key, self.ends = node, key, threading.Event()
+        self.count, self.longest_wait_s, self.errors, self.wrong = 0, 0.0, [], []
+
+    def run(self):
+        with self.node.connect() as connection:
+            while not self.ends.wait(0.002) and not self.errors and not self.wrong:
+                began = time.monotonic()
+                reply = connection.call("INCR", self.key)
+                self.longest_wait_s = max(self.longest_wait_s, time.monotonic() - began)
+                self.count += 1
+                if isinstance(reply, wire.ReplyError):
+                    self.errors.append(f"INCR gets {reply}")
+                elif reply != self.count:
+                    self.wrong.append(f"INCR number {self.count} returns {reply}")
+
+
+@contextlib.contextmanager
+def jobs(program, nodes, errors, wrong):
+    command = [*program, "steady", *(f"{node.host}:{node.port}" for node in nodes)]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as load:
+        load.stdout.readline()
+        yield
+        result = json.loads(load.communicate(timeout=2 * WITHIN_S)[0])
+    errors += result["errors"]
+    wrong += [f"{result[what]} of {result['added']} jobs were {what}" for what in ("lost", "repeated") if result[what]]
+
+
+def inject(kind, servers, network, victim):
+    if kind == "kill":
+        victim.kill()
+        time.sleep(FAULT_S)
+        victim.start()
+    elif kind == "pause":
+        victim.process.send_signal(signal.SIGSTOP)
+        time.sleep(FAULT_S)
+        victim.process.send_signal(signal.SIGCONT)
+    else:
+        network.part([servers.nodes.index(victim)])
+        time.sleep(FAULT_S)
+        network.heal()
+
+
+def elected_node(servers):
+    """Returns the coordinator, once all nodes have installed its term."""
+    infos = [node.info("quorum") for node in servers.nodes]
+    if len({(info["coordinator"], info["election_term"]) for info in infos}) != 1:
+        return None
+    return next((node for node, info in zip(servers.nodes, infos) if info["settled_slots"] == "16384"), None)
+
+
+def run_fault(arguments, servers, network, kind, name):
+    """Returns the longest wait, the errors and the wrong results."""
+    victim = wait_until("an elected coordinator", lambda: elected_node(servers), WITHIN_S, 0.1, servers.log_tail)
+    others = [node for node in servers.nodes if node is not victim]
+    counters = [Counter(node, f"{name}:{i}") for i, node in enumerate(others * CLIENTS_PER_NODE)]
+    errors, wrong = [], []
+    with contextlib.ExitStack() as stack:
+        if arguments.application:
+            stack.enter_context(jobs(APPLICATIONS[arguments.application], others, errors, wrong))
+        for counter in counters:
+            counter.start()
+            stack.callback(counter.join)
+            stack.callback(counter.ends.set)
+        wait_until("the clients run", lambda: all(counter.count > 20 or counter.errors for counter in counters))
+        inject(kind, servers, network, victim)
+        Deployment(servers.nodes).wait_until_healthy()
+    for counter in counters:
+        errors += counter.errors
+        wrong += counter.wrong
+    return max(counter.longest_wait_s for counter in counters), errors, wrong
+
+
+def run_faults(arguments, servers, network, kind, verdict):
+    waits_s, errors, wrong = [], [], []
+    with starvation.Probe() as probe:
+        for number in range(arguments.faults):
+            wait_s, its_errors, its_wrong = run_fault(arguments, servers, network, kind, f"{kind}:{number}")
+            waits_s.append(wait_s)
+            errors += its_errors
+            wrong += its_wrong
+    waits_s.sort()
+    usual_s = waits_s[math.ceil(USUAL_SHARE * len(waits_s)) - 1]
+    print(
+        f"{len(waits_s)} x {kind}: {len(errors)} errors, {len(wrong)} wrong; the longest wait was "
+        f"{waits_s[len(waits_s) // 2]:.2f} s in the median, {usual_s:.2f} s for 95 % and {waits_s[-1]:.2f} s at most"
+    )
+    # A percentile of a few faults is their maximum.
+    if waits_s[-1] > LONGEST_WAIT_S or (usual_s > USUAL_WAIT_S and len(waits_s) >= 20):
+        errors.append("clients have waited too long")
+    verdict.record(wrong_data=wrong, errors_and_delays=errors, stall=probe.longest_stall(), details=servers.log_tail)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
+    cluster_module.add_cluster_arguments(parser)
+    parser.add_argument("--faults", type=int, default=1, help="of each kind")
+    parser.add_argument("--application", choices=APPLICATIONS)
+    parser.set_defaults(nodes=3)
+    arguments = parser.parse_args()
+    if not network_module.enter():
+        return network_module.SKIPPED
+    network = network_module.Network(arguments.nodes)
+    verdict = starvation.Verdict()
+    with cluster_module.start_server(arguments, network=network) as servers:
+        for kind in ("kill", "pause", "partition"):
+            run_faults(arguments, servers, network, kind, verdict)
+    return verdict.report()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,169 @@
+#include "quorate/coordinator/election/receipts.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/runtime/mutants.h"
+
+#include "coordinator/election/election_messages.h"
+#include "coordinator/election/election_parts.h"
+#include "coordinator/election/term_log.h"
+
+namespace quorate::coordinator {
+namespace {
+
+constexpr size_t kDecidedTermsMax = 4;
+// Without changes no turn takes the records along, so those that are not needed are removed.
+constexpr size_t kPrunedBytesMin = size_t{64} << 10;
+// One batch that stays open keeps all later records. Beyond this, the replies of reads are omitted.
+constexpr size_t kUnsentBytesMax = size_t{1} << 20;
+// A question waits this long for an election or a commit, and is then asked again.
+constexpr uint64_t kQuestionWaitUs = 500'000;
+
+}  // namespace
+
+struct Receipts::Question {
+  ReceiptRequest request;
+  cluster::PeerCalls::Reply reply;
+  uint64_t deadline_us = 0;
+};
+
+Receipts::Receipts(const ElectionParts& parts)
+    : parts_(parts), log_(parts.state.standing().promised, UINT64_MAX) {}
+
+Receipts::~Receipts() = default;
+
+// ---- recording
+
+bool Receipts::is_of_term(const ReceiptId& id) const {
+  const Ballot& promised = parts_.state.standing().promised;
+  return promised.round == id.round && !parts_.voters.empty() &&
+         promised.node == parts_.view->self_id();
+}
+
+Receipts::Sender& Receipts::sender_of(uint64_t id, uint64_t round) {
+  if (std::exchange(round_, round) != round) senders_.clear();
+  const auto at = std::ranges::find(senders_, id, &Sender::id);
+  return at != senders_.end() ? *at : senders_.emplace_back(Sender{id});
+}
+
+bool Receipts::may_run(const ReceiptId& id) {
+  if (!is_of_term(id)) return false;
+  Sender& sender = sender_of(id.sender, id.round);
+  sender.first_open = std::max(sender.first_open, id.first_open);
+  if (!sender.withdrawn.empty()) [[unlikely]] {
+    sender.withdrawn.erase(sender.withdrawn.begin(),
+                           sender.withdrawn.lower_bound(sender.first_open));
+    if (sender.withdrawn.contains(id.number)) return false;
+  }
+  return id.number >= sender.first_open;
+}
+
+void Receipts::record(const ReceiptId& id, size_t index, std::string_view reply, bool is_write) {
+  if (!is_of_term(id) || runtime::mutant(runtime::Mutant::receipt_not_recorded)) return;
+  Sender& sender = sender_of(id.sender, id.round);
+  const size_t read_bytes_max = sender.records.size() > kUnsentBytesMax ? 0 : kReadReplyBytesMax;
+  if (reply.size() > (is_write ? kWriteReplyBytesMax : read_bytes_max)) reply = {};
+  ReceiptRecord{id.number, index, reply}.encode(sender.records);
+  sender.last_number = std::max(sender.last_number, id.number);
+  if (sender.records.size() > std::max(sender.prune_at_bytes, kPrunedBytesMin)) prune(sender);
+}
+
+void Receipts::prune(Sender& sender) {
+  std::string needed;
+  for (object::ByteReader in(sender.records); in.remaining() != 0;) {
+    const ReceiptRecord record = ReceiptRecord::decode(in);
+    if (record.number >= sender.first_open) record.encode(needed);
+  }
+  sender.records = std::move(needed);
+  sender.prune_at_bytes = 2 * sender.records.size();
+}
+
+void Receipts::attach(TurnHeader& header) {
+  if (sections_.capacity() > kPrunedBytesMin) sections_ = std::string();
+  sections_.clear();
+  for (Sender& sender : senders_) {
+    if (sender.last_number >= sender.first_open && !sender.records.empty() &&
+        round_ == header.ballot.round) {
+      ReceiptSection{sender.id, sender.first_open, sender.last_number, sender.records}.encode(
+          sections_);
+    }
+    if (sender.records.capacity() > 2 * kPrunedBytesMin) sender.records = std::string();
+    sender.records.clear();
+    sender.last_number = sender.prune_at_bytes = 0;
+  }
+  header.receipts = sections_;
+  accept(header);
+}
+
+void Receipts::accept(const TurnHeader& header) {
+  if (header.ballot > log_.term()) log_ = ReceiptLog(header.ballot);
+  if (header.ballot == log_.term()) log_.append(header.turn, header.previous, header.receipts);
+}
+
+void Receipts::note_last_turn(const Ballot& term, uint64_t turn) {
+  if (term == log_.term()) log_.limit_forgotten(turn);
+}
+
+// ---- answering
+
+void Receipts::keep_decided(ReceiptLog log) {
+  decided_.push_back(std::move(log));
+  if (decided_.size() > kDecidedTermsMax) decided_.pop_front();
+}
+
+void Receipts::serve(const ReceiptRequest& request, cluster::PeerCalls::Reply reply) {
+  if (request.term == parts_.state.standing().promised &&
+      is_of_term({.round = request.term.round})) {
+    sender_of(request.sender, request.term.round).withdrawn.insert(request.number);
+  }
+  questions_.push_back({request, reply, parts_.loop().clock().monotonic_us() + kQuestionWaitUs});
+}
+
+void Receipts::end_turn(const TermLog* served, uint64_t first_pending_turn) {
+  if (questions_.empty()) [[likely]]
+    return;
+  const uint64_t now_us = parts_.loop().clock().monotonic_us();
+  for (const Question& question : std::exchange(questions_, {})) {
+    const auto response =
+        served == nullptr ? std::nullopt : answer(question.request, *served, first_pending_turn);
+    if (response || now_us >= question.deadline_us) {
+      question.reply(encode_receipt_response(response.value_or(ReceiptResponse())));
+    } else {
+      questions_.push_back(question);
+    }
+  }
+}
+
+// Returns nothing while the answer depends on a turn that has not committed.
+std::optional<ReceiptResponse> Receipts::answer(const ReceiptRequest& request,
+                                                const TermLog& served,
+                                                uint64_t first_pending_turn) {
+  using State = ReceiptResponse::State;
+  const Ballot& term = served.term().ballot;
+  if (request.term > term) return std::nullopt;
+  ReceiptResponse response{State::known};
+  if (request.term < term) {
+    const auto log = std::ranges::find(decided_, request.term, &ReceiptLog::term);
+    if (log == decided_.end() || log->from() > request.since)
+      return ReceiptResponse{State::unknown};
+    log->find(request.sender, request.number, response.replies);
+    return response;
+  }
+  // A holder of a read lease may still lack a turn that a majority has.
+  const uint64_t committed = std::min(served.committed(), first_pending_turn - 1);
+  if (log_.term() == term) {
+    if (log_.from() > request.since) return ReceiptResponse{State::unknown};
+    const uint64_t turn = log_.find(request.sender, request.number, response.replies);
+    if (turn > committed) return std::nullopt;
+  }
+  // These requests have changed nothing, but may have read the changes of any turn so far.
+  const std::string_view unsent = sender_of(request.sender, term.round).records;
+  if (ReceiptRecord::collect(unsent, request.number, response.replies) &&
+      served.last() > committed) {
+    return std::nullopt;
+  }
+  return response;
+}
+
+}  // namespace quorate::coordinator

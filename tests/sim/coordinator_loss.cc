@@ -1,0 +1,148 @@
+#include "sim/coordinator_loss.h"
+
+#include <algorithm>
+#include <fmt/format.h>
+#include <utility>
+
+#include "quorate/runtime/log.h"
+
+#include "redis/reply_text.h"
+
+namespace quorate::sim {
+namespace {
+
+constexpr unsigned kLossRounds = 3, kClientsPerNode = 4;
+constexpr uint64_t kLongestWaitUs = 3 * kSecond;
+constexpr uint64_t kScriptKind = 0, kTransactionKind = 1, kReadKind = 2, kRequestKinds = 5;
+constexpr const char* kCountScript =
+    "redis.call('incr', KEYS[1]) return redis.call('rpush', ARGV[1], 'script')";
+
+}  // namespace
+
+CoordinatorLoss::CoordinatorLoss(uint64_t seed, Options options)
+    : random_(runtime::make_seeded_random(seed * 41 + 3)),
+      cluster_(seed, options.nodes, {options.nodes, options.nodes / 2 + 1, options.nodes / 2 + 1},
+               {{0, seed % 2 == 0 ? 2 * kMs : 10 * kMs}}) {
+  cluster_.set_up({MembershipKind::gossip, options.shards, cluster::Coordinators::single});
+  if (below(2) == 0) cluster_.options().policy = storage::SyncPolicy::always;
+}
+
+std::string CoordinatorLoss::run() {
+  cluster_.start();
+  cluster_.world().run_for(3 * kSecond);
+  for (unsigned round = 0; round < kLossRounds && violation_.empty(); ++round) run_round();
+  return violation_;
+}
+
+void CoordinatorLoss::run_round() {
+  const unsigned victim = cluster_.coordinator_of(0, "key");
+  std::vector<unsigned> others;
+  for (unsigned node = 0; node < cluster_.size(); ++node) {
+    if (node != victim) others.push_back(node);
+  }
+  // A replica that has restarted in this term has lost its receipts.
+  if (below(3) == 0) {
+    cluster_.crash(others[0]);
+    cluster_.start(others[0]);
+    cluster_.world().run_for(4 * kSecond);
+  }
+  clients_.clear();
+  for (size_t i = 0; i < others.size() * kClientsPerNode; ++i) {
+    Client& client = clients_.emplace_back(
+        Client{SimClient(cluster_, others[i / kClientsPerNode]), fmt::format("{{{}}}", ++tags_)});
+    send(client, kScriptKind);
+  }
+  run_clients(300 * kMs);
+  inject_fault(victim, others);
+  run_clients(kSecond);
+  run_clients(kLongestWaitUs, false);
+  for (Client& client : clients_) send(client, kReadKind);
+  run_clients(kLongestWaitUs, false);
+}
+
+void CoordinatorLoss::inject_fault(unsigned victim, const std::vector<unsigned>& others) {
+  const uint64_t kind = below(4), duration_us = 500 * kMs + below(2 * kSecond);
+  spdlog::info("At {} us: fault {} of node {} for {} us", now_us(), kind, victim, duration_us);
+  if (kind == 0) {
+    cluster_.pause(victim, duration_us);
+    return run_clients(duration_us);
+  }
+  // The last turns reach only some replicas.
+  for (const unsigned other : others) {
+    if (below(2) == 0) cluster_.block(victim, other);
+    run_clients(below(10 * kMs));
+  }
+  if (kind == 1) {
+    cluster_.part({victim}, others);
+    run_clients(duration_us);
+  }
+  if (kind == 2) cluster_.crash(victim);
+  for (const unsigned other : others) {
+    if (kind != 1) cluster_.cut(victim, other);
+    cluster_.unblock(victim, other);
+  }
+  cluster_.heal();
+  if (kind != 2) return;
+  run_clients(below(2) == 0 ? duration_us : below(100 * kMs));
+  cluster_.start(victim);
+}
+
+void CoordinatorLoss::run_clients(uint64_t duration_us, bool may_send) {
+  for (const uint64_t end_us = now_us() + duration_us; now_us() < end_us && violation_.empty();) {
+    cluster_.world().run_for(kMs);
+    for (Client& client : clients_) {
+      if (!client.expected.empty()) check_replies(client);
+      const bool is_due = now_us() >= client.next_us && client.expected.size() < 40;
+      if (may_send && is_due) send(client, below(kRequestKinds));
+    }
+  }
+}
+
+// Some clients send again before they have their replies, so several batches are in flight.
+void CoordinatorLoss::send(Client& client, uint64_t first_kind) {
+  using redis::integer;
+  const std::string counter = client.tag + "counter", list = client.tag + "list";
+  if (client.expected.empty()) client.sent_us = now_us();
+  client.next_us = now_us() + below(60 * kMs);
+  std::vector<redis::Words> requests;
+  const auto add = [&](redis::Words request, std::string reply) {
+    requests.push_back(std::move(request));
+    client.expected.push_back(std::move(reply));
+  };
+  for (uint64_t left = 1 + below(3), kind = first_kind; left > 0; --left) {
+    if (kind != kReadKind) ++client.count;
+    const std::string count = integer(client.count);
+    if (kind == kScriptKind) {
+      add({"EVAL", kCountScript, "1", counter, list}, count);
+    } else if (kind == kTransactionKind) {
+      add({"MULTI"}, std::string(redis::kOk));
+      add({"INCR", counter}, "+QUEUED\r\n");
+      add({"RPUSH", list, "transaction"}, "+QUEUED\r\n");
+      add({"EXEC"}, fmt::format("*2\r\n{0}{0}", count));
+    } else if (kind == kReadKind) {
+      add({"GET", counter}, redis::bulk(std::to_string(client.count)));
+      add({"LLEN", list}, count);
+    } else {
+      add({"INCR", counter}, count);
+      add({"RPUSH", list, "command"}, count);
+    }
+    kind = below(kRequestKinds);
+  }
+  client.connection.send(requests);
+}
+
+void CoordinatorLoss::check_replies(Client& client) {
+  if (!client.connection.has_all_replies()) {
+    if (now_us() <= client.sent_us + kLongestWaitUs) return;
+    violation_ = fmt::format("at {} us: client {} still waits", now_us(), client.tag);
+    return;
+  }
+  const SimClient::Replies replies = client.connection.take_replies();
+  const SimClient::Replies expected = std::exchange(client.expected, {});
+  const auto [got, wanted] = std::ranges::mismatch(replies, expected);
+  if (got == replies.end() || !violation_.empty()) return;
+  violation_ =
+      fmt::format("at {} us: client {} gets {} instead of {}", now_us(), client.tag, *got, *wanted);
+}
+
+}  // namespace quorate::sim

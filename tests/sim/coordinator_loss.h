@@ -1,0 +1,52 @@
+// CoordinatorLoss makes the elected coordinator fail again and again, one fault at a time, while
+// clients of the other nodes send pipelines. Each client has keys of its own, so every reply is
+// known in advance. Thread: the simulator's one.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "quorate/runtime/random.h"
+
+#include "sim/sim_client.h"
+
+namespace quorate::sim {
+
+class CoordinatorLoss {
+ public:
+  struct Options {
+    unsigned nodes = 3, shards = 1;
+  };
+
+  CoordinatorLoss(uint64_t seed, Options options);
+
+  // Returns a description of the first error, wrong reply or long wait, or an empty string.
+  std::string run();
+
+ private:
+  struct Client {
+    SimClient connection;
+    std::string tag;
+    int64_t count = 0;                 // what its counter and the length of its list must be
+    SimClient::Replies expected = {};  // empty while it waits for no reply
+    uint64_t sent_us = 0, next_us = 0;
+  };
+
+  uint64_t below(uint64_t bound) { return random_->below(bound); }
+  uint64_t now_us() { return cluster_.world().now_us(); }
+  void run_round();
+  void inject_fault(unsigned victim, const std::vector<unsigned>& others);
+  void run_clients(uint64_t duration_us, bool may_send = true);
+  void send(Client& client, uint64_t first_kind);
+  void check_replies(Client& client);
+
+  const std::unique_ptr<runtime::Random> random_;
+  SimCluster cluster_;
+  std::vector<Client> clients_;
+  unsigned tags_ = 0;
+  std::string violation_;
+};
+
+}  // namespace quorate::sim

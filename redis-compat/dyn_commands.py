@@ -54,9 +54,8 @@ DESCRIPTIONS = {
     ),
     "dyn.dump": Description(
         "Returns a key as it is stored in an RDB file.",
-        """Dumps use this command while a member runs release 0.5.0 or earlier. `EARLY` selects the encodings of RDB
-        version 9. `SMALL` declines a large collection, which the caller then reads in pieces with `FROM`, starting
-        with an empty cursor.""",
+        """`EARLY` selects the encodings of RDB version 9. `SMALL` declines a large collection, which the caller then
+        reads in pieces with `FROM`, starting with an empty cursor.""",
         """a bulk string with the key, its expiry and its value, or null if the key does not exist. With `SMALL`, a
         large collection returns an integer instead: the version of a list or stream, and otherwise 0. With `FROM`,
         the reply is an array of the header, the number of items in the piece, the piece and the next cursor.""",

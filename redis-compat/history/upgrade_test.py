@@ -8,9 +8,12 @@ is refused must work within moments. A command whose connection ends, or that is
 
 The released server is built from the history of this repository (--commit), unless --old names one.
 With --take-back the nodes first upgrade under `hold-data-format`, and return to the released server.
+With --full-stop all nodes stop before the first one upgrades, as releases before 0.12.1 require. Clients
+then work before the stop, and others after the start.
 """
 
 import argparse
+import contextlib
 import itertools
 import pathlib
 import random
@@ -31,7 +34,6 @@ PASSWORD = "of the clients"
 PATIENCE_S = 10  # for a command that is refused
 REFUSALS = ("TRYAGAIN", "NOQUORUM", "CLUSTERDOWN", "LOADING", "EXECABORT")
 LIST_LENGTH = 20
-WITHOUT_PROOF = {"8effdbe"}  # Nodes of these releases do not authenticate to each other.
 COPY_AND_COUNT = """
 redis.call('SET', KEYS[2], redis.call('GET', KEYS[1]) or 0)
 return redis.call('INCR', KEYS[1])
@@ -164,6 +166,22 @@ def build(commit):
     return binary
 
 
+@contextlib.contextmanager
+def working(nodes, clients):
+    """Adds CLIENTS clients to the list, which work until the block ends."""
+    halt = threading.Event()
+    added = [Client(len(clients) + number, nodes.nodes, halt) for number in range(CLIENTS)]
+    clients += added
+    for client in added:
+        client.start()
+    try:
+        yield
+    finally:
+        halt.set()
+        for client in added:
+            client.join()
+
+
 def check_save(node):
     """A new node can save the cluster's keys, whichever releases the others run."""
     with node.connect() as connection:
@@ -187,6 +205,17 @@ def upgrade(nodes, binary, options, clients, seconds):
     time.sleep(seconds)
 
 
+def upgrade_with_full_stop(nodes, binary, options):
+    nodes.stop()
+    for node in nodes.nodes:
+        node.binary = str(binary)
+        node.options += options
+    nodes.start()
+    for node in nodes.nodes:
+        check_save(node)
+    print("all nodes are new ones", flush=True)
+
+
 def take_back(nodes, binary, options, clients, seconds):
     """Upgrades all nodes under `hold-data-format`, and then returns them to their former server."""
     before = [(node.binary, list(node.options)) for node in nodes.nodes]
@@ -205,54 +234,40 @@ def terms(nodes):
     return {int(node.info("quorum").get("election_term", 0)) for node in nodes.nodes}
 
 
-def check_outside(released, nodes):
-    """Nodes of the released server stayed as members; now that there is none, no other is let in."""
-    name = dict(nodes.nodes[0].options)["cluster-name"]
-    options = [("cluster-name", name), ("cluster-port", server_module.free_port())]
-    with server_module.Server(released, options=options, password=PASSWORD) as stranger:
-        member = nodes.nodes[0]
-        cluster.meet(stranger, member, dict(member.options)["cluster-port"])
-        try:
-            wait_until("a refusal", lambda: "cannot prove that it knows the password" in member.log(), PATIENCE_S)
-        except AssertionError:
-            return ["a node that proves nothing was not refused"]
-    return []
-
-
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
     cluster.add_cluster_arguments(parser)
-    parser.add_argument("--commit", default="83ab77b", help="of the released server")
+    parser.add_argument("--commit", default="836cd7a", help="of the released server")
     parser.add_argument("--old", help="the binary of that commit, if it is built already")
     parser.add_argument("--seconds", type=float, default=3, help="between two restarts")
     parser.add_argument("--new-option", action="append", default=[], metavar="NAME=VALUE", help="of upgraded nodes")
-    parser.add_argument("--take-back", action="store_true", help="return once before the upgrade")
+    way = parser.add_mutually_exclusive_group()
+    way.add_argument("--take-back", action="store_true", help="return once before the upgrade")
+    way.add_argument("--full-stop", action="store_true", help="stop all nodes, and start all as new ones")
     parser.set_defaults(nodes=3)
     arguments = parser.parse_args()
     binary = arguments.server
     arguments.server = arguments.old or build(arguments.commit)
     with cluster.start_server(arguments, password=PASSWORD) as nodes:
-        halt = threading.Event()
-        clients = [Client(number, nodes.nodes, halt) for number in range(CLIENTS)]
-        for client in clients:
-            client.start()
-        try:
-            options = server_module.parse_options(arguments.new_option)
+        options = server_module.parse_options(arguments.new_option)
+        clients = []
+        if arguments.full_stop:
+            with working(nodes, clients):
+                time.sleep(arguments.seconds)
+            upgrade_with_full_stop(nodes, binary, options)
+        with working(nodes, clients):
             if arguments.take_back:
                 take_back(nodes, binary, options, clients, arguments.seconds)
-            upgrade(nodes, binary, options, clients, arguments.seconds)
-            if ("coordinators", "single") in options:
+            if arguments.full_stop:
+                time.sleep(arguments.seconds)
+            else:
+                upgrade(nodes, binary, options, clients, arguments.seconds)
+            if ("coordinators", "spread") not in options:
                 wait_until("an election", lambda: 0 not in terms(nodes), PATIENCE_S, details=nodes.log_tail)
-        finally:
-            halt.set()
-            for client in clients:
-                client.join()
         failures = [failure for client in clients for failure in client.failures]
         for node in nodes.nodes:
             with node.connect() as connection:
                 failures += [wrong for client in clients for wrong in client.check(connection)]
-        if arguments.commit in WITHOUT_PROOF:
-            failures += check_outside(arguments.server, nodes)
         doubts = sum(client.doubts for client in clients)
         restarts = len(nodes.nodes) * (3 if arguments.take_back else 1)
         if doubts > 2 * CLIENTS * restarts:  # each has one command under way at a time

@@ -257,6 +257,8 @@ bool PeerHandshake::objects_to_hello() {
   } else if (peer_.node == own_.node) {
     refuse(Objection::itself,
            fmt::format("both sides are node {}", object::node_id_text(own_.node)));
+  } else if (peer_.known_key_digest == 0) {
+    refuse(Objection::version, kReleaseTooOld);
   }
   return state_ != State::under_way;
 }

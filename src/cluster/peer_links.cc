@@ -208,9 +208,6 @@ runtime::Status PeerLinks::judge(PeerLink& link, const PeerHello& peer) {
   if (at != links_.end() && at->routed && at->expected != peer.node) {
     return runtime::fail("another node has this address now");
   }
-  if (peer.known_key_digest == 0 && settings_.proof.guards() && settings_.proof.by_all) {
-    return runtime::fail(kCannotProve);
-  }
   return parts_.owner.judge(peer);
 }
 

@@ -10,7 +10,7 @@ namespace quorate::cluster {
 uint64_t PeerProof::key_digest() const { return cluster_key_digest(cluster_key, secret); }
 
 std::string PeerProof::shared_with(uint64_t own_key, uint64_t peer_key) const {
-  if (!secret.empty() || peer_key == 0) return secret;
+  if (!secret.empty()) return secret;
   if (peer_key != own_key) return password;
   std::string key = "member";
   object::ByteWriter(key).fixed64(cluster_key);

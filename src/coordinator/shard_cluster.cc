@@ -89,6 +89,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
              with_lane(settings.links, cluster::PeerLane::data, settings.shard, settings.shards)),
       bulk_(cluster::PeerCalls::Parts{parts.loop, parts.connector, parts.random, bulk_directory_},
             with_lane(settings.links, cluster::PeerLane::bulk, settings.shard, settings.shards)),
+      releases_(parts.loop, calls_, bulk_),
       promises_(SlotPromises::Parts{
           parts.loop, parts.random, [this](const NodeId& node) { send_doubt(node); },
           [this] {
@@ -106,13 +107,13 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
       repair_{parts.loop,   parts.random, calls_, bulk_, parts.coordinator.store(),
               parts.actors, replicator_},
       range_source_(repair_, settings.ranges),
-      range_puller_(repair_, settings.ranges.enabled),
-      source_(repair_, replicator_.recent(), range_source_, settings.source),
+      range_puller_(repair_, true),
+      source_(repair_, replicator_.recent(), settings.source),
       puller_(repair_, range_puller_),
       comparison_(repair_, puller_),
       catch_up_(CatchUp::Parts{parts.loop, calls_, puller_}, settings.shard, settings.shards),
       reads_(QuorumReads::Parts{calls_, parts.coordinator, replicator_, parts.actors, catch_up_,
-                                range_source_, range_puller_},
+                                range_puller_},
              settings.reads),
       uses_(parts.loop, parts.random, calls_, parts.coordinator.store()),
       election_events_(std::make_unique<ElectionEvents>(*this, std::move(settings.on_elected))),
@@ -496,11 +497,11 @@ void ShardCluster::renew(uint16_t slot) {
 // ---- cluster::PeerDirectory
 
 void ShardCluster::on_up(const NodeId& node) {
+  const ClusterView::Place place = view_->find(node);
+  if (place != ClusterView::kNobody) releases_.on_connected(node, view_->member(place).epoch);
   replicator_.on_up(node);
   elections_->on_connected(node);
   settled_.doubt(node);
-  replica_reads_.grants().on_connected(node);
-  range_source_.on_connected(node);
 }
 
 std::optional<cluster::NodeAddress> ShardCluster::address_of(const NodeId& node) {
@@ -522,7 +523,7 @@ runtime::Status ShardCluster::judge(const cluster::PeerHello& peer) {
     return runtime::fail("it has " + std::to_string(peer.shards) + " shard threads, this node " +
                          std::to_string(shards_) + ": all nodes must have the same number");
   }
-  return {};
+  return releases_.judge(peer);
 }
 
 ClusterStats ShardCluster::stats() const {

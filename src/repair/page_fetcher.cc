@@ -11,17 +11,13 @@ namespace {
 using cluster::PeerCalls;
 
 constexpr uint64_t kPageTimeoutUs = 20'000'000;
-constexpr unsigned kBatchesInFlight = 2, kSinglesInFlight = 4;  // for each node
+constexpr unsigned kBatchesInFlight = 2;  // for each node
 constexpr size_t kBatchRequestBytes = 256u << 10;
 
 }  // namespace
 
 void PageFetcher::fetch(const object::NodeId& from, FetchRequest request, Done done) {
   peers_[from].waiting.push_back({std::move(request), std::move(done)});
-}
-
-void PageFetcher::forget_releases() {
-  for (auto& [id, peer] : peers_) peer.serves_batches = true;
 }
 
 void PageFetcher::flush() {
@@ -31,14 +27,12 @@ void PageFetcher::flush() {
         fetch.done(std::unexpected(cluster::CallFailure::not_sent));
       }
     }
-    while (!peer.waiting.empty() &&
-           peer.in_flight < (peer.serves_batches ? kBatchesInFlight * parts_.window_factor()
-                                                 : kSinglesInFlight)) {
+    while (!peer.waiting.empty() && peer.in_flight < kBatchesInFlight * parts_.window_factor()) {
       for (Fetch& fetch : peer.waiting) fetch.rank = rank_(fetch.request.slot);
       // Requests are taken from the back, so the lowest rank is sent first.
       std::ranges::stable_sort(peer.waiting, std::greater(), &Fetch::rank);
       ++peer.in_flight;
-      peer.serves_batches ? send_batch(id, peer) : send_single(id, peer);
+      send_batch(id, peer);
     }
   }
 }
@@ -65,12 +59,10 @@ void PageFetcher::send_batch(const object::NodeId& id, Peer& peer) {
 void PageFetcher::on_batch_response(Peer& peer, std::vector<Fetch> fetches,
                                     PeerCalls::Response response) {
   --peer.in_flight;
-  const bool unknown = !response && response.error() == cluster::CallFailure::unknown_service;
-  if (unknown) peer.serves_batches = false;
   const auto pages = response ? decode_batch(*response) : std::nullopt;
   const bool readable = pages && pages->size() == fetches.size();
   for (size_t i = 0; i < fetches.size(); ++i) {
-    if (unknown || (readable && (*pages)[i].empty())) {
+    if (readable && (*pages)[i].empty()) {
       peer.waiting.push_back(std::move(fetches[i]));
     } else if (!response) {
       fetches[i].done(response);
@@ -79,19 +71,6 @@ void PageFetcher::on_batch_response(Peer& peer, std::vector<Fetch> fetches,
       fetches[i].done(readable ? (*pages)[i] : std::string_view());
     }
   }
-}
-
-void PageFetcher::send_single(const object::NodeId& id, Peer& peer) {
-  Fetch fetch = std::move(peer.waiting.back());
-  peer.waiting.pop_back();
-  fetch.request.wanted = Wanted::states;
-  parts_.sources().call(
-      id, cluster::PeerService::pull_slot, encode_fetch(fetch.request, parts_.actors),
-      cluster::CallTimeout::while_healthy(kPageTimeoutUs),
-      [&peer, done = std::move(fetch.done)](PeerCalls::Response response) mutable {
-        --peer.in_flight;
-        done(response);
-      });
 }
 
 }  // namespace quorate::repair

@@ -1,8 +1,5 @@
 // PageFetcher sends a shard's fetch requests to other replicas, many of them in one message.
-//
-// A node of an older release that does not support batches gets the requests one by one. Each is
-// then sent as a request for the states of all keys from its cursor on, which is a superset of what
-// was wanted. Thread: the shard's.
+// Thread: the shard's.
 #pragma once
 
 #include <cstddef>
@@ -33,8 +30,6 @@ class PageFetcher {
   // Queues a request. A later flush() sends it.
   void fetch(const object::NodeId& from, FetchRequest request, Done done);
   void flush();
-  // Forgets which nodes do not support batches, because they may have been upgraded.
-  void forget_releases();
 
  private:
   struct Fetch {
@@ -45,13 +40,11 @@ class PageFetcher {
   struct Peer {
     std::vector<Fetch> waiting;
     unsigned in_flight = 0;  // messages
-    bool serves_batches = true;
   };
 
   void send_batch(const object::NodeId& id, Peer& peer);
   void on_batch_response(Peer& peer, std::vector<Fetch> fetches,
                          cluster::PeerCalls::Response response);
-  void send_single(const object::NodeId& id, Peer& peer);
 
   const RepairParts& parts_;
   const Rank rank_;

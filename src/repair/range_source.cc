@@ -12,7 +12,6 @@
 namespace quorate::repair {
 namespace {
 
-constexpr uint64_t kProbeTimeoutUs = 60'000'000;
 // The maximum number of ranges in one response for a key with cold segments. Each range bound
 // inside a cold segment costs a disk read.
 constexpr size_t kColdRangesMax = 16;
@@ -63,26 +62,9 @@ class RangeBatch {
 
 RangeSource::RangeSource(const RepairParts& parts, Settings settings)
     : parts_(parts), settings_(settings), incarnation_(parts.random.next()) {
-  if (!settings.enabled) return;
   parts.bulk.serve(cluster::PeerService::ranges,
                    [this](const object::NodeId& from, std::string_view body,
                           cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
-}
-
-void RangeSource::on_connected(const object::NodeId& node) {
-  parts_.calls.call(node, cluster::PeerService::ranges, {}, kProbeTimeoutUs,
-                    [this, node](const auto& response) {
-                      if (response) {
-                        older_.erase(node);
-                      } else if (response.error() == cluster::CallFailure::unknown_service) {
-                        older_.insert(node);
-                      }
-                    });
-}
-
-storage::Merger::Ranges RangeSource::ranges_for(const object::NodeId& node) const {
-  using Ranges = storage::Merger::Ranges;
-  return settings_.enabled && !older_.contains(node) ? Ranges::yes : Ranges::no;
 }
 
 // A malformed request gets no response, so the requester times out.

@@ -458,10 +458,7 @@ void SlotPuller::end_fetch(const PullRef& pull, runtime::Status status) {
 }
 
 void SlotPuller::finish(const PullRef& pull, runtime::Status status) {
-  if (--open_ == 0) {
-    hurried_.reset();
-    fetcher_->forget_releases();
-  }
+  if (--open_ == 0) hurried_.reset();
   std::exchange(pull->done, nullptr)(std::move(status));
 }
 

@@ -25,11 +25,9 @@ constexpr size_t kWeightDecay = 16;
 
 using object::CausalContext;
 
-SlotSource::SlotSource(const RepairParts& parts, const RecentDots& recent,
-                       const RangeSource& ranges, Settings settings)
+SlotSource::SlotSource(const RepairParts& parts, const RecentDots& recent, Settings settings)
     : parts_(parts),
       recent_(recent),
-      ranges_(ranges),
       settings_(settings),
       walk_(parts.random.next() | 1),
       page_weight_(settings.page_bytes) {
@@ -40,7 +38,6 @@ SlotSource::SlotSource(const RepairParts& parts, const RecentDots& recent,
   parts.bulk.serve(cluster::PeerService::pull_slot,
                    [this](const object::NodeId& from, std::string_view body,
                           cluster::PeerCalls::Reply reply) { fetch(from, body, false, reply); });
-  if (!settings.serves_batches) return;
   parts.bulk.serve(cluster::PeerService::pull_slot_batch,
                    [this](const object::NodeId& from, std::string_view body,
                           cluster::PeerCalls::Reply reply) { fetch(from, body, true, reply); });
@@ -139,9 +136,8 @@ class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
 
   void start_page(size_t index) {
     ++running_;
-    const SourcePage::Parts parts{
-        source_.parts_,      source_.recent_, source_.settings_,
-        source_.statistics_, walk(),          source_.ranges_.ranges_for(from_)};
+    const SourcePage::Parts parts{source_.parts_, source_.recent_, source_.settings_,
+                                  source_.statistics_, walk()};
     const object::Key slot{{}, 0, requests_[index].slot, 0};
     auto built = [self = shared_from_this(), index, slot, walk = walk()](std::string page,
                                                                          size_t weight) {

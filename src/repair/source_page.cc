@@ -234,7 +234,7 @@ void SourcePage::places_done() {
 void SourcePage::add_state(const object::Key& key) {
   std::optional<object::Change> state;
   try {
-    state = store().merger().state_of(key, scratch_, parts_.ranges);
+    state = store().merger().state_of(key, scratch_, storage::Merger::Ranges::yes);
   } catch (const storage::UnreadableSegment&) {
     response_.damaged = true;
   }

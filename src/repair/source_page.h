@@ -25,7 +25,6 @@ class SourcePage : public std::enable_shared_from_this<SourcePage> {
     const SlotSource::Settings& settings;
     SlotSource::Statistics& statistics;
     uint64_t walk;  // identifies the walks of this incarnation
-    storage::Merger::Ranges ranges;
   };
   // `weight` estimates the work of building and applying the page. It is the page's size, or more
   // if the page has many small keys.

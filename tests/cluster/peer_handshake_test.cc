@@ -293,6 +293,21 @@ TEST(PeerHandshake, RefusesWhenNoVersionIsCommon) {
                       "no common protocol version: the other side speaks 4 to 5, this one 1 to 3");
 }
 
+TEST(PeerHandshake, RefusesTheShorterHelloOfTheFirstRelease) {
+  std::string body;
+  object::ByteWriter out(body);
+  full_hello_of(1).encode(out);
+  body.resize(body.size() - sizeof(PeerHello::known_key_digest));
+  const std::string packet = std::string{'\1', static_cast<char>(body.size()), '\0'} + body;
+  for (const Role role : {Role::accepts, Role::connects}) {
+    PeerHandshake side(role, full_hello_of(2), {.secret = "secret"}, welcome);
+    side.receive("\xf1Quorate" + packet);
+    ASSERT_EQ(side.state(), State::refused);
+    EXPECT_EQ(side.refusal().objection, Objection::version);
+    EXPECT_TRUE(side.refusal().text.ends_with(kReleaseTooOld));
+  }
+}
+
 // Of a hello of a later version only the versions can be understood.
 TEST(PeerHandshake, LooksAtTheVersionFirst) {
   PeerHandshake accepts(Role::accepts, full_hello_of(2), {}, welcome);

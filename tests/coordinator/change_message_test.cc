@@ -19,28 +19,11 @@ TEST(ChangeMessage, IsReadAsItWasWritten) {
   EXPECT_EQ(read->promise, 12345U);
   EXPECT_EQ(read->relied, message.relied);
   EXPECT_TRUE(read->is_copy);
-  EXPECT_FALSE(read->has_responses);
   EXPECT_EQ(read->batch, "batch");
   std::string shortest;
   encode_head({}, shortest);
   EXPECT_EQ(shortest, std::string(4, '\0'));
   EXPECT_FALSE(decode_message(shortest)->is_copy);
-}
-
-TEST(ChangeMessage, OfAnOlderReleaseMayBringAnswers) {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  out.varint(0);
-  out.varint(0);
-  out.varint(2);  // since the message before
-  out.fixed64(1000);
-  out.varint(10);
-  out.sized("answers");
-  out.raw("batch");
-  const auto read = decode_message(bytes);
-  ASSERT_TRUE(read);
-  EXPECT_TRUE(read->is_copy && read->has_responses);
-  EXPECT_EQ(read->batch, "batch");
 }
 
 TEST(ChangeMessage, RefusesWhatIsNone) {

@@ -73,13 +73,12 @@ TEST(Diagnosis, TheNewestRestorePointOfAnyMemberCounts) {
             DiagnosisLines{"warning: The backup's last restore point is 100 s old."});
 }
 
-TEST(Diagnosis, AnOlderReleaseIsANoticeAndSilenceIsAWarning) {
+TEST(Diagnosis, SilenceIsAWarning) {
   ClusterStatus status = status_with_info({"", "", ""});
-  status.members[1].report = status.members[2].report = {};
+  status.members[2].report = {};
   status.members[2].readiness.clear();
   EXPECT_EQ(diagnosis_lines(status),
-            (DiagnosisLines{"warning: No status has arrived from 10.0.0.1:3.",
-                            "notice: Only the readiness is known of 10.0.0.1:2."}));
+            DiagnosisLines{"warning: No status has arrived from 10.0.0.1:3."});
 }
 
 TEST(Diagnosis, TheScreenHasNoControlCharactersOfTheServer) {

@@ -14,6 +14,7 @@
 #include "quorate/dispatch/session/dump_client.h"
 #include "quorate/dispatch/session/file_load.h"
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/rdb/dump_payload.h"
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/rdb/rdb_reader.h"
@@ -93,15 +94,13 @@ class Pieces : public testing::TestWithParam<unsigned> {
     return calls;
   }
 
-  // Saves with DYN.DUMP. snapshot_test.cc tests the pieces of a snapshot.
   void begin_save() {
     harness_.engine().loop().post([this] {
       ShardEngine& engine = harness_.engine();
       engine.sessions().open(
-          make_dump_saver(
-              engine, engine.loop(), files_.open(path_, runtime::OpenMode::create_new).value(),
-              DumpFor::tool, [this](runtime::Status status) { saved_ = std::move(status); },
-              DumpMethod::scan),
+          make_dump_saver(engine, engine.loop(),
+                          files_.open(path_, runtime::OpenMode::create_new).value(), DumpFor::tool,
+                          [this](runtime::Status status) { saved_ = std::move(status); }),
           kPieceClientId, InternalClient::sees_stored);
     });
   }
@@ -129,11 +128,6 @@ class Pieces : public testing::TestWithParam<unsigned> {
     harness_.run_until([&] { return ended.has_value(); });
     harness_.settle();
     return ended.value_or("it has not ended");
-  }
-  bool is_locked(const std::string& name) {
-    const object::Key key = object::Key::of(name, 0, harness_.engine().hash_seed());
-    const unsigned shard = harness_.engine().coordinator().shard_of(key.slot);
-    return harness_.engine(shard).coordinator().lock_table().kept(key);
   }
 
   const Words keys_{"list", "set", "hash", "zset", "expiring", "stream"};
@@ -261,13 +255,22 @@ TEST_P(Pieces, AreSavedAndLoaded) {
   EXPECT_EQ(run({"PEXPIRETIME", "zset"}), expiry);
 }
 
-TEST_P(Pieces, OfADumpAreOfOneMoment) {
-  const std::string before = text_of("list");
-  begin_save();
-  ASSERT_TRUE(harness_.run_until([this] { return is_locked("list"); }));
-  EXPECT_EQ(run({"LPOP", "list"}), bulk("name1"));
-  EXPECT_EQ(load(saved_file()), "");
-  EXPECT_EQ(text_of("list"), before);
+TEST_P(Pieces, OfDynDumpHaveAllElements) {
+  uint64_t items = 0, pieces = 0;
+  std::string cursor;
+  do {
+    const std::string reply = run({"DYN.DUMP", "list", "FROM", cursor});
+    ReplyReader parts(reply);
+    parts.number('*');
+    parts.bulk();  // the header
+    items += parts.number(':');
+    parts.bulk();  // the piece
+    cursor = parts.bulk();
+    ASSERT_TRUE(parts.finished()) << reply;
+    ++pieces;
+  } while (!cursor.empty());
+  EXPECT_GT(pieces, 1U);
+  EXPECT_EQ(run({"LLEN", "list"}), integer(static_cast<int64_t>(items)));
 }
 
 TEST_P(Pieces, OfADamagedFileAreRemoved) {

@@ -97,7 +97,7 @@ TEST_P(LoadFenceTest, ANodeWithoutAQuorumRaisesNone) {
   EXPECT_FALSE(cluster_.view(1).load());
 }
 
-TEST_P(LoadFenceTest, AMemberOfAnOlderReleaseOnlyDelaysIt) {
+TEST_P(LoadFenceTest, AMemberThatDoesNotAcknowledgeOnlyDelaysIt) {
   cluster_.node(3).host.on_view = nullptr;
   EXPECT_EQ(raise(1), "OK");
   EXPECT_NE(cluster_.log().find("Not all members have acknowledged"), std::string::npos);

@@ -10,7 +10,6 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/session/dump_client.h"
 #include "quorate/dispatch/session/session_table.h"
 
 #include "redis/reply_text.h"
@@ -223,50 +222,6 @@ TEST_P(ClusterKeyspace, AnotherNodeGoesOnWithinASlotAndAHash) {
     ASSERT_NO_FATAL_FAILURE(cluster_.start(coordinator));
     cluster_.world().run_for(5 * kSecond);
   }
-}
-
-// Redis crashes on a file that has a key twice.
-TEST_P(ClusterKeyspace, AFileHasEachKeyOnceAlthoughItsSlotIsWalkedAgain) {
-  struct SlowDisk final : runtime::Executor {
-    void post(runtime::Task task) override { tasks.push_back(std::move(task)); }
-    std::vector<runtime::Task> tasks;
-  } disk;
-  constexpr int kKeys = 400;  // more than a page, and more than is written at once
-  const auto name = [](int i) { return "{t}<" + std::to_string(i) + ">"; };
-  ASSERT_NO_FATAL_FAILURE(start());
-  for (int i = 0; i < kKeys; ++i) ASSERT_EQ(run(0, {"SET", name(i), std::string(8000, 'v')}), kOk);
-  const unsigned coordinator = cluster_.coordinator_of(0, "{t}");
-  SimNode& saver = cluster_.node((coordinator + 1) % cluster_.size());
-  const std::string path = saver.directory() + "/dump.rdb";
-  auto file = saver.disk().open(path, runtime::OpenMode::create);
-  ASSERT_TRUE(file);
-  std::optional<runtime::Status> saved;
-  redis::ShardEngine& engine = *saver.shards()[0].engine;
-  engine.loop().post([&] {
-    engine.sessions().open(redis::make_dump_saver(
-                               engine, disk, *std::move(file), redis::DumpFor::tool,
-                               [&saved](runtime::Status status) { saved = std::move(status); },
-                               redis::DumpMethod::scan),
-                           1'000'000, redis::InternalClient::sees_stored);
-  });
-  cluster_.world().run_for(kSecond);
-  ASSERT_FALSE(saved);
-  cluster_.crash(coordinator);
-  cluster_.world().run_for(3 * kSecond);
-  while (!disk.tasks.empty()) {
-    for (runtime::Task& task : std::exchange(disk.tasks, {})) task();
-    cluster_.world().run_for(kSecond);
-  }
-  ASSERT_TRUE(saved);
-  ASSERT_TRUE(*saved) << saved->error().message;
-  const std::string bytes = runtime::read_file(saver.disk(), path).value();
-  std::multiset<std::string> met, wanted;
-  for (size_t at = bytes.find("{t}<"); at != std::string::npos; at = bytes.find("{t}<", at + 1)) {
-    met.insert(bytes.substr(at, bytes.find('>', at) + 1 - at));
-  }
-  for (int i = 0; i < kKeys; ++i) wanted.insert(name(i));
-  EXPECT_EQ(met.size(), wanted.size());
-  EXPECT_EQ(met, wanted);
 }
 
 // Its row is at first that of a removal, which stays as long as a replica has not heard of it, then

@@ -197,19 +197,6 @@ TEST(LargeReplicas, CommandsOnACollectionDoNotWaitForItsTransfer) {
   EXPECT_NE(rig.digest(away, "queue"), rig.digest(through, "queue")) << "it is still under way";
 }
 
-TEST(LargeReplicas, ANodeOfAnOlderReleaseIsSentWholeStates) {
-  LargeRig rig(4);
-  rig.start();
-  rig.crash(2);
-  rig.overflow_queues(2);
-  rig.add_members(0, 0, 2000, 1);
-  rig.cluster.options().ranges.enabled = false;
-  rig.cluster.start(2);
-  ASSERT_NO_FATAL_FAILURE(rig.wait_until_caught_up(2));
-  EXPECT_EQ(rig.digest(2, "board"), rig.digest(0, "board"));
-  EXPECT_EQ(rig.part(0).range_source().statistics().requests, 0U);
-}
-
 TEST(LargeReplicas, AQuorumReadRepairsALargeCollectionInRanges) {
   LargeRig rig(5);
   rig.cluster.options().settles = false;

@@ -38,7 +38,6 @@ class PullHistory {
     }
     cluster_.options().settles = false;
     cluster_.options().source.page_keys = seed % 2 == 0 ? 1 : 1024;
-    cluster_.options().source.serves_batches = large_ || seed % 4 != 0;
     cluster_.options().compress_in_some(seed);
     cluster_.start();
     cluster_.world().run_for(5 * kSecond);

@@ -9,8 +9,7 @@
 
 namespace quorate::sim {
 
-// Strings, counters, hashes, flushes and cold keys, at random. With every fourth seed the sources
-// serve no batches, like those of an older release.
+// Strings, counters, hashes, flushes and cold keys, at random.
 std::string pull_at_random(uint64_t seed);
 // The same with hashes of several blocks, which are pulled in ranges, a block at a time.
 std::string pull_ranges_at_random(uint64_t seed);

@@ -39,6 +39,11 @@ namespace quorate::cluster {
 inline constexpr uint16_t kPeerVersionMin = 2;
 inline constexpr uint16_t kPeerVersionMax = 2;
 
+// The reason for refusing a node whose release cannot share a cluster with this one.
+inline constexpr const char* kReleaseTooOld =
+    "its release is older than 0.12.1: upgrade all nodes to 0.12.1 first, or stop all nodes and "
+    "start them with the new release";
+
 inline constexpr size_t kClusterNameBytesMax = 255;
 inline constexpr size_t kAddressBytesMax = 255;
 
@@ -62,7 +67,7 @@ struct PeerHello {
   // the sender will adopt the key of the cluster that it joins.
   uint64_t cluster_key_digest = 0;
   // A digest of the sender's current cluster key, even if it may still adopt another one. 0 means
-  // an older release that cannot prove knowledge of a key.
+  // release 0.1.0, whose hello ends before this field. The handshake refuses it.
   uint64_t known_key_digest = 0;
 
   friend bool operator==(const PeerHello&, const PeerHello&) = default;
@@ -95,7 +100,7 @@ inline constexpr size_t kLanePeekBytes = 512;
 enum class Objection : uint8_t {
   other = 0,  // a reason that only a later release knows
   malformed = 1,
-  version = 2,       // there is no common protocol version
+  version = 2,       // there is no common protocol version, or the release is too old
   cluster_name = 3,  // the cluster names differ
   itself = 4,        // the peer has this node's id
   secret = 5,        // the secrets differ

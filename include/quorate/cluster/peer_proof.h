@@ -4,8 +4,7 @@
 // If cluster-secret is set, it is the credential. Otherwise members prove that they know the
 // cluster key, so password changes do not affect them, and a joining node proves that it knows the
 // clients' password. Without that check, any program that can reach the peer port could read all
-// keys without the password. Older releases can prove only a cluster-secret. Those that are already
-// members are tolerated until all members support the newer proof.
+// keys without the password.
 //
 // Thread: a plain value without shared state.
 #pragma once
@@ -20,11 +19,10 @@ struct PeerProof {
   std::string secret = {};
   std::string password = {};  // a digest of the password; empty if none is required
   uint64_t cluster_key = 0;
-  bool by_all = false;  // every member supports the proof by cluster key
 
   friend bool operator==(const PeerProof&, const PeerProof&) = default;
 
-  // Whether to refuse a non-member that runs an older release, which can prove only a secret.
+  // Whether only the password protects the cluster.
   bool guards() const { return secret.empty() && !password.empty(); }
   // Whether any node may join without credentials.
   bool open() const { return secret.empty() && password.empty(); }
@@ -34,11 +32,6 @@ struct PeerProof {
   // known_key_digest in their hellos.
   std::string shared_with(uint64_t own_key, uint64_t peer_key) const;
 };
-
-// The reason given when an older release is refused.
-inline constexpr const char* kCannotProve =
-    "its release cannot prove that it knows the password: it needs a newer one, or all nodes a "
-    "cluster-secret";
 
 // Returns a non-zero digest that is equal for equal keys and secrets.
 uint64_t cluster_key_digest(uint64_t cluster_key, std::string_view secret);

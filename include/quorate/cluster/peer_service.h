@@ -68,27 +68,25 @@ enum class PeerService : uint8_t {
   // A coordinator notifies a holder of a read lease of a commit, a pending change or a revocation.
   // ReadLeaseHolder handles it.
   read_lease_notice = 31,
-  // A replica fetches pages of several slots at once (bulk lane). SlotSource handles it. Releases
-  // up to 0.3.0 do not serve it.
+  // A replica fetches pages of several slots at once (bulk lane). SlotSource handles it.
   pull_slot_batch = 34,
   // On the bulk lane, a replica fetches ranges of a large collection, and RangeSource handles it.
   // On the data lane, a node tells a replica to pull a key from it, or checks with an empty request
-  // that the replica's release knows ranges, and RangePuller handles it.
+  // that the replica's release is not too old (ReleaseCheck), and RangePuller handles it.
   ranges = 35,
   // A node reports to other replicas which keys were used, for eviction. UseReports handles it.
   use_report = 39,
   // A client's node reads keys with their versions for a multi-key read without locks.
   // serve_versioned_reads() handles it.
   versioned_read = 41,
-  // A node checks that a peer's release can dump and restore values in pieces. The request and the
-  // response are empty. serve_piece_support() handles it.
+  // A node of release 0.12.1 checks that a peer can dump and restore values in pieces. The request
+  // and the response are empty. serve_piece_support() handles it.
   piece_support = 47,
   // A node that writes a dump starts and reads a point-in-time snapshot. SnapshotParticipant
-  // handles
-  // it. Releases up to 0.5.0 do not serve it.
+  // handles it.
   snapshot = 48,
-  // Like node_command, for commands such as CLIENT PAUSE, to which releases up to 0.6.0 would not
-  // respond there. serve_node_requests() handles it.
+  // Like node_command, for administrative commands such as CLIENT PAUSE. serve_node_requests()
+  // handles it.
   admin_command = 52,
   // A node requests the state of another node's stream to Redis replicas, or that the stream gets
   // all changes. serve_stream_requests() handles it.
@@ -96,7 +94,7 @@ enum class PeerService : uint8_t {
   // A node sends the directives that CONFIG SET has changed. serve_shared_directives() handles it.
   shared_directives = 54,
   // A node forwards the request of another region, or sends one of its own about the links (bulk
-  // lane). RegionRouter handles it. Releases up to 0.8.0 do not serve it.
+  // lane). RegionRouter handles it.
   region = 55,
   // A client's node forwards a batch of a connection's requests to the coordinator of their keys.
   // serve_peer_requests() handles it.

@@ -17,6 +17,7 @@
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/peer_calls.h"
+#include "quorate/cluster/release_check.h"
 #include "quorate/coordinator/admission.h"
 #include "quorate/coordinator/leadership/coordinator_lease_grantor.h"
 #include "quorate/coordinator/leadership/coordinator_lease_holder.h"
@@ -34,6 +35,7 @@
 #include "quorate/coordinator/replication/hinted_handoff.h"
 #include "quorate/coordinator/replication/replicator.h"
 #include "quorate/object/slot_set.h"
+#include "quorate/repair/range_source.h"
 #include "quorate/repair/slot_comparison.h"
 #include "quorate/repair/slot_puller.h"
 #include "quorate/repair/slot_source.h"
@@ -269,6 +271,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   BulkDirectory bulk_directory_{*this};
   cluster::PeerCalls calls_;
   cluster::PeerCalls bulk_;  // the bulk lane, which carries pages of slots
+  cluster::ReleaseCheck releases_;
   SlotPromises promises_;
   CoordinatorLeaseGrantor lease_grantor_;
   Replicator replicator_;

@@ -1,5 +1,4 @@
-// RangeSource serves the ranges of this shard's keys to other replicas (range_messages.h). It also
-// tracks which nodes support range transfers.
+// RangeSource serves the ranges of this shard's keys to other replicas (range_messages.h).
 //
 // A response carries about one page of elements, and is sent only once its content is in the
 // journal. The source keeps no state for a transfer; the requester drives it. Thread: the shard's.
@@ -7,7 +6,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <set>
 #include <string>
 #include <string_view>
 
@@ -20,7 +18,6 @@ class RangeSource {
  public:
   struct Settings {
     size_t page_bytes = 128u << 10;  // measured by the elements' size in memory
-    bool enabled = true;  // If false, this acts like an older release, for tests of mixed clusters.
   };
   struct Statistics {
     uint64_t requests = 0, elements_sent = 0;
@@ -33,11 +30,6 @@ class RangeSource {
   RangeSource(const RangeSource&) = delete;
   RangeSource& operator=(const RangeSource&) = delete;
 
-  // Probes whether the node supports range transfers, and assumes that it does until it responds.
-  // Meanwhile an older node rejects a batch with an announcement as malformed, and retries.
-  void on_connected(const object::NodeId& node);
-  storage::Merger::Ranges ranges_for(const object::NodeId& node) const;
-
   const Statistics& statistics() const { return statistics_; }
 
  private:
@@ -48,7 +40,6 @@ class RangeSource {
   const RepairParts parts_;
   const Settings settings_;
   const uint64_t incarnation_;
-  std::set<object::NodeId> older_;
   Statistics statistics_;
 };
 

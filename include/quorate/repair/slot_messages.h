@@ -78,7 +78,7 @@ struct KeyName {
   friend bool operator==(const KeyName&, const KeyName&) = default;
 };
 
-// What a fetch request selects. Releases up to 0.3.0 know only `states`.
+// What a fetch request selects.
 enum class Wanted : uint8_t {
   states,   // the states of all keys
   digests,  // one per key (storage/value/key_digest.h); the first response may send states instead

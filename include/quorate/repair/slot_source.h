@@ -23,7 +23,6 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/repair/range_source.h"
 #include "quorate/repair/recent_dots.h"
 #include "quorate/repair/replica_access.h"
 #include "quorate/repair/slot_messages.h"
@@ -40,8 +39,6 @@ class SlotSource {
   struct Settings {
     size_t page_bytes = 256u << 10;
     size_t page_keys = 1024;
-    // If false, this acts like an older release, for tests of mixed clusters.
-    bool serves_batches = true;
   };
   struct Statistics {
     uint64_t recent_pages = 0, walks = 0;
@@ -51,9 +48,8 @@ class SlotSource {
   };
 
   // Registers the compare and fetch services.
-  // REQUIRES: `recent`, `ranges` and everything that `parts` refers to outlive this object.
-  SlotSource(const RepairParts& parts, const RecentDots& recent, const RangeSource& ranges,
-             Settings settings);
+  // REQUIRES: `recent` and everything that `parts` refers to outlive this object.
+  SlotSource(const RepairParts& parts, const RecentDots& recent, Settings settings);
   SlotSource(const SlotSource&) = delete;
   SlotSource& operator=(const SlotSource&) = delete;
 
@@ -68,7 +64,6 @@ class SlotSource {
 
   const RepairParts parts_;
   const RecentDots& recent_;
-  const RangeSource& ranges_;
   const Settings settings_;
   const uint64_t walk_;  // identifies the walks of this incarnation
   size_t page_weight_;   // the expected weight of the next page (SourcePage::weight)

@@ -20,8 +20,7 @@ namespace quorate::redis {
 struct MemberReport {
   cluster::ClusterView::Node node;
   NodeReport report = {};  // empty if the member has sent none
-  // From the report or, for a release without DYN.STATUS, from DYN.PROGRESS. It is empty if the
-  // member has responded to neither.
+  // From the report. It is empty if the member has sent none.
   std::string readiness = {};
 
   // Returns "ip:port", or "port N" if the address is unknown.

@@ -390,12 +390,7 @@ void Diagnosis::check_clients() {
 void Diagnosis::check_reports() {
   add_for(members_where(
               [](const MemberReport& of) { return of.node.responds() && of.readiness.empty(); }),
-          warning, "No status has arrived from",
-          "Such a node has just failed, is overloaded, or runs release 0.1.0.");
-  add_for(members_where(
-              [](const MemberReport& of) { return of.report.empty() && !of.readiness.empty(); }),
-          notice, "Only the readiness is known of",
-          "A release before 0.7.0 does not report its disk, its link to a master or its load.");
+          warning, "No status has arrived from", "Such a node has just failed or is overloaded.");
 }
 
 void Diagnosis::check_latency(const MemberReport& member) {

@@ -14,7 +14,6 @@
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
-#include "quorate/psync/import/reply_parts.h"
 
 #include "commands/admin/diagnosis.h"
 
@@ -130,7 +129,6 @@ class StatusRun : public std::enable_shared_from_this<StatusRun> {
           for (const std::string& reply : replies) {
             NodeReport report = NodeReport::parse(reply);
             const std::string id(report.text("node_id"));
-            self->readiness_[id] = report.text("readiness");
             self->reports_[id] = std::move(report);
           }
           self->part_ended();
@@ -142,27 +140,7 @@ class StatusRun : public std::enable_shared_from_this<StatusRun> {
   void part_ended() {
     if (--open_parts_ != 0) return;
     const ClusterStatus status = assemble();
-    const bool complete = std::ranges::none_of(status.members, [](const MemberReport& member) {
-      return member.node.responds() && member.report.empty();
-    });
-    if (!complete) return request_readiness();
     finish_([&](ReplyWriter& reply) { write_status(status, reply); });
-  }
-
-  // A release before 0.7.0 ignores DYN.STATUS. Its response to DYN.PROGRESS distinguishes it from a
-  // node that has failed.
-  void request_readiness() {
-    Request request;
-    request.spec = engine_.commands().find("dyn.progress");
-    request.args = {&request.spec->name, 1};
-    request.protocol = 2;
-    run_on_other_nodes(engine_, request, [self = shared_from_this()](const NodeReplies& replies) {
-      for (const std::string& reply : replies) {
-        self->readiness_.emplace(text_in_reply(field_in_reply(reply, "node")),
-                                 text_in_reply(field_in_reply(reply, "readiness")));
-      }
-      self->finish_([&](ReplyWriter& reply) { write_status(self->assemble(), reply); });
-    });
   }
 
   ClusterStatus assemble() const {
@@ -180,8 +158,7 @@ class StatusRun : public std::enable_shared_from_this<StatusRun> {
       MemberReport& member = status.members.emplace_back(MemberReport{node});
       const std::string id = object::node_id_text(node.id);
       if (const auto at = reports_.find(id); at != reports_.end()) member.report = at->second;
-      if (const auto at = readiness_.find(id); at != readiness_.end())
-        member.readiness = at->second;
+      member.readiness = member.report.text("readiness");
     }
     // A node learns its address from its first peer.
     if (own.node.address.ip.empty()) own.node.address.ip = local_ip_;
@@ -198,8 +175,7 @@ class StatusRun : public std::enable_shared_from_this<StatusRun> {
   Finish finish_;
   int open_parts_ = 2;  // this node's report, and those of all other nodes
   NodeReport own_;
-  std::map<std::string, NodeReport> reports_;     // by node ID
-  std::map<std::string, std::string> readiness_;  // by node ID
+  std::map<std::string, NodeReport> reports_;  // by node ID
 };
 
 void dyn_status_command(CommandContext& context) {

@@ -44,8 +44,7 @@ constexpr std::array<std::string_view, 12> kScriptHelp{
 using Keep = ScriptLibrary::Keep;
 
 // Records a call of a script and, if necessary, distributes the script to all other shards and
-// nodes. Between nodes, SCRIPT LOAD with no_touch marks the script as evictable; older releases
-// keep it.
+// nodes. Between nodes, SCRIPT LOAD with no_touch marks the script as evictable.
 void note_script_call(ShardEngine& engine, Script& script) {
   if (!engine.scripts().note_call(script)) return;
   for (unsigned i = 0; i < engine.shards(); ++i) {

@@ -330,7 +330,7 @@ void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint6
         }
         const bool shown = storage::is_visible(parts_.coordinator.store().find(check->key));
         std::string scratch;
-        const auto state = state_of(check->key, from, scratch);
+        const auto state = state_of(check->key, scratch);
         if (!state) return after_repair(check, ours);
         write_back(from, check, *state, [this, check, missing, shown, ours](bool applied) {
           if (!applied) return no_response(check);
@@ -342,11 +342,11 @@ void QuorumReads::compare_again(const NodeId& from, const CheckRef& check, uint6
 
 // Returns the change that brings another replica's key up to date with the local one. If the key is
 // absent here, only the slot's flushes can show that it was removed.
-std::optional<object::Change> QuorumReads::state_of(const object::Key& key, const NodeId& to,
+std::optional<object::Change> QuorumReads::state_of(const object::Key& key,
                                                     std::string& scratch) const {
   const storage::ShardStore& store = parts_.coordinator.store();
   try {
-    auto change = store.merger().state_of(key, scratch, parts_.range_source.ranges_for(to));
+    auto change = store.merger().state_of(key, scratch, storage::Merger::Ranges::yes);
     return change ? change : store.contexts().flushes_of(key.slot, key.db, scratch);
   } catch (const storage::UnreadableSegment&) {
     return std::nullopt;  // the digests keep differing
@@ -513,7 +513,7 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
           requested.ours != requested.digest && states_.bytes() > reads_.settings_.states_bytes_max;
       if (requested.ours != requested.digest && !requested.later) {
         std::string scratch;
-        if (const auto state = reads_.state_of(requested.key, from_, scratch)) states_.add(*state);
+        if (const auto state = reads_.state_of(requested.key, scratch)) states_.add(*state);
       }
     }
     // Not even the response `same` may vouch for a change that has not committed.

@@ -51,23 +51,6 @@ void ReadLeaseGrantor::set_enabled(bool enabled) {
   if (!enabled) revoke_all();
 }
 
-// A quorum read on an older release may return a value that has not committed.
-void ReadLeaseGrantor::on_connected(const NodeId& node) {
-  parts_.calls.call(
-      node, cluster::PeerService::read_lease_notice, encode(LeaseNotice{}), kReadLeaseUs * 100,
-      [this, node](cluster::PeerCalls::Response response) { note_lease_support(node, response); });
-}
-
-void ReadLeaseGrantor::note_lease_support(const NodeId& node,
-                                          const cluster::PeerCalls::Response& response) {
-  if (response) {
-    older_.erase(node);
-  } else if (response.error() == cluster::CallFailure::unknown_service) {
-    older_.insert(node);
-    fence();
-  }
-}
-
 // ---- granting
 
 void ReadLeaseGrantor::serve(const NodeId& from, std::string_view body,
@@ -99,12 +82,9 @@ void ReadLeaseGrantor::serve(const NodeId& from, std::string_view body,
 
 bool ReadLeaseGrantor::may_grant(const NodeId& to, const LeaseRequest& request) const {
   if (!enabled_ || fenced_ || view_ == nullptr || !allows_read_leases(*view_)) return false;
-  const auto is_member = [this](const NodeId& node) {
-    return view_->find(node) != ClusterView::kNobody;
-  };
   const auto holder = holders_.find(to);
-  return request.ring_digest == view_->ring_digest() && is_member(to) &&
-         view_->member(view_->find(to)).healthy() && std::ranges::none_of(older_, is_member) &&
+  return request.ring_digest == view_->ring_digest() && view_->find(to) != ClusterView::kNobody &&
+         view_->member(view_->find(to)).healthy() &&
          (holder == holders_.end() || !holder->second.revoked) && !parts_.catch_up.behind() &&
          (parts_.replicator.keeps_up(to) || runtime::mutant(runtime::Mutant::slow_holder_kept));
 }
@@ -186,11 +166,9 @@ void ReadLeaseGrantor::revoke(const NodeId& node) {
 // A call that fails at once leaves the holder in place, so callers may iterate over the holders.
 void ReadLeaseGrantor::send_revocation(const NodeId& node, uint64_t term) {
   auto done = [this, node, term](cluster::PeerCalls::Response response) {
-    note_lease_support(node, response);
     Holder* const holder = find(node, term);
     if (holder == nullptr) return;
-    if (response || response.error() == cluster::CallFailure::unknown_service)
-      return end_term(node);
+    if (response) return end_term(node);
     holder->retry = parts_.loop.start_timer(kRevokeAgainUs, 0, [this, holder, node, term] {
       const auto timer = std::move(holder->retry);
       send_revocation(node, term);

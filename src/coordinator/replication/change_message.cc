@@ -5,7 +5,6 @@
 namespace quorate::coordinator {
 namespace {
 
-// Far above the message numbers that release 0.1 sends in the same place.
 constexpr uint64_t kStampFlag = uint64_t{1} << 55;
 
 }  // namespace
@@ -44,7 +43,7 @@ std::optional<ChangeMessage> decode_message(std::string_view bytes) {
     in.varint();
   }
   if ((flags & kStampFlag) != 0) message.stamp = {in.varint(), in.varint(), in.varint()};
-  message.has_responses = !in.sized().empty();
+  in.sized();
   if (!in.ok()) return std::nullopt;
   message.batch = bytes.substr(bytes.size() - in.remaining());
   return message;

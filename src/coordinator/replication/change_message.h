@@ -1,13 +1,12 @@
 // ChangeMessage is the request of PeerService::replicate: a header, followed by a batch of changes
 // (object/change.h).
 //
-//   message   = promise varint, relied varint, slot varint …, flags, copy, stamp, responses, batch
+//   message   = promise varint, relied varint, slot varint …, flags, copy, stamp, unused, batch
 //   copy      = fixed64, varint; present with a flag below 2^55: it may count in a write quorum
 //   stamp     = term, sequence, committed, all varints; present with flag 2^55, for a lease holder
-//   responses = sized
+//   unused    = sized; always empty
 //
-// Releases up to 0.1 put a message number into `flags`, and piggyback responses to the receiver's
-// requests. They send those responses separately if the verdict is `unanswered`. Thread: any.
+// Thread: any.
 #pragma once
 
 #include <cstdint>
@@ -25,7 +24,6 @@ struct ChangeMessage {
   uint64_t promise = 0;          // the receiver's promise that the sender relies on, or 0
   std::vector<uint16_t> relied;  // the slots for which that promise must hold
   bool is_copy = false;          // true if it may count towards a write quorum, false for a repair
-  bool has_responses = false;    // an old release piggybacked responses
   std::string_view batch;
   LeaseStamp stamp = {};
 };

@@ -79,9 +79,7 @@ ChangeIntake::Done ChangeReceiver::responder(const object::NodeId& from, ChangeM
     const bool kept =
         message.promise == 0 ||
         (promises != nullptr && promises->kept(from, message.promise, message.relied));
-    const Verdict verdict = !kept                   ? Verdict::unpromised
-                            : message.has_responses ? Verdict::unanswered
-                                                    : Verdict::applied;
+    const Verdict verdict = kept ? Verdict::applied : Verdict::unpromised;
     if (replicator_.leases_ == nullptr) return send_verdict(reply, verdict);
     // A read repair may return a change of this node that has not committed.
     const uint64_t turn = message.is_copy ? 0 : replicator_.tracker_.last_turn();

@@ -257,7 +257,6 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
       acknowledged(index, *at);
       return release_replies();
     case Verdict::applied:
-    case Verdict::unanswered:
       if (at->term != nullptr) elections_->acknowledge(*at->term, peer.id, turn);
       return acknowledged(index, *at);
     case Verdict::superseded:

@@ -66,7 +66,6 @@ class FileCommands final : public CommandSource {
   void create_indexes(CommandFeed& feed, const SavedIndexes& indexes);
   runtime::Status restore(CommandFeed& feed, const RdbKey& key);
   runtime::Status restore_piece(CommandFeed& feed);
-  void find_piece_bytes(CommandFeed& feed);
   runtime::Status set(CommandFeed& feed, const RdbKey& key);
   // An expired key is kept if later commands, of an AOF or of a master, may still refer to it.
   bool has_expired(const RdbKey& key) const {
@@ -93,24 +92,11 @@ class FileCommands final : public CommandSource {
   std::optional<RdbFileReader> dump_;
   std::optional<AofReader> commands_;
   std::optional<std::string> transaction_;  // the commands since MULTI, in RESP
-  // Unlimited if a member has an older release; 0 until that is known.
-  std::shared_ptr<size_t> piece_bytes_;
-  RdbKey key_;  // the key of pieces_
+  RdbKey key_;                              // the key of pieces_
   bool skips_key_ = false;
   runtime::Status key_status_;
   ValuePieces pieces_;  // reads dump_
 };
-
-void FileCommands::find_piece_bytes(CommandFeed& feed) {
-  piece_bytes_ = std::make_shared<size_t>(0);
-  check_piece_support(
-      engine_, [&engine = engine_, &feed, weak = std::weak_ptr(piece_bytes_)](bool supported) {
-        const auto bytes = weak.lock();
-        if (bytes == nullptr) return;  // The feed, which owns this, is gone.
-        *bytes = supported ? piece_bytes(engine) : SIZE_MAX;
-        feed.go_on();
-      });
-}
 
 // Returns whether a newer REPLICAOF has arrived, or another node has taken over the link.
 bool FileCommands::master_has_changed() const {
@@ -126,8 +112,6 @@ runtime::Result<CommandSource::Next> FileCommands::next(CommandFeed& feed) {
   if (engine_.cluster().view().load() != fence_) {
     return runtime::fail("another node has taken over meanwhile");
   }
-  if (piece_bytes_ == nullptr) find_piece_bytes(feed);
-  if (*piece_bytes_ == 0) return Next::later;
   if (std::exchange(files_.begun, false)) flush_all(feed);
   if (at_ == files_.files.size()) return Next::end;
   if (!dump_ && !commands_) open(feed);
@@ -205,7 +189,7 @@ runtime::Status FileCommands::restore(CommandFeed& feed, const RdbKey& key) {
   key_ = key;
   skips_key_ = has_expired(key);
   pieces_.begin([this](RdbVisitor& visitor) { key_status_ = dump_->read_value(visitor); },
-                *piece_bytes_);
+                piece_bytes(engine_));
   return restore_piece(feed);
 }
 

@@ -82,11 +82,7 @@ class LargeRestore : public std::enable_shared_from_this<LargeRestore> {
         payload_(std::exchange(words_[kPayloadAt], {})),
         replied_(std::move(replied)) {}
 
-  void start() {
-    check_piece_support(origin_, [self = shared_from_this()](bool supported) {
-      supported ? self->sum() : self->write_whole(std::move(self->payload_));
-    });
-  }
+  void start() { in_next_turn(&LargeRestore::sum); }
 
  private:
   static constexpr size_t kTtlAt = 2, kPayloadAt = 3;

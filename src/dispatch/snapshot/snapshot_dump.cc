@@ -94,10 +94,7 @@ void SnapshotDump::retry(const SnapshotResponse& refusal) {
     unavailable_since_us_ = unavailable_since_us_.value_or(now_us());
     gives_up = now_us() > *unavailable_since_us_ + kUnavailableTimeoutUs;
   }
-  if (gives_up) {
-    const bool unsupported = refusal.kind == Kind::unsupported && files_begun_ == 0;
-    return end(std::unexpected(runtime::Error{unsupported ? kUnsupported : 0, refusal.bytes}));
-  }
+  if (gives_up) return end(runtime::fail(refusal.bytes));
   cancel();
   timer_ = engine_.loop().start_timer(delay_us, 0, [this] { pass_barrier(); });
 }

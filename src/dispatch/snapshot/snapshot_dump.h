@@ -21,8 +21,6 @@ namespace quorate::redis {
 
 class SnapshotDump {
  public:
-  // The error code if a node runs a release without snapshots. The file is then still empty.
-  static constexpr int kUnsupported = -1;
   // Is called once the file is complete and synced, or with an error.
   using Ended = std::move_only_function<void(runtime::Status)>;
 

@@ -54,9 +54,6 @@ void SnapshotParticipant::call(const object::NodeId& node, const SnapshotRequest
       cluster::CallTimeout::while_healthy(reads ? kSnapshotReadTimeoutUs : kSnapshotStepTimeoutUs),
       [respond = std::move(respond)](cluster::PeerCalls::Response response) mutable {
         if (response) return respond(SnapshotResponse::decode(*response));
-        if (response.error() == cluster::CallFailure::unknown_service) {
-          return respond({Kind::unsupported, "a node runs an older release"});
-        }
         respond({Kind::unavailable, "a node cannot be reached"});
       });
 }

@@ -222,7 +222,6 @@ void ClusterLock::send(size_t participant, std::string step,
 }
 
 void ClusterLock::read_prepared_changes(size_t participant, object::ByteReader& in) {
-  participants_[participant].prepares = true;
   for (coordinator::SlotChanges& of : coordinator::decode_changes(in)) {
     participants_[participant].changes.push_back(std::move(of));
   }
@@ -255,8 +254,7 @@ void ClusterLock::run(size_t participant, std::shared_ptr<BatchRun> run, RemoteK
          }
          const bool irrevocable = writes && !response.prepared;
          self->changed_ = self->changed_ || (irrevocable && response.outcome == Outcome::done);
-         self->lost_ = self->lost_ || (response.lost && writes &&
-                                       !(prepares && self->participants_[participant].prepares));
+         self->lost_ = self->lost_ || (response.lost && writes && !prepares);
          ran();
        });
 }

@@ -11,11 +11,6 @@
 #include "dispatch/transactions/distributed_transaction.h"
 
 namespace quorate::redis {
-namespace {
-
-constexpr uint64_t kPieceSupportUs = 2'000'000;
-
-}  // namespace
 
 KeyLock::KeyLock(ShardEngine& origin, const Request& request, Crash crash)
     : origin_(origin),
@@ -134,36 +129,6 @@ void KeyLock::run_unlocked(Args args, Replied replied) {
 
 size_t piece_bytes(ShardEngine& engine) {
   return std::max<size_t>(engine.store().settings().large_collection_bytes / 4, 1);
-}
-
-void check_piece_support(ShardEngine& engine, std::move_only_function<void(bool)> done) {
-  struct Check {
-    std::move_only_function<void(bool)> done = {};
-    size_t pending = 1;
-    bool supported = true;
-  };
-  const auto check = std::make_shared<Check>();
-  check->done = std::move(done);
-  const auto count = [check] {
-    if (--check->pending == 0) check->done(check->supported);
-  };
-  if (engine.clustered()) {
-    coordinator::ShardCluster& cluster = *engine.shard_cluster();
-    for (const auto& node : cluster.view()->members()) {
-      if (node.id == cluster.view()->self_id() || !cluster.seems_reachable(node.id)) continue;
-      ++check->pending;
-      cluster.calls().call(
-          node.id, cluster::PeerService::piece_support, {},
-          cluster::CallTimeout::while_healthy(kPieceSupportUs),
-          [check, count](cluster::PeerCalls::Response response) {
-            if (!response && response.error() == cluster::CallFailure::unknown_service) {
-              check->supported = false;
-            }
-            count();
-          });
-    }
-  }
-  engine.loop().post(count);
 }
 
 void serve_piece_support(cluster::PeerCalls& calls) {

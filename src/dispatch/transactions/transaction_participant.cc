@@ -52,8 +52,7 @@ struct TransactionParticipant::Branch {
   // A step is acquiring locks; if the branch ends meanwhile, that step releases the rest.
   bool locking = false;
   bool ended = false;
-  bool id_has_incarnation = false;  // an older release chooses random transaction ids
-  bool changed = false;             // it has made changes without the prepare phase
+  bool changed = false;  // it has made changes without the prepare phase
   uint64_t last_step_us = 0;
   uint64_t lost_us = 0;  // since when the transaction coordinator has seemed gone, or 0
   uint64_t begin = 0;    // the journal position when the branch began
@@ -128,7 +127,6 @@ class TransactionParticipant::Step : public std::enable_shared_from_this<Step> {
                !(participant_.closed_ && from_ != engine_.shard_cluster()->view()->self_id())) {
       branch_ = std::make_shared<Branch>(engine_);
       branch_->from = from_;
-      branch_->id_has_incarnation = has(kPrepare);
       branch_->begin = engine_.store().journal().end_position();
       participant_.branches_[transaction_id_] = branch_;
       participant_.schedule_check();
@@ -561,7 +559,7 @@ void TransactionParticipant::abort_earlier_incarnations(const object::NodeId& no
   if (std::exchange(incarnations_[node], transaction_id >> 32) == transaction_id >> 32) return;
   std::vector<uint64_t> earlier;
   for (const auto& [of, branch] : branches_) {
-    const bool is_earlier = branch->id_has_incarnation && of >> 32 != transaction_id >> 32;
+    const bool is_earlier = of >> 32 != transaction_id >> 32;
     if (branch->from == node && is_earlier) earlier.push_back(of);
   }
   for (const uint64_t of : earlier) {

@@ -244,15 +244,14 @@ void read_at(ShardEngine& engine, const std::optional<object::NodeId>& node, Ver
   if (!engine.shard_cluster()->seems_reachable(*node)) return done(read_failure(kReadUnreachable));
   if (!reads.validates) engine.statistics().forwarded_commands += reads.keys.size();
   const std::string request = encode_read_request(reads);
-  engine.shard_cluster()->calls().call(
-      *node, cluster::PeerService::versioned_read, request,
-      cluster::CallTimeout::while_healthy(kVersionedReadTimeoutUs),
-      [reads = std::move(reads),
-       done = std::move(done)](cluster::PeerCalls::Response response) mutable {
-        if (response) return done(decode_read_response(*response, reads));
-        const bool older = response.error() == cluster::CallFailure::unknown_service;
-        done(older ? ReadResult{ReadOutcome::needs_locks} : read_failure(kReadUnreachable));
-      });
+  engine.shard_cluster()->calls().call(*node, cluster::PeerService::versioned_read, request,
+                                       cluster::CallTimeout::while_healthy(kVersionedReadTimeoutUs),
+                                       [reads = std::move(reads), done = std::move(done)](
+                                           cluster::PeerCalls::Response response) mutable {
+                                         if (response)
+                                           return done(decode_read_response(*response, reads));
+                                         done(read_failure(kReadUnreachable));
+                                       });
 }
 
 }  // namespace

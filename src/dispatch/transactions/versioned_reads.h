@@ -44,7 +44,7 @@ struct ReadResult {
   enum class Outcome : uint8_t {
     snapshot,     // all keys were read in one turn of one shard
     read,         // they were read at different times
-    needs_locks,  // the replies are too large, or the coordinator runs an older release
+    needs_locks,  // the replies are too large
     failed,
   };
   Outcome outcome = Outcome::snapshot;

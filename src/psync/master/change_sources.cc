@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "quorate/coordinator/shard_cluster.h"
 #include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/transactions/key_lock.h"
 
 namespace quorate::redis {
 namespace {
@@ -24,9 +24,6 @@ class ChangeSources::Remote {
       : engine_(engine), source_(std::move(of)), deliver_(std::move(deliver)) {
     next_.number = number;
     next_.slots = source_.slots;
-    check_piece_support(engine, [this, alive = std::weak_ptr(alive_)](bool supported) {
-      if (!alive.expired()) can_pause_ = supported;
-    });
     poll();
   }
 
@@ -46,7 +43,7 @@ class ChangeSources::Remote {
     next_.copying = on;
     begun_ = std::move(begun);
   }
-  void pause_pieces(bool paused) { next_.pieces_paused = paused && can_pause_; }
+  void pause_pieces(bool paused) { next_.pieces_paused = paused; }
   void note_all(uint16_t db) { next_.all.push_back(db); }
   void note_whole(const object::Key& key) {
     if (source_.slots.contains(key.slot)) next_.keys.emplace_back(key.db, key.name);
@@ -76,7 +73,6 @@ class ChangeSources::Remote {
   const Deliver deliver_;
   ChangesRequest next_;
   bool requests_keys_ = false;  // The last request has named slots, databases or keys.
-  bool can_pause_ = false;
   runtime::Task begun_;
   std::shared_ptr<Remote*> alive_ = std::make_shared<Remote*>(this);
 };

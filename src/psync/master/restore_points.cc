@@ -140,10 +140,7 @@ void RestorePoints::attempt_ended(const SnapshotResponse& outcome) {
   if (outcome.kind == Kind::changed) {
     return attempt_after(kDelayPerPause * point_pause_ms(failed_pauses_++));
   }
-  if (outcome.kind > Kind::unavailable) {
-    last_refusal_ = "a node runs an older release";
-    return attempt_after(1000);
-  }
+  if (outcome.kind > Kind::unavailable) return attempt_after(1000);
   if (outcome.is_refusal()) return attempt_after(kPointRefusalDelayMs);
   if (std::exchange(seconds_without_point_, 0) >= kWarnWithoutPointS) {
     spdlog::info("The backup gets restore points again");

@@ -16,7 +16,7 @@
 #include "server/membership/member_file.h"
 #include "server/membership/move_wait.h"
 #include "server/membership/own_record.h"
-#include "server/membership/proving_nodes.h"
+#include "server/membership/peer_credentials.h"
 #include "server/membership/refusal_log.h"
 #include "server/membership/seed_conflict.h"
 
@@ -73,7 +73,7 @@ class ClusterControlImpl final : public ClusterControl,
   const MemberList& members() const override { return gossip_->members(); }
   const std::shared_ptr<const cluster::ClusterView>& view() const override { return view_; }
   void update_peer_credentials() override {
-    if (auto all = proving_.all_of(members(), settings_.node, proof())) gossip_->announce(*all);
+    if (auto due = proof_setting(members(), settings_.node, proof())) gossip_->announce(*due);
   }
   cluster::PeerProof proof() const override {
     return proof_of(settings_, members(), key_, parts_.host.requirepass());
@@ -178,7 +178,6 @@ class ClusterControlImpl final : public ClusterControl,
   ClockWatch clocks_{parts_.loop, links_, settings_.node};
   Incumbency incumbency_{parts_.loop, settings_.node};
   RefusalLog refusals_{parts_.loop};
-  ProvingNodes proving_;
   SeedConflict conflict_;
   std::set<NodeId> empty_peers_;  // peers whose cluster had no data when they last connected
   std::set<NodeId> met_;          // non-members whose gossip is accepted
@@ -361,8 +360,6 @@ void ClusterControlImpl::accept(std::unique_ptr<runtime::Stream> stream) {
 
 runtime::Status ClusterControlImpl::judge(const PeerHello& peer) {
   fix_key();
-  const bool may_be_old = belongs(peer.node) || !proof().guards();
-  if (peer.known_key_digest == 0 && !may_be_old) return runtime::fail(cluster::kCannotProve);
   return check_compatible(peer, hello());
 }
 
@@ -370,7 +367,6 @@ void ClusterControlImpl::on_proved(const PeerHello& peer, const std::string& loc
   empty_peers_.erase(peer.node);
   if (peer.cluster_key_digest == 0) empty_peers_.insert(peer.node);
   if (peer.cluster_key_digest != 0 && members().size() == 1 && !holds_data()) expect_data();
-  proving_.note(peer);
   update_peer_credentials();
   if (!settings_.address.ip.empty()) return;
   if (const auto changed = address_.learn(own(), local_address)) gossip_->announce(*changed);

@@ -70,7 +70,7 @@ void LoadFence::await_members(Done done) {
   if (acknowledged_by_all()) return end_wait();
   timeout_ = loop_.start_timer(kAcknowledgeTimeoutUs, 0, [this] {
     spdlog::warn(
-        "Not all members have acknowledged the state of the load. Those of an older release serve "
+        "Not all members have acknowledged the state of the load. They may serve "
         "data while it is incomplete");
     end_wait();
   });

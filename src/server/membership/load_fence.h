@@ -2,9 +2,9 @@
 // did not finish.
 //
 // The fence is the cluster's LoadState (cluster/load_state.h). raise() and lower() wait until every
-// healthy member has acknowledged the change, but at most for kAcknowledgeTimeoutUs, because older
-// releases never acknowledge. A fence that a failure or a crash leaves behind stays until another
-// load has finished or the operator accepts the partial data. Thread: the control thread.
+// healthy member has acknowledged the change, but at most for kAcknowledgeTimeoutUs. A fence that a
+// failure or a crash leaves behind stays until another load has finished or the operator accepts
+// the partial data. Thread: the control thread.
 #pragma once
 
 #include <cstdint>

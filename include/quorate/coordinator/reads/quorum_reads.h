@@ -30,7 +30,6 @@
 #include "quorate/coordinator/replication/response_times.h"
 #include "quorate/object/key.h"
 #include "quorate/repair/range_puller.h"
-#include "quorate/repair/range_source.h"
 #include "quorate/runtime/loop.h"
 
 namespace quorate::coordinator {
@@ -50,7 +49,6 @@ class QuorumReads {
     Replicator& replicator;
     const object::ActorTable& actors;
     const CatchUp& catch_up;
-    const repair::RangeSource& range_source;
     repair::RangePuller& range_puller;
   };
   struct Statistics {
@@ -114,8 +112,7 @@ class QuorumReads {
   void merge_states(const object::NodeId& from, std::string_view states,
                     std::vector<std::pair<CheckRef, uint64_t>> differing);
   void compare_again(const object::NodeId& from, const CheckRef& check, uint64_t theirs);
-  std::optional<object::Change> state_of(const object::Key& key, const object::NodeId& to,
-                                         std::string& scratch) const;
+  std::optional<object::Change> state_of(const object::Key& key, std::string& scratch) const;
   void write_back(const object::NodeId& to, const CheckRef& check, const object::Change& state,
                   std::move_only_function<void(bool applied)> done);
   void after_repair(const CheckRef& check, uint64_t digest);

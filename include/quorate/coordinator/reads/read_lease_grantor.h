@@ -74,8 +74,6 @@ class ReadLeaseGrantor {
   // The first view fences the node, because its previous incarnation may have granted leases.
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
   void set_enabled(bool enabled);
-  // Checks whether the node supports read leases, since it may have restarted with another release.
-  void on_connected(const object::NodeId& node);
   // REQUIRES: called after the turn's changes were sent.
   void end_turn();
 
@@ -126,7 +124,6 @@ class ReadLeaseGrantor {
   void revoke_all();
   void fence();
   void send_revocation(const object::NodeId& node, uint64_t term);
-  void note_lease_support(const object::NodeId& node, const cluster::PeerCalls::Response& response);
   // Null unless the node holds a lease of that term.
   Holder* find(const object::NodeId& node, uint64_t term);
   void end_term(const object::NodeId& node);
@@ -142,7 +139,6 @@ class ReadLeaseGrantor {
   bool fenced_ = false;
   uint64_t last_term_;
   std::map<object::NodeId, Holder> holders_;
-  std::set<object::NodeId> older_;  // nodes whose release has no read leases
   object::SlotSet pulling_;
   std::deque<Announcement> announcements_;  // the first has not committed
   uint64_t retired_ = 0;                    // the number of announcements before those

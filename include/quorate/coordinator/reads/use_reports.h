@@ -3,7 +3,7 @@
 //
 // Only a key's coordinator evicts it, but under LRU and LFU all replicas get the reports: any of
 // them may be the coordinator after a failover. Reports are best effort, and a lost one is not sent
-// again. Older releases respond that they do not know the service.
+// again.
 //
 //     request = (db varint, key sized, uses varint) …          response: empty
 //

@@ -104,9 +104,9 @@ class Replicator final : public storage::StoreSubscriber,
   //   later       It could not apply them now; the sender retries.
   //   unpromised  It applied them, but another node may have changed the slot without the sender's
   //               knowledge, so the copy does not count towards the quorum.
-  //   unanswered  It applied them, but ignored the responses that an old release piggybacked.
   //   superseded  It has promised a higher ballot than that of the turn, and applied nothing.
-  enum class Verdict : uint8_t { applied, malformed, later, unpromised, unanswered, superseded };
+  // The value 4 is retired.
+  enum class Verdict : uint8_t { applied, malformed, later, unpromised, superseded = 5 };
 
   struct Parts {
     runtime::Loop& loop;

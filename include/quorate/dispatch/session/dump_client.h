@@ -2,13 +2,9 @@
 //
 // The file is a point-in-time snapshot (dispatch/snapshot/snapshot_dump.h), which in a cluster has
 // the keys of all nodes. The saver is the client's end of a session (local_client.h), so it ends
-// when the node stops.
-//
-// While a member runs release 0.5.0 or older, the saver reads the keys with SCAN and DYN.DUMP
-// instead. Each key is then saved as it is when it is read. Thread: the loop's.
+// when the node stops. Thread: the loop's.
 #pragma once
 
-#include <cstdint>
 #include <functional>
 #include <memory>
 
@@ -22,8 +18,6 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-// The method that the saver tries first.
-enum class DumpMethod : uint8_t { snapshot, scan };
 using SaveEnded = std::move_only_function<void(runtime::Status)>;
 
 // Returns the stream for a session of `engine` with InternalClient::sees_stored. It writes and
@@ -31,7 +25,6 @@ using SaveEnded = std::move_only_function<void(runtime::Status)>;
 // the keys, because the replication stream continues from those.
 std::unique_ptr<runtime::Stream> make_dump_saver(ShardEngine& engine, runtime::Executor& disk,
                                                  std::shared_ptr<runtime::File> file,
-                                                 DumpFor purpose, SaveEnded ended,
-                                                 DumpMethod method = DumpMethod::snapshot);
+                                                 DumpFor purpose, SaveEnded ended);
 
 }  // namespace quorate::redis

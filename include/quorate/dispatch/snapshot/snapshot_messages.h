@@ -28,7 +28,7 @@ struct SnapshotRequest {
     read,     // Return the next part of the RDB file.
     end,
     // Like `prepare`, for a restore point in the requesting node's replication stream. No key is
-    // read. Release 0.6.0 responds with Kind::failed.
+    // read.
     prepare_restore_point,
   };
   Step step = Step::end;
@@ -57,8 +57,7 @@ struct SnapshotResponse {
     changed,      // Keys have changed since the last `capture`, or a transaction is in progress.
     busy,         // The shard will be ready when some work has ended.
     unavailable,  // The shard cannot be reached, has lost slots, or has lost the snapshot.
-    unsupported,  // The node runs a release without snapshots.
-    failed,       // Data cannot be read.
+    failed = 10,  // Data cannot be read. The value 9 is retired.
   };
   Kind kind = Kind::done;
   std::string bytes = {};

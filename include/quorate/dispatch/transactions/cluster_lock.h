@@ -120,7 +120,6 @@ class ClusterLock : public std::enable_shared_from_this<ClusterLock> {
     Destination at;
     // It was sent a step, and its branch has not been released.
     bool contacted = false;
-    bool prepares = false;  // it is known to support kPrepare; an older release does not
     std::vector<object::Key> keys = {};  // the keys that the lock phase locks there
     TransactionChanges changes = {};     // prepared there and not yet committed
     bool has_changes() const { return !changes.empty(); }

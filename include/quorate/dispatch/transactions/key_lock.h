@@ -64,8 +64,7 @@ class KeyLock : public std::enable_shared_from_this<KeyLock> {
 // The size of the pieces in which values are restored and dumped.
 size_t piece_bytes(ShardEngine& engine);
 
-// Checks that every reachable member runs a release that has DYN.RESTORE and dumps in pieces.
-void check_piece_support(ShardEngine& engine, std::move_only_function<void(bool supported)> done);
+// Responds to members of release 0.12.1, which otherwise send large values whole.
 void serve_piece_support(cluster::PeerCalls& calls);
 
 }  // namespace quorate::redis

@@ -67,11 +67,10 @@ class TransactionParticipant {
   static constexpr uint8_t kRemoteKeys = 8;
   static constexpr uint8_t kBeginBranch = 16;  // begin the branch; without this flag it must exist
   // With kCommit: one-phase commit. The outcome is still open, and the changes are applied only if
-  // their keys are still locked and coordinated here. An older release sets this bit in other
-  // steps, where it requests what happens anyway.
+  // their keys are still locked and coordinated here.
   static constexpr uint8_t kOnePhase = 32;
   // With kPrepare: do not wait for a lock. If kLongWait is set too, wait half as long as a script,
-  // so that this step is the victim of a deadlock with one. An older release ignores this flag.
+  // so that this step is the victim of a deadlock with one.
   static constexpr uint8_t kNoWait = 32;
   // Prepare the commands; otherwise they take effect at once.
   static constexpr uint8_t kPrepare = 64;
@@ -87,7 +86,7 @@ class TransactionParticipant {
     Outcome outcome = Outcome::refused;
     std::string body;
     bool lost = false;      // the response was lost, so the step may have run
-    bool prepared = false;  // the step was prepared; an older release cannot do that
+    bool prepared = false;  // the response has kPrepared
     // The node has not responded, whether or not the step has reached it.
     bool call_failed = false;
   };

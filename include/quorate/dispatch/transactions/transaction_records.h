@@ -10,7 +10,6 @@
 // So after a restart a committed record must be completed, and a mere copy is needed only while the
 // transaction coordinator, which has the deciding record or none, cannot be reached. The
 // restarted node then becomes the transaction coordinator, and sends `recover` instead of `keep`.
-// Releases before 0.5.0 ignore that request.
 //
 //   request = (keep | recover) u8, transaction id fixed64, changes (values/prepared_changes.h)
 //           | drop u8, transaction id fixed64

@@ -38,9 +38,8 @@ class ChangeSources;
 struct ChangesRequest {
   uint64_t number = 0;  // Identifies the subscriber's replication stream.
   bool copying = false;
-  bool pieces_paused = false;  // Release 0.4.0 and older would take this for `copying`.
+  bool pieces_paused = false;
   std::vector<uint16_t> all = {};
-  // Release 0.6.0 and older do not respond to a request with keys, which ends the stream.
   std::vector<std::pair<uint16_t, std::string>> keys = {};
   std::optional<object::SlotSet> slots = {};
 

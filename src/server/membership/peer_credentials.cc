@@ -1,6 +1,5 @@
-#include "server/membership/proving_nodes.h"
+#include "server/membership/peer_credentials.h"
 
-#include <algorithm>
 #include <fmt/format.h>
 #include <string>
 
@@ -23,18 +22,14 @@ cluster::PeerProof proof_of(const ClusterControlSettings& settings,
   const std::string unknown = fmt::format("{:016x}", cluster_key);
   return {.secret = settings.secret,
           .password = redis::full_password(users, requirepass).value_or(unknown),
-          .cluster_key = cluster_key,
-          .by_all = members.setting(kProofSetting) != nullptr};
+          .cluster_key = cluster_key};
 }
 
-std::optional<cluster::Setting> ProvingNodes::all_of(const cluster::MemberList& members,
-                                                     const object::NodeId& self,
-                                                     const cluster::PeerProof& proof) const {
-  if (members.size() == 1 || proof.by_all || !proof.guards()) return {};
-  const bool all = std::ranges::all_of(members.members(), [&](const auto& entry) {
-    return !entry.second.belongs() || entry.first == self || nodes_.contains(entry.first);
-  });
-  if (!all) return {};
+std::optional<cluster::Setting> proof_setting(const cluster::MemberList& members,
+                                              const object::NodeId& self,
+                                              const cluster::PeerProof& proof) {
+  if (members.size() == 1 || !proof.guards() || members.setting(kProofSetting) != nullptr)
+    return {};
   return cluster::Setting{std::string(kProofSetting), 1, self, "yes"};
 }
 

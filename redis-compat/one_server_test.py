@@ -145,6 +145,8 @@ class ThreeNodes(Case):
         self.assertEqual(self.connect(self.nodes[0]).pipeline(commands), [b"OK", b"OK", 2])
         self.assertEqual(call(self.nodes[1], "INCR", "own"), 3)
         self.assertIn("must be WRITE or ALL", call(self.nodes[0], "CLIENT", "PAUSE", 1, "ALL", "NOWAIT"))
+        # On a shard whose timer is late, the next test's pause would extend this one.
+        self.assertEqual(call(self.nodes[0], "CLIENT", "UNPAUSE"), b"OK")
 
     def test_every_node_shows_the_replicas_of_all_nodes(self):
         ports = {self.replica_of(node).port: 0 for node in self.nodes[:2]}
@@ -200,7 +202,9 @@ class ThreeNodes(Case):
         for subscriber in subscribers[1:]:
             self.assertEqual([int(subscriber.read()[-1]) for _ in commands], list(range(100)))
         self.assertEqual(call(self.nodes[1], "SPUBLISH", "news", "x"), 1)
-        self.assertEqual(call(self.nodes[1], "EVAL", "return redis.call('PUBLISH', 'news', 'x')", 0), 1)
+        # A script counts the subscribers of the node that runs it, and the first node has none.
+        receivers = 1 if self.nodes[0].info("quorum")["coordinated_slots"] == "0" else 0
+        self.assertEqual(call(self.nodes[1], "EVAL", "return redis.call('PUBLISH', 'news', 'x')", 0), receivers)
 
     def test_a_script_or_function_is_killed_through_another_node(self):
         library = f"#!lua name=loops\nredis.register_function('loop', function() {LOOP} end)"

@@ -110,7 +110,7 @@ class Saving(unittest.TestCase):
 
     def test_a_node_of_many_saves_the_keys_of_all(self):
         nodes = self.enterContext(
-            cluster.Cluster(compat_case.binary(), options=[("cluster-enabled", "yes")])
+            cluster.Cluster(compat_case.binary(), options=[("cluster-enabled", "yes"), ("coordinators", "spread")])
         )
         connections = [self.enterContext(node.connect()) for node in nodes.nodes]
         for number in range(KEYS):

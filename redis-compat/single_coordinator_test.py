@@ -233,7 +233,9 @@ class Transfers(threading.Thread):
                 script = "EVAL", self.SCRIPT, 1, one, other
                 *replies, balances = connection.pipeline([script, *transaction, ("MGET", *self.ACCOUNTS)])
                 self.count += 2
-                self.wrong += [reply for reply in (*replies, balances) if isinstance(reply, wire.ReplyError)]
+                results = replies[-1] if isinstance(replies[-1], list) else []
+                every = (*replies, *results, balances)
+                self.wrong += [reply for reply in every if reply is None or isinstance(reply, wire.ReplyError)]
                 if isinstance(balances, list) and sum(map(int, balances)) != self.BALANCE * len(balances):
                     self.wrong.append(balances)
 

@@ -137,6 +137,8 @@ class Snapshots(unittest.TestCase):
             saved = dump.read_bytes()
             for node in others:
                 node.kill()
+            # Until then the coordinator knows that it has all keys.
+            wait_until("the node notices", lambda: first.info("quorum")["members_healthy"] == "1")
             self.assertIsInstance(connection.call("SAVE"), wire.ReplyError)
         self.assertEqual(dump.read_bytes(), saved)
 

@@ -153,7 +153,8 @@ class Metrics(unittest.TestCase):
             self.assertEqual(findings(replica), ["Data of another server was left out (commands: 1, keys: 0)."])
 
     def test_have_histograms_that_agree_with_the_calls(self):
-        with three_nodes() as nodes, nodes.nodes[0].connect() as client:
+        # Every node has writes of its own to wait for.
+        with three_nodes(options=[("coordinators", "spread")]) as nodes, nodes.nodes[0].connect() as client:
             client.pipeline([("ECHO", i) for i in range(200)])
             client.call("EVAL", "for i = 1, 3e6 do end", 0)
             for i in range(30):

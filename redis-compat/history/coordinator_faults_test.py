@@ -30,8 +30,11 @@ from deployment import Deployment
 from waiting import wait_until
 
 APPLICATIONS = {"bullmq": application_loads.BULLMQ, "sidekiq": application_loads.SIDEKIQ}
+KINDS = ("kill", "pause", "partition")
 CLIENTS_PER_NODE = 3
 FAULT_S = 2
+# A node that was cut off suspects others more slowly for a while, and they ignore its accusations.
+AFTER_PARTITION_S = 8
 USUAL_WAIT_S, USUAL_SHARE, LONGEST_WAIT_S = 1.5, 0.95, 3
 WITHIN_S = 60
 
@@ -115,6 +118,8 @@ def run_faults(arguments, servers, network, kind, verdict):
     waits_s, errors, wrong = [], [], []
     with starvation.Probe() as probe:
         for number in range(arguments.faults):
+            if kind == "partition" and number != 0:
+                time.sleep(AFTER_PARTITION_S)
             wait_s, its_errors, its_wrong = run_fault(arguments, servers, network, kind, f"{kind}:{number}")
             waits_s.append(wait_s)
             errors += its_errors
@@ -135,6 +140,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
     cluster_module.add_cluster_arguments(parser)
     parser.add_argument("--faults", type=int, default=1, help="of each kind")
+    parser.add_argument("--kind", choices=KINDS, action="append")
     parser.add_argument("--application", choices=APPLICATIONS)
     parser.set_defaults(nodes=3)
     arguments = parser.parse_args()
@@ -143,7 +149,7 @@ def main():
     network = network_module.Network(arguments.nodes)
     verdict = starvation.Verdict()
     with cluster_module.start_server(arguments, network=network) as servers:
-        for kind in ("kill", "pause", "partition"):
+        for kind in arguments.kind or KINDS:
             run_faults(arguments, servers, network, kind, verdict)
     return verdict.report()
 

@@ -82,7 +82,8 @@ def transaction(connection, *commands):
 def start(arguments):
     if arguments.nodes == 1:
         return server_module.Server(arguments.server, threads=3)
-    return cluster_module.Cluster(arguments.server, nodes=arguments.nodes)
+    # With one coordinator these transfers would not be distributed transactions.
+    return cluster_module.Cluster(arguments.server, nodes=arguments.nodes, options=[("coordinators", "spread")])
 
 
 def main():

@@ -368,7 +368,7 @@ bool Admission::await_quorum(const TicketRef& ticket, Progress& at, unsigned rea
   parts_.reads.check(at.key, read, [this, ticket, &at, read, large](runtime::Status agreed) {
     if (large != nullptr && std::exchange(large->ended, true)) return;
     at.loaded = at.read = agreed.has_value();
-    if (agreed) return resume(ticket);
+    if (agreed || view_->alone()) return resume(ticket);
     const SettledSlots& settled = parts_.settled;
     const uint16_t slot = at.key.slot;
     const bool lease_may_come = std::exchange(at.lease_awaited, false) && !settled.settled(slot) &&
@@ -377,6 +377,11 @@ bool Admission::await_quorum(const TicketRef& ticket, Progress& at, unsigned rea
                                at.generation != settled.generation(slot);
     at.reads_all = false;  // a replica that has promised may be gone again
     const bool fewer_suffice = read_quorum(*ticket, at) < read;
+    // Replicas do not show their tails while an election decides about them.
+    const bool may_be_in_election = parts_.elections.is_enabled() && agreed.error().code == 0 &&
+                                    ticket->own.empty() && view_->healthy_replicas(slot) >= read;
+    if (may_be_in_election)
+      agreed = runtime::fail("TRYAGAIN the replicas of the key do not agree yet");
     if (!lease_may_come && !promised_anew && !fewer_suffice) ticket->status = std::move(agreed);
     resume(ticket);
   });

@@ -66,6 +66,8 @@ class ShardCluster::ElectionEvents final : public ElectionHost {
   void on_installed(const NodeId& voter) override { of_.replicator_.on_up(voter); }
   void on_replaced(uint16_t slot) override { of_.replica_reads_.merged(slot); }
   void hurry(uint16_t slot) override { of_.admission_.hurry(slot); }
+  bool has_keys() const override { return !is_empty(of_.coordinator_.store()); }
+  bool has_caught_up() const override { return of_.caught_up_; }
   bool is_settled() const override {
     const storage::StoreShape& shape = of_.coordinator_.store().shape();
     return of_.settled_.count() == (object::kSlots - shape.shard + shape.shards - 1) / shape.shards;
@@ -423,9 +425,9 @@ void ShardCluster::end_turn() {
   report_liveness();
   replica_reads_.end_turn();
   elections_->end_turn();
-  if (alone_) return;
-  reads_.end_turn();
+  reads_.end_turn();  // The last other member may have left while commands wait for it.
   puller_.end_turn();
+  if (alone_) return;
   settled_.end_turn();
   leases_.end_turn();
   calls_.flush();

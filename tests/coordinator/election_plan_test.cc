@@ -42,6 +42,26 @@ TEST_F(ElectionPlanTest, AdoptsATailOfTheLatestTermIfItsVoterIsNeeded) {
   EXPECT_TRUE(planned.copies_tail);
 }
 
+TEST_F(ElectionPlanTest, DiscardsAnOldTailAlthoughAnotherVoterHasCopiedHalfOfTheLatestOne) {
+  Vote latest = vote_of(b_, second_, "new"), copier = vote_of(c_, second_, "new");
+  latest.standing.complete = copier.standing.complete = first_;
+  copier.standing.torn = true;
+  const ElectionPlan planned = plan({latest, copier, vote_of(a_, first_, "old")});
+  EXPECT_FALSE(planned.is_forced);
+  EXPECT_THAT(planned.adopted, testing::Not(HasSubstr("old")));
+}
+
+TEST_F(ElectionPlanTest, DependsOnTheFirstWinnerOnlyIfOthersMayLackItsKeys) {
+  const auto first_vote = [](const object::NodeId& voter, bool has_keys, bool has_caught_up) {
+    return Vote{voter, true, {}, false, {}, {}, has_keys, has_caught_up};
+  };
+  const Vote lone = first_vote(a_, true, true), joiner = first_vote(c_, false, false);
+  EXPECT_EQ(plan({lone, first_vote(b_, false, false), joiner}).base, std::nullopt);
+  EXPECT_EQ(plan({lone, first_vote(b_, true, true), joiner}).base, Ballot());
+  EXPECT_EQ(plan({first_vote(a_, false, false), first_vote(b_, false, false), joiner}).base,
+            Ballot());
+}
+
 TEST_F(ElectionPlanTest, TakesTheReceiptsOfTheTurnsThatAreKept) {
   const auto with_turns = [this](Vote vote, uint64_t turns, uint64_t forgotten_until = 0) {
     vote.receipts = ReceiptLog(first_, forgotten_until);
@@ -59,7 +79,12 @@ TEST_F(ElectionPlanTest, TakesTheReceiptsOfTheTurnsThatAreKept) {
   // A voter that has restarted may have had later turns than those that are known.
   EXPECT_EQ(last_turn({own, with_turns(vote_of(c_, first_), 0, 5)}), 5);
   EXPECT_EQ(last_turn({own, with_turns(vote_of(c_, first_), 0, 6)}), -1);
-  EXPECT_EQ(last_turn({own, with_turns(vote_of(a_, first_, "keys"), 0, UINT64_MAX)}), -1);
+  const Vote restarted = with_turns(vote_of(a_, first_, "keys"), 0, UINT64_MAX);
+  EXPECT_EQ(last_turn({own, restarted}), -1);
+  // A coordinator that has restarted discards its own tail if the others are a majority.
+  const std::vector<Vote> all{restarted, own, with_turns(vote_of(c_, first_), 7)};
+  EXPECT_EQ(last_turn(all), 7);
+  EXPECT_EQ(plan(all).discards_from, b_);
 }
 
 TEST_F(ElectionPlanTest, LeavesOutATailIfTheOtherVotersAreAMajority) {

@@ -322,7 +322,7 @@ TEST_F(ReplicatorTest, AppliesLongBatches) {
 // How a message begins whose changes may count as copies.
 std::string head_of(uint64_t promise, const std::vector<uint16_t>& slots) {
   std::string bytes;
-  encode_head({promise, slots, true, false, {}}, bytes);
+  encode_head({promise, slots, true, {}}, bytes);
   return bytes;
 }
 

@@ -139,10 +139,42 @@ void CoordinatorLoss::check_replies(Client& client) {
   }
   const SimClient::Replies replies = client.connection.take_replies();
   const SimClient::Replies expected = std::exchange(client.expected, {});
-  const auto [got, wanted] = std::ranges::mismatch(replies, expected);
-  if (got == replies.end() || !violation_.empty()) return;
-  violation_ =
-      fmt::format("at {} us: client {} gets {} instead of {}", now_us(), client.tag, *got, *wanted);
+  if (replies == expected || !violation_.empty()) return;
+  violation_ = fmt::format("at {} us: client {} gets {} instead of {}", now_us(), client.tag,
+                           fmt::join(replies, ""), fmt::join(expected, ""));
+  std::erase(violation_, '\r');
+  std::ranges::replace(violation_, '\n', ' ');
+}
+
+std::string delay_a_batch_into_the_next_term(uint64_t seed) {
+  SimCluster cluster(seed, 3, {}, {.delay = {100, 500}});
+  cluster.set_up({.coordinators = cluster::Coordinators::single});
+  cluster.start();
+  cluster.world().run_for(3 * kSecond);
+  const unsigned coordinator = cluster.coordinator_of(0, "key");
+  const unsigned voter = (coordinator + 1) % 3, sender = (coordinator + 2) % 3;
+  const auto term = [&] { return cluster.node(coordinator).shards()[0].cluster->stats().term; };
+  const uint64_t first_term = term();
+  // A write that times out ends the term.
+  cluster.block(coordinator, voter);
+  cluster.block(coordinator, sender);
+  SimClient(cluster, coordinator).send({{"SET", "key", "value"}});
+  cluster.world().run_for(2100 * kMs);
+  cluster.block(sender, coordinator);
+  cluster.block(sender, voter);
+  SimClient client(cluster, sender);
+  client.send({{"INCR", "counter"}});
+  cluster.unblock(coordinator, voter);
+  cluster.world().run_for(2 * kSecond);
+  if (term() == first_term) return "the coordinator was not elected again";
+  cluster.unblock(sender, coordinator);
+  cluster.world().run_for(600 * kMs);
+  cluster.cut(sender, coordinator);
+  cluster.unblock(sender, voter);
+  cluster.unblock(coordinator, sender);
+  const SimClient::Replies replies = client.replies();
+  if (replies == SimClient::Replies{redis::integer(1)}) return {};
+  return fmt::format("INCR returns {}", fmt::join(replies, ""));
 }
 
 }  // namespace quorate::sim

@@ -49,4 +49,8 @@ class CoordinatorLoss {
   std::string violation_;
 };
 
+// An INCR reaches the coordinator only when that has been elected again, and its response is lost.
+// Returns a description unless it counts once.
+std::string delay_a_batch_into_the_next_term(uint64_t seed);
+
 }  // namespace quorate::sim

@@ -60,6 +60,10 @@ class ClientsOfHealthyNodes : public ClusterSetupFixture {
 
 TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverOnThreeNodes) { expect_exact_replies({}, 24); }
 
+TEST_F(ClientsOfHealthyNodes, HaveADelayedWriteRunOnce) {
+  EXPECT_EQ(delay_a_batch_into_the_next_term(1), "");
+}
+
 TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverWithTwoShards) {
   expect_exact_replies({.shards = 2}, 8);
 }

@@ -384,6 +384,9 @@ TEST(ElectionMutants, DiscardedTailOfTheLatestTermIsCaught) {
 TEST(ElectionMutants, AdoptedTailOfAnEarlierTermIsCaught) {
   expect_caught(Mutant::old_tail_adopted, run_each<fail_over>, 2);
 }
+TEST(ElectionMutants, BatchOfAnEarlierTermIsCaught) {
+  expect_caught(Mutant::receipt_term_ignored, run_each<delay_a_batch_into_the_next_term>, 1);
+}
 TEST(ElectionMutants, MissingReceiptIsCaught) {
   expect_caught(Mutant::receipt_not_recorded, run_each<lose_the_coordinator>, 1);
 }

@@ -75,7 +75,7 @@ TEST_F(SingleCoordinator, IsTheLiveNodeWithTheHighestPriority) {
   EXPECT_EQ(cluster_.run(0, {"DEL", "a", "b"}), integer(2));
 
   cluster_.start(1);
-  cluster_.world().run_for(20 * kSecond);
+  cluster_.world().run_for(35 * kSecond);
   EXPECT_THAT(coordinators(), testing::ElementsAre(1));
   EXPECT_EQ(cluster_.run(1, {"EXISTS", "a", "b"}), integer(0));
 }

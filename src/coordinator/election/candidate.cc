@@ -39,6 +39,7 @@ Async<Attempt> Candidate::stand(uint64_t since_us) {
   if (votes.granted.empty()) co_return runtime::fail("this node cannot promise its own ballot");
   plan = plan_election(votes.granted, parts_.voters);
   if (!plan) co_return std::unexpected(plan.error());
+  parts_.host.on_elected(ballot.round);
 
   Async<Attempt> adopting = adopt(ballot, *std::move(plan));
   co_return co_await adopting;

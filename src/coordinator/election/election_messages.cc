@@ -87,13 +87,16 @@ std::string encode_vote(const Vote& vote) {
   out.byte(vote.has_tail ? 1 : 0);
   out.sized(vote.tail);
   vote.receipts.encode(out);
+  out.byte(vote.has_keys ? 1 : 0);
+  out.byte(vote.has_caught_up ? 1 : 0);
   return body;
 }
 
 std::optional<Vote> decode_vote(const object::NodeId& voter, std::string_view body) {
   object::ByteReader in(body);
   Vote vote{voter,          in.byte() != 0,          storage::Standing::decode(in),
-            in.byte() != 0, std::string(in.sized()), ReceiptLog::decode(in)};
+            in.byte() != 0, std::string(in.sized()), ReceiptLog::decode(in),
+            in.byte() != 0, in.byte() != 0};
   if (!in.finished()) return std::nullopt;
   return vote;
 }

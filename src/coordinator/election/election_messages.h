@@ -31,6 +31,8 @@ struct Vote {
   bool has_tail = false;
   std::string tail;          // only with a promise
   ReceiptLog receipts = {};  // likewise
+  bool has_keys = true;
+  bool has_caught_up = false;  // with the other members, since it started or joined
 };
 
 // A node that has recorded the receiver's tail requests access to those keys. The response is one

@@ -27,7 +27,7 @@ class ElectionHost {
   // This node has begun or ceased to serve as the coordinator, or elections were switched on or
   // off.
   virtual void on_role_changed() = 0;
-  // This node has won the election of that round.
+  // A majority has promised this node's ballot of that round.
   virtual void on_elected(uint64_t round) = 0;
   // A voter has installed this node's term, and accepts its turns now.
   virtual void on_installed(const object::NodeId& voter) = 0;
@@ -35,6 +35,9 @@ class ElectionHost {
   virtual void on_replaced(uint16_t slot) = 0;
   // A voter waits for this node to catch up in the slot.
   virtual void hurry(uint16_t slot) = 0;
+  virtual bool has_keys() const = 0;
+  // Whether this node has fetched what the other members had when it started or joined.
+  virtual bool has_caught_up() const = 0;
   // Whether this node has caught up with all healthy replicas in all slots.
   virtual bool is_settled() const = 0;
   // The number of the last turn that was sent to the replicas, or is about to be.

@@ -36,6 +36,13 @@ class Planner {
         latest_ = std::max(latest_, vote.standing.tail_term);
     }
     latest_ = std::max(latest_, last_.ballot);
+    Votes others = usable_among(all_);
+    std::erase_if(others, [this](const Vote* vote) { return has_forgotten_tail(*vote); });
+    // The source of the candidate's own keys could not get them from voters that have tails.
+    const bool has_source =
+        !has_forgotten_tail(own_) || std::ranges::none_of(others, &Vote::has_tail);
+    discards_forgotten_tails_ =
+        has_source && others.size() >= majority() && check(others).has_value();
   }
 
   runtime::Result<ElectionPlan> plan() {
@@ -45,9 +52,12 @@ class Planner {
                          [this](const Vote* vote) { return vote != &own_ && !vote->has_tail; });
     if (check(without_tails)) return plan_with(without_tails);
     const runtime::Status enough = check(all_);
-    is_forced_ = !enough && all_.size() == voters_.size();
-    if (enough || is_forced_) return plan_with(all_);
-    return std::unexpected(enough.error());
+    if (enough) return plan_with(all_);
+    if (all_.size() != voters_.size()) return std::unexpected(enough.error());
+    // A torn tail of the latest term is a partial copy of other tails, which are all here.
+    adopts_torn_tails_ = true;
+    is_forced_ = !check(all_);
+    return plan_with(all_);
   }
 
  private:
@@ -55,10 +65,17 @@ class Planner {
     return runtime::mutant(Mutant::no_majority) ? 1 : voters_.size() / 2 + 1;
   }
 
+  // Whether the voter has restarted with a tail, so that nobody may have its receipts.
+  bool has_forgotten_tail(const Vote& vote) const {
+    return vote.has_tail && vote.receipts.term() >= latest_ &&
+           vote.receipts.forgotten_until() == UINT64_MAX;
+  }
+
   // Whether the voter has changes that must be discarded.
   bool is_polluted(const Vote& vote) const {
     if (!vote.has_tail || is_forced_ || runtime::mutant(Mutant::old_tail_adopted)) return false;
-    return vote.standing.torn || vote.standing.tail_term < latest_ ||
+    return (vote.standing.torn && !adopts_torn_tails_) || vote.standing.tail_term < latest_ ||
+           (discards_forgotten_tails_ && has_forgotten_tail(vote)) ||
            runtime::mutant(Mutant::tail_never_adopted);
   }
 
@@ -107,9 +124,19 @@ class Planner {
            last_.majority() + voters_.size() / 2 >= voters_.size() + static_cast<size_t>(left);
   }
 
+  // Whether this is the first election, and a majority has whatever a node had when it was alone.
+  bool majority_has_earlier_data() const {
+    if (last_.ballot != Ballot()) return false;
+    if (all_.size() == voters_.size() && std::ranges::none_of(all_, &Vote::has_keys)) return true;
+    return std::cmp_greater_equal(std::ranges::count_if(all_, &Vote::has_caught_up), majority());
+  }
+
   // A turn is kept if one of these voters has it. Each log ends with the voter's last turn, unless
   // the voter has restarted since then.
-  std::optional<ReceiptLog> receipts_among(const Votes& votes) const {
+  std::optional<ReceiptLog> receipts_among(Votes votes) const {
+    std::erase_if(votes, [this](const Vote* vote) {
+      return is_polluted(*vote) && (vote->standing.torn || vote->receipts.term() >= latest_);
+    });
     const ReceiptLog none(latest_);
     const ReceiptLog* best = &none;
     for (const Vote* const vote : votes) {
@@ -123,7 +150,7 @@ class Planner {
       return log.term() < latest_ || (log.term() == latest_ && log.forgotten_until() <= best->to());
     };
     const auto has_unknown_tail = [&](const Vote* vote) {
-      return vote->has_tail && (vote->standing.torn || !knows_its_turns(vote));
+      return vote->has_tail && !knows_its_turns(vote);
     };
     if (is_forced_ || !std::ranges::equal(last_.voters, voters_) ||
         std::cmp_less(std::ranges::count_if(votes, knows_its_turns), majority()) ||
@@ -137,7 +164,7 @@ class Planner {
     ElectionPlan plan;
     plan.receipts = receipts_among(votes);
     plan.is_forced = is_forced_ && std::ranges::any_of(votes, &Vote::has_tail);
-    if (majorities_intersect()) plan.base = last_.base;
+    if (majorities_intersect() || majority_has_earlier_data()) plan.base = last_.base;
     const Votes usable = usable_among(votes);
     for (const Vote* const vote : votes) {
       if (vote != &own_) plan.urgent += vote->tail;
@@ -165,7 +192,8 @@ class Planner {
   Votes all_;
   storage::Term last_;  // the latest term that a voter has installed
   Ballot latest_;       // the latest term that a voter has installed or has a tail of
-  bool is_forced_ = false;
+  bool adopts_torn_tails_ = false, is_forced_ = false;
+  bool discards_forgotten_tails_ = false;  // The other voters are enough.
 };
 
 }  // namespace

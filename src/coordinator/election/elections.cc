@@ -132,11 +132,12 @@ Async<Status> Elections::campaign() {
     runtime::Future<bool> delay(parts_.loop());
     delay.set_after(delay_us, true);
     co_await delay;
+    if (standing().torn) adopted_receipts_.clear();
     auto attempt = candidate_.stand(role_since_us_);
     runtime::Result<Candidate::Victory> victory = co_await attempt;
     if (victory) {
       caught_up_ = victory->caught_up;
-      adopted_receipts_ = std::move(victory->receipts);
+      adopt_receipts(std::move(victory->receipts));
       break;
     }
     const uint64_t waited_us = parts_.loop().clock().monotonic_us() - role_since_us_;
@@ -152,6 +153,13 @@ Async<Status> Elections::campaign() {
   co_return Status();
 }
 
+// If the previous term is one that this node has only proposed, its decisions are adopted with it.
+void Elections::adopt_receipts(std::optional<ReceiptLog> receipts) {
+  if (!receipts || log_ == nullptr || receipts->term() != log_->term().ballot)
+    adopted_receipts_.clear();
+  if (receipts) adopted_receipts_.push_back(*std::move(receipts));
+}
+
 void Elections::on_followers_changed() {
   if (followers_->is_superseded()) {
     tail_.freeze();
@@ -160,14 +168,13 @@ void Elections::on_followers_changed() {
   if (role_ != Role::proposed || !followers_->has_majority()) return;
   role_ = Role::serving;
   ++won_;
-  if (auto adopted = std::exchange(adopted_receipts_, {}))
-    receipts_.keep_decided(*std::move(adopted));
+  for (ReceiptLog& log : std::exchange(adopted_receipts_, {}))
+    receipts_.keep_decided(std::move(log));
   followers_->set_stage(Stage::established);
   tail_.follow(log_->term().ballot);
   tail_.commit(log_->term().ballot, log_->committed());
   spdlog::info("Shard {} coordinates in term {}", parts_.shape().shard, log_->term().ballot.round);
   parts_.host.on_role_changed();
-  parts_.host.on_elected(log_->term().ballot.round);
 }
 
 void Elections::tick() {

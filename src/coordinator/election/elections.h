@@ -16,6 +16,7 @@
 #include <memory>
 #include <optional>
 #include <string_view>
+#include <vector>
 
 #include "quorate/coordinator/election/receipt_client.h"
 #include "quorate/coordinator/election/receipts.h"
@@ -95,6 +96,7 @@ class Elections {
   void abandon_tail();
   void step_down();
   runtime::Async<runtime::Status> campaign();
+  void adopt_receipts(std::optional<ReceiptLog> receipts);
   void on_promise();
   void on_followers_changed();
   void tick();
@@ -113,9 +115,9 @@ class Elections {
   runtime::Async<runtime::Status> campaign_;
   // These describe the last term that this node has won. Its turns may commit after it has ended.
   std::shared_ptr<TermLog> log_;
-  std::shared_ptr<Followers> followers_;        // null unless the role is `proposed` or `serving`
-  object::SlotSet caught_up_;                   // It has every committed change of these slots.
-  std::optional<ReceiptLog> adopted_receipts_;  // while the role is `proposed`
+  std::shared_ptr<Followers> followers_;      // null unless the role is `proposed` or `serving`
+  object::SlotSet caught_up_;                 // It has every committed change of these slots.
+  std::vector<ReceiptLog> adopted_receipts_;  // They are final once a term is established.
   std::optional<Durability> unopened_;  // the strictest change of the term that is not sent yet
   uint64_t first_pending_turn_ = 1;
   // The hashes of the keys that this node has changed without a term, until a majority has them.

@@ -28,8 +28,7 @@ struct Receipts::Question {
   uint64_t deadline_us = 0;
 };
 
-Receipts::Receipts(const ElectionParts& parts)
-    : parts_(parts), log_(parts.state.standing().promised, UINT64_MAX) {}
+Receipts::Receipts(const ElectionParts& parts) : parts_(parts) {}
 
 Receipts::~Receipts() = default;
 
@@ -37,8 +36,9 @@ Receipts::~Receipts() = default;
 
 bool Receipts::is_of_term(const ReceiptId& id) const {
   const Ballot& promised = parts_.state.standing().promised;
-  return promised.round == id.round && !parts_.voters.empty() &&
-         promised.node == parts_.view->self_id();
+  const bool has_round =
+      promised.round == id.round || runtime::mutant(runtime::Mutant::receipt_term_ignored);
+  return has_round && !parts_.voters.empty() && promised.node == parts_.view->self_id();
 }
 
 Receipts::Sender& Receipts::sender_of(uint64_t id, uint64_t round) {
@@ -79,6 +79,11 @@ void Receipts::prune(Sender& sender) {
   sender.prune_at_bytes = 2 * sender.records.size();
 }
 
+void Receipts::begin() {
+  if (std::exchange(has_begun_, true)) return;
+  log_ = ReceiptLog(parts_.state.standing().promised, UINT64_MAX);
+}
+
 void Receipts::attach(TurnHeader& header) {
   if (sections_.capacity() > kPrunedBytesMin) sections_ = std::string();
   sections_.clear();
@@ -97,11 +102,13 @@ void Receipts::attach(TurnHeader& header) {
 }
 
 void Receipts::accept(const TurnHeader& header) {
+  begin();
   if (header.ballot > log_.term()) log_ = ReceiptLog(header.ballot);
   if (header.ballot == log_.term()) log_.append(header.turn, header.previous, header.receipts);
 }
 
 void Receipts::note_last_turn(const Ballot& term, uint64_t turn) {
+  begin();
   if (term == log_.term()) log_.limit_forgotten(turn);
 }
 

@@ -16,7 +16,8 @@ using runtime::Async;
 using runtime::Status;
 
 constexpr uint64_t kAccessTimeoutUs = 10'000'000;
-constexpr size_t kReplacementsAtOnce = 128;
+// The source drops responses if more than PeerLinksSettings::waiters_max wait for its link.
+constexpr size_t kReplacementsAtOnce = 48;
 
 }  // namespace
 

@@ -51,12 +51,15 @@ Vote Voter::vote(const object::NodeId& candidate, const VoteRequest& request) {
   }
   vote.standing = standing();
   vote.has_tail = !parts_.tail.empty();
+  vote.has_keys = parts_.host.has_keys();
+  vote.has_caught_up = parts_.host.has_caught_up();
   return vote;
 }
 
 void Voter::promise(const Ballot& ballot) {
   QUORATE_ASSERT(ballot > standing().promised);
   stop();
+  receipts_.begin();
   storage::Standing next = standing();
   next.promised = ballot;
   parts_.state.save(next);

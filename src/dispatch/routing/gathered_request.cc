@@ -187,6 +187,30 @@ void GatheredRequest::finish(runtime::Status status) {
   std::exchange(done_, nullptr)(status, reply_);
 }
 
+namespace {
+
+// A node drops its search indexes when it gets its part of a flush. So a node that coordinates no
+// slot gets an empty part. If that fails, gossip tells the node later.
+void finish_flush(ShardEngine& engine, const std::shared_ptr<RequestCopies>& flush, Finish finish) {
+  constexpr uint64_t kEmptyPartTimeoutUs = 2'000'000;
+  const auto view = engine.shard_cluster()->view();
+  const auto open = std::make_shared<size_t>(1);
+  const auto count = [open, flush, finish = std::make_shared<Finish>(std::move(finish))](
+                         cluster::PeerCalls::Response) {
+    if (--*open == 0) (*finish)([](ReplyWriter& to) { to.ok(); });
+  };
+  for (size_t place = 0; place < view->coordinated_slots().size(); ++place) {
+    const ClusterView::Node& member = view->members()[place];
+    if (!member.healthy() || !view->coordinated_slots()[place].empty()) continue;
+    ++*open;
+    const auto node = place == view->self() ? std::nullopt : std::optional(member.id);
+    request_for_slots(engine, node, flush->request(0), {}, kEmptyPartTimeoutUs, count);
+  }
+  count({});
+}
+
+}  // namespace
+
 void reply_from_cluster(ShardEngine& engine, const Request& request, const ClientState* client,
                         Finish finish) {
   if (request.spec->gather == Gather::by_handler)
@@ -201,11 +225,19 @@ void reply_from_cluster(ShardEngine& engine, const Request& request, const Clien
     const auto number = static_cast<uint16_t>(slot);
     if (!view.self_coordinates(number)) slots.remove(number);
   }
+  std::shared_ptr<RequestCopies> flush;  // only if there are indexes to drop
+  if (request.spec->has(command_flag::kWrite) && !view.search_indexes()->empty()) {
+    flush = std::make_shared<RequestCopies>();
+    flush->add(request);
+    flush->seal();
+  }
   GatheredRequest::start(
       engine, request, GatheredRequest::Missing::fail,
-      [&engine, flushes = request.spec->has(command_flag::kWrite), finish = std::move(finish)](
-          const runtime::Status& status, const GatheredReply& reply) mutable {
+      [&engine, flush, flushes = request.spec->has(command_flag::kWrite),
+       finish = std::move(finish)](const runtime::Status& status,
+                                   const GatheredReply& reply) mutable {
         if (flushes) engine.tracking_feed().flushed();
+        if (status && flush != nullptr) return finish_flush(engine, flush, std::move(finish));
         finish([&](ReplyWriter& to) {
           if (status) return reply.write(to);
           to.error(status.error().message);

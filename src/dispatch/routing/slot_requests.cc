@@ -105,11 +105,12 @@ std::string encode_slot_request(const object::SlotSet& slots, const Request& req
 std::unique_ptr<SlotRequest> decode_slot_request(std::string_view body, ShardEngine& engine) {
   object::ByteReader in(body);
   const auto slots = object::SlotSet::decode(in);
-  if (!slots || slots->empty()) return nullptr;
+  if (!slots) return nullptr;
   auto decoded = std::make_unique<SlotRequest>();
   decoded->slots = *slots;
   const auto request = decode_request(in, engine, decoded->args);
   if (!request || !in.finished() || request->spec->gather == Gather::none) return nullptr;
+  if (slots->empty() && !request->spec->has(command_flag::kWrite)) return nullptr;
   decoded->request = *request;
   return decoded;
 }

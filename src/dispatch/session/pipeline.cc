@@ -321,8 +321,9 @@ void Pipeline::send_retries() {
     }
     if (runs_alone) {
       pop_retry();
-      return session_->router().run_alone(
+      session_->router().run_alone(
           request, std::make_shared<TransactionSink>(shared_from_this(), retry.recipient));
+      return session_->router().send_batches();  // A script goes to its coordinator in a batch.
     }
     // Reads are retried at the coordinator, which can always order them.
     RoutedBatch* const batch = ordered_batch(request, to, to);

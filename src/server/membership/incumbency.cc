@@ -5,9 +5,9 @@
 
 namespace quorate::server {
 
+// The view may name the previous coordinator again by now, but its term has ended.
 void Incumbency::on_elected(cluster::Gossip& gossip, const cluster::ClusterView& view,
                             uint64_t round) {
-  if (!view.has_one_coordinator() || !view.self_coordinates(0)) return;
   if (cluster::incumbent_of(gossip.members()) != self_) announce(gossip, view, self_, round);
 }
 

@@ -37,6 +37,21 @@ Member record_of(const ClusterControlSettings& settings, const Member& before) {
   return own;
 }
 
+// A coordinator that has restarted has lost the receipts of its last writes, so another member
+// should decide about these.
+void resign(const object::NodeId& self, MemberList& list) {
+  if (cluster::incumbent_of(list) != self) return;
+  std::optional<object::NodeId> successor;
+  uint32_t highest_priority = 0;
+  for (const auto& [id, member] : list.members()) {
+    const uint32_t priority = candidacy_of(list, id).value_or(cluster::Candidacy()).priority;
+    if (id == self || !member.belongs() || priority <= highest_priority) continue;
+    successor = id;
+    highest_priority = priority;
+  }
+  if (successor) list.merge(cluster::incumbent_setting(list, *successor, self, 0));
+}
+
 // Adds the settings that a node announces at each start.
 void announce(const ClusterControlSettings& settings, MemberList& list) {
   list.merge(cluster::data_format_setting(settings.node, settings.data_format));
@@ -48,6 +63,7 @@ void announce(const ClusterControlSettings& settings, MemberList& list) {
   if (settings.coordinators != cluster::kDefaultCoordinators) {
     list.merge(cluster::configured_coordinators(settings.coordinators, settings.node));
   }
+  resign(settings.node, list);
 }
 
 }  // namespace

@@ -50,6 +50,9 @@ class Receipts {
   void record(const ReceiptId& id, size_t index, std::string_view reply, bool is_write);
 
   // ---- for Elections and Voter
+  // Notes that this replica has forgotten the turns of the ballot that it had promised when it
+  // started. Only the first call counts. REQUIRES: recovery has ended, and nothing new is promised.
+  void begin();
   // Adds the receipts since the previous turn to the header, which views them until the next call.
   void attach(TurnHeader& header);
   // This replica has accepted the turn.
@@ -83,7 +86,8 @@ class Receipts {
                                         uint64_t first_pending_turn);
 
   const ElectionParts& parts_;
-  ReceiptLog log_;                  // of the last term of which this replica has accepted turns
+  ReceiptLog log_;  // of the last term of which this replica has accepted turns
+  bool has_begun_ = false;
   std::deque<ReceiptLog> decided_;  // of the terms before those that this node has won
   uint64_t round_ = 0;              // of the term to which `senders_` belong
   std::vector<Sender> senders_;

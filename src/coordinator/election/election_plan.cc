@@ -65,7 +65,7 @@ class Planner {
     return runtime::mutant(Mutant::no_majority) ? 1 : voters_.size() / 2 + 1;
   }
 
-  // Whether the voter has restarted with a tail, so that nobody may have its receipts.
+  // Whether the voter has uncommitted changes whose receipts it has lost in a restart.
   bool has_forgotten_tail(const Vote& vote) const {
     return vote.has_tail && vote.receipts.term() >= latest_ &&
            vote.receipts.forgotten_until() == UINT64_MAX;

@@ -86,12 +86,12 @@ class Receipts {
                                         uint64_t first_pending_turn);
 
   const ElectionParts& parts_;
-  ReceiptLog log_;  // of the last term of which this replica has accepted turns
+  ReceiptLog log_;  // It covers the last term in which this replica has accepted turns.
   bool has_begun_ = false;
-  std::deque<ReceiptLog> decided_;  // of the terms before those that this node has won
-  uint64_t round_ = 0;              // of the term to which `senders_` belong
+  std::deque<ReceiptLog> decided_;  // These logs are final, because their terms have ended.
+  uint64_t round_ = 0;              // `senders_` is valid only for the ballot with this round.
   std::vector<Sender> senders_;
-  std::string sections_;  // of the last turn
+  std::string sections_;  // The header of the last turn points into this buffer.
   std::vector<Question> questions_;
 };
 

@@ -96,7 +96,7 @@ class ShardChanges {
 
   struct HeldBatch {
     Batch batch;
-    std::vector<std::string> ids;  // of its keys
+    std::vector<std::string> ids;  // These keys are sent again if it is withdrawn.
     bool has_transfer = false;     // It continues or ends the transfer of a large key.
   };
 

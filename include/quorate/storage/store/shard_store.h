@@ -257,7 +257,7 @@ class ShardStore {
   uint64_t now_ms() const { return core_.now_ms(); }
   // A key or element counts as expired if its expiry is at or before this time.
   uint64_t due_ms() const { return removals_.shows_expired() ? 0 : trusted_now_ms(); }
-  // The same for clients, to whom the replica of a Redis shows no expired keys either.
+  // The current time, or 0 while the clock is unconfirmed, so that no key counts as expired.
   uint64_t trusted_now_ms() const { return removals_.trusts(core_.loop().clock()) ? now_ms() : 0; }
 
  private:

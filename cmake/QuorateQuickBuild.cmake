@@ -26,7 +26,7 @@ set(QUORATE_ENGINE_HEADERS ${QUORATE_LIBRARY_HEADERS} <quorate/dispatch/engine/s
 # A module, or a directory of tests/, is one unity group. Each folder that is listed here is a group of its own, and
 # <folder>=<n> divides it into n groups. Keep a group small enough to compile within a minute.
 set(QUORATE_UNITY_FOLDERS
-  src/storage/store src/coordinator/reads src/dispatch/routing src/dispatch/scripts src/dispatch/session
+  src/storage/store src/coordinator/election src/coordinator/reads src/dispatch/routing src/dispatch/scripts src/dispatch/session
   src/dispatch/transactions src/psync/import src/types/json src/types/stream src/types/zset src/search/aggregate
   src/commands/admin src/server/node tests/coordinator=2 tests/redis=3 tests/sim=2 tests/storage=2)
 

@@ -178,14 +178,10 @@ class LargeKeys(ReplicationCase):
 
     def test_the_coordinator_removes_the_pieces_of_a_node_that_fails(self):
         nodes = self.cluster().nodes
-        slots = call(nodes[0], "CLUSTER", "SLOTS")
-        elsewhere = [range(of[0], of[1] + 1) for of in slots if of[2][1] == nodes[1].port]
-
-        def is_elsewhere(name):
-            slot = call(nodes[0], "CLUSTER", "KEYSLOT", name)
-            return any(slot in each for each in elsewhere)
-
-        key = next(filter(is_elsewhere, (f"key{number}" for number in range(1000))))
+        key = "key"
+        slot = call(nodes[0], "CLUSTER", "KEYSLOT", key)
+        port = next(of[2][1] for of in call(nodes[0], "CLUSTER", "SLOTS") if of[0] <= slot <= of[1])
+        nodes = sorted(nodes, key=lambda node: node.port == port)  # The last one coordinates.
         call(self.source, "RPUSH", "short", "a")
         piece = call(self.source, "DUMP", "short")
         with nodes[0].connect() as connection:

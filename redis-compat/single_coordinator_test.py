@@ -6,6 +6,7 @@ transfers.
 
 import contextlib
 import json
+import os
 import random
 import signal
 import subprocess
@@ -100,6 +101,8 @@ class Elections(ClusterCase):
             wait_until("all slots are settled", lambda: deposed.info("quorum")["settled_slots"] == "16384", WITHIN_S)
             for node in others:
                 node.process.send_signal(signal.SIGSTOP)
+                # The other threads of a process run on until one of them has taken the signal.
+                os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
             errors = {reply.split()[0] for reply in connection.pipeline(writes)}
         deposed.process.send_signal(signal.SIGSTOP)
         try:

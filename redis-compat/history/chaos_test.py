@@ -526,6 +526,8 @@ def run(arguments, servers, network):
             faults.over.set()
     for client in running:
         client.result()
+    if not all(node.running() for node in servers.nodes):
+        return [*faults.wrong, "a node is not running"]
     if applications:
         faults.wrong += applications.check_final_state(clients[0].ask)
     return judge(faults, clients, servers, network)

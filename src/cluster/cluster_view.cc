@@ -111,6 +111,8 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   const unsigned replicas = std::max(view->ring_->replicas(), 1U);
   view->quorum_ = {replicas, std::min(view->configured_.read, replicas),
                    std::min(view->configured_.write, replicas)};
+  view->has_elections_ =
+      replicas > 1 && 2 * view->quorum_.write > replicas && view->data_format_ >= kElectionsFormat;
   view->set_liveness(source.liveness);
   return view;
 }
@@ -161,6 +163,9 @@ void ClusterView::make_rings(const Source& source, const ClusterView* previous) 
   }
   set_members(source);
   set_common_list(incumbent_of(source.members));
+  groups_ = same && previous->has_one_coordinator() == has_one_coordinator()
+                ? previous->groups_
+                : std::make_shared<const SlotGroups>(*ring_, has_one_coordinator());
   mover_ = mover == nullptr ? kNobody : find(mover->id);
   if (other != nullptr) set_other_ring(std::move(other));
 }
@@ -185,9 +190,10 @@ void ClusterView::set_other_ring(std::shared_ptr<const Ring> ring) {
   other_ = std::move(other);
 }
 
-bool ClusterView::has_elections() const {
-  return has_one_coordinator() && quorum_.replicas > 1 && 2 * quorum_.write > quorum_.replicas &&
-         mover_ == kNobody && !regions_.is_linked() && data_format_ >= kElectionsFormat;
+bool ClusterView::are_in_one_group(std::span<const object::Key> keys) const {
+  if (!has_elections_ || has_one_coordinator()) return true;
+  return std::ranges::all_of(
+      keys, [&](const object::Key& key) { return group_of(key.slot) == group_of(keys[0].slot); });
 }
 
 bool ClusterView::holds(uint16_t slot, Place place) const {
@@ -238,10 +244,10 @@ void ClusterView::set_liveness(const std::function<Liveness(const NodeId&)>& liv
   };
   coordinated_.assign(on_ring().size(), {});
   for (unsigned slot = 0; slot < object::kSlots; ++slot) {
-    const auto list = preference_list(static_cast<uint16_t>(slot));
+    const auto own = static_cast<uint16_t>(slot);
+    const auto list = preference_list(has_elections_ ? groups_->of(own).first_slot : own);
     // With few members, the other list may be shorter or longer than this one.
-    const size_t missing =
-        std::max(count_unhealthy(list), count_unhealthy(other_list(static_cast<uint16_t>(slot))));
+    const size_t missing = std::max(count_unhealthy(list), count_unhealthy(other_list(own)));
     healthy_replicas_[slot] = static_cast<uint8_t>(list.size() - std::min(missing, list.size()));
     const auto best =
         std::ranges::min_element(list, {}, [this](Place of) { return members_[of].liveness; });

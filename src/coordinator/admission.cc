@@ -61,7 +61,10 @@ struct Admission::LargeRead {
   bool ended = false;
 };
 
-Admission::Admission(Parts parts) : parts_(parts), clock_(parts.coordinator.loop().clock()) {
+Admission::Admission(Parts parts)
+    : parts_(parts),
+      clock_(parts.coordinator.loop().clock()),
+      intents_(parts.coordinator.store().elections().intents()) {
   parts_.replicator.on_send_window_open([this] { admit_send_window_waiters(); });
 }
 
@@ -98,6 +101,8 @@ void Admission::end_large_reads() {
 
 bool Admission::is_current(const object::Key& key, Certainty wanted) const {
   const uint16_t slot = key.slot;
+  if (has_intent(key)) [[unlikely]]
+    return false;
   if (!view_->self_coordinates(slot)) {
     return wanted != Certainty::to_change && trusts_clock() &&
            parts_.replica_reads.leases().may_read(key, now_us());
@@ -114,6 +119,10 @@ bool Admission::is_current(const object::Key& key, Certainty wanted) const {
   if (wanted == Certainty::to_reply || replicator.has_too_few_copies(slot)) return false;
   // A collection that keeps changing may be the same on no two replicas.
   return (keeps_copies && wanted == Certainty::to_read_after_commit) || is_collection(key);
+}
+
+bool Admission::has_intent(const object::Key& key) const {
+  return intents_.names(key) && !runtime::mutant(runtime::Mutant::intent_ignored);
 }
 
 uint64_t Admission::now_us() const {
@@ -140,7 +149,8 @@ bool Admission::is_collection(const object::Key& key) const {
 bool Admission::has_expired(const object::Key& key) const {
   const storage::ShardStore& store = parts_.coordinator.store();
   const storage::Entry* const entry = store.find(key);
-  return storage::is_visible(entry) && entry->expiry_ms() != 0 && !entry->live_at(store.due_ms());
+  return storage::is_visible(entry) && entry->expiry_ms() != 0 &&
+         !entry->live_at(store.due_ms() + view_->clock().lag_ms);
 }
 
 // ---- fast paths
@@ -258,6 +268,10 @@ bool Admission::check_key(const TicketRef& ticket, Progress& at) {
   }
   at.loaded = true;
   if (view_->alone()) return false;
+  if (waits_for_intent(*ticket, key)) {
+    ticket->status = runtime::fail("TRYAGAIN a transaction on the key is not complete yet");
+    return false;
+  }
   // Stand-ins give no promises. Concurrent writes at other nodes become siblings.
   if (!ticket->changes() || has_stand_ins(*ticket, key)) return await_read(ticket, at);
   const bool settled = parts_.settled.settled(key.slot) || is_blind();
@@ -406,14 +420,33 @@ unsigned Admission::read_quorum(const Ticket& ticket, const Progress& at) const 
 // ---- refusals
 
 bool Admission::lacks_term(const Ticket& ticket, const object::Key& key) const {
-  return parts_.elections.lacks_term() &&
+  return parts_.elections.lacks_term(key.slot) &&
          !parts_.elections.is_loose(key.name, ticket.own.in(view_->quorum()).write);
+}
+
+// Quorums that need not overlap promise no isolation, and stay available.
+bool Admission::waits_for_intent(const Ticket& ticket, const object::Key& key) const {
+  if (!has_intent(key) || view_->conflict_policies().sloppy(key.name)) return false;
+  const cluster::Quorum quorum = ticket.own.in(view_->quorum());
+  return (ticket.changes() ? quorum.write : quorum.read) + quorum.write > quorum.replicas;
+}
+
+// The keys of an intent are locked for as long as its transaction has a branch here.
+bool Admission::has_orphan_in(const object::SlotSet& slots) const {
+  const uint64_t seed = parts_.coordinator.store().shape().hash_seed;
+  return std::ranges::any_of(intents_.all(), [&](const auto& record) {
+    if (!slots.contains(record.first.slot)) return false;
+    const auto intent = storage::Intent::decode(record.second);
+    if (!intent || intent->keys.empty() || intent->batch.empty()) return false;
+    const auto& [db, name] = intent->keys.front();
+    return !parts_.coordinator.lock_table().kept(object::Key::of(name, db, seed));
+  });
 }
 
 // Whether the command would read a change that may be discarded. That is allowed with quorums that
 // need not overlap. If too few replicas are healthy, the quorum read reports that instead.
 bool Admission::is_stale(const Ticket& ticket, const Progress& at) const {
-  if (!parts_.elections.tail().is_stale(at.key)) return false;
+  if (!parts_.elections.is_stale(at.key)) return false;
   const cluster::Quorum quorum = ticket.own.in(view_->quorum());
   const unsigned read = read_quorum(ticket, at);
   if (read == 1) return read + quorum.write > quorum.replicas;
@@ -481,7 +514,7 @@ runtime::Status Admission::has_all_keys(const object::SlotSet& slots, QuorumChoi
   unsettled.remove(parts_.settled.all());
   const unsigned needed = own.in(view_->quorum()).read;
   runtime::Status status;
-  bool waits = false;
+  bool waits = needed > 1 && has_orphan_in(slots);
   unsettled.for_each([&](uint16_t slot) {
     if (!status || !parts_.coordinator.store().shape().owns(slot)) return;
     const unsigned healthy = view_->healthy_replicas(slot);
@@ -514,11 +547,12 @@ runtime::Status Admission::may_change(const object::SlotSet& slots) const {
     return runtime::fail("TRYAGAIN this node does not coordinate all of the slots any more");
   }
   const storage::ShardStore& store = parts_.coordinator.store();
+  if (has_orphan_in(slots)) return runtime::fail("TRYAGAIN a transaction is not complete yet");
   runtime::Status status = can_store(store);
   slots.for_each([&](uint16_t slot) {
     if (!status || !store.shape().owns(slot)) return;
     if (!view_->alone() && (parts_.promises.leased(slot) || !parts_.settled.promised(slot) ||
-                            parts_.elections.lacks_term())) {
+                            parts_.elections.lacks_term(slot))) {
       status = runtime::fail("TRYAGAIN another node may still answer for some of the slots");
     } else if (store.damage().is_lost(slot)) {
       status =

@@ -41,6 +41,13 @@ bool is_empty(const storage::ShardStore& store) {
   return true;
 }
 
+// A node that can store nothing takes part in no election, and must not hold up a join.
+bool may_pull_slots(const Elections& elections, const storage::ShardStore& store,
+                    const SlotTransfer& transfer) {
+  return elections.has_handed_over() ||
+         (!store.write_refusal().empty() && transfer.progress().slots == 0);
+}
+
 }  // namespace
 
 // Connects Elections to the promises of slots, the leases and replication.
@@ -49,32 +56,38 @@ class ShardCluster::ElectionEvents final : public ElectionHost {
   ElectionEvents(ShardCluster& of, std::function<void(uint64_t)> on_elected)
       : of_(of), on_elected_(std::move(on_elected)) {}
 
-  bool may_promise(const NodeId& candidate) override {
-    const bool withholds_slots = !of_.before_promises_().empty();
-    return of_.promises_.claim_all(candidate) && !withholds_slots &&
+  bool may_promise(const NodeId& candidate, const object::SlotSet& slots) override {
+    const auto is_wanted = [&](uint16_t slot) { return slots.contains(slot); };
+    const bool withholds_slots = std::ranges::any_of(of_.before_promises_(), is_wanted);
+    return of_.promises_.claim_all(candidate, slots) && !withholds_slots &&
            of_.has_finished_coordinating();
   }
-  void on_promised(const NodeId& candidate) override { of_.promises_.end_all_except(candidate); }
-  void on_role_changed() override {
-    of_.turn_of_loss_ = last_turn();
-    of_.settled_.doubt_all();
+  void on_promised(const NodeId& candidate, const object::SlotSet& slots) override {
+    of_.promises_.end_all_except(candidate, slots);
+  }
+  void on_role_changed(const object::SlotSet& slots) override {
+    if (!of_.elections_->term_of(slots.first())) of_.turn_of_loss_ = last_turn();
+    of_.settled_.doubt_all(slots);
     of_.settled_.retry_now();
+    of_.elections_->notify_change();
   }
   void on_elected(uint64_t round) override {
-    if (on_elected_) on_elected_(round);
+    if (on_elected_ && of_.view_->has_one_coordinator()) on_elected_(round);
   }
   void on_installed(const NodeId& voter) override { of_.replicator_.on_up(voter); }
   void on_replaced(uint16_t slot) override { of_.replica_reads_.merged(slot); }
   void hurry(uint16_t slot) override { of_.admission_.hurry(slot); }
   bool has_keys() const override { return !is_empty(of_.coordinator_.store()); }
   bool has_caught_up() const override { return of_.caught_up_; }
-  bool is_settled() const override {
-    const storage::StoreShape& shape = of_.coordinator_.store().shape();
-    return of_.settled_.count() == (object::kSlots - shape.shard + shape.shards - 1) / shape.shards;
+  bool is_settled(const object::SlotSet& slots) const override {
+    object::SlotSet unsettled = slots;
+    unsettled.remove(of_.settled_.all());
+    return unsettled.empty();
   }
   uint64_t last_turn() const override { return of_.replicator_.turn_of_last_change(); }
-  unsigned copies(uint64_t turn) const override {
-    return of_.replicator_.write_quorum().copies(0, turn);
+  void send_turn(uint16_t slot, size_t bytes) override { of_.replicator_.send_turn(slot, bytes); }
+  unsigned copies(uint16_t slot, uint64_t turn) const override {
+    return of_.replicator_.write_quorum().copies(slot, turn);
   }
 
  private:
@@ -96,10 +109,10 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
           parts.loop, parts.random, [this](const NodeId& node) { send_doubt(node); },
           [this] {
             return has_finished_coordinating() &&
-                   (elections_->is_enabled() || elections_->tail().empty());
+                   (elections_->is_enabled() || !elections_->has_tail());
           },
           [this] { return before_promises_(); },
-          [this](const NodeId& node) { elections_->voter().renounce_except(node); }}),
+          [this](const NodeId& node, uint16_t slot) { elections_->renounce_except(node, slot); }}),
       lease_grantor_(parts.loop, promises_, settings.shard, settings.shards),
       replicator_(Replicator::Parts{parts.loop, calls_, parts.coordinator, parts.actors,
                                     parts.directory, this},
@@ -121,8 +134,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
       election_events_(std::make_unique<ElectionEvents>(*this, std::move(settings.on_elected))),
       elections_(
           std::make_unique<Elections>(*election_events_, repair_, puller_, parts.coordinator)),
-      receipts_(elections_->receipts()),
-      receipt_client_(elections_->receipt_client()),
+      terms_(*elections_),
       settles_(settings.settles),
       settled_(settling(parts.loop), settings.shard, settings.shards),
       leases_(
@@ -135,12 +147,14 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
                       replicator_, puller_, catch_up_, promises_, settled_}),
       admission_({parts.coordinator, replicator_, reads_, promises_, settled_, leases_,
                   replica_reads_, catch_up_, puller_, *elections_, settles_, settings.heartbeat}),
-      transfer_(SlotTransfer::Parts{parts.loop, calls_, puller_,
-                                    [this] {
-                                      return replicator_.has_delivered(turn_of_ring_) &&
-                                             !replica_reads_.grants().fenced();
-                                    },
-                                    std::move(settings.on_transferred)},
+      transfer_(SlotTransfer::Parts{
+                    parts.loop, calls_, puller_,
+                    [this] {
+                      return replicator_.has_delivered(turn_of_ring_) &&
+                             !replica_reads_.grants().fenced();
+                    },
+                    std::move(settings.on_transferred),
+                    [this] { return may_pull_slots(*elections_, repair_.store, transfer_); }},
                 settings.shard, settings.shards),
       removals_(
           parts.loop, calls_, parts.coordinator.store(), parts.actors,
@@ -158,7 +172,7 @@ SettledSlots::Parts ShardCluster::settling(runtime::Loop& loop) {
           [this](const NodeId& replica, auto what, std::span<const uint16_t> slots, auto done) {
             before_promises_();
             if (what == SlotPromises::RequestKind::promise) {
-              elections_->voter().renounce_except(view_->self_id());
+              for (const uint16_t slot : slots) elections_->renounce_except(view_->self_id(), slot);
             }
             calls_.call(replica, cluster::PeerService::promise,
                         SlotPromises::encode_request(what, slots),
@@ -173,8 +187,7 @@ SettledSlots::Parts ShardCluster::settling(runtime::Loop& loop) {
           },
           [this](const NodeId& node) { send_doubt(node); },
           [this](uint16_t slot) {
-            return !recovers_transactions() && elections_->may_claim_slots() &&
-                   promises_.claim(slot);
+            return !recovers_transactions() && elections_->may_claim(slot) && promises_.claim(slot);
           }};
 }
 
@@ -296,8 +309,9 @@ void ShardCluster::set_regions(LinkedRegions& regions) {
 // A node that was down may not know a key's new expiry: it must not remove the key for all.
 bool ShardCluster::may_remove(uint16_t slot, Removal why) {
   if (!view_->self_coordinates(slot)) return false;
+  if (coordinator_.store().elections().intents().has_intent_in(slot)) return false;
   if (why == Removal::evicted) return true;
-  if (elections_->lacks_term() || !view_->trusts(coordinator_.loop().clock())) return false;
+  if (elections_->lacks_term(slot) || !view_->trusts(coordinator_.loop().clock())) return false;
   if (why == Removal::expired_unless_prolonged) {
     const auto is_alive = [this](ClusterView::Place place) {
       return view_->member(place).liveness == cluster::Liveness::alive;
@@ -388,12 +402,10 @@ bool ShardCluster::keeps_hints() const {
   return std::ranges::any_of(handoff_.count_hints(*view_), [](uint64_t keys) { return keys != 0; });
 }
 
-bool ShardCluster::has_undecided_changes() const {
-  return elections_->tail().is_frozen() && !elections_->tail().empty();
-}
+bool ShardCluster::has_undecided_changes() const { return elections_->has_frozen_tail(); }
 
 void ShardCluster::when_committed(std::move_only_function<void(bool)> done) {
-  elections_->tail().when_committed(std::move(done));
+  elections_->when_all_committed(std::move(done));
 }
 
 // Only the key's own shard knows its leases. It refuses the read if it cannot answer it.
@@ -457,22 +469,44 @@ void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
 }
 
 // A replica that must discard changes of the slot sends nothing of it until this node has caught up
-// with a majority. So the pulls do not wait for each other.
+// with a majority. So the pulls do not wait for each other. During a handover, it takes a majority
+// of the previous replicas as well.
 void ShardCluster::settle_in_term(uint16_t slot, const std::vector<NodeId>& others,
                                   repair::SlotPuller::Done done) {
-  const std::optional<Ballot> term = elections_->served_ballot();
-  const size_t needed = view_->quorum().replicas / 2;
-  if (!term || others.size() < needed) return done(runtime::fail("this node has no majority"));
+  const std::optional<TermId> term = elections_->term_of(slot);
+  if (!term || others.size() < view_->quorum().replicas / 2) {
+    return done(runtime::fail("this node has no majority"));
+  }
   struct Pulls {
-    size_t open = 0, needed = 0;
+    size_t open = 0;
+    std::shared_ptr<const ClusterView> view;
+    std::vector<ClusterView::Place> sources;  // with this node
     runtime::Status status;
     repair::SlotPuller::Done done;
+
+    bool has_majority_of(std::span<const ClusterView::Place> list) const {
+      const auto pulled = std::ranges::count_if(
+          list, [this](auto place) { return std::ranges::count(sources, place) != 0; });
+      const auto remaining = std::ranges::count_if(
+          list, [this](auto place) { return !view->member(place).removed(); });
+      return pulled >= std::min(std::ssize(list) / 2 + 1, remaining);
+    }
   };
-  const auto pulls = std::make_shared<Pulls>(Pulls{others.size(), needed, {}, std::move(done)});
+  const auto pulls =
+      std::make_shared<Pulls>(Pulls{others.size(), view_, {view_->self()}, {}, std::move(done)});
   for (const NodeId& other : others) {
-    puller_.pull(slot, other, [this, pulls, slot, term = *term](runtime::Status status) {
-      if (status && --pulls->needed == 0) elections_->note_caught_up(term, slot);
-      if (!status) pulls->status = std::move(status);
+    puller_.pull(slot, other, [this, pulls, slot, other, term = *term](runtime::Status status) {
+      if (status) {
+        pulls->sources.push_back(pulls->view->find(other));
+      } else {
+        pulls->status = std::move(status);
+      }
+      if (pulls->has_majority_of(pulls->view->preference_list(slot)) &&
+          pulls->has_majority_of(pulls->view->other_list(slot))) {
+        elections_->note_caught_up(term, slot);
+      } else if (pulls->open == 1 && pulls->status) {
+        pulls->status = runtime::fail("too few of the previous replicas can be reached");
+      }
       if (--pulls->open == 0) pulls->done(std::move(pulls->status));
     });
   }
@@ -545,9 +579,10 @@ ClusterStats ShardCluster::stats() const {
   stats.catching_up = catch_up_.progress();
   stats.repair = comparison_.progress();
   stats.settled_slots = settled_.count();
-  stats.term = elections_->term();
-  stats.elections_won = elections_->won();
-  stats.discarded_keys = elections_->discarded_keys();
+  const Elections::Statistics elections = elections_->statistics();
+  stats.term = elections.term;
+  stats.elections_won = elections.won;
+  stats.discarded_keys = elections.discarded_keys;
   stats.read_lease_slots = replica_reads_.leases().held_slots();
   stats.read_lease_revocations = replica_reads_.grants().revocations();
   stats.slots_to_take = transfer_.progress().slots;

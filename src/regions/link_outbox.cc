@@ -56,6 +56,7 @@ void LinkOutbox::flush() {
     if (!keeps_buffers) batch = std::make_unique<Batch>(context_.actors());
   }
   if (!messages_.empty()) send(0, LinkService::messages, std::exchange(messages_, {}), {});
+  flushed_position_ = context_.store().journal().end_position();
 }
 
 size_t LinkOutbox::queued_bytes_max() const {
@@ -76,7 +77,14 @@ void LinkOutbox::send(size_t endpoint, LinkService service, std::string body,
   sent_.push_back({flushed_us_, bytes, slots});
   queued_bytes_ += bytes;
   context_.after_commit([this, target = routes_->endpoints()[endpoint], service, number,
-                         body = std::move(body)] {
+                         body = std::move(body), begin = flushed_position_,
+                         end = context_.store().journal().end_position()] {
+    // An election may discard what has timed out. If it does not, an audit delivers it.
+    const coordinator::ShardCluster& cluster = context_.shard_cluster();
+    if (service == LinkService::changes && cluster.view()->has_elections() &&
+        cluster.replicator().write_quorum().timed_out(begin, end)) {
+      return ended(number, false);
+    }
     call_(target, service, body,
           [this, number](const LinkResponse& response) { ended(number, response.has_value()); });
   });

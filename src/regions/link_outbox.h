@@ -93,6 +93,7 @@ class LinkOutbox {
   std::string messages_;
   size_t collected_bytes_ = 0;
   uint64_t flushed_us_ = 0;
+  uint64_t flushed_position_ = 0;  // The changes that are being collected follow it in the journal.
   std::unique_ptr<runtime::Timer> flush_timer_;
   std::deque<Sent> sent_;  // The first one has no response yet.
   uint64_t ended_ = 0;     // the number of batches before these

@@ -163,7 +163,12 @@ bool RegionInbox::admit(const object::Change& change, uint64_t hash) {
 
 void RegionInbox::applied(const object::Change& change, uint64_t hash) {
   last_slot_ = change.slot;
-  if (!context_.shard_cluster().alone()) replicator_.changed(change);
+  if (!context_.shard_cluster().alone()) {
+    // The other region has acknowledged the change, so no election may discard it.
+    replicator_.set_changes_loose(true);
+    replicator_.changed(change);
+    replicator_.set_changes_loose(false);
+  }
   notifier_.after(change, {change.key, hash, change.slot, change.db});
 }
 

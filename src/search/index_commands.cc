@@ -147,7 +147,7 @@ void ft_dropindex_command(CommandContext& context) {
   // A master sends the removals of the keys as commands of their own.
   if (!removes || is_idempotent_form(context))
     return change_everywhere(engine, std::move(changes), context.defer());
-  if (context.cluster_lock != nullptr)
+  if (context.transaction != nullptr)
     throw Refusal("ERR documents cannot be deleted with their index in a transaction");
   remove_documents(engine, name, context.restricted_as,
                    [&engine, changes, finish = context.defer()](const std::string& error) mutable {

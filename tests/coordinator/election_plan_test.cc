@@ -16,18 +16,18 @@ class ElectionPlanTest : public testing::Test {
  protected:
   // The vote of a replica that has installed the term and has caught up in it.
   Vote vote_of(const object::NodeId& voter, const Ballot& term, const std::string& tail = {}) {
-    return {voter, true, {term, {term, first_, voters_}, term, term, false}, !tail.empty(), tail};
+    return {voter, true, {term, {term, first_}, term, term, false}, !tail.empty(), tail};
   }
   ElectionPlan plan(const std::vector<Vote>& votes) {
-    return plan_election(votes, voters_).value();
+    return plan_election(votes, electorate_).value();
   }
   std::string refusal(const std::vector<Vote>& votes) {
-    const auto planned = plan_election(votes, voters_);
+    const auto planned = plan_election(votes, electorate_);
     return planned ? "" : planned.error().message;
   }
 
   const object::NodeId a_{1}, b_{2}, c_{3};
-  const std::vector<object::NodeId> voters_{a_, b_, c_};
+  Electorate electorate_{2, 3};
   const Ballot first_{1, a_}, second_{2, b_};
 };
 
@@ -114,6 +114,43 @@ TEST_F(ElectionPlanTest, NeverAdoptsATornTail) {
   const ElectionPlan planned = plan({vote_of(a_, first_), torn});
   EXPECT_EQ(planned.adopted, "");
   EXPECT_TRUE(planned.sources.empty());
+}
+
+TEST_F(ElectionPlanTest, NeverAdoptsTheTailOfAnEarlierGroup) {
+  Vote successor{c_, true, {}, false, {}};
+  successor.standing.floor = first_;
+  const Vote sleeper = vote_of(a_, first_, "keys");
+  EXPECT_THAT(refusal({successor, sleeper}), HasSubstr("last committed changes"));
+  const ElectionPlan planned = plan({sleeper, successor, {b_, true, {}, false, {}}});
+  EXPECT_EQ(planned.adopted, "");
+  EXPECT_FALSE(planned.is_complete);
+}
+
+TEST_F(ElectionPlanTest, WaitsForThePreviousReplicasOnlyBeforeTheFirstTerm) {
+  electorate_.predecessors = Electorate::Predecessors::missing;
+  EXPECT_THAT(refusal({{a_, true, {}, false, {}}, {b_, true, {}, false, {}}}),
+              HasSubstr("previous replicas"));
+  EXPECT_EQ(refusal({vote_of(a_, first_), vote_of(b_, first_)}), "");
+}
+
+TEST_F(ElectionPlanTest, DiscardsTheTailOfAnEarlierGroupOnlyWithThePreviousReplicas) {
+  const Vote heir{a_, true, {first_, {}, {}, first_, true, first_}, true, "keys"};
+  std::vector<Vote> votes{heir, vote_of(b_, second_), vote_of(c_, second_)};
+  for (Vote& vote : votes) vote.standing.complete = vote.standing.installed.base = {};
+  electorate_.predecessors = Electorate::Predecessors::missing;
+  EXPECT_THAT(refusal(votes), HasSubstr("last committed changes"));
+  electorate_.predecessors = Electorate::Predecessors::undecided;
+  EXPECT_TRUE(plan(votes).is_forced);
+  electorate_.predecessors = Electorate::Predecessors::decided;
+  EXPECT_TRUE(plan(votes).discards_from.has_value());
+}
+
+TEST_F(ElectionPlanTest, KeepsAnOutcomeOnlyWithItsTail) {
+  Vote deposed = vote_of(a_, first_, "keys");
+  deposed.records = "intent;";
+  deposed.tail_records = "outcome;";
+  EXPECT_EQ(plan({vote_of(b_, first_), deposed}).records, "intent;outcome;");
+  EXPECT_EQ(plan({vote_of(b_, first_), deposed, vote_of(c_, first_)}).records, "intent;");
 }
 
 TEST_F(ElectionPlanTest, NeedsNoCatchUpIfTheLastCoordinatorWinsAgain) {

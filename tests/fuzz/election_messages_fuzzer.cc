@@ -1,5 +1,6 @@
-// The input is decoded as each message of an election, and as the keys of a tail. Nothing may
-// crash, and a message that decodes must be the same after it is encoded and decoded again.
+// The input is decoded as each message of an election, as the keys of a tail and as intents.
+// Nothing may crash, and a message that decodes must be the same after it is encoded and decoded
+// again.
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -36,12 +37,18 @@ int test_one_input(const uint8_t* data, size_t size) {
     const auto again = decode_vote(voters[1], encode_vote(*vote));
     redis::require(again && again->standing == vote->standing && again->tail == vote->tail);
     const std::vector<Vote> votes{{voters[0], true, {}, false, {}}, *vote};
-    const auto plan = plan_election(votes, voters);
+    const auto plan = plan_election(votes, {2, 3});
     redis::require(!plan || !vote->standing.torn || !vote->has_tail || plan->adopted.empty());
   }
   if (const auto response = decode_receipt_response(input)) {
     const auto again = decode_receipt_response(encode_receipt_response(*response));
     redis::require(again && again->replies == response->replies);
+  }
+  quorate::storage::IntentTable intents({.shards = 1, .databases = 16});
+  if (intents.apply(input)) {
+    const std::string saved = intents.encoded([](const auto&) { return true; });
+    quorate::storage::IntentTable again({.shards = 1, .databases = 16});
+    redis::require(again.apply(saved) && again.all() == intents.all());
   }
   ReceiptLog log;
   log.append(1, 0, input);

@@ -21,9 +21,10 @@ constexpr const char* kCountScript =
 
 CoordinatorLoss::CoordinatorLoss(uint64_t seed, Options options)
     : random_(runtime::make_seeded_random(seed * 41 + 3)),
-      cluster_(seed, options.nodes, {options.nodes, options.nodes / 2 + 1, options.nodes / 2 + 1},
+      cluster_(seed, options.nodes,
+               {options.replicas, options.replicas / 2 + 1, options.replicas / 2 + 1},
                {{0, seed % 2 == 0 ? 2 * kMs : 10 * kMs}}) {
-  cluster_.set_up({MembershipKind::gossip, options.shards, cluster::Coordinators::single});
+  cluster_.set_up({MembershipKind::gossip, options.shards, options.coordinators});
   if (below(2) == 0) cluster_.options().policy = storage::SyncPolicy::always;
 }
 

@@ -17,7 +17,8 @@ namespace quorate::sim {
 class CoordinatorLoss {
  public:
   struct Options {
-    unsigned nodes = 3, shards = 1;
+    unsigned nodes = 3, replicas = 3, shards = 1;
+    cluster::Coordinators coordinators = cluster::Coordinators::single;
   };
 
   CoordinatorLoss(uint64_t seed, Options options);

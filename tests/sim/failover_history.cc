@@ -17,6 +17,7 @@ namespace quorate::sim {
 namespace {
 
 using redis::Words;
+using OperatorTask = FailoverOptions::Operation;
 
 constexpr unsigned kFailoverClients = 18, kLogsPerType = 2, kStrings = 6, kAccounts = 4, kJobs = 12;
 constexpr int kBalance = 100;
@@ -117,11 +118,20 @@ std::vector<size_t> integers_in(const std::string& reply) {
 FailoverHistory::FailoverHistory(uint64_t seed, FailoverOptions options)
     : options_(options),
       random_(runtime::make_seeded_random(seed * 37 + 11)),
-      cluster_(seed, options.nodes, options.quorum, {{0, seed % 2 == 0 ? 2 * kMs : 15 * kMs}}),
+      regions_(options.operation == OperatorTask::linked_region
+                   ? std::make_unique<SimRegions>(seed, std::vector{options.nodes, 1U})
+                   : nullptr),
+      only_cluster_(regions_ != nullptr
+                        ? nullptr
+                        : std::make_unique<SimCluster>(
+                              seed, options.nodes, options.quorum,
+                              SimLink::Options{{0, seed % 2 == 0 ? 2 * kMs : 15 * kMs}},
+                              options.operation == OperatorTask::join_and_leave ? 1 : 0)),
+      cluster_(regions_ != nullptr ? (*regions_)[0] : *only_cluster_),
       tags_(options.has_tags ? std::vector<std::string>{"{a}", "{b}"}
                              : std::vector<std::string>{""}) {
-  cluster_.set_up({MembershipKind::gossip, options.shards, cluster::Coordinators::single,
-                   !options.has_elections});
+  cluster_.set_up(
+      {MembershipKind::gossip, options.shards, options.coordinators, !options.has_elections});
   SimNode::Options& node = cluster_.options();
   node.policy = below(2) == 0 ? storage::SyncPolicy::always : storage::SyncPolicy::everysec;
   node.compress_in_some(seed);
@@ -140,8 +150,13 @@ void FailoverHistory::fail(const std::string& violation) {
 }
 
 std::string FailoverHistory::run() {
-  cluster_.start();
+  if (regions_ == nullptr) {
+    cluster_.start();
+  } else {
+    regions_->start();
+  }
   if (testing::Test::HasFatalFailure()) return "the cluster has not started";
+  if (regions_ != nullptr && !regions_->link()) return "the regions are not linked";
   cluster_.world().run_for(3 * kSecond);
   for (const std::string& tag : tags_) fill(tag);
   for (unsigned i = 0; i < kFailoverClients; ++i) clients_.push_back({i % options_.nodes});
@@ -154,6 +169,7 @@ std::string FailoverHistory::run() {
     cluster_.world().run_for(500);
     for (Client& client : clients_) step(client);
     for (FaultSchedule& schedule : schedules) schedule.step();
+    if (now_us() >= next_operation_us_) operate();
     if (!violation_.empty()) return violation_;
   }
   for (FaultSchedule& schedule : schedules) schedule.finish();
@@ -161,13 +177,48 @@ std::string FailoverHistory::run() {
     if (client.ended) end(client, {});
   }
   cluster_.world().run_for(12 * kSecond);
+  if (!cluster_.world().run_until([this] { return !is_moving(); }, now_us() + 60 * kSecond)) {
+    return "a node is still joining or leaving";
+  }
   check_final_state();
+  if (regions_ != nullptr) check_other_region();
   return violation_;
+}
+
+// The operator does not wait for replies, and repeats DYN.LEAVE until the node has left.
+void FailoverHistory::operate() {
+  next_operation_us_ = now_us() + below(3 * kSecond);
+  const auto node = static_cast<unsigned>(below(options_.nodes));
+  const unsigned spare = options_.nodes;
+  if (options_.operation == OperatorTask::linked_region) {
+    next_operation_us_ = now_us() + below(50 * kMs);
+    SimClient((*regions_)[1], 0).send({{"INCR", tags_.front() + "remote"}});
+    ++operator_requests_;
+  } else if (options_.operation == OperatorTask::switch_coordinators &&
+             cluster_.node(node).running()) {
+    const char* const value = ++operator_requests_ % 2 == 0 ? "single" : "spread";
+    SimClient(cluster_, node).send({{"CONFIG", "SET", "coordinators", value}});
+  } else if (options_.operation == OperatorTask::join_and_leave && !cluster_.has_started(spare)) {
+    cluster_.join(spare);
+  } else if (options_.operation == OperatorTask::join_and_leave && cluster_.node(0).running() &&
+             cluster_.node(spare).running() && cluster_.joined(spare)) {
+    SimClient(cluster_, 0).send({{"DYN.LEAVE"}});
+  }
+}
+
+bool FailoverHistory::is_moving() {
+  for (unsigned node = 0; node < cluster_.size(); ++node) {
+    if (!cluster_.node(node).running()) continue;
+    const cluster::ClusterView& view = *cluster_.node(node).view();
+    if (!cluster_.joined(node) || view.mover() != cluster::ClusterView::kNobody) return true;
+  }
+  return false;
 }
 
 uint64_t FailoverHistory::discarded_keys() {
   uint64_t keys = 0;
   for (unsigned node = 0; node < cluster_.size(); ++node) {
+    if (!cluster_.node(node).running()) continue;
     for (const SimNode::Shard& shard : cluster_.node(node).shards()) {
       keys += shard.cluster->stats().discarded_keys;
     }
@@ -347,7 +398,8 @@ void FailoverHistory::collect_log(const std::string& key, const std::string& rep
 void FailoverHistory::check_final_state() {
   history::Logs logs;
   const auto run = [this](const Words& request) {
-    std::string reply = cluster_.run(static_cast<unsigned>(below(options_.nodes)), request);
+    const auto node = static_cast<unsigned>(below(options_.nodes));
+    std::string reply = cluster_.run(cluster_.left(node) ? options_.nodes : node, request);
     if (reply.empty() || reply.starts_with('-')) fail("after the faults a client gets " + reply);
     return reply;
   };
@@ -373,6 +425,16 @@ void FailoverHistory::check_final_state() {
   fail(history::check_strict_serializability(transactions_, logs));
   const history::Report report = history::check_linearizability(operations_);
   if (!report.linearizable()) fail(report.text());
+}
+
+// A change that the other region got although it was discarded would break the audit there.
+void FailoverHistory::check_other_region() {
+  if (!regions_->settle()) return fail("the regions differ: " + regions_->describe());
+  for (const std::string& tag : tags_) check_audit((*regions_)[1].run(0, audit_of(tag)));
+  const std::string count = cluster_.run(0, {"GET", tags_.front() + "remote"});
+  if (count != redis::bulk(std::to_string(operator_requests_))) {
+    fail(fmt::format("{} increments of the other region count as {}", operator_requests_, count));
+  }
 }
 
 }  // namespace quorate::sim

@@ -20,6 +20,7 @@
 #include "history/history.h"
 #include "history/serializability.h"
 #include "sim/sim_client.h"
+#include "sim/sim_regions.h"
 
 namespace quorate::sim {
 
@@ -31,6 +32,15 @@ struct FailoverOptions {
   // Whether the keys of each request share a hash tag, so that it needs no distributed transaction.
   bool has_tags = false;
   uint64_t duration_us = 15 * kSecond;
+  cluster::Coordinators coordinators = cluster::Coordinators::single;
+  // What an operator does during the faults.
+  enum class Operation : uint8_t {
+    none,
+    switch_coordinators,  // `coordinators` changes every few seconds.
+    join_and_leave,       // A node joins, and then another one leaves.
+    linked_region,        // A client of another region writes, too.
+  };
+  Operation operation = Operation::none;
 };
 
 class FailoverHistory {
@@ -59,6 +69,8 @@ class FailoverHistory {
   uint64_t now_us() { return cluster_.world().now_us(); }
   void fail(const std::string& violation);
   void fill(const std::string& tag);
+  void operate();
+  bool is_moving();
   void step(Client& client);
   void end(Client& client, const std::string& reply);
   void begin(Client& client);
@@ -69,10 +81,15 @@ class FailoverHistory {
   void check_audit(const std::string& reply);
   void collect_log(const std::string& key, const std::string& reply, history::Logs& logs);
   void check_final_state();
+  void check_other_region();
 
   const FailoverOptions options_;
   std::unique_ptr<runtime::Random> random_;
-  SimCluster cluster_;
+  const std::unique_ptr<SimRegions> regions_;       // null without a linked region
+  const std::unique_ptr<SimCluster> only_cluster_;  // null with one
+  SimCluster& cluster_;
+  uint64_t next_operation_us_ = 0;
+  unsigned operator_requests_ = 0;
   std::vector<std::string> tags_;
   std::vector<Client> clients_;
   std::vector<history::Transaction> transactions_;

@@ -13,6 +13,8 @@ namespace {
 
 class FailoverHistories : public ClusterSetupFixture {
  protected:
+  using Operation = FailoverOptions::Operation;
+
   static void expect_strictly_serializable(FailoverOptions options, uint64_t usual_seeds) {
     const Seeds seeds = Seeds::from_environment(usual_seeds);
     size_t acknowledged = 0;
@@ -29,8 +31,37 @@ TEST_F(FailoverHistories, AreStrictlySerializableOnThreeNodes) {
   expect_strictly_serializable({}, 32);
 }
 
-TEST_F(FailoverHistories, AreStrictlySerializableWithinEachOfTwoShards) {
-  expect_strictly_serializable({.shards = 2, .has_tags = true}, 8);
+TEST_F(FailoverHistories, AreStrictlySerializableWithTwoShards) {
+  expect_strictly_serializable({.shards = 2}, 8);
+}
+
+TEST_F(FailoverHistories, AreStrictlySerializableWithSpreadCoordinators) {
+  expect_strictly_serializable({.coordinators = cluster::Coordinators::spread}, 8);
+}
+
+// Most requests span groups and wait while any of their coordinators is down, so a history needs
+// more time to complete enough of them.
+TEST_F(FailoverHistories, AreStrictlySerializableOnFiveNodes) {
+  expect_strictly_serializable({.nodes = 5, .duration_us = 30 * kSecond}, 8);
+}
+
+TEST_F(FailoverHistories, AreStrictlySerializableWithinTheGroupsOfFiveNodes) {
+  expect_strictly_serializable({.nodes = 5, .shards = 2, .has_tags = true}, 8);
+}
+
+TEST_F(FailoverHistories, AreStrictlySerializableWhileGroupsSplitAndMerge) {
+  expect_strictly_serializable({.operation = Operation::switch_coordinators}, 8);
+  expect_strictly_serializable(
+      {.nodes = 5, .quorum = {5, 3, 3}, .operation = Operation::switch_coordinators}, 4);
+}
+
+TEST_F(FailoverHistories, AreStrictlySerializableWhileNodesJoinAndLeave) {
+  expect_strictly_serializable(
+      {.duration_us = 25 * kSecond, .operation = Operation::join_and_leave}, 8);
+}
+
+TEST_F(FailoverHistories, AreStrictlySerializableInALinkedRegion) {
+  expect_strictly_serializable({.operation = Operation::linked_region}, 8);
 }
 
 TEST_F(FailoverHistories, AreStrictlySerializableWithFiveReplicas) {
@@ -69,6 +100,14 @@ TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverWithTwoShards) {
 }
 
 TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverWithFiveReplicas) {
+  expect_exact_replies({.nodes = 5, .replicas = 5}, 8);
+}
+
+TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverWithSpreadCoordinators) {
+  expect_exact_replies({.coordinators = cluster::Coordinators::spread}, 8);
+}
+
+TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverOnFiveNodes) {
   expect_exact_replies({.nodes = 5}, 8);
 }
 

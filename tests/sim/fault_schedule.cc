@@ -35,9 +35,19 @@ void FaultSchedule::add(uint64_t delay_us, std::string what, std::function<void(
   actions_.insert(actions_.begin(), {delay_us, std::move(logged)});
 }
 
+bool FaultSchedule::is_member(unsigned node) {
+  return cluster_.has_started(node) && !cluster_.left(node);
+}
+
 unsigned FaultSchedule::choose_victim() {
-  const auto any = static_cast<unsigned>(below(cluster_.size()));
-  return below(4) == 0 ? any : cluster_.coordinator_of(any, key_);
+  for (;;) {
+    const auto any = static_cast<unsigned>(below(cluster_.size()));
+    if (!is_member(any)) continue;
+    const bool knows_coordinator = cluster_.node(any).view() != nullptr && cluster_.joined(any);
+    const unsigned victim =
+        below(4) == 0 || !knows_coordinator ? any : cluster_.coordinator_of(any, key_);
+    if (is_member(victim)) return victim;
+  }
 }
 
 void FaultSchedule::plan_fault() {
@@ -82,7 +92,7 @@ void FaultSchedule::plan_crash(unsigned victim, uint64_t duration_us, bool loses
     set_links(victim, others, true, true);
   });
   add(duration_us, fmt::format("node {} starts", victim), [=, this] {
-    if (!cluster_.node(victim).running()) cluster_.start(victim);
+    if (!cluster_.node(victim).running() && is_member(victim)) cluster_.start(victim);
   });
 }
 

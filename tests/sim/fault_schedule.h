@@ -33,6 +33,7 @@ class FaultSchedule {
   };
 
   uint64_t below(uint64_t bound) { return random_.below(bound); }
+  bool is_member(unsigned node);
   unsigned choose_victim();
   void plan_fault();
   void plan_crash(unsigned victim, uint64_t duration_us, bool loses_packets);

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "redis/reply_text.h"
-#include "sim/sim_cluster.h"
+#include "sim/sim_client.h"
 
 namespace quorate::sim {
 namespace {
@@ -17,12 +17,17 @@ TEST(FullDiskOfACoordinator, RefusesNoWriteThatComesBeforeTheNewsHasSpread) {
   const storage::ShardStore& store = *cluster.node(full).shards()[0].store;
   cluster.node(full).disk().fail_randomly(FileOperation::allocate, ENOSPC, 1);
   const unsigned other = (full + 1) % 3;
-  for (int i = 0; store.write_refusal().empty(); ++i) {
+  SimClient filler(cluster, other);
+  const auto is_full = [&] { return !store.write_refusal().empty(); };
+  for (int i = 0; !is_full(); ++i) {
     ASSERT_LT(i, 1000) << "the journal never needs another segment";
-    ASSERT_EQ(cluster.run(other, {"SET", "{tag}first", std::string(500, 'v')}), redis::kOk) << i;
+    filler.send({{"SET", "{tag}first", std::string(500, 'v')}});
+    cluster.world().run_until([&] { return is_full() || filler.has_all_replies(); },
+                              cluster.world().now_us() + kPatienceUs);
   }
   ASSERT_EQ(cluster.coordinator_of(full, "{tag}"), full);
   EXPECT_EQ(cluster.run(other, {"SET", "{tag}second", "v"}), redis::kOk);
+  for (const std::string& reply : filler.replies()) EXPECT_EQ(reply, redis::kOk);
 }
 
 }  // namespace

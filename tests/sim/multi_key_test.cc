@@ -38,10 +38,12 @@ TEST(KeyGroups, AreAtomicOnFiveNodes) { expect_atomic_groups({.nodes = 5, .clien
 TEST(KeyGroups, AreAtomicThroughCrashes) {
   expect_atomic_groups({.operations = 800, .faults = GroupFaults::crashes}, 10);
 }
-// With this seed, the node that takes over a transaction sends a participant the changes of the
-// crashed node's keys together with its own, before the participant has noticed the crash.
-TEST(KeyGroups, AreAtomicIfAParticipantNoticesACrashLate) {
-  expect_atomic_groups({.operations = 800, .faults = GroupFaults::crashes}, 10, {498'005'777, 1});
+// Without elections a commit record completes the transaction.
+TEST(KeyGroups, AreAtomicThroughCrashesWithoutElections) {
+  const KeyGroupOptions options{
+      .operations = 800, .faults = GroupFaults::crashes, .setup = {.holds_data_format = true}};
+  expect_atomic_groups(options, 10);
+  expect_atomic_groups(options, 10, {498'005'777, 1});  // This seed has once found a bug.
 }
 TEST(KeyGroups, AreAtomicThroughPartitions) {
   expect_atomic_groups({.operations = 800, .faults = GroupFaults::partitions}, 400);
@@ -125,8 +127,9 @@ TEST_F(MultiKey, RepliesAsRedisDoes) {
 
 TEST_F(MultiKey, NeedsFewMessages) {
   start({}, {100, 100});
-  // Two nodes lock, prepare and commit; one keeps the record and forgets it; all three replicate.
-  EXPECT_LE(requests_for({"MSET", a_, "1", b_, "1", c_, "1"}), 2 * 3 + 2 + 3 * 2U);
+  // Two nodes lock, run, prepare and apply. Each sends two replicas its intent, its changes and the
+  // erasure of the intent. The deciding node sends its changes and the erasure of the outcome.
+  EXPECT_LE(requests_for({"MSET", a_, "1", b_, "1", c_, "1"}), 2 * 4 + 2 * 3 * 2 + 2 * 2U);
   // Two nodes read and validate.
   EXPECT_LE(requests_for({"MGET", a_, b_, c_}), 2 * 2U);
   const std::string beside = "{" + b_ + "}beside";

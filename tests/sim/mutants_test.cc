@@ -21,6 +21,7 @@
 #include "sim/coordinator_loss.h"
 #include "sim/dump_after_join.h"
 #include "sim/failover_history.h"
+#include "sim/interrupted_commit.h"
 #include "sim/key_group_history.h"
 #include "sim/lease_histories.h"
 #include "sim/power_loss_history.h"
@@ -203,6 +204,13 @@ void expect_caught(Mutant mutant, RunHistories run, uint64_t first) {
               "(^|\n)seed [0-9]+|: assertion failed: |: Assertion `");
 }
 
+// The promises of slots and commit records matter only without elections.
+void expect_caught_without_elections(Mutant mutant, RunHistories run, uint64_t first) {
+  SimCluster::rules_out_elections = true;
+  expect_caught(mutant, run, first);
+  SimCluster::rules_out_elections = false;
+}
+
 void expect_nothing(Mutant mutant, RunHistories run, uint64_t usual_seeds) {
   EXPECT_EXIT(run(mutant, Seeds::from_environment(usual_seeds)), testing::ExitedWithCode(0), "");
 }
@@ -239,13 +247,13 @@ TEST(Mutants, CollidingHashesFailNothing) {
 }
 
 TEST(Mutants, RemovedWriteBackIsCaught) {
-  expect_caught(Mutant::write_back_removed, read_what_one_replica_has, 1);
+  expect_caught_without_elections(Mutant::write_back_removed, read_what_one_replica_has, 1);
 }
 TEST(Mutants, ReplyBeforeCopiesIsCaught) {
   expect_caught(Mutant::reply_before_quorum, write_without_others, 1);
 }
 TEST(Mutants, BlindCoordinatorIsCaught) {
-  expect_caught(Mutant::all_slots_assumed_settled, change_by_rivals, 1);
+  expect_caught_without_elections(Mutant::all_slots_assumed_settled, change_by_rivals, 1);
 }
 TEST(Mutants, UntriedOperationsAreCaught) {
   expect_caught(Mutant::transaction_not_prepared, run_each<crash_one_node>, 1);
@@ -254,7 +262,7 @@ TEST(Mutants, UnvalidatedReadsAreCaught) {
   expect_caught(Mutant::reads_unvalidated, run_each<use_key_groups>, 1);
 }
 TEST(Mutants, LostCommitRecordsAreCaught) {
-  expect_caught(Mutant::commit_records_lost, run_each<crash_all_nodes>, 1);
+  expect_caught_without_elections(Mutant::commit_records_lost, run_each<crash_all_nodes>, 1);
 }
 TEST(Mutants, DumpOfUnsettledSlotsIsCaught) {
   expect_caught(Mutant::unsettled_slots_read, run_each<dump_after_join>, 1);
@@ -275,7 +283,7 @@ TEST(Mutants, SnapshotWithinATransactionIsCaught) {
   expect_caught(Mutant::snapshot_within_transaction, run_each<dump_under_load>, 1);
 }
 TEST(Mutants, UnaskedPromisesAreCaught) {
-  expect_caught(Mutant::promises_not_checked, change_by_rivals, 2);
+  expect_caught_without_elections(Mutant::promises_not_checked, change_by_rivals, 2);
 }
 TEST(Mutants, ReadsAfterTheLeaseAreCaught) {
   expect_caught(Mutant::lease_never_expires, stop_nodes, 18);
@@ -333,13 +341,16 @@ TEST(LeaseMutants, ReadAfterTheReadLeaseIsCaught) {
   expect_caught(Mutant::read_lease_never_expires, run_each<cut_off_a_holder>, 1);
 }
 TEST(LeaseMutants, LeaseWithoutComparingClocksIsCaught) {
-  expect_caught(Mutant::lease_without_clocks, run_each<lease_to_a_stale_replica>, 1);
+  expect_caught_without_elections(Mutant::lease_without_clocks, run_each<lease_to_a_stale_replica>,
+                                  1);
 }
 TEST(LeaseMutants, SilentMergeAtTheCoordinatorIsCaught) {
-  expect_caught(Mutant::grantor_merges_silently, run_each<repair_only_the_coordinator>, 1);
+  expect_caught_without_elections(Mutant::grantor_merges_silently,
+                                  run_each<repair_only_the_coordinator>, 1);
 }
 TEST(LeaseMutants, SilentMergeAtAHolderIsCaught) {
-  expect_caught(Mutant::holder_merges_silently, run_each<repair_only_the_holder>, 1);
+  expect_caught_without_elections(Mutant::holder_merges_silently, run_each<repair_only_the_holder>,
+                                  1);
 }
 TEST(LeaseMutants, GrantForgottenByARestartIsCaught) {
   expect_caught(Mutant::grants_forgotten_by_restart,
@@ -353,7 +364,8 @@ TEST(LeaseMutants, RenewalOfASlowHolderIsCaught) {
   expect_caught(Mutant::slow_holder_kept, run_each<slow_down_a_holder>, 1);
 }
 TEST(LeaseMutants, UnannouncedTransactionIsCaught) {
-  expect_caught(Mutant::transaction_unannounced, run_each<commit_transactions_past_holders>, 1);
+  expect_caught_without_elections(Mutant::transaction_unannounced,
+                                  run_each<commit_transactions_past_holders>, 1);
 }
 
 std::string fail_over(uint64_t seed) { return FailoverHistory(seed, {}).run(); }
@@ -389,6 +401,27 @@ TEST(ElectionMutants, BatchOfAnEarlierTermIsCaught) {
 }
 TEST(ElectionMutants, MissingReceiptIsCaught) {
   expect_caught(Mutant::receipt_not_recorded, run_each<lose_the_coordinator>, 1);
+}
+
+template <InterruptedCommit::Victim victim, InterruptedCommit::Fault fault>
+std::string interrupt_commits(uint64_t seed) {
+  return InterruptedCommit(seed, victim, fault).run();
+}
+
+TEST(TransactionMutants, IntentOnOneNodeIsCaught) {
+  using enum InterruptedCommit::Victim;
+  expect_caught(Mutant::intent_not_replicated,
+                run_each<interrupt_commits<other_participant, InterruptedCommit::Fault::crash>>, 1);
+}
+TEST(TransactionMutants, IgnoredIntentIsCaught) {
+  using enum InterruptedCommit::Victim;
+  expect_caught(Mutant::intent_ignored,
+                run_each<interrupt_commits<other_participant, InterruptedCommit::Fault::crash>>, 1);
+}
+TEST(TransactionMutants, OutcomeOfADiscardedTurnIsCaught) {
+  using enum InterruptedCommit::Victim;
+  expect_caught(Mutant::outcome_kept,
+                run_each<interrupt_commits<decider, InterruptedCommit::Fault::restart>>, 1);
 }
 
 #endif

@@ -27,6 +27,7 @@ class RepairTest : public testing::Test {
     slots_.clear();
     random_ = runtime::make_seeded_random(seed * 77 + 5);
     cluster_ = std::make_unique<SimCluster>(seed, nodes, quorum);
+    if (!has_elections_) cluster_->set_up({.holds_data_format = true});
     cluster_->options().policy = storage::SyncPolicy::always;
     cluster_->options().store.checkpoint_whole_slot_keys = seed % 2 == 0 ? 1024 : 0;
     // So that little is enough for everything to happen.
@@ -150,6 +151,7 @@ class RepairTest : public testing::Test {
   }
 
   size_t queue_bytes_ = 4096;
+  bool has_elections_ = true;
   bool settles_ = false;  // what is tried here is not to be done by something else
   std::unique_ptr<SimCluster> cluster_;
   std::unique_ptr<runtime::Random> random_;
@@ -298,6 +300,7 @@ TEST_F(RepairTest, AFewMissedChangesBringTheirKeysAlone) {
 }
 
 TEST_F(RepairTest, ASettledSlotHasWhatTheOthersHave) {
+  has_elections_ = false;  // With elections, only the coordinator of a slot can settle it.
   ASSERT_NO_FATAL_FAILURE(start(4, 3));
   use(1, 8);
   cluster().part({2}, {0, 1});

@@ -41,7 +41,7 @@ void SimCluster::set_up(ClusterSetup setup) {
   QUORATE_ASSERT(std::ranges::none_of(nodes_, &SimNode::running));
   options_.shards = setup.shards;
   config_.coordinators = setup.coordinators;
-  config_.holds_data_format = setup.holds_data_format;
+  config_.holds_data_format = setup.holds_data_format || rules_out_elections;
   const Membership::Parts parts{world_, network_, nodes_, config_};
   if (setup.membership == MembershipKind::gossip) {
     membership_ = std::make_unique<GossipMembership>(parts);
@@ -63,6 +63,7 @@ void SimCluster::start() {
 }
 
 void SimCluster::start(unsigned i) {
+  started_.insert(i);
   const auto started = nodes_[i]->start(options_, [](unsigned, size_t) {});
   ASSERT_TRUE(started) << started.error().message;
   wires_[i] = connect(i);

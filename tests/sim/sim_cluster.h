@@ -10,6 +10,7 @@
 
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -33,7 +34,7 @@ struct ClusterSetup {
   MembershipKind membership = MembershipKind::oracle;
   unsigned shards = 1;  // per node
   cluster::Coordinators coordinators = cluster::Coordinators::spread;
-  bool holds_data_format = false;  // This rules out elections. REQUIRES: gossip.
+  bool holds_data_format = false;  // This rules out elections.
 };
 
 class SimCluster {
@@ -53,6 +54,9 @@ class SimCluster {
   SimCluster(const SimCluster&) = delete;
   SimCluster& operator=(const SimCluster&) = delete;
 
+  // While this is set, each new cluster holds the data format, whatever its ClusterSetup says.
+  static inline bool rules_out_elections = false;
+
   SimWorld& world() { return world_; }
   SimNode& node(unsigned i) { return *nodes_[i]; }
   unsigned size() const { return static_cast<unsigned>(nodes_.size()); }
@@ -69,6 +73,7 @@ class SimCluster {
   void start();
   // Starts one node, or restarts it after a crash.
   void start(unsigned i);
+  bool has_started(unsigned i) const { return started_.contains(i); }
   void crash(unsigned i);
   // Stops the node's process for so long. The node is not told, and the others take it for dead.
   void pause(unsigned i, uint64_t us);
@@ -121,6 +126,7 @@ class SimCluster {
   std::unique_ptr<Membership> membership_;  // It outlives the nodes, whose control planes use it.
   std::vector<std::unique_ptr<SimNode>> nodes_;
   std::vector<std::shared_ptr<redis::Wire>> wires_;
+  std::set<unsigned> started_;
   std::vector<unsigned> next_shards_;  // by node
 };
 

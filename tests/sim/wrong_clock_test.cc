@@ -104,6 +104,24 @@ TEST_P(WrongClock, DropsNoDocumentFromTheIndexOfItsReplica) {
               testing::HasSubstr(redis::bulk("d")));
 }
 
+TEST_P(WrongClock, ReturnsNoExpiredKeyIfItIsSlightlyBehind) {
+  const unsigned behind = (node_ + 1) % 3;
+  set_clock(behind, -1400);
+  cluster_.world().run_for(4 * kSecond);
+  for (const bool leases : {true, false}) {
+    for (SimNode::Shard& shard : cluster_.node(behind).shards()) {
+      shard.cluster->replica_reads().set_enabled(leases);
+    }
+    ASSERT_EQ(cluster_.run(node_, {"SET", key_of(0), "data", "PX", "1000"}), redis::kOk);
+    const uint64_t expiry_us = cluster_.world().now_us() + kSecond;
+    while (cluster_.world().now_us() < expiry_us) {
+      cluster_.run(behind, {"GET", key_of(0)});
+      cluster_.world().run_for(kMs);
+    }
+    EXPECT_EQ(cluster_.run(behind, {"GET", key_of(0)}), "$-1\r\n") << leases;
+  }
+}
+
 TEST_P(WrongClock, StillCountsTowardsQuorums) {
   set_clock(node_, kHourMs);
   cluster_.world().run_for(3 * kSecond);

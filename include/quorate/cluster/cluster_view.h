@@ -33,6 +33,7 @@
 #include "quorate/cluster/region_state.h"
 #include "quorate/cluster/ring.h"
 #include "quorate/cluster/shared_texts.h"
+#include "quorate/cluster/slot_groups.h"
 #include "quorate/object/key.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/runtime/clock_check.h"
@@ -165,21 +166,28 @@ class ClusterView {
   // Whether `coordinators single` is in effect, so that all slots have the same preference list.
   bool has_one_coordinator() const { return !common_list_.empty(); }
 
-  // Whether the single coordinator must win an election before it commits
-  // (docs/internals/elections.md). That needs a majority for each write, and one ring in one
-  // region.
-  bool has_elections() const;
+  // Whether a coordinator must win an election before it commits (docs/internals/elections.md).
+  // That needs a majority for each write.
+  bool has_elections() const { return has_elections_; }
+  // The groups of the active ring. They matter only while there are elections.
+  const SlotGroups& groups() const { return *groups_; }
+  // Returns the ID of the slot's group, or 0 while there are no elections.
+  GroupId group_of(uint16_t slot) const { return has_elections_ ? groups_->of(slot).id : 0; }
+  // Whether no election can adopt a change of one of the keys and discard that of another.
+  bool are_in_one_group(std::span<const object::Key> keys) const;
 
   // The slot's replicas on the active ring, in order of preference and regardless of liveness.
   std::span<const Place> preference_list(uint16_t slot) const {
     return has_one_coordinator() ? std::span(common_list_) : ring_->preference_list(slot);
   }
-  // The slot's preference list on the other ring while a member joins or leaves; otherwise empty. A
-  // write needs W copies in this list, too.
+  // The slot's preference list on the other ring while a member joins or leaves; otherwise empty.
+  // Without elections a write needs W copies in this list, too. With elections it is empty until
+  // the handover, in which it names the previous replicas.
   std::span<const Place> other_list(uint16_t slot) const {
-    return other_ == nullptr ? std::span<const Place>() : other_->list(slot);
+    const bool counts = other_ != nullptr && (!has_elections_ || handing_over());
+    return counts ? other_->list(slot) : std::span<const Place>();
   }
-  // The union of both lists, beginning with the preference list.
+  // The union of the slot's lists on both rings, beginning with the preference list.
   std::span<const Place> replicas(uint16_t slot) const {
     return other_ == nullptr ? preference_list(slot) : other_->replicas(slot);
   }
@@ -188,7 +196,8 @@ class ClusterView {
   // counts.
   unsigned healthy_replicas(uint16_t slot) const { return healthy_replicas_[slot]; }
   // The slot's coordinator: the first member of the preference list that has the best liveness in
-  // that list. Returns kNobody if no member owns slots.
+  // that list. With elections, that is the list of the group's first slot. Returns kNobody if no
+  // member owns slots.
   Place coordinator(uint16_t slot) const { return coordinators_[slot]; }
   bool self_coordinates(uint16_t slot) const { return coordinators_[slot] == self_; }
   bool self_coordinates(const object::SlotSet& slots) const;
@@ -244,6 +253,8 @@ class ClusterView {
   std::shared_ptr<const OtherRing> other_;  // null unless a member is joining or leaving
   Coordinators coordinators_setting_ = kDefaultCoordinators;
   std::vector<Place> common_list_;  // empty unless has_one_coordinator()
+  std::shared_ptr<const SlotGroups> groups_;
+  bool has_elections_ = false;
   Place mover_ = kNobody;
   uint64_t ring_digest_ = 0;
   Quorum configured_, quorum_;

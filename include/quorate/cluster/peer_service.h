@@ -110,6 +110,15 @@ enum class PeerService : uint8_t {
   // Like forward_batch, for an elected coordinator, which records a receipt. serve_peer_requests()
   // handles it.
   forward_with_receipt = 60,
+  // Like quorum_read, while there are elections. It names the sender's groups. QuorumReads handles
+  // it.
+  quorum_read_in_groups = 61,
+  // Like transaction_step, for a transaction that commits with intents. TransactionParticipant
+  // handles it.
+  transaction_step_in_term = 62,
+  // A node prepares, decides or applies such a transaction, or asks for its outcome.
+  // IntentParticipant handles it.
+  transaction_commit = 63,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

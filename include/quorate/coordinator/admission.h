@@ -7,6 +7,7 @@
 //   another node coordinates, too few replicas  refuse (writes)
 //   read leases are being revoked               wait until they have ended
 //   the key is on disk or locked                load it, or wait for the lock
+//   an undecided transaction has changed it     refuse
 //   the slot is not promised (writes)           wait for the election and the promises
 //   the local copy of the key may be stale      run a quorum read
 //
@@ -36,6 +37,10 @@
 #include "quorate/object/slot_set.h"
 #include "quorate/repair/slot_puller.h"
 #include "quorate/runtime/heartbeat.h"
+
+namespace quorate::storage {
+class IntentTable;
+}
 
 namespace quorate::coordinator {
 
@@ -115,6 +120,12 @@ class Admission {
 
   // Whether the local copy of the key is known to be current, without a quorum read.
   bool is_current(const object::Key& key, Certainty wanted) const;
+  // Whether no other node can have committed a change of the slot since the requests arrived.
+  bool has_lease(uint16_t slot) const {
+    return !is_closed() && parts_.leases.holds(slot, now_us());
+  }
+  // Whether a distributed transaction that is being committed has locked the key.
+  bool has_intent(const object::Key& key) const;
   // Whether a read without a quorum may show a change that has not committed yet.
   bool shows_uncommitted(const object::Key& key) const;
 
@@ -154,6 +165,8 @@ class Admission {
   bool await_quorum(const TicketRef& ticket, Progress& at, unsigned read);
 
   bool lacks_term(const Ticket& ticket, const object::Key& key) const;
+  bool has_orphan_in(const object::SlotSet& slots) const;
+  bool waits_for_intent(const Ticket& ticket, const object::Key& key) const;
   bool is_stale(const Ticket& ticket, const Progress& at) const;
   runtime::Status refusal(const Ticket& ticket, const object::Key& key) const;
   runtime::Status enough_replicas(uint16_t slot, unsigned write, std::string_view of) const;
@@ -173,6 +186,7 @@ class Admission {
 
   const Parts parts_;
   const runtime::Clock& clock_;
+  const storage::IntentTable& intents_;
   std::shared_ptr<const cluster::ClusterView> view_;
   bool closed_ = false;
   mutable uint64_t now_us_ = 0;  // cached; 0 if the clock must be read

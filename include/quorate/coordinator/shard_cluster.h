@@ -43,8 +43,7 @@
 namespace quorate::coordinator {
 
 class Elections;
-class ReceiptClient;
-class Receipts;
+class Terms;
 
 class ShardCluster final : private cluster::PeerDirectory, private Promises {
  public:
@@ -166,9 +165,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   QuorumReads& reads() { return reads_; }
   ReplicaReads& replica_reads() { return replica_reads_; }
   CopyWaits& copy_waits() { return copy_waits_; }
-  const Elections& elections() const { return *elections_; }
-  Receipts& receipts() { return receipts_; }
-  ReceiptClient& receipt_client() { return receipt_client_; }
+  Terms& terms() { return terms_; }
   const SettledSlots& settled() const { return settled_; }
   const SlotTransfer& transfer() const { return transfer_; }
   // REQUIRES: a view is set.
@@ -288,8 +285,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   UseReports uses_;
   const std::unique_ptr<ElectionEvents> election_events_;
   const std::unique_ptr<Elections> elections_;
-  Receipts& receipts_;
-  ReceiptClient& receipt_client_;
+  Terms& terms_;
   const bool settles_;
   SettledSlots settled_;
   CoordinatorLeaseHolder leases_;

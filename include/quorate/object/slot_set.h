@@ -30,6 +30,9 @@ class SlotSet {
   void remove(const SlotSet& other) { slots_ &= ~other.slots_; }
   void keep(const SlotSet& other) { slots_ &= other.slots_; }
   bool contains(uint16_t slot) const { return slots_[slot]; }
+  bool overlaps(const SlotSet& other) const { return (slots_ & other.slots_).any(); }
+  // REQUIRES: !empty().
+  uint16_t first() const { return static_cast<uint16_t>(slots_._Find_first()); }
   bool empty() const { return slots_.none(); }
   size_t size() const { return slots_.count(); }
   // Calls visit(uint16_t) for each, ascending. visit() must not change the set.

@@ -13,6 +13,7 @@
 #include <coroutine>
 #include <cstdint>
 #include <exception>
+#include <list>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -126,6 +127,40 @@ class Future {
   const std::shared_ptr<State> state_;
   std::unique_ptr<Timer> timer_;
 };
+
+// Owns coroutines that nothing awaits. Each is destroyed when it ends, or cancelled with the set.
+class AsyncSet {
+ public:
+  // Runs the coroutine until it waits for the first time. Its result is ignored.
+  template <class T>
+  void start(Async<T> work) {
+    const auto at = running_.emplace(running_.end());
+    *at = run(std::move(work), at);
+    at->start();
+  }
+  void cancel() { running_.clear(); }
+
+ private:
+  using List = std::list<Async<bool>>;
+
+  // This coroutine cannot destroy itself, so the next one that ends does that.
+  template <class T>
+  Async<bool> run(Async<T> work, List::iterator at) {
+    co_await work;
+    work = {};
+    ended_.clear();
+    ended_.splice(ended_.end(), running_, at);
+    co_return true;
+  }
+
+  List running_, ended_;
+};
+
+inline Async<bool> delay(Loop& loop, uint64_t delay_us) {
+  Future<bool> is_over(loop);
+  is_over.set_after(delay_us, true);
+  co_return co_await is_over;
+}
 
 // Runs the coroutines concurrently. The first error in their order cancels the others.
 inline Async<Status> when_all(std::vector<Async<Status>> all) {

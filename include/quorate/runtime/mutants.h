@@ -69,6 +69,10 @@ enum class Mutant : uint8_t {
   old_tail_adopted,      // an election adopts a tail that an earlier one has discarded
   receipt_not_recorded,  // a write that has taken effect is sent again after a failover
   receipt_term_ignored,  // a batch runs in another term than the one that its sender asks about
+  // These break the rules of distributed transactions.
+  intent_not_replicated,  // a participant is prepared although only it knows its changes
+  intent_ignored,         // a command uses a key that an undecided transaction will change
+  outcome_kept,           // an outcome stays although an election has discarded its turn
   // These affect linked regions.
   lost_batch_counts_as_delivered,   // a slot stays in sync although its changes were refused
   open_transaction_sent_to_region,  // a lone node sends changes that its recovery could undo

@@ -67,7 +67,7 @@ bool pauses_other_nodes(const CommandContext& context) {
 void client_pause_command(CommandContext& context) {
   Args args = context.args;
   const bool by_node = context.slots != nullptr;
-  bool drains = context.cluster_lock == nullptr;  // Only commands of a transaction have one.
+  bool drains = context.transaction == nullptr;  // Only commands of a transaction have one.
   if (by_node && args.size() == 5 && args.back() == ClientPause::kWithoutDrain) {
     args = args.first(4);
     drains = false;

@@ -6,6 +6,8 @@
 
 #include "quorate/runtime/log.h"
 
+#include "coordinator/election/group_table.h"
+
 namespace quorate::coordinator {
 namespace {
 
@@ -15,6 +17,8 @@ using runtime::Status;
 using Attempt = runtime::Result<Candidate::Victory>;
 
 constexpr uint64_t kVoteTimeoutUs = 5'000'000;
+// A replica that has refused may agree by now, so a silent one is not awaited for long.
+constexpr uint64_t kProbeTimeoutUs = 1'000'000;
 // Once a majority has voted, the others get at least this long.
 constexpr uint64_t kLateVoteUs = 100'000;
 
@@ -22,32 +26,68 @@ constexpr uint64_t kLateVoteUs = 100'000;
 
 Async<Attempt> Candidate::stand(uint64_t since_us) {
   // A ballot deposes the coordinator, so none is taken before the election is likely to succeed.
-  const uint64_t waited_us = parts_.loop().clock().monotonic_us() - since_us;
+  const uint64_t waited_us = parts_.shard.now_us() - since_us;
   const uint64_t patience_us = kPatienceUs - std::min(waited_us, kPatienceUs);
   const Ballot no_ballot;
   Async<Poll> probing = poll(no_ballot, patience_us);
   const Poll probe = co_await probing;
+  if (probe.is_retired) parts_.shard.groups.retire_later(parts_.id());
   if (probe.granted.empty() || (patience_us != 0 && !probe.is_unanimous)) {
     co_return runtime::fail("a replica is not ready for another coordinator");
   }
-  auto plan = plan_election(probe.granted, parts_.voters);
+  auto plan = plan_election(probe.granted, electorate(probe));
   if (!plan) co_return std::unexpected(plan.error());
 
-  const Ballot ballot{probe.highest_round + 1, parts_.view->self_id()};
+  const Ballot ballot{probe.highest_round + 1, parts_.view().self_id()};
   Async<Poll> voting = poll(ballot, 0);
-  const Poll votes = co_await voting;
+  Poll votes = co_await voting;
   if (votes.granted.empty()) co_return runtime::fail("this node cannot promise its own ballot");
-  plan = plan_election(votes.granted, parts_.voters);
+  plan = plan_election(votes.granted, electorate(votes));
   if (!plan) co_return std::unexpected(plan.error());
-  parts_.host.on_elected(ballot.round);
+  if (parts_.is_current) parts_.host().on_elected(ballot.round);
 
-  Async<Attempt> adopting = adopt(ballot, *std::move(plan));
+  Async<Attempt> adopting = adopt(ballot, *std::move(plan), std::move(votes.released));
   co_return co_await adopting;
 }
 
+std::set<Candidate::Nodes> Candidate::previous_replicas() const {
+  const cluster::ClusterView& view = parts_.view();
+  std::set<Nodes> lists;
+  if (!parts_.is_current || !view.handing_over()) return lists;
+  Nodes list;
+  parts_.slots().for_each([&](uint16_t slot) {
+    list.clear();
+    for (const auto place : view.other_list(slot)) list.push_back(view.member(place).id);
+    std::ranges::sort(list);
+    lists.insert(list);
+  });
+  return lists;
+}
+
+Electorate Candidate::electorate(const Poll& poll) const {
+  using enum Electorate::Predecessors;
+  Electorate electorate{parts_.majority(), parts_.count_remaining(parts_.voters())};
+  if (!previous_replicas_.empty()) electorate.predecessors = decided;
+  for (const Nodes& list : previous_replicas_) {
+    size_t responded = 0, without_tail = 0;
+    for (const std::vector<Vote>* const votes : {&poll.granted, &poll.released}) {
+      for (const Vote& vote : *votes) {
+        if (!std::ranges::binary_search(list, vote.voter)) continue;
+        ++responded;
+        if (!vote.has_tail) ++without_tail;
+      }
+    }
+    const size_t remaining = parts_.count_remaining(list);
+    if (without_tail >= std::min(list.size() / 2 + 1, remaining)) continue;
+    electorate.predecessors =
+        std::min(electorate.predecessors, responded < remaining ? missing : undecided);
+  }
+  return electorate;
+}
+
 Async<Candidate::Poll> Candidate::poll(Ballot ballot, uint64_t patience_us) {
-  const NodeId self = parts_.view->self_id();
-  const VoteRequest request{ballot, parts_.view->ring_digest()};
+  const NodeId self = parts_.view().self_id();
+  const VoteRequest request{ballot, !parts_.is_current};
   Vote own = voter_.vote(self, request);
   if (!own.is_granted) co_return Poll();
   own.voter = self;
@@ -55,48 +95,60 @@ Async<Candidate::Poll> Candidate::poll(Ballot ballot, uint64_t patience_us) {
   result->highest_round = own.standing.promised.round;
   result->granted.push_back(std::move(own));
 
-  std::vector<NodeId> others = parts_.voters;
+  previous_replicas_ = previous_replicas();
+  std::set<NodeId> others(parts_.voters().begin(), parts_.voters().end());
+  for (const Nodes& list : previous_replicas_) others.insert(list.begin(), list.end());
   std::erase_if(others,
                 [&](const NodeId& node) { return node == self || !parts_.is_healthy(node); });
+  result->is_unanimous = others.empty();
   if (others.empty()) co_return *result;
   runtime::Future<bool> has_majority(parts_.loop()), has_all(parts_.loop());
   request_votes(request, others, result, has_majority, has_all);
   runtime::Future<bool> is_synced(parts_.loop());
   if (ballot == Ballot()) {
     is_synced.setter()(true);
+    has_majority.set_after(kProbeTimeoutUs, false);
   } else {
-    parts_.coordinator.when_synced([set = is_synced.setter()] { set(true); });
+    parts_.shard.coordinator.when_synced([set = is_synced.setter()] { set(true); });
   }
-  co_await has_majority;
+  const bool has_responses = co_await has_majority;
+  if (!has_responses) co_return *result;
   has_all.set_after(std::max(patience_us, kLateVoteUs), false);
   co_await has_all;
   co_await is_synced;
-  result->is_unanimous = result->granted.size() == 1 + others.size();
+  result->is_unanimous = result->granted.size() + result->released.size() == 1 + others.size();
   co_return *result;
 }
 
 // `has_majority` is also set if all responses have come without one.
-void Candidate::request_votes(const VoteRequest& request, const std::vector<NodeId>& voters,
+void Candidate::request_votes(const VoteRequest& request, const std::set<NodeId>& nodes,
                               const std::shared_ptr<Poll>& poll,
                               const runtime::Future<bool>& has_majority,
                               const runtime::Future<bool>& has_all) {
-  const auto open = std::make_shared<size_t>(voters.size());
-  for (const NodeId& node : voters) {
-    auto count = [poll, open, node, majority = parts_.voters.size() / 2 + 1,
-                  on_majority = has_majority.setter(),
+  const auto open = std::make_shared<size_t>(nodes.size());
+  for (const NodeId& node : nodes) {
+    auto count = [this, poll, open, node, on_majority = has_majority.setter(),
                   on_all = has_all.setter()](cluster::PeerCalls::Response response) {
-      auto vote = response ? decode_vote(node, *response) : std::nullopt;
-      if (vote) poll->highest_round = std::max(poll->highest_round, vote->standing.promised.round);
-      if (vote && vote->is_granted) poll->granted.push_back(*std::move(vote));
+      if (auto vote = response ? decode_vote(node, *response) : std::nullopt) {
+        poll->highest_round = std::max(poll->highest_round, vote->standing.promised.round);
+        poll->is_retired = poll->is_retired || vote->is_retired;
+        const bool is_voter = std::ranges::binary_search(parts_.voters(), node);
+        if (vote->is_granted)
+          (is_voter ? poll->granted : poll->released).push_back(*std::move(vote));
+      }
       if (--*open == 0) on_all(true);
-      if (*open == 0 || poll->granted.size() >= majority) on_majority(true);
+      const Electorate so_far = electorate(*poll);
+      const bool is_enough = poll->granted.size() >= so_far.majority &&
+                             so_far.predecessors != Electorate::Predecessors::missing;
+      if (*open == 0 || is_enough) on_majority(true);
     };
-    parts_.repair.calls.call(node, cluster::PeerService::election, encode_election_request(request),
-                             cluster::CallTimeout::while_healthy(kVoteTimeoutUs), std::move(count));
+    parts_.calls().call(node, cluster::PeerService::election,
+                        encode_election_request({parts_.id(), request}),
+                        cluster::CallTimeout::while_healthy(kVoteTimeoutUs), std::move(count));
   }
 }
 
-Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan) {
+Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan, std::vector<Vote> released) {
   TailKeys urgent;
   if (!urgent.add(plan.urgent, parts_.shape())) co_return runtime::fail("invalid keys of a tail");
   if (plan.is_forced) {
@@ -110,11 +162,15 @@ Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan) {
                         plan.discards_from,
                         plan.source_is_complete,
                         urgent.slots};
+  for (const Vote& vote : released) {
+    plan.records += vote.records;
+    if (!vote.has_tail) task.previous_replicas.push_back(vote.voter);
+  }
   Async<Status> repairing = repair_.run(std::move(task));
   Status status = co_await repairing;
   if (status && plan.pulls_all_from) {
     std::vector<NodeId> source{*plan.pulls_all_from};
-    Async<Status> pulling = repair_.pull(parts_.slots, std::move(source));
+    Async<Status> pulling = repair_.pull(parts_.slots(), std::move(source));
     status = co_await pulling;
   }
   if (!status) co_return std::unexpected(status.error());
@@ -122,11 +178,12 @@ Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan) {
   // Loose changes may have arrived meanwhile, and their keys must stay protected.
   std::string tail = plan.discards_from ? std::move(plan.adopted) : parts_.tail.encoded();
   parts_.tail.resolve(ballot, std::move(tail));
-  storage::Standing standing = parts_.state.standing();
-  standing.installed = {ballot, plan.base.value_or(ballot), parts_.voters};
+  parts_.shard.store().update_intents(plan.records);
+  storage::Standing standing = parts_.standing();
+  standing.installed = {ballot, plan.base.value_or(ballot)};
   if (plan.is_complete) standing.complete = ballot;
   parts_.state.save(standing);
-  Victory victory{plan.is_complete ? parts_.slots : urgent.slots, std::move(plan.receipts)};
+  Victory victory{plan.is_complete ? parts_.slots() : urgent.slots, std::move(plan.receipts)};
   co_return victory;
 }
 

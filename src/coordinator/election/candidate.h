@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "quorate/runtime/async.h"
@@ -37,16 +38,25 @@ class Candidate {
  private:
   struct Poll {
     std::vector<Vote> granted;  // The first is this node's own.
+    // During a handover, these are the granted votes of the previous replicas that are no voters.
+    std::vector<Vote> released;
     uint64_t highest_round = 0;
     bool is_unanimous = false;  // All healthy replicas have granted their votes.
+    bool is_retired = false;    // by some voter
   };
+  using Nodes = std::vector<object::NodeId>;
 
+  // Returns the distinct sets of replicas that the group's slots had before a handover.
+  std::set<Nodes> previous_replicas() const;
+  Electorate electorate(const Poll& poll) const;
   runtime::Async<Poll> poll(Ballot ballot, uint64_t patience_us);
-  void request_votes(const VoteRequest& request, const std::vector<object::NodeId>& voters,
+  void request_votes(const VoteRequest& request, const std::set<object::NodeId>& nodes,
                      const std::shared_ptr<Poll>& poll, const runtime::Future<bool>& has_majority,
                      const runtime::Future<bool>& has_all);
-  runtime::Async<runtime::Result<Victory>> adopt(Ballot ballot, ElectionPlan plan);
+  runtime::Async<runtime::Result<Victory>> adopt(Ballot ballot, ElectionPlan plan,
+                                                 std::vector<Vote> released);
 
+  std::set<Nodes> previous_replicas_;  // as of the last poll
   const ElectionParts& parts_;
   Voter& voter_;
   TailRepair& repair_;

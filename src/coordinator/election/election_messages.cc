@@ -6,18 +6,19 @@
 namespace quorate::coordinator {
 namespace {
 
-// These are in the order of ElectionRequest.
-enum class ElectionKind : uint8_t { vote, share, install, receipt };
+// These are in the order of ElectionRequest::fields.
+enum class ElectionKind : uint8_t { vote, share, install, receipt, term };
 
 void encode_fields(const VoteRequest& request, std::string& body) {
   object::ByteWriter out(body);
   request.ballot.encode(out);
-  out.fixed64(request.ring_digest);
+  out.byte(request.is_draining ? 1 : 0);
 }
 
 void encode_fields(const ShareRequest& request, std::string& body) {
   object::ByteWriter out(body);
-  storage::Term{request.ballot, {}, request.sources}.encode(out);
+  request.ballot.encode(out);
+  storage::encode_nodes(request.sources, out);
   request.slots.encode(body);
 }
 
@@ -28,6 +29,7 @@ void encode_fields(const InstallRequest& request, std::string& body) {
   out.varint(request.committed);
   out.sized(request.tail);
   out.varint(request.last_turn);
+  out.sized(request.records);
 }
 
 void encode_fields(const ReceiptRequest& request, std::string& body) {
@@ -38,16 +40,23 @@ void encode_fields(const ReceiptRequest& request, std::string& body) {
   out.varint(request.since);
 }
 
+void encode_fields(const TermRequest& /*request*/, std::string& /*body*/) {}
+
 ShareRequest decode_share(object::ByteReader& in) {
-  storage::Term term = storage::Term::decode(in);
+  const Ballot ballot = Ballot::decode(in);
+  std::vector<object::NodeId> sources = storage::decode_nodes(in);
   const auto slots = object::SlotSet::decode(in);
   if (!slots) in.reject();
-  return {term.ballot, slots.value_or(object::SlotSet()), std::move(term.voters)};
+  return {ballot, slots.value_or(object::SlotSet()), std::move(sources)};
 }
 
 InstallRequest decode_install(object::ByteReader& in) {
-  InstallRequest request{storage::Term::decode(in), static_cast<InstallRequest::Stage>(in.byte()),
-                         in.varint(), std::string(in.sized()), in.varint()};
+  InstallRequest request{storage::Term::decode(in),
+                         static_cast<InstallRequest::Stage>(in.byte()),
+                         in.varint(),
+                         std::string(in.sized()),
+                         in.varint(),
+                         std::string(in.sized())};
   if (request.stage > InstallRequest::Stage::complete) in.reject();
   return request;
 }
@@ -55,28 +64,44 @@ InstallRequest decode_install(object::ByteReader& in) {
 }  // namespace
 
 std::string encode_election_request(const ElectionRequest& request) {
-  std::string body(1, static_cast<char>(request.index()));
-  std::visit([&body](const auto& fields) { encode_fields(fields, body); }, request);
+  std::string body(1, static_cast<char>(request.fields.index()));
+  object::ByteWriter(body).fixed64(request.group);
+  std::visit([&body](const auto& fields) { encode_fields(fields, body); }, request.fields);
   return body;
 }
 
 std::optional<ElectionRequest> decode_election_request(std::string_view body) {
   object::ByteReader in(body);
-  ElectionRequest request;
   const auto kind = static_cast<ElectionKind>(in.byte());
+  ElectionRequest request{in.fixed64(), TermRequest()};
   if (kind == ElectionKind::vote) {
-    request = VoteRequest{Ballot::decode(in), in.fixed64()};
+    request.fields = VoteRequest{Ballot::decode(in), in.byte() != 0};
   } else if (kind == ElectionKind::share) {
-    request = decode_share(in);
+    request.fields = decode_share(in);
   } else if (kind == ElectionKind::install) {
-    request = decode_install(in);
+    request.fields = decode_install(in);
   } else if (kind == ElectionKind::receipt) {
-    request = ReceiptRequest{Ballot::decode(in), in.fixed64(), in.varint(), in.varint()};
-  } else {
+    request.fields = ReceiptRequest{Ballot::decode(in), in.fixed64(), in.varint(), in.varint()};
+  } else if (kind != ElectionKind::term) {
     in.reject();
   }
   if (!in.finished()) return std::nullopt;
   return request;
+}
+
+std::string encode_term_response(const TermResponse& response) {
+  std::string body;
+  object::ByteWriter out(body);
+  response.term.encode(out);
+  out.varint(response.committed);
+  return body;
+}
+
+std::optional<TermResponse> decode_term_response(std::string_view body) {
+  object::ByteReader in(body);
+  const TermResponse response{Ballot::decode(in), in.varint()};
+  if (!in.finished()) return std::nullopt;
+  return response;
 }
 
 std::string encode_vote(const Vote& vote) {
@@ -89,14 +114,25 @@ std::string encode_vote(const Vote& vote) {
   vote.receipts.encode(out);
   out.byte(vote.has_keys ? 1 : 0);
   out.byte(vote.has_caught_up ? 1 : 0);
+  out.sized(vote.tail_records);
+  out.sized(vote.records);
+  out.byte(vote.is_retired ? 1 : 0);
   return body;
 }
 
 std::optional<Vote> decode_vote(const object::NodeId& voter, std::string_view body) {
   object::ByteReader in(body);
-  Vote vote{voter,          in.byte() != 0,          storage::Standing::decode(in),
-            in.byte() != 0, std::string(in.sized()), ReceiptLog::decode(in),
-            in.byte() != 0, in.byte() != 0};
+  Vote vote{voter,
+            in.byte() != 0,
+            storage::Standing::decode(in),
+            in.byte() != 0,
+            std::string(in.sized()),
+            ReceiptLog::decode(in),
+            in.byte() != 0,
+            in.byte() != 0,
+            std::string(in.sized()),
+            std::string(in.sized()),
+            in.byte() != 0};
   if (!in.finished()) return std::nullopt;
   return vote;
 }
@@ -126,17 +162,21 @@ void TurnHeader::encode(std::string& out) const {
   writer.byte(keys ? 1 : 0);
   if (keys) writer.sized(*keys);
   writer.sized(receipts);
+  writer.sized(records);
+  writer.fixed64(group);
 }
 
 TurnHeader TurnHeader::decode(object::ByteReader& in) {
   TurnHeader header{in.fixed64(), Ballot::decode(in), in.varint(), in.varint(), std::nullopt};
   if (in.byte() != 0) header.keys = in.sized();
   header.receipts = in.sized();
+  header.records = in.sized();
+  header.group = in.fixed64();
   return header;
 }
 
-void TurnHeader::set_committed(std::string& message, uint64_t committed) {
-  object::PlaceWriter(message.data()).fixed64(committed);
+void TurnHeader::set_committed(std::string& message, size_t offset, uint64_t committed) {
+  object::PlaceWriter(message.data() + offset).fixed64(committed);
 }
 
 }  // namespace quorate::coordinator

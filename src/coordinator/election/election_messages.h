@@ -1,6 +1,6 @@
 // These are the messages of elections (docs/internals/elections.md). A request of
-// PeerService::election is one byte for its kind, followed by its fields. A message is decoded
-// completely or rejected. Thread: any; these are plain values.
+// PeerService::election is one byte for its kind and the ID of its group, followed by its fields. A
+// message is decoded completely or rejected. Thread: any; these are plain values.
 #pragma once
 
 #include <cstdint>
@@ -22,7 +22,8 @@ using storage::Ballot;
 // A candidate requests a promise. Without a ballot it only checks whether it would get one.
 struct VoteRequest {
   Ballot ballot;
-  uint64_t ring_digest = 0;
+  // The group has been replaced by others, and the election only has to decide about its tails.
+  bool is_draining = false;
 };
 struct Vote {
   object::NodeId voter{};  // not sent
@@ -33,6 +34,10 @@ struct Vote {
   ReceiptLog receipts = {};  // likewise
   bool has_keys = true;
   bool has_caught_up = false;  // with the other members, since it started or joined
+  // These come only with a promise. They are the updates of IntentTable for the group's slots: the
+  // outcomes that the tail names, and all other records.
+  std::string tail_records = {}, records = {};
+  bool is_retired = false;  // The voter takes part in no further election that drains the group.
 };
 
 // A node that has recorded the receiver's tail requests access to those keys. The response is one
@@ -53,9 +58,10 @@ struct InstallRequest {
   };
   storage::Term term;
   Stage stage = Stage::proposed;
-  uint64_t committed = 0;  // the last committed turn, unless the term is only proposed
-  std::string tail;        // the adopted tail, while the term is only proposed
-  uint64_t last_turn = 0;  // the last turn of the term so far, or 0
+  uint64_t committed = 0;    // the last committed turn, unless the term is only proposed
+  std::string tail;          // the adopted tail, while the term is only proposed
+  uint64_t last_turn = 0;    // the last turn of the term so far, or 0
+  std::string records = {};  // the updates of IntentTable, until the voter has installed the term
 };
 // The response is one byte.
 enum class Installation : uint8_t { failed, installed, complete, superseded };
@@ -76,16 +82,30 @@ struct ReceiptResponse {
   RecordedReplies replies = {};
 };
 
-using ElectionRequest = std::variant<VoteRequest, ShareRequest, InstallRequest, ReceiptRequest>;
+// A node that is no voter asks the coordinator for its term, which its batches have to name.
+struct TermRequest {};
+struct TermResponse {
+  Ballot term;  // the default unless the receiver serves a term
+  uint64_t committed = 0;
+};
+
+struct ElectionRequest {
+  uint64_t group = 0;
+  std::variant<VoteRequest, ShareRequest, InstallRequest, ReceiptRequest, TermRequest> fields;
+};
 
 std::string encode_election_request(const ElectionRequest& request);
 std::optional<ElectionRequest> decode_election_request(std::string_view body);
+std::string encode_term_response(const TermResponse& response);
+std::optional<TermResponse> decode_term_response(std::string_view body);
 std::string encode_vote(const Vote& vote);
 std::optional<Vote> decode_vote(const object::NodeId& voter, std::string_view body);
 std::string encode_receipt_response(const ReceiptResponse& response);
 std::optional<ReceiptResponse> decode_receipt_response(std::string_view body);
 
-// A request of PeerService::replicate_turn is this header, followed by a ChangeMessage.
+// A request of PeerService::replicate_turn has one of these headers for each group that the turn
+// has changed, and then a ChangeMessage. A byte before each of them says which follows.
+inline constexpr char kTurnHeaderFollows = 1, kTurnHeadersEnd = 0;
 struct TurnHeader {
   // The term's last committed turn. It comes first, so that it can be updated for a retry.
   uint64_t committed = 0;
@@ -94,10 +114,13 @@ struct TurnHeader {
   // The turn's keys, if the receiver's copy does not make a majority yet.
   std::optional<std::string_view> keys;
   std::string_view receipts = {};  // the sections of receipt_log.h
+  std::string_view records = {};   // the updates of IntentTable
+  uint64_t group = 0;
 
   void encode(std::string& out) const;
   static TurnHeader decode(object::ByteReader& in);
-  static void set_committed(std::string& message, uint64_t committed);
+  // Updates the header that begins at this offset of the message.
+  static void set_committed(std::string& message, size_t offset, uint64_t committed);
 };
 
 }  // namespace quorate::coordinator

@@ -1,7 +1,7 @@
-// ElectionParts are the objects that all classes of an election use. Thread: the shard's.
+// ElectionParts are the objects that the classes of one group's elections use. Thread: the shard's.
 #pragma once
 
-#include <functional>
+#include <algorithm>
 #include <memory>
 #include <vector>
 
@@ -9,7 +9,7 @@
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/repair/slot_puller.h"
-#include "quorate/storage/store/election_state.h"
+#include "quorate/storage/store/election_store.h"
 
 #include "coordinator/election/tail.h"
 
@@ -20,13 +20,13 @@ class ElectionHost {
  public:
   virtual ~ElectionHost() = default;
   // Whether the leases that this node has given allow `candidate`, which may be this node, to take
-  // over, and this node's own work as a coordinator has ended.
-  virtual bool may_promise(const object::NodeId& candidate) = 0;
+  // over the slots, and this node's own work as their coordinator has ended.
+  virtual bool may_promise(const object::NodeId& candidate, const object::SlotSet& slots) = 0;
   // This node has promised a ballot of `candidate`, and must renew no lease of another node.
-  virtual void on_promised(const object::NodeId& candidate) = 0;
-  // This node has begun or ceased to serve as the coordinator, or elections were switched on or
-  // off.
-  virtual void on_role_changed() = 0;
+  virtual void on_promised(const object::NodeId& candidate, const object::SlotSet& slots) = 0;
+  // This node has begun or ceased to serve as the coordinator of the slots, or elections were
+  // switched on or off.
+  virtual void on_role_changed(const object::SlotSet& slots) = 0;
   // A majority has promised this node's ballot of that round.
   virtual void on_elected(uint64_t round) = 0;
   // A voter has installed this node's term, and accepts its turns now.
@@ -38,35 +38,72 @@ class ElectionHost {
   virtual bool has_keys() const = 0;
   // Whether this node has fetched what the other members had when it started or joined.
   virtual bool has_caught_up() const = 0;
-  // Whether this node has caught up with all healthy replicas in all slots.
-  virtual bool is_settled() const = 0;
+  // Whether this node has caught up with all healthy replicas in all these slots.
+  virtual bool is_settled(const object::SlotSet& slots) const = 0;
   // The number of the last turn that was sent to the replicas, or is about to be.
   virtual uint64_t last_turn() const = 0;
-  // How many other replicas have all changes of this node up to the turn.
-  virtual unsigned copies(uint64_t turn) const = 0;
+  // Sends the present turn to the slot's replicas, even if it has no changes.
+  virtual void send_turn(uint16_t slot, size_t header_bytes) = 0;
+  // How many other replicas of the slot have all changes of this node up to the turn.
+  virtual unsigned copies(uint16_t slot, uint64_t turn) const = 0;
 };
 
-struct ElectionParts {
+class GroupTable;
+
+// What all groups of a shard share.
+struct ShardElectionParts {
   ElectionHost& host;
   const repair::RepairParts& repair;
   repair::SlotPuller& puller;
   ShardCoordinator& coordinator;
-  storage::ElectionState& state;
-  Tail& tail;
-  object::SlotSet slots;  // those of the shard
+  GroupTable& groups;
   std::shared_ptr<const cluster::ClusterView> view = nullptr;
-  // The replicas in ascending order. It is empty unless this node takes part in elections.
-  std::vector<object::NodeId> voters = {};
+  // No promise is given before this, because the previous incarnation may have granted a lease.
+  uint64_t leases_end_us = 0;
+  // Replies wait for the turns from this one on.
+  uint64_t first_pending_turn = 1;
+  uint64_t promises = 0;  // how many this process has given
 
   runtime::Loop& loop() const { return repair.loop; }
-  const storage::StoreShape& shape() const { return repair.store.shape(); }
+  uint64_t now_us() const { return loop().clock().monotonic_us(); }
+  storage::ElectionStore& store() const { return repair.store.elections(); }
+};
+
+struct ElectionParts {
+  ShardElectionParts& shard;
+  storage::ElectionState& state;
+  Tail& tail;
+  // Whether the view has this group and elections. Otherwise the group serves no command.
+  bool is_current = false;
+
+  ElectionHost& host() const { return shard.host; }
+  const cluster::ClusterView& view() const { return *shard.view; }
+  runtime::Loop& loop() const { return shard.loop(); }
+  cluster::PeerCalls& calls() const { return shard.repair.calls; }
+  const storage::StoreShape& shape() const { return shard.repair.store.shape(); }
+  uint64_t id() const { return state.group().id; }
+  const object::SlotSet& slots() const { return state.group().slots; }
+  const std::vector<object::NodeId>& voters() const { return state.group().voters; }
+  const storage::Standing& standing() const { return state.standing(); }
+
   bool is_healthy(const object::NodeId& node) const {
-    const cluster::ClusterView::Place place = view->find(node);
-    return place != cluster::ClusterView::kNobody && view->member(place).healthy();
+    const cluster::ClusterView::Place place = view().find(node);
+    return place != cluster::ClusterView::kNobody && view().member(place).healthy();
   }
-  bool has_healthy_majority() const {
-    return !voters.empty() && size_t{2} * view->healthy_replicas(0) > voters.size();
+  // Returns how many of the nodes may still respond, because they are not being removed.
+  size_t count_remaining(const std::vector<object::NodeId>& nodes) const {
+    return static_cast<size_t>(std::ranges::count_if(nodes, [this](const object::NodeId& node) {
+      const cluster::ClusterView::Place place = view().find(node);
+      return place != cluster::ClusterView::kNobody && !view().member(place).removed();
+    }));
   }
+  // A group that only drains its tails does not wait for voters that were removed.
+  size_t majority() const {
+    const size_t of_all = voters().size() / 2 + 1;
+    return is_current ? of_all : std::min(of_all, count_remaining(voters()));
+  }
+  // Whether this replica may promise ballots, install terms and accept turns.
+  bool takes_part() const { return is_current || (standing().is_active && view().has_elections()); }
 };
 
 }  // namespace quorate::coordinator

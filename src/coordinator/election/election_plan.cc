@@ -1,7 +1,6 @@
 #include "coordinator/election/election_plan.h"
 
 #include <algorithm>
-#include <functional>
 #include <iterator>
 #include <utility>
 
@@ -10,13 +9,9 @@
 namespace quorate::coordinator {
 namespace {
 
-using object::NodeId;
 using runtime::Mutant;
+using Predecessors = Electorate::Predecessors;
 using Votes = std::vector<const Vote*>;
-
-bool is_among(std::span<const NodeId> nodes, const NodeId& node) {
-  return std::ranges::find(nodes, node) != nodes.end();
-}
 
 // Whether the complete voter has every committed change that the other one's tail hides.
 bool can_replace(const Vote& complete, const Vote& polluted) {
@@ -27,13 +22,15 @@ bool can_replace(const Vote& complete, const Vote& polluted) {
 
 class Planner {
  public:
-  Planner(std::span<const Vote> votes, std::span<const NodeId> voters)
-      : own_(votes.front()), voters_(voters) {
+  Planner(std::span<const Vote> votes, const Electorate& electorate)
+      : own_(votes.front()), electorate_(electorate) {
+    for (const Vote& vote : votes) floor_ = std::max(floor_, vote.standing.floor);
     for (const Vote& vote : votes) {
       all_.push_back(&vote);
-      if (vote.standing.installed.ballot > last_.ballot) last_ = vote.standing.installed;
-      if (vote.has_tail && !vote.standing.torn)
-        latest_ = std::max(latest_, vote.standing.tail_term);
+      const storage::Standing& of = vote.standing;
+      if (of.installed.ballot > std::max(last_.ballot, floor_)) last_ = of.installed;
+      if (vote.has_tail && !of.torn && of.tail_term > floor_)
+        latest_ = std::max(latest_, of.tail_term);
     }
     latest_ = std::max(latest_, last_.ballot);
     Votes others = usable_among(all_);
@@ -46,6 +43,9 @@ class Planner {
   }
 
   runtime::Result<ElectionPlan> plan() {
+    if (is_first() && electorate_.predecessors == Predecessors::missing) {
+      return runtime::fail("the previous replicas of its slots have not handed them over");
+    }
     // A tail that is not needed for the majority cannot have been committed without the others.
     Votes without_tails{&own_};
     std::ranges::copy_if(all_, std::back_inserter(without_tails),
@@ -53,7 +53,8 @@ class Planner {
     if (check(without_tails)) return plan_with(without_tails);
     const runtime::Status enough = check(all_);
     if (enough) return plan_with(all_);
-    if (all_.size() != voters_.size()) return std::unexpected(enough.error());
+    if (all_.size() < electorate_.voters || needs_predecessors(all_, Predecessors::missing))
+      return std::unexpected(enough.error());
     // A torn tail of the latest term is a partial copy of other tails, which are all here.
     adopts_torn_tails_ = true;
     is_forced_ = !check(all_);
@@ -62,8 +63,10 @@ class Planner {
 
  private:
   size_t majority() const {
-    return runtime::mutant(Mutant::no_majority) ? 1 : voters_.size() / 2 + 1;
+    return runtime::mutant(Mutant::no_majority) ? 1 : electorate_.majority;
   }
+
+  bool is_first() const { return last_.ballot == Ballot(); }
 
   // Whether the voter has uncommitted changes whose receipts it has lost in a restart.
   bool has_forgotten_tail(const Vote& vote) const {
@@ -75,6 +78,7 @@ class Planner {
   bool is_polluted(const Vote& vote) const {
     if (!vote.has_tail || is_forced_ || runtime::mutant(Mutant::old_tail_adopted)) return false;
     return (vote.standing.torn && !adopts_torn_tails_) || vote.standing.tail_term < latest_ ||
+           vote.standing.tail_term <= floor_ ||
            (discards_forgotten_tails_ && has_forgotten_tail(vote)) ||
            runtime::mutant(Mutant::tail_never_adopted);
   }
@@ -91,17 +95,17 @@ class Planner {
     });
   }
 
-  // The last term's voters that have left since cannot be waited for.
-  bool has_majority_of_last_term(const Votes& votes) const {
-    const auto remain = std::ranges::count_if(last_.voters, std::bind_front(is_among, voters_));
-    const auto voted = std::ranges::count_if(
-        votes, [this](const Vote* vote) { return is_among(last_.voters, vote->voter); });
-    return voted >= std::min(remain, static_cast<ptrdiff_t>(last_.majority()));
+  // Whether a voter has the tail of an earlier group while the previous replicas are in this state.
+  // Those that have gained the slots may lack the committed changes that the tail hides.
+  bool needs_predecessors(const Votes& votes, Predecessors state) const {
+    return electorate_.predecessors == state &&
+           std::ranges::any_of(votes, [this](const Vote* vote) {
+             return is_polluted(*vote) && vote->standing.tail_term <= floor_;
+           });
   }
 
   runtime::Status check(const Votes& votes) const {
-    if (votes.size() < majority() ||
-        (!has_majority_of_last_term(votes) && !runtime::mutant(Mutant::no_majority))) {
+    if (votes.size() < majority()) {
       return runtime::fail("no majority of the replicas votes for this node");
     }
     const Votes usable = usable_among(votes);
@@ -112,22 +116,20 @@ class Planner {
       return !is_polluted(*vote) || can_replace(*most_complete(usable), *vote) ||
              runtime::mutant(Mutant::tail_never_adopted);
     };
-    if (usable.size() >= majority() || std::ranges::all_of(votes, is_covered)) return {};
+    const bool has_majority = usable.size() >= majority() &&
+                              !needs_predecessors(votes, Predecessors::missing) &&
+                              !needs_predecessors(votes, Predecessors::undecided);
+    if (has_majority || std::ranges::all_of(votes, is_covered)) return {};
+    if (is_first() && electorate_.predecessors == Predecessors::decided) return {};
     return runtime::fail("a replica that may have the last committed changes cannot be reached");
   }
 
-  // Whether every majority of the new voters has a copy of each change of the last term.
-  bool majorities_intersect() const {
-    const auto left = std::ranges::count_if(
-        last_.voters, [this](const NodeId& node) { return !is_among(voters_, node); });
-    return last_.ballot != Ballot() &&
-           last_.majority() + voters_.size() / 2 >= voters_.size() + static_cast<size_t>(left);
-  }
-
-  // Whether this is the first election, and a majority has whatever a node had when it was alone.
+  // Whether a majority has whatever a node had when it was alone. During a handover, reads query
+  // the previous replicas for that.
   bool majority_has_earlier_data() const {
-    if (last_.ballot != Ballot()) return false;
-    if (all_.size() == voters_.size() && std::ranges::none_of(all_, &Vote::has_keys)) return true;
+    if (electorate_.predecessors != Predecessors::none) return true;
+    if (all_.size() >= electorate_.voters && std::ranges::none_of(all_, &Vote::has_keys))
+      return true;
     return std::cmp_greater_equal(std::ranges::count_if(all_, &Vote::has_caught_up), majority());
   }
 
@@ -152,7 +154,7 @@ class Planner {
     const auto has_unknown_tail = [&](const Vote* vote) {
       return vote->has_tail && !knows_its_turns(vote);
     };
-    if (is_forced_ || !std::ranges::equal(last_.voters, voters_) ||
+    if (is_forced_ || is_first() ||
         std::cmp_less(std::ranges::count_if(votes, knows_its_turns), majority()) ||
         std::ranges::any_of(votes, has_unknown_tail)) {
       return std::nullopt;
@@ -164,13 +166,15 @@ class Planner {
     ElectionPlan plan;
     plan.receipts = receipts_among(votes);
     plan.is_forced = is_forced_ && std::ranges::any_of(votes, &Vote::has_tail);
-    if (majorities_intersect() || majority_has_earlier_data()) plan.base = last_.base;
+    if (!is_first() || majority_has_earlier_data()) plan.base = last_.base;
     const Votes usable = usable_among(votes);
     for (const Vote* const vote : votes) {
       if (vote != &own_) plan.urgent += vote->tail;
     }
+    for (const Vote* const vote : all_) plan.records += vote->records;
     for (const Vote* const vote : usable) {
       plan.adopted += vote->tail;
+      plan.records += vote->tail_records;
       if (vote == &own_) continue;
       plan.sources.push_back(vote->voter);
       plan.copies_tail = plan.copies_tail || vote->has_tail;
@@ -182,14 +186,15 @@ class Planner {
       plan.source_is_complete = can_replace(best, own_);
     }
     if (own_.standing.complete < last_.base && &best != &own_) plan.pulls_all_from = best.voter;
-    plan.is_complete = latest_.node == own_.voter && own_.standing.complete == latest_ &&
-                       std::ranges::equal(last_.voters, voters_) && !is_polluted(own_);
+    plan.is_complete =
+        latest_.node == own_.voter && own_.standing.complete == latest_ && !is_polluted(own_);
     return plan;
   }
 
   const Vote& own_;
-  const std::span<const NodeId> voters_;
+  const Electorate electorate_;
   Votes all_;
+  Ballot floor_;        // The terms up to this one are those of earlier groups.
   storage::Term last_;  // the latest term that a voter has installed
   Ballot latest_;       // the latest term that a voter has installed or has a tail of
   bool adopts_torn_tails_ = false, is_forced_ = false;
@@ -199,8 +204,8 @@ class Planner {
 }  // namespace
 
 runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,
-                                            std::span<const object::NodeId> voters) {
-  return Planner(votes, voters).plan();
+                                            const Electorate& electorate) {
+  return Planner(votes, electorate).plan();
 }
 
 }  // namespace quorate::coordinator

@@ -31,11 +31,24 @@ struct ElectionPlan {
   bool is_forced = false;    // All tails are merged, because no voter can replace them.
   // The receipts of exactly those turns of the last term that are kept, if the voters know them.
   std::optional<ReceiptLog> receipts;
+  std::string records;  // the updates of IntentTable that the new term begins with
 };
 
-// `votes` are granted and begin with the candidate's own. `voters` are all replicas, in ascending
-// order. The error says which voter is missing.
+struct Electorate {
+  // During a handover, this says what the previous replicas of the group's slots have responded.
+  enum class Predecessors : uint8_t {
+    none,       // There is no handover.
+    missing,    // Too few have stopped to accept the turns of their groups.
+    undecided,  // All have stopped, but too many of them have tails.
+    decided,    // A majority has stopped and has no tail, so it has every committed change.
+  };
+  size_t majority = 0;
+  size_t voters = 0;  // without those that are being removed from the cluster
+  Predecessors predecessors = Predecessors::none;
+};
+
+// `votes` are granted and begin with the candidate's own. The error says which voter is missing.
 runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,
-                                            std::span<const object::NodeId> voters);
+                                            const Electorate& electorate);
 
 }  // namespace quorate::coordinator

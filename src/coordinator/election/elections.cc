@@ -3,313 +3,269 @@
 #include <algorithm>
 #include <utility>
 #include <variant>
-#include <vector>
 
-#include "quorate/runtime/assert.h"
-#include "quorate/runtime/log.h"
+#include "quorate/coordinator/leadership/slot_promises.h"
 
 namespace quorate::coordinator {
 namespace {
 
-using cluster::ClusterView;
 using object::NodeId;
-using runtime::Async;
-using runtime::Status;
-using Stage = InstallRequest::Stage;
 
 constexpr uint64_t kElectionTickUs = 100'000;
-constexpr uint64_t kCampaignRetryUsMin = 10'000, kCampaignRetryUsMax = 200'000;
-// A term ends if a turn with only loose changes has not committed after this long.
-constexpr uint64_t kLooseTurnTimeoutUs = 2'000'000;
-// After elections were switched off, the last term has this long to commit its tail.
-constexpr uint64_t kLastCommitUs = 1'000'000;
-constexpr uint64_t kComplainAfterUs = 3'000'000;
-constexpr size_t kLooseKeysMax = 1'000'000;
-
-object::SlotSet slots_of(const storage::StoreShape& shape) {
-  object::SlotSet slots;
-  for (unsigned slot = shape.shard; slot < object::kSlots; slot += shape.shards) {
-    slots.add(static_cast<uint16_t>(slot));
-  }
-  return slots;
-}
-
-std::vector<NodeId> voters_in(const ClusterView& view) {
-  std::vector<NodeId> voters;
-  if (!view.has_elections() || !view.holds(0, view.self())) return voters;
-  for (const ClusterView::Place place : view.preference_list(0)) {
-    voters.push_back(view.member(place).id);
-  }
-  std::ranges::sort(voters);
-  return voters;
-}
 
 }  // namespace
 
 Elections::Elections(ElectionHost& host, const repair::RepairParts& repair,
                      repair::SlotPuller& puller, ShardCoordinator& coordinator)
-    : tail_(repair.store.election_state(), repair.store.shape()),
-      parts_{host,
-             repair,
-             puller,
-             coordinator,
-             repair.store.election_state(),
-             tail_,
-             slots_of(repair.store.shape())},
-      repair_(parts_),
-      receipts_(parts_),
-      voter_(parts_, repair_, receipts_, [this] { on_promise(); }),
-      receipt_client_(parts_, voter_),
-      candidate_(parts_, voter_, repair_) {
+    : parts_{host, repair, puller, coordinator, groups_}, groups_(parts_), receipt_client_(parts_) {
+  parts_.leases_end_us = parts_.now_us() + SlotPromises::kLeaseUs;
   repair.calls.serve(cluster::PeerService::election, std::bind_front(&Elections::serve, this));
 }
 
-// ---- roles
-
-void Elections::set_view(std::shared_ptr<const ClusterView> view) {
+void Elections::set_view(std::shared_ptr<const cluster::ClusterView> view) {
+  const bool was_enabled = is_enabled();
   const auto before = std::exchange(parts_.view, std::move(view));
-  const std::vector<NodeId> voters = std::exchange(parts_.voters, voters_in(*parts_.view));
-  const bool has_new_voters = voters != parts_.voters;
-  // The proposed term may wait for a voter that is gone now.
-  const auto is_lost = [&](const NodeId& voter) {
-    return before->member(before->find(voter)).healthy() && !parts_.is_healthy(voter);
-  };
-  const bool is_stuck = role_ == Role::proposed && std::ranges::any_of(voters, is_lost);
-  if (has_new_voters || is_stuck || !is_chosen()) step_down();
-  if (has_new_voters) voter_.stop();
-  if (before == nullptr || voters.empty() != parts_.voters.empty()) {
-    role_since_us_ = parts_.loop().clock().monotonic_us();
-    if (before != nullptr || is_enabled()) parts_.host.on_role_changed();
-  }
-  if (parts_.view->alone()) abandon_tail();
-}
-
-// Without elections nothing can decide about the tail, so its changes merge like any others.
-void Elections::abandon_tail() {
-  if (tail_.empty()) return;
-  tail_.freeze();
-  tail_.resolve({}, {});
-}
-
-bool Elections::is_chosen() const { return is_enabled() && parts_.view->self_coordinates(0); }
-
-bool Elections::may_claim_slots() const {
-  if (!is_enabled()) return tail_.empty();
-  if (is_serving() || !parts_.has_healthy_majority()) return true;
-  return role_ != Role::follower &&
-         parts_.loop().clock().monotonic_us() > role_since_us_ + 2 * Candidate::kPatienceUs;
-}
-
-// The turns in flight may still commit, so the tail stays live.
-void Elections::step_down() {
-  campaign_ = {};
-  followers_ = nullptr;
-  if (std::exchange(role_, Role::follower) == Role::serving) parts_.host.on_role_changed();
-}
-
-void Elections::on_promise() {
-  if (role_ != Role::candidate || standing().promised.node != parts_.view->self_id()) step_down();
+  groups_.follow_view(before.get());
+  if (was_enabled != is_enabled()) parts_.host.on_role_changed(object::SlotSet::all());
+  if (parts_.view->alone()) groups_.tick();
 }
 
 void Elections::end_turn() {
-  if (role_ == Role::follower && is_chosen()) {
-    role_ = Role::candidate;
-    role_since_us_ = parts_.loop().clock().monotonic_us();
-    campaign_ = campaign();
-    campaign_.start();
-  }
-  if (followers_ != nullptr) followers_->update();
-  receipts_.end_turn(is_serving() ? log_.get() : nullptr, first_pending_turn_);
-  if (tick_ == nullptr && parts_.view != nullptr && (is_enabled() || !tail_.empty())) {
+  for (Group* const group : groups_.working()) group->end_turn();
+  if (tick_ == nullptr && parts_.view != nullptr &&
+      (is_enabled() || !groups_.live().empty() || !parts_.store().intents().all().empty())) {
     tick_ = parts_.loop().start_timer(kElectionTickUs, kElectionTickUs, [this] { tick(); });
   }
 }
 
-Async<Status> Elections::campaign() {
-  bool has_complained = false;
-  // The journal has been written for this turn, so nothing may be promised before the next one.
-  for (uint64_t delay_us = 0;;) {
-    runtime::Future<bool> delay(parts_.loop());
-    delay.set_after(delay_us, true);
-    co_await delay;
-    if (standing().torn) adopted_receipts_.clear();
-    auto attempt = candidate_.stand(role_since_us_);
-    runtime::Result<Candidate::Victory> victory = co_await attempt;
-    if (victory) {
-      caught_up_ = victory->caught_up;
-      adopt_receipts(std::move(victory->receipts));
-      break;
-    }
-    const uint64_t waited_us = parts_.loop().clock().monotonic_us() - role_since_us_;
-    delay_us = std::clamp(waited_us / 16, kCampaignRetryUsMin, kCampaignRetryUsMax);
-    if (waited_us > kComplainAfterUs && !std::exchange(has_complained, true)) {
-      spdlog::warn("Shard {} cannot be elected as the coordinator yet: {}", parts_.shape().shard,
-                   victory.error().message);
-    }
-  }
-  role_ = Role::proposed;
-  log_ = std::make_shared<TermLog>(standing().installed, parts_.host.last_turn());
-  followers_ = std::make_shared<Followers>(parts_, log_, [this] { on_followers_changed(); });
-  co_return Status();
-}
-
-// If the previous term is one that this node has only proposed, its decisions are adopted with it.
-void Elections::adopt_receipts(std::optional<ReceiptLog> receipts) {
-  if (!receipts || log_ == nullptr || receipts->term() != log_->term().ballot)
-    adopted_receipts_.clear();
-  if (receipts) adopted_receipts_.push_back(*std::move(receipts));
-}
-
-void Elections::on_followers_changed() {
-  if (followers_->is_superseded()) {
-    tail_.freeze();
-    return step_down();
-  }
-  if (role_ != Role::proposed || !followers_->has_majority()) return;
-  role_ = Role::serving;
-  ++won_;
-  for (ReceiptLog& log : std::exchange(adopted_receipts_, {}))
-    receipts_.keep_decided(std::move(log));
-  followers_->set_stage(Stage::established);
-  tail_.follow(log_->term().ballot);
-  tail_.commit(log_->term().ballot, log_->committed());
-  spdlog::info("Shard {} coordinates in term {}", parts_.shape().shard, log_->term().ballot.round);
-  parts_.host.on_role_changed();
-}
-
 void Elections::tick() {
-  parts_.state.flush();
-  on_turns_resolved(first_pending_turn_);
-  const bool is_delivered =
-      !loose_keys_.empty() && 2 * (1 + parts_.host.copies(last_loose_turn_)) > parts_.voters.size();
-  if (is_delivered) loose_keys_ = {};
-  const uint64_t now_us = parts_.loop().clock().monotonic_us();
-  if (!is_enabled() && now_us > role_since_us_ + kLastCommitUs) abandon_tail();
-  if (!is_serving() || followers_->stage() == Stage::complete) return;
-  storage::Standing next = standing();
-  if (next.complete != next.installed.ballot && !parts_.host.is_settled()) return;
-  next.complete = next.installed.ballot;
-  parts_.state.save(next);
-  followers_->set_stage(Stage::complete);
+  groups_.tick();
+  if (!parts_.store().intents().all().empty()) notify_change();
 }
 
-void Elections::on_connected(const NodeId& node) {
-  if (followers_ != nullptr) followers_->doubt(node);
+void Elections::notify_change() const {
+  if (on_change_) parts_.loop().post([this] { on_change_(); });
 }
 
-std::optional<Ballot> Elections::served_ballot() const {
-  if (!is_serving()) return std::nullopt;
-  return log_->term().ballot;
+bool Elections::may_claim(uint16_t slot) const {
+  if (!is_enabled()) return tail_of(slot) == nullptr;
+  return groups_.current(slot) != nullptr && groups_.current(slot)->may_claim_slots();
 }
 
-void Elections::note_caught_up(const Ballot& term, uint16_t slot) {
-  if (served_ballot() == term) caught_up_.add(slot);
+void Elections::renounce_except(const NodeId& node, uint16_t slot) {
+  if (Group* const group = groups_.owner(slot)) group->voter().renounce_except(node);
+}
+
+// The coordinator of the installed term has every intent that matters.
+bool Elections::hides_intent(const NodeId& reader, const object::Key& key) const {
+  if (!parts_.store().intents().names(key)) return false;
+  const Group* const group = groups_.current(key.slot);
+  return group == nullptr || group->standing().promised.node != reader ||
+         group->standing().installed.ballot != group->standing().promised;
+}
+
+// A group that has lost most of its voters for good will never be elected.
+bool Elections::has_handed_over() const {
+  return std::ranges::all_of(groups_.live(), [](const Group* group) {
+    const ElectionParts& parts = group->parts();
+    if (!group->is_current()) return !group->standing().is_active || group->tail().empty();
+    return group->standing().installed.ballot != Ballot() ||
+           parts.count_remaining(parts.voters()) < parts.majority();
+  });
+}
+
+Elections::Statistics Elections::statistics() const {
+  Statistics statistics;
+  for (const Group* const group : groups_.live()) {
+    if (!group->is_current()) continue;
+    statistics.term = std::max(statistics.term, group->standing().installed.ballot.round);
+  }
+  groups_.for_each([&](const Group& group) {
+    statistics.won += group.won();
+    statistics.discarded_keys += group.discarded_keys();
+  });
+  return statistics;
+}
+
+// ---- Terms
+
+std::optional<TermId> Elections::term_of(uint16_t slot) const {
+  const TermLog* const log = served_log(slot);
+  if (log == nullptr) return std::nullopt;
+  return TermId{log->group().id, log->term().ballot.round};
+}
+
+bool Elections::serves(const TermId& term) const {
+  const Group* const group = groups_.find(term.group);
+  return group != nullptr && group->served() != nullptr &&
+         group->served()->term().ballot.round == term.round;
+}
+
+void Elections::write(const storage::RecordId& id, std::string_view record) {
+  groups_.current(id.slot)->write(id, record);
+}
+
+void Elections::erase(const storage::RecordId& id) {
+  std::string update;
+  storage::IntentTable::add_update(id, {}, update);
+  parts_.store().update_intents(update);
+  if (served_log(id.slot) != nullptr) groups_.current(id.slot)->replicate_erasure(id);
+}
+
+void Elections::when_committed(const TermId& term, Committed done) {
+  if (!serves(term)) return done(false);
+  groups_.find(term.group)->when_committed(std::move(done));
+}
+
+Receipts* Elections::receipts(uint64_t group) {
+  Group* const found = groups_.find(group);
+  return found == nullptr ? nullptr : &found->receipts();
+}
+
+// ---- tails
+
+bool Elections::has_tail() const {
+  return std::ranges::any_of(groups_.live(), [](const Group* of) { return !of->tail().empty(); });
+}
+
+bool Elections::is_stale(const object::Key& key) const {
+  const Tail* const tail = tail_of(key.slot);
+  return tail != nullptr && tail->is_stale(key);
+}
+
+void Elections::protect(const object::Change& change) {
+  if (Tail* const tail = tail_of(change.slot)) tail->protect(change);
+}
+
+void Elections::when_shareable(const NodeId& to, const object::Key& key, Tail::Shareable done) {
+  Tail* const tail = tail_of(key.slot);
+  if (tail == nullptr) return done(true);
+  tail->when_shareable(to, key, std::move(done));
+}
+
+void Elections::when_all_committed(Tail::Shareable done) {
+  struct Pending {
+    size_t tails = 0;
+    bool have_committed = true;
+    Tail::Shareable done;
+  };
+  const auto count = [pending = std::make_shared<Pending>(Pending{
+                          1 + groups_.live().size(), true, std::move(done)})](bool has_committed) {
+    pending->have_committed = pending->have_committed && has_committed;
+    if (--pending->tails == 0) pending->done(pending->have_committed);
+  };
+  for (Group* const group : groups_.live()) group->tail().when_committed(count);
+  count(true);
+}
+
+uint64_t Elections::resolutions() const {
+  uint64_t sum = 0;
+  groups_.for_each([&](const Group& group) { sum += group.tail().resolutions(); });
+  return sum;
 }
 
 // ---- turns
 
 // A node applies the commit records of distributed transactions as repairs from itself.
 bool Elections::admit(const object::Change& change, const NodeId& from, bool is_repair) {
-  if (is_repair && (parts_.view == nullptr || from != parts_.view->self_id())) {
-    return !tail_.refuses_repair(change);
-  }
-  tail_.protect(change);
+  Tail* const tail = tail_of(change.slot);
+  if (tail == nullptr) return true;
+  if (is_repair && from != parts_.view->self_id()) return !tail->refuses_repair(change);
+  tail->protect(change);
   return true;
 }
 
 void Elections::add(uint64_t turn, const object::Change& change, uint64_t key_hash,
                     Durability durability) {
-  if (!is_serving()) {
-    tail_.protect(change);
-    if (!is_enabled()) return;
-    if (loose_keys_.size() < kLooseKeysMax) loose_keys_.insert(key_hash);
-    last_loose_turn_ = turn;
-    return;
-  }
-  if (!loose_keys_.empty() && loose_keys_.contains(key_hash)) [[unlikely]]
-    tail_.add(turn, change, Durability::loose);
-  tail_.add(turn, change, durability);
-  unopened_ = std::min(unopened_.value_or(durability), durability);
+  Group* const group = groups_.current(change.slot);
+  if (group == nullptr || group->served() == nullptr) [[unlikely]]
+    protect(change);
+  if (group != nullptr) group->add(turn, change, key_hash, durability);
 }
 
-Elections::OpenedTurn Elections::open(uint64_t turn) {
-  const std::optional<Durability> strictest = std::exchange(unopened_, std::nullopt);
-  if (!strictest) return {};
-  TurnHeader header =
-      log_->open(turn, *strictest == Durability::strict, parts_.loop().clock().monotonic_us());
-  if (log_->followers_have_tails()) header.keys = tail_.encoded(turn);
-  receipts_.attach(header);
-  return {log_, header};
-}
-
-void Elections::acknowledge(TermLog& log, const NodeId& voter, uint64_t turn) {
-  log.acknowledge(voter, turn);
-  tail_.commit(log.term().ballot, log.committed());
-}
-
-void Elections::on_refused(const TermLog& log, const NodeId& voter, bool is_superseded) {
-  if (&log != log_.get() || !is_serving()) return;
-  if (!is_superseded) return followers_->doubt(voter);
-  step_down();
+Elections::OpenedTurns Elections::open(uint64_t turn) {
+  OpenedTurns opened;
+  for (Group* const group : groups_.unopened()) opened.push_back(group->open(turn));
+  groups_.unopened().clear();
+  return opened;
 }
 
 void Elections::on_turns_resolved(uint64_t first_pending_turn) {
-  first_pending_turn_ = first_pending_turn;
-  if (log_ == nullptr || standing().promised != log_->term().ballot || tail_.is_frozen()) return;
-  const uint64_t now_us = parts_.loop().clock().monotonic_us();
-  if (!log_->has_failed(first_pending_turn, now_us - std::min(now_us, kLooseTurnTimeoutUs))) return;
-  tail_.freeze();
-  if (is_serving()) step_down();
+  parts_.first_pending_turn = first_pending_turn;
+  for (Group* const group : groups_.working()) group->on_turns_resolved();
+}
+
+Voter::Acceptance Elections::accept(std::span<const TurnHeader> headers) {
+  using enum Voter::Acceptance;
+  auto acceptance = parts_.view == nullptr ? not_yet : accepted;
+  for (const TurnHeader& header : headers) {
+    if (Group* const group = groups_.find(header.group)) {
+      acceptance = std::max(acceptance, group->voter().check(header));
+    } else if (header.turn > header.committed || has_frozen_tail()) {
+      acceptance = std::max(acceptance, not_yet);
+    }
+  }
+  if (acceptance != accepted) return acceptance;
+  for (const TurnHeader& header : headers) {
+    if (Group* const group = groups_.find(header.group)) group->voter().accept(header);
+    parts_.store().update_intents(header.records);
+  }
+  return accepted;
+}
+
+void Elections::on_connected(const NodeId& node) {
+  for (Group* const group : groups_.working()) group->on_connected(node);
+}
+
+void Elections::note_caught_up(const TermId& term, uint16_t slot) {
+  if (serves(term)) groups_.find(term.group)->note_caught_up(slot);
 }
 
 // ---- requests of other nodes
 
 void Elections::serve(const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
   auto request = decode_election_request(body);
-  if (!request) return;
-  if (auto* const install = std::get_if<InstallRequest>(&*request)) {
-    return voter_.install(from, std::move(*install), reply);
+  if (!request || parts_.view == nullptr) return;
+  if (const auto* const asked = std::get_if<VoteRequest>(&request->fields)) {
+    const Vote given = vote(request->group, from, *asked);
+    if (!given.is_granted || asked->ballot == Ballot()) return reply(encode_vote(given));
+    return parts_.coordinator.when_synced(
+        [reply, response = encode_vote(given)] { reply(response); });
   }
-  if (auto* const access = std::get_if<ShareRequest>(&*request)) {
-    return share(from, std::move(*access), reply);
+  Group* const group = groups_.find(request->group);
+  if (group == nullptr) return reply({});
+  if (auto* const install = std::get_if<InstallRequest>(&request->fields)) {
+    return group->voter().install(from, std::move(*install), reply);
   }
-  if (const auto* const question = std::get_if<ReceiptRequest>(&*request)) {
-    return receipts_.serve(*question, reply);
+  if (auto* const access = std::get_if<ShareRequest>(&request->fields)) {
+    return group->share(from, std::move(*access), reply);
   }
-  const VoteRequest& asked = std::get<VoteRequest>(*request);
-  const Vote vote = voter_.vote(from, asked);
-  if (!vote.is_granted || asked.ballot == Ballot()) return reply(encode_vote(vote));
-  parts_.coordinator.when_synced([reply, response = encode_vote(vote)] { reply(response); });
+  if (const auto* const question = std::get_if<ReceiptRequest>(&request->fields)) {
+    return group->receipts().serve(*question, reply);
+  }
+  const TermLog* const log = group->served();
+  reply(encode_term_response(log == nullptr ? TermResponse()
+                                            : TermResponse{log->term().ballot, log->committed()}));
 }
 
-// The requester is a follower of this node, or a candidate that has this node's promise.
-void Elections::share(const NodeId& with, ShareRequest request, cluster::PeerCalls::Reply reply) {
-  const auto respond = [reply](bool is_granted) { reply(is_granted ? "\1" : ""); };
-  const auto is_voter = [this](const NodeId& node) {
-    return node != parts_.view->self_id() && std::ranges::binary_search(parts_.voters, node);
-  };
-  request.slots.keep(parts_.slots);
-  if (!is_enabled() || request.ballot != standing().promised ||
-      !std::ranges::all_of(request.sources, is_voter)) {
-    return respond(false);
+// A previous replica that is no voter of the group only stops to accept the turns of its slots.
+Vote Elections::vote(uint64_t id, const NodeId& candidate, const VoteRequest& request) {
+  Group* const group = groups_.find(id);
+  if (group != nullptr) return group->voter().vote(candidate, request);
+  const storage::StoreShape& shape = parts_.repair.store.shape();
+  const object::SlotSet slots = parts_.view->groups().slots(id, shape.shard, shape.shards);
+  if (!is_enabled() || slots.empty() || request.is_draining) {
+    Vote refusal;
+    refusal.is_retired = is_enabled() && request.is_draining;
+    return refusal;
   }
-  if (request.ballot.node != with) {
-    if (followers_ == nullptr) return respond(false);
-    request.slots.remove(caught_up_);
-    request.slots.for_each([this](uint16_t slot) { parts_.host.hurry(slot); });
-    if (role_ == Role::proposed) tail_.share_with(with);
-    return respond(request.slots.empty());
-  }
-  if (tail_.is_frozen()) tail_.share_with(with);
-  if (request.sources.empty() || request.slots.empty()) return respond(true);
-  const auto missing = std::make_shared<size_t>(request.slots.size());
-  request.slots.for_each([&](uint16_t slot) {
-    parts_.puller.pull(slot, request.sources, [missing, respond](const Status& status) {
-      if (*missing == 0) return;
-      *missing = status ? *missing - 1 : 0;
-      if (*missing == 0) respond(status.has_value());
-    });
-  });
+  Vote vote = groups_.vote_for(slots, id, candidate, request);
+  vote.is_granted = vote.is_granted && parts_.host.may_promise(candidate, slots);
+  if (!vote.is_granted || request.ballot == Ballot()) return vote;
+  groups_.retire(slots);
+  parts_.host.on_promised(candidate, slots);
+  groups_.add_records(slots, vote);
+  return vote;
 }
 
 }  // namespace quorate::coordinator

@@ -1,38 +1,27 @@
-// Elections makes sure that one coordinator at a time commits changes of a shard, and that the last
-// changes of its predecessor are adopted or discarded for good (docs/internals/elections.md).
-//
-// The view says which node should coordinate. That node stands for election (Candidate), has the
-// replicas (Voter) install its term (Followers), and then serves until the view changes, a voter
-// promises a higher ballot, or a turn fails to commit (TermLog).
-//
-//   follower ──> candidate ──> proposed ──> serving
-//       ^────────────┴─────────────┴───────────┘
+// Elections connects the groups of a shard (group.h) to the rest of it. It passes each change,
+// turn and request to the group that it belongs to (docs/internals/elections.md).
 //
 // Elections are held while ClusterView::has_elections() is true. Thread: the shard's.
 #pragma once
 
-#include <boost/unordered/unordered_flat_set.hpp>
+#include <boost/container/small_vector.hpp>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string_view>
-#include <vector>
 
 #include "quorate/coordinator/election/receipt_client.h"
-#include "quorate/coordinator/election/receipts.h"
-#include "quorate/runtime/async.h"
+#include "quorate/coordinator/election/terms.h"
 
-#include "coordinator/election/candidate.h"
 #include "coordinator/election/election_parts.h"
-#include "coordinator/election/followers.h"
-#include "coordinator/election/tail.h"
-#include "coordinator/election/tail_repair.h"
-#include "coordinator/election/term_log.h"
-#include "coordinator/election/voter.h"
+#include "coordinator/election/group.h"
+#include "coordinator/election/group_table.h"
 
 namespace quorate::coordinator {
 
-class Elections {
+class Elections final : public Terms {
  public:
   // Serves PeerService::election from now on. REQUIRES: all arguments outlive it.
   Elections(ElectionHost& host, const repair::RepairParts& repair, repair::SlotPuller& puller,
@@ -44,86 +33,87 @@ class Elections {
   // Call it after the turn's changes were sent.
   void end_turn();
 
-  Tail& tail() { return tail_; }
-  const Tail& tail() const { return tail_; }
-  Voter& voter() { return voter_; }
-  Receipts& receipts() { return receipts_; }
-  ReceiptClient& receipt_client() { return receipt_client_; }
-  bool is_enabled() const { return !parts_.voters.empty(); }
-  bool is_serving() const { return role_ == Role::serving; }
-  // Whether a change that needs a majority must wait, because this node has no term.
-  bool lacks_term() const { return is_enabled() && !is_serving(); }
-  // Whether this node may request promises for slots. Without a term they allow only loose changes.
-  bool may_claim_slots() const;
-  // The round of the installed term, or 0 while there are no elections.
-  uint64_t term() const { return is_enabled() ? standing().installed.ballot.round : 0; }
-  uint64_t won() const { return won_; }
-  uint64_t discarded_keys() const { return repair_.discarded(); }
+  bool is_enabled() const { return parts_.view != nullptr && parts_.view->has_elections(); }
+  // Whether a change that needs a majority must wait, because this node has no term for the slot.
+  bool lacks_term(uint16_t slot) const { return is_enabled() && served_log(slot) == nullptr; }
+  // Whether this node may request promises for the slot.
+  bool may_claim(uint16_t slot) const;
+  // Ends this replica's promise in the slot's group, unless it was given to `node`.
+  void renounce_except(const object::NodeId& node, uint16_t slot);
+  // Whether an intent that `reader` may not know of names the key.
+  bool hides_intent(const object::NodeId& reader, const object::Key& key) const;
+  // Whether the groups of the view have taken over, so that those before them commit nothing more.
+  bool has_handed_over() const;
+  void notify_change() const;
+  struct Statistics {
+    uint64_t term = 0;  // the highest round that a group of the view has installed
+    uint64_t won = 0, discarded_keys = 0;
+  };
+  Statistics statistics() const;
+
+  // ---- Terms
+  std::optional<TermId> term_of(uint16_t slot) const override;
+  bool serves(const TermId& term) const override;
+  uint64_t promises() const override { return parts_.promises; }
+  void on_change(std::function<void()> callback) override { on_change_ = std::move(callback); }
+  void write(const storage::RecordId& id, std::string_view record) override;
+  void confirm(uint16_t slot) override { groups_.current(slot)->confirm(); }
+  void erase(const storage::RecordId& id) override;
+  void when_committed(const TermId& term, Committed done) override;
+  Receipts* receipts(uint64_t group) override;
+  ReceiptClient& receipt_client() override { return receipt_client_; }
+
+  // ---- the tails of all groups, as in Tail
+  bool has_tail() const;
+  bool has_frozen_tail() const { return groups_.has_frozen_tail(object::SlotSet::all()); }
+  bool is_stale(const object::Key& key) const;
+  void protect(const object::Change& change);
+  void when_shareable(const object::NodeId& to, const object::Key& key, Tail::Shareable done);
+  void when_all_committed(Tail::Shareable done);
+  uint64_t resolutions() const;
 
   // ---- for Replicator
   // Whether a write of the key that needs so many copies, or fewer, is loose.
   bool is_loose(std::string_view key, unsigned copies) const {
-    return is_enabled() &&
-           (2 * copies <= parts_.voters.size() || parts_.view->conflict_policies().sloppy(key));
+    return is_enabled() && (2 * copies <= parts_.view->quorum().replicas ||
+                            parts_.view->conflict_policies().sloppy(key));
   }
   // Whether a repair from the node may be merged. A new loose change exempts its key instead.
   bool admit(const object::Change& change, const object::NodeId& from, bool is_repair);
   // Notes a change that this node has made in the turn, which is not opened yet.
   void add(uint64_t turn, const object::Change& change, uint64_t key_hash, Durability durability);
-  struct OpenedTurn {
-    std::shared_ptr<TermLog> log;  // null if the turn belongs to no term
-    TurnHeader header;
-  };
-  OpenedTurn open(uint64_t turn);
-  void acknowledge(TermLog& log, const object::NodeId& voter, uint64_t turn);
-  // The voter has refused a turn of the term. It has promised a higher ballot, or is not ready.
-  void on_refused(const TermLog& log, const object::NodeId& voter, bool is_superseded);
+  using OpenedTurns = boost::container::small_vector<OpenedTurn, 4>;
+  // Returns the groups that have something in the turn.
+  OpenedTurns open(uint64_t turn);
   // Replies no longer wait for the turns before this one. REQUIRES: they are not released yet.
   void on_turns_resolved(uint64_t first_pending_turn);
+  // Accepts the turn of another node in all its groups or in none. REQUIRES: an accepted turn is
+  // applied at once.
+  Voter::Acceptance accept(std::span<const TurnHeader> headers);
 
   // ---- for ShardCluster
   void on_connected(const object::NodeId& node);
-  // Returns the ballot of the term that this node serves.
-  std::optional<Ballot> served_ballot() const;
   // This node has pulled the slot from a majority since it began to serve that term.
-  void note_caught_up(const Ballot& term, uint16_t slot);
+  void note_caught_up(const TermId& term, uint16_t slot);
 
  private:
-  enum class Role : uint8_t { follower, candidate, proposed, serving };
-
-  const storage::Standing& standing() const { return parts_.state.standing(); }
-  bool is_chosen() const;
-  void abandon_tail();
-  void step_down();
-  runtime::Async<runtime::Status> campaign();
-  void adopt_receipts(std::optional<ReceiptLog> receipts);
-  void on_promise();
-  void on_followers_changed();
+  const TermLog* served_log(uint16_t slot) const {
+    const Group* const group = groups_.current(slot);
+    return group == nullptr ? nullptr : group->served();
+  }
+  // Returns the slot's tail, or null if that is empty.
+  Tail* tail_of(uint16_t slot) const {
+    Group* const group = groups_.owner(slot);
+    return group == nullptr || group->tail().empty() ? nullptr : &group->tail();
+  }
   void tick();
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
-  void share(const object::NodeId& with, ShareRequest request, cluster::PeerCalls::Reply reply);
+  Vote vote(uint64_t id, const object::NodeId& candidate, const VoteRequest& request);
 
-  Tail tail_;
-  ElectionParts parts_;
-  TailRepair repair_;
-  Receipts receipts_;
-  Voter voter_;
+  ShardElectionParts parts_;
+  GroupTable groups_;
   ReceiptClient receipt_client_;
-  Candidate candidate_;
-  Role role_ = Role::follower;
-  uint64_t role_since_us_ = 0;  // when this node became a candidate, or elections were switched off
-  runtime::Async<runtime::Status> campaign_;
-  // These describe the last term that this node has won. Its turns may commit after it has ended.
-  std::shared_ptr<TermLog> log_;
-  std::shared_ptr<Followers> followers_;      // null unless the role is `proposed` or `serving`
-  object::SlotSet caught_up_;                 // It has every committed change of these slots.
-  std::vector<ReceiptLog> adopted_receipts_;  // They are final once a term is established.
-  std::optional<Durability> unopened_;  // the strictest change of the term that is not sent yet
-  uint64_t first_pending_turn_ = 1;
-  // The hashes of the keys that this node has changed without a term, until a majority has them.
-  boost::unordered_flat_set<uint64_t> loose_keys_;
-  uint64_t last_loose_turn_ = 0;
-  uint64_t won_ = 0;
+  std::function<void()> on_change_;
   std::unique_ptr<runtime::Timer> tick_;
 };
 

@@ -17,7 +17,7 @@ constexpr uint64_t kCatchUpPollUs = 200'000;
 Followers::Followers(const ElectionParts& parts, std::shared_ptr<const TermLog> log,
                      std::function<void()> on_change)
     : parts_(parts), log_(std::move(log)), on_change_(std::move(on_change)) {
-  for (const object::NodeId& voter : log_->term().voters) {
+  for (const object::NodeId& voter : parts_.voters()) {
     if (voter != log_->term().ballot.node) followers_.push_back({voter});
   }
 }
@@ -25,7 +25,7 @@ Followers::Followers(const ElectionParts& parts, std::shared_ptr<const TermLog> 
 bool Followers::has_majority() const {
   const auto has_installed = [](const Follower& of) { return of.state != Installation::failed; };
   return 1 + static_cast<size_t>(std::ranges::count_if(followers_, has_installed)) >=
-         log_->term().majority();
+         log_->majority();
 }
 
 void Followers::doubt(const object::NodeId& voter) {
@@ -35,7 +35,7 @@ void Followers::doubt(const object::NodeId& voter) {
 
 bool Followers::is_due(const Follower& follower) const {
   if (follower.has_request) return false;
-  const bool lacks_commit = stage_ != Stage::proposed && log_->followers_have_tails() &&
+  const bool lacks_commit = stage_ != Stage::proposed && followers_have_tails(log_->group()) &&
                             !log_->has_uncommitted() && follower.committed != log_->committed() &&
                             follower.state != Installation::failed;
   if (lacks_commit) return parts_.is_healthy(follower.id);
@@ -63,6 +63,13 @@ void Followers::send(size_t index) {
   } else {
     committed = request.committed;
   }
+  if (follower.state == Installation::failed) {
+    // An outcome of a later turn arrives with that turn.
+    request.records = parts_.shard.store().intents().encoded([&](const storage::RecordId& id) {
+      return parts_.slots().contains(id.slot) &&
+             (!committed || !parts_.tail.keys().outcomes.contains(id));
+    });
+  }
   auto done = [weak = weak_from_this(), &loop = parts_.loop(), index,
                committed](cluster::PeerCalls::Response response) {
     auto result = Installation::failed;
@@ -72,9 +79,9 @@ void Followers::send(size_t index) {
       if (const auto self = weak.lock()) self->on_response(index, committed, result);
     });
   };
-  parts_.repair.calls.call(follower.id, cluster::PeerService::election,
-                           encode_election_request(std::move(request)),
-                           cluster::CallTimeout::while_healthy(kInstallTimeoutUs), std::move(done));
+  parts_.calls().call(follower.id, cluster::PeerService::election,
+                      encode_election_request({parts_.id(), std::move(request)}),
+                      cluster::CallTimeout::while_healthy(kInstallTimeoutUs), std::move(done));
 }
 
 void Followers::on_response(size_t index, std::optional<uint64_t> committed, Installation result) {
@@ -91,7 +98,7 @@ void Followers::on_response(size_t index, std::optional<uint64_t> committed, Ins
       parts_.loop().clock().monotonic_us() + (is_catching_up ? kCatchUpPollUs : kInstallRetryUs);
   if (is_installed) {
     follower.committed = committed;
-    parts_.host.on_installed(follower.id);
+    parts_.host().on_installed(follower.id);
   } else {
     retry_ = parts_.loop().start_timer(kInstallRetryUs, 0, [] {});  // The turn ends with update().
   }

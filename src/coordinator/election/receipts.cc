@@ -38,7 +38,8 @@ bool Receipts::is_of_term(const ReceiptId& id) const {
   const Ballot& promised = parts_.state.standing().promised;
   const bool has_round =
       promised.round == id.round || runtime::mutant(runtime::Mutant::receipt_term_ignored);
-  return has_round && !parts_.voters.empty() && promised.node == parts_.view->self_id();
+  return has_round && parts_.is_current && parts_.standing().is_active &&
+         promised.node == parts_.view().self_id();
 }
 
 Receipts::Sender& Receipts::sender_of(uint64_t id, uint64_t round) {

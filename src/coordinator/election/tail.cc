@@ -11,7 +11,7 @@
 namespace quorate::coordinator {
 namespace {
 
-constexpr uint8_t kLooseFlag = 1, kFlushFlag = 2;
+constexpr uint8_t kLooseFlag = 1, kFlushFlag = 2, kOutcomeFlag = 4;
 
 object::Key key_of(const object::Change& change) {
   return {object::is_flush(change.kind) ? std::string_view() : change.key, 0, change.slot,
@@ -30,6 +30,11 @@ bool TailKeys::add(std::string_view encoded, const storage::StoreShape& shape) {
     const auto slot = static_cast<uint16_t>(slot_number);
     const bool is_flush = (flags & kFlushFlag) != 0, is_loose = (flags & kLooseFlag) != 0;
     if (!shape.owns(slot)) return false;
+    if ((flags & kOutcomeFlag) != 0) {
+      object::ByteReader commit(name);
+      outcomes.insert({slot, storage::CommitId::decode(commit)});
+      continue;
+    }
     if (!is_flush && object::key_slot(name, static_cast<uint16_t>(db)) != slot) return false;
     (is_loose ? loose_slots : slots).add(slot);
     if (!is_flush) {
@@ -58,6 +63,22 @@ std::string Tail::encoded() const {
   std::string all;
   for (const storage::ElectionState::Turn& turn : state_.tail()) all += turn.keys;
   return all;
+}
+
+std::string Tail::encoded(const object::SlotSet& slots) const {
+  const std::string all = encoded();
+  std::string part;
+  for (object::ByteReader in(all); in.ok() && in.remaining() != 0;) {
+    const size_t begin = all.size() - in.remaining();
+    in.byte();
+    const uint64_t slot = in.varint();
+    in.varint();
+    in.sized();
+    if (in.ok() && slot < object::kSlots && slots.contains(static_cast<uint16_t>(slot))) {
+      part.append(all, begin, all.size() - in.remaining() - begin);
+    }
+  }
+  return part;
 }
 
 std::string_view Tail::encoded(uint64_t turn) const {
@@ -112,6 +133,18 @@ void Tail::add(uint64_t turn, const object::Change& change, Durability durabilit
   keys += change.key;
 }
 
+void Tail::add(uint64_t turn, const storage::RecordId& outcome) {
+  if (runtime::mutant(runtime::Mutant::outcome_kept)) return;
+  std::string name, entry;
+  object::ByteWriter commit(name), out(entry);
+  outcome.commit.encode(commit);
+  out.byte(kOutcomeFlag);
+  out.varint(outcome.slot);
+  out.varint(0);
+  out.sized(name);
+  add(turn, std::string_view(entry));
+}
+
 void Tail::add(uint64_t turn, std::string_view keys) {
   state_.extend_tail(turn) += keys;
   last_key_bytes_ = 0;
@@ -150,6 +183,15 @@ void Tail::resolve(const storage::Ballot& term, std::string keys) {
   if (!empty()) ++resolutions_;
   label(term, false);
   state_.set_tail(std::move(keys));
+}
+
+void Tail::remove(const object::SlotSet& slots) {
+  QUORATE_ASSERT(!is_live_);
+  if (empty()) return;
+  object::SlotSet others = object::SlotSet::all();
+  others.remove(slots);
+  ++resolutions_;
+  state_.set_tail(encoded(others));
 }
 
 // ---- changes and requests of other nodes

@@ -7,6 +7,8 @@
 // The tail is *live* while its term goes on, so that its turns commit soon. Otherwise it is
 // *frozen*, and an election adopts or discards it. A key with a loose change is never discarded.
 //
+// A tail also names the outcomes of distributed transactions, which are discarded with their turns.
+//
 //   keys = (flags u8, slot, database, name sized) …
 //
 // Thread: the shard's.
@@ -27,6 +29,7 @@
 #include "quorate/object/key.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/storage/store/election_state.h"
+#include "quorate/storage/store/intent_table.h"
 
 namespace quorate::coordinator {
 
@@ -46,6 +49,7 @@ struct TailKeys {
   std::set<Name> strict, loose;
   object::SlotSet slots, loose_slots;  // with strict changes, and with loose ones
   object::SlotSet flushed;             // with a strict flush
+  std::set<storage::RecordId> outcomes;
 };
 
 class Tail {
@@ -60,6 +64,8 @@ class Tail {
   bool empty() const { return state_.tail().empty(); }
   const TailKeys& keys() const;
   std::string encoded() const;
+  // Returns the part of encoded() that belongs to these slots.
+  std::string encoded(const object::SlotSet& slots) const;
   // Returns the keys of the last turn, if it has this number.
   std::string_view encoded(uint64_t turn) const;
   // Whether the key has a strict change that can no longer commit in its term.
@@ -72,6 +78,7 @@ class Tail {
   // Makes the tail live, as that of the term. REQUIRES: it is empty, or of that term and not torn.
   void follow(const storage::Ballot& term);
   void add(uint64_t turn, const object::Change& change, Durability durability);
+  void add(uint64_t turn, const storage::RecordId& outcome);
   void add(uint64_t turn, std::string_view keys);
   // The turns of the term up to this one are committed.
   void commit(const storage::Ballot& term, uint64_t turn);
@@ -82,6 +89,8 @@ class Tail {
   void tear(std::string_view keys);
   // Makes `keys` the whole tail, as turn 0 of the term.
   void resolve(const storage::Ballot& term, std::string keys);
+  // Removes the keys of these slots, because another tail has them now or the slots are dropped.
+  void remove(const object::SlotSet& slots);
   // Lets the node fetch the tail's keys, until the next freeze() or follow(). REQUIRES: that node
   // has added them to its own tail.
   void share_with(const object::NodeId& node) { shared_with_.push_back(node); }

@@ -1,6 +1,7 @@
 #include "coordinator/election/tail_repair.h"
 
 #include <algorithm>
+#include <iterator>
 #include <memory>
 #include <utility>
 
@@ -43,18 +44,19 @@ Async<Status> TailRepair::run(Task task) {
     if (!status) co_return status;
   }
   parts_.tail.allow_repairs();
+  std::ranges::copy(task.previous_replicas, std::back_inserter(task.sources));
   Async<Status> pulling = pull(slots, task.sources);
   co_return co_await pulling;
 }
 
 Async<Status> TailRepair::request_access(NodeId source, ShareRequest request) {
   runtime::Future<bool> granted(parts_.loop());
-  parts_.repair.calls.call(source, cluster::PeerService::election,
-                           encode_election_request(std::move(request)),
-                           cluster::CallTimeout::while_healthy(kAccessTimeoutUs),
-                           [set = granted.setter()](cluster::PeerCalls::Response response) {
-                             set(response && *response == "\1");
-                           });
+  parts_.calls().call(source, cluster::PeerService::election,
+                      encode_election_request({parts_.id(), std::move(request)}),
+                      cluster::CallTimeout::while_healthy(kAccessTimeoutUs),
+                      [set = granted.setter()](cluster::PeerCalls::Response response) {
+                        set(response && *response == "\1");
+                      });
   const bool is_granted = co_await granted;
   if (!is_granted) co_return runtime::fail("a replica is not ready to send its keys");
   co_return Status();
@@ -65,18 +67,25 @@ Async<Status> TailRepair::request_access(NodeId source, ShareRequest request) {
 Async<Status> TailRepair::discard(Task task, TailKeys own) {
   const NodeId source = task.discards_from.value_or(NodeId());
   ShareRequest request{task.ballot, own.slots, {}};
-  if (!task.source_is_complete) request.sources = task.sources;
+  if (!task.source_is_complete) {
+    request.sources = task.sources;
+    std::ranges::copy(task.previous_replicas, std::back_inserter(request.sources));
+    std::ranges::sort(request.sources);
+  }
   std::erase(request.sources, source);
   const bool has_one_source = request.sources.empty();
   Async<Status> access = request_access(source, std::move(request));
   Status status = co_await access;
   if (!status && (has_one_source || task.adopted.empty())) co_return status;
 
+  std::string erased;
+  for (const storage::RecordId& id : own.outcomes) storage::IntentTable::add_update(id, {}, erased);
+  parts_.shard.store().update_intents(erased);
   object::SlotSet dropped = status ? own.flushed : own.slots;
   dropped.remove(parts_.tail.keys().loose_slots);
   dropped.for_each([this](uint16_t slot) {
-    parts_.repair.store.flusher().drop_slot(slot);
-    parts_.host.on_replaced(slot);
+    parts_.shard.repair.store.flusher().drop_slot(slot);
+    parts_.host().on_replaced(slot);
   });
   const uint64_t discarded_before = std::exchange(discarded_, discarded_ + dropped.size());
   std::vector<TailKeys::Name> remaining;
@@ -107,9 +116,9 @@ Async<Status> TailRepair::replace_keys(NodeId source, std::vector<TailKeys::Name
     };
     repair::KeyName name{key.first, key.second};
     auto replacing =
-        repair::replace_key(parts_.repair, std::move(name), source, std::move(is_strict));
+        repair::replace_key(parts_.shard.repair, std::move(name), source, std::move(is_strict));
     const runtime::Result<bool> has_changed = co_await replacing;
-    parts_.host.on_replaced(slot);
+    parts_.host().on_replaced(slot);
     if (!has_changed) co_return std::unexpected(has_changed.error());
     if (*has_changed) ++discarded_;
   }
@@ -121,7 +130,7 @@ Async<Status> TailRepair::pull(object::SlotSet slots, std::vector<NodeId> source
   runtime::Future<Status> pulled(parts_.loop());
   const auto missing = std::make_shared<size_t>(slots.size());
   slots.for_each([&](uint16_t slot) {
-    parts_.puller.pull(slot, sources, [missing, set = pulled.setter()](Status status) {
+    parts_.shard.puller.pull(slot, sources, [missing, set = pulled.setter()](Status status) {
       if (!status || --*missing == 0) set(std::move(status));
     });
   });

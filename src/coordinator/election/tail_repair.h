@@ -29,6 +29,8 @@ class TailRepair {
     // If this is false, that source must first catch up with the others.
     bool source_is_complete = true;
     object::SlotSet more_slots = {};  // These are pulled from the sources, too.
+    // During a handover these nodes are no voters, but may have changes that all sources lack.
+    std::vector<object::NodeId> previous_replicas = {};
   };
 
   // REQUIRES: the parts outlive it.

@@ -17,38 +17,51 @@
 
 namespace quorate::coordinator {
 
+// Whether a follower cannot tell by its own copy that a turn is committed.
+inline bool followers_have_tails(const storage::GroupDefinition& group) {
+  return group.voters.size() > 3;
+}
+
 class TermLog {
  public:
-  // `last_turn` is the shard's last turn before the term.
-  TermLog(storage::Term term, uint64_t last_turn)
-      : term_(std::move(term)),
+  // `last_turn` is the shard's last turn before the term. REQUIRES: the group outlives it.
+  TermLog(const storage::GroupDefinition& group, size_t majority, const storage::Term& term,
+          uint64_t last_turn)
+      : group_(group),
+        majority_(majority),
+        term_(term),
         committed_(last_turn),
-        acknowledged_(term_.voters.size(), last_turn) {}
+        acknowledged_(group.voters.size(), last_turn) {}
 
+  const storage::GroupDefinition& group() const { return group_; }
+  size_t majority() const { return majority_; }
   const storage::Term& term() const { return term_; }
   uint64_t committed() const { return committed_; }
   // The term's last turn, or 0 if it has none yet.
   uint64_t last() const { return last_; }
   bool has_uncommitted() const { return committed_ < last_; }
-  // Whether a follower cannot tell by its own copy that a turn is committed.
-  bool followers_have_tails() const { return term_.majority() > 2; }
+  // Whether the last turn is uncommitted and has no strict change.
+  bool has_uncommitted_loose_turn() const {
+    return has_uncommitted() && (strict_.empty() || strict_.back() != last_);
+  }
 
   // Returns the header of the turn's messages, without the keys.
   TurnHeader open(uint64_t turn, bool is_strict, uint64_t now_us) {
     uncommitted_.emplace_back(turn, now_us);
     if (is_strict) strict_.push_back(turn);
-    const TurnHeader header{committed_, term_.ballot, turn, std::exchange(last_, turn), {}};
+    TurnHeader header{committed_, term_.ballot, turn, std::exchange(last_, turn), {}};
+    header.group = group_.id;
     acknowledge(term_.ballot.node, turn);
     return header;
   }
   // The voter has accepted the turn, and so has all uncommitted turns before it.
   void acknowledge(const object::NodeId& voter, uint64_t turn) {
-    const auto at = std::ranges::find(term_.voters, voter);
-    if (at == term_.voters.end()) return;
-    uint64_t& highest = acknowledged_[static_cast<size_t>(at - term_.voters.begin())];
+    const auto at = std::ranges::find(group_.voters, voter);
+    if (at == group_.voters.end()) return;
+    uint64_t& highest = acknowledged_[static_cast<size_t>(at - group_.voters.begin())];
     highest = std::max(highest, turn);
     const auto copies = std::ranges::count_if(acknowledged_, [&](auto of) { return of >= turn; });
-    if (turn <= committed_ || static_cast<size_t>(copies) < term_.majority()) return;
+    if (turn <= committed_ || static_cast<size_t>(copies) < majority_) return;
     committed_ = turn;
     while (!uncommitted_.empty() && uncommitted_.front().first <= turn) uncommitted_.pop_front();
     while (!strict_.empty() && strict_.front() <= turn) strict_.pop_front();
@@ -63,6 +76,8 @@ class TermLog {
   }
 
  private:
+  const storage::GroupDefinition& group_;
+  const size_t majority_;
   const storage::Term term_;
   uint64_t committed_, last_ = 0;
   std::vector<uint64_t> acknowledged_;                     // by voter

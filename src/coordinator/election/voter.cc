@@ -3,10 +3,12 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/coordinator/leadership/slot_promises.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
+
+#include "coordinator/election/group_table.h"
+#include "coordinator/election/term_log.h"
 
 namespace quorate::coordinator {
 namespace {
@@ -24,49 +26,50 @@ void respond(const cluster::PeerCalls::Reply& reply, Installation result) {
 
 Voter::Voter(const ElectionParts& parts, TailRepair& repair, Receipts& receipts,
              std::function<void()> on_promise)
-    : parts_(parts),
-      repair_(repair),
-      receipts_(receipts),
-      on_promise_(std::move(on_promise)),
-      leases_end_us_(parts.loop().clock().monotonic_us() + SlotPromises::kLeaseUs) {}
+    : parts_(parts), repair_(repair), receipts_(receipts), on_promise_(std::move(on_promise)) {}
 
 // ---- promises
 
 Vote Voter::vote(const object::NodeId& candidate, const VoteRequest& request) {
-  Vote vote;
-  const cluster::ClusterView* const view = parts_.voters.empty() ? nullptr : parts_.view.get();
-  const bool agrees = view != nullptr && request.ring_digest == view->ring_digest() &&
-                      view->member(view->coordinator(0)).id == candidate;
-  const bool may_have_leased =
-      standing().promised != Ballot() && parts_.loop().clock().monotonic_us() < leases_end_us_;
-  const bool binds = request.ballot != Ballot();
-  const bool is_higher = request.ballot > standing().promised && request.ballot.node == candidate;
-  vote.is_granted = agrees && (!binds || is_higher) &&
-                    parts_.repair.store.write_refusal().empty() &&
-                    parts_.host.may_promise(candidate) && !may_have_leased;
-  if (vote.is_granted && binds) {
+  const cluster::ClusterView& view = parts_.view();
+  Vote vote = parts_.shard.groups.vote_for(parts_.slots(), parts_.id(), candidate, request);
+  if (request.is_draining) {
+    vote.is_retired = !parts_.is_current && !standing().is_active;
+    vote.is_granted = vote.is_granted && !parts_.is_current && parts_.takes_part();
+  } else {
+    vote.is_granted = vote.is_granted && parts_.is_current &&
+                      view.member(view.coordinator(parts_.slots().first())).id == candidate;
+  }
+  vote.is_granted = vote.is_granted && parts_.host().may_promise(candidate, parts_.slots());
+  if (vote.is_granted && request.ballot != Ballot()) {
     promise(request.ballot);
+    vote.standing = standing();
     vote.tail = parts_.tail.encoded();
     vote.receipts = receipts_.log();
+    parts_.shard.groups.add_records(parts_.slots(), vote);
   }
-  vote.standing = standing();
-  vote.has_tail = !parts_.tail.empty();
-  vote.has_keys = parts_.host.has_keys();
-  vote.has_caught_up = parts_.host.has_caught_up();
   return vote;
 }
 
+// A group that is not active continues the ballots of those that had its slots.
+Ballot Voter::promised() const {
+  if (standing().is_active) return standing().promised;
+  return parts_.shard.groups.inherited_standing(parts_.slots()).promised;
+}
+
 void Voter::promise(const Ballot& ballot) {
-  QUORATE_ASSERT(ballot > standing().promised);
   stop();
   receipts_.begin();
+  QUORATE_ASSERT(ballot > promised());
+  if (!standing().is_active) parts_.shard.groups.activate(parts_.id());
   storage::Standing next = standing();
   next.promised = ballot;
   parts_.state.save(next);
   position_ = 0;
   committed_.reset();
   parts_.tail.freeze();
-  if (ballot.node != object::NodeId()) parts_.host.on_promised(ballot.node);
+  ++parts_.shard.promises;
+  if (ballot.node != object::NodeId()) parts_.host().on_promised(ballot.node, parts_.slots());
   on_promise_();
 }
 
@@ -74,7 +77,9 @@ void Voter::promise(const Ballot& ballot) {
 // node.
 void Voter::renounce_except(const object::NodeId& node) {
   const Ballot& promised = standing().promised;
-  if (promised.node != node && promised.node != object::NodeId()) promise({promised.round + 1, {}});
+  if (standing().is_active && promised.node != node && promised.node != object::NodeId()) {
+    promise({promised.round + 1, {}});
+  }
 }
 
 void Voter::stop() {
@@ -98,30 +103,29 @@ void Voter::note_committed(uint64_t turn) {
   parts_.tail.commit(standing().promised, turn);
 }
 
-Voter::Acceptance Voter::accept(const TurnHeader& header) {
-  const Acceptance acceptance = check(header);
-  if (acceptance == Acceptance::accepted) receipts_.accept(header);
-  return acceptance;
-}
-
 // Only the coordinator of an established term sends turns, so a higher ballot needs no vote.
 Voter::Acceptance Voter::check(const TurnHeader& header) {
-  if (header.ballot > standing().promised && !parts_.voters.empty()) promise(header.ballot);
-  const bool is_promised = header.ballot == standing().promised;
+  if (parts_.takes_part() && header.ballot > promised()) promise(header.ballot);
+  const bool is_promised = standing().is_active && header.ballot == standing().promised;
   if (is_promised) note_committed(header.committed);
   if (header.turn <= header.committed) {
-    const bool has_stale_keys = parts_.tail.is_frozen() && !parts_.tail.empty();
+    const bool has_stale_keys = parts_.shard.groups.has_frozen_tail(parts_.slots());
     return has_stale_keys ? Acceptance::not_yet : Acceptance::accepted;
   }
-  if (header.ballot < standing().promised) {
+  if (!is_promised && header.ballot <= promised()) {
     return runtime::mutant(Mutant::old_ballot_accepted) ? Acceptance::accepted
                                                         : Acceptance::superseded;
   }
   const bool has_gap = header.previous > position_ && !runtime::mutant(Mutant::gap_accepted);
-  if (!is_promised || has_foreign_tail() || has_gap) return Acceptance::not_yet;
-  if (header.keys && header.turn > position_) parts_.tail.add(header.turn, *header.keys);
-  position_ = std::max(position_, header.turn);
-  return Acceptance::accepted;
+  return !is_promised || has_foreign_tail() || has_gap ? Acceptance::not_yet : Acceptance::accepted;
+}
+
+void Voter::accept(const TurnHeader& header) {
+  if (standing().is_active && header.ballot == standing().promised && header.turn > position_) {
+    if (header.keys) parts_.tail.add(header.turn, *header.keys);
+    position_ = header.turn;
+  }
+  receipts_.accept(header);
 }
 
 // ---- terms
@@ -129,11 +133,11 @@ Voter::Acceptance Voter::check(const TurnHeader& header) {
 void Voter::install(const object::NodeId& from, InstallRequest request,
                     cluster::PeerCalls::Reply reply) {
   const Ballot ballot = request.term.ballot;
-  if (ballot < standing().promised) return respond(reply, Installation::superseded);
-  if (parts_.voters.empty() || request.term.voters != parts_.voters || ballot.node != from) {
-    return respond(reply, Installation::failed);
+  if (!parts_.takes_part() || ballot.node != from) return respond(reply, Installation::failed);
+  if (ballot > promised()) promise(ballot);
+  if (!standing().is_active || ballot != standing().promised) {
+    return respond(reply, Installation::superseded);
   }
-  if (ballot > standing().promised) promise(ballot);
   receipts_.note_last_turn(ballot, request.last_turn);
   if (request.stage != InstallRequest::Stage::proposed) note_committed(request.committed);
   if (committed_) request.tail.clear();  // It has committed, and arrives like any other change.
@@ -150,7 +154,7 @@ void Voter::install(const object::NodeId& from, InstallRequest request,
     catch_up_ = catch_up(ballot);
     catch_up_.start();
   }
-  parts_.coordinator.after_journal([reply, is_complete] {
+  parts_.shard.coordinator.after_journal([reply, is_complete] {
     respond(reply, is_complete ? Installation::complete : Installation::installed);
   });
 }
@@ -168,13 +172,14 @@ Async<Status> Voter::run_installation(InstallRequest request, bool discards) {
     co_return status;
   }
   // With the coordinator's copy, this one may already make a majority.
-  const bool is_committed = committed_ || request.term.majority() <= 2;
+  const bool is_committed = committed_ || !followers_have_tails(parts_.state.group());
   parts_.tail.resolve(ballot, is_committed ? std::string() : request.tail);
   finish_installation(request);
   co_return status;
 }
 
 void Voter::finish_installation(const InstallRequest& request) {
+  parts_.shard.store().update_intents(request.records);
   storage::Standing next = standing();
   next.installed = request.term;
   parts_.state.save(next);
@@ -184,14 +189,14 @@ void Voter::finish_installation(const InstallRequest& request) {
 
 void Voter::respond_to_installation(Installation result) {
   if (waiting_.empty()) return;
-  parts_.coordinator.after_journal([replies = std::exchange(waiting_, {}), result] {
+  parts_.shard.coordinator.after_journal([replies = std::exchange(waiting_, {}), result] {
     for (const cluster::PeerCalls::Reply& reply : replies) respond(reply, result);
   });
 }
 
 Async<Status> Voter::catch_up(Ballot term) {
   std::vector<object::NodeId> coordinator{term.node};
-  Async<Status> pulling = repair_.pull(parts_.slots, std::move(coordinator));
+  Async<Status> pulling = repair_.pull(parts_.slots(), std::move(coordinator));
   Status status = co_await pulling;
   storage::Standing next = standing();
   if (status) next.complete = term;

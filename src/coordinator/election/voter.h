@@ -41,17 +41,19 @@ class Voter {
   // granted, the caller must sync the journal before anyone relies on it.
   Vote vote(const object::NodeId& candidate, const VoteRequest& request);
   void install(const object::NodeId& from, InstallRequest request, cluster::PeerCalls::Reply reply);
-  // REQUIRES: an accepted turn is applied at once.
-  Acceptance accept(const TurnHeader& header);
+  Acceptance check(const TurnHeader& header);
+  // REQUIRES: check() has just accepted the turn, and its changes are applied at once.
+  void accept(const TurnHeader& header);
   // Ends the promise, unless it was given to `node`.
   void renounce_except(const object::NodeId& node);
+  bool is_installing() const { return installation_.is_running(); }
   // Ends the installation of a term and the catch-up that follows it.
   void stop();
 
  private:
   const storage::Standing& standing() const { return parts_.state.standing(); }
+  Ballot promised() const;
   void promise(const Ballot& ballot);
-  Acceptance check(const TurnHeader& header);
   bool has_foreign_tail() const;
   void note_committed(uint64_t turn);
   runtime::Async<runtime::Status> run_installation(InstallRequest request, bool discards);
@@ -63,8 +65,6 @@ class Voter {
   TailRepair& repair_;
   Receipts& receipts_;
   const std::function<void()> on_promise_;
-  // No promise is given before this, because the previous incarnation may have granted a lease.
-  uint64_t leases_end_us_;
   uint64_t position_ = 0;
   std::optional<uint64_t> committed_;  // the last turn of that term that is known to be committed
   runtime::Async<runtime::Status> installation_, catch_up_;

@@ -75,11 +75,12 @@ void SettledSlots::doubt(const object::NodeId& node) {
   start();
 }
 
-void SettledSlots::doubt_all() {
+void SettledSlots::doubt_all(const object::SlotSet& slots) {
   if (view_ == nullptr || view_->alone()) return;
   ++statistics_.doubts;
   for (unsigned number = shard_; number < object::kSlots; number += shards_) {
     const auto slot = static_cast<uint16_t>(number);
+    if (!slots.contains(slot)) continue;
     since_us_[slot] = 0;
     unsettle(slot);
   }

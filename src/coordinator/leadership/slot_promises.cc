@@ -55,7 +55,7 @@ std::optional<std::string> SlotPromises::serve(const NodeId& from, std::string_v
     const bool willing = changes_delivered && std::ranges::find(withheld, of) == withheld.end();
     const bool granted = willing && view_->coordinator(of) == place && (to_[of] == to || claim(of));
     if (granted && promises) {
-      if (parts_.on_promise) parts_.on_promise(from);
+      if (parts_.on_promise) parts_.on_promise(from, of);
       to_[slot] = to;
       numbers_[slot] = number;
       claimed_.reset(slot);
@@ -116,19 +116,19 @@ void SlotPromises::end(uint16_t slot) {
   if (!leased(slot)) to_[slot] = kNobody;
 }
 
-void SlotPromises::end_all_except(const NodeId& node) {
-  for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
+void SlotPromises::end_all_except(const NodeId& node, const object::SlotSet& slots) {
+  slots.for_each([&](uint16_t slot) {
     if (to_[slot] != kNobody && parties_[to_[slot]].id != node) end(slot);
-  }
+  });
 }
 
 // ---- leases
 
-bool SlotPromises::claim_all(const NodeId& node) {
+bool SlotPromises::claim_all(const NodeId& node, const object::SlotSet& slots) {
   bool is_free = true;
-  for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
+  slots.for_each([&](uint16_t slot) {
     if (to_[slot] != kNobody && parties_[to_[slot]].id != node && !claim(slot)) is_free = false;
-  }
+  });
   return is_free;
 }
 

@@ -66,6 +66,14 @@ QuorumReads::QuorumReads(Parts parts, QuorumReadSettings settings)
   parts_.calls.serve(cluster::PeerService::quorum_read,
                      [this](const NodeId& from, std::string_view body,
                             cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
+  // The groups that follow those of the sender may have committed changes on other replicas.
+  parts_.calls.serve(
+      cluster::PeerService::quorum_read_in_groups,
+      [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
+        object::ByteReader in(body);
+        if (view_ == nullptr || in.fixed64() != view_->groups().digest()) return reply({});
+        serve(from, in.raw(in.remaining()), reply);
+      });
 }
 
 void QuorumReads::set_view(std::shared_ptr<const ClusterView> view) {
@@ -103,7 +111,8 @@ void QuorumReads::begin(const CheckRef& check) {
   // A value on which replicas disagreed must reach a write quorum before it is returned.
   const uint16_t slot = check->key.slot;
   const auto stand_ins = view_->stand_ins(check->key);
-  const bool both = stand_ins.empty() && (check->differed || view_->handing_over());
+  const bool both = stand_ins.empty() && !view_->other_list(slot).empty() &&
+                    (check->differed || view_->handing_over());
   const auto replicas = both ? view_->replicas(slot) : view_->preference_list(slot);
   const auto list = stand_ins.empty() ? replicas : stand_ins;
   const auto all = static_cast<unsigned>(list.size());
@@ -187,6 +196,11 @@ void QuorumReads::end_turn() {
 void QuorumReads::send(const BatchRef& batch) {
   std::string body;
   object::ByteWriter out(body);
+  auto service = cluster::PeerService::quorum_read;
+  if (view_->has_elections()) {
+    service = cluster::PeerService::quorum_read_in_groups;
+    out.fixed64(view_->groups().digest());
+  }
   for (const CheckRef& check : batch->checks) {
     out.varint(check->key.db);
     out.sized(check->key.name);
@@ -197,8 +211,7 @@ void QuorumReads::send(const BatchRef& batch) {
   const uint64_t timeout_us =
       is_healthy(*view_, batch->to) ? settings_.response_timeout_us : kUnhealthyTimeoutUs;
   parts_.calls.call(
-      batch->to, cluster::PeerService::quorum_read, body,
-      cluster::CallTimeout::while_healthy(timeout_us),
+      batch->to, service, body, cluster::CallTimeout::while_healthy(timeout_us),
       [this, batch](cluster::PeerCalls::Response response) { on_response(*batch, response); });
   if (batch->checks.empty()) return;
   in_flight_.push_back(batch);
@@ -516,6 +529,7 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
         if (const auto state = reads_.state_of(requested.key, scratch)) states_.add(*state);
       }
     }
+    is_withheld_ = is_withheld_ || reads_.parts_.replicator.hides_intent(from_, requested.key);
     // Not even the response `same` may vouch for a change that has not committed.
     reads_.parts_.replicator.when_shareable(from_, requested.key,
                                             [self = shared_from_this()](bool is_shareable) {

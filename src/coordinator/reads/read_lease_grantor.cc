@@ -5,6 +5,7 @@
 
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
+#include "quorate/storage/store/election_store.h"
 
 #include "coordinator/reads/read_lease_messages.h"
 
@@ -95,6 +96,8 @@ object::SlotSet ReadLeaseGrantor::grantable(const NodeId& to, object::SlotSet sl
   const ClusterView::Place place = view_->find(to);
   object::SlotSet shared;
   slots.for_each([&](uint16_t slot) {
+    // The replica may have missed the intent.
+    if (parts_.store.elections().intents().has_intent_in(slot)) return;
     if (view_->holds(slot, place) && !parts_.store.damage().is_damaged(slot)) shared.add(slot);
   });
   return shared;

@@ -134,7 +134,7 @@ bool ReadLeaseHolder::expires_soon(const object::Key& key) const {
   if (!storage::is_visible(entry)) return false;
   const storage::Collection* const elements = entry->collection();
   if (entry->expiry_ms() == 0 && elements == nullptr) return false;
-  const uint64_t soon_ms = parts_.store.now_ms() + kReadLeaseUs / 1000;
+  const uint64_t soon_ms = parts_.store.now_ms() + kReadLeaseUs / 1000 + view_->clock().lag_ms;
   return !entry->live_at(soon_ms) || (elements != nullptr && elements->next_expiry_ms() <= soon_ms);
 }
 

@@ -40,7 +40,7 @@ void SlotTransfer::set_view(std::shared_ptr<const ClusterView> view) {
   progress_ = {.failed = progress_.failed};
   pulling_.end();
   retry_.reset();
-  has_own_ = view_->mover() == view_->self() || !view_->handing_over();
+  has_own_ = !view_->handing_over();
   if (coordinates_stages() && has_own_) return begin();
   // By the handover, all members have confirmed the join or leave.
   if (view_->handing_over() && view_->self() != ClusterView::kNobody) pull_slots();
@@ -108,7 +108,8 @@ void SlotTransfer::all_confirmed() {
 }
 
 void SlotTransfer::pull_slots() {
-  progress_.stage = Stage::pulling;
+  progress_.stage = Stage::electing;
+  retries_ = 0;
   waiting_.clear();
   failed_.clear();
   pulls_in_flight_ = 0;
@@ -117,6 +118,8 @@ void SlotTransfer::pull_slots() {
     if (lacks(slot)) waiting_.push_back(slot);
   }
   progress_.slots = waiting_.size();
+  if (view_->handing_over() && !parts_.has_handed_over()) return retry_later();
+  progress_.stage = Stage::pulling;
   if (!waiting_.empty()) pulling_.expect(waiting_.size());
   start_slots();
 }
@@ -159,6 +162,11 @@ void SlotTransfer::start_slots() {
       pulled(slot, runtime::fail("too few of the nodes that hold it can be reached"));
       continue;
     }
+    // A previous replica sends nothing of a slot in which its tail was not adopted.
+    const bool has_spare_source = sources.size() + quorum.write > quorum.replicas + 1;
+    if (retries_ != 0 && has_spare_source && view_->handing_over() && view_->has_elections()) {
+      sources.erase(sources.begin() + static_cast<ptrdiff_t>(retries_ % sources.size()));
+    }
     parts_.puller.pull(slot, std::move(sources),
                        [this, slot, attempt = attempt_](const runtime::Status& status) {
                          if (is_current(attempt)) pulled(slot, status);
@@ -195,6 +203,8 @@ void SlotTransfer::retry_later() {
   retry_ = parts_.loop.start_timer(kRetryUs, 0, [this] {
     const auto timer = std::move(retry_);
     if (progress_.stage == Stage::confirming) return confirm();
+    if (progress_.stage == Stage::electing) return pull_slots();
+    ++retries_;
     for (const uint16_t slot : std::exchange(failed_, {})) waiting_.push_back(slot);
     start_slots();
   });

@@ -1,5 +1,7 @@
 #include "coordinator/replication/change_receiver.h"
 
+#include <algorithm>
+#include <boost/container/small_vector.hpp>
 #include <functional>
 #include <string>
 #include <utility>
@@ -15,6 +17,14 @@ using Verdict = Replicator::Verdict;
 void send_verdict(const cluster::PeerCalls::Reply& reply, Verdict verdict) {
   const char byte = static_cast<char>(verdict);
   reply({&byte, 1});
+}
+
+using TurnHeaders = boost::container::small_vector<TurnHeader, 4>;
+
+TurnHeaders decode_headers(object::ByteReader& in) {
+  TurnHeaders headers;
+  while (in.byte() == kTurnHeaderFollows) headers.push_back(TurnHeader::decode(in));
+  return headers;
 }
 
 }  // namespace
@@ -45,18 +55,20 @@ void ChangeReceiver::serve(const object::NodeId& from, std::string_view body,
 void ChangeReceiver::serve_turn(const object::NodeId& from, std::string_view body,
                                 cluster::PeerCalls::Reply reply) {
   object::ByteReader in(body);
-  TurnHeader header = TurnHeader::decode(in);
+  const auto is_of_sender = [&](const TurnHeader& header) { return header.ballot.node == from; };
+  const bool has_own_ballots = std::ranges::all_of(decode_headers(in), is_of_sender);
+  std::string headers(body.substr(0, body.size() - in.remaining()));
   auto message = in.ok() ? decode_message(in.raw(in.remaining())) : std::nullopt;
-  if (!message || header.ballot.node != from || replicator_.elections_ == nullptr) {
+  if (!message || !has_own_ballots || replicator_.elections_ == nullptr) {
     return send_verdict(reply, Verdict::malformed);
   }
   if (replicator_.leases_ != nullptr) replicator_.leases_->received(from, message->stamp);
-  // The ballot is checked only when the keys are in memory, since it may be superseded meanwhile.
-  auto accept = [this, reply, header, keys = std::string(header.keys.value_or("")),
-                 receipts = std::string(header.receipts)]() mutable {
-    if (header.keys) header.keys = keys;
-    header.receipts = receipts;
-    const Voter::Acceptance acceptance = replicator_.elections_->voter().accept(header);
+  // The ballots are checked only when the keys are in memory, since they may be superseded
+  // meanwhile.
+  auto accept = [this, reply, headers = std::move(headers)] {
+    object::ByteReader kept(headers);
+    const TurnHeaders decoded = decode_headers(kept);
+    const auto acceptance = replicator_.elections_->accept({decoded.data(), decoded.size()});
     if (acceptance == Voter::Acceptance::accepted) return true;
     send_verdict(
         reply, acceptance == Voter::Acceptance::superseded ? Verdict::superseded : Verdict::later);
@@ -89,8 +101,10 @@ ChangeIntake::Done ChangeReceiver::responder(const object::NodeId& from, ChangeM
 
 bool ChangeReceiver::admit(const object::Change& change, const ChangeSender& from) {
   Elections* const elections = replicator_.elections_;
-  return from.is_elected || elections == nullptr || elections->tail().empty() ||
-         elections->admit(change, from.node, from.repairs);
+  if (elections == nullptr) return true;
+  // A turn may also have loose changes of groups in which its sender has no term.
+  if (from.is_elected && !elections->is_stale({{}, 0, change.slot, change.db})) return true;
+  return elections->admit(change, from.node, from.repairs && !from.is_elected);
 }
 
 void ChangeReceiver::applied(const object::Change& change, uint64_t key_hash,

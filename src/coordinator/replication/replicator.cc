@@ -95,6 +95,18 @@ void Replicator::add_quorums(uint16_t number, std::vector<Requirement>& quorums)
   }
 }
 
+void Replicator::require_copies(uint16_t number, unsigned copies) {
+  if (in_turn_[number] >= copies) return;
+  if (in_turn_[number] == 0) turn_groups_.push_back(number);
+  in_turn_[number] = static_cast<uint8_t>(copies);
+}
+
+void Replicator::send_turn(uint16_t slot, size_t bytes) {
+  const uint16_t number = map_->group_of_slot[slot];
+  require_copies(number, tracker_.groups()[number].copies_max());
+  for (const PeerIndex peer : tracker_.groups()[number].peers) peers_[peer]->header_bytes += bytes;
+}
+
 void Replicator::changed(const object::Change& change) {
   if (map_ == nullptr) return;
   const uint16_t number = map_->group_of(change);
@@ -103,10 +115,7 @@ void Replicator::changed(const object::Change& change) {
   const bool lowered = needed_max_ < tracker_.groups()[number].copies_max() - 1;
   turn_of_slot_[change.slot] = lowered ? kTooFewCopies : tracker_.last_turn() + 1;
   const unsigned copies = std::min(tracker_.groups()[number].copies_max() - 1, needed_max_) + 1;
-  if (in_turn_[number] < copies) {
-    if (in_turn_[number] == 0) turn_groups_.push_back(number);
-    in_turn_[number] = static_cast<uint8_t>(copies);
-  }
+  require_copies(number, copies);
   const object::ChangeWriter* first = nullptr;
   for (const PeerIndex peer : tracker_.groups()[number].peers) {
     object::ChangeWriter& changes = peers_[peer]->changes;
@@ -120,12 +129,9 @@ void Replicator::changed(const object::Change& change) {
   ++statistics_.changes_sent;
   const uint64_t hash = object::key_hash(change.key, parts_.coordinator.store().shape().hash_seed);
   recent_.add(change, hash);
-  if (elections_ != nullptr) add_to_term(change, hash);
-}
-
-void Replicator::add_to_term(const object::Change& change, uint64_t key_hash) {
+  if (elections_ == nullptr) return;
   const bool is_loose = changes_are_loose_ || elections_->is_loose(change.key, needed_max_ + 1);
-  elections_->add(tracker_.last_turn() + 1, change, key_hash,
+  elections_->add(tracker_.last_turn() + 1, change, hash,
                   is_loose ? Durability::loose : Durability::strict);
 }
 
@@ -158,10 +164,12 @@ void Replicator::end_turn(uint64_t position) {
   const uint64_t turn = tracker_.open(position, groups, turn_deadline_us_);
   opened_us_.push_back(now);
   record_latencies();
-  const auto in_term = elections_ == nullptr ? Elections::OpenedTurn() : elections_->open(turn);
-  for (PeerIndex peer = 0; peer < peers_.size(); ++peer) {
-    if (peers_[peer]->changes.empty()) continue;
-    queue_turn(peer, {.turn = turn, .since_us = now, .term = in_term.log}, in_term.header);
+  const auto in_terms = elections_ == nullptr ? Elections::OpenedTurns() : elections_->open(turn);
+  for (PeerIndex index = 0; index < peers_.size(); ++index) {
+    if (!peers_[index]->has_unsent_turn()) continue;
+    Message message{.turn = turn, .since_us = now, .body = memory_->take()};
+    message.terms = TurnTerms({in_terms.data(), in_terms.size()}, peers_[index]->id, message.body);
+    queue_turn(index, std::move(message));
   }
   arm_deadline_timer();
 }
@@ -181,21 +189,20 @@ void Replicator::allow_for_long_turn() {
 // The timeout of the current turn, which grows with the size of its largest message.
 uint64_t Replicator::write_timeout_us() const {
   size_t bytes = 0;
-  for (const auto& peer : peers_) bytes = std::max(bytes, peer->changes.bytes());
+  for (const auto& peer : peers_) bytes = std::max(bytes, peer->unsent_bytes());
   return settings_.write_timeout_us + cluster::CallTimeout::travel_us(bytes);
 }
 
 // A ballot takes the place of the promises of single slots.
-void Replicator::queue_turn(PeerIndex index, Message message, const TurnHeader& header) {
+void Replicator::queue_turn(PeerIndex index, Message message) {
   Peer& peer = *peers_[index];
+  peer.header_bytes = 0;
   const uint64_t turn = message.turn;
-  const bool relies = !peer.relied.empty() && message.term == nullptr;
+  const bool relies = !peer.relied.empty() && message.terms.empty();
   QUORATE_ASSERT(!relies || parts_.promises != nullptr);
   if (relies) message.promise = parts_.promises->number_of(peer.id);
   const bool counts = !relies || message.promise != 0;
   if (!counts) tracker_.rejected(index, turn);
-  message.body = memory_->take();
-  if (message.term != nullptr) header.encode(message.body);
   encode_message_head(index, message, counts);
   peer.changes.finish(message.body);
   constexpr size_t kPooledDivisor = 8;
@@ -232,9 +239,8 @@ void Replicator::send_message(PeerIndex index, Message& message) {
   using cluster::PeerService;
   QUORATE_ASSERT(message.state == Message::State::queued);
   message.state = Message::State::in_flight;
-  if (message.term != nullptr) TurnHeader::set_committed(message.body, message.term->committed());
-  const auto service =
-      message.term != nullptr ? PeerService::replicate_turn : PeerService::replicate;
+  message.terms.update(message.body);
+  const auto service = message.terms.empty() ? PeerService::replicate : PeerService::replicate_turn;
   parts_.calls.call(peers_[index]->id, service, message.body, settings_.response_timeout_us,
                     [this, index, turn = message.turn](cluster::PeerCalls::Response response) {
                       on_response(index, turn, response);
@@ -257,7 +263,7 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
       acknowledged(index, *at);
       return release_replies();
     case Verdict::applied:
-      if (at->term != nullptr) elections_->acknowledge(*at->term, peer.id, turn);
+      at->terms.on_acknowledged(peer.id, turn);
       return acknowledged(index, *at);
     case Verdict::superseded:
       return superseded(index, *at);
@@ -265,7 +271,10 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
       fall_behind(index, "it cannot decode them");
       return release_replies();
     case Verdict::later:
-      if (response && at->term != nullptr) elections_->on_refused(*at->term, peer.id, false);
+      if (!response) break;
+      // A replica that no longer knows the group cannot say that the turn is superseded.
+      if (at->terms.has_ended(turn)) return superseded(index, *at);
+      at->terms.on_refused(peer.id, TurnTerms::Refusal::not_yet);
       break;
   }
   retry_later(index);
@@ -273,12 +282,12 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
 
 // If an election adopts the turn, or it has loose changes, the replica gets them by catching up.
 void Replicator::superseded(PeerIndex index, Message& message) {
-  const std::shared_ptr<TermLog> term = message.term;
+  const TurnTerms terms = message.terms;
   tracker_.rejected(index, message.turn);
   peers_[index]->progress.miss(message.turn);
   begin_round(index);
   acknowledged(index, message);
-  if (term != nullptr) elections_->on_refused(*term, peers_[index]->id, true);
+  terms.on_refused(peers_[index]->id, TurnTerms::Refusal::superseded);
   release_replies();
 }
 
@@ -332,7 +341,7 @@ bool Replicator::is_unresponsive(PeerIndex index) const {
 
 bool Replicator::peer_window_open(PeerIndex index) const {
   const Peer& peer = *peers_[index];
-  const size_t waiting = peer.queued_weight + peer.changes.bytes();
+  const size_t waiting = peer.queued_weight + peer.unsent_bytes();
   return waiting <= std::min(settings_.unacknowledged_bytes_max / 2, memory_share()) ||
          is_unresponsive(index);
 }
@@ -434,7 +443,7 @@ void Replicator::set_lease_holder(const NodeId& node, bool holds) {
 }
 
 void Replicator::update_holder_limit() {
-  tracker_.update_holder_limit([this](PeerIndex peer) { return !peers_[peer]->changes.empty(); });
+  tracker_.update_holder_limit([this](PeerIndex peer) { return peers_[peer]->has_unsent_turn(); });
 }
 
 void Replicator::after_holders(std::span<const uint16_t> slots, runtime::Task task) {
@@ -587,15 +596,19 @@ void Replicator::apply(const NodeId& from, std::string_view batch,
 
 void Replicator::when_shareable(const NodeId& to, const object::Key& key, Shareable done) {
   if (elections_ == nullptr) return done(true);
-  elections_->tail().when_shareable(to, key, std::move(done));
+  elections_->when_shareable(to, key, std::move(done));
 }
 
 uint64_t Replicator::discards() const {
-  return elections_ == nullptr ? 0 : elections_->tail().resolutions();
+  return elections_ == nullptr ? 0 : elections_->resolutions();
+}
+
+bool Replicator::hides_intent(const NodeId& reader, const object::Key& key) const {
+  return elections_ != nullptr && elections_->hides_intent(reader, key);
 }
 
 void Replicator::protect(const object::Change& change) {
-  if (elections_ != nullptr) elections_->tail().protect(change);
+  if (elections_ != nullptr) elections_->protect(change);
 }
 
 void Replicator::push(const NodeId& to, std::string_view batch,

@@ -96,20 +96,41 @@ void PreparedChanges::end() {
   newly_kept_.clear();
 }
 
-std::vector<SlotChanges> PreparedChanges::take_new() {
-  std::vector<size_t> fresh(changes_.size() - taken_);
-  std::iota(fresh.begin(), fresh.end(), taken_);
-  std::vector<SlotChanges> taken;
+std::vector<SlotChanges> PreparedChanges::encode(std::vector<size_t> indexes) const {
+  std::vector<SlotChanges> all;
   object::ChangeWriter writer(actors_);
-  for_each_slot(fresh, [&](uint16_t slot, std::span<const size_t> of_slot) {
+  for_each_slot(indexes, [&](uint16_t slot, std::span<const size_t> of_slot) {
     for (const size_t i : of_slot) writer.add(changes_[i].change);
     constexpr size_t kActorListBytes = 64;
-    std::string& batch = taken.emplace_back(SlotChanges{slot, {}}).batch;
+    std::string& batch = all.emplace_back(SlotChanges{slot, {}}).batch;
     batch.reserve(writer.bytes() + kActorListBytes);
     writer.finish(batch);
   });
-  taken_ = changes_.size();
-  return taken;
+  return all;
+}
+
+std::vector<SlotChanges> PreparedChanges::take_new() {
+  std::vector<size_t> fresh(changes_.size() - taken_);
+  std::iota(fresh.begin(), fresh.end(), std::exchange(taken_, changes_.size()));
+  return encode(std::move(fresh));
+}
+
+std::vector<SlotChanges> PreparedChanges::take_new_slots() {
+  std::vector<SlotChanges> slots;
+  for (; taken_ < changes_.size(); ++taken_) {
+    const uint16_t slot = changes_[taken_].change.slot;
+    if (slots.empty() || slots.back().slot != slot) slots.push_back({slot, {}});
+  }
+  return slots;
+}
+
+std::vector<SlotChanges> PreparedChanges::encoded(
+    const std::function<bool(uint16_t slot)>& is_selected) const {
+  std::vector<size_t> selected;
+  for (size_t i = 0; i < changes_.size(); ++i) {
+    if (is_selected(changes_[i].change.slot)) selected.push_back(i);
+  }
+  return encode(std::move(selected));
 }
 
 void PreparedChanges::clear() {

@@ -237,7 +237,7 @@ void CommandContext::then(std::vector<std::string> request) {
 Request CommandContext::request() const {
   Request request{&spec,    args,    keys,   db,           reply.resp3() ? 3 : 2,
                   no_touch, quorums, origin, restricted_as};
-  request.cluster_lock = cluster_lock;
+  request.transaction = transaction;
   request.may_exceed_memory = request.by_internal_client = client != nullptr && client->is_internal;
   return request;
 }

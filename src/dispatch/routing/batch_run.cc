@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "quorate/coordinator/election/receipts.h"
+#include "quorate/coordinator/election/terms.h"
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/engine/shard_engine.h"
@@ -228,7 +229,7 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
                       (charge_.budget() != nullptr && charge_.budget()->is_exceeded());
     if (full && is_refusable_read(*request(i).spec)) return reply.error(kReplyTooLarge);
     if (in_cluster_ && (request(i).has_scripts || (has_receipt(i) && is_script(i)))) {
-      Speculation speculation(engine_);
+      Speculation speculation(engine_, request(i));
       engine_.runner().run(request(i), replies_, nullptr, {});
       abandoned_ = !speculation.end(request(i));
       return;
@@ -256,7 +257,7 @@ void BatchRun::start_in_cluster() {
 void BatchRun::enter(Batch batch) {
   using Verdict = BatchOrder::Verdict;
   BatchId& id = batches_[batch].id;
-  const uint64_t term = engine_.store().election_state().standing().promised.round;
+  const uint64_t term = engine_.shard_cluster()->terms().promises();
   const Verdict verdict = id.connection == 0 ? Verdict::run : engine_.batch_order().enter(id, term);
   if (verdict == Verdict::stale) id = {};  // It has no turn that it could pass on.
   if (verdict != Verdict::wait) return begin(batch, verdict);
@@ -336,7 +337,8 @@ bool BatchRun::locks_its_keys(size_t i) const {
   if (!std::ranges::all_of(keys, is_of_this_shard)) return true;
   const bool is_refused = has_id(i) && need_of(i) == Need::change && !is_coordinated(keys[0]) &&
                           view.stand_ins(keys[0]).empty();
-  return !is_refused && !std::ranges::all_of(keys, is_coordinated);
+  return !is_refused &&
+         (!std::ranges::all_of(keys, is_coordinated) || !view.are_in_one_group(keys));
 }
 
 bool BatchRun::passes(size_t i, Need need) {
@@ -399,10 +401,21 @@ bool BatchRun::may_read_stale(size_t i, Need admitted) const {
          });
 }
 
+coordinator::Receipts* BatchRun::receipts_for(size_t i) const {
+  return engine_.shard_cluster()->terms().receipts(receipt(states_[i].batch).group);
+}
+
 void BatchRun::run_admitted(size_t i, Need admitted) {
   if (is_congested()) return refuse(i, runtime::fail(std::string(kCongested)));
-  if (has_receipt(i) && !engine_.shard_cluster()->receipts().may_run(receipt(states_[i].batch))) {
-    return refuse(i, runtime::fail(std::string(kOtherTerm)));
+  if (has_receipt(i)) {
+    coordinator::Receipts* const receipts = receipts_for(i);
+    if (receipts == nullptr || !receipts->may_run(receipt(states_[i].batch))) {
+      return refuse(i, runtime::fail(std::string(kOtherTerm)));
+    }
+  }
+  if (request(i).keys.size() > 1 && !is_script(i) &&
+      !engine_.shard_cluster()->view()->are_in_one_group(request(i).keys)) {
+    return demand_transaction(i);
   }
   if (has_id(i) && transfers_large_value(engine_, request(i))) return demand_transaction(i);
   const uint64_t position = engine_.store().journal().end_position();
@@ -470,10 +483,10 @@ bool BatchRun::is_refusal(size_t i) const { return written_reply(i).starts_with(
 
 void BatchRun::step_past(size_t i, BatchEnding ending) {
   BatchState& batch = batches_[states_[i].batch];
-  if (has_receipt(i) && ending == BatchEnding::complete) {
+  if (has_receipt(i) && ending == BatchEnding::complete && receipts_for(i) != nullptr) {
     const bool is_write = access_of(request(i)) == coordinator::Access::change;
-    engine_.shard_cluster()->receipts().record(batch.receipt, batch.replies, written_reply(i),
-                                               is_write || is_script(i));
+    receipts_for(i)->record(batch.receipt, batch.replies, written_reply(i),
+                            is_write || is_script(i));
   }
   count_reply(i);
   batch.next = states_[i].next;

@@ -100,7 +100,7 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
                          request.remote_keys,
                          request.origin,
                          request.restricted_as,
-                         request.cluster_lock,
+                         request.transaction,
                          request.quorums};
   const unsigned weight = request.by_internal_client ? 0 : times_.weight(spec, request.args.size());
   const uint64_t began_us = weight == 0 ? 0 : times_.now_us();

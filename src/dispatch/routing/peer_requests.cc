@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "quorate/coordinator/election/receipts.h"
+#include "quorate/coordinator/election/terms.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/object/codec.h"
@@ -35,8 +36,9 @@ void respond_to_batch(BatchRun& run, BatchRun::Batch batch, size_t first, size_t
   uint8_t flags = 0;
   if (service == cluster::PeerService::forward_with_receipt) {
     if (run.is_uncertain(batch)) flags |= kBatchInDoubt;
-    const coordinator::Receipts& receipts = run.engine().shard_cluster()->receipts();
-    if (!receipts.is_of_term(run.receipt(batch))) flags |= kBatchOfOtherTerm;
+    const coordinator::ReceiptId& id = run.receipt(batch);
+    const auto* const receipts = run.engine().shard_cluster()->terms().receipts(id.group);
+    if (receipts == nullptr || !receipts->is_of_term(id)) flags |= kBatchOfOtherTerm;
   }
   if (service != cluster::PeerService::forward_commands) {
     out.byte(std::to_underlying(run.ending(batch)) | flags);

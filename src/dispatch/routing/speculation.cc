@@ -5,7 +5,7 @@
 
 namespace quorate::redis {
 
-Speculation::Speculation(ShardEngine& engine)
+Speculation::Speculation(ShardEngine& engine, const Request& request)
     : engine_(engine),
       journal_position_(engine.store().journal().end_position()),
       hits_before_(engine.statistics().keyspace_hits),
@@ -15,6 +15,13 @@ Speculation::Speculation(ShardEngine& engine)
   engine_.runner().set_speculation(this);
   engine_.subscriptions().hold_messages(&messages_);
   engine_.store().preparer().begin_speculation();
+  if (engine_.clustered() && !request.keys.empty()) stays_in_group(request.keys[0]);
+}
+
+bool Speculation::stays_in_group(const object::Key& key) {
+  const uint64_t group = engine_.shard_cluster()->view()->group_of(key.slot);
+  if (group_ == 0) group_ = group;
+  return group == group_;
 }
 
 bool Speculation::end(const Request& request) {

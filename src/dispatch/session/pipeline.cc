@@ -21,8 +21,10 @@ constexpr uint64_t kRetryUsMin = 1'000'000;
 
 Destination coordinator_of(ShardEngine& engine, const object::Key& key,
                            coordinator::QuorumChoice quorums) {
-  return {engine.shard_cluster()->route(key, coordinator::Access::change, quorums),
-          engine.coordinator().shard_of(key.slot)};
+  const coordinator::ShardCluster& cluster = *engine.shard_cluster();
+  const auto node = cluster.route(key, coordinator::Access::change, quorums);
+  return {node, engine.coordinator().shard_of(key.slot),
+          node ? cluster.view()->group_of(key.slot) : 0};
 }
 
 bool is_older(ShardEngine& engine, const Destination& to) {
@@ -67,6 +69,7 @@ bool fits_into_batch(ShardEngine& engine, const Request& request) {
   const Destination to = coordinator_of(engine, request);
   if ((request.has_scripts || spec.transfers_value) && is_older(engine, to)) return false;
   if (!spec.per_key.empty() && may_have_to_split(engine, request)) return false;
+  if (!engine.shard_cluster()->view()->are_in_one_group(request.keys)) return false;
   // A routed request carries only one database number.
   return std::ranges::all_of(request.keys, [&](const object::Key& key) {
     return key.db == request.db && coordinator_of(engine, key, request.quorums) == to;
@@ -164,7 +167,8 @@ Destination Pipeline::destination_of(const Request& request, const Destination& 
   // A command that accepts any type may find a collection.
   if (!cluster.prefers_replica(key, spec.group.expects_strings, request.quorums))
     return coordinator;
-  return {cluster.route(key, coordinator::Access::read, request.quorums), coordinator.shard};
+  const auto reader = cluster.route(key, coordinator::Access::read, request.quorums);
+  return reader ? coordinator : Destination{{}, coordinator.shard};
 }
 
 RoutedBatch* Pipeline::batch_for(const Request& request) {
@@ -217,6 +221,7 @@ std::shared_ptr<RoutedBatch> Pipeline::make_batch(const Destination& to) {
     // The node may have been found to be older by another connection since the last batch.
     if (last != nullptr ? last->id().connection != 0 : !is_older(engine_, to)) {
       id = session_->router().next_batch_id();
+      id.connection = std::max<uint64_t>(id.connection + to.group, 1);  // Each group has an order.
       id.previous = last == nullptr ? 0 : last->id().sequence;
     }
   }

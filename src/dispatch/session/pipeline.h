@@ -31,8 +31,8 @@ namespace quorate::redis {
 
 // Returns where a write of the request's first key runs now.
 Destination coordinator_of(ShardEngine& engine, const Request& request);
-// Whether the request can be part of a batch, because one shard of one node coordinates all its
-// keys. Otherwise it must run alone, as a distributed transaction or key by key.
+// Whether the request can be part of a batch, because its keys are in one shard and group, and have
+// one coordinator. Otherwise it must run alone, as a distributed transaction or key by key.
 bool fits_into_batch(ShardEngine& engine, const Request& request);
 
 class Pipeline : public std::enable_shared_from_this<Pipeline> {

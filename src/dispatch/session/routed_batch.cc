@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "quorate/coordinator/election/terms.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/peer_requests.h"
@@ -150,7 +151,9 @@ void RoutedBatch::call_peer(std::shared_ptr<RoutedBatch> batch) {
   auto service = PeerService::forward_commands;
   if (batch->id_.connection != 0) {
     service = PeerService::forward_batch;
-    if (batch->may_have_receipt) batch->claim_ = cluster.receipt_client().open(node);
+    if (batch->may_have_receipt) {
+      batch->claim_ = cluster.terms().receipt_client().open(batch->to_.group, node);
+    }
   }
   auto& bytes = batch->message_;
   if (const auto& claim = batch->claim_) {
@@ -178,7 +181,7 @@ void RoutedBatch::on_call_ended(std::shared_ptr<RoutedBatch> batch,
                                 cluster::PeerCalls::Response response) {
   const auto claim = batch->claim_;
   if (!claim) return return_to_origin(std::move(batch), response);
-  coordinator::ReceiptClient& receipts = batch->sending_cluster().receipt_client();
+  coordinator::ReceiptClient& receipts = batch->sending_cluster().terms().receipt_client();
   const uint8_t flags = response ? object::ByteReader(*response).byte() : 0;
   if ((flags & kBatchOfOtherTerm) != 0) receipts.distrust(*claim);
   const bool is_lost = !response && response.error() == cluster::CallFailure::no_response;

@@ -81,9 +81,9 @@ bool ScriptRun::start(const Request& request, bool read_only) {
     for (const object::Key& key : request.keys) declared_.emplace_back(key.slot, key.db, key.hash);
     std::ranges::sort(declared_);
   }
-  if (request.cluster_lock != nullptr) {
+  if (request.transaction != nullptr) {
     locked_by_caller_ = has_script_lock_ = true;
-    cluster_lock_ = *request.cluster_lock;
+    transaction_ = *request.transaction;
   }
   if (Speculation* const enclosing = engine_.runner().speculation()) {
     if (enclosing->is_abandoned() || !run_within(*enclosing)) {
@@ -113,7 +113,7 @@ bool ScriptRun::must_lock_first() const {
   const bool will_leave_group =
       script_->reach == Script::Reach::any && request_.db == 0 && !has_one_group;
   return caller_ == Caller::waits_without_keys || will_leave_group ||
-         !std::ranges::all_of(request_.keys, is_here);
+         !std::ranges::all_of(request_.keys, is_here) || !view.are_in_one_group(request_.keys);
 }
 
 // In a cluster a script without keys was not routed, so it gets no key without a lock anyway.
@@ -123,7 +123,7 @@ bool ScriptRun::needs_speculation() const {
 }
 
 bool ScriptRun::speculate() {
-  Speculation speculation(engine_);
+  Speculation speculation(engine_, request_);
   run_within(speculation);
   if (speculation.end(request_)) return true;
   ended_ = changed_ = wrote_ = false;
@@ -181,11 +181,11 @@ bool ScriptRun::run() {
     lua_->put_arguments("ARGV", std::exchange(arguments_, LUA_NOREF));
   }
   engine_.runner().begin_running();
-  const bool holds_messages = cluster_lock_ != nullptr && !locked_by_caller_;
+  const bool holds_messages = transaction_ != nullptr && !locked_by_caller_;
   if (holds_messages) engine_.subscriptions().hold_messages(&messages_);
-  if (cluster_lock_ != nullptr) cluster_lock_->begin_prepare(request_.origin);
+  if (transaction_ != nullptr) transaction_->begin_prepare(request_.origin);
   const bool ended = lua_->resume(*thread_, *this);
-  if (cluster_lock_ != nullptr) cluster_lock_->end_prepare();
+  if (transaction_ != nullptr) transaction_->end_prepare();
   if (ended || slot_lock_ != nullptr) monitored_calls_.show(engine_);
   if (holds_messages) engine_.subscriptions().hold_messages(nullptr);
   engine_.runner().end_running(request_);
@@ -244,8 +244,8 @@ void ScriptRun::wait(runtime::Executor& receiver, Ended ended) {
 
 void ScriptRun::proceed() {
   if (wait_ == Wait::reply) return;  // The Finish of defer() resumes it.
-  if (!locked_by_caller_ && slot_lock_ == nullptr && cluster_lock_ == nullptr) return lock();
-  if (cluster_lock_ != nullptr && !has_script_lock_ && needs_script_lock() && !changed_)
+  if (!locked_by_caller_ && slot_lock_ == nullptr && transaction_ == nullptr) return lock();
+  if (transaction_ != nullptr && !has_script_lock_ && needs_script_lock() && !changed_)
     return restart();
   if (thread_ == nullptr) {
     begin();
@@ -267,10 +267,10 @@ void ScriptRun::lock() { engine_.clustered() ? lock_in_cluster() : lock_all_slot
 
 void ScriptRun::lock_in_cluster() {
   has_script_lock_ = needs_script_lock();
-  std::make_shared<ClusterLock>(engine_, request_.keys, has_script_lock_)
+  std::make_shared<TransactionCoordinator>(engine_, request_.keys, has_script_lock_)
       ->take([self = shared_from_this()](const runtime::Status& status, const auto& taken) {
         if (status) {
-          self->cluster_lock_ = taken;
+          self->transaction_ = taken;
           if (self->changed_) taken->note_change();
           return self->proceed();
         }
@@ -289,9 +289,8 @@ void ScriptRun::restart() {
   wait_ = Wait::keys;
   wrote_ = ended_ = false;
   messages_.clear();
-  std::exchange(cluster_lock_, nullptr)->abort([self = shared_from_this()](ClusterLock::Outcome) {
-    self->proceed();
-  });
+  std::exchange(transaction_, nullptr)
+      ->abort([self = shared_from_this()](TransactionCoordinator::Outcome) { self->proceed(); });
 }
 
 void ScriptRun::lock_all_slots() {
@@ -316,20 +315,24 @@ void ScriptRun::lock_all_slots() {
 void ScriptRun::call_elsewhere() {
   const Request& call = call_.request(0);
   if (engine_.clustered() && is_gathered(*call.spec)) {
-    if (!cluster_lock_->has_changes()) return call_all_nodes();
-    return cluster_lock_->make([self = shared_from_this()] { self->call_all_nodes(); });
+    if (!transaction_->has_changes()) return call_all_nodes();
+    changed_ = true;  // A restart would repeat what is committed now.
+    return transaction_->commit_so_far([self = shared_from_this()] {
+      if (self->transaction_->was_refused()) return self->replied(kNothingDone);
+      self->call_all_nodes();
+    });
   }
   changed_ = changed_ || call.spec->may_write();
   const auto reply = std::make_shared<ReplyParts>(
       1, [self = shared_from_this()](const auto& replies) { self->replied(replies[0]); });
-  DistributedTransaction::start_locked(engine_, call, reply->sink(0), cluster_lock_);
+  DistributedTransaction::start_locked(engine_, call, reply->sink(0), transaction_);
 }
 
 // Every node replies from its own data. REQUIRES: the script's changes so far have been applied.
 void ScriptRun::call_all_nodes() {
   const Request& call = call_.request(0);
   changed_ = changed_ || call.spec->may_write();
-  if (call.spec->may_write()) cluster_lock_->note_change();
+  if (call.spec->may_write()) transaction_->note_change();
   reply_from_cluster(engine_, call, nullptr, defer());
 }
 
@@ -337,10 +340,10 @@ void ScriptRun::finish() {
   if (busy_) set_busy(false);
   if (slot_lock_ != nullptr) slot_lock_->end(changed_);
   if (uses_undeclared_) script_->reach = Script::Reach::any;
-  if (locked_by_caller_ || cluster_lock_ == nullptr) return send_reply(reply_.view());
+  if (locked_by_caller_ || transaction_ == nullptr) return send_reply(reply_.view());
   if (script_->reach == Script::Reach::unknown) script_->reach = Script::Reach::declared;
-  using Outcome = ClusterLock::Outcome;
-  cluster_lock_->end([self = shared_from_this()](Outcome outcome) {
+  using Outcome = TransactionCoordinator::Outcome;
+  transaction_->end([self = shared_from_this()](Outcome outcome) {
     if (outcome == Outcome::refused && self->tries_left_-- > 0) {  // No node has applied it.
       self->changed_ = false;
       return self->engine_.run_after(kTryAgainUs, [self] { self->restart(); });
@@ -349,7 +352,7 @@ void ScriptRun::finish() {
       for (runtime::Task& publish : std::exchange(self->messages_, {})) publish();
       self->engine_.subscriptions().deliver();
     }
-    self->send_reply(ClusterLock::reply_after(outcome, self->reply_.view()));
+    self->send_reply(TransactionCoordinator::reply_after(outcome, self->reply_.view()));
   });
 }
 
@@ -412,7 +415,7 @@ void ScriptRun::call(lua_State* lua) {
   const bool uses_all_nodes = engine_.clustered() && is_gathered(*spec);
   if (uses_all_nodes && !may_suspend) return push_error(lua, kCannotWait);
   const bool needs_lock =
-      (uses_all_nodes && cluster_lock_ != nullptr) || (may_suspend && must_lock_for(*spec));
+      (uses_all_nodes && transaction_ != nullptr) || (may_suspend && must_lock_for(*spec));
   const Request request = request_for(*spec);
   if (is_monitored(engine_)) monitored_calls_.add(engine_, request);
   if (const SortScript sort(request, engine_); sort && may_suspend) {
@@ -513,8 +516,8 @@ bool ScriptRun::is_declared(const object::Key& key) const {
 bool ScriptRun::is_available(const object::Key& key) {
   const coordinator::SlotLockTable& lock_table = engine_.coordinator().lock_table();
   if (!engine_.store().shape().owns(key.slot)) return false;
-  if (cluster_lock_ != nullptr) {
-    return (cluster_lock_->is_here(key) || cluster_lock_->try_lock_here(key)) &&
+  if (transaction_ != nullptr) {
+    return (transaction_->is_here(key) || transaction_->try_lock_here(key)) &&
            engine_.shard_cluster()->admission().rely_on({&key.slot, 1});
   }
   if (lock_table.kept(key)) return false;
@@ -527,6 +530,7 @@ bool ScriptRun::is_available_without_lock(const object::Key& key) {
   using Certainty = coordinator::Admission::Certainty;
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   coordinator::Admission& admission = cluster.admission();
+  if (speculation_ != nullptr && !speculation_->stays_in_group(key)) return false;
   if (is_declared(key) && cluster.view()->self_coordinates(key.slot)) return true;
   if (may_wait_ && speculation_ == nullptr) return false;
   if (!engine_.coordinator().ready({&key, 1}) || !admission.is_current(key, Certainty::to_change) ||
@@ -548,7 +552,7 @@ bool ScriptRun::must_lock_for(const CommandSpec& spec) const {
            (is_about_all(spec) && spec.group.subject != Subject::connection);
   }
   if (engine_.clustered()) {
-    return is_gathered(spec) && !locked_by_caller_ && cluster_lock_ == nullptr && !changed_;
+    return is_gathered(spec) && !locked_by_caller_ && transaction_ == nullptr && !changed_;
   }
   // A search ends in a later task even on a single shard.
   const bool uses_all_shards =
@@ -608,7 +612,7 @@ void ScriptRun::run_call(const Request& request) {
   changed_ = changed_ || writes || has_published;
   wrote_ = wrote_ || changed_ || publishes ||
            (engine_.store().preparer().is_preparing() && spec.may_write());
-  if (cluster_lock_ != nullptr && (writes || has_published)) cluster_lock_->note_change();
+  if (transaction_ != nullptr && (writes || has_published)) transaction_->note_change();
 }
 
 // Defers the reply of a command that involves other shards. The reply may arrive before the

@@ -93,7 +93,7 @@ void SnapshotParticipant::handle(const std::optional<object::NodeId>& from,
 // Checks the conditions that a pause of the clients would not bring about soon.
 SnapshotResponse SnapshotParticipant::check_ready(const Part& part) {
   const SnapshotRequest& plan = part.plan;
-  if (engine_.clustered() && engine_.participant().records().has_recovering()) {
+  if (engine_.clustered() && engine_.participant().is_recovering()) {
     return {Kind::busy, "a transaction is being recovered"};
   }
   if (plan.coordinated.empty() && part.from) return {};
@@ -147,7 +147,9 @@ bool SnapshotParticipant::is_quiescent(const Part& part) {
   if (runtime::mutant(runtime::Mutant::snapshot_within_transaction)) return true;
   if (engine_.coordinator().lock_table().has_transactions()) return false;
   if (!engine_.clustered()) return true;
-  if (!engine_.participant().records().empty() || engine_.flushes_in_flight() != 0) return false;
+  if (!engine_.participant().records().empty() || engine_.participant().is_recovering() ||
+      engine_.flushes_in_flight() != 0)
+    return false;
   return !part.plan.for_replica || !part.from ||
          engine_.shard_cluster()->replicator().has_acknowledged_all(*part.from);
 }

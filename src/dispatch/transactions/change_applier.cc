@@ -89,21 +89,27 @@ void ChangeApplier::apply_as_replica(const std::function<bool(const object::Key&
 }
 
 runtime::Status ChangeApplier::commit(uint64_t origin) {
-  storage::ShardStore& store = engine_.store();
-  size_t prefetched = 0;  // The keys are in the order of their first changes.
-  for (const object::OwnedChange& of : changes_) {
-    if (prefetched < keys_.size()) {
-      store.prefetch_ahead(prefetched++, keys_.size(), storage::ShardStore::For::change,
-                           [this](size_t i) -> const object::Key& { return keys_[i]; });
-    }
+  return commit_changes(engine_, changes_, origin, [](uint16_t) { return true; });
+}
+
+runtime::Status commit_changes(ShardEngine& engine, const std::deque<object::OwnedChange>& changes,
+                               uint64_t origin,
+                               const std::function<bool(uint16_t slot)>& is_selected) {
+  storage::ShardStore& store = engine.store();
+  std::vector<object::Key> keys;
+  for (const object::OwnedChange& of : changes) {
+    if (!is_selected(of.change.slot)) continue;
     if (auto applied = store.preparer().commit(of.change); !applied) return applied;
+    if (keys.empty() || keys.back().name != of.change.key || keys.back().db != of.change.db) {
+      keys.push_back(key_of(of.change, store.shape()));
+    }
   }
-  for (const object::Key& key : keys_) {
-    engine_.key_waits().wake(key);
-    engine_.tracking_feed().note(key, origin);
+  for (const object::Key& key : keys) {
+    engine.key_waits().wake(key);
+    engine.tracking_feed().note(key, origin);
   }
-  if (engine_.key_waits().ready()) {
-    engine_.loop().post([&waits = engine_.key_waits()] { waits.serve(); });
+  if (engine.key_waits().ready()) {
+    engine.loop().post([&waits = engine.key_waits()] { waits.serve(); });
   }
   return {};
 }

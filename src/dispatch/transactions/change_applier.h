@@ -11,7 +11,7 @@
 #include <span>
 #include <vector>
 
-#include "quorate/dispatch/transactions/transaction_records.h"
+#include "quorate/dispatch/transactions/commit_plan.h"
 #include "quorate/object/change.h"
 #include "quorate/object/key.h"
 #include "quorate/runtime/error.h"
@@ -19,6 +19,13 @@
 namespace quorate::redis {
 
 class ShardEngine;
+
+// Applies and replicates the changes of the selected slots, and notifies blocked and tracking
+// clients. `origin` is Request::origin. REQUIRES: the keys are in memory, and no other command uses
+// them in this turn.
+runtime::Status commit_changes(ShardEngine& engine, const std::deque<object::OwnedChange>& changes,
+                               uint64_t origin,
+                               const std::function<bool(uint16_t slot)>& is_selected);
 
 class ChangeApplier : public std::enable_shared_from_this<ChangeApplier> {
  public:
@@ -30,8 +37,7 @@ class ChangeApplier : public std::enable_shared_from_this<ChangeApplier> {
   // The keys that are changed, without duplicates.
   std::span<const object::Key> keys() const { return keys_; }
   std::vector<uint16_t> slots() const;
-  // Applies and replicates the changes, and notifies blocked and tracking clients. `origin` is
-  // Request::origin. REQUIRES: the keys are in memory, and no other command uses them in this turn.
+  // Calls commit_changes() for all changes.
   runtime::Status commit(uint64_t origin);
   // Applies the changes of the keys for which `is_locked` returns true, to this shard only and
   // without replicating them. REQUIRES: as for commit(), for those keys.

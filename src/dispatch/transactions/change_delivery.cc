@@ -22,13 +22,10 @@ void ChangeDelivery::start(ShardEngine& origin, uint64_t transaction_id,
       ->send(std::move(parcels));
 }
 
-std::vector<ChangeDelivery::Parcel> ChangeDelivery::route(ShardEngine& origin,
-                                                          TransactionChanges changes) {
+std::vector<Parcel> ChangeDelivery::route(ShardEngine& origin, TransactionChanges changes) {
   std::vector<Parcel> parcels;
   for (coordinator::SlotChanges& slot_changes : changes) {
-    const Destination to{
-        origin.shard_cluster()->route(slot_changes.slot, coordinator::Access::change),
-        origin.coordinator().shard_of(slot_changes.slot)};
+    const Destination to = coordinator_of_slot(origin, slot_changes.slot);
     auto parcel = std::ranges::find(parcels, to, &Parcel::to);
     if (parcel == parcels.end()) parcel = parcels.insert(parcels.end(), Parcel{to, {}});
     parcel->changes.push_back(std::move(slot_changes));
@@ -42,8 +39,8 @@ void ChangeDelivery::send(std::vector<Parcel> parcels) {
     std::string step =
         commit_step(transaction_id_, parcel.changes,
                     locks_ == Locks::release ? TransactionParticipant::kEndBranch : 0);
-    const Destination to = parcel.to;
-    send_step(origin_, to, std::move(step),
+    StepRequest request{parcel.to, std::move(step)};
+    send_step(origin_, std::move(request),
               [self = shared_from_this(), parcel = std::move(parcel)](
                   const TransactionParticipant::Response& response) mutable {
                 using Outcome = TransactionParticipant::Outcome;

@@ -81,7 +81,8 @@ void DistributedTransaction::start_divisible(ShardEngine& origin, const Request&
   transaction->request_.add(request);
   transaction->request_.seal();
   transaction->run_per_key_ = std::move(run_per_key);
-  auto lock = std::make_shared<ClusterLock>(origin, transaction->request_.request(0).keys, false);
+  auto lock = std::make_shared<TransactionCoordinator>(
+      origin, transaction->request_.request(0).keys, false);
   if (request.spec->may_write() && lock->has_one_participant()) {
     return transaction->write_in_one_step(std::move(lock));
   }
@@ -90,27 +91,28 @@ void DistributedTransaction::start_divisible(ShardEngine& origin, const Request&
 
 void DistributedTransaction::start_locked(ShardEngine& origin, const Request& request,
                                           std::shared_ptr<ReplySink> sink,
-                                          std::shared_ptr<ClusterLock> lock) {
+                                          std::shared_ptr<TransactionCoordinator> lock) {
   const auto transaction = std::make_shared<DistributedTransaction>(origin, std::move(sink));
-  transaction->cluster_lock_ = std::move(lock);
+  transaction->coordinator_ = std::move(lock);
   transaction->any_keys_ = true;
   transaction->request_.add(request);
   transaction->request_.seal();
   transaction->run_single_command();
 }
 
-void DistributedTransaction::write_in_one_step(std::shared_ptr<ClusterLock> lock) {
+void DistributedTransaction::write_in_one_step(std::shared_ptr<TransactionCoordinator> lock) {
   lock->run_in_one_step(
       request_.request(0),
-      [self = shared_from_this()](ClusterLock::Outcome outcome, std::string_view reply) {
-        if (outcome == ClusterLock::Outcome::refused) return self->lock_in_cluster();
-        self->sink_->replied(ClusterLock::reply_after(outcome, reply));
+      [self = shared_from_this()](TransactionCoordinator::Outcome outcome, std::string_view reply) {
+        if (outcome == TransactionCoordinator::Outcome::refused) return self->lock_in_cluster();
+        self->sink_->replied(TransactionCoordinator::reply_after(outcome, reply));
       });
 }
 
-void DistributedTransaction::lock_in_cluster(std::shared_ptr<ClusterLock> lock) {
+void DistributedTransaction::lock_in_cluster(std::shared_ptr<TransactionCoordinator> lock) {
   const Request& request = request_.request(0);
-  if (lock == nullptr) lock = std::make_shared<ClusterLock>(origin_, request.keys, any_keys_);
+  if (lock == nullptr)
+    lock = std::make_shared<TransactionCoordinator>(origin_, request.keys, any_keys_);
   if (needs_commit_record(request)) lock->require_record();
   if (run_per_key_) {
     lock->wait_out_contention([&origin = origin_, &request](std::string_view refusal) {
@@ -121,8 +123,8 @@ void DistributedTransaction::lock_in_cluster(std::shared_ptr<ClusterLock> lock) 
   lock->take(
       [self = shared_from_this(), &request](const runtime::Status& status, const auto& acquired) {
         if (status) {
-          self->cluster_lock_ = acquired;
-          self->owns_cluster_lock_ = true;
+          self->coordinator_ = acquired;
+          self->owns_transaction_ = true;
           return self->begin();
         }
         if (self->run_per_key_ && SplitRequest::must_run_per_key(self->origin_, request)) {
@@ -164,7 +166,7 @@ void DistributedTransaction::begin() {
       slot_lock_->end();
       return start(origin_, request_.request(0), sink_, any_keys_);
     }
-    return cluster_lock_->end([self = shared_from_this()](auto) { self->retry(); });
+    return coordinator_->end([self = shared_from_this()](auto) { self->retry(); });
   }
   const Request& request = request_.request(0);
   const bool is_exec = request.spec->full_name == "dyn.exec";
@@ -212,9 +214,7 @@ void DistributedTransaction::continue_commands() {
     const Request& command = commands_[next_];
     if (is_about_all(*command.spec) || (any_keys_ && runs_script(*command.spec))) {
       send_batches();
-      waits_ = reply_count_ < next_;
-      if (!waits_) run_at_origin();
-      return;
+      return after_earlier_replies(&DistributedTransaction::run_at_origin);
     }
     const bool has_remote_keys = command.spec->transfers_value || !has_one_target(command);
     if (has_remote_keys && !SplitRequest::divides(command)) {
@@ -237,7 +237,7 @@ void DistributedTransaction::continue_commands() {
 void DistributedTransaction::replied(size_t command, std::string_view reply) {
   replies_[command] = reply;
   if (++reply_count_ < replies_.size()) {
-    if (waits_ && reply_count_ == next_) run_at_origin();
+    if (waiting_ != nullptr) after_earlier_replies(std::exchange(waiting_, nullptr));
     return;
   }
   if (!as_array_) return finish(reply);
@@ -247,7 +247,7 @@ void DistributedTransaction::replied(size_t command, std::string_view reply) {
 }
 
 void DistributedTransaction::finish(std::string_view reply) {
-  if (owns_cluster_lock_) return finish_in_cluster(std::string(reply));
+  if (owns_transaction_) return finish_in_cluster(std::string(reply));
   const bool journals = any_keys_ && request_.request(0).spec->full_name != "swapdb";
   if (slot_lock_ == nullptr || !slot_lock_->end(journals)) return sink_->replied(reply);
   origin_.coordinator().after_turn(
@@ -255,20 +255,20 @@ void DistributedTransaction::finish(std::string_view reply) {
 }
 
 void DistributedTransaction::finish_in_cluster(std::string reply) {
-  using Outcome = ClusterLock::Outcome;
+  using Outcome = TransactionCoordinator::Outcome;
   // One shard may be out of memory, for example, while others have prepared their keys.
-  const bool failed = run_per_key_ && reply.starts_with('-') && !cluster_lock_->was_refused();
+  const bool failed = run_per_key_ && reply.starts_with('-') && !coordinator_->was_refused();
   auto ended = [self = shared_from_this(), reply = std::move(reply), failed](Outcome outcome) {
     const bool only_reads = self->run_per_key_ && !self->request_.request(0).spec->may_write();
     const bool did_nothing = only_reads ? outcome != Outcome::done : outcome == Outcome::refused;
     if (did_nothing && !failed && self->retries_left_ > 0) return self->retry();
-    self->sink_->replied(ClusterLock::reply_after(outcome, reply));
+    self->sink_->replied(TransactionCoordinator::reply_after(outcome, reply));
   };
-  failed ? cluster_lock_->abort(std::move(ended)) : cluster_lock_->end(std::move(ended));
+  failed ? coordinator_->abort(std::move(ended)) : coordinator_->end(std::move(ended));
 }
 
 void DistributedTransaction::complete_command(std::string_view reply) {
-  if (cluster_lock_ != nullptr) cluster_lock_->set_prepares(true);
+  if (coordinator_ != nullptr) coordinator_->set_prepares(true);
   replied(next_++, reply);
   continue_commands();
 }
@@ -292,16 +292,29 @@ void DistributedTransaction::pop_from(size_t key) {
   send_batches();
 }
 
+void DistributedTransaction::after_earlier_replies(Resume resume) {
+  if (reply_count_ == next_) return (this->*resume)();
+  waiting_ = resume;
+}
+
+// The next command cannot be undone, so it must not run if the earlier ones are aborted.
+void DistributedTransaction::commit_earlier_commands(Resume resume) {
+  coordinator_->commit_so_far([self = shared_from_this(), resume] {
+    if (!self->coordinator_->was_refused()) return ((*self).*resume)();
+    self->remote_keys_ = nullptr;
+    self->complete_command(kNothingDone);
+  });
+}
+
 // Runs a command about all keys, or a script, which contacts the other shards and nodes itself. The
 // next command starts in a task of its own, however soon the reply comes, because a transaction can
 // have any number of such commands and would overflow the stack.
 void DistributedTransaction::run_at_origin() {
-  waits_ = false;
   Request& command = commands_[next_];
-  command.cluster_lock = &cluster_lock_;
+  command.transaction = &coordinator_;
   // Every node replies from its committed data, so the prepared changes must commit first.
-  if (cluster_lock_ != nullptr && cluster_lock_->has_changes() && is_gathered(*command.spec)) {
-    return cluster_lock_->make([self = shared_from_this()] { self->run_at_origin(); });
+  if (coordinator_ != nullptr && coordinator_->has_changes() && is_gathered(*command.spec)) {
+    return commit_earlier_commands(&DistributedTransaction::run_at_origin);
   }
   const auto reply = std::make_shared<OutputBuffer>();
   const auto resume = [self = shared_from_this(), reply, databases = origin_.databases()] {
@@ -319,7 +332,7 @@ void DistributedTransaction::run_at_origin() {
     resume();
   };
   if (origin_.clustered() && is_gathered(*command.spec)) {
-    if (command.spec->may_write()) cluster_lock_->note_change();
+    if (command.spec->may_write()) coordinator_->note_change();
     return reply_from_cluster(origin_, command, command.client, finish);
   }
   bool deferred = false;
@@ -383,11 +396,14 @@ void DistributedTransaction::run_with_remote_keys() {
   }
   Request command = commands_[next_];
   const bool whole = !remote_keys_->is_continuation() && remote_keys_->next_part().empty();
-  if (cluster_lock_ != nullptr) {
-    if (!whole && cluster_lock_->has_changes()) {
-      return cluster_lock_->make([self = shared_from_this()] { self->run_with_remote_keys(); });
+  if (coordinator_ != nullptr) {
+    if (!whole && reply_count_ < next_) {
+      return after_earlier_replies(&DistributedTransaction::run_with_remote_keys);
     }
-    cluster_lock_->set_prepares(whole);
+    if (!whole && coordinator_->has_changes()) {
+      return commit_earlier_commands(&DistributedTransaction::run_with_remote_keys);
+    }
+    coordinator_->set_prepares(whole);
   }
   if (whole && has_one_target(command)) {
     remote_keys_ = nullptr;
@@ -410,6 +426,8 @@ void DistributedTransaction::run_follow_ups(size_t command, std::string_view rep
   }
   const std::vector<RemoteKeys::Words>& requests = remote_keys->requests();
   if (requests.empty()) return complete_command(reply);
+  // The source of a large value must not be removed before its last piece has committed.
+  if (coordinator_ != nullptr) coordinator_->set_prepares(true);
   const auto done = std::make_shared<ReplyParts>(
       requests.size(),
       [self = shared_from_this(), reply = std::string(reply)](const auto& replies) {
@@ -447,7 +465,7 @@ bool DistributedTransaction::has_one_target(const Request& request) const {
 }
 
 size_t DistributedTransaction::target_of(const object::Key& key) const {
-  if (cluster_lock_ != nullptr) return cluster_lock_->participant_of(key.slot) + 1;
+  if (coordinator_ != nullptr) return coordinator_->participant_of(key.slot) + 1;
   return origin_.coordinator().shard_of(key.slot);
 }
 
@@ -458,8 +476,8 @@ std::shared_ptr<ReplySink> DistributedTransaction::sink_calling(Next next, size_
 void DistributedTransaction::add(const Request& request, const std::shared_ptr<ReplySink>& sink) {
   // An abort cannot undo a published message.
   const bool publishes = request.spec->has(command_flag::kPubsub);
-  if (publishes && cluster_lock_ != nullptr) cluster_lock_->note_change();
-  const size_t here = cluster_lock_ != nullptr ? 0 : origin_.shard();
+  if (publishes && coordinator_ != nullptr) coordinator_->note_change();
+  const size_t here = coordinator_ != nullptr ? 0 : origin_.shard();
   const size_t target = request.keys.empty() ? here : target_of(request.keys[0]);
   if ((has_one_target(request) && !request.spec->on_connection_shard) ||
       !SplitRequest::divides(request)) {
@@ -477,7 +495,7 @@ void DistributedTransaction::add_to(size_t target, const Request& request,
   Batch& batch = batches_[target];
   if (batch.run == nullptr) {
     ShardEngine& engine =
-        cluster_lock_ == nullptr ? origin_.engine(static_cast<unsigned>(target)) : origin_;
+        coordinator_ == nullptr ? origin_.engine(static_cast<unsigned>(target)) : origin_;
     batch.run = std::make_shared<BatchRun>(engine);
     batch.run->set_budget(sink_->budget());
   }
@@ -490,7 +508,7 @@ void DistributedTransaction::send_batches() {
   for (size_t target = 0; target < batches_.size(); ++target) {
     Batch batch = std::exchange(batches_[target], {});
     if (batch.run == nullptr) continue;
-    if (cluster_lock_ == nullptr || target == 0) {
+    if (coordinator_ == nullptr || target == 0) {
       ShardEngine& engine = batch.run->engine();
       run_on_shard(engine, std::move(batch));
     } else {
@@ -529,7 +547,7 @@ void DistributedTransaction::run_at_participant(size_t participant, Batch batch)
     // too.
     if (runs_script(*run->request(i).spec)) retries_left_ = 0;
   }
-  cluster_lock_->run(participant, std::move(run), remote_keys, [batch = std::move(batch)] {
+  coordinator_->run(participant, std::move(run), remote_keys, [batch = std::move(batch)] {
     for (size_t i = 0; i < batch.sinks.size(); ++i) batch.sinks[i]->replied(batch.run->reply(i));
   });
 }

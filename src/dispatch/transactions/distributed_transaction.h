@@ -7,8 +7,8 @@
 // is sent in pieces, and clients of other keys do not wait for it.
 //
 // On a lone node it locks slots (SlotLock), and after a crash all of its changes exist or none. In
-// a cluster the keys may be on any nodes, and ClusterLock runs two-phase commit. The reply is
-// -UNCERTAIN if a failure leaves the outcome unknown.
+// a cluster the keys may be on any nodes, and TransactionCoordinator runs two-phase commit. The
+// reply is -UNCERTAIN if a failure leaves the outcome unknown.
 //
 // The object owns itself. Thread: the origin shard's.
 #pragma once
@@ -25,7 +25,7 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
-#include "quorate/dispatch/transactions/cluster_lock.h"
+#include "quorate/dispatch/transactions/transaction_coordinator.h"
 #include "quorate/protocol/resp/reply_sink.h"
 
 #include "dispatch/routing/single_key_pop.h"
@@ -47,7 +47,8 @@ class DistributedTransaction : public std::enable_shared_from_this<DistributedTr
   // Like start(), for a caller that has locked all slots of the process or, in a cluster, has
   // `lock`. The caller also commits and unlocks.
   static void start_locked(ShardEngine& origin, const Request& request,
-                           std::shared_ptr<ReplySink> sink, std::shared_ptr<ClusterLock> lock);
+                           std::shared_ptr<ReplySink> sink,
+                           std::shared_ptr<TransactionCoordinator> lock);
 
   DistributedTransaction(ShardEngine& origin, std::shared_ptr<ReplySink> sink)
       : origin_(origin), sink_(std::move(sink)), databases_(origin.databases()) {}
@@ -59,10 +60,11 @@ class DistributedTransaction : public std::enable_shared_from_this<DistributedTr
     std::vector<std::shared_ptr<ReplySink>> sinks;
   };
   using Next = void (DistributedTransaction::*)(size_t command, std::string_view reply);
+  using Resume = void (DistributedTransaction::*)();
   class CommandSink;
 
-  void write_in_one_step(std::shared_ptr<ClusterLock> lock);
-  void lock_in_cluster(std::shared_ptr<ClusterLock> lock = nullptr);
+  void write_in_one_step(std::shared_ptr<TransactionCoordinator> lock);
+  void lock_in_cluster(std::shared_ptr<TransactionCoordinator> lock = nullptr);
   void retry();
   void run_single_command();
   void slots_locked(const runtime::Status& status);
@@ -76,6 +78,8 @@ class DistributedTransaction : public std::enable_shared_from_this<DistributedTr
   void finish(std::string_view reply);
   void finish_in_cluster(std::string reply);
   void pop_from(size_t key);
+  void after_earlier_replies(Resume resume);
+  void commit_earlier_commands(Resume resume);
   void run_at_origin();
   void apply_swapdb(const DatabaseMove& move);
   void fetch_remote_keys(std::string from);
@@ -106,17 +110,17 @@ class DistributedTransaction : public std::enable_shared_from_this<DistributedTr
   ExecPlan plan_;  // the parsed MULTI/EXEC, if the request is one
   // Null in a cluster, or if the caller has the lock.
   std::shared_ptr<coordinator::SlotLock> slot_lock_;
-  std::shared_ptr<ClusterLock> cluster_lock_;  // null: on a lone node
-  bool owns_cluster_lock_ = false;             // otherwise the caller ends it
-  bool any_keys_ = false;                      // the commands may use keys that they do not name
-  RunPerKey run_per_key_;                      // null unless it began with start_divisible()
+  std::shared_ptr<TransactionCoordinator> coordinator_;  // null: on a lone node
+  bool owns_transaction_ = false;                        // otherwise the caller ends it
+  bool any_keys_ = false;  // the commands may use keys that they do not name
+  RunPerKey run_per_key_;  // null unless it began with start_divisible()
   unsigned retries_left_ = 10;
   std::vector<Batch> batches_;  // not yet sent, by target
   std::vector<Request> commands_;
-  std::vector<std::string> replies_;         // by command
-  size_t next_ = 0, reply_count_ = 0;        // the next command to start; the replies received
-  bool waits_ = false;                       // commands_[next_] waits for all earlier replies
-  bool as_array_ = false;                    // the reply is the array of EXEC
+  std::vector<std::string> replies_;   // by command
+  size_t next_ = 0, reply_count_ = 0;  // the next command to start; the replies received
+  Resume waiting_ = nullptr;           // It continues commands_[next_] after all earlier replies.
+  bool as_array_ = false;              // the reply is the array of EXEC
   std::unique_ptr<RemoteKeys> remote_keys_;  // of commands_[next_]
   size_t pending_remote_keys_ = 0;
   size_t repeated_remote_bytes_ = 0;

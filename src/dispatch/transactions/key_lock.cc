@@ -44,18 +44,18 @@ KeyLock::Replied KeyLock::while_busy(Replied replied) {
 
 void KeyLock::abandon() {
   abandoned_ = true;
-  if (!busy_ && (slot_lock_ != nullptr || cluster_lock_ != nullptr))
+  if (!busy_ && (slot_lock_ != nullptr || transaction_ != nullptr))
     release([](std::string_view) {});
 }
 
 void KeyLock::take(Replied locked) {
   locked = while_busy(std::move(locked));
   if (!origin_.clustered()) return lock_on_lone_node(std::move(locked));
-  std::make_shared<ClusterLock>(origin_, options_.keys, false)
+  std::make_shared<TransactionCoordinator>(origin_, options_.keys, false)
       ->take([self = shared_from_this(), locked = std::move(locked)](const runtime::Status& status,
                                                                      const auto& lock) mutable {
         if (!status) return locked("-" + status.error().message + "\r\n");
-        self->cluster_lock_ = lock;
+        self->transaction_ = lock;
         lock->set_prepares(false);
         locked({});
       });
@@ -85,14 +85,14 @@ void KeyLock::lock_on_lone_node(Replied locked) {
 }
 
 void KeyLock::run(Args args, Replied replied) {
-  const auto batch = std::make_shared<BatchRun>(cluster_lock_ != nullptr ? origin_ : owner());
+  const auto batch = std::make_shared<BatchRun>(transaction_ != nullptr ? origin_ : owner());
   batch->add(request_of(args));
   auto ran = [batch, replied = while_busy(std::move(replied))]() mutable {
     replied(batch->reply(0));
   };
-  if (cluster_lock_ != nullptr) {
-    return cluster_lock_->run(cluster_lock_->participant_of(key_.slot), batch, nullptr,
-                              std::move(ran));
+  if (transaction_ != nullptr) {
+    return transaction_->run(transaction_->participant_of(key_.slot), batch, nullptr,
+                             std::move(ran));
   }
   owner().loop().post([batch, &origin = origin_.loop(), ran = std::move(ran),
                        lock = crash_ == Crash::all_or_nothing ? slot_lock_ : nullptr]() mutable {
@@ -102,11 +102,11 @@ void KeyLock::run(Args args, Replied replied) {
 }
 
 void KeyLock::release(Replied released) {
-  if (cluster_lock_ != nullptr) {
-    return std::exchange(cluster_lock_, nullptr)
-        ->end([released = std::move(released)](ClusterLock::Outcome outcome) mutable {
-          released(outcome == ClusterLock::Outcome::uncertain ? kUncertainTransaction
-                                                              : std::string_view());
+  if (transaction_ != nullptr) {
+    return std::exchange(transaction_, nullptr)
+        ->end([released = std::move(released)](TransactionCoordinator::Outcome outcome) mutable {
+          released(outcome == TransactionCoordinator::Outcome::uncertain ? kUncertainTransaction
+                                                                         : std::string_view());
         });
   }
   if (crash_ == Crash::any_prefix) {

@@ -1,5 +1,6 @@
 #include "dispatch/transactions/step_requests.h"
 
+#include <memory>
 #include <string_view>
 #include <utility>
 
@@ -13,7 +14,40 @@ constexpr uint64_t kStepTimeoutUs = 5'000'000;
 constexpr const char* kNodeUnreachable =
     "TRYAGAIN a node that coordinates some of the keys cannot be reached";
 
+using Responses = std::vector<TransactionParticipant::Response>;
+
+void send_each(ShardEngine& origin, std::vector<StepRequest> requests,
+               const runtime::Future<Responses>& all) {
+  struct Pending {
+    size_t missing = 0;
+    Responses responses;
+  };
+  const auto pending =
+      std::make_shared<Pending>(Pending{requests.size(), Responses(requests.size())});
+  for (size_t i = 0; i < requests.size(); ++i) {
+    send_step(origin, std::move(requests[i]),
+              [pending, i, set = all.setter()](const auto& response) {
+                pending->responses[i] = response;
+                if (--pending->missing == 0) set(std::move(pending->responses));
+              });
+  }
+}
+
 }  // namespace
+
+Destination coordinator_of_slot(ShardEngine& origin, uint16_t slot) {
+  return {origin.shard_cluster()->route(slot, coordinator::Access::change),
+          origin.coordinator().shard_of(slot)};
+}
+
+std::string end_step(uint64_t transaction_id) {
+  std::string step;
+  object::ByteWriter out(step);
+  out.fixed64(transaction_id);
+  out.byte(TransactionParticipant::kEndBranch);
+  out.varint(0);
+  return step;
+}
 
 std::string commit_step(uint64_t transaction_id, const TransactionChanges& changes, uint8_t flags) {
   std::string step;
@@ -28,11 +62,11 @@ std::string commit_step(uint64_t transaction_id, const TransactionChanges& chang
 // Each shard has its own link to the same shard of another node, so the step travels through the
 // local shard with the participant's number. That shard owns objects of the origin only through
 // `responded`, which is posted back to the origin.
-void send_step(ShardEngine& origin, const Destination& to, std::string step,
+void send_step(ShardEngine& origin, StepRequest request,
                TransactionParticipant::Responded responded) {
   using Response = TransactionParticipant::Response;
   using Outcome = TransactionParticipant::Outcome;
-  ShardEngine& via = origin.engine(to.shard);
+  ShardEngine& via = origin.engine(request.to.shard);
   auto respond_at_origin = [&origin = origin.loop(),
                             responded = std::move(responded)](Response response) mutable {
     origin.post([responded = std::move(responded), response = std::move(response)]() mutable {
@@ -46,15 +80,15 @@ void send_step(ShardEngine& origin, const Destination& to, std::string step,
                     .body = std::string(bytes.substr(1)),
                     .prepared = (outcome & TransactionParticipant::kPrepared) != 0};
   };
-  auto send = [&via, to, decode, step = std::move(step),
+  auto send = [&via, decode, request = std::move(request),
                respond_at_origin = std::move(respond_at_origin)]() mutable {
-    if (!to.node) {
-      return via.participant().handle_step(
-          via.shard_cluster()->view()->self_id(), step,
+    if (!request.to.node) {
+      return via.participant().handle(
+          request.service, via.shard_cluster()->view()->self_id(), request.body,
           [decode, respond_at_origin = std::move(respond_at_origin)](
               std::string_view response) mutable { respond_at_origin(decode(response)); });
     }
-    via.shard_cluster()->calls().call(*to.node, cluster::PeerService::transaction_step, step,
+    via.shard_cluster()->calls().call(*request.to.node, request.service, request.body,
                                       cluster::CallTimeout::while_working(kStepTimeoutUs),
                                       [decode, respond_at_origin = std::move(respond_at_origin)](
                                           cluster::PeerCalls::Response response) mutable {
@@ -68,6 +102,13 @@ void send_step(ShardEngine& origin, const Destination& to, std::string step,
                                       });
   };
   &via == &origin ? send() : via.loop().post(std::move(send));
+}
+
+runtime::Async<Responses> send_steps(ShardEngine& origin, std::vector<StepRequest> requests) {
+  if (requests.empty()) co_return Responses();
+  runtime::Future<Responses> all(origin.loop());
+  send_each(origin, std::move(requests), all);
+  co_return co_await all;
 }
 
 }  // namespace quorate::redis

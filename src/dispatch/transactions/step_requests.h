@@ -1,20 +1,34 @@
-// Sends the steps of a distributed transaction to its participants (transaction_participant.h).
-// Thread: the shard of the transaction coordinator.
+// These functions send the requests of a distributed transaction to its participants
+// (transaction_participant.h). Thread: the shard of the sender.
 #pragma once
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "quorate/dispatch/routing/destination.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
+#include "quorate/runtime/async.h"
 
 namespace quorate::redis {
 
-// Sends a step to the participant `to`. `responded` is called on the thread of `origin`, in a task
-// of its own. A step that cannot be delivered counts as refused.
-void send_step(ShardEngine& origin, const Destination& to, std::string step,
+struct StepRequest {
+  Destination to;
+  std::string body;
+  cluster::PeerService service = cluster::PeerService::transaction_step;
+};
+
+// `responded` is called on the thread of `origin`, in a task of its own. A request that cannot be
+// delivered counts as refused.
+void send_step(ShardEngine& origin, StepRequest request,
                TransactionParticipant::Responded responded);
-// Encodes the step that commits these prepared changes.
+// Sends the requests in parallel, and returns their responses in the same order.
+runtime::Async<std::vector<TransactionParticipant::Response>> send_steps(
+    ShardEngine& origin, std::vector<StepRequest> requests);
+// Returns the shard and the node that coordinate the slot now.
+Destination coordinator_of_slot(ShardEngine& origin, uint16_t slot);
+// These encode the step that ends a branch, and the one that applies prepared changes.
+std::string end_step(uint64_t transaction_id);
 std::string commit_step(uint64_t transaction_id, const TransactionChanges& changes, uint8_t flags);
 
 }  // namespace quorate::redis

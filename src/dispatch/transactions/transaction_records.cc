@@ -260,8 +260,7 @@ void TransactionRecords::take_over(uint64_t transaction_id) {
   record.delivering = true;
   when_journaled([this, transaction_id, changes = record.changes]() mutable {
     ChangeDelivery::start(
-        engine_, transaction_id, ChangeDelivery::route(engine_, std::move(changes)),
-        ChangeDelivery::Locks::release,
+        engine_, transaction_id, ChangeDelivery::route(engine_, std::move(changes)), Locks::release,
         [this, transaction_id](bool uncertain) { delivered(transaction_id, uncertain); });
   });
   if (!record.recovering || std::exchange(record.applied, true)) return;

@@ -26,6 +26,8 @@ constexpr uint64_t kSampleLifeUs = 3'600'000'000;
 constexpr uint64_t kSamplePatienceUs = 1'000'000;
 // Smaller changes of the clock or of its offset are not published.
 constexpr int64_t kPublishedChangeMsMin = 500;
+// A lag is published in multiples of this. The margin of read leases covers a smaller one.
+constexpr int64_t kLagStepMs = 250;
 constexpr uint64_t kWallMsMax = uint64_t{1} << 60;
 
 }  // namespace
@@ -73,7 +75,9 @@ bool ClockWatch::update(const cluster::Gossip& gossip, bool members_have_changed
   if (!std::exchange(has_news_, false) && !is_due && step_ms < kPublishedChangeMsMin) return false;
   const ClockCheck next = judge();
   log_verdict(next);
-  const bool has_changed = next.status != check_.status || step_ms >= kPublishedChangeMsMin ||
+  const bool has_changed = next.status != check_.status || next.lag_ms > check_.lag_ms ||
+                           next.lag_ms + kLagStepMs < check_.lag_ms ||
+                           step_ms >= kPublishedChangeMsMin ||
                            next.epoch_ms.has_value() != check_.epoch_ms.has_value() ||
                            std::abs(next.offset_ms - check_.offset_ms) >= kPublishedChangeMsMin;
   if (has_changed) check_ = next;
@@ -150,7 +154,11 @@ ClockCheck ClockWatch::judge() {
   std::ranges::sort(epochs_ms);
   const int64_t median_ms = epochs_ms[(epochs_ms.size() - 1) / 2];
   is_confirmed_ = has_majority || (is_confirmed_ && agrees(median_ms));
-  return {agrees(median_ms) ? ClockStatus::ok : ClockStatus::wrong, own_ms - median_ms, own_ms};
+  const int64_t latest_ms = std::min(epochs_ms.back(), median_ms + ClockCheck::kOffsetMsMax);
+  const int64_t steps = std::max<int64_t>(latest_ms - own_ms, 0) / kLagStepMs;
+  const auto lag_ms = static_cast<uint64_t>(steps == 0 ? 0 : (steps + 1) * kLagStepMs);
+  return {agrees(median_ms) ? ClockStatus::ok : ClockStatus::wrong, own_ms - median_ms, own_ms,
+          lag_ms};
 }
 
 void ClockWatch::log_verdict(const ClockCheck& check) {

@@ -86,7 +86,10 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
   engine_.store().syncs().on_synced([this] { engine_.coordinator().release_waiters(); });
 }
 
-ShardAssembly::~ShardAssembly() { engine_.cancel_delayed_tasks(); }
+ShardAssembly::~ShardAssembly() {
+  if (participant_ != nullptr) participant_->coroutines().cancel();
+  engine_.cancel_delayed_tasks();
+}
 
 void ShardAssembly::serve_peers(coordinator::ShardCluster& cluster,
                                 redis::LinkConnector connector) {

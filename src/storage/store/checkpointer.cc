@@ -10,7 +10,7 @@
 #include "quorate/storage/compression/compressor.h"
 #include "quorate/storage/store/cache_budget.h"
 #include "quorate/storage/store/commit_records.h"
-#include "quorate/storage/store/election_state.h"
+#include "quorate/storage/store/election_store.h"
 #include "quorate/storage/table/table_run.h"
 
 #include "storage/store/checkpoint_batch.h"
@@ -186,7 +186,7 @@ void Checkpointer::begin() {
   for (auto& [name, value] : store_.commit_records().take_for_checkpoint()) {
     batch_->meta.push_back({std::move(name), std::move(value), 0});
   }
-  if (auto saved = store_.election_state().take_for_checkpoint()) {
+  if (auto saved = store_.elections().take_for_checkpoint()) {
     batch_->meta.push_back({std::move(saved->first), std::move(saved->second), 0});
   }
   core_.loop().post([this] { slice(); });

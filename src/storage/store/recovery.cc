@@ -8,7 +8,7 @@
 
 #include "quorate/runtime/log.h"
 #include "quorate/storage/store/commit_records.h"
-#include "quorate/storage/store/election_state.h"
+#include "quorate/storage/store/election_store.h"
 #include "quorate/storage/store/journal_replayer.h"
 
 namespace quorate::storage {
@@ -138,8 +138,7 @@ class Replay {
   // Replays a record that concerns no key. Returns false if it is malformed.
   bool replay_of_shard(unsigned shard, const Record& record) {
     if (record.type == RecordType::commit) return commits_.replay(shard, record.context);
-    return shard >= shards_.size() ||
-           shards_[shard].store().election_state().replay(record.context);
+    return shard >= shards_.size() || shards_[shard].store().elections().replay(record.context);
   }
 
   void add(Record record) {
@@ -238,7 +237,7 @@ runtime::Result<RecoveryReport> recover(const RecoveryTask& task) {
     if (!reading) return std::unexpected(reading.error());
     if (auto read = commits.read_saved(**reading); !read) return std::unexpected(read.error());
     for (ShardStore* const store : task.shards) {
-      const auto read = store->election_state().read_saved(**reading);
+      const auto read = store->elections().read_saved(**reading);
       if (!read) return std::unexpected(read.error());
     }
     auto saved = read_saved_slots(**reading);

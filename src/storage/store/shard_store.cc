@@ -5,7 +5,7 @@
 #include "quorate/runtime/assert.h"
 #include "quorate/storage/store/cache_budget.h"
 #include "quorate/storage/store/commit_records.h"
-#include "quorate/storage/store/election_state.h"
+#include "quorate/storage/store/election_store.h"
 #include "quorate/storage/value/stored_object.h"
 
 #include "storage/store/checkpointer.h"
@@ -69,7 +69,7 @@ ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
       collections_(*this),
       tombstones_(*this),
       commit_records_(std::make_unique<CommitRecords>(journal(), shape)),
-      election_state_(std::make_unique<ElectionState>(journal(), shape)) {
+      elections_(std::make_unique<ElectionStore>(journal(), shape)) {
   workers_.pager = std::make_unique<SegmentPager>(*this);
   if (parts.compressor != nullptr) {
     core_.values().set_dictionaries(parts.compressor->dictionaries().all());
@@ -289,7 +289,7 @@ runtime::Status ShardStore::end_turn() {
   core_.values().forget_expanded();
   if (workers_.compression != nullptr) workers_.compression->end_turn();
   workers_.residency->end_turn();
-  election_state_->end_turn();
+  elections_->end_turn();
   runtime::Status written = log_.end_turn();
   syncs_.end_turn();
   workers_.checkpointer->end_turn();

@@ -1,6 +1,8 @@
 // ReceiptClient is the side of receipts at a client's node (receipts.h). It numbers the batches
-// that the shard forwards to the elected coordinator. If a batch gets no response, it asks that
-// coordinator, or its successor, which of the requests have taken effect.
+// that the shard forwards to the elected coordinator of a group. If a batch gets no response, it
+// asks that coordinator, or its successor, which of the requests have taken effect.
+//
+// A voter knows the group's term from its promise. Any other node asks the coordinator.
 //
 // Thread: the shard's.
 #pragma once
@@ -8,7 +10,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <list>
+#include <map>
 #include <optional>
 
 #include "quorate/coordinator/election/receipt_id.h"
@@ -17,10 +19,8 @@
 
 namespace quorate::coordinator {
 
-struct ElectionParts;
-struct ReceiptRequest;
 struct ReceiptResponse;
-class Voter;
+struct ShardElectionParts;
 
 class ReceiptClient {
  public:
@@ -32,32 +32,39 @@ class ReceiptClient {
   // Receives nothing if the outcome cannot be determined.
   using Recovered = std::move_only_function<void(std::optional<RecordedReplies>)>;
 
-  // REQUIRES: both outlive it.
-  ReceiptClient(const ElectionParts& parts, const Voter& voter) : parts_(parts), voter_(voter) {}
+  // REQUIRES: the parts outlive it.
+  explicit ReceiptClient(const ShardElectionParts& parts) : parts_(parts) {}
 
-  // Returns nothing unless the node has this replica's promise. Otherwise close() or recover() must
-  // follow.
-  std::optional<Claim> open(const object::NodeId& coordinator);
+  // Returns nothing unless the node is known to have the group's latest ballot. Otherwise close()
+  // or recover() must follow.
+  std::optional<Claim> open(uint64_t group, const object::NodeId& coordinator);
   // The batch has its response, or was not sent.
   void close(const Claim& claim);
   // The coordinator has another ballot than the claim's. Batches go without receipts until this
-  // replica knows it.
-  void distrust(const Claim& claim) { distrusted_ = claim.term; }
+  // node knows it.
+  void distrust(const Claim& claim) { senders_.at(claim.id.group).distrusted = claim.term; }
   // The requests that `done` gets no reply for have had no effect, and never will.
   void recover(const Claim& claim, Recovered done);
 
  private:
-  runtime::Async<bool> run_recovery(Claim claim, Recovered done);
-  void ask_coordinator(const ReceiptRequest& request,
-                       const runtime::Future<ReceiptResponse>& response);
+  // The state for one group.
+  struct Sender {
+    uint64_t id = 0;
+    uint64_t first_open = 1;
+    std::deque<bool> is_open = {};  // by number, from first_open on
+    storage::Ballot term = {}, distrusted = {};
+    uint64_t position = 0;  // All turns of the term up to this one have been opened.
+    uint64_t asked_us = 0;  // when this node has last asked for the term
+  };
 
-  const ElectionParts& parts_;
-  const Voter& voter_;
-  uint64_t sender_ = 0;
-  uint64_t first_open_ = 1;
-  std::deque<bool> is_open_;  // by number, from first_open_ on
-  storage::Ballot distrusted_;
-  std::list<runtime::Async<bool>> recoveries_;
+  void ask_for_term(uint64_t group, const object::NodeId& coordinator, Sender& sender);
+  runtime::Async<bool> run_recovery(Claim claim, Recovered done);
+  // Returns false if the group has no coordinator that could respond.
+  bool ask_for_receipt(const Claim& claim, const runtime::Future<ReceiptResponse>& response);
+
+  const ShardElectionParts& parts_;
+  std::map<uint64_t, Sender> senders_;  // by group
+  runtime::AsyncSet recoveries_;
 };
 
 }  // namespace quorate::coordinator

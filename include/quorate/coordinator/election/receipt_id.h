@@ -10,18 +10,19 @@
 namespace quorate::coordinator {
 
 struct ReceiptId {
-  static constexpr size_t kBytes = 32;
+  static constexpr size_t kBytes = 40;
 
   uint64_t sender = 0;      // random for each start of the sending shard; 0 if there is no receipt
   uint64_t number = 0;      // ascending for each sender
   uint64_t first_open = 0;  // The sender needs no receipt with a lower number any more.
   uint64_t round = 0;       // that of the only term in which the batch may run
+  uint64_t group = 0;       // the ID of the group that has all keys of the batch
 
   void encode(object::PlaceWriter& out) const {
-    for (const uint64_t field : {sender, number, first_open, round}) out.fixed64(field);
+    for (const uint64_t field : {sender, number, first_open, round, group}) out.fixed64(field);
   }
   static ReceiptId decode(object::ByteReader& in) {
-    return {in.fixed64(), in.fixed64(), in.fixed64(), in.fixed64()};
+    return {in.fixed64(), in.fixed64(), in.fixed64(), in.fixed64(), in.fixed64()};
   }
 };
 

@@ -49,7 +49,7 @@ class Receipts {
   // REQUIRES: the request has run in this turn, and all before it in the batch were recorded.
   void record(const ReceiptId& id, size_t index, std::string_view reply, bool is_write);
 
-  // ---- for Elections and Voter
+  // ---- for Group and Voter
   // Notes that this replica has forgotten the turns of the ballot that it had promised when it
   // started. Only the first call counts. REQUIRES: recovery has ended, and nothing new is promised.
   void begin();

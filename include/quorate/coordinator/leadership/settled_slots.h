@@ -69,8 +69,8 @@ class SettledSlots {
   void hurry(uint16_t slot);
   // Unsettles all slots that are shared with the node, because it may have coordinated them.
   void doubt(const object::NodeId& node);
-  // Unsettles all slots, because any node may have coordinated any of them.
-  void doubt_all();
+  // Unsettles the slots, because any node may have coordinated any of them.
+  void doubt_all(const object::SlotSet& slots = object::SlotSet::all());
   // Repeats the attempts that have failed now, because their obstacle is gone.
   void retry_now();
   // The replica has reported that the promise of that number no longer holds. The report is ignored

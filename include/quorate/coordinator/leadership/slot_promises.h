@@ -29,6 +29,7 @@
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/object/change.h"
 #include "quorate/object/key.h"
+#include "quorate/object/slot_set.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/random.h"
 
@@ -50,7 +51,8 @@ class SlotPromises {
     // the other replicas. No promise is given before that.
     std::function<bool()> changes_delivered;
     Withheld withheld = nullptr;  // returns the slots that must not be promised now
-    std::function<void(const object::NodeId& node)> on_promise = nullptr;  // before it is given
+    // It is called before a promise is given.
+    std::function<void(const object::NodeId& node, uint16_t slot)> on_promise = nullptr;
   };
   // A coordinator first checks that all replicas are ready to promise, which binds none of them.
   enum class RequestKind : uint8_t { ready = 0, promise = 1 };
@@ -88,10 +90,10 @@ class SlotPromises {
     claimed_.set(slot);
     return false;
   }
-  // The same for all slots that are not promised to the node.
-  bool claim_all(const object::NodeId& node);
-  // Ends the promises to all other nodes. Their leases stay valid, but are not renewed.
-  void end_all_except(const object::NodeId& node);
+  // The same for those of the slots that are not promised to the node.
+  bool claim_all(const object::NodeId& node, const object::SlotSet& slots);
+  // Ends the slots' promises to all other nodes. Their leases stay valid, but are not renewed.
+  void end_all_except(const object::NodeId& node, const object::SlotSet& slots);
   // Whether another node may still rely on the slot's lease.
   bool leased(uint16_t slot) const {
     return to_[slot] != kNobody && until_us_[slot] > parts_.loop.clock().monotonic_us();

@@ -6,6 +6,9 @@
 // and from at least N - W + 1 of them, so it misses no write that has W copies. Parts::done is
 // called at the end of the stage.
 //
+// With elections, writes go only to the replicas of one ring. So each node that gains slots pulls
+// them in the handover, after the groups of the new ring have taken over.
+//
 // Thread: the shard's. Units: microseconds.
 #pragma once
 
@@ -29,7 +32,7 @@ class SlotTransfer {
   static constexpr uint64_t kRetryUs = 200'000;
   static constexpr size_t kAtATimeMax = 256;  // slots that are pulled concurrently
 
-  enum class Stage : uint8_t { none, confirming, pulling, done };
+  enum class Stage : uint8_t { none, confirming, electing, pulling, done };
   struct Progress {
     Stage stage = Stage::none;
     size_t slots = 0, pulled = 0;  // slots to take over, and how many of them are here
@@ -43,6 +46,8 @@ class SlotTransfer {
     std::function<bool()> changes_delivered;
     // Called when a stage that this node is in charge of has ended. It may be null.
     std::function<void(uint64_t ring_digest)> done;
+    // Whether the groups of earlier rings can commit nothing more in this node's slots.
+    std::function<bool()> has_handed_over = [] { return true; };
   };
 
   // Works for shard number `shard` of `shards`, and serves PeerService::confirm_stage from now on.
@@ -88,10 +93,11 @@ class SlotTransfer {
   std::vector<object::NodeId> requested_;    // members with a request in flight
   std::deque<uint16_t> waiting_;             // slots that are still to be pulled
   std::vector<uint16_t> failed_;
+  size_t retries_ = 0;  // how often the failed slots were queued again
   size_t pulls_in_flight_ = 0;
   bool starting_ = false;  // start_slots() is running
-  // If this node is in charge of another node's leaving, this says whether it has pulled the slots
-  // that it gains itself.
+  // If this node is in charge of a handover, this says whether it has pulled the slots that it
+  // gains itself.
   bool has_own_ = false;
   std::unique_ptr<runtime::Timer> retry_;
 };

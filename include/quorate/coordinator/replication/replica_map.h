@@ -2,8 +2,8 @@
 // make a write quorum. It is computed from a ClusterView (docs/internals/cluster.md).
 //
 // Slots with the same other replicas form a group. While a member joins or leaves, a slot has two
-// preference lists, one per ring. A change then goes to the nodes of both, and needs W copies in
-// each, as in Raft's joint consensus. Thread: any; a map is immutable.
+// preference lists, one per ring. Without elections a change then goes to the nodes of both, and
+// needs W copies in each, as in Raft's joint consensus. Thread: any; a map is immutable.
 #pragma once
 
 #include <algorithm>

@@ -35,6 +35,7 @@
 #include "quorate/coordinator/replication/replica_lag.h"
 #include "quorate/coordinator/replication/replica_map.h"
 #include "quorate/coordinator/replication/replica_progress.h"
+#include "quorate/coordinator/replication/turn_terms.h"
 #include "quorate/coordinator/replication/write_quorum_tracker.h"
 #include "quorate/object/change.h"
 #include "quorate/object/slot_set.h"
@@ -91,8 +92,6 @@ class Promises {
 class ChangeReceiver;
 class Elections;
 class MessageMemory;
-class TermLog;
-struct TurnHeader;
 
 class Replicator final : public storage::StoreSubscriber,
                          public WriteBarrier,
@@ -131,6 +130,9 @@ class Replicator final : public storage::StoreSubscriber,
   // Declares that this turn relies on the slot's promises: only replicas whose promise still holds
   // count towards its quorum.
   void rely(uint16_t slot);
+  // Sends the turn to the slot's replicas and waits for their quorum, even if it has no changes.
+  // Its headers will have about so many more bytes, which is not 0.
+  void send_turn(uint16_t slot, size_t bytes);
   // Whether a local change in the slot may still lack its quorum.
   bool has_pending_changes(uint16_t slot) const {
     return turn_of_slot_[slot] >= tracker_.first_pending_turn();
@@ -179,6 +181,8 @@ class Replicator final : public storage::StoreSubscriber,
   }
   void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done) override;
   uint64_t discards() const override;
+  // Whether an intent that `reader` may not know of names the key.
+  bool hides_intent(const object::NodeId& reader, const object::Key& key) const;
 
   ActorDirectory& directory() const { return parts_.directory; }
   const WriteQuorumTracker& write_quorum() const { return tracker_; }
@@ -254,8 +258,8 @@ class Replicator final : public storage::StoreSubscriber,
     uint64_t promise = 0;   // the replica's promise that it relies on, or 0
     std::string body = {};
     State state = State::queued;
-    uint64_t overtaken_us = 0;                // when another replica acknowledged the turn, or 0
-    std::shared_ptr<TermLog> term = nullptr;  // null unless the turn belongs to a term
+    uint64_t overtaken_us = 0;  // when another replica acknowledged the turn, or 0
+    TurnTerms terms = {};
   };
   // The sending side of replication to one other node.
   struct Peer {
@@ -264,6 +268,7 @@ class Replicator final : public storage::StoreSubscriber,
     object::NodeId id{};
     ReplicaProgress& progress;     // its state; owned by the tracker
     object::ChangeWriter changes;  // the changes of the current turn
+    size_t header_bytes = 0;  // It gets the current turn even without changes unless this is 0.
     std::vector<uint16_t> relied;  // the slots passed to rely() in this turn, with duplicates
     // Ordered by turn. The first message is unacknowledged, and progress knows its turn.
     std::deque<Message> queue;
@@ -276,6 +281,8 @@ class Replicator final : public storage::StoreSubscriber,
     bool offered = false;   // offer() was called, and the node has not caught up since
     std::unique_ptr<runtime::Timer> retry, catch_up;
 
+    size_t unsent_bytes() const { return header_bytes + changes.bytes(); }
+    bool has_unsent_turn() const { return header_bytes != 0 || !changes.empty(); }
     // Whether it shares slots with this node now, or has been offered hints.
     bool is_replica() const { return round != 0; }
     bool is_probing() const { return progress.state() == ReplicaProgress::State::probing; }
@@ -285,13 +292,13 @@ class Replicator final : public storage::StoreSubscriber,
     return map_ == nullptr ? ReplicaMap::kNoGroup : map_->widest_group(slot);
   }
   PeerIndex peer_index(const object::NodeId& node);
-  void add_to_term(const object::Change& change, uint64_t key_hash);
   void encode_message_head(PeerIndex index, Message& message, bool counts);
   void update_holder_limit();
   void add_quorums(uint16_t number, std::vector<ReplicaMap::Requirement>& quorums) const;
   void allow_for_long_turn();
   uint64_t write_timeout_us() const;
-  void queue_turn(PeerIndex index, Message message, const TurnHeader& header);
+  void require_copies(uint16_t number, unsigned copies);
+  void queue_turn(PeerIndex index, Message message);
   void send_message(PeerIndex index, Message& message);
   void resend(PeerIndex index);
   void on_response(PeerIndex index, uint64_t turn, cluster::PeerCalls::Response response);

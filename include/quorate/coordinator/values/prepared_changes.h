@@ -18,6 +18,7 @@
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <span>
 #include <string>
 #include <vector>
@@ -55,6 +56,11 @@ class PreparedChanges final : private storage::PrepareObserver {
   bool empty() const { return changes_.empty(); }
   // Returns the changes that were made since the last call.
   std::vector<SlotChanges> take_new();
+  // Does the same, but returns only their slots, with empty batches.
+  std::vector<SlotChanges> take_new_slots();
+  const std::deque<object::OwnedChange>& all() const { return changes_; }
+  // Returns all changes of the slots for which `is_selected` is true, in the order of the slots.
+  std::vector<SlotChanges> encoded(const std::function<bool(uint16_t slot)>& is_selected) const;
   // Discards the changes, once they have been applied.
   void clear();
   // The total cost of resuming keys: changes replayed, elements copied, and runs of dots added to
@@ -79,6 +85,7 @@ class PreparedChanges final : private storage::PrepareObserver {
   // Sorts these indexes of changes by slot, and calls visit(slot, its indexes in ascending order).
   template <class Visit>
   void for_each_slot(std::vector<size_t>& indexes, const Visit& visit) const;
+  std::vector<SlotChanges> encode(std::vector<size_t> indexes) const;
   void lend_kept(const object::Key& key, storage::OwnedEntry entry);
   void changed(const object::Change& change) override;
   void used(const object::Key& key) override;

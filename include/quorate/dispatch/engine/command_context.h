@@ -28,7 +28,7 @@
 
 namespace quorate::redis {
 
-class ClusterLock;
+class TransactionCoordinator;
 class RemoteKeys;
 class ShardEngine;
 struct Request;
@@ -52,8 +52,8 @@ class CommandContext {
   RemoteKeys* remote_keys;                // null if this shard owns all keys
   uint64_t origin;                        // Request::origin
   uint64_t restricted_as;                 // Request::restricted_as
-  const std::shared_ptr<ClusterLock>* cluster_lock;  // Request::cluster_lock
-  coordinator::QuorumChoice quorums = {};            // Request::quorums
+  const std::shared_ptr<TransactionCoordinator>* transaction;  // Request::transaction
+  coordinator::QuorumChoice quorums = {};                      // Request::quorums
 
   // Looks up the i-th declared key. REQUIRES: if is_away(i), the key is only read.
   coordinator::KeyRef open(size_t i) {

@@ -13,7 +13,7 @@
 
 namespace quorate::redis {
 
-class ClusterLock;
+class TransactionCoordinator;
 class RemoteKeys;
 struct ClientState;
 
@@ -40,8 +40,8 @@ struct Request {
   Successors successors = Successors::none;
   ClientState* client = nullptr;  // the sender of an EXEC or of a flush
   // This is set for a command in a transaction that already has its locks. In a cluster it points
-  // to that ClusterLock; on a single node the transaction has locked all slots.
-  const std::shared_ptr<ClusterLock>* cluster_lock = nullptr;
+  // to that TransactionCoordinator; on a single node the transaction has locked all slots.
+  const std::shared_ptr<TransactionCoordinator>* transaction = nullptr;
 };
 
 }  // namespace quorate::redis

@@ -45,7 +45,7 @@ class AclLog;
 class AclUsers;
 class BatchOrder;
 class ChangeFeeds;
-class ClusterLock;
+class TransactionCoordinator;
 class CommandRunner;
 class CommandTimes;
 class FunctionLibraries;

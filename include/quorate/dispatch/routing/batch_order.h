@@ -34,8 +34,8 @@ class BatchOrder {
   // Receives `run` or `skip`.
   using Resume = std::move_only_function<void(Verdict)>;
 
-  // `term` is that of the shard's elections. A batch of an earlier one may have been discarded, so
-  // it does not count as complete.
+  // `term` changes with each of the shard's elections. A batch of an earlier one may have been
+  // discarded, so it does not count as complete.
   Verdict enter(const BatchId& id, uint64_t term);
   // Calls `resume` when all earlier batches of the connection have left.
   void wait(const BatchId& id, Resume resume);

@@ -39,6 +39,10 @@
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/executor.h"
 
+namespace quorate::coordinator {
+class Receipts;
+}
+
 namespace quorate::redis {
 
 class ShardEngine;
@@ -216,6 +220,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   void step_past(size_t i, BatchEnding ending = BatchEnding::complete);
   void skip_rest(BatchState& batch, BatchEnding ending);
   bool has_id(size_t i) const { return batches_[states_[i].batch].id.connection != 0; }
+  coordinator::Receipts* receipts_for(size_t i) const;
   bool has_receipt(size_t i) const { return receipt(states_[i].batch).sender != 0; }
   std::string_view written_reply(size_t i) const;
   bool is_refusal(size_t i) const;

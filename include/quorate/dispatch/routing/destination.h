@@ -15,6 +15,9 @@ inline uint64_t key_number(const object::Key& key) { return key.hash + key.db; }
 struct Destination {
   std::optional<object::NodeId> node;  // empty for this node
   unsigned shard = 0;
+  // A batch for an elected coordinator on another node has only the keys of this group, because
+  // each group has its own receipts. Otherwise it is 0.
+  uint64_t group = 0;
 
   friend bool operator==(const Destination&, const Destination&) = default;
 };

@@ -23,7 +23,7 @@ class ShardEngine;
 class Speculation {
  public:
   // REQUIRES: no other speculation and no prepare is under way, and end() follows.
-  explicit Speculation(ShardEngine& engine);
+  Speculation(ShardEngine& engine, const Request& request);
   Speculation(const Speculation&) = delete;
   Speculation& operator=(const Speculation&) = delete;
 
@@ -32,6 +32,9 @@ class Speculation {
   // Notes that a key was used without a lease. Only the replication of a change can then prove that
   // this node still coordinates it, so a speculation that changes nothing is abandoned.
   void note_unleased_key() { needs_change_ = true; }
+  // Whether the key is in the group of all keys so far. An election could otherwise discard only a
+  // part of the changes.
+  bool stays_in_group(const object::Key& key);
   void note_counted_call(const CommandSpec& spec) { counted_calls_.push_back(&spec); }
   // Keeps the changes and returns true, or undoes them.
   bool end(const Request& request);
@@ -46,6 +49,7 @@ class Speculation {
   boost::container::small_vector<const CommandSpec*, 32> counted_calls_;
   HeldMessages* const held_by_caller_;  // null unless the caller holds messages back itself
   HeldMessages messages_;
+  uint64_t group_ = 0;  // It is 0 before the first key, and without elections.
   bool abandoned_ = false;
   bool needs_change_ = false;
 };

@@ -7,14 +7,14 @@
 //
 // On a lone node that transaction locks all slots of the process (SlotLock), and its commands run
 // on the owners of their keys (DistributedTransaction). In a cluster it locks the declared keys on
-// their nodes (ClusterLock), and each other key when it is first used. Two scripts with undeclared
-// keys could deadlock, so they run one at a time, under a cluster-wide script lock. Later runs of a
-// script that has left its shard lock from the start.
+// their nodes (TransactionCoordinator), and each other key when it is first used. Two scripts with
+// undeclared keys could deadlock, so they run one at a time, under a cluster-wide script lock.
+// Later runs of a script that has left its shard lock from the start.
 //
 // A long script yields regularly, so that SCRIPT KILL can run. Once it exceeds
 // busy-reply-threshold, other clients get -BUSY.
 //
-// Within MULTI the run uses the transaction's locks (Request::cluster_lock), or is part of its
+// Within MULTI the run uses the transaction's locks (Request::transaction), or is part of its
 // Speculation. If the caller cannot wait, a key that is not available on this shard is an error.
 // Thread: the shard's. Source: Redis 7.2 script.c, eval.c.
 #pragma once
@@ -34,7 +34,7 @@
 #include "quorate/dispatch/routing/speculation.h"
 #include "quorate/dispatch/scripts/lua_state.h"
 #include "quorate/dispatch/scripts/script_library.h"
-#include "quorate/dispatch/transactions/cluster_lock.h"
+#include "quorate/dispatch/transactions/transaction_coordinator.h"
 #include "quorate/protocol/resp/output_buffer.h"
 
 namespace quorate::redis {
@@ -141,7 +141,7 @@ class ScriptRun final : public ScriptServer, public std::enable_shared_from_this
   std::unique_ptr<LuaState::Thread> thread_;
   int keys_ = LUA_NOREF, arguments_ = LUA_NOREF;      // KEYS and ARGV while the script waits
   std::shared_ptr<coordinator::SlotLock> slot_lock_;  // on a lone node
-  std::shared_ptr<ClusterLock> cluster_lock_;
+  std::shared_ptr<TransactionCoordinator> transaction_;
   bool has_script_lock_ = false;
   bool uses_undeclared_ = false;  // It has used keys outside the slots of its declared keys.
   unsigned tries_left_ = 10;

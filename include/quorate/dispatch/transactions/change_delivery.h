@@ -1,6 +1,6 @@
-// ChangeDelivery runs the commit phase of a distributed transaction. It sends the prepared changes
-// to the nodes that coordinate their slots, and retries until all changes are applied. If a slot
-// gets a new coordinator meanwhile, its changes go to that node.
+// ChangeDelivery runs the commit phase of a transaction without elections. It sends the prepared
+// changes to the nodes that coordinate their slots, and retries until all changes are applied. If a
+// slot gets a new coordinator meanwhile, its changes go to that node.
 //
 // The object owns itself. Thread: the shard that started it.
 #pragma once
@@ -14,6 +14,7 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/destination.h"
+#include "quorate/dispatch/transactions/commit_plan.h"
 #include "quorate/dispatch/transactions/transaction_records.h"
 
 namespace quorate::redis {
@@ -24,15 +25,6 @@ class ChangeDelivery : public std::enable_shared_from_this<ChangeDelivery> {
   // case the delivery continues. `uncertain` means that the changes may not be on enough nodes yet.
   using Applied = std::move_only_function<void(bool uncertain)>;
   static constexpr uint64_t kTimeoutUs = 5'000'000;
-
-  // Whether the participants release the transaction's locks after they have applied the changes.
-  enum class Locks : uint8_t { release, keep };
-
-  // The changes for one participant.
-  struct Parcel {
-    Destination to;
-    TransactionChanges changes;
-  };
 
   // Sends each parcel to its destination. That is normally the participant that has prepared the
   // changes and has their keys locked.

@@ -17,7 +17,7 @@
 
 #include "quorate/coordinator/locks/slot_lock.h"
 #include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/transactions/cluster_lock.h"
+#include "quorate/dispatch/transactions/transaction_coordinator.h"
 
 namespace quorate::redis {
 
@@ -57,7 +57,7 @@ class KeyLock : public std::enable_shared_from_this<KeyLock> {
   Request options_;
   const Crash crash_;
   std::shared_ptr<coordinator::SlotLock> slot_lock_;  // on a lone node
-  std::shared_ptr<ClusterLock> cluster_lock_;
+  std::shared_ptr<TransactionCoordinator> transaction_;
   bool busy_ = false, abandoned_ = false;
 };
 

@@ -1,11 +1,12 @@
-// TransactionParticipant is this shard's side of two-phase commit in a cluster: it locks keys,
-// prepares commands and commits their changes for the transaction coordinators (cluster_lock.h).
+// TransactionParticipant is this shard's side of distributed transactions in a cluster: it locks
+// keys and runs commands for their coordinators (transaction_coordinator.h).
 //
 // The state of one transaction on this shard is its branch, and each request from its coordinator
-// is a step. A step first locks its keys and then prepares its commands: it runs them, returns
-// their changes to the transaction coordinator, and rolls them back in the same turn. So nothing is
-// visible until a commit step brings the changes back. The keys stay locked until a step ends the
-// branch. Other keys of the same slots are not locked.
+// is a step. A step first locks its keys and then prepares its commands: it runs them, keeps their
+// changes, and rolls them back in the same turn. So nothing is visible before the commit. With
+// elections IntentParticipant commits the changes. Otherwise they go to the transaction
+// coordinator, and a commit step brings them back. The keys stay locked until the branch ends.
+// Other keys of the same slots are not locked.
 //
 //   step        = transaction id fixed64, flags u8, keys varint, (db varint, name sized)…, then
 //                 remote keys, request … | with kCommit: changes
@@ -19,9 +20,9 @@
 // or if the wait for a lock times out. That timeout ends deadlocks: the transaction starts again.
 //
 // The participant aborts a branch by itself when the node of the transaction coordinator seems to
-// be down, has a new incarnation, or sends other messages but no step for kLockLeaseUs. Later steps
-// are refused. If the transaction had committed by then, a node with its commit record delivers the
-// changes (transaction_records.h).
+// be down, has a new incarnation, or sends other messages but no step for kLockLeaseUs. It also
+// does when a term ends in which the branch has locks. Later steps are refused. If the transaction
+// had committed by then, its intents or its commit record still have the changes.
 //
 // Decoding validates all input. Thread: the shard's.
 #pragma once
@@ -38,11 +39,16 @@
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/dispatch/transactions/transaction_records.h"
 #include "quorate/object/key.h"
+#include "quorate/runtime/async.h"
 #include "quorate/runtime/loop.h"
 
 namespace quorate::redis {
 
+class IntentParticipant;
+class IntentRecovery;
 class ShardEngine;
+class TransactionStep;
+struct TransactionBranch;
 
 class TransactionParticipant {
  public:
@@ -92,7 +98,7 @@ class TransactionParticipant {
   };
   using Responded = std::move_only_function<void(const Response&)>;
 
-  explicit TransactionParticipant(ShardEngine& engine) : engine_(engine), records_(engine) {}
+  explicit TransactionParticipant(ShardEngine& engine);
   ~TransactionParticipant();
 
   // Returns the id for a transaction that begins on this shard. Its upper half identifies the
@@ -103,9 +109,13 @@ class TransactionParticipant {
   void serve(cluster::PeerCalls& calls);
   // Refuses new branches from other nodes from now on.
   void close() { closed_ = true; }
-  // Handles a step from the transaction coordinator on node `from`. `done` may be called before
-  // this returns.
-  void handle_step(const object::NodeId& from, std::string_view step, Done done);
+  // Handles a step or a commit request from node `from`. `done` may be called before this returns.
+  void handle(cluster::PeerService service, const object::NodeId& from, std::string_view request,
+              Done done);
+  // Returns null if the transaction has no branch here.
+  std::shared_ptr<TransactionBranch> find_branch(uint64_t transaction_id) const;
+  // Ends the transaction's branch, if it has one, and releases its locks.
+  void end(uint64_t transaction_id);
   bool has_locked(uint64_t transaction_id, const object::Key& key) const;
   // Locks one more key for the transaction without a step, unless that would have to wait. The
   // holders of read leases do not learn of the key until a step names it.
@@ -127,15 +137,19 @@ class TransactionParticipant {
   bool has_unprepared_changes() const;
   size_t size() const { return branches_.size(); }
   TransactionRecords& records() { return records_; }
+  // Whether a transaction is being completed after a failure, which may take long.
+  bool is_recovering() const;
+  // Owns the coroutines of this shard's transactions. They refer to the engine's services, and must
+  // be cancelled before those are destroyed.
+  runtime::AsyncSet& coroutines() { return coroutines_; }
 
  private:
-  struct Branch;
-  class Step;
+  using Branch = TransactionBranch;
+  friend class TransactionStep;
 
   // REQUIRES: the keys are of one slot, and no other command uses them.
   void lock(Branch& branch, std::span<const object::Key> keys);
   bool is_abandoned(const Branch& branch, uint64_t now_us);
-  void end(uint64_t transaction_id);
   void abort_orphaned(uint64_t transaction_id);
   bool has_slot_moved(const Branch& branch) const;
   void end_branches_of_moved_slots();
@@ -146,15 +160,18 @@ class TransactionParticipant {
 
   ShardEngine& engine_;
   TransactionRecords records_;
+  const std::unique_ptr<IntentParticipant> intents_;
+  const std::unique_ptr<IntentRecovery> recovery_;
   boost::unordered_flat_map<uint64_t, std::shared_ptr<Branch>> branches_;  // by transaction id
   std::unique_ptr<runtime::Timer> timer_;  // runs while there are branches
   // The kNoWait steps that are still being admitted, by SlotLockTable::id_of() of their keys. Such
   // a step is refused when another one locks one of its keys.
-  boost::unordered_flat_map<uint64_t, std::weak_ptr<Step>> no_wait_steps_;
+  boost::unordered_flat_map<uint64_t, std::weak_ptr<TransactionStep>> no_wait_steps_;
   // For each node, the incarnation that last began a transaction here.
   boost::unordered_flat_map<object::NodeId, uint64_t, cluster::NodeIdHash> incarnations_;
   std::vector<uint64_t> new_ids_;  // scratch
   bool closed_ = false;
+  runtime::AsyncSet coroutines_;
 };
 
 }  // namespace quorate::redis

@@ -1,6 +1,7 @@
-// TransactionRecords keeps the commit records of distributed transactions. A record is replicated,
-// so any node that has it can complete the transaction, and two-phase commit does not block when
-// the transaction coordinator fails (docs/internals/distributed-transactions.md, "Failures").
+// TransactionRecords keeps the commit records of transactions without elections. A record is
+// replicated, so any node that has it can complete the transaction, and two-phase commit does not
+// block when the transaction coordinator fails (docs/internals/distributed-transactions.md,
+// "Without elections").
 //
 // The transaction coordinator has W - 1 other nodes journal a copy of all changes, journals its own
 // record, and then has the changes applied. A node with a copy takes over if the coordinator fails
@@ -27,14 +28,12 @@
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
-#include "quorate/coordinator/values/prepared_changes.h"
+#include "quorate/dispatch/transactions/commit_plan.h"
 #include "quorate/runtime/loop.h"
 
 namespace quorate::redis {
 
 class ShardEngine;
-
-using TransactionChanges = std::vector<coordinator::SlotChanges>;
 
 class TransactionRecords {
  public:

@@ -1,15 +1,8 @@
-// ElectionState is what a shard keeps durably for the election of coordinators
-// (docs/internals/elections.md): its promise, its term, and its tail.
+// ElectionState is what a shard keeps durably for the elections of one group
+// (docs/internals/elections.md): its promise, its term, and its tail. ElectionStore owns it.
 //
 // The tail names the keys that have changes which are not known to be committed, by the turn that
 // made them. Its bytes are opaque here. They reach the journal in the same batch as the changes.
-//
-// Every update is a journal record with a sequence number. A checkpoint saves the whole state when
-// it begins, and recovery replays the records with higher numbers. The state belongs to one number
-// of shards, which only a lone node can change.
-//
-//   journal record (RecordType::election) = shards, sequence, kind u8, body
-//   row store, "election/<shard>/<shards>" = sequence, standing, (turn, keys sized) …
 //
 // Thread: the shard's.
 #pragma once
@@ -25,10 +18,7 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/object/dot.h"
-#include "quorate/runtime/error.h"
-#include "quorate/storage/journal/journal.h"
-#include "quorate/storage/lmdb/row_store.h"
-#include "quorate/storage/store/store_settings.h"
+#include "quorate/object/slot_set.h"
 
 namespace quorate::storage {
 
@@ -47,9 +37,7 @@ struct Term {
   Ballot ballot;
   // Data from before the term of this ballot may be on less than a majority of the voters.
   Ballot base;
-  std::vector<object::NodeId> voters;  // in ascending order
 
-  size_t majority() const { return voters.size() / 2 + 1; }
   void encode(object::ByteWriter& out) const;
   static Term decode(object::ByteReader& in);
   friend bool operator==(const Term&, const Term&) = default;
@@ -62,11 +50,27 @@ struct Standing {
   Ballot complete;    // It has all changes that were committed before the term of this ballot.
   Ballot tail_term;   // the term to which the tail belongs
   bool torn = false;  // The keys of the tail are being replaced or copied.
+  // The terms up to this ballot belong to the groups that had the slots before.
+  Ballot floor = {};
+  // Of the groups that share a slot, a replica takes part only in the one that is active.
+  bool is_active = false;
 
   void encode(object::ByteWriter& out) const;
   static Standing decode(object::ByteReader& in);
   friend bool operator==(const Standing&, const Standing&) = default;
 };
+
+void encode_nodes(const std::vector<object::NodeId>& nodes, object::ByteWriter& out);
+// Rejects nodes that are not in ascending order.
+std::vector<object::NodeId> decode_nodes(object::ByteReader& in);
+
+struct GroupDefinition {
+  uint64_t id = 0;
+  object::SlotSet slots;               // those of this shard; not empty
+  std::vector<object::NodeId> voters;  // in ascending order
+};
+
+class ElectionStore;
 
 class ElectionState {
  public:
@@ -75,18 +79,23 @@ class ElectionState {
     std::string keys;
   };
 
-  // REQUIRES: the journal outlives this.
-  ElectionState(Journal& journal, const StoreShape& shape) : journal_(journal), shape_(shape) {}
+  // Nothing is stored before the first save().
+  ElectionState(ElectionStore& store, GroupDefinition group)
+      : store_(store), group_(std::move(group)) {}
 
+  const GroupDefinition& group() const { return group_; }
   const Standing& standing() const { return standing_; }
   void save(const Standing& standing);
+  bool is_stored() const { return is_stored_; }
+  // Removes the group from the disk, and resets its standing. REQUIRES: the tail is empty.
+  void forget();
 
   // The turns are in ascending order.
   const std::deque<Turn>& tail() const { return tail_; }
   // Returns a number that changes whenever the tail does.
   uint64_t tail_version() const { return tail_version_; }
   // Returns the keys of the turn, to which the caller appends at once. A turn that is lower than
-  // the last one stands for that one.
+  // the last one stands for that one. REQUIRES: is_stored().
   std::string& extend_tail(uint64_t turn);
   // Removes the turns up to this one. The journal learns of that with the next record, or from
   // flush(), because a tail that is too long is harmless.
@@ -94,35 +103,21 @@ class ElectionState {
   // Makes `keys`, which may be empty, the whole tail, as turn 0.
   void set_tail(std::string keys);
   void flush();
-  // REQUIRES: called before the journal writes the turn's batch.
-  void end_turn() {
-    if (unjournaled_from_) flush();
-  }
-
-  // ---- for checkpoints and recovery
-  // The name and the value that a checkpoint which begins now must write, if there is any state.
-  std::optional<std::pair<std::string, std::string>> take_for_checkpoint();
-  runtime::Status read_saved(RowStore::ReadTransaction& rows);
-  // Returns false if the record is malformed.
-  [[nodiscard]] bool replay(std::string_view record);
 
  private:
-  enum class Kind : uint8_t { standing, extension, retirement };
+  friend class ElectionStore;
 
-  std::string saved_name() const;
   std::string& keys_of(uint64_t turn);
   void remove_turns(uint64_t last);
-  void log(Kind kind, std::string_view head, std::string_view rest = {});
 
-  Journal& journal_;
-  const StoreShape shape_;
-  uint64_t sequence_ = 0;  // the last record's sequence number
+  ElectionStore& store_;
+  const GroupDefinition group_;
+  bool is_stored_ = false;
   Standing standing_;
   std::deque<Turn> tail_;
   uint64_t tail_version_ = 0;
   std::optional<size_t> unjournaled_from_;  // an offset in the keys of the last turn
   std::optional<uint64_t> unjournaled_retirement_;
-  std::string record_;  // scratch
 };
 
 }  // namespace quorate::storage

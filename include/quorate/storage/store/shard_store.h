@@ -64,7 +64,7 @@ namespace quorate::storage {
 class Checkpointer;
 class CommitRecords;
 class Compressor;
-class ElectionState;
+class ElectionStore;
 class ExpiryCycle;
 class Residency;
 
@@ -119,7 +119,7 @@ class ShardStore {
   TombstoneReaper& tombstones() { return tombstones_; }
   const TombstoneReaper& tombstones() const { return tombstones_; }
   CommitRecords& commit_records() { return *commit_records_; }
-  ElectionState& election_state() { return *election_state_; }
+  ElectionStore& elections() const { return *elections_; }
   const Workers& workers() const { return workers_; }
   Journal& journal() const { return log_.journal(); }
   ColdReader& cold_reader() { return cold_reader_; }
@@ -285,7 +285,7 @@ class ShardStore {
   CollectionWriter collections_;
   TombstoneReaper tombstones_;
   std::unique_ptr<CommitRecords> commit_records_;
-  std::unique_ptr<ElectionState> election_state_;
+  std::unique_ptr<ElectionStore> elections_;
   Workers workers_;
   uint64_t index_bytes_ = 0;
 };

@@ -1,24 +1,27 @@
-// ClusterLock is the transaction coordinator of one distributed transaction in a cluster. It runs
-// two-phase commit with a replicated commit record (docs/internals/distributed-transactions.md,
-// "Two-phase commit"). The participants are the shards, of any nodes, that coordinate the slots of
-// the keys. Each request to a participant is called a step (transaction_participant.h).
+// TransactionCoordinator runs one distributed transaction in a cluster, with two-phase locking and
+// two-phase commit (docs/internals/distributed-transactions.md). The participants are the shards,
+// of any nodes, that coordinate the slots of the keys. Each request to a participant is called a
+// step (transaction_participant.h).
 //
-// - Lock. `take` first sends lock requests to all participants at once, and none of them waits.
-//   After a conflict it locks them one by one, in an order that is the same on all nodes, which
-//   prevents deadlocks. A participant refuses if a key stays locked for long, or if it is not
-//   certain that it coordinates the slot. Then all locks are released and locking starts again, for
-//   five seconds at most.
-// - Prepare. run() sends commands to a participant, which also locks any further keys that they
-//   name. The participant runs them and returns their changes, which no other client sees yet.
-// - Commit. end() writes the commit record (transaction_records.h), has all changes applied
-//   (change_delivery.h) and releases the locks. If only one participant has changes, it commits in
-//   one phase, without a record. If a step was refused, end() aborts instead.
+//   idle ──> locking ──> running ──> committing ──> ended
+//                           ^────────────┘ commit_so_far()
+//
+// - take() first sends lock requests to all participants at once, and none of them waits. After a
+//   conflict it locks them one by one, in an order that is the same on all nodes, which prevents
+//   deadlocks. A participant refuses if a key stays locked for long, or if it is not certain that
+//   it coordinates the slot. Then all locks are released and locking starts again, for five seconds
+//   at most.
+// - run() sends commands to a participant, which also locks any further keys that they name. No
+//   other client sees their changes yet.
+// - end() commits with intents (intent_commit.h), or without elections with a commit record
+//   (record_commit.h). If a step was refused, it aborts instead.
 //
 // The locks are leases: the coordinator renews them every second, or the participants would release
 // them. The object owns itself while a step is in flight. Thread: the origin, which is the shard
 // where the transaction began.
 #pragma once
 
+#include <algorithm>
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <functional>
@@ -33,27 +36,34 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/destination.h"
-#include "quorate/dispatch/transactions/change_delivery.h"
+#include "quorate/dispatch/transactions/commit_plan.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
+#include "quorate/runtime/async.h"
 
 namespace quorate::redis {
+
+struct StepRequest;
 
 // The client's reply if the outcome of a transaction is uncertain.
 inline constexpr std::string_view kUncertainTransaction =
     "-UNCERTAIN a node failed meanwhile: the command may take effect, or a part of it\r\n";
 
-class ClusterLock : public std::enable_shared_from_this<ClusterLock> {
+// The reply if the transaction was aborted, and is not repeated any more.
+inline constexpr std::string_view kNothingDone =
+    "-TRYAGAIN the coordinator of the keys has changed: nothing was done\r\n";
+
+class TransactionCoordinator : public std::enable_shared_from_this<TransactionCoordinator> {
  public:
   using Outcome = TransactionParticipant::Outcome;
   using Ended = std::move_only_function<void(Outcome)>;
   using Locked = std::move_only_function<void(const runtime::Status& status,
-                                              const std::shared_ptr<ClusterLock>& lock)>;
+                                              const std::shared_ptr<TransactionCoordinator>& lock)>;
 
   // `script_lock` is for a script that may use other keys than `keys`. The transaction then takes
   // the cluster's script lock first (TransactionParticipant::kTakeScriptLock).
-  ClusterLock(ShardEngine& origin, std::span<const object::Key> keys, bool script_lock);
+  TransactionCoordinator(ShardEngine& origin, std::span<const object::Key> keys, bool script_lock);
 
-  // Whether one shard of one node coordinates all keys.
+  // Whether all keys are in one group and shard, and have one coordinator.
   bool has_one_participant();
   // Runs the whole transaction in one round trip, instead of the methods below: the participant
   // locks the keys, runs the request and unlocks them. Outcome::refused means that nothing was
@@ -66,7 +76,8 @@ class ClusterLock : public std::enable_shared_from_this<ClusterLock> {
   using IsFinal = std::move_only_function<bool(std::string_view refusal)>;
   void wait_out_contention(IsFinal is_final) { is_final_ = std::move(is_final); }
   // Writes a commit record even if only one participant has changes. They then take effect before
-  // anybody else uses the keys, or never, and not when a failed node returns.
+  // anybody else uses the keys, or never, and not when a failed node returns. With elections that
+  // is always so.
   void require_record() { requires_record_ = true; }
   // Locks the keys. On failure nothing is locked, and the error is the text of the client's reply.
   // REQUIRES: the keys and their names stay valid until `locked` is called.
@@ -81,14 +92,15 @@ class ClusterLock : public std::enable_shared_from_this<ClusterLock> {
   // These two enclose commands that run directly on the origin shard, within one turn and without
   // run(). Their changes are prepared like any others. `request_origin` is Request::origin.
   void begin_prepare(uint64_t request_origin) {
-    origin_.participant().begin_prepare(id_, request_origin);
+    origin_.participant().begin_prepare(id_.transaction, request_origin);
   }
   void end_prepare();
   // Whether there are prepared changes that are not committed yet.
   bool has_changes() const;
   // Commits the changes prepared so far, and keeps the locks. This precedes a command that is about
-  // all keys, or whose changes are too large to be prepared.
-  void make(runtime::Task applied);
+  // all keys, or whose changes are too large to be prepared. If it aborts instead, was_refused() is
+  // true afterwards. REQUIRES: no run() is in flight.
+  void commit_so_far(runtime::Task applied);
   // While this is off, run() skips the prepare phase, and changes take effect at once. That is for
   // values that are too large to be prepared.
   void set_prepares(bool on) { prepares_ = on; }
@@ -112,10 +124,14 @@ class ClusterLock : public std::enable_shared_from_this<ClusterLock> {
   // Whether a participant has refused a step, or has not responded.
   bool was_refused() const { return refused_; }
   // Notes an effect outside run() that an abort cannot undo.
-  void note_change() { changed_ = true; }
+  void note_change() { note(Effects::irrevocable); }
 
  private:
   using Response = TransactionParticipant::Response;
+  using Self = std::shared_ptr<TransactionCoordinator>;
+  enum class State : uint8_t { idle, locking, running, committing, ended };
+  // What the transaction has done that an abort cannot undo.
+  enum class Effects : uint8_t { none, irrevocable, unknown };
   struct Participant {
     Destination at;
     // It was sent a step, and its branch has not been released.
@@ -125,46 +141,40 @@ class ClusterLock : public std::enable_shared_from_this<ClusterLock> {
     bool has_changes() const { return !changes.empty(); }
   };
 
+  void note(Effects effects) { effects_ = std::max(effects_, effects); }
   void find_participants();
-  void begin();
-  void lock_in_parallel();
-  void lock_in_order();
-  // REQUIRES: `responded` owns this object.
-  void lock(size_t participant, uint8_t flags, TransactionParticipant::Responded responded);
-  void lock_next(size_t next);
-  void abort_and_retry(const std::string& why);
+  void begin_attempt();
+  // In these two coroutines, `self` keeps this object alive.
+  runtime::Async<bool> run_locking(Self self, Locked locked);
+  runtime::Async<bool> run_commit(Self self, Locks locks, Ended ended);
+  runtime::Async<runtime::Status> lock_all();
+  runtime::Async<bool> lock_in_parallel();
+  runtime::Async<runtime::Status> lock_in_order(bool is_contended);
+  std::vector<size_t> locking_order();
   void renew_locks();
-  void announce_keys(runtime::Task done);
-  std::string step_header(size_t participant, uint8_t flags,
-                          std::span<const object::Key> keys) const;
-  void send(size_t participant, std::string step, TransactionParticipant::Responded responded);
-  void read_prepared_changes(size_t participant, object::ByteReader& in);
-  // release() ends the branches of the participants that have no prepared changes, or of all.
-  enum class Which : uint8_t { unchanged, all };
-  void release(Which which, Ended ended);
-  bool has_slot_moved() const;
-  void commit_one_phase(Ended ended);
-  void commit(ChangeDelivery::Locks locks, ChangeDelivery::Applied applied);
+  // Returns the request with a step's header, to which commands may be appended.
+  StepRequest step(size_t participant, uint8_t flags, std::span<const object::Key> keys = {});
+  size_t own_participant() const;
+  runtime::Async<bool> announce_keys();
+  runtime::Async<Outcome> commit(Locks locks);
+  void release_branches();
 
   ShardEngine& origin_;
   const std::span<const object::Key> keys_;
   const bool script_lock_;
-  uint64_t id_ = 0;
-  uint64_t deadline_us_ = 0, contention_deadline_us_ = 0;
-  IsFinal is_final_;        // null without wait_out_contention()
-  bool contended_ = false;  // a wait for a lock has timed out
-  size_t pending_ = 0;      // responses to lock_in_parallel()
+  State state_ = State::idle;
+  Effects effects_ = Effects::none;
+  storage::CommitId id_;
+  bool has_elections_ = false;  // when the attempt began
+  IsFinal is_final_;            // null without wait_out_contention()
   std::vector<Participant> participants_;
   boost::unordered_flat_map<uint16_t, size_t> participant_of_slot_;
-  std::vector<size_t> order_;  // the participants in locking order
   // The databases and names of the keys from try_lock_here() that no step has named yet.
   std::vector<std::pair<uint16_t, std::string>> unannounced_;
-  Locked locked_;
   std::unique_ptr<runtime::Timer> renewal_;
   bool prepares_ = true;
   bool requires_record_ = false;
-  bool changed_ = false;                 // there is an effect that an abort cannot undo
-  bool refused_ = false, lost_ = false;  // a step was refused; the result of a write is unknown
+  bool refused_ = false;  // A step was refused, so the transaction cannot commit.
 };
 
 }  // namespace quorate::redis

@@ -1,0 +1,57 @@
+// Terms is what the commands of a shard see of its elections: the terms that this node serves, and
+// the records and receipts that it replicates in them (docs/internals/elections.md).
+//
+// Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string_view>
+
+#include "quorate/storage/store/intent_table.h"
+
+namespace quorate::coordinator {
+
+class ReceiptClient;
+class Receipts;
+
+// Names a term of this node.
+struct TermId {
+  uint64_t group = 0, round = 0;
+
+  friend bool operator==(const TermId&, const TermId&) = default;
+};
+
+class Terms {
+ public:
+  virtual ~Terms() = default;
+
+  // Returns the term in which this node coordinates the slot, if it does.
+  virtual std::optional<TermId> term_of(uint16_t slot) const = 0;
+  virtual bool serves(const TermId& term) const = 0;
+  // Returns a number that changes whenever this node has promised a ballot in any group.
+  virtual uint64_t promises() const = 0;
+  // Sets a callback for when this node has begun or ceased to serve a term. It is also called ten
+  // times a second while the IntentTable has records.
+  virtual void on_change(std::function<void()> callback) = 0;
+
+  // These two add to the present turn of the slot's term. REQUIRES: term_of() returns one.
+  // Stores an intent or an outcome. An election may discard an outcome along with its turn.
+  virtual void write(const storage::RecordId& id, std::string_view record) = 0;
+  // Makes the term send a turn. Its commit proves that no later term has begun.
+  virtual void confirm(uint16_t slot) = 0;
+  // Erases the record here. If this node coordinates its slot, the other replicas follow soon.
+  virtual void erase(const storage::RecordId& id) = 0;
+  // Calls `done`, perhaps at once. It gets true when all turns of the term so far have committed,
+  // and all holders of read leases have them. False means that an election may yet decide either
+  // way.
+  using Committed = std::move_only_function<void(bool)>;
+  virtual void when_committed(const TermId& term, Committed done) = 0;
+
+  // Returns null if this node has never been a voter of the group.
+  virtual Receipts* receipts(uint64_t group) = 0;
+  virtual ReceiptClient& receipt_client() = 0;
+};
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,31 @@
+// CommitPlan is what a TransactionCoordinator hands to the protocol that commits its transaction
+// (docs/internals/distributed-transactions.md). Thread: any; it is a plain value.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "quorate/coordinator/values/prepared_changes.h"
+#include "quorate/dispatch/routing/destination.h"
+#include "quorate/storage/store/intent_table.h"
+
+namespace quorate::redis {
+
+using TransactionChanges = std::vector<coordinator::SlotChanges>;
+
+// Whether the participants release the transaction's locks after they have applied the changes.
+enum class Locks : uint8_t { release, keep };
+
+// The changes of one participant. With elections they stay there, and their batches are empty here.
+struct Parcel {
+  Destination to;
+  TransactionChanges changes;
+};
+
+struct CommitPlan {
+  storage::CommitId commit;
+  Locks locks = Locks::release;
+  std::vector<Parcel> branches;  // all that have locks
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,55 @@
+#include "quorate/cluster/slot_groups.h"
+
+#include <algorithm>
+#include <boost/container/static_vector.hpp>
+#include <map>
+
+namespace quorate::cluster {
+namespace {
+
+// Group IDs are stored on disk, so this function must never change.
+void mix_into(GroupId& id, uint64_t value) {
+  constexpr uint64_t kMultiplier = 0x9e3779b97f4a7c15U;
+  id = (id + value + 1) * kMultiplier;
+  id ^= id >> 29;
+}
+
+}  // namespace
+
+SlotGroups::SlotGroups(const Ring& ring, bool has_one_coordinator) {
+  using Replicas = boost::container::static_vector<Ring::Place, Ring::kReplicasMax>;
+  std::map<Replicas, uint16_t> indexes;
+  index_of_slot_.reserve(object::kSlots);
+  for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
+    const auto list = ring.preference_list(slot);
+    Replicas replicas(list.begin(), list.end());
+    std::sort(replicas.begin() + (has_one_coordinator || list.empty() ? 0 : 1), replicas.end());
+    const auto [at, is_new] = indexes.try_emplace(replicas, static_cast<uint16_t>(groups_.size()));
+    if (is_new) {
+      Group& group = groups_.emplace_back(Group{0, slot});
+      std::ranges::sort(replicas);
+      for (const Ring::Place place : replicas) {
+        for (const uint8_t byte : ring.members()[place].id) mix_into(group.id, byte);
+      }
+    }
+    index_of_slot_.push_back(at->second);
+    mix_into(groups_[at->second].id, slot);
+  }
+  for (const Group& group : groups_) mix_into(digest_, group.id);
+}
+
+const SlotGroups::Group* SlotGroups::find(GroupId id) const {
+  const auto at = std::ranges::find(groups_, id, &Group::id);
+  return at == groups_.end() ? nullptr : &*at;
+}
+
+object::SlotSet SlotGroups::slots(GroupId id, unsigned shard, unsigned shards) const {
+  object::SlotSet slots;
+  for (unsigned number = shard; number < object::kSlots; number += shards) {
+    const auto slot = static_cast<uint16_t>(number);
+    if (of(slot).id == id) slots.add(slot);
+  }
+  return slots;
+}
+
+}  // namespace quorate::cluster

@@ -1,0 +1,366 @@
+#include "coordinator/election/group.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
+
+#include "coordinator/election/group_table.h"
+
+namespace quorate::coordinator {
+namespace {
+
+using cluster::ClusterView;
+using object::NodeId;
+using runtime::Async;
+using runtime::Status;
+using Stage = InstallRequest::Stage;
+
+constexpr uint64_t kCampaignRetryUsMin = 10'000, kCampaignRetryUsMax = 200'000;
+// A term ends if a turn with only loose changes has not committed after this long.
+constexpr uint64_t kLooseTurnTimeoutUs = 2'000'000;
+// After elections were switched off, the last term has this long to commit its tail.
+constexpr uint64_t kLastCommitUs = 1'000'000;
+// The voters of a replaced group stand one after the other, in the order of their IDs. The delay
+// doubles with each attempt, so that a slow election is not interrupted for ever.
+constexpr uint64_t kDrainDelayUs = 200'000;
+constexpr unsigned kDrainDoublingsMax = 4;
+constexpr uint64_t kDrainTimeoutUs = 5'000'000;
+constexpr uint64_t kComplainAfterUs = 3'000'000;
+// An erased record travels with the next turn. If none follows, it gets its own after this long.
+constexpr uint64_t kErasureDelayUs = 5'000;
+constexpr size_t kLooseKeysMax = 1'000'000;
+
+}  // namespace
+
+Group::Group(ShardElectionParts& shard, storage::ElectionState& state)
+    : tail_(state, shard.repair.store.shape()),
+      parts_{shard, state, tail_},
+      first_slot_(state.group().slots.first()),
+      repair_(parts_),
+      receipts_(parts_),
+      voter_(parts_, repair_, receipts_, [this] { on_promise(); }),
+      candidate_(parts_, voter_, repair_),
+      role_since_us_(shard.now_us()) {}
+
+// ---- roles
+
+void Group::follow_view(bool is_current, const ClusterView* before) {
+  if (is_current != parts_.is_current) {
+    step_down();
+    voter_.stop();
+    parts_.is_current = is_current;
+    drain_attempts_ = 0;
+    role_since_us_ = parts_.shard.now_us();
+  }
+  // The proposed term may wait for a voter that is gone now.
+  const auto is_lost = [&](const NodeId& voter) {
+    const ClusterView::Place was = before->find(voter);
+    return was != ClusterView::kNobody && before->member(was).healthy() &&
+           !parts_.is_healthy(voter);
+  };
+  const bool is_stuck = role_ == Role::proposed && std::ranges::any_of(parts_.voters(), is_lost);
+  if (is_stuck || !parts_.takes_part() || (is_current && !is_chosen())) step_down();
+}
+
+bool Group::is_chosen() const {
+  return is_current() && parts_.view().self_coordinates(first_slot_);
+}
+
+bool Group::must_drain() const {
+  if (is_current() || tail_.empty() || !parts_.takes_part() || voter_.is_installing()) return false;
+  const auto rank = static_cast<uint64_t>(
+      std::ranges::find(parts_.voters(), parts_.view().self_id()) - parts_.voters().begin());
+  const uint64_t delay_us = kDrainDelayUs << std::min(drain_attempts_, kDrainDoublingsMax);
+  return parts_.shard.now_us() > role_since_us_ + (1 + rank) * delay_us;
+}
+
+// Without elections nothing can decide about a tail. Nor can the tail of an earlier group be
+// replaced once so many previous replicas are removed that it may hide the last copy of a change.
+bool Group::must_merge_tail() const {
+  const ClusterView& view = parts_.view();
+  if (tail_.empty()) return false;
+  if (view.alone() || view.self() == ClusterView::kNobody) return true;
+  if (!view.has_elections()) return parts_.shard.now_us() > role_since_us_ + kLastCommitUs;
+  if (!view.handing_over() || standing().tail_term > standing().floor) return false;
+  bool lacks_sources = false;
+  tail_.keys().slots.for_each([&](uint16_t slot) {
+    const auto list = view.other_list(slot);
+    const auto sources = std::ranges::count_if(list, [&](ClusterView::Place place) {
+      return place != view.self() && !view.member(place).removed();
+    });
+    lacks_sources = lacks_sources || 2 * static_cast<size_t>(sources) < list.size();
+  });
+  return lacks_sources;
+}
+
+bool Group::has_work() const {
+  return is_chosen() || (!is_current() && standing().is_active) || unopened_ ||
+         !commit_waiters_.empty() || (log_ != nullptr && !tail_.is_frozen() && !tail_.empty());
+}
+
+bool Group::may_claim_slots() const {
+  if (served() != nullptr) return true;
+  if (size_t{2} * parts_.view().healthy_replicas(first_slot_) <= parts_.voters().size())
+    return true;
+  return role_ != Role::follower &&
+         parts_.shard.now_us() > role_since_us_ + 2 * Candidate::kPatienceUs;
+}
+
+// The turns in flight may still commit, so the tail stays live.
+void Group::step_down() {
+  const bool has_served = served() != nullptr;
+  campaign_ = {};
+  followers_ = nullptr;
+  role_ = Role::follower;
+  if (has_served) parts_.host().on_role_changed(parts_.slots());
+}
+
+void Group::on_promise() {
+  if (!is_current()) ++drain_attempts_;
+  if (role_ == Role::candidate && standing().promised.node == parts_.view().self_id()) return;
+  step_down();
+  if (!is_current()) role_since_us_ = parts_.shard.now_us();
+}
+
+void Group::retire() {
+  QUORATE_ASSERT(standing().is_active);
+  step_down();
+  voter_.stop();
+  tail_.freeze();
+  storage::Standing next;
+  next.promised = standing().promised;
+  next.tail_term = standing().tail_term;
+  next.torn = true;
+  next.floor = std::max({standing().floor, standing().installed.ballot, standing().tail_term});
+  parts_.state.save(next);
+}
+
+void Group::end_turn() {
+  if (role_ == Role::follower && (is_chosen() || must_drain())) {
+    role_ = Role::candidate;
+    role_since_us_ = parts_.shard.now_us();
+    campaign_ = campaign();
+    campaign_.start();
+  }
+  // The other voters of a group that is being drained may all have been removed.
+  if (role_ == Role::proposed && followers_->has_majority()) on_followers_changed();
+  if (followers_ != nullptr) followers_->update();
+  receipts_.end_turn(served(), parts_.shard.first_pending_turn);
+}
+
+Async<Status> Group::campaign() {
+  bool has_complained = false;
+  // The journal has been written for this turn, so nothing may be promised before the next one.
+  for (uint64_t delay_us = 0;;) {
+    Async<bool> pause = runtime::delay(parts_.loop(), delay_us);
+    co_await pause;
+    if (standing().torn) adopted_receipts_.clear();
+    auto attempt = candidate_.stand(role_since_us_);
+    runtime::Result<Candidate::Victory> victory = co_await attempt;
+    if (victory) {
+      caught_up_ = victory->caught_up;
+      adopt_receipts(std::move(victory->receipts));
+      break;
+    }
+    const uint64_t waited_us = parts_.shard.now_us() - role_since_us_;
+    delay_us = std::clamp(waited_us / 16, kCampaignRetryUsMin, kCampaignRetryUsMax);
+    if (waited_us > kComplainAfterUs && !std::exchange(has_complained, true)) {
+      spdlog::warn("This node cannot be elected for the group of slot {} yet: {}", first_slot_,
+                   victory.error().message);
+    }
+  }
+  role_ = Role::proposed;
+  unsent_records_.clear();
+  log_ = std::make_shared<TermLog>(parts_.state.group(), parts_.majority(), standing().installed,
+                                   parts_.host().last_turn());
+  followers_ = std::make_shared<Followers>(parts_, log_, [this] { on_followers_changed(); });
+  co_return Status();
+}
+
+// If the previous term is one that this node has only proposed, its decisions are adopted with it.
+void Group::adopt_receipts(std::optional<ReceiptLog> receipts) {
+  if (!receipts || log_ == nullptr || receipts->term() != log_->term().ballot)
+    adopted_receipts_.clear();
+  if (receipts) adopted_receipts_.push_back(*std::move(receipts));
+}
+
+void Group::on_followers_changed() {
+  if (followers_->is_superseded()) {
+    tail_.freeze();
+    return step_down();
+  }
+  if (role_ != Role::proposed || !followers_->has_majority()) return;
+  role_ = Role::established;
+  for (ReceiptLog& log : std::exchange(adopted_receipts_, {}))
+    receipts_.keep_decided(std::move(log));
+  followers_->set_stage(Stage::established);
+  tail_.follow(log_->term().ballot);
+  tail_.commit(log_->term().ballot, log_->committed());
+  if (!is_current()) return;
+  ++won_;
+  // A node has dozens of groups in a larger cluster.
+  const auto level =
+      parts_.view().has_one_coordinator() ? spdlog::level::info : spdlog::level::debug;
+  spdlog::log(level, "Shard {} coordinates the group of slot {} in term {}", parts_.shape().shard,
+              first_slot_, log_->term().ballot.round);
+  parts_.host().on_role_changed(parts_.slots());
+}
+
+void Group::tick() {
+  parts_.state.flush();
+  on_turns_resolved();
+  receipts_.end_turn(served(), parts_.shard.first_pending_turn);
+  const bool is_delivered =
+      !loose_keys_.empty() &&
+      2 * (1 + parts_.host().copies(first_slot_, last_loose_turn_)) > parts_.voters().size();
+  if (is_delivered) loose_keys_ = {};
+  if (must_merge_tail()) {
+    step_down();
+    voter_.stop();
+    tail_.freeze();
+    tail_.resolve({}, {});
+  }
+  if (is_current()) return note_completeness();
+  const uint64_t waited_us = parts_.shard.now_us() - role_since_us_;
+  const bool is_needless = role_ == Role::candidate && tail_.empty();
+  if (is_needless || (role_ == Role::proposed && waited_us > kDrainTimeoutUs)) step_down();
+}
+
+void Group::note_completeness() {
+  if (served() == nullptr || followers_->stage() == Stage::complete) return;
+  storage::Standing next = standing();
+  if (next.complete != next.installed.ballot && !parts_.host().is_settled(parts_.slots())) return;
+  next.complete = next.installed.ballot;
+  parts_.state.save(next);
+  followers_->set_stage(Stage::complete);
+}
+
+// ---- turns
+
+void Group::extend_turn(Durability durability) {
+  if (!unopened_) parts_.shard.groups.note_unopened_turn(*this);
+  unopened_ = std::min(unopened_.value_or(durability), durability);
+}
+
+void Group::add(uint64_t turn, const object::Change& change, uint64_t key_hash,
+                Durability durability) {
+  if (served() == nullptr) {
+    if (loose_keys_.size() < kLooseKeysMax) loose_keys_.insert(key_hash);
+    last_loose_turn_ = turn;
+    return;
+  }
+  if (!loose_keys_.empty() && loose_keys_.contains(key_hash)) [[unlikely]]
+    tail_.add(turn, change, Durability::loose);
+  tail_.add(turn, change, durability);
+  extend_turn(durability);
+}
+
+void Group::confirm(size_t record_bytes) {
+  QUORATE_ASSERT(served() != nullptr);
+  parts_.host().send_turn(first_slot_, 1 + record_bytes);
+  extend_turn(Durability::strict);
+}
+
+void Group::write(const storage::RecordId& id, std::string_view record) {
+  confirm(record.size());
+  const size_t begin = unsent_records_.size();
+  storage::IntentTable::add_update(id, record, unsent_records_);
+  parts_.shard.store().update_intents(std::string_view(unsent_records_).substr(begin));
+  if (storage::TransactionOutcome::decode(record)) tail_.add(parts_.host().last_turn(), id);
+}
+
+void Group::replicate_erasure(const storage::RecordId& id) {
+  storage::IntentTable::add_update(id, {}, unsent_records_);
+  if (erasure_timer_ != nullptr) return;
+  erasure_timer_ = parts_.loop().start_timer(kErasureDelayUs, 0, [this] {
+    const auto timer = std::move(erasure_timer_);
+    if (served() != nullptr && !unsent_records_.empty()) confirm();
+  });
+}
+
+// Nothing waits for the majority of a turn whose writes have lowered W, so another one follows it.
+void Group::when_committed(Terms::Committed done) {
+  const uint64_t first_pending_turn = parts_.shard.first_pending_turn;
+  if (unopened_ || log_->has_uncommitted_loose_turn()) confirm();
+  const uint64_t turn = unopened_ ? parts_.host().last_turn() : log_->last();
+  if (turn < first_pending_turn) return done(log_->committed() >= turn);
+  commit_waiters_.push_back({log_, turn, std::move(done)});
+}
+
+OpenedTurn Group::open(uint64_t turn) {
+  const bool is_strict = std::exchange(unopened_, std::nullopt) == Durability::strict;
+  TurnHeader header = log_->open(turn, is_strict, parts_.shard.now_us());
+  if (followers_have_tails(log_->group())) header.keys = tail_.encoded(turn);
+  sent_records_ = std::exchange(unsent_records_, {});
+  header.records = sent_records_;
+  receipts_.attach(header);
+  return {this, log_, header};
+}
+
+void Group::acknowledge(TermLog& log, const NodeId& voter, uint64_t turn) {
+  log.acknowledge(voter, turn);
+  tail_.commit(log.term().ballot, log.committed());
+}
+
+void Group::on_refused(const TermLog& log, const NodeId& voter, bool is_superseded) {
+  if (&log != served()) return;
+  if (!is_superseded) return followers_->doubt(voter);
+  step_down();
+}
+
+void Group::on_turns_resolved() {
+  const uint64_t first_pending_turn = parts_.shard.first_pending_turn;
+  std::erase_if(commit_waiters_, [&](CommitWaiter& waiter) {
+    if (waiter.turn >= first_pending_turn) return false;
+    parts_.loop().post([done = std::move(waiter.done),
+                        has_committed = waiter.log->committed() >= waiter.turn]() mutable {
+      done(has_committed);
+    });
+    return true;
+  });
+  if (log_ == nullptr || standing().promised != log_->term().ballot || tail_.is_frozen()) return;
+  const uint64_t now_us = parts_.shard.now_us();
+  if (!log_->has_failed(first_pending_turn, now_us - std::min(now_us, kLooseTurnTimeoutUs))) return;
+  tail_.freeze();
+  if (role_ == Role::established) step_down();
+}
+
+// ---- other replicas
+
+void Group::on_connected(const NodeId& node) {
+  if (followers_ != nullptr) followers_->doubt(node);
+}
+
+// The requester is a follower of this node, or a candidate that has this node's promise.
+void Group::share(const NodeId& with, ShareRequest request, cluster::PeerCalls::Reply reply) {
+  const auto respond = [reply](bool is_granted) { reply(is_granted ? "\1" : ""); };
+  const auto is_other_member = [this](const NodeId& node) {
+    return node != parts_.view().self_id() && parts_.view().find(node) != ClusterView::kNobody;
+  };
+  request.slots.keep(parts_.slots());
+  if (!parts_.takes_part() || !standing().is_active || request.ballot != standing().promised ||
+      !std::ranges::all_of(request.sources, is_other_member)) {
+    return respond(false);
+  }
+  if (request.ballot.node != with) {
+    if (followers_ == nullptr) return respond(false);
+    request.slots.remove(caught_up_);
+    request.slots.for_each([this](uint16_t slot) { parts_.host().hurry(slot); });
+    if (role_ == Role::proposed) tail_.share_with(with);
+    return respond(request.slots.empty());
+  }
+  if (tail_.is_frozen()) tail_.share_with(with);
+  if (request.sources.empty() || request.slots.empty()) return respond(true);
+  const auto missing = std::make_shared<size_t>(request.slots.size());
+  request.slots.for_each([&](uint16_t slot) {
+    parts_.shard.puller.pull(slot, request.sources, [missing, respond](const Status& status) {
+      if (*missing == 0) return;
+      *missing = status ? *missing - 1 : 0;
+      if (*missing == 0) respond(status.has_value());
+    });
+  });
+}
+
+}  // namespace quorate::coordinator

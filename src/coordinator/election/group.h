@@ -1,0 +1,146 @@
+// Group makes sure that one coordinator at a time commits changes of a group of slots, and that the
+// last changes of its predecessor are adopted or discarded for good (docs/internals/elections.md).
+//
+// The view says which node should coordinate. That node stands for election (Candidate), has the
+// replicas (Voter) install its term (Followers), and then serves until the view changes, a voter
+// promises a higher ballot, or a turn fails to commit (TermLog).
+//
+//   follower ──> candidate ──> proposed ──> established
+//       ^────────────┴─────────────┴─────────────┘
+//
+// A group that the view no longer has serves nothing. A replica with a tail still stands for
+// election, in order to *drain* the group. Thread: the shard's.
+#pragma once
+
+#include <boost/unordered/unordered_flat_set.hpp>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/coordinator/election/receipts.h"
+#include "quorate/coordinator/election/terms.h"
+#include "quorate/runtime/async.h"
+
+#include "coordinator/election/candidate.h"
+#include "coordinator/election/election_parts.h"
+#include "coordinator/election/followers.h"
+#include "coordinator/election/tail.h"
+#include "coordinator/election/tail_repair.h"
+#include "coordinator/election/term_log.h"
+#include "coordinator/election/voter.h"
+
+namespace quorate::coordinator {
+
+class Group;
+
+struct OpenedTurn {
+  Group* group = nullptr;
+  std::shared_ptr<TermLog> log;
+  TurnHeader header;  // It views buffers that stay valid until the next change of the group.
+};
+
+class Group {
+ public:
+  // REQUIRES: both outlive it.
+  Group(ShardElectionParts& shard, storage::ElectionState& state);
+  Group(const Group&) = delete;
+  Group& operator=(const Group&) = delete;
+
+  // REQUIRES: the parts have the new view. `before` may be null.
+  void follow_view(bool is_current, const cluster::ClusterView* before);
+  // Call it after the turn's changes were sent. It may be omitted unless has_work().
+  void end_turn();
+  void tick();
+  bool has_work() const;
+  // Ends this replica's part in the group. What is left of its tail can only be discarded.
+  void retire();
+
+  const ElectionParts& parts() const { return parts_; }
+  const storage::Standing& standing() const { return parts_.standing(); }
+  Tail& tail() { return tail_; }
+  const Tail& tail() const { return tail_; }
+  Voter& voter() { return voter_; }
+  Receipts& receipts() { return receipts_; }
+  bool is_current() const { return parts_.is_current; }
+  // Returns the log of the term that this node serves, or null.
+  const TermLog* served() const {
+    return role_ == Role::established && is_current() ? log_.get() : nullptr;
+  }
+  // Whether this node may request promises for slots. Without a term they allow only loose changes.
+  bool may_claim_slots() const;
+  uint64_t won() const { return won_; }
+  uint64_t discarded_keys() const { return repair_.discarded(); }
+
+  // ---- turns
+  // Notes a change that this node has made in the turn, which is not opened yet.
+  void add(uint64_t turn, const object::Change& change, uint64_t key_hash, Durability durability);
+  // These are as in Terms. REQUIRES: served().
+  void write(const storage::RecordId& id, std::string_view record);
+  void confirm(size_t record_bytes = 0);
+  void replicate_erasure(const storage::RecordId& id);
+  void when_committed(Terms::Committed done);
+  // REQUIRES: the group is among GroupTable::unopened().
+  OpenedTurn open(uint64_t turn);
+  void acknowledge(TermLog& log, const object::NodeId& voter, uint64_t turn);
+  // The voter has refused a turn of the term. It has promised a higher ballot, or is not ready.
+  void on_refused(const TermLog& log, const object::NodeId& voter, bool is_superseded);
+  // ShardElectionParts::first_pending_turn has advanced. REQUIRES: no reply is released yet.
+  void on_turns_resolved();
+
+  // ---- other replicas
+  void on_connected(const object::NodeId& node);
+  // This node has pulled the slot from a majority since it began to serve its term.
+  void note_caught_up(uint16_t slot) { caught_up_.add(slot); }
+  void share(const object::NodeId& with, ShareRequest request, cluster::PeerCalls::Reply reply);
+
+ private:
+  enum class Role : uint8_t { follower, candidate, proposed, established };
+  struct CommitWaiter {
+    std::shared_ptr<const TermLog> log;
+    uint64_t turn = 0;
+    Terms::Committed done;
+  };
+
+  bool is_chosen() const;
+  bool must_drain() const;
+  bool must_merge_tail() const;
+  void step_down();
+  runtime::Async<runtime::Status> campaign();
+  void adopt_receipts(std::optional<ReceiptLog> receipts);
+  void on_promise();
+  void on_followers_changed();
+  void note_completeness();
+  void extend_turn(Durability durability);
+
+  Tail tail_;
+  ElectionParts parts_;
+  const uint16_t first_slot_;
+  TailRepair repair_;
+  Receipts receipts_;
+  Voter voter_;
+  Candidate candidate_;
+  Role role_ = Role::follower;
+  // When this node has last become a candidate or promised a ballot, or the group has entered or
+  // left the view.
+  uint64_t role_since_us_ = 0;
+  unsigned drain_attempts_ = 0;  // the ballots that it has promised since it left the view
+  runtime::Async<runtime::Status> campaign_;
+  // These describe the last term that this node has won. Its turns may commit after it has ended.
+  std::shared_ptr<TermLog> log_;
+  std::shared_ptr<Followers> followers_;      // null unless the role is `proposed` or `established`
+  object::SlotSet caught_up_;                 // It has every committed change of these slots.
+  std::vector<ReceiptLog> adopted_receipts_;  // They are final once a term is established.
+  std::optional<Durability> unopened_;  // the strictest change of the term that is not sent yet
+  std::string unsent_records_, sent_records_;  // updates of IntentTable
+  std::unique_ptr<runtime::Timer> erasure_timer_;
+  std::vector<CommitWaiter> commit_waiters_;
+  // The hashes of the keys that this node has changed without a term, until a majority has them.
+  boost::unordered_flat_set<uint64_t> loose_keys_;
+  uint64_t last_loose_turn_ = 0;
+  uint64_t won_ = 0;
+};
+
+}  // namespace quorate::coordinator

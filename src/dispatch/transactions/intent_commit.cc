@@ -1,0 +1,211 @@
+#include "dispatch/transactions/intent_commit.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/object/codec.h"
+
+#include "dispatch/transactions/step_requests.h"
+
+namespace quorate::redis {
+namespace {
+
+using runtime::Async;
+using CommitKind = CommitRequest::Kind;
+using CommitOutcome = TransactionParticipant::Outcome;
+using CommitResponses = std::vector<TransactionParticipant::Response>;
+
+// After this long the client gets -UNCERTAIN, and the participants complete the transaction.
+constexpr uint64_t kCommitTimeoutUs = 5'000'000;
+constexpr uint64_t kCommitRetryUs = 20'000;
+
+uint64_t commit_clock_us(ShardEngine& origin) { return origin.loop().clock().latest_us(); }
+
+StepRequest request_to(const Destination& to, const CommitRequest& request) {
+  return {to, request.encode(), cluster::PeerService::transaction_commit};
+}
+
+CommitVerdict verdict_in(const TransactionParticipant::Response& response) {
+  if (response.outcome != CommitOutcome::done || response.body.size() != 1) {
+    return CommitVerdict::unknown;
+  }
+  return std::min(static_cast<CommitVerdict>(response.body[0]), CommitVerdict::unknown);
+}
+
+std::vector<uint16_t> changed_slots(const CommitPlan& plan, const Parcel* except) {
+  std::vector<uint16_t> slots;
+  for (const Parcel& branch : plan.branches) {
+    if (&branch == except) continue;
+    std::ranges::transform(branch.changes, std::back_inserter(slots),
+                           &coordinator::SlotChanges::slot);
+  }
+  std::ranges::sort(slots);
+  slots.erase(std::unique(slots.begin(), slots.end()), slots.end());
+  return slots;
+}
+
+// A participant on this node saves a round trip. Returns null if no branch has changes.
+const Parcel* choose_decider(const CommitPlan& plan) {
+  const Parcel* decider = nullptr;
+  for (const Parcel& branch : plan.branches) {
+    if (!branch.changes.empty() && (decider == nullptr || !branch.to.node)) decider = &branch;
+  }
+  return decider;
+}
+
+Async<bool> prepare_branches(ShardEngine& origin, const CommitPlan& plan, const Parcel* decider,
+                             CommitRequest request) {
+  std::vector<StepRequest> requests;
+  for (const Parcel& branch : plan.branches) {
+    if (&branch != decider) requests.push_back(request_to(branch.to, request));
+  }
+  auto preparing = send_steps(origin, std::move(requests));
+  const CommitResponses responses = co_await preparing;
+  for (const auto& response : responses) {
+    if (verdict_in(response) != CommitVerdict::done) co_return false;
+  }
+  co_return true;
+}
+
+// If the deciding participant fails, its successor says whether the decision was adopted.
+Async<CommitVerdict> decide(ShardEngine& origin, Destination decider, CommitRequest request) {
+  const uint64_t began_us = commit_clock_us(origin);
+  std::vector<StepRequest> requests;
+  requests.push_back(request_to(decider, request));
+  auto deciding = send_steps(origin, std::move(requests));
+  const CommitResponses responses = co_await deciding;
+  if (responses[0].call_failed && !responses[0].lost) co_return CommitVerdict::aborted;
+  CommitVerdict verdict = verdict_in(responses[0]);
+  const uint64_t deadline_us = commit_clock_us(origin) + kCommitTimeoutUs;
+  while (verdict == CommitVerdict::unknown && commit_clock_us(origin) < deadline_us) {
+    Async<bool> pause = runtime::delay(origin.loop(), kCommitRetryUs);
+    co_await pause;
+    auto inquiry = inquire_outcome(origin, request.commit, request.deciding_slot);
+    verdict = co_await inquiry;
+    const bool may_be_erased = commit_clock_us(origin) > began_us + kOutcomeKeptUs / 2;
+    if (verdict == CommitVerdict::aborted && may_be_erased) co_return CommitVerdict::unknown;
+  }
+  co_return verdict;
+}
+
+// Their intents have no changes. If a request is lost, the participant asks for the outcome.
+void release_readers(ShardEngine& origin, const CommitPlan& plan, CommitRequest request) {
+  request.slots.clear();
+  for (const Parcel& branch : plan.branches) {
+    if (!branch.changes.empty()) continue;
+    send_step(origin, request_to(branch.to, request),
+              [](const TransactionParticipant::Response&) {});
+  }
+}
+
+Async<bool> apply_until_timeout(ShardEngine& origin, CommitRequest request) {
+  const uint64_t deadline_us = commit_clock_us(origin) + kCommitTimeoutUs;
+  for (;;) {
+    auto applying = apply_intents(origin, request);
+    request.slots = co_await applying;
+    if (request.slots.empty()) co_return true;
+    if (commit_clock_us(origin) > deadline_us) co_return false;
+    Async<bool> pause = runtime::delay(origin.loop(), kCommitRetryUs);
+    co_await pause;
+  }
+}
+
+}  // namespace
+
+std::string CommitRequest::encode() const {
+  std::string bytes;
+  object::ByteWriter out(bytes);
+  out.byte(std::to_underlying(kind));
+  commit.encode(out);
+  out.varint(deciding_slot);
+  out.byte(std::to_underlying(locks));
+  for (const uint16_t slot : slots) out.varint(slot);
+  return bytes;
+}
+
+std::optional<CommitRequest> CommitRequest::decode(std::string_view bytes) {
+  object::ByteReader in(bytes);
+  const auto read_slot = [&in] {
+    const uint64_t slot = in.varint();
+    if (slot >= object::kSlots) in.reject();
+    return static_cast<uint16_t>(slot);
+  };
+  CommitRequest request{static_cast<Kind>(in.byte()), storage::CommitId::decode(in), read_slot(),
+                        static_cast<Locks>(in.byte())};
+  while (in.ok() && in.remaining() != 0) request.slots.push_back(read_slot());
+  if (!in.ok() || request.kind > Kind::forget || request.locks > Locks::keep) return std::nullopt;
+  return request;
+}
+
+Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
+  const Parcel* const decider = choose_decider(plan);
+  const uint16_t deciding_slot = decider == nullptr ? 0 : decider->changes.front().slot;
+  const CommitKind first = decider == nullptr ? CommitKind::validate : CommitKind::prepare;
+  CommitRequest request{first, plan.commit, deciding_slot, plan.locks};
+  Async<bool> preparing = prepare_branches(origin, plan, decider, request);
+  const bool is_prepared = co_await preparing;
+  if (!is_prepared) co_return CommitOutcome::refused;
+  if (decider == nullptr) co_return CommitOutcome::done;
+
+  request.kind = CommitKind::decide;
+  request.slots = changed_slots(plan, nullptr);
+  Async<CommitVerdict> deciding = decide(origin, decider->to, request);
+  const CommitVerdict verdict = co_await deciding;
+  if (verdict == CommitVerdict::aborted) co_return CommitOutcome::refused;
+  if (verdict == CommitVerdict::unknown) co_return CommitOutcome::uncertain;
+
+  request.kind = CommitKind::apply;
+  release_readers(origin, plan, request);
+  if (verdict == CommitVerdict::done) request.slots = changed_slots(plan, decider);
+  Async<bool> applying = apply_until_timeout(origin, request);
+  const bool is_applied = co_await applying;
+  if (!is_applied) co_return CommitOutcome::uncertain;
+
+  request.kind = CommitKind::forget;
+  request.slots.clear();
+  send_step(origin, request_to(coordinator_of_slot(origin, deciding_slot), request),
+            [](const TransactionParticipant::Response&) {});
+  co_return CommitOutcome::done;
+}
+
+Async<CommitVerdict> inquire_outcome(ShardEngine& origin, storage::CommitId commit,
+                                     uint16_t deciding_slot) {
+  const CommitRequest request{CommitKind::inquire, commit, deciding_slot};
+  std::vector<StepRequest> requests;
+  requests.push_back(request_to(coordinator_of_slot(origin, deciding_slot), request));
+  auto inquiry = send_steps(origin, std::move(requests));
+  const CommitResponses responses = co_await inquiry;
+  co_return verdict_in(responses[0]);
+}
+
+Async<std::vector<uint16_t>> apply_intents(ShardEngine& origin, CommitRequest request) {
+  std::vector<Destination> destinations;
+  std::vector<std::vector<uint16_t>> slots;  // by destination
+  for (const uint16_t slot : request.slots) {
+    const Destination to = coordinator_of_slot(origin, slot);
+    const auto index =
+        static_cast<size_t>(std::ranges::find(destinations, to) - destinations.begin());
+    if (index == destinations.size()) {
+      destinations.push_back(to);
+      slots.emplace_back();
+    }
+    slots[index].push_back(slot);
+  }
+  std::vector<StepRequest> requests;
+  for (size_t i = 0; i < destinations.size(); ++i) {
+    request.slots = slots[i];
+    requests.push_back(request_to(destinations[i], request));
+  }
+  auto applying = send_steps(origin, std::move(requests));
+  const CommitResponses responses = co_await applying;
+  std::vector<uint16_t> failed;
+  for (size_t i = 0; i < responses.size(); ++i) {
+    if (verdict_in(responses[i]) == CommitVerdict::done) continue;
+    failed.insert(failed.end(), slots[i].begin(), slots[i].end());
+  }
+  co_return failed;
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,330 @@
+#include "dispatch/transactions/intent_participant.h"
+
+#include <algorithm>
+#include <array>
+#include <deque>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/runtime/mutants.h"
+#include "quorate/storage/store/election_store.h"
+
+#include "dispatch/transactions/change_applier.h"
+
+namespace quorate::redis {
+
+using runtime::Async;
+
+const storage::IntentTable& IntentParticipant::intents() const {
+  return engine_.store().elections().intents();
+}
+
+bool IntentParticipant::has_intent(uint16_t slot, const storage::CommitId& commit) const {
+  return storage::Intent::decode(intents().find({slot, commit})).has_value();
+}
+
+bool IntentParticipant::is_valid(const CommitRequest& request) const {
+  const auto is_here = [this](uint16_t slot) { return engine_.store().shape().owns(slot); };
+  if (request.kind == CommitRequest::Kind::apply)
+    return std::ranges::all_of(request.slots, is_here);
+  return request.kind <= CommitRequest::Kind::prepare || is_here(request.deciding_slot);
+}
+
+Async<bool> IntentParticipant::serve(CommitRequest request, TransactionParticipant::Done done) {
+  using Kind = CommitRequest::Kind;
+  CommitVerdict verdict = CommitVerdict::unknown;
+  if (is_valid(request) && request.kind == Kind::forget) {
+    terms().erase({request.deciding_slot, request.commit});
+    verdict = CommitVerdict::done;
+  } else if (is_valid(request)) {
+    // These are in the order of the kinds.
+    constexpr std::array kHandlers{&IntentParticipant::validate, &IntentParticipant::prepare,
+                                   &IntentParticipant::decide, &IntentParticipant::apply,
+                                   &IntentParticipant::inquire};
+    const auto handler = kHandlers.at(std::to_underlying(request.kind));
+    Async<CommitVerdict> handling = (this->*handler)(std::move(request));
+    verdict = co_await handling;
+  }
+  const std::array<char, 2> response{0, static_cast<char>(verdict)};
+  done({response.data(), response.size()});
+  co_return true;
+}
+
+bool IntentParticipant::holds_locks(const BranchRef& branch) const {
+  return branch != nullptr && branch->protocol == TransactionBranch::Protocol::intents &&
+         !branch->ended && !branch->locking && !branch->has_lost_term(terms());
+}
+
+// Changes without the prepare phase get no further turn that could reach the write quorum.
+bool IntentParticipant::suffices(Copies copies, const TransactionBranch& branch) {
+  return copies >= (branch.changed ? Copies::write_quorum : Copies::majority);
+}
+
+// The transaction has committed, so the intents that only lock keys are needless. One with changes
+// that no request has named becomes an orphan.
+void IntentParticipant::end_commit(const CommitRequest& request, const BranchRef& branch) {
+  for (const uint16_t slot : std::exchange(branch->intent_slots, {})) {
+    const auto intent = storage::Intent::decode(intents().find({slot, request.commit}));
+    if (intent && intent->batch.empty()) terms().erase({slot, request.commit});
+  }
+  branch->prepared.clear();
+  branch->committing_round.reset();
+  branch->next_round = request.commit.round + 1;
+  if (request.locks == Locks::release) engine_.participant().end(request.commit.transaction);
+}
+
+// With appendfsync always, this node's own copy counts only once it is synced.
+Async<IntentParticipant::Copies> IntentParticipant::commit_turns(std::vector<TermId> of) {
+  const coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
+  const uint64_t timed_out = replicator.write_quorum().turns_timed_out();
+  std::deque<runtime::Future<bool>> commits;
+  for (const TermId& term : of) {
+    terms().when_committed(term, commits.emplace_back(engine_.loop()).setter());
+  }
+  if (engine_.coordinator().syncs_always() && engine_.store().write_refusal().empty()) {
+    engine_.coordinator().after_journal(
+        [set = commits.emplace_back(engine_.loop()).setter()] { set(true); });
+  }
+  for (const runtime::Future<bool>& commit : commits) {
+    const bool has_committed = co_await commit;
+    if (!has_committed) co_return Copies::too_few;
+  }
+  const cluster::Quorum& quorum = engine_.shard_cluster()->view()->quorum();
+  const bool may_lack_copies = quorum.write > quorum.replicas / 2 + 1 &&
+                               replicator.write_quorum().turns_timed_out() != timed_out;
+  co_return may_lack_copies ? Copies::majority : Copies::write_quorum;
+}
+
+// ---- prepare
+
+// All locks of the transaction were taken before this. So they were all valid at one time if each
+// term is still the latest, which a lease or the commit of a turn proves.
+Async<CommitVerdict> IntentParticipant::validate(CommitRequest request) {
+  const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
+  if (!holds_locks(branch) || !branch->prepared.empty()) co_return CommitVerdict::aborted;
+  coordinator::Admission& admission = engine_.shard_cluster()->admission();
+  admission.on_requests_arrived();
+  for (const uint16_t slot : branch->slots) {
+    if (!branch->join_term(terms(), slot)) co_return CommitVerdict::aborted;
+    if (!admission.has_lease(slot)) terms().confirm(slot);
+  }
+  Async<Copies> committing = commit_turns(branch->terms);
+  committing.start();
+  end_commit(request, branch);
+  const Copies copies = co_await committing;
+  co_return suffices(copies, *branch) ? CommitVerdict::done : CommitVerdict::aborted;
+}
+
+Async<CommitVerdict> IntentParticipant::prepare(CommitRequest request) {
+  const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
+  Async<bool> preparing = prepare_groups(request, branch, std::nullopt);
+  const bool is_prepared = co_await preparing;
+  if (!is_prepared) engine_.participant().end(request.commit.transaction);
+  co_return is_prepared ? CommitVerdict::done : CommitVerdict::aborted;
+}
+
+Async<bool> IntentParticipant::prepare_groups(CommitRequest request, BranchRef branch,
+                                              std::optional<TermId> deciding) {
+  if (!holds_locks(branch) || branch->committing_round || !join_terms(*branch) ||
+      !engine_.shard_cluster()->admission().rely_on(branch->slots)) {
+    co_return false;
+  }
+  branch->committing_round = request.commit.round;
+  write_intents(request, *branch, deciding);
+  std::vector<TermId> others = branch->terms;
+  if (deciding) std::erase(others, *deciding);
+  Async<Copies> committing = commit_turns(std::move(others));
+  const Copies copies = co_await committing;
+  co_return suffices(copies, *branch);
+}
+
+bool IntentParticipant::join_terms(TransactionBranch& branch) {
+  const auto joins = [&](uint16_t slot) { return branch.join_term(terms(), slot); };
+  return std::ranges::all_of(branch.slots, joins) &&
+         std::ranges::all_of(branch.prepared.all(), joins,
+                             [](const object::OwnedChange& of) { return of.change.slot; });
+}
+
+// The keys that were only read are named, too. If a failover released one of them, a client could
+// overwrite it, and then still read the old value of a key in the deciding group at a replica.
+void IntentParticipant::write_intents(const CommitRequest& request, TransactionBranch& branch,
+                                      const std::optional<TermId>& deciding) {
+  const auto needs_intent = [&](uint16_t slot) { return terms().term_of(slot) != deciding; };
+  std::map<uint16_t, storage::Intent> by_slot;
+  for (const object::Key& key : branch.named_keys) {
+    if (needs_intent(key.slot)) by_slot[key.slot].keys.emplace_back(key.db, key.name);
+  }
+  const TransactionChanges changes = branch.prepared.encoded(needs_intent);
+  for (const coordinator::SlotChanges& of : changes) by_slot[of.slot].batch = of.batch;
+  for (auto& [slot, intent] : by_slot) {
+    intent.deciding_slot = request.deciding_slot;
+    branch.intent_slots.push_back(slot);
+    if (runtime::mutant(runtime::Mutant::intent_not_replicated)) {
+      std::string update;
+      storage::IntentTable::add_update({slot, request.commit}, intent.encode(), update);
+      engine_.store().elections().update_intents(update);
+    } else {
+      terms().write({slot, request.commit}, intent.encode());
+    }
+  }
+}
+
+// ---- decide
+
+Async<CommitVerdict> IntentParticipant::decide(CommitRequest request) {
+  const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
+  const std::optional<TermId> term = terms().term_of(request.deciding_slot);
+  bool is_prepared = term && holds_locks(branch) && !branch->prepared.empty();
+  if (is_prepared) {
+    Async<bool> preparing = prepare_groups(request, branch, term);
+    is_prepared = co_await preparing;
+  }
+  if (!is_prepared || !holds_locks(branch) || !terms().serves(*term) ||
+      !engine_.store().write_refusal().empty()) {
+    engine_.participant().end(request.commit.transaction);
+    co_return CommitVerdict::aborted;
+  }
+
+  const runtime::Status status = commit_decision(request, *branch);
+  std::vector<TermId> deciding(1, *term);
+  Async<Copies> committing = commit_turns(std::move(deciding));
+  const Copies copies = co_await committing;
+  if (!status || copies == Copies::too_few) {
+    engine_.participant().end(request.commit.transaction);
+    co_return CommitVerdict::unknown;
+  }
+
+  request.kind = CommitRequest::Kind::apply;
+  std::erase_if(request.slots, [&](uint16_t slot) {
+    return !std::ranges::binary_search(branch->intent_slots, slot);
+  });
+  const bool is_whole = branch->committing_round == request.commit.round;
+  Async<CommitVerdict> applying = apply(std::move(request));
+  const CommitVerdict applied = co_await applying;
+  const bool is_done = is_whole && applied == CommitVerdict::done && copies == Copies::write_quorum;
+  co_return is_done ? CommitVerdict::done : CommitVerdict::committed;
+}
+
+runtime::Status IntentParticipant::commit_decision(const CommitRequest& request,
+                                                   const TransactionBranch& branch) {
+  const std::optional<TermId> term = terms().term_of(request.deciding_slot);
+  terms().write({request.deciding_slot, request.commit},
+                storage::TransactionOutcome{request.slots}.encode());
+  return commit_changes(engine_, branch.prepared.all(), branch.origin,
+                        [&](uint16_t slot) { return terms().term_of(slot) == term; });
+}
+
+// ---- apply
+
+std::optional<std::vector<coordinator::TermId>> IntentParticipant::terms_of(
+    const std::vector<uint16_t>& slots) const {
+  std::vector<TermId> all;
+  if (!has_elections()) return all;
+  for (const uint16_t slot : slots) {
+    const std::optional<TermId> term = terms().term_of(slot);
+    if (!term) return std::nullopt;
+    if (std::ranges::find(all, *term) == all.end()) all.push_back(*term);
+  }
+  return all;
+}
+
+// A second turn with the same loose changes could still be in the tail when the keys are free
+// again, and would keep an election from discarding their next changes.
+Async<CommitVerdict> IntentParticipant::apply(CommitRequest request) {
+  const storage::CommitId commit = request.commit;
+  if (!applying_.insert(commit).second) co_return CommitVerdict::unknown;
+  Async<CommitVerdict> applying = apply_once(std::move(request));
+  const CommitVerdict verdict = co_await applying;
+  applying_.erase(commit);
+  co_return verdict;
+}
+
+Async<CommitVerdict> IntentParticipant::apply_once(CommitRequest request) {
+  const std::optional<std::vector<TermId>> served = terms_of(request.slots);
+  if (!served || !engine_.store().write_refusal().empty()) co_return CommitVerdict::unknown;
+  BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
+  if (!holds_locks(branch) || branch->committing_round != request.commit.round) branch = nullptr;
+  runtime::Status status;
+  if (branch != nullptr) {
+    status = apply_prepared(request, *branch);
+  } else {
+    Async<runtime::Status> applying = apply_orphans(request);
+    status = co_await applying;
+  }
+  if (!status || terms_of(request.slots) != served) co_return CommitVerdict::unknown;
+  if (has_elections()) {
+    for (const uint16_t slot : request.slots) terms().confirm(slot);
+  }
+  Async<Copies> committing = commit_turns(*served);
+  const Copies copies = co_await committing;
+  if (copies == Copies::too_few) co_return CommitVerdict::unknown;
+  for (const uint16_t slot : request.slots) {
+    if (has_intent(slot, request.commit)) terms().erase({slot, request.commit});
+  }
+  if (branch != nullptr && branch->committing_round == request.commit.round) {
+    end_commit(request, branch);
+  }
+  co_return copies == Copies::write_quorum ? CommitVerdict::done : CommitVerdict::unknown;
+}
+
+// The changes of an intent are loose. The next coordinator would apply them with the same dots, so
+// no election may discard them.
+runtime::Status IntentParticipant::apply_prepared(const CommitRequest& request,
+                                                  const TransactionBranch& branch) {
+  object::SlotSet slots;
+  for (const uint16_t slot : request.slots) {
+    if (has_intent(slot, request.commit)) slots.add(slot);
+  }
+  coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
+  replicator.set_changes_loose(true);
+  runtime::Status status = commit_changes(engine_, branch.prepared.all(), branch.origin,
+                                          [&](uint16_t slot) { return slots.contains(slot); });
+  replicator.set_changes_loose(false);
+  return status;
+}
+
+// Changes merge in any order, so this node need not have the earlier ones of the keys yet.
+Async<runtime::Status> IntentParticipant::apply_orphans(CommitRequest request) {
+  TransactionChanges changes;
+  for (const uint16_t slot : request.slots) {
+    const auto intent = storage::Intent::decode(intents().find({slot, request.commit}));
+    if (intent && !intent->batch.empty()) changes.push_back({slot, std::string(intent->batch)});
+  }
+  if (changes.empty()) co_return runtime::Status();
+  const auto applier = std::make_shared<ChangeApplier>(engine_, std::move(changes));
+  runtime::Future<runtime::Status> decoded(engine_.loop());
+  applier->decode(decoded.setter());
+  runtime::Status status = co_await decoded;
+  for (const object::Key& key : applier->keys()) {
+    if (status) status = engine_.store().load_blocking(key);
+  }
+  if (!status) co_return status;
+  if (!terms_of(request.slots)) co_return runtime::fail("the term has ended");
+  coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
+  replicator.set_changes_loose(true);
+  status = applier->commit(0);
+  replicator.set_changes_loose(false);
+  co_return status;
+}
+
+// ---- inquire
+
+Async<CommitVerdict> IntentParticipant::inquire(CommitRequest request) {
+  const std::vector<uint16_t> slots(1, request.deciding_slot);
+  const std::optional<std::vector<TermId>> served = terms_of(slots);
+  if (!served) co_return CommitVerdict::unknown;
+  const bool has_committed = !intents().find({request.deciding_slot, request.commit}).empty();
+  const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
+  if (!has_committed && branch != nullptr && branch->next_round <= request.commit.round) {
+    engine_.participant().end(request.commit.transaction);
+  }
+  if (!served->empty() && terms().serves(served->front())) terms().confirm(request.deciding_slot);
+  Async<Copies> committing = commit_turns(*served);
+  const Copies copies = co_await committing;
+  if (copies == Copies::too_few) co_return CommitVerdict::unknown;
+  co_return has_committed ? CommitVerdict::committed : CommitVerdict::aborted;
+}
+
+}  // namespace quorate::redis

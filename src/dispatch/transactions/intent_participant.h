@@ -1,0 +1,75 @@
+// IntentParticipant is a shard's side of the commit of distributed transactions while there are
+// elections (docs/internals/distributed-transactions.md, "Commit"). intent_commit.h sends the
+// requests.
+//
+// Invariants:
+// - An intent or an outcome is written only in the term in which the branch has locked its keys.
+// - The changes of the deciding group and the outcome are in one turn.
+// - An intent is erased only when its changes have committed, or the transaction is aborted.
+// - No verdict rests on the absence of a record before a turn has confirmed this node's term.
+//
+// Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string_view>
+#include <vector>
+
+#include "quorate/coordinator/election/terms.h"
+#include "quorate/runtime/async.h"
+
+#include "dispatch/transactions/intent_commit.h"
+#include "dispatch/transactions/transaction_branch.h"
+
+namespace quorate::redis {
+
+class IntentParticipant {
+ public:
+  // REQUIRES: the engine has a cluster, and outlives this object.
+  explicit IntentParticipant(ShardEngine& engine) : engine_(engine) {}
+
+  runtime::Async<bool> serve(CommitRequest request, TransactionParticipant::Done done);
+  // REQUIRES: the transaction has committed, and the request's slots are of this shard.
+  runtime::Async<CommitVerdict> apply(CommitRequest request);
+
+ private:
+  using TermId = coordinator::TermId;
+  using BranchRef = std::shared_ptr<TransactionBranch>;
+  // How many copies the turns of some terms have.
+  enum class Copies : uint8_t { too_few, majority, write_quorum };
+
+  coordinator::Terms& terms() const { return engine_.shard_cluster()->terms(); }
+  const storage::IntentTable& intents() const;
+  bool has_elections() const { return engine_.shard_cluster()->view()->has_elections(); }
+  bool is_valid(const CommitRequest& request) const;
+  bool holds_locks(const BranchRef& branch) const;
+  static bool suffices(Copies copies, const TransactionBranch& branch);
+  void end_commit(const CommitRequest& request, const BranchRef& branch);
+
+  runtime::Async<CommitVerdict> validate(CommitRequest request);
+  runtime::Async<CommitVerdict> prepare(CommitRequest request);
+  runtime::Async<bool> prepare_groups(CommitRequest request, BranchRef branch,
+                                      std::optional<TermId> deciding);
+  bool join_terms(TransactionBranch& branch);
+  void write_intents(const CommitRequest& request, TransactionBranch& branch,
+                     const std::optional<TermId>& deciding);
+  runtime::Async<CommitVerdict> decide(CommitRequest request);
+  runtime::Status commit_decision(const CommitRequest& request, const TransactionBranch& branch);
+  runtime::Async<runtime::Status> apply_orphans(CommitRequest request);
+  runtime::Status apply_prepared(const CommitRequest& request, const TransactionBranch& branch);
+  // Returns nothing unless this node serves a term for each of the slots.
+  std::optional<std::vector<TermId>> terms_of(const std::vector<uint16_t>& slots) const;
+  bool has_intent(uint16_t slot, const storage::CommitId& commit) const;
+  runtime::Async<CommitVerdict> inquire(CommitRequest request);
+  runtime::Async<Copies> commit_turns(std::vector<TermId> of);
+
+  runtime::Async<CommitVerdict> apply_once(CommitRequest request);
+
+  ShardEngine& engine_;
+  std::set<storage::CommitId> applying_;
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,110 @@
+#include "dispatch/transactions/record_commit.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/transactions/change_delivery.h"
+
+#include "dispatch/transactions/step_requests.h"
+
+namespace quorate::redis {
+namespace {
+
+using runtime::Async;
+using StepOutcome = TransactionParticipant::Outcome;
+using StepResponse = TransactionParticipant::Response;
+
+// A branch without changes is refused if its reads may be stale.
+Async<StepOutcome> end_unchanged_branches(ShardEngine& origin, const CommitPlan& plan) {
+  std::vector<StepRequest> steps;
+  for (const Parcel& branch : plan.branches) {
+    if (branch.changes.empty()) steps.push_back({branch.to, end_step(plan.commit.transaction)});
+  }
+  auto ending = send_steps(origin, std::move(steps));
+  const std::vector<StepResponse> responses = co_await ending;
+  StepOutcome worst = StepOutcome::done;
+  for (const StepResponse& response : responses) worst = std::max(worst, response.outcome);
+  co_return worst;
+}
+
+void end_branches(ShardEngine& origin, const CommitPlan& plan) {
+  for (const Parcel& branch : plan.branches) {
+    send_step(origin, {branch.to, end_step(plan.commit.transaction)}, [](const StepResponse&) {});
+  }
+}
+
+// Whether a slot with prepared changes has a new coordinator, which may have used its keys.
+bool has_slot_moved(ShardEngine& origin, const CommitPlan& plan) {
+  return std::ranges::any_of(plan.branches, [&](const Parcel& branch) {
+    return std::ranges::any_of(branch.changes, [&](const coordinator::SlotChanges& of) {
+      return coordinator_of_slot(origin, of.slot) != branch.to;
+    });
+  });
+}
+
+// The only participant with changes decides the outcome. It applies all of them in one turn if it
+// still has the keys locked and coordinates their slots, and otherwise applies none.
+Async<StepOutcome> commit_one_phase(ShardEngine& origin, const CommitPlan& plan) {
+  const uint8_t flags = TransactionParticipant::kEndBranch | TransactionParticipant::kOnePhase;
+  const Parcel& branch = plan.branches.front();
+  std::vector<StepRequest> steps;
+  steps.push_back({branch.to, commit_step(plan.commit.transaction, branch.changes, flags)});
+  auto committing = send_steps(origin, std::move(steps));
+  const std::vector<StepResponse> responses = co_await committing;
+  if (responses.front().lost) end_branches(origin, plan);
+  co_return responses.front().lost ? StepOutcome::uncertain : responses.front().outcome;
+}
+
+void write_record(ShardEngine& origin, const CommitPlan& plan,
+                  TransactionRecords::Recorded recorded) {
+  TransactionChanges all;
+  std::vector<object::NodeId> others;
+  for (const Parcel& branch : plan.branches) {
+    if (branch.to.node) others.push_back(*branch.to.node);
+    std::ranges::copy(branch.changes, std::back_inserter(all));
+  }
+  std::ranges::sort(others);
+  others.erase(std::unique(others.begin(), others.end()), others.end());
+  origin.participant().records().record(plan.commit.transaction, all, std::move(others),
+                                        std::move(recorded));
+}
+
+}  // namespace
+
+Async<StepOutcome> commit_with_record(ShardEngine& origin, CommitPlan plan,
+                                      RecordCommitOptions options) {
+  if (plan.locks == Locks::release) {
+    Async<StepOutcome> ending = end_unchanged_branches(origin, plan);
+    const StepOutcome outcome = co_await ending;
+    if (outcome == StepOutcome::uncertain) end_branches(origin, plan);
+    if (outcome != StepOutcome::done) co_return outcome;
+  }
+  std::erase_if(plan.branches, [](const Parcel& branch) { return branch.changes.empty(); });
+  if (plan.branches.empty()) co_return StepOutcome::done;
+  if (options.may_abort && has_slot_moved(origin, plan)) co_return StepOutcome::refused;
+  const bool needs_record = options.requires_record || plan.branches.size() > 1;
+  if (options.may_abort && !needs_record) {
+    Async<StepOutcome> committing = commit_one_phase(origin, plan);
+    co_return co_await committing;
+  }
+
+  // Once the record exists, the changes take effect whichever node fails.
+  std::vector<object::NodeId> copies;
+  if (needs_record) {
+    runtime::Future<std::vector<object::NodeId>> recorded(origin.loop());
+    write_record(origin, plan, recorded.setter());
+    copies = co_await recorded;
+  }
+  runtime::Future<bool> delivery(origin.loop());
+  ChangeDelivery::start(origin, plan.commit.transaction, std::move(plan.branches), plan.locks,
+                        delivery.setter());
+  const bool is_uncertain = co_await delivery;
+  if (is_uncertain) co_return StepOutcome::uncertain;
+  if (needs_record) origin.participant().records().forget(plan.commit.transaction, copies);
+  co_return StepOutcome::done;
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,81 @@
+// TransactionBranch is the state of one distributed transaction on a participant
+// (transaction_participant.h). Thread: the shard's.
+#pragma once
+
+#include <algorithm>
+#include <boost/unordered/unordered_flat_set.hpp>
+#include <cstdint>
+#include <deque>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/coordinator/election/terms.h"
+#include "quorate/coordinator/locks/slot_lock_table.h"
+#include "quorate/coordinator/values/prepared_changes.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+
+namespace quorate::redis {
+
+struct TransactionBranch {
+  // How the transaction commits: with intents while there are elections, or with a commit record.
+  enum class Protocol : uint8_t { intents, record };
+
+  TransactionBranch(ShardEngine& engine, const object::NodeId& coordinator, Protocol its_protocol)
+      : from(coordinator),
+        protocol(its_protocol),
+        begin(engine.store().journal().end_position()),
+        prepared(engine.store(), engine.coordinator().keys().actors()) {}
+
+  bool has_locked(const object::Key& key) const {
+    return keys.contains(coordinator::SlotLockTable::id_of(key));
+  }
+  // Returns the changes that were prepared since the last call, as the transaction coordinator
+  // needs them.
+  std::vector<coordinator::SlotChanges> take_new_changes() {
+    return protocol == Protocol::record ? prepared.take_new() : prepared.take_new_slots();
+  }
+  // Binds the locks of the slot to the term that this node serves. Returns false if there is none.
+  bool join_term(const coordinator::Terms& served, uint16_t slot) {
+    if (protocol == Protocol::record) return true;
+    const std::optional<coordinator::TermId> term = served.term_of(slot);
+    if (term && std::ranges::find(terms, *term) == terms.end()) terms.push_back(*term);
+    return term.has_value();
+  }
+  // Whether another coordinator may have used the keys since they were locked.
+  bool has_lost_term(const coordinator::Terms& served) const {
+    return !std::ranges::all_of(terms, [&](const auto& term) { return served.serves(term); });
+  }
+
+  const object::NodeId from;  // the transaction coordinator's node
+  const Protocol protocol;
+  const uint64_t begin;                          // the journal position when the branch began
+  boost::unordered_flat_set<uint64_t> keys;      // locked, by SlotLockTable::id_of()
+  std::vector<uint16_t> slots;                   // the slots of these keys
+  boost::unordered_flat_set<uint16_t> slot_set;  // the same, for lookups
+  std::vector<object::Key>
+      named_keys;  // With intents, these are the same keys, which view `names`.
+  std::deque<std::string> names;
+  std::vector<coordinator::TermId> terms;         // in which they were locked
+  boost::unordered_flat_set<uint64_t> announced;  // keys announced to holders of read leases
+  std::vector<uint64_t> announcements;
+  bool has_script_lock = false;
+  // SlotLockTable::arrive() has admitted the branch, which must call depart().
+  bool arrived = false;
+  // A step is acquiring locks; if the branch ends meanwhile, that step releases the rest.
+  bool locking = false;
+  bool ended = false;
+  bool changed = false;  // it has made changes without the prepare phase
+  uint64_t last_step_us = 0;
+  uint64_t lost_us = 0;  // since when the transaction coordinator has seemed gone, or 0
+  uint64_t origin = 0;   // Request::origin of the prepared commands
+  coordinator::PreparedChanges prepared;
+  std::optional<uint64_t> committing_round;  // The prepared changes are being committed in it.
+  uint64_t next_round = 0;                   // The commits of all earlier rounds are complete here.
+  std::vector<uint16_t> intent_slots;  // It has written intents for these, in ascending order.
+  // The database and name of a key that has received some pieces of DYN.RESTORE, but not the last.
+  std::optional<std::pair<uint16_t, std::string>> partial;
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,369 @@
+#include "quorate/dispatch/transactions/transaction_coordinator.h"
+
+#include <algorithm>
+#include <iterator>
+#include <numeric>
+#include <tuple>
+#include <utility>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/request_codec.h"
+#include "quorate/object/codec.h"
+#include "quorate/runtime/assert.h"
+#include "quorate/runtime/mutants.h"
+
+#include "dispatch/transactions/intent_commit.h"
+#include "dispatch/transactions/record_commit.h"
+#include "dispatch/transactions/step_requests.h"
+
+namespace quorate::redis {
+namespace {
+
+using runtime::Async;
+
+constexpr uint64_t kLockTimeoutUs = 5'000'000;
+constexpr uint64_t kContendedLockTimeoutUs = 30'000'000;
+constexpr uint64_t kLockRetryUs = 5'000;  // the pause is random, up to four times as long
+constexpr uint64_t kLockRenewalUs = 1'000'000;
+
+}  // namespace
+
+TransactionCoordinator::TransactionCoordinator(ShardEngine& origin,
+                                               std::span<const object::Key> keys, bool script_lock)
+    : origin_(origin), keys_(keys), script_lock_(script_lock) {}
+
+// ---- participants
+
+size_t TransactionCoordinator::participant_of(uint16_t slot) {
+  const auto [at, fresh] = participant_of_slot_.try_emplace(slot, 0);
+  if (!fresh) return at->second;
+  const Destination to = coordinator_of_slot(origin_, slot);
+  const auto known = std::ranges::find(participants_, to, &Participant::at);
+  at->second = static_cast<size_t>(known - participants_.begin());
+  if (known == participants_.end()) participants_.push_back({to});
+  return at->second;
+}
+
+size_t TransactionCoordinator::own_participant() const {
+  const auto here =
+      std::ranges::find(participants_, Destination{{}, origin_.shard()}, &Participant::at);
+  QUORATE_ASSERT(here != participants_.end());
+  return static_cast<size_t>(here - participants_.begin());
+}
+
+void TransactionCoordinator::find_participants() {
+  if (!participants_.empty()) return;
+  if (script_lock_) participant_of(0);
+  for (const object::Key& key : keys_) {
+    const size_t participant = participant_of(key.slot);
+    participants_[participant].keys.push_back(key);
+  }
+}
+
+bool TransactionCoordinator::has_one_participant() {
+  find_participants();
+  return participants_.size() == 1 && origin_.shard_cluster()->view()->are_in_one_group(keys_);
+}
+
+bool TransactionCoordinator::is_here(const object::Key& key) const {
+  const auto at = participant_of_slot_.find(key.slot);
+  if (at == participant_of_slot_.end()) return false;
+  const Destination& participant = participants_[at->second].at;
+  return !participant.node && participant.shard == origin_.shard() &&
+         origin_.participant().has_locked(id_.transaction, key);
+}
+
+bool TransactionCoordinator::try_lock_here(const object::Key& key) {
+  if (!origin_.participant().try_lock(id_.transaction, key)) return false;
+  participant_of(key.slot);
+  if (!has_elections_) unannounced_.emplace_back(key.db, key.name);
+  return is_here(key);
+}
+
+StepRequest TransactionCoordinator::step(size_t participant, uint8_t flags,
+                                         std::span<const object::Key> keys) {
+  Participant& to = participants_[participant];
+  StepRequest request{to.at, {}};
+  if (has_elections_) request.service = cluster::PeerService::transaction_step_in_term;
+  object::ByteWriter out(request.body);
+  out.fixed64(id_.transaction);
+  out.byte(flags | (std::exchange(to.contacted, true) ? 0 : TransactionParticipant::kBeginBranch));
+  out.varint(keys.size());
+  for (const object::Key& key : keys) {
+    out.varint(key.db);
+    out.sized(key.name);
+  }
+  return request;
+}
+
+// This is a single write, which needs no intent and no record.
+void TransactionCoordinator::run_in_one_step(const Request& request, Ran ran) {
+  QUORATE_ASSERT(state_ == State::idle);
+  state_ = State::ended;
+  id_.transaction = origin_.participant().next_transaction_id();
+  StepRequest only = step(0, TransactionParticipant::kEndBranch);
+  encode_request(request, only.body);
+  send_step(origin_, std::move(only),
+            [self = shared_from_this(), ran = std::move(ran)](const Response& response) mutable {
+              if (response.outcome == Outcome::refused) {
+                self->release_branches();
+                return ran(response.lost ? Outcome::uncertain : Outcome::refused, {});
+              }
+              object::ByteReader in(response.body);
+              const std::string_view reply = in.sized();
+              ran(reply.empty() ? Outcome::uncertain : response.outcome, reply);
+            });
+}
+
+// ---- locking
+
+void TransactionCoordinator::take(Locked locked) {
+  QUORATE_ASSERT(state_ == State::idle);
+  state_ = State::locking;
+  origin_.participant().coroutines().start(run_locking(shared_from_this(), std::move(locked)));
+}
+
+Async<bool> TransactionCoordinator::run_locking(Self self, Locked locked) {
+  Async<runtime::Status> locking = lock_all();
+  const runtime::Status status = co_await locking;
+  state_ = status ? State::running : State::ended;
+  locked(status, self);
+  co_return true;
+}
+
+// A failed attempt releases all locks, so that other transactions can proceed.
+Async<runtime::Status> TransactionCoordinator::lock_all() {
+  const runtime::Clock& clock = origin_.loop().clock();
+  uint64_t deadline_us = clock.monotonic_us() + kLockTimeoutUs;
+  const uint64_t contention_deadline_us = clock.monotonic_us() + kContendedLockTimeoutUs;
+  begin_attempt();
+  if (!script_lock_ && participants_.size() > 1) {
+    Async<bool> locking = lock_in_parallel();
+    const bool has_all = co_await locking;
+    if (has_all) co_return runtime::Status();
+    release_branches();
+    begin_attempt();
+  }
+  for (bool is_contended = false;; begin_attempt()) {
+    Async<runtime::Status> locking = lock_in_order(is_contended);
+    runtime::Status status = co_await locking;
+    if (status) co_return status;
+    release_branches();
+    const std::string& why = status.error().message;
+    if (is_final_ && why == TransactionParticipant::kLockedByOthers) {
+      is_contended = true;
+      deadline_us = std::min(clock.monotonic_us() + kLockTimeoutUs, contention_deadline_us);
+    }
+    const uint64_t pause_us = kLockRetryUs + origin_.random().below(3 * kLockRetryUs);
+    if (clock.monotonic_us() + pause_us > deadline_us || (is_final_ && is_final_(why))) {
+      co_return status;
+    }
+    Async<bool> pause = runtime::delay(origin_.loop(), pause_us);
+    co_await pause;
+  }
+}
+
+void TransactionCoordinator::begin_attempt() {
+  QUORATE_ASSERT(state_ == State::locking);
+  if (id_.transaction != 0) {
+    participants_.clear();
+    participant_of_slot_.clear();
+  }
+  id_.transaction = origin_.participant().next_transaction_id();
+  has_elections_ = origin_.shard_cluster()->view()->has_elections();
+  find_participants();
+  renewal_ = origin_.loop().start_timer(kLockRenewalUs, kLockRenewalUs, [this] { renew_locks(); });
+}
+
+// The commands are not sent with the lock requests. A conflict would then abort branches that are
+// prepared, and each of those leaves a gap in a slot clock and has published its keyspace events.
+Async<bool> TransactionCoordinator::lock_in_parallel() {
+  constexpr uint8_t kFlags = TransactionParticipant::kPrepare | TransactionParticipant::kNoWait;
+  std::vector<StepRequest> steps;
+  steps.reserve(participants_.size());
+  for (size_t i = 0; i < participants_.size(); ++i) {
+    steps.push_back(step(i, kFlags, participants_[i].keys));
+  }
+  auto locking = send_steps(origin_, std::move(steps));
+  const std::vector<Response> responses = co_await locking;
+  co_return std::ranges::count(responses, Outcome::done, &Response::outcome) ==
+      std::ssize(responses);
+}
+
+std::vector<size_t> TransactionCoordinator::locking_order() {
+  const size_t script_lock_owner = script_lock_ ? participant_of(0) : SIZE_MAX;
+  const object::NodeId& self = origin_.shard_cluster()->view()->self_id();
+  std::vector<size_t> order(participants_.size());
+  std::iota(order.begin(), order.end(), size_t{0});
+  std::ranges::sort(order, {}, [&](size_t participant) {
+    const Destination& at = participants_[participant].at;
+    return std::tuple(participant != script_lock_owner, at.node.value_or(self), at.shard);
+  });
+  return order;
+}
+
+Async<runtime::Status> TransactionCoordinator::lock_in_order(bool is_contended) {
+  using Flags = TransactionParticipant;
+  const std::vector<size_t> order = locking_order();
+  for (const size_t participant : order) {
+    uint8_t flags = is_contended ? Flags::kNoWait | Flags::kLongWait : 0;
+    if (script_lock_)
+      flags = participant == order.front() ? Flags::kTakeScriptLock : Flags::kLongWait;
+    std::vector<StepRequest> steps;
+    steps.push_back(step(participant, flags | Flags::kPrepare, participants_[participant].keys));
+    auto locking = send_steps(origin_, std::move(steps));
+    const std::vector<Response> responses = co_await locking;
+    if (responses[0].outcome != Outcome::done) co_return runtime::fail(responses[0].body);
+  }
+  co_return runtime::Status();
+}
+
+// A participant releases the locks of a transaction from which it receives nothing for a while.
+void TransactionCoordinator::renew_locks() {
+  for (size_t i = 0; i < participants_.size(); ++i) {
+    if (participants_[i].contacted) send_step(origin_, step(i, 0), [](const Response&) {});
+  }
+}
+
+// The responses cannot change the outcome, and one of the nodes may be unreachable.
+void TransactionCoordinator::release_branches() {
+  renewal_ = nullptr;
+  for (Participant& participant : participants_) {
+    participant.changes.clear();
+    if (!std::exchange(participant.contacted, false)) continue;
+    send_step(origin_, {participant.at, end_step(id_.transaction)}, [](const Response&) {});
+  }
+}
+
+// ---- running commands
+
+void TransactionCoordinator::run(size_t participant, std::shared_ptr<BatchRun> run,
+                                 RemoteKeys* remote_keys, runtime::Task ran) {
+  QUORATE_ASSERT(state_ == State::running);
+  run->seal();
+  const bool prepares = prepares_ && !runtime::mutant(runtime::Mutant::transaction_not_prepared);
+  uint8_t flags = (script_lock_ ? TransactionParticipant::kLongWait : 0) |
+                  (prepares ? TransactionParticipant::kPrepare : 0);
+  if (remote_keys != nullptr) flags |= TransactionParticipant::kRemoteKeys;
+  StepRequest request = step(participant, flags);
+  object::ByteWriter out(request.body);
+  if (remote_keys != nullptr) remote_keys->encode(out);
+  out.raw(run->encoded());
+  bool writes = false;
+  for (size_t i = 0; i < run->size(); ++i) writes = writes || run->request(i).spec->may_write();
+  auto responded = [self = shared_from_this(), run = std::move(run), remote_keys, participant,
+                    writes, prepares, ran = std::move(ran)](const Response& response) mutable {
+    if (response.outcome == Outcome::done) {
+      object::ByteReader in(response.body);
+      run->read_replies(in);
+      if (response.prepared) {
+        std::ranges::move(coordinator::decode_changes(in),
+                          std::back_inserter(self->participants_[participant].changes));
+      } else if (writes) {
+        self->note(Effects::irrevocable);
+      }
+      if (remote_keys != nullptr) remote_keys->decode_requests(in);
+    } else {
+      self->refused_ = true;
+      run->fail_all(response.body);
+    }
+    if (response.lost && writes && !prepares) self->note(Effects::unknown);
+    ran();
+  };
+  send_step(origin_, std::move(request), std::move(responded));
+}
+
+void TransactionCoordinator::end_prepare() {
+  TransactionChanges changes = origin_.participant().end_prepare(id_.transaction);
+  if (changes.empty()) return;
+  std::ranges::move(changes, std::back_inserter(participants_[own_participant()].changes));
+}
+
+// ---- commit and abort
+
+bool TransactionCoordinator::has_changes() const {
+  return std::ranges::any_of(participants_, &Participant::has_changes);
+}
+
+void TransactionCoordinator::commit_so_far(runtime::Task applied) {
+  QUORATE_ASSERT(state_ == State::running);
+  Ended ended = [applied = std::move(applied)](Outcome) mutable { applied(); };
+  origin_.participant().coroutines().start(
+      run_commit(shared_from_this(), Locks::keep, std::move(ended)));
+}
+
+void TransactionCoordinator::end(Ended ended) {
+  QUORATE_ASSERT(state_ == State::running || (state_ == State::ended && refused_));
+  origin_.participant().coroutines().start(
+      run_commit(shared_from_this(), Locks::release, std::move(ended)));
+}
+
+Async<bool> TransactionCoordinator::run_commit(Self self, Locks locks, Ended ended) {
+  state_ = State::committing;
+  Async<Outcome> committing = commit(locks);
+  Outcome outcome = co_await committing;
+  if (outcome == Outcome::uncertain) note(Effects::unknown);
+  if (locks == Locks::keep && outcome == Outcome::done) note(Effects::irrevocable);
+  const bool is_partial = outcome == Outcome::refused && effects_ != Effects::none;
+  if (is_partial || effects_ == Effects::unknown) outcome = Outcome::uncertain;
+  state_ = locks == Locks::keep ? State::running : State::ended;
+  // The caller's stack may still be below this, and its callback may start the next attempt.
+  origin_.loop().post([self, outcome, ended = std::move(ended)]() mutable { ended(outcome); });
+  co_return true;
+}
+
+Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit(Locks locks) {
+  const bool has_other_changes =
+      std::ranges::count_if(participants_, &Participant::has_changes) > 1;
+  if (!refused_ && !unannounced_.empty() && (locks == Locks::keep || has_other_changes)) {
+    Async<bool> announcing = announce_keys();
+    const bool is_announced = co_await announcing;
+    refused_ = !is_announced;
+  }
+  CommitPlan plan{{id_.transaction, id_.round++}, locks, {}};
+  for (Participant& participant : participants_) {
+    TransactionChanges changes = std::exchange(participant.changes, {});
+    if (participant.contacted) plan.branches.push_back({participant.at, std::move(changes)});
+  }
+  Outcome outcome = Outcome::refused;
+  if (!refused_) {
+    const RecordCommitOptions options{locks == Locks::release && effects_ == Effects::none,
+                                      requires_record_};
+    Async<Outcome> committing;
+    if (has_elections_) {
+      committing = commit_with_intents(origin_, std::move(plan));
+    } else {
+      committing = commit_with_record(origin_, std::move(plan), options);
+    }
+    outcome = co_await committing;
+  }
+  // Without elections, the delivery of an uncertain commit goes on and needs the locks.
+  const bool is_over =
+      outcome == Outcome::refused || (outcome == Outcome::uncertain && has_elections_);
+  if (locks == Locks::release && !is_over) {
+    for (Participant& participant : participants_) participant.contacted = false;
+  }
+  if (locks == Locks::release) release_branches();
+  refused_ = refused_ || is_over;
+  co_return outcome;
+}
+
+// Holders of read leases must know of the keys before the changes of another branch can commit.
+Async<bool> TransactionCoordinator::announce_keys() {
+  const auto names = std::exchange(unannounced_, {});
+  std::vector<object::Key> keys;
+  keys.reserve(names.size());
+  for (const auto& [db, name] : names) keys.push_back({name, 0, 0, db});
+  std::vector<StepRequest> steps;
+  steps.push_back(step(own_participant(), TransactionParticipant::kPrepare, keys));
+  auto announcing = send_steps(origin_, std::move(steps));
+  const std::vector<Response> responses = co_await announcing;
+  co_return responses[0].outcome == Outcome::done;
+}
+
+std::string_view TransactionCoordinator::reply_after(Outcome outcome, std::string_view reply) {
+  if (outcome == Outcome::uncertain) return kUncertainTransaction;
+  return outcome == Outcome::refused && !reply.starts_with('-') ? kNothingDone : reply;
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,23 @@
+// handle_step() runs one step of a distributed transaction on a participant
+// (transaction_participant.h). Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+
+#include "quorate/dispatch/transactions/transaction_participant.h"
+
+#include "dispatch/transactions/transaction_branch.h"
+
+namespace quorate::redis {
+
+// The script lock is the lock of this pseudo slot, to which no key belongs.
+inline constexpr uint16_t kScriptLockSlot = object::kSlots;
+
+// `protocol` is that of the branch, if the step begins one. `done` may be called before this
+// returns.
+void handle_step(TransactionParticipant& participant, const object::NodeId& from,
+                 TransactionBranch::Protocol protocol, std::string_view step,
+                 TransactionParticipant::Done done);
+
+}  // namespace quorate::redis

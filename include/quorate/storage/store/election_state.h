@@ -52,7 +52,7 @@ struct Standing {
   bool torn = false;  // The keys of the tail are being replaced or copied.
   // The terms up to this ballot belong to the groups that had the slots before.
   Ballot floor = {};
-  // Of the groups that share a slot, a replica takes part only in the one that is active.
+  // Of the groups that share a slot, a replica participates only in the active one.
   bool is_active = false;
 
   void encode(object::ByteWriter& out) const;

@@ -3,7 +3,7 @@
 //
 // Every update is a journal record with a sequence number. A checkpoint saves the whole state when
 // it begins, and recovery replays the records with higher numbers. The state belongs to one number
-// of shards, which only a lone node can change.
+// of shards, which only a standalone node can change.
 //
 //   journal record (RecordType::election)  = shards, sequence, update
 //   update                                 = kind u8, group fixed64, turn, body

@@ -95,6 +95,12 @@ class Transfers(Clients):
         self.acknowledged = [[] for _ in nodes]
         super().__init__(enumerate(nodes))
 
+    def __enter__(self):
+        """Returns after the first writes, so that every later restore point must have some."""
+        super().__enter__()
+        wait_until("a write of each client", lambda: all(self.acknowledged))
+        return self
+
     def work(self, client, node):
         choose = random.Random(client)
         with contextlib.suppress(OSError, EOFError), node.connect() as connection:

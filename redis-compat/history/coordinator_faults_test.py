@@ -33,8 +33,6 @@ APPLICATIONS = {"bullmq": application_loads.BULLMQ, "sidekiq": application_loads
 KINDS = ("kill", "pause", "partition")
 CLIENTS_PER_NODE = 3
 FAULT_S = 2
-# A node that was cut off suspects others more slowly for a while, and they ignore its accusations.
-AFTER_PARTITION_S = 8
 USUAL_WAIT_S, USUAL_SHARE, LONGEST_WAIT_S = 1.5, 0.95, 3
 WITHIN_S = 60
 
@@ -118,8 +116,6 @@ def run_faults(arguments, servers, network, kind, verdict):
     waits_s, errors, wrong = [], [], []
     with starvation.Probe() as probe:
         for number in range(arguments.faults):
-            if kind == "partition" and number != 0:
-                time.sleep(AFTER_PARTITION_S)
             wait_s, its_errors, its_wrong = run_fault(arguments, servers, network, kind, f"{kind}:{number}")
             waits_s.append(wait_s)
             errors += its_errors

@@ -215,6 +215,7 @@ void ClusterView::set_members(const Source& source) {
   for (Node& node : members_) {
     node.tls_port = tls_port_of(source.members, node.id);
     node.candidacy = candidacy_of(source.members, node.id);
+    node.is_on_probation = is_on_probation(source.members, node.id);
   }
 }
 
@@ -242,6 +243,10 @@ void ClusterView::set_liveness(const std::function<Liveness(const NodeId&)>& liv
     return static_cast<size_t>(
         std::ranges::count_if(list, [this](Place of) { return !members_[of].healthy(); }));
   };
+  const bool has_probation = has_elections_ && !has_one_coordinator();
+  const auto rank_of = [&](Place of) {
+    return std::pair(members_[of].liveness, has_probation && members_[of].is_on_probation);
+  };
   coordinated_.assign(on_ring().size(), {});
   for (unsigned slot = 0; slot < object::kSlots; ++slot) {
     const auto own = static_cast<uint16_t>(slot);
@@ -249,8 +254,7 @@ void ClusterView::set_liveness(const std::function<Liveness(const NodeId&)>& liv
     // With few members, the other list may be shorter or longer than this one.
     const size_t missing = std::max(count_unhealthy(list), count_unhealthy(other_list(own)));
     healthy_replicas_[slot] = static_cast<uint8_t>(list.size() - std::min(missing, list.size()));
-    const auto best =
-        std::ranges::min_element(list, {}, [this](Place of) { return members_[of].liveness; });
+    const auto best = std::ranges::min_element(list, {}, rank_of);
     coordinators_[slot] = best == list.end() ? kNobody : *best;
     if (best != list.end()) coordinated_[*best].add(static_cast<uint16_t>(slot));
   }

@@ -17,6 +17,10 @@ std::string candidacy_name(const object::NodeId& node) {
   return "candidacy " + object::node_id_text(node);
 }
 
+std::string probation_name(const object::NodeId& node) {
+  return "probation " + object::node_id_text(node);
+}
+
 }  // namespace
 
 Coordinators coordinators_of(const MemberList& members) {
@@ -48,6 +52,18 @@ Setting incumbent_setting(const MemberList& members, const object::NodeId& incum
   const Setting* const before = members.setting(kIncumbentSetting);
   const uint64_t version = std::max(2 * round, before == nullptr ? 0 : before->version + 1);
   return {std::string(kIncumbentSetting), version, writer, object::node_id_text(incumbent)};
+}
+
+bool is_on_probation(const MemberList& members, const object::NodeId& node) {
+  const Setting* const setting = members.setting(probation_name(node));
+  return setting != nullptr && setting->value == "yes";
+}
+
+Setting probation_setting(const MemberList& members, const object::NodeId& node, bool is_on,
+                          const object::NodeId& writer) {
+  const Setting* const before = members.setting(probation_name(node));
+  const uint64_t version = before == nullptr ? 1 : before->version + 1;
+  return {probation_name(node), version, writer, is_on ? "yes" : "no"};
 }
 
 // A later release may append fields to the value.

@@ -76,6 +76,8 @@ class GossipOfMembers final : public Gossip {
   // ---- probing
   void probe_next();
   void conclude_probe(bool stalled);
+  // Clients wait for this timeout, so a node that distrusts itself only doubles it.
+  uint64_t doubt_timeout_us() const { return settings_.doubt_timeout_us * (health_ == 0 ? 1 : 2); }
   void probe_doubted(const NodeId& member);
   void conclude_doubt(const NodeId& member);
   void accuse(const NodeId& member);
@@ -320,8 +322,7 @@ void GossipOfMembers::accuse(const NodeId& member) {
 void GossipOfMembers::doubt(const NodeId& member) {
   const bool eligible = beliefs_.watches(member) && liveness(member) <= Liveness::impaired;
   if (!eligible || doubts_.contains(member)) return;
-  const uint64_t timeout_us = settings_.doubt_timeout_us * (health_ + 1);
-  doubts_[member] = {++sequence_, now_us() + timeout_us, nullptr};
+  doubts_[member] = {++sequence_, now_us() + doubt_timeout_us(), nullptr};
   probe_doubted(member);
 }
 
@@ -330,7 +331,7 @@ void GossipOfMembers::probe_doubted(const NodeId& member) {
   Doubt& doubt = doubts_[member];
   const uint64_t now = now_us();
   if (now >= doubt.due_us) return conclude_doubt(member);
-  const uint64_t pause_us = settings_.doubt_timeout_us / kDoubtProbes * (health_ + 1);
+  const uint64_t pause_us = doubt_timeout_us() / kDoubtProbes;
   doubt.timer = after(std::min(pause_us, doubt.due_us - now), [this, member] {
     const TimerHandle timer = std::move(doubts_[member].timer);
     probe_doubted(member);
@@ -522,8 +523,14 @@ void GossipOfMembers::apply_rumor(const LivenessRumor& rumor) {
   }
   const Liveness before = beliefs_.belief(rumor.about).liveness;
   const auto outcome = beliefs_.apply(rumor, now_us());
-  if (outcome == LivenessTable::Outcome::known) return;
   const LivenessTable::Belief& belief = beliefs_.belief(rumor.about);
+  if (outcome == LivenessTable::Outcome::known) {
+    // The accuser is not trusted yet, so this node finds out for itself.
+    const bool is_accused =
+        rumor.liveness > Liveness::impaired && rumor.incarnation >= belief.incarnation;
+    if (is_accused) doubt(rumor.about);
+    return;
+  }
   if (outcome == LivenessTable::Outcome::changed ||
       belief.accusers.size() <= suspicion_times().accusers_wanted + 1) {
     rumors_.add(rumor);

@@ -5,6 +5,7 @@
 
 #include "quorate/cluster/data_format.h"
 #include "quorate/runtime/log.h"
+#include "quorate/runtime/mutants.h"
 #include "quorate/storage/store/commit_records.h"
 
 #include "coordinator/election/elections.h"
@@ -72,7 +73,7 @@ class ShardCluster::ElectionEvents final : public ElectionHost {
     of_.elections_->notify_change();
   }
   void on_elected(uint64_t round) override {
-    if (on_elected_ && of_.view_->has_one_coordinator()) on_elected_(round);
+    if (on_elected_) on_elected_(round);
   }
   void on_installed(const NodeId& voter) override { of_.replicator_.on_up(voter); }
   void on_replaced(uint16_t slot) override { of_.replica_reads_.merged(slot); }
@@ -406,6 +407,16 @@ bool ShardCluster::has_undecided_changes() const { return elections_->has_frozen
 
 void ShardCluster::when_committed(std::move_only_function<void(bool)> done) {
   elections_->when_all_committed(std::move(done));
+}
+
+bool ShardCluster::has_uncommitted_changes() const { return elections_->has_tail(); }
+
+void ShardCluster::confirm_read(const object::SlotSet& slots, uint64_t promises,
+                                std::move_only_function<void(bool)> done) {
+  if (runtime::mutant(runtime::Mutant::keyspace_read_unconfirmed)) return done(true);
+  if (elections_->promises() != promises) return done(false);
+  const uint64_t now_us = coordinator_.loop().clock().latest_us();
+  elections_->confirm_read(slots, leases_.held(now_us), std::move(done));
 }
 
 // Only the key's own shard knows its leases. It refuses the read if it cannot answer it.

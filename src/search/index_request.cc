@@ -88,8 +88,14 @@ void submit_part(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
       part = std::unexpected(refusal.what());
     }
     if (!part) return false;
-    worker.run_outside(
-        [done = std::move(done), part = *std::move(part)]() mutable { done(std::move(part)); });
+    worker.run_outside([&engine = worker.engine(), is_leased = share->needs_leases,
+                        done = std::move(done), part = *std::move(part)]() mutable {
+      if (!is_leased || !part) return done(std::move(part));
+      engine.shard_cluster()->when_committed(
+          [done = std::move(done), part = std::move(part)](bool has_committed) mutable {
+            done(has_committed ? std::move(part) : std::unexpected(std::string(kNotLeased)));
+          });
+    });
     return true;
   });
 }

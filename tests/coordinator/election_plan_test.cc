@@ -51,6 +51,28 @@ TEST_F(ElectionPlanTest, DiscardsAnOldTailAlthoughAnotherVoterHasCopiedHalfOfThe
   EXPECT_THAT(planned.adopted, testing::Not(HasSubstr("old")));
 }
 
+TEST_F(ElectionPlanTest, DiscardsAnOldTailAlthoughTheLatestTermWasOnlyProposed) {
+  Vote coordinator = vote_of(b_, second_, "new"), proposer = vote_of(c_, {3, c_}, "new");
+  coordinator.standing.complete = proposer.standing.complete = first_;
+  const std::vector<Vote> votes{vote_of(a_, first_, "old"), coordinator, proposer};
+  EXPECT_FALSE(plan(votes).is_forced);
+  EXPECT_EQ(plan(votes).adopted, "newnew");
+  EXPECT_TRUE(plan(votes).discards_from.has_value());
+  EXPECT_FALSE(plan(votes).receipts.has_value());
+  // With a removed voter that has installed it, the term may have served.
+  electorate_ = {.majority = 3, .voters = 3, .removed = 2};
+  EXPECT_TRUE(plan(votes).is_forced);
+}
+
+TEST_F(ElectionPlanTest, LeavesOutATailThatCannotBeReplacedIfTheOtherVotersAreAMajority) {
+  Vote proposer = vote_of(c_, {3, c_}), torn = vote_of(b_, second_, "new");
+  proposer.standing.complete = second_;
+  torn.standing.torn = true;
+  const ElectionPlan planned = plan({proposer, torn, vote_of(a_, first_, "old")});
+  EXPECT_FALSE(planned.is_forced);
+  EXPECT_EQ(planned.adopted, "");
+}
+
 TEST_F(ElectionPlanTest, DependsOnTheFirstWinnerOnlyIfOthersMayLackItsKeys) {
   const auto first_vote = [](const object::NodeId& voter, bool has_keys, bool has_caught_up) {
     return Vote{voter, true, {}, false, {}, {}, has_keys, has_caught_up};

@@ -1,6 +1,7 @@
 #include "sim/coordinator_loss.h"
 
 #include <algorithm>
+#include <deque>
 #include <fmt/format.h>
 #include <utility>
 
@@ -176,6 +177,34 @@ std::string delay_a_batch_into_the_next_term(uint64_t seed) {
   const SimClient::Replies replies = client.replies();
   if (replies == SimClient::Replies{redis::integer(1)}) return {};
   return fmt::format("INCR returns {}", fmt::join(replies, ""));
+}
+
+std::string list_keys_at_a_deposed_coordinator(uint64_t seed) {
+  SimCluster cluster(seed, 3, {}, {.delay = {100, 500}});
+  cluster.set_up(
+      {.membership = MembershipKind::gossip, .coordinators = cluster::Coordinators::single});
+  cluster.start();
+  cluster.world().run_for(4 * kSecond);
+  const unsigned deposed = cluster.coordinator_of(0, "key"), other = (deposed + 1) % 3;
+  cluster.run(deposed, {"FT.CREATE", "index", "SCHEMA", "field", "TAG"});
+  cluster.world().run_for(kSecond);
+  cluster.part({deposed}, {other, (deposed + 2) % 3});
+  SimClient(cluster, deposed).send({{"HSET", "discarded", "field", "value"}});
+  cluster.world().run_for(10 * kMs);
+  std::deque<SimClient> readers;
+  for (const redis::Words& read : {redis::Words{"KEYS", "*"},
+                                   {"SCAN", "0", "COUNT", "1000"},
+                                   {"RANDOMKEY"},
+                                   {"FT.SEARCH", "index", "*"}}) {
+    readers.emplace_back(cluster, deposed).send({read});
+  }
+  cluster.world().run_for(3 * kSecond);
+  cluster.heal();
+  for (SimClient& reader : readers) {
+    const std::string reply = reader.replies().at(0);
+    if (reply.contains("discarded")) return "a client gets " + reply;
+  }
+  return cluster.run(other, {"DBSIZE"}) == redis::integer(0) ? "" : "the write was not discarded";
 }
 
 }  // namespace quorate::sim

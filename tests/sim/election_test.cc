@@ -7,7 +7,9 @@
 
 #include "redis/reply_text.h"
 #include "sim/cluster_setup_fixture.h"
+#include "sim/coordinator_loss.h"
 #include "sim/sim_client.h"
+#include "sim/sim_dump.h"
 
 namespace quorate::sim {
 namespace {
@@ -24,8 +26,9 @@ using testing::StartsWith;
 // Node 0 has the highest priority and coordinates at first. Node 1 takes over from it.
 class Election : public ClusterSetupFixture {
  protected:
-  void start(std::vector<uint32_t> priorities = {3, 2, 1}) {
-    cluster_.set_up({MembershipKind::gossip, 1, cluster::Coordinators::single});
+  void start(std::vector<uint32_t> priorities = {3, 2, 1},
+             cluster::Coordinators coordinators = cluster::Coordinators::single) {
+    cluster_.set_up({MembershipKind::gossip, 1, coordinators});
     cluster_.set_weights(std::move(priorities));
     cluster_.start();
     cluster_.world().run_for(4 * kSecond);
@@ -186,6 +189,25 @@ TEST_F(Election, ShowsNoErrorThatResultsFromADiscardedWrite) {
   EXPECT_EQ(cluster_.run(0, {"LPUSH", "a", "1"}), integer(1));
 }
 
+TEST_F(Election, ShowsNoDiscardedKeyInKeysOrASearch) {
+  EXPECT_EQ(list_keys_at_a_deposed_coordinator(1), "");
+}
+
+TEST_F(Election, LeavesADiscardedWriteOutOfADump) {
+  start();
+  write(0, {{"SET", "committed", "1"}});
+  cluster_.part({0}, {1, 2});
+  SimClient writer(cluster_, 0);
+  writer.send({{"SET", "discarded", "1"}});
+  cluster_.world().run_for(10 * kMs);
+  SimDump dump(*cluster_.node(0).shards()[0].engine, redis::DumpFor::replica);
+  dump.resume();
+  cluster_.world().run_for(3 * kSecond);
+  cluster_.heal();
+  cluster_.world().run_for(10 * kSecond);
+  EXPECT_THAT(dump.keys(), testing::ElementsAre(testing::Key("0:committed")));
+}
+
 TEST_F(Election, LetsStrictWritesGenerateTheStreamIdsOfRedis) {
   start();
   EXPECT_THAT(cluster_.run(1, {"XADD", "strict", "*", "a", "1"}), testing::EndsWith("-0\r\n"));
@@ -225,6 +247,27 @@ TEST_F(Election, IsNotRepeatedForANodeThatReturnsOrFlaps) {
   cluster_.world().run_for(40 * kSecond);
   EXPECT_EQ(cluster_.run(first, {"INCR", "a"}), integer(9));
   EXPECT_EQ(term(), after_crash);
+}
+
+TEST_F(Election, ReturnsNoGroupToANodeThatKeepsFailing) {
+  start({1, 1, 1}, cluster::Coordinators::spread);
+  const unsigned first = cluster_.coordinator_of(0, "a"), other = (first + 1) % 3;
+  const auto flap = [&] {
+    cluster_.part({first}, {other, (first + 2) % 3});
+    EXPECT_THAT(cluster_.run(other, {"INCR", "a"}), StartsWith(":"));
+    cluster_.world().run_for(2 * kSecond);
+    cluster_.heal();
+    cluster_.world().run_for(6 * kSecond);
+  };
+  flap();
+  EXPECT_EQ(cluster_.coordinator_of(other, "a"), first);
+  for (int i = 0; i < 5; ++i) {
+    flap();
+    for (unsigned node = 0; node < 3; ++node) EXPECT_NE(cluster_.coordinator_of(node, "a"), first);
+  }
+  cluster_.world().run_for(30 * kSecond);
+  for (unsigned node = 0; node < 3; ++node) EXPECT_EQ(cluster_.coordinator_of(node, "a"), first);
+  EXPECT_EQ(cluster_.run(first, {"INCR", "a"}), integer(7));
 }
 
 TEST_F(Election, DoesNotRepeatTheFirstCallOfAScriptAfterACrash) {

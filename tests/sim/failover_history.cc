@@ -8,6 +8,8 @@
 #include <sstream>
 #include <utility>
 
+#include "quorate/cluster/node_id.h"
+
 #include "history/linearizability.h"
 #include "redis/reply_text.h"
 #include "sim/cluster_history.h"
@@ -92,6 +94,10 @@ constexpr const char* kAuditScript = R"(
   end
   return {sum, overdrawn, jobs, places})";
 
+bool needs_spare_node(OperatorTask task) {
+  return task == OperatorTask::join_and_leave || task == OperatorTask::replace_disk;
+}
+
 Words audit_of(const std::string& tag) {
   return {"EVAL", kAuditScript, "1", tag + "bank", tag, std::to_string(kAccounts)};
 }
@@ -126,7 +132,7 @@ FailoverHistory::FailoverHistory(uint64_t seed, FailoverOptions options)
                         : std::make_unique<SimCluster>(
                               seed, options.nodes, options.quorum,
                               SimLink::Options{{0, seed % 2 == 0 ? 2 * kMs : 15 * kMs}},
-                              options.operation == OperatorTask::join_and_leave ? 1 : 0)),
+                              needs_spare_node(options.operation) ? 1 : 0)),
       cluster_(regions_ != nullptr ? (*regions_)[0] : *only_cluster_),
       tags_(options.has_tags ? std::vector<std::string>{"{a}", "{b}"}
                              : std::vector<std::string>{""}) {
@@ -162,7 +168,10 @@ std::string FailoverHistory::run() {
   for (unsigned i = 0; i < kFailoverClients; ++i) clients_.push_back({i % options_.nodes});
   std::vector<FaultSchedule> schedules;
   schedules.reserve(2);
-  for (uint64_t left = 1 + below(2); left > 0; --left) {
+  schedules.emplace_back(cluster_, *random_, tags_.front());
+  if (options_.operation == OperatorTask::restore_disks) {
+    schedules.front().allow_restores();
+  } else if (below(2) == 0) {
     schedules.emplace_back(cluster_, *random_, tags_.front());
   }
   for (const uint64_t end_us = now_us() + options_.duration_us; now_us() < end_us;) {
@@ -176,7 +185,10 @@ std::string FailoverHistory::run() {
   for (Client& client : clients_) {
     if (client.ended) end(client, {});
   }
-  cluster_.world().run_for(12 * kSecond);
+  for (int second = 0; second < 12; ++second) {
+    if (options_.operation == OperatorTask::replace_disk) replace_lost_node(1);
+    cluster_.world().run_for(kSecond);
+  }
   if (!cluster_.world().run_until([this] { return !is_moving(); }, now_us() + 60 * kSecond)) {
     return "a node is still joining or leaving";
   }
@@ -198,12 +210,23 @@ void FailoverHistory::operate() {
              cluster_.node(node).running()) {
     const char* const value = ++operator_requests_ % 2 == 0 ? "single" : "spread";
     SimClient(cluster_, node).send({{"CONFIG", "SET", "coordinators", value}});
+  } else if (options_.operation == OperatorTask::replace_disk && ++operator_requests_ > 2) {
+    replace_lost_node(node);
   } else if (options_.operation == OperatorTask::join_and_leave && !cluster_.has_started(spare)) {
     cluster_.join(spare);
   } else if (options_.operation == OperatorTask::join_and_leave && cluster_.node(0).running() &&
              cluster_.node(spare).running() && cluster_.joined(spare)) {
     SimClient(cluster_, 0).send({{"DYN.LEAVE"}});
   }
+}
+
+// Each call takes the next step of the manual's procedure for node 0, or repeats the last one.
+void FailoverHistory::replace_lost_node(unsigned member) {
+  if (!cluster_.left(0)) return cluster_.lose(0);
+  if (!cluster_.has_started(options_.nodes)) return cluster_.join(options_.nodes);
+  if (!cluster_.node(member).running()) return;
+  SimClient(cluster_, member)
+      .send({{"CLUSTER", "FORGET", object::node_id_text(cluster_.node(0).identity().node)}});
 }
 
 bool FailoverHistory::is_moving() {

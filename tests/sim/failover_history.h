@@ -38,6 +38,8 @@ struct FailoverOptions {
     none,
     switch_coordinators,  // `coordinators` changes every few seconds.
     join_and_leave,       // A node joins, and then another one leaves.
+    replace_disk,         // A node fails for good, and an empty one replaces it.
+    restore_disks,        // Nodes restart from old copies of their disks.
     linked_region,        // A client of another region writes, too.
   };
   Operation operation = Operation::none;
@@ -70,6 +72,7 @@ class FailoverHistory {
   void fail(const std::string& violation);
   void fill(const std::string& tag);
   void operate();
+  void replace_lost_node(unsigned member);
   bool is_moving();
   void step(Client& client);
   void end(Client& client, const std::string& reply);

@@ -60,6 +60,16 @@ TEST_F(FailoverHistories, AreStrictlySerializableWhileNodesJoinAndLeave) {
       {.duration_us = 25 * kSecond, .operation = Operation::join_and_leave}, 8);
 }
 
+TEST_F(FailoverHistories, AreStrictlySerializableWhileALostDiskIsReplaced) {
+  expect_strictly_serializable({.duration_us = 25 * kSecond, .operation = Operation::replace_disk},
+                               8);
+}
+
+TEST_F(FailoverHistories, AreStrictlySerializableWhileDisksAreRestored) {
+  expect_strictly_serializable({.duration_us = 30 * kSecond, .operation = Operation::restore_disks},
+                               4);
+}
+
 TEST_F(FailoverHistories, AreStrictlySerializableInALinkedRegion) {
   expect_strictly_serializable({.operation = Operation::linked_region}, 8);
 }

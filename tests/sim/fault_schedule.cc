@@ -24,7 +24,10 @@ void FaultSchedule::step() {
 }
 
 void FaultSchedule::finish() {
-  for (; !actions_.empty(); actions_.pop_back()) actions_.back().run();
+  for (; !actions_.empty(); actions_.pop_back()) {
+    if (restores_) cluster_.world().run_for(actions_.back().delay_us);
+    actions_.back().run();
+  }
 }
 
 void FaultSchedule::add(uint64_t delay_us, std::string what, std::function<void()> run) {
@@ -55,6 +58,11 @@ void FaultSchedule::plan_fault() {
   // Many faults end just when the others notice them.
   const uint64_t duration_us = below(3) == 0 ? 600 * kMs + below(600 * kMs) : below(4 * kSecond);
   const uint64_t kind = below(6);
+  if (restores_ && !copies_.contains(victim)) {
+    copies_[victim] = cluster_.node(victim).snapshot();
+  } else if (restores_ && below(2) == 0) {
+    return plan_restore(victim, duration_us);
+  }
   if (kind == 0) {
     add(0, fmt::format("node {} pauses for {} us", victim, duration_us),
         [=, this] { cluster_.pause(victim, duration_us); });
@@ -94,6 +102,18 @@ void FaultSchedule::plan_crash(unsigned victim, uint64_t duration_us, bool loses
   add(duration_us, fmt::format("node {} starts", victim), [=, this] {
     if (!cluster_.node(victim).running() && is_member(victim)) cluster_.start(victim);
   });
+}
+
+// The other nodes have time to catch up with each other before the restore, and the victim after
+// it.
+void FaultSchedule::plan_restore(unsigned victim, uint64_t duration_us) {
+  constexpr uint64_t kCatchUpUs = 4 * kSecond;
+  add(kCatchUpUs, fmt::format("node {} crashes", victim), [=, this] { cluster_.crash(victim); });
+  add(kCatchUpUs + duration_us, fmt::format("node {} starts from an old disk", victim), [=, this] {
+    cluster_.node(victim).restore(copies_.extract(victim).mapped());
+    cluster_.start(victim);
+  });
+  add(kCatchUpUs, "the next fault is due", [] {});
 }
 
 // The cut affects one link or all of them, in one direction or in both, and may flap.

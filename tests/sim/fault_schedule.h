@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -21,9 +22,12 @@ class FaultSchedule {
   // The coordinator of `key` is the usual victim.
   FaultSchedule(SimCluster& cluster, runtime::Random& random, std::string key);
 
+  // Makes some crashes end with an older copy of the node's disk. The node then forgets writes that
+  // it has acknowledged, so no other fault may overlap.
+  void allow_restores() { restores_ = true; }
   // Does what is due.
   void step();
-  // Ends the current fault at once.
+  // Ends the current fault, at once unless restores are allowed.
   void finish();
 
  private:
@@ -37,6 +41,7 @@ class FaultSchedule {
   unsigned choose_victim();
   void plan_fault();
   void plan_crash(unsigned victim, uint64_t duration_us, bool loses_packets);
+  void plan_restore(unsigned victim, uint64_t duration_us);
   void plan_cut(unsigned victim, uint64_t duration_us);
   void add(uint64_t delay_us, std::string what, std::function<void()> run);
   void set_links(unsigned victim, const std::vector<unsigned>& others, bool outgoing,
@@ -46,7 +51,9 @@ class FaultSchedule {
   runtime::Random& random_;
   const std::string key_;
   std::vector<Action> actions_;  // of the current fault; the last is due next
-  uint64_t last_us_ = 0;         // when the previous action ran
+  bool restores_ = false;
+  std::map<unsigned, SimNode::Snapshot> copies_;  // by node
+  uint64_t last_us_ = 0;                          // when the previous action ran
 };
 
 }  // namespace quorate::sim

@@ -372,6 +372,15 @@ std::string fail_over(uint64_t seed) { return FailoverHistory(seed, {}).run(); }
 std::string fail_over_among_five(uint64_t seed) {
   return FailoverHistory(seed, {.nodes = 5, .quorum = {5, 3, 3}}).run();
 }
+std::string fail_over_between_groups(uint64_t seed) {
+  return FailoverHistory(seed, {.coordinators = cluster::Coordinators::spread}).run();
+}
+std::string fail_over_while_joining(uint64_t seed) {
+  return FailoverHistory(seed, {.has_tags = true,
+                                .duration_us = 25 * kSecond,
+                                .operation = FailoverOptions::Operation::join_and_leave})
+      .run();
+}
 
 std::string lose_the_coordinator(uint64_t seed) { return CoordinatorLoss(seed, {}).run(); }
 
@@ -402,6 +411,15 @@ TEST(ElectionMutants, BatchOfAnEarlierTermIsCaught) {
 TEST(ElectionMutants, MissingReceiptIsCaught) {
   expect_caught(Mutant::receipt_not_recorded, run_each<lose_the_coordinator>, 1);
 }
+TEST(ElectionMutants, TurnAfterAGapIsCaught) {
+  expect_caught(Mutant::gap_accepted, run_each<fail_over_among_five>, 1);
+}
+TEST(ElectionMutants, GroupWithoutItsPredecessorsIsCaught) {
+  expect_caught(Mutant::predecessors_ignored, run_each<fail_over_while_joining>, 1);
+}
+TEST(ElectionMutants, UnconfirmedKeyspaceReadIsCaught) {
+  expect_caught(Mutant::keyspace_read_unconfirmed, run_each<list_keys_at_a_deposed_coordinator>, 1);
+}
 
 template <InterruptedCommit::Victim victim, InterruptedCommit::Fault fault>
 std::string interrupt_commits(uint64_t seed) {
@@ -422,6 +440,12 @@ TEST(TransactionMutants, OutcomeOfADiscardedTurnIsCaught) {
   using enum InterruptedCommit::Victim;
   expect_caught(Mutant::outcome_kept,
                 run_each<interrupt_commits<decider, InterruptedCommit::Fault::restart>>, 1);
+}
+TEST(TransactionMutants, LocksOfAnEarlierTermAreCaught) {
+  expect_caught(Mutant::locks_outlive_term, run_each<fail_over_between_groups>, 1);
+}
+TEST(TransactionMutants, UnvalidatedReadIsCaught) {
+  expect_caught(Mutant::read_not_validated, run_each<fail_over_between_groups>, 1);
 }
 
 #endif

@@ -81,6 +81,11 @@ void SimCluster::crash(unsigned i) {
   membership_->on_crash();
 }
 
+void SimCluster::lose(unsigned i) {
+  if (nodes_[i]->running()) crash(i);
+  lost_.insert(i);
+}
+
 void SimCluster::pause(unsigned i, uint64_t us) {
   nodes_[i]->pause(us);
   membership_->on_pause(us);

@@ -75,6 +75,8 @@ class SimCluster {
   void start(unsigned i);
   bool has_started(unsigned i) const { return started_.contains(i); }
   void crash(unsigned i);
+  // Crashes the node for good, as if its disk had failed. It then counts as having left.
+  void lose(unsigned i);
   // Stops the node's process for so long. The node is not told, and the others take it for dead.
   void pause(unsigned i, uint64_t us);
   // Starts a spare node, which then joins in stages. REQUIRES: the previous node has joined.
@@ -82,7 +84,7 @@ class SimCluster {
   bool joined(unsigned i) const { return membership_->joined(i); }
   // Makes the node hand its slots over to the others, also in stages.
   void leave(unsigned i) { membership_->leave(i); }
-  bool left(unsigned i) const { return membership_->left(i); }
+  bool left(unsigned i) const { return lost_.contains(i) || membership_->left(i); }
   // Partitions the network between the two groups of nodes, in both directions.
   void part(const std::vector<unsigned>& one, const std::vector<unsigned>& other);
   // Holds back what one node sends to another. The membership is not told.
@@ -126,7 +128,7 @@ class SimCluster {
   std::unique_ptr<Membership> membership_;  // It outlives the nodes, whose control planes use it.
   std::vector<std::unique_ptr<SimNode>> nodes_;
   std::vector<std::shared_ptr<redis::Wire>> wires_;
-  std::set<unsigned> started_;
+  std::set<unsigned> started_, lost_;
   std::vector<unsigned> next_shards_;  // by node
 };
 

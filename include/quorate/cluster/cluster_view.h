@@ -75,6 +75,7 @@ class ClusterView {
     // The separate TLS port, or 0 if there is none. The port in `address` may still use TLS.
     uint16_t tls_port = 0;
     std::optional<Candidacy> candidacy = {};  // A member of an older release has none.
+    bool is_on_probation = false;
 
     uint32_t priority() const { return candidacy.value_or(Candidacy()).priority; }
     // Whether the member's replicas count towards quorums.
@@ -196,8 +197,8 @@ class ClusterView {
   // counts.
   unsigned healthy_replicas(uint16_t slot) const { return healthy_replicas_[slot]; }
   // The slot's coordinator: the first member of the preference list that has the best liveness in
-  // that list. With elections, that is the list of the group's first slot. Returns kNobody if no
-  // member owns slots.
+  // that list. With elections, that is the list of the group's first slot, and members on probation
+  // come last. Returns kNobody if no member owns slots.
   Place coordinator(uint16_t slot) const { return coordinators_[slot]; }
   bool self_coordinates(uint16_t slot) const { return coordinators_[slot] == self_; }
   bool self_coordinates(const object::SlotSet& slots) const;

@@ -38,6 +38,11 @@ object::NodeId incumbent_of(const MemberList& members);
 Setting incumbent_setting(const MemberList& members, const object::NodeId& incumbent,
                           const object::NodeId& writer, uint64_t round);
 
+// With several groups, a member on probation comes last among those with the best liveness.
+bool is_on_probation(const MemberList& members, const object::NodeId& node);
+Setting probation_setting(const MemberList& members, const object::NodeId& node, bool is_on,
+                          const object::NodeId& writer);
+
 // What a member announces for the choice of a single coordinator, and for that coordinator's
 // eviction.
 struct Candidacy {

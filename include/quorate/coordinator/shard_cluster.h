@@ -144,6 +144,12 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   // Calls `done`, perhaps at once, when no election can discard the shard's present changes any
   // more. It gets false if their term ends first.
   void when_committed(std::move_only_function<void(bool)> done);
+  bool has_uncommitted_changes() const;
+  // Calls `done`, perhaps at once, with whether a read of these slots may be shown: what it has
+  // seen is committed, and no other node has taken over. `promises` is what Terms::promises()
+  // returned before the read.
+  void confirm_read(const object::SlotSet& slots, uint64_t promises,
+                    std::move_only_function<void(bool)> done);
   // Sends the turn's peer requests. Call it after ShardCoordinator::end_turn().
   void end_turn();
 

@@ -67,11 +67,15 @@ enum class Mutant : uint8_t {
   tail_not_discarded,    // a replica keeps the changes that an election has not adopted
   tail_never_adopted,    // an election discards a tail that may have committed
   old_tail_adopted,      // an election adopts a tail that an earlier one has discarded
-  receipt_not_recorded,  // a write that has taken effect is sent again after a failover
+  predecessors_ignored,  // a new group is elected without the previous replicas of its slots
+  keyspace_read_unconfirmed,  // KEYS and SCAN reply without a lease, or before a commit
+  receipt_not_recorded,       // a write that has taken effect is sent again after a failover
   receipt_term_ignored,  // a batch runs in another term than the one that its sender asks about
   // These break the rules of distributed transactions.
   intent_not_replicated,  // a participant is prepared although only it knows its changes
   intent_ignored,         // a command uses a key that an undecided transaction will change
+  locks_outlive_term,     // a transaction commits although another coordinator has had its keys
+  read_not_validated,     // a transaction that has only read ends without a lease or a turn
   outcome_kept,           // an outcome stays although an election has discarded its turn
   // These affect linked regions.
   lost_batch_counts_as_delivered,   // a slot stays in sync although its changes were refused

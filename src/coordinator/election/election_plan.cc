@@ -1,6 +1,7 @@
 #include "coordinator/election/election_plan.h"
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 #include <utility>
 
@@ -33,6 +34,7 @@ class Planner {
         latest_ = std::max(latest_, of.tail_term);
     }
     latest_ = std::max(latest_, last_.ballot);
+    oldest_adopted_ = latest_;
     Votes others = usable_among(all_);
     std::erase_if(others, [this](const Vote* vote) { return has_forgotten_tail(*vote); });
     // The source of the candidate's own keys could not get them from voters that have tails.
@@ -53,10 +55,16 @@ class Planner {
     if (check(without_tails)) return plan_with(without_tails);
     const runtime::Status enough = check(all_);
     if (enough) return plan_with(all_);
+    // A voter whose keys cannot be replaced is left out, as if it had not responded.
+    Votes replaceable = all_;
+    std::erase_if(replaceable,
+                  [this](const Vote* vote) { return vote != &own_ && !is_covered(*vote, all_); });
+    if (check(replaceable)) return plan_with(replaceable);
     if (all_.size() < electorate_.voters || needs_predecessors(all_, Predecessors::missing))
       return std::unexpected(enough.error());
     // A torn tail of the latest term is a partial copy of other tails, which are all here.
     adopts_torn_tails_ = true;
+    if (!check(all_)) oldest_adopted_ = latest_term_of_a_majority();
     is_forced_ = !check(all_);
     return plan_with(all_);
   }
@@ -68,6 +76,17 @@ class Planner {
 
   bool is_first() const { return last_.ballot == Ballot(); }
 
+  // A later term was only proposed, so it has decided nothing, and its tail is a copy of earlier
+  // ones. A voter that has not responded may have installed any term.
+  Ballot latest_term_of_a_majority() const {
+    const size_t places = electorate_.voters + electorate_.removed;
+    std::vector<Ballot> installed(std::max(places, all_.size()), latest_);
+    std::ranges::transform(all_, installed.begin(),
+                           [](const Vote* vote) { return vote->standing.installed.ballot; });
+    std::ranges::sort(installed, std::greater());
+    return std::min(installed[installed.size() / 2], latest_);
+  }
+
   // Whether the voter has uncommitted changes whose receipts it has lost in a restart.
   bool has_forgotten_tail(const Vote& vote) const {
     return vote.has_tail && vote.receipts.term() >= latest_ &&
@@ -77,8 +96,9 @@ class Planner {
   // Whether the voter has changes that must be discarded.
   bool is_polluted(const Vote& vote) const {
     if (!vote.has_tail || is_forced_ || runtime::mutant(Mutant::old_tail_adopted)) return false;
-    return (vote.standing.torn && !adopts_torn_tails_) || vote.standing.tail_term < latest_ ||
-           vote.standing.tail_term <= floor_ ||
+    const Ballot& term = vote.standing.tail_term;
+    const bool is_torn = vote.standing.torn && !(adopts_torn_tails_ && term >= latest_);
+    return is_torn || term < oldest_adopted_ || term <= floor_ ||
            (discards_forgotten_tails_ && has_forgotten_tail(vote)) ||
            runtime::mutant(Mutant::tail_never_adopted);
   }
@@ -93,6 +113,13 @@ class Planner {
     return *std::ranges::max_element(votes, {}, [](const Vote* vote) {
       return std::pair(vote->standing.complete, vote->standing.complete.node == vote->voter);
     });
+  }
+
+  // Whether the voter has nothing to discard, or one of these voters can replace its keys.
+  bool is_covered(const Vote& vote, const Votes& votes) const {
+    if (!is_polluted(vote) || runtime::mutant(Mutant::tail_never_adopted)) return true;
+    const Votes usable = usable_among(votes);
+    return !usable.empty() && can_replace(*most_complete(usable), vote);
   }
 
   // Whether a voter has the tail of an earlier group while the previous replicas are in this state.
@@ -112,14 +139,11 @@ class Planner {
     if (usable.empty() || most_complete(usable)->standing.complete < last_.base) {
       return runtime::fail("no replica that has all keys can be reached");
     }
-    const auto is_covered = [&](const Vote* vote) {
-      return !is_polluted(*vote) || can_replace(*most_complete(usable), *vote) ||
-             runtime::mutant(Mutant::tail_never_adopted);
-    };
+    const auto covered = [&](const Vote* vote) { return is_covered(*vote, votes); };
     const bool has_majority = usable.size() >= majority() &&
                               !needs_predecessors(votes, Predecessors::missing) &&
                               !needs_predecessors(votes, Predecessors::undecided);
-    if (has_majority || std::ranges::all_of(votes, is_covered)) return {};
+    if (has_majority || std::ranges::all_of(votes, covered)) return {};
     if (is_first() && electorate_.predecessors == Predecessors::decided) return {};
     return runtime::fail("a replica that may have the last committed changes cannot be reached");
   }
@@ -154,7 +178,7 @@ class Planner {
     const auto has_unknown_tail = [&](const Vote* vote) {
       return vote->has_tail && !knows_its_turns(vote);
     };
-    if (is_forced_ || is_first() ||
+    if (is_forced_ || is_first() || oldest_adopted_ != latest_ ||
         std::cmp_less(std::ranges::count_if(votes, knows_its_turns), majority()) ||
         std::ranges::any_of(votes, has_unknown_tail)) {
       return std::nullopt;
@@ -194,9 +218,10 @@ class Planner {
   const Vote& own_;
   const Electorate electorate_;
   Votes all_;
-  Ballot floor_;        // The terms up to this one are those of earlier groups.
-  storage::Term last_;  // the latest term that a voter has installed
-  Ballot latest_;       // the latest term that a voter has installed or has a tail of
+  Ballot floor_;           // The terms up to this one are those of earlier groups.
+  storage::Term last_;     // the latest term that a voter has installed
+  Ballot latest_;          // the latest term that a voter has installed or has a tail of
+  Ballot oldest_adopted_;  // The tails of earlier terms are discarded.
   bool adopts_torn_tails_ = false, is_forced_ = false;
   bool discards_forgotten_tails_ = false;  // The other voters are enough.
 };

@@ -44,6 +44,7 @@ struct Electorate {
   };
   size_t majority = 0;
   size_t voters = 0;  // without those that are being removed from the cluster
+  size_t removed = 0;
   Predecessors predecessors = Predecessors::none;
 };
 

@@ -13,6 +13,20 @@ using object::NodeId;
 
 constexpr uint64_t kElectionTickUs = 100'000;
 
+// Returns a callback. After so many calls it tells `done` whether all of them have passed true.
+auto when_all_succeed(size_t calls, std::move_only_function<void(bool)> done) {
+  struct Pending {
+    size_t calls = 0;
+    bool have_succeeded = true;
+    std::move_only_function<void(bool)> done;
+  };
+  return [pending = std::make_shared<Pending>(Pending{calls, true, std::move(done)})](
+             bool has_succeeded) {
+    pending->have_succeeded = pending->have_succeeded && has_succeeded;
+    if (--pending->calls == 0) pending->done(pending->have_succeeded);
+  };
+}
+
 }  // namespace
 
 Elections::Elections(ElectionHost& host, const repair::RepairParts& repair,
@@ -144,17 +158,29 @@ void Elections::when_shareable(const NodeId& to, const object::Key& key, Tail::S
 }
 
 void Elections::when_all_committed(Tail::Shareable done) {
-  struct Pending {
-    size_t tails = 0;
-    bool have_committed = true;
-    Tail::Shareable done;
-  };
-  const auto count = [pending = std::make_shared<Pending>(Pending{
-                          1 + groups_.live().size(), true, std::move(done)})](bool has_committed) {
-    pending->have_committed = pending->have_committed && has_committed;
-    if (--pending->tails == 0) pending->done(pending->have_committed);
-  };
+  const auto count = when_all_succeed(1 + groups_.live().size(), std::move(done));
   for (Group* const group : groups_.live()) group->tail().when_committed(count);
+  count(true);
+}
+
+void Elections::confirm_read(const object::SlotSet& slots, const object::SlotSet& leased,
+                             Committed done) {
+  object::SlotSet unleased = slots;
+  unleased.remove(leased);
+  const auto count = when_all_succeed(1 + groups_.live().size(), std::move(done));
+  for (Group* const group : groups_.live()) {
+    const object::SlotSet& own = group->parts().slots();
+    if (!group->is_current() || !own.overlaps(slots)) {
+      count(true);
+    } else if (group->served() == nullptr) {
+      count(false);
+    } else if (own.overlaps(unleased)) {
+      group->confirm();
+      group->when_committed(count);
+    } else {
+      group->tail().when_committed(count);
+    }
+  }
   count(true);
 }
 

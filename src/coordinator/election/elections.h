@@ -71,6 +71,8 @@ class Elections final : public Terms {
   void when_shareable(const object::NodeId& to, const object::Key& key, Tail::Shareable done);
   void when_all_committed(Tail::Shareable done);
   uint64_t resolutions() const;
+  // As in ShardCluster. A group needs a further turn unless its slots are among the leased ones.
+  void confirm_read(const object::SlotSet& slots, const object::SlotSet& leased, Committed done);
 
   // ---- for Replicator
   // Whether a write of the key that needs so many copies, or fewer, is loose.

@@ -1,5 +1,7 @@
 #include "quorate/dispatch/routing/slot_requests.h"
 
+#include <algorithm>
+#include <expected>
 #include <memory>
 #include <string>
 #include <utility>
@@ -35,14 +37,19 @@ class SlotsRun : public std::enable_shared_from_this<SlotsRun> {
     const Request& request = copies_.request(0);
     // INFO must respond at once, also while the cluster is in trouble.
     if (request.spec->gather == Gather::sums) return start();
-    const auto self = shared_from_this();
-    engine_.on_every_shard<runtime::Status>(
+    engine_.on_every_shard<runtime::Result<uint64_t>>(
         [slots = slots_, quorums = request.quorums](ShardEngine& shard) {
-          return shard.shard_cluster()->admission().has_all_keys(slots, quorums);
+          coordinator::ShardCluster& cluster = *shard.shard_cluster();
+          const runtime::Status status = cluster.admission().has_all_keys(slots, quorums);
+          return status ? runtime::Result<uint64_t>(cluster.terms().promises())
+                        : std::unexpected(status.error());
         },
-        [self](const std::vector<runtime::Status>& all) {
-          for (const runtime::Status& status : all) {
-            if (!status) return self->fail(status.error().message);
+        [self = shared_from_this()](const std::vector<runtime::Result<uint64_t>>& all) {
+          for (const runtime::Result<uint64_t>& promises : all) {
+            if (!promises) return self->fail(promises.error().message);
+          }
+          if (self->needs_confirmation()) {
+            for (const auto& promises : all) self->promises_.push_back(*promises);
           }
           self->start();
         });
@@ -68,7 +75,28 @@ class SlotsRun : public std::enable_shared_from_this<SlotsRun> {
     ReplyWriter(part_, copies_.request(0).protocol).error(reason);
     ended();
   }
+  bool needs_confirmation() const {
+    const Request& request = copies_.request(0);
+    const cluster::ClusterView& view = *engine_.shard_cluster()->view();
+    return view.has_elections() && !request.spec->has(command_flag::kWrite) &&
+           request.quorums.in(view.quorum()).read > 1;
+  }
   void ended() {
+    if (promises_.empty()) return respond();
+    engine_.on_every_shard_async<bool>(
+        [slots = slots_, promises = promises_](ShardEngine& shard,
+                                               ShardEngine::Continuation<bool> confirmed) {
+          shard.shard_cluster()->confirm_read(slots, promises[shard.shard()], std::move(confirmed));
+        },
+        [self = shared_from_this()](const std::vector<bool>& all) {
+          if (std::ranges::find(all, false) != all.end()) {
+            self->part_.clear();
+            self->part_.append(kNotCoordinator);
+          }
+          self->respond();
+        });
+  }
+  void respond() {
     engine_.coordinator().after_turn(
         engine_.loop(), [self = shared_from_this()] { self->done_(self->part_.view()); });
   }
@@ -77,6 +105,7 @@ class SlotsRun : public std::enable_shared_from_this<SlotsRun> {
   RequestCopies copies_;
   const object::SlotSet slots_;
   Done done_;
+  std::vector<uint64_t> promises_;  // by shard, before a read that must be confirmed
   OutputBuffer part_;
 };
 

@@ -115,6 +115,7 @@ SnapshotResponse SnapshotParticipant::check_ready(const Part& part) {
     const std::string& reason = all.error().message;
     return {is_unsettled(reason) ? Kind::busy : Kind::unavailable, reason};
   }
+  if (cluster.has_undecided_changes()) return {Kind::busy, "some writes await an election"};
   if (!has_complete_copies(part)) return {Kind::busy, "a node is still receiving slots"};
   return {};
 }
@@ -167,6 +168,9 @@ SnapshotResponse SnapshotParticipant::capture(Part& part) {
   }
   if (part.snapshot != nullptr &&
       (!part.snapshot->has_changed() || runtime::mutant(runtime::Mutant::snapshot_unvalidated))) {
+    if (engine_.clustered() && engine_.shard_cluster()->has_uncommitted_changes()) {
+      return {Kind::changed, "writes do not commit while the clients are paused"};
+    }
     if (stream_lag(part) == StreamLag::none) return {};
     return {Kind::changed, "the stream does not get all changes while the clients are paused"};
   }

@@ -104,6 +104,10 @@ Async<IntentParticipant::Copies> IntentParticipant::commit_turns(std::vector<Ter
 Async<CommitVerdict> IntentParticipant::validate(CommitRequest request) {
   const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
   if (!holds_locks(branch) || !branch->prepared.empty()) co_return CommitVerdict::aborted;
+  if (runtime::mutant(runtime::Mutant::read_not_validated)) {
+    end_commit(request, branch);
+    co_return CommitVerdict::done;
+  }
   coordinator::Admission& admission = engine_.shard_cluster()->admission();
   admission.on_requests_arrived();
   for (const uint16_t slot : branch->slots) {

@@ -1,9 +1,14 @@
-// Incumbency keeps the single coordinator where it is (docs/internals/elections.md, "Who stands").
+// Incumbency keeps the coordinators where they are (docs/internals/elections.md, "Who stands").
 //
-// The winner of an election announces itself as the incumbent, which every view prefers to other
-// members of the same liveness. So a node that returns causes no second handover. The incumbent
-// hands over only to a member with a higher priority that has not failed for kProbationUs.
+// With one coordinator, the winner of an election announces itself as the incumbent, which every
+// view prefers to other members of the same liveness. So a node that returns causes no second
+// handover. The incumbent hands over only to a member with a higher priority that has not failed
+// for kProbationUs.
 //
+// With several groups, a member that returns gets its share back. If it fails again within
+// kProbationUs, the winner of an election puts it on probation until it has not failed for so long.
+//
+// Only the winner of an election demotes another member, so a node that is cut off never does.
 // Thread: the control thread.
 #pragma once
 
@@ -31,13 +36,22 @@ class Incumbency {
   void check(cluster::Gossip& gossip, const cluster::ClusterView& view);
 
  private:
+  static constexpr uint64_t kNever = UINT64_MAX;
+  // The last failure of a member.
+  struct Failure {
+    uint64_t probation_ends_us = kNever;  // It is never while the member is unhealthy.
+    bool is_repeated = false;
+  };
+
+  bool has_served_probation(const object::NodeId& member);
+  void yield_to_higher_priority(cluster::Gossip& gossip, const cluster::ClusterView& view);
+  void end_probations(cluster::Gossip& gossip, const cluster::ClusterView& view);
   void announce(cluster::Gossip& gossip, const cluster::ClusterView& view,
-                const object::NodeId& incumbent, uint64_t round) const;
+                const cluster::Setting& setting) const;
 
   runtime::Loop& loop_;
   const object::NodeId self_;
-  // When the probation of each member ends that has failed. That is never while it is unhealthy.
-  std::map<object::NodeId, uint64_t> probation_ends_us_;
+  std::map<object::NodeId, Failure> failures_;
   std::unique_ptr<runtime::Timer> wake_;
 };
 

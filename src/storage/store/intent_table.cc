@@ -4,6 +4,7 @@ namespace quorate::storage {
 namespace {
 
 constexpr char kIntentRecord = 0, kOutcomeRecord = 1;
+constexpr size_t kUsualKeysBytes = 64;
 
 uint16_t read_slot_number(object::ByteReader& in) {
   const uint64_t slot = in.varint();
@@ -25,6 +26,7 @@ void CommitId::encode(object::ByteWriter& out) const {
 
 std::string Intent::encode() const {
   std::string record(1, kIntentRecord);
+  record.reserve(batch.size() + kUsualKeysBytes);
   object::ByteWriter out(record);
   out.varint(deciding_slot);
   out.varint(keys.size());
@@ -103,8 +105,12 @@ bool IntentTable::apply(std::string_view updates) {
   }
   for (object::ByteReader in(updates); in.remaining() != 0;) {
     const auto [id, record] = read_update(in);
-    if (const auto before = records_.extract(id)) index(before.mapped(), Change::removed);
-    if (!record.empty()) index(records_.emplace(id, record).first->second, Change::added);
+    auto at = records_.lower_bound(id);
+    if (at != records_.end() && at->first == id) {
+      index(at->second, Change::removed);
+      at = records_.erase(at);
+    }
+    if (!record.empty()) index(records_.emplace_hint(at, id, record)->second, Change::added);
   }
   return true;
 }

@@ -13,6 +13,7 @@
 // Thread: the shard's.
 #pragma once
 
+#include <boost/container/small_vector.hpp>
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <compare>
 #include <cstdint>
@@ -48,8 +49,10 @@ struct RecordId {
 
 // These two view the bytes that they were decoded from.
 struct Intent {
-  uint16_t deciding_slot = 0;                               // It has the outcome, if there is one.
-  std::vector<std::pair<uint16_t, std::string_view>> keys;  // with their databases
+  using Key = std::pair<uint16_t, std::string_view>;  // with its database
+
+  uint16_t deciding_slot = 0;  // It has the outcome, if there is one.
+  boost::container::small_vector<Key, 2> keys;
   std::string_view batch;  // It is empty if the keys were only read.
 
   std::string encode() const;

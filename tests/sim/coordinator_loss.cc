@@ -207,4 +207,30 @@ std::string list_keys_at_a_deposed_coordinator(uint64_t seed) {
   return cluster.run(other, {"DBSIZE"}) == redis::integer(0) ? "" : "the write was not discarded";
 }
 
+std::string read_across_a_failover(uint64_t seed) {
+  SimCluster cluster(seed, 3, {}, {.delay = {100, 500}});
+  cluster.set_up({.membership = MembershipKind::gossip});
+  cluster.start();
+  cluster.world().run_for(4 * kSecond);
+  // The coordinator of slot 0 has the script lock.
+  const unsigned deposed = cluster.coordinator_of(0, ""), other = (deposed + 1) % 3;
+  const auto key_at = [&](unsigned node) {
+    int number = 0;
+    while (cluster.coordinator_of(0, key_of(number)) != node) ++number;
+    return key_of(number);
+  };
+  const std::string first = key_at(deposed), second = key_at(other);
+  cluster.run(other, {"MSET", first, "old", second, "old"});
+  cluster.world().run_for(kSecond);
+  for (const unsigned node : {other, (deposed + 2) % 3}) cluster.block(deposed, node);
+  SimClient reader(cluster, deposed);
+  reader.send({{"EVAL_RO", "return redis.call('get', KEYS[1]) == redis.call('get', ARGV[1])", "1",
+                first, second}});
+  cluster.world().run_for(10 * kMs);
+  cluster.pause(deposed, 2 * kSecond);
+  if (cluster.run(other, {"MSET", first, "new", second, "new"}) != redis::kOk) return "MSET fails";
+  for (const unsigned node : {other, (deposed + 2) % 3}) cluster.unblock(deposed, node);
+  return reader.replies().at(0) == redis::kNull ? "a script has seen half of an MSET" : "";
+}
+
 }  // namespace quorate::sim

@@ -55,5 +55,7 @@ class CoordinatorLoss {
 std::string delay_a_batch_into_the_next_term(uint64_t seed);
 // Commands over all keys run at a coordinator that is cut off, and has an uncommitted write.
 std::string list_keys_at_a_deposed_coordinator(uint64_t seed);
+// A script reads one key before its node is deposed, and another one after both have changed.
+std::string read_across_a_failover(uint64_t seed);
 
 }  // namespace quorate::sim

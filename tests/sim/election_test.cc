@@ -193,6 +193,10 @@ TEST_F(Election, ShowsNoDiscardedKeyInKeysOrASearch) {
   EXPECT_EQ(list_keys_at_a_deposed_coordinator(1), "");
 }
 
+TEST_F(Election, AbortsATransactionThatHasReadInAnEarlierTerm) {
+  EXPECT_EQ(read_across_a_failover(3), "");
+}
+
 TEST_F(Election, LeavesADiscardedWriteOutOfADump) {
   start();
   write(0, {{"SET", "committed", "1"}});

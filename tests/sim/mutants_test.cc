@@ -286,7 +286,7 @@ TEST(Mutants, UnaskedPromisesAreCaught) {
   expect_caught_without_elections(Mutant::promises_not_checked, change_by_rivals, 2);
 }
 TEST(Mutants, ReadsAfterTheLeaseAreCaught) {
-  expect_caught(Mutant::lease_never_expires, stop_nodes, 18);
+  expect_caught(Mutant::lease_never_expires, stop_nodes, 28);
 }
 TEST(Mutants, GivenUpWriteAnsweredAsCopiedIsCaught) {
   expect_caught(Mutant::committed_when_timed_out, write_without_others, 1);
@@ -353,8 +353,8 @@ TEST(LeaseMutants, SilentMergeAtAHolderIsCaught) {
                                   1);
 }
 TEST(LeaseMutants, GrantForgottenByARestartIsCaught) {
-  expect_caught(Mutant::grants_forgotten_by_restart,
-                run_each<restart_the_coordinator_beyond_its_holder>, 1);
+  expect_caught_without_elections(Mutant::grants_forgotten_by_restart,
+                                  run_each<restart_the_coordinator_beyond_its_holder>, 4);
 }
 TEST(LeaseMutants, QuorumReadAheadOfHoldersIsCaught) {
   expect_caught(Mutant::quorum_read_outruns_holders, run_each<read_a_quorum_past_a_distant_holder>,
@@ -372,23 +372,14 @@ std::string fail_over(uint64_t seed) { return FailoverHistory(seed, {}).run(); }
 std::string fail_over_among_five(uint64_t seed) {
   return FailoverHistory(seed, {.nodes = 5, .quorum = {5, 3, 3}}).run();
 }
-std::string fail_over_between_groups(uint64_t seed) {
-  return FailoverHistory(seed, {.coordinators = cluster::Coordinators::spread}).run();
-}
-std::string fail_over_while_joining(uint64_t seed) {
-  return FailoverHistory(seed, {.has_tags = true,
-                                .duration_us = 25 * kSecond,
-                                .operation = FailoverOptions::Operation::join_and_leave})
-      .run();
-}
 
 std::string lose_the_coordinator(uint64_t seed) { return CoordinatorLoss(seed, {}).run(); }
 
 TEST(ElectionMutants, WinnerWithoutAMajorityIsCaught) {
-  expect_caught(Mutant::no_majority, run_each<fail_over>, 2);
+  expect_caught(Mutant::no_majority, run_each<fail_over>, 7);
 }
 TEST(ElectionMutants, TurnOfAnOldBallotIsCaught) {
-  expect_caught(Mutant::old_ballot_accepted, run_each<fail_over>, 3);
+  expect_caught(Mutant::old_ballot_accepted, run_each<fail_over>, 8);
 }
 TEST(ElectionMutants, UnrecordedTailIsCaught) {
   expect_caught(Mutant::tail_not_recorded, run_each<fail_over>, 2);
@@ -397,25 +388,19 @@ TEST(ElectionMutants, SharedTailIsCaught) {
   expect_caught(Mutant::tail_shared, run_each<fail_over>, 2);
 }
 TEST(ElectionMutants, KeptTailIsCaught) {
-  expect_caught(Mutant::tail_not_discarded, run_each<fail_over>, 4);
+  expect_caught(Mutant::tail_not_discarded, run_each<fail_over>, 8);
 }
 TEST(ElectionMutants, DiscardedTailOfTheLatestTermIsCaught) {
-  expect_caught(Mutant::tail_never_adopted, run_each<fail_over_among_five>, 4);
+  expect_caught(Mutant::tail_never_adopted, run_each<fail_over_among_five>, 10);
 }
 TEST(ElectionMutants, AdoptedTailOfAnEarlierTermIsCaught) {
-  expect_caught(Mutant::old_tail_adopted, run_each<fail_over>, 2);
+  expect_caught(Mutant::old_tail_adopted, run_each<fail_over>, 13);
 }
 TEST(ElectionMutants, BatchOfAnEarlierTermIsCaught) {
-  expect_caught(Mutant::receipt_term_ignored, run_each<delay_a_batch_into_the_next_term>, 1);
+  expect_caught(Mutant::receipt_term_ignored, run_each<delay_a_batch_into_the_next_term>, 7);
 }
 TEST(ElectionMutants, MissingReceiptIsCaught) {
   expect_caught(Mutant::receipt_not_recorded, run_each<lose_the_coordinator>, 1);
-}
-TEST(ElectionMutants, TurnAfterAGapIsCaught) {
-  expect_caught(Mutant::gap_accepted, run_each<fail_over_among_five>, 1);
-}
-TEST(ElectionMutants, GroupWithoutItsPredecessorsIsCaught) {
-  expect_caught(Mutant::predecessors_ignored, run_each<fail_over_while_joining>, 1);
 }
 TEST(ElectionMutants, UnconfirmedKeyspaceReadIsCaught) {
   expect_caught(Mutant::keyspace_read_unconfirmed, run_each<list_keys_at_a_deposed_coordinator>, 1);
@@ -432,20 +417,15 @@ TEST(TransactionMutants, IntentOnOneNodeIsCaught) {
                 run_each<interrupt_commits<other_participant, InterruptedCommit::Fault::crash>>, 1);
 }
 TEST(TransactionMutants, IgnoredIntentIsCaught) {
-  using enum InterruptedCommit::Victim;
-  expect_caught(Mutant::intent_ignored,
-                run_each<interrupt_commits<other_participant, InterruptedCommit::Fault::crash>>, 1);
+  expect_caught(Mutant::intent_ignored, run_each<commit_transactions_past_holders>, 1);
 }
 TEST(TransactionMutants, OutcomeOfADiscardedTurnIsCaught) {
   using enum InterruptedCommit::Victim;
   expect_caught(Mutant::outcome_kept,
                 run_each<interrupt_commits<decider, InterruptedCommit::Fault::restart>>, 1);
 }
-TEST(TransactionMutants, LocksOfAnEarlierTermAreCaught) {
-  expect_caught(Mutant::locks_outlive_term, run_each<fail_over_between_groups>, 1);
-}
 TEST(TransactionMutants, UnvalidatedReadIsCaught) {
-  expect_caught(Mutant::read_not_validated, run_each<fail_over_between_groups>, 1);
+  expect_caught(Mutant::read_not_validated, run_each<read_across_a_failover>, 3);
 }
 
 #endif

@@ -59,22 +59,20 @@ enum class Mutant : uint8_t {
   transaction_unannounced,      // holders learn of a transaction only from its changes
   slow_holder_kept,             // a holder that delays every commit gets its lease renewed
   // These break the rules of elections.
-  no_majority,           // a candidate is elected without a majority
-  old_ballot_accepted,   // a replica accepts turns under a lower ballot than it has promised
-  gap_accepted,          // a replica accepts a turn although it lacks an uncommitted one before it
-  tail_not_recorded,     // a coordinator does not record the keys of its uncommitted turns
-  tail_shared,           // anti-entropy and read repair send changes that have not committed
-  tail_not_discarded,    // a replica keeps the changes that an election has not adopted
-  tail_never_adopted,    // an election discards a tail that may have committed
-  old_tail_adopted,      // an election adopts a tail that an earlier one has discarded
-  predecessors_ignored,  // a new group is elected without the previous replicas of its slots
+  no_majority,          // a candidate is elected without a majority
+  old_ballot_accepted,  // a replica accepts turns under a lower ballot than it has promised
+  gap_accepted,         // a replica accepts a turn although it lacks an uncommitted one before it
+  tail_not_recorded,    // a coordinator does not record the keys of its uncommitted turns
+  tail_shared,          // anti-entropy and read repair send changes that have not committed
+  tail_not_discarded,   // a replica keeps the changes that an election has not adopted
+  tail_never_adopted,   // an election discards a tail that may have committed
+  old_tail_adopted,     // an election adopts a tail that an earlier one has discarded
   keyspace_read_unconfirmed,  // KEYS and SCAN reply without a lease, or before a commit
   receipt_not_recorded,       // a write that has taken effect is sent again after a failover
   receipt_term_ignored,  // a batch runs in another term than the one that its sender asks about
   // These break the rules of distributed transactions.
   intent_not_replicated,  // a participant is prepared although only it knows its changes
   intent_ignored,         // a command uses a key that an undecided transaction will change
-  locks_outlive_term,     // a transaction commits although another coordinator has had its keys
   read_not_validated,     // a transaction that has only read ends without a lease or a turn
   outcome_kept,           // an outcome stays although an election has discarded its turn
   // These affect linked regions.

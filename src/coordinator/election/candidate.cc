@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "quorate/runtime/log.h"
-#include "quorate/runtime/mutants.h"
 
 #include "coordinator/election/group_table.h"
 
@@ -69,7 +68,6 @@ Electorate Candidate::electorate(const Poll& poll) const {
   using enum Electorate::Predecessors;
   const size_t voters = parts_.count_remaining(parts_.voters());
   Electorate electorate{parts_.majority(), voters, parts_.voters().size() - voters};
-  if (runtime::mutant(runtime::Mutant::predecessors_ignored)) return electorate;
   if (!previous_replicas_.empty()) electorate.predecessors = decided;
   for (const Nodes& list : previous_replicas_) {
     size_t responded = 0, without_tail = 0;

@@ -15,7 +15,6 @@
 #include "quorate/coordinator/locks/slot_lock_table.h"
 #include "quorate/coordinator/values/prepared_changes.h"
 #include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/runtime/mutants.h"
 
 namespace quorate::redis {
 
@@ -46,7 +45,6 @@ struct TransactionBranch {
   }
   // Whether another coordinator may have used the keys since they were locked.
   bool has_lost_term(const coordinator::Terms& served) const {
-    if (runtime::mutant(runtime::Mutant::locks_outlive_term)) return false;
     return !std::ranges::all_of(terms, [&](const auto& term) { return served.serves(term); });
   }
 

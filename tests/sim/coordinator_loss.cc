@@ -230,7 +230,9 @@ std::string read_across_a_failover(uint64_t seed) {
   cluster.pause(deposed, 2 * kSecond);
   if (cluster.run(other, {"MSET", first, "new", second, "new"}) != redis::kOk) return "MSET fails";
   for (const unsigned node : {other, (deposed + 2) % 3}) cluster.unblock(deposed, node);
-  return reader.replies().at(0) == redis::kNull ? "a script has seen half of an MSET" : "";
+  const std::string reply = reader.replies().at(0);
+  if (reply == redis::kNull) return "a script has seen half of an MSET";
+  return reply == redis::integer(1) ? "" : "the script returns " + reply;
 }
 
 }  // namespace quorate::sim

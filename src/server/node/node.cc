@@ -504,11 +504,8 @@ bool NodeImpl::run() {
   show_banner();
   dump_load_ != nullptr ? load_found_dump() : loaded();
   loop_->run();
-  for (auto& shard : shards_) {
-    shard->join();
-    // If a write after the shard's last sync were lost, a clean start would issue its dots again.
-    clean_ = clean_ && shard->durable();
-  }
+  for (auto& shard : shards_) shard->join();
+  // If a write after a shard's last sync were lost, a clean start would issue its dots again.
   if (clean_) {
     data_.identity().clean = true;
     auto saved = actors_->save_now();

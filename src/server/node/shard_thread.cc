@@ -133,6 +133,12 @@ void ShardThread::run() {
     runtime::schedule_this_thread(runtime::WakesUp::soon);
     store_->start_background();
     loop_->run();
+    // The last turns of the loop may have written to the journal after its sync.
+    while (ending_ == Ending::clean && !durable()) {
+      loop_->post([this] { end_when_durable(); });
+      loop_->run();
+    }
+    on_ended_(ending_ == Ending::clean);
   });
 }
 
@@ -212,35 +218,34 @@ void ShardThread::apply_store_settings() {
 
 void ShardThread::stop(std::function<void(bool clean)> ended) {
   loop_->post([this, ended = std::move(ended)] {
-    if (std::exchange(stopping_, true)) return;
-    const auto end = [this, ended](bool clean) {
-      stop_deadline_.reset();
-      ended(clean);
+    if (ending_ != Ending::not_requested) return;
+    ending_ = Ending::clean;
+    on_ended_ = ended;
+    stop_deadline_ = loop_->start_timer(kStopDeadlineUs, 0, [this] {
+      ending_ = Ending::failed;
       loop_->stop();
-    };
-    stop_deadline_ = loop_->start_timer(kStopDeadlineUs, 0, [end] { end(false); });
-    if (cluster_ == nullptr) return end_when_durable(end);
+    });
+    if (cluster_ == nullptr) return end_when_durable();
     engine().regions()->stop();
-    cluster_->leave([this, end] {
+    cluster_->leave([this] {
       // The requests of other nodes get their responses in this turn and the next.
-      coordinator_->after_turn(*loop_, [this, end] {
-        loop_->post([this, end] {
+      coordinator_->after_turn(*loop_, [this] {
+        loop_->post([this] {
           cluster_->part();  // Otherwise there would always be more to make durable.
-          end_when_durable(end);
+          end_when_durable();
         });
       });
     });
   });
 }
 
-// Distributed transactions and expiry go on meanwhile, so this may take several syncs.
-void ShardThread::end_when_durable(std::function<void(bool clean)> end) {
-  store_->syncs().when_synced(store_->journal().end_position(),
-                              [this, end = std::move(end)]() mutable {
-                                const bool refused = !store_->write_refusal().empty();
-                                if (durable() || refused) return end(!refused);
-                                end_when_durable(std::move(end));
-                              });
+// Distributed transactions, elections and expiry go on meanwhile, so this may take several syncs.
+void ShardThread::end_when_durable() {
+  store_->syncs().when_synced(store_->journal().end_position(), [this] {
+    if (!store_->write_refusal().empty()) ending_ = Ending::failed;
+    if (ending_ == Ending::failed || durable()) return loop_->stop();
+    end_when_durable();
+  });
 }
 
 bool ShardThread::durable() const {

@@ -83,17 +83,17 @@ class ShardThread {
   // on the shard's thread. REQUIRES: the clients have left (Drain).
   void stop(std::function<void(bool clean)> ended);
   void join();
-  // Returns whether all writes are on disk, including those after stop(). REQUIRES: join() has
-  // returned, or this is the shard's thread.
-  bool durable() const;
 
  private:
+  enum class Ending : uint8_t { not_requested, clean, failed };
+
   explicit ShardThread(unsigned shard) : shard_(shard) {}
 
   void join_peers(const Shared& shared, const storage::ShardStore::Shape& shape);
   void set_view_of_cluster(const std::shared_ptr<const cluster::ClusterView>& view);
   void apply_store_settings();
-  void end_when_durable(std::function<void(bool clean)> end);
+  void end_when_durable();
+  bool durable() const;
   void make_master_link(const Shared& shared, const std::string& directory);
   runtime::Result<runtime::Connector*> connector_to_master(bool tls);
   runtime::Result<std::shared_ptr<runtime::Connector>> connector_to_region(
@@ -115,7 +115,8 @@ class ShardThread {
   std::unique_ptr<redis::MasterLink> master_link_;        // only on shard 0
   std::unique_ptr<redis::HttpSite> site_;                 // only on shard 0, with an http-port
   std::unique_ptr<runtime::Timer> stop_deadline_;
-  bool stopping_ = false;
+  Ending ending_ = Ending::not_requested;
+  std::function<void(bool clean)> on_ended_;
   std::thread thread_;
 };
 

@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "quorate/cluster/coordinator_choice.h"
 #include "quorate/cluster/data_format.h"
 
 #include "server/control_cluster.h"
@@ -269,6 +270,21 @@ TEST_P(ClusterControlTest, ANodeWithAnotherWeightAndZoneMovesInStages) {
   EXPECT_EQ(record(2, 1).zone, "elsewhere");
   EXPECT_GT(record(2, 1).tokens.size(), tokens);
   EXPECT_EQ(cluster_.view(1).mover(), ClusterView::kNobody);
+}
+
+TEST_P(ClusterControlTest, AChangedSettingDoesNotDelayAMove) {
+  join(5);
+  cluster_.stop(2);
+  cluster_.node(2).settings.weight = 4;
+  cluster_.transfers = false;
+  start({2});
+  run_for_s(20);
+  const auto probation = [id = cluster_.node(1).settings.node](const cluster::MemberList& members) {
+    return std::vector{cluster::probation_setting(members, id, true, id)};
+  };
+  cluster_.node(1).control->change_settings(probation, [](const runtime::Status&) {});
+  run_for_s(15);
+  EXPECT_EQ(record(2, 1).status, cluster::MemberStatus::leaving);
 }
 
 TEST_P(ClusterControlTest, AMoveEndsThoughADeadNodeIsRemovedMeanwhile) {

@@ -137,9 +137,10 @@ class ClusterControlImpl final : public ClusterControl,
   }
   runtime::Status make_joining(std::span<const NodeId> nodes);
   void refuse(const NodeId& stranger, std::span<const Member> theirs, const std::string& reason);
-  void wait_to_move() {
-    move_.begin(started_ && (needs_ring_move(settings_, own()) || all_are_joining(members())));
+  bool wants_to_move() {
+    return started_ && (needs_ring_move(settings_, own()) || all_are_joining(members()));
   }
+  void wait_to_move() { move_.begin(wants_to_move()); }
   void advance_move();
   std::string name_of(const NodeId& node) const { return name_in(members(), node); }
   std::function<Liveness(const NodeId&)> liveness() const {
@@ -549,7 +550,7 @@ void ClusterControlImpl::change_settings(const redis::SettingsChange& change,
 void ClusterControlImpl::members_changed() {
   list_changed_ = true;
   meetings_.members_changed();
-  wait_to_move();
+  move_.follow(members(), wants_to_move());
   if (leave_requested_ && !belongs(settings_.node) && !std::exchange(leaving_, true)) {
     drain_ = parts_.loop.start_timer(kDrainUs, 0, [this] { parts_.host.left(); });
   }

@@ -10,6 +10,7 @@
 #include <memory>
 #include <utility>
 
+#include "quorate/cluster/member_list.h"
 #include "quorate/runtime/loop.h"
 
 namespace quorate::server {
@@ -33,12 +34,21 @@ class MoveWait {
       over_();
     });
   }
+  // Does the same, unless the members are as they were. A change of a setting, such as the
+  // incumbent coordinator or a probation, does not delay the move.
+  void follow(const cluster::MemberList& list, bool wanted) {
+    const bool is_waiting = timer_ != nullptr || is_over_;
+    if (members_ == list.members() && wanted == is_waiting) return;
+    members_ = list.members();
+    begin(wanted);
+  }
   bool is_over() const { return is_over_; }
 
  private:
   runtime::Loop& loop_;
   const std::function<void()> over_;
   std::unique_ptr<runtime::Timer> timer_;
+  cluster::MemberList::Members members_;  // as follow() saw them last
   bool is_over_ = false;
 };
 

@@ -488,6 +488,7 @@ void ShardCluster::settle_in_term(uint16_t slot, const std::vector<NodeId>& othe
   if (!term || others.size() < view_->quorum().replicas / 2) {
     return done(runtime::fail("this node has no majority"));
   }
+  using List = std::span<const ClusterView::Place>;
   struct Pulls {
     size_t open = 0;
     std::shared_ptr<const ClusterView> view;
@@ -495,12 +496,28 @@ void ShardCluster::settle_in_term(uint16_t slot, const std::vector<NodeId>& othe
     runtime::Status status;
     repair::SlotPuller::Done done;
 
-    bool has_majority_of(std::span<const ClusterView::Place> list) const {
-      const auto pulled = std::ranges::count_if(
+    ptrdiff_t count_pulled(List list) const {
+      return std::ranges::count_if(
           list, [this](auto place) { return std::ranges::count(sources, place) != 0; });
-      const auto remaining = std::ranges::count_if(
-          list, [this](auto place) { return !view->member(place).removed(); });
-      return pulled >= std::min(std::ssize(list) / 2 + 1, remaining);
+    }
+    ptrdiff_t count_removed(List list) const {
+      return std::ranges::count_if(list,
+                                   [this](auto place) { return view->member(place).removed(); });
+    }
+    bool has_majority_of(List list) const {
+      return count_pulled(list) >=
+             std::min(std::ssize(list) / 2 + 1, std::ssize(list) - count_removed(list));
+    }
+    // A replica with a tail must not wait for itself. So once all were tried, half of them are
+    // enough, because that overlaps with every majority. The slots of removed replicas were copied
+    // before the handover.
+    bool has_enough_previous(List list) const {
+      const auto was_tried = [this](auto place) {
+        return view->member(place).healthy() || view->member(place).removed();
+      };
+      return has_majority_of(list) ||
+             (open == 1 && std::ranges::all_of(list, was_tried) && count_pulled(list) != 0 &&
+              2 * (count_pulled(list) + count_removed(list)) >= std::ssize(list));
     }
   };
   const auto pulls =
@@ -513,7 +530,7 @@ void ShardCluster::settle_in_term(uint16_t slot, const std::vector<NodeId>& othe
         pulls->status = std::move(status);
       }
       if (pulls->has_majority_of(pulls->view->preference_list(slot)) &&
-          pulls->has_majority_of(pulls->view->other_list(slot))) {
+          pulls->has_enough_previous(pulls->view->other_list(slot))) {
         elections_->note_caught_up(term, slot);
       } else if (pulls->open == 1 && pulls->status) {
         pulls->status = runtime::fail("too few of the previous replicas can be reached");

@@ -73,6 +73,12 @@ TEST_F(ElectionPlanTest, LeavesOutATailThatCannotBeReplacedIfTheOtherVotersAreAM
   EXPECT_EQ(planned.adopted, "");
 }
 
+TEST_F(ElectionPlanTest, ProposesTheTermOnlyToTheVotersThatMakeItsMajority) {
+  const Vote own = vote_of(b_, second_), old = vote_of(a_, first_, "old");
+  EXPECT_THAT(plan({own, old, vote_of(c_, second_, "new")}).installers, ElementsAre(c_));
+  EXPECT_THAT(plan({own, old}).installers, ElementsAre(a_));
+}
+
 TEST_F(ElectionPlanTest, DependsOnTheFirstWinnerOnlyIfOthersMayLackItsKeys) {
   const auto first_vote = [](const object::NodeId& voter, bool has_keys, bool has_caught_up) {
     return Vote{voter, true, {}, false, {}, {}, has_keys, has_caught_up};

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <map>
+#include <set>
 #include <sstream>
 #include <utility>
 
@@ -222,14 +223,33 @@ void FailoverHistory::operate() {
 
 // Each call takes the next step of the manual's procedure for node 0, or repeats the last one.
 void FailoverHistory::replace_lost_node(unsigned member) {
-  if (!cluster_.left(0)) return cluster_.lose(0);
+  if (!cluster_.left(0)) {
+    if (have_same_term()) cluster_.lose(0);
+    return;
+  }
   if (!cluster_.has_started(options_.nodes)) return cluster_.join(options_.nodes);
   if (!cluster_.node(member).running()) return;
   SimClient(cluster_, member)
       .send({{"CLUSTER", "FORGET", object::node_id_text(cluster_.node(0).identity().node)}});
 }
 
+// A disk must not be lost while a replica has uncommitted changes of an earlier term, because it
+// may have the only state that can replace them (docs/using/consistency.md).
+bool FailoverHistory::have_same_term() {
+  std::set<uint64_t> terms;
+  for (unsigned node = 0; node < options_.nodes; ++node) {
+    if (!cluster_.node(node).running()) return false;
+    const coordinator::ShardCluster& shard = *cluster_.node(node).shards().front().cluster;
+    if (shard.view() == nullptr) return false;
+    terms.insert(shard.stats().term);
+  }
+  return terms.size() == 1;
+}
+
 bool FailoverHistory::is_moving() {
+  // A node that has crashed just after it left starts again as no member, and must be stopped.
+  const object::NodeId& first = cluster_.node(0).identity().node;
+  if (cluster_.node(1).view()->find(first) == cluster::ClusterView::kNobody) cluster_.lose(0);
   for (unsigned node = 0; node < cluster_.size(); ++node) {
     if (!cluster_.node(node).running()) continue;
     const cluster::ClusterView& view = *cluster_.node(node).view();
@@ -270,6 +290,7 @@ void FailoverHistory::step(Client& client) {
   if (!node.running() || node.identity().epoch != client.epoch) {
     if (client.ended) end(client, {});
     client.connection.reset();
+    client.was_served = false;
     if (!node.running()) return;
     client.epoch = node.identity().epoch;
   }
@@ -277,7 +298,10 @@ void FailoverHistory::step(Client& client) {
   if (!client.ended) {
     if (now_us() >= client.next_us) begin(client);
   } else if (client.connection->has_all_replies()) {
-    end(client, client.connection->take_replies().back());
+    // EXEC fails only because an earlier request was refused.
+    const std::vector<std::string> replies = client.connection->take_replies();
+    const auto error = std::ranges::find(replies, '-', [](const std::string& of) { return of[0]; });
+    end(client, error == replies.end() ? replies.back() : *error);
   }
 }
 
@@ -288,10 +312,13 @@ void FailoverHistory::end(Client& client, const std::string& reply) {
   if (reply.empty() || reply.starts_with("-UNCERTAIN")) return ended(Outcome::uncertain, {});
   if (!reply.starts_with('-')) {
     ++acknowledged_;
+    client.was_served = true;
     return ended(Outcome::acknowledged, reply);
   }
   // A script's error may come after some of its writes.
-  const bool is_refusal = reply.starts_with("-TRYAGAIN") || reply.starts_with("-NOQUORUM");
+  const bool is_starting = reply.starts_with("-LOADING") && !client.was_served;
+  const bool is_refusal =
+      is_starting || reply.starts_with("-TRYAGAIN") || reply.starts_with("-NOQUORUM");
   if (!is_refusal) fail("a client gets " + reply);
   ended(reply.contains("script:") ? Outcome::uncertain : Outcome::refused, {});
 }

@@ -65,6 +65,7 @@ class FailoverHistory {
     std::optional<SimClient> connection = {};
     Ended ended = nullptr;  // null between requests
     uint64_t next_us = 0;
+    bool was_served = false;  // An empty node replies -LOADING until it has met the others.
   };
 
   uint64_t below(uint64_t bound) { return random_->below(bound); }
@@ -73,6 +74,7 @@ class FailoverHistory {
   void fill(const std::string& tag);
   void operate();
   void replace_lost_node(unsigned member);
+  bool have_same_term();
   bool is_moving();
   void step(Client& client);
   void end(Client& client, const std::string& reply);

@@ -78,8 +78,13 @@ Electorate Candidate::electorate(const Poll& poll) const {
         if (!vote.has_tail) ++without_tail;
       }
     }
-    const size_t remaining = parts_.count_remaining(list);
-    if (without_tail >= std::min(list.size() / 2 + 1, remaining)) continue;
+    const size_t remaining = parts_.count_remaining(list), majority = list.size() / 2 + 1;
+    if (without_tail >= std::min(majority, remaining)) continue;
+    // Half of them overlap with every majority. The slots of removed replicas were copied before
+    // the handover.
+    const size_t removed = list.size() - remaining;
+    if (responded >= remaining && without_tail != 0 && 2 * (without_tail + removed) >= list.size())
+      continue;
     electorate.predecessors =
         std::min(electorate.predecessors, responded < remaining ? missing : undecided);
   }
@@ -184,7 +189,8 @@ Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan, std::vector<Vo
   standing.installed = {ballot, plan.base.value_or(ballot)};
   if (plan.is_complete) standing.complete = ballot;
   parts_.state.save(standing);
-  Victory victory{plan.is_complete ? parts_.slots() : urgent.slots, std::move(plan.receipts)};
+  Victory victory{plan.is_complete ? parts_.slots() : urgent.slots, std::move(plan.receipts),
+                  std::move(plan.installers)};
   co_return victory;
 }
 

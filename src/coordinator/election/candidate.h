@@ -29,8 +29,9 @@ class Candidate {
       : parts_(parts), voter_(voter), repair_(repair) {}
 
   struct Victory {
-    object::SlotSet caught_up;           // This node has every committed change of these slots.
-    std::optional<ReceiptLog> receipts;  // ElectionPlan::receipts
+    object::SlotSet caught_up;               // This node has every committed change of these slots.
+    std::optional<ReceiptLog> receipts;      // ElectionPlan::receipts
+    std::vector<object::NodeId> installers;  // ElectionPlan::installers
   };
   // Makes one attempt. `since_us` is when the first attempt began.
   runtime::Async<runtime::Result<Victory>> stand(uint64_t since_us);

@@ -62,9 +62,9 @@ class Planner {
     if (check(replaceable)) return plan_with(replaceable);
     if (all_.size() < electorate_.voters || needs_predecessors(all_, Predecessors::missing))
       return std::unexpected(enough.error());
-    // A torn tail of the latest term is a partial copy of other tails, which are all here.
-    adopts_torn_tails_ = true;
-    if (!check(all_)) oldest_adopted_ = latest_term_of_a_majority();
+    oldest_adopted_ = latest_term_of_a_majority();
+    // A torn tail that no established term has discarded is a part of others, which are all here.
+    adopts_torn_tails_ = !check(all_);
     is_forced_ = !check(all_);
     return plan_with(all_);
   }
@@ -97,7 +97,7 @@ class Planner {
   bool is_polluted(const Vote& vote) const {
     if (!vote.has_tail || is_forced_ || runtime::mutant(Mutant::old_tail_adopted)) return false;
     const Ballot& term = vote.standing.tail_term;
-    const bool is_torn = vote.standing.torn && !(adopts_torn_tails_ && term >= latest_);
+    const bool is_torn = vote.standing.torn && !(adopts_torn_tails_ && term >= oldest_adopted_);
     return is_torn || term < oldest_adopted_ || term <= floor_ ||
            (discards_forgotten_tails_ && has_forgotten_tail(vote)) ||
            runtime::mutant(Mutant::tail_never_adopted);
@@ -193,7 +193,10 @@ class Planner {
     if (!is_first() || majority_has_earlier_data()) plan.base = last_.base;
     const Votes usable = usable_among(votes);
     for (const Vote* const vote : votes) {
-      if (vote != &own_) plan.urgent += vote->tail;
+      const bool is_needed = !is_polluted(*vote) || usable.size() < majority();
+      if (vote == &own_ || !is_needed) continue;
+      plan.urgent += vote->tail;
+      plan.installers.push_back(vote->voter);
     }
     for (const Vote* const vote : all_) plan.records += vote->records;
     for (const Vote* const vote : usable) {

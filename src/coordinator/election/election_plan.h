@@ -19,6 +19,8 @@ struct ElectionPlan {
   std::vector<object::NodeId> sources;
   std::string adopted;       // the keys of the adopted tails
   bool copies_tail = false;  // Some of them are those of other voters.
+  // The other voters that make the majority. Only they are asked to install the proposed term.
+  std::vector<object::NodeId> installers;
   // The tails of the other voters that are needed for the majority. The winner catches up in their
   // slots before it installs the term, so that these voters can replace their keys at once.
   std::string urgent;
@@ -40,7 +42,7 @@ struct Electorate {
     none,       // There is no handover.
     missing,    // Too few have stopped to accept the turns of their groups.
     undecided,  // All have stopped, but too many of them have tails.
-    decided,    // A majority has stopped and has no tail, so it has every committed change.
+    decided,    // Those that have stopped and have no tail have every committed change.
   };
   size_t majority = 0;
   size_t voters = 0;  // without those that are being removed from the cluster

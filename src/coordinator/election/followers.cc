@@ -15,10 +15,11 @@ constexpr uint64_t kCatchUpPollUs = 200'000;
 }  // namespace
 
 Followers::Followers(const ElectionParts& parts, std::shared_ptr<const TermLog> log,
-                     std::function<void()> on_change)
+                     const std::vector<object::NodeId>& installers, std::function<void()> on_change)
     : parts_(parts), log_(std::move(log)), on_change_(std::move(on_change)) {
   for (const object::NodeId& voter : parts_.voters()) {
-    if (voter != log_->term().ballot.node) followers_.push_back({voter});
+    if (voter == log_->term().ballot.node) continue;
+    followers_.push_back({voter, std::ranges::find(installers, voter) != installers.end()});
   }
 }
 
@@ -28,13 +29,20 @@ bool Followers::has_majority() const {
          log_->majority();
 }
 
+bool Followers::can_get_majority() const {
+  const auto counts = [this](const Follower& of) {
+    return of.state != Installation::failed || (of.is_installer && parts_.is_healthy(of.id));
+  };
+  return 1 + static_cast<size_t>(std::ranges::count_if(followers_, counts)) >= log_->majority();
+}
+
 void Followers::doubt(const object::NodeId& voter) {
   const auto at = std::ranges::find(followers_, voter, &Follower::id);
   if (at != followers_.end()) at->is_in_doubt = true;
 }
 
 bool Followers::is_due(const Follower& follower) const {
-  if (follower.has_request) return false;
+  if (follower.has_request || (stage_ == Stage::proposed && !follower.is_installer)) return false;
   const bool lacks_commit = stage_ != Stage::proposed && followers_have_tails(log_->group()) &&
                             !log_->has_uncommitted() && follower.committed != log_->committed() &&
                             follower.state != Installation::failed;

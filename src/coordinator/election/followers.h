@@ -20,12 +20,15 @@ namespace quorate::coordinator {
 
 class Followers : public std::enable_shared_from_this<Followers> {
  public:
-  // `on_change` is called when has_majority() or is_superseded() may have changed. It may destroy
-  // this object. REQUIRES: the parts outlive it.
+  // While the term is only proposed, only the `installers` are asked. `on_change` is called when
+  // has_majority() or is_superseded() may have changed. It may destroy this object. REQUIRES: the
+  // parts outlive it.
   Followers(const ElectionParts& parts, std::shared_ptr<const TermLog> log,
-            std::function<void()> on_change);
+            const std::vector<object::NodeId>& installers, std::function<void()> on_change);
 
   bool has_majority() const;
+  // Whether enough installers have installed the term, or are healthy.
+  bool can_get_majority() const;
   // Whether a voter has promised a higher ballot.
   bool is_superseded() const { return is_superseded_; }
   InstallRequest::Stage stage() const { return stage_; }
@@ -38,6 +41,7 @@ class Followers : public std::enable_shared_from_this<Followers> {
  private:
   struct Follower {
     object::NodeId id{};
+    bool is_installer = false;
     Installation state = Installation::failed;
     bool is_in_doubt = false;
     bool has_request = false;

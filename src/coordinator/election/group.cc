@@ -46,7 +46,7 @@ Group::Group(ShardElectionParts& shard, storage::ElectionState& state)
 
 // ---- roles
 
-void Group::follow_view(bool is_current, const ClusterView* before) {
+void Group::follow_view(bool is_current) {
   if (is_current != parts_.is_current) {
     step_down();
     voter_.stop();
@@ -54,15 +54,11 @@ void Group::follow_view(bool is_current, const ClusterView* before) {
     drain_attempts_ = 0;
     role_since_us_ = parts_.shard.now_us();
   }
-  // The proposed term may wait for a voter that is gone now.
-  const auto is_lost = [&](const NodeId& voter) {
-    const ClusterView::Place was = before->find(voter);
-    return was != ClusterView::kNobody && before->member(was).healthy() &&
-           !parts_.is_healthy(voter);
-  };
-  const bool is_stuck = role_ == Role::proposed && std::ranges::any_of(parts_.voters(), is_lost);
-  if (is_stuck || !parts_.takes_part() || (is_current && !is_chosen())) step_down();
+  if (is_stuck() || !parts_.takes_part() || (is_current && !is_chosen())) step_down();
 }
+
+// The proposed term waits for voters that are gone now, so others must be asked.
+bool Group::is_stuck() const { return role_ == Role::proposed && !followers_->can_get_majority(); }
 
 bool Group::is_chosen() const {
   return is_current() && parts_.view().self_coordinates(first_slot_);
@@ -77,7 +73,7 @@ bool Group::must_drain() const {
 }
 
 // Without elections nothing can decide about a tail. Nor can the tail of an earlier group be
-// replaced once so many previous replicas are removed that it may hide the last copy of a change.
+// replaced once all other previous replicas are removed.
 bool Group::must_merge_tail() const {
   const ClusterView& view = parts_.view();
   if (tail_.empty()) return false;
@@ -86,11 +82,10 @@ bool Group::must_merge_tail() const {
   if (!view.handing_over() || standing().tail_term > standing().floor) return false;
   bool lacks_sources = false;
   tail_.keys().slots.for_each([&](uint16_t slot) {
-    const auto list = view.other_list(slot);
-    const auto sources = std::ranges::count_if(list, [&](ClusterView::Place place) {
+    const auto is_source = [&](ClusterView::Place place) {
       return place != view.self() && !view.member(place).removed();
-    });
-    lacks_sources = lacks_sources || 2 * static_cast<size_t>(sources) < list.size();
+    };
+    lacks_sources = lacks_sources || std::ranges::none_of(view.other_list(slot), is_source);
   });
   return lacks_sources;
 }
@@ -152,6 +147,7 @@ void Group::end_turn() {
 
 Async<Status> Group::campaign() {
   bool has_complained = false;
+  std::vector<NodeId> installers;
   // The journal has been written for this turn, so nothing may be promised before the next one.
   for (uint64_t delay_us = 0;;) {
     Async<bool> pause = runtime::delay(parts_.loop(), delay_us);
@@ -161,6 +157,7 @@ Async<Status> Group::campaign() {
     runtime::Result<Candidate::Victory> victory = co_await attempt;
     if (victory) {
       caught_up_ = victory->caught_up;
+      installers = std::move(victory->installers);
       adopt_receipts(std::move(victory->receipts));
       break;
     }
@@ -175,7 +172,8 @@ Async<Status> Group::campaign() {
   unsent_records_.clear();
   log_ = std::make_shared<TermLog>(parts_.state.group(), parts_.majority(), standing().installed,
                                    parts_.host().last_turn());
-  followers_ = std::make_shared<Followers>(parts_, log_, [this] { on_followers_changed(); });
+  followers_ =
+      std::make_shared<Followers>(parts_, log_, installers, [this] { on_followers_changed(); });
   co_return Status();
 }
 
@@ -222,6 +220,7 @@ void Group::tick() {
     tail_.freeze();
     tail_.resolve({}, {});
   }
+  if (is_stuck()) step_down();
   if (is_current()) return note_completeness();
   const uint64_t waited_us = parts_.shard.now_us() - role_since_us_;
   const bool is_needless = role_ == Role::candidate && tail_.empty();

@@ -49,8 +49,8 @@ class Group {
   Group(const Group&) = delete;
   Group& operator=(const Group&) = delete;
 
-  // REQUIRES: the parts have the new view. `before` may be null.
-  void follow_view(bool is_current, const cluster::ClusterView* before);
+  // REQUIRES: the parts have the new view.
+  void follow_view(bool is_current);
   // Call it after the turn's changes were sent. It may be omitted unless has_work().
   void end_turn();
   void tick();
@@ -104,6 +104,7 @@ class Group {
     Terms::Committed done;
   };
 
+  bool is_stuck() const;
   bool is_chosen() const;
   bool must_drain() const;
   bool must_merge_tail() const;

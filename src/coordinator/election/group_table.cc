@@ -54,7 +54,7 @@ void GroupTable::follow_view(const ClusterView* before) {
     open_current_groups();
   }
   for (const auto& [id, group] : groups_) {
-    group->follow_view(current_[group->parts().slots().first()] == group.get(), before);
+    group->follow_view(current_[group->parts().slots().first()] == group.get());
   }
   index();
 }

@@ -140,7 +140,7 @@ class ClusterControlImpl final : public ClusterControl,
   bool wants_to_move() {
     return started_ && (needs_ring_move(settings_, own()) || all_are_joining(members()));
   }
-  void wait_to_move() { move_.begin(wants_to_move()); }
+  void wait_to_move() { move_.begin(members(), wants_to_move()); }
   void advance_move();
   std::string name_of(const NodeId& node) const { return name_in(members(), node); }
   std::function<Liveness(const NodeId&)> liveness() const {

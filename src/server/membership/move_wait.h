@@ -24,7 +24,8 @@ class MoveWait {
 
   // Restarts the quiet period after a change in the cluster. `wanted` says whether the node needs
   // to move at all.
-  void begin(bool wanted) {
+  void begin(const cluster::MemberList& list, bool wanted) {
+    members_ = list.members();
     is_over_ = false;
     timer_.reset();
     if (!wanted) return;
@@ -38,9 +39,7 @@ class MoveWait {
   // incumbent coordinator or a probation, does not delay the move.
   void follow(const cluster::MemberList& list, bool wanted) {
     const bool is_waiting = timer_ != nullptr || is_over_;
-    if (members_ == list.members() && wanted == is_waiting) return;
-    members_ = list.members();
-    begin(wanted);
+    if (members_ != list.members() || wanted != is_waiting) begin(list, wanted);
   }
   bool is_over() const { return is_over_; }
 
@@ -48,7 +47,7 @@ class MoveWait {
   runtime::Loop& loop_;
   const std::function<void()> over_;
   std::unique_ptr<runtime::Timer> timer_;
-  cluster::MemberList::Members members_;  // as follow() saw them last
+  cluster::MemberList::Members members_;  // at the beginning of the quiet period
   bool is_over_ = false;
 };
 

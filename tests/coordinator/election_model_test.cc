@@ -28,11 +28,8 @@ namespace {
 
 class ElectionModel {
  public:
-  // At most `interruptions` transfers or responses are interrupted.
-  ElectionModel(uint64_t seed, size_t voters, size_t interruptions)
-      : random_(runtime::make_seeded_random(seed)),
-        replicas_(voters),
-        interruptions_left_(interruptions) {
+  ElectionModel(uint64_t seed, size_t voters)
+      : random_(runtime::make_seeded_random(seed)), replicas_(voters) {
     for (size_t i = 0; i < voters; ++i) replicas_[i].id = {static_cast<uint8_t>(i + 1)};
   }
 
@@ -51,6 +48,7 @@ class ElectionModel {
   enum class Role : uint8_t { follower, proposed, established };
 
   struct Turn {
+    uint64_t round = 0;
     Keys keys;
     std::array<Turns, kKeys> read;
   };
@@ -60,6 +58,7 @@ class ElectionModel {
     std::array<Turns, kKeys> data;
     Keys adopted;       // The tail has these keys,
     Turns uncommitted;  // and those of these turns.
+    Reach adopted_reach;
     // A restart resets the rest.
     bool is_live = false;
     ReceiptLog receipts;
@@ -70,11 +69,7 @@ class ElectionModel {
   using Replicas = std::vector<Replica*>;
 
   bool one_in(uint64_t times) { return random_->below(times) == 0; }
-  bool is_interrupted() {
-    if (interruptions_left_ == 0 || !one_in(6)) return false;
-    --interruptions_left_;
-    return true;
-  }
+  bool is_interrupted() { return has_faults_ && one_in(6); }
   size_t majority() const { return replicas_.size() / 2 + 1; }
   bool followers_have_tails() const { return replicas_.size() > 3; }
   Replica& replica(const object::NodeId& id) { return replicas_.at(id[0] - 1U); }
@@ -98,7 +93,16 @@ class ElectionModel {
     }
     return keys;
   }
-  static void resolve(Replica& at, const Ballot& term, Keys keys) {
+  Reach reach(const Replica& of) const {
+    if (!followers_have_tails()) return {};
+    Reach last = of.adopted.any() ? of.adopted_reach : Reach();
+    for (size_t turn = 0; turn < turns_.size(); ++turn) {
+      if (of.uncommitted[turn]) last = std::max(last, {turns_[turn].round, turn});
+    }
+    return last;
+  }
+  static void resolve(Replica& at, const Ballot& term, Keys keys, Reach reach) {
+    at.adopted_reach = reach;
     at.standing.tail_term = term;
     at.standing.torn = false;
     at.adopted = keys;
@@ -167,6 +171,7 @@ class ElectionModel {
     for (const Replica* const of : voters) {
       votes.push_back({of->id, true, of->standing, tail(*of).any(), text_of(tail(*of)),
                        of->receipts, true, true});
+      votes.back().reach = reach(*of);
     }
     return votes;
   }
@@ -174,7 +179,9 @@ class ElectionModel {
   void stand(Replica& at) {
     const Replicas voters = reachable_from(at);
     const auto plan = plan_election(votes_of(voters), {majority(), replicas_.size()});
-    if (voters.size() == replicas_.size() && (!plan || plan->is_forced))
+    // Five voters cannot always prove that no tail was discarded, and then adopt all of them.
+    const bool is_enough = plan && (!plan->is_forced || followers_have_tails());
+    if (voters.size() == replicas_.size() && !is_enough)
       violation_ = fmt::format("replica {} has no plan although all have voted", at.id[0]);
     if (!plan) return;
     const Ballot ballot{++rounds_, at.id};
@@ -184,12 +191,14 @@ class ElectionModel {
     Replicas sources;
     for (const object::NodeId& source : plan->sources) sources.push_back(&replica(source));
     Replica* const replacement = plan->discards_from ? &replica(*plan->discards_from) : nullptr;
+    Reach longest = replacement != nullptr ? Reach() : reach(at);
+    for (const Replica* const source : sources) longest = std::max(longest, reach(*source));
     if (replacement != nullptr && !plan->source_is_complete) {
       for (const Replica* const source : sources)
         merge(*replacement, *source, tail(at) & ~tail(*source));
     }
-    if (repair(at, keeps_own_tail_only ? Keys() : adopted, sources, replacement, urgent)) {
-      resolve(at, ballot, replacement != nullptr ? adopted : tail(at));
+    if (repair(at, keeps_own_tail_only ? Keys() : adopted, longest, sources, replacement, urgent)) {
+      resolve(at, ballot, replacement != nullptr ? adopted : tail(at), longest);
       at.standing.installed = {ballot, {}};
       if (plan->is_complete) at.standing.complete = ballot;
       at.caught_up = plan->is_complete ? ~Keys() : urgent;
@@ -208,14 +217,18 @@ class ElectionModel {
   }
 
   // This is TailRepair::run(). Returns false if it is interrupted.
-  bool repair(Replica& at, Keys adopted, const Replicas& sources, const Replica* replacement,
-              Keys more, bool has_access = true) {
+  bool repair(Replica& at, Keys adopted, Reach longest, const Replicas& sources,
+              const Replica* replacement, Keys more, bool has_access = true) {
     const Keys own = replacement != nullptr ? tail(at) : Keys();
-    if (replacement != nullptr || adopted.any()) {
+    const bool is_longer = replacement == nullptr && longest != Reach() && longest <= reach(at);
+    if (!is_longer && (replacement != nullptr || adopted.any())) {
       at.standing.tail_term = std::max(at.standing.tail_term, at.standing.installed.ballot);
       at.standing.torn = true;
-      at.adopted |= adopted;
+      if (replacement == nullptr && longest != Reach())
+        at.standing.tail_term = at.standing.promised;
     }
+    if (adopted.any()) at.adopted_reach = std::max(reach(at), longest);
+    at.adopted |= adopted;
     if (!has_access) return false;
     const size_t first = random_->below(kKeys);
     for (size_t i = 0; i < kKeys; ++i) {
@@ -245,9 +258,11 @@ class ElectionModel {
       const Keys own = discards ? tail(at) : Keys(), copied = is_proposed ? tail(leader) : Keys();
       const bool has_access =
           (own & ~leader.caught_up).none() && (is_proposed || (own & tail(leader)).none());
-      if (!repair(at, copied, {&leader}, discards ? &leader : nullptr, {}, has_access))
+      if (!repair(at, copied, reach(leader), {&leader}, discards ? &leader : nullptr, {},
+                  has_access))
         return note(at, "is torn");
-      if (discards || copied.any()) resolve(at, ballot, followers_have_tails() ? copied : Keys());
+      if (discards || copied.any())
+        resolve(at, ballot, followers_have_tails() ? copied : Keys(), reach(leader));
       at.standing.installed = leader.standing.installed;
       at.standing.tail_term = ballot;
       at.standing.torn = false;
@@ -295,7 +310,7 @@ class ElectionModel {
     const Keys keys(1 + random_->below((1U << kKeys) - 1));
     if ((keys & ~leader.caught_up).any() && !read_quorum(leader, keys)) return;
     const size_t number = turns_.size();
-    turns_.push_back({keys, leader.data});
+    turns_.push_back({leader.standing.promised.round, keys, leader.data});
     apply(leader, number, true);
     const Ballot ballot = leader.standing.promised;
     size_t copies = 1;
@@ -303,7 +318,7 @@ class ElectionModel {
       if (&at == &leader || one_in(2)) continue;
       promise(at, ballot);
       if (at.standing.promised != ballot || has_foreign_tail(at)) continue;
-      if (at.standing.tail_term != ballot || at.standing.torn) resolve(at, ballot, {});
+      if (at.standing.tail_term != ballot || at.standing.torn) resolve(at, ballot, {}, {});
       at.is_live = true;
       at.adopted.reset();
       at.uncommitted &= leader.uncommitted;
@@ -328,7 +343,6 @@ class ElectionModel {
 
   void recover() {
     has_faults_ = false;
-    interruptions_left_ = 0;
     Replica& leader = replicas_[random_->below(replicas_.size())];
     stand(leader);
     for (int round = 0; round < 3 && violation_.empty(); ++round) {
@@ -362,7 +376,6 @@ class ElectionModel {
 
   const std::unique_ptr<runtime::Random> random_;
   std::vector<Replica> replicas_;
-  size_t interruptions_left_;
   std::vector<Turn> turns_;
   Turns acknowledged_;
   uint64_t rounds_ = 0;
@@ -370,20 +383,19 @@ class ElectionModel {
   std::string history_, violation_;
 };
 
-void expect_serializable_turns(size_t voters, size_t interruptions, uint64_t usual_seeds) {
+void expect_serializable_turns(size_t voters, uint64_t usual_seeds) {
   const sim::Seeds seeds = sim::Seeds::from_environment(usual_seeds);
   for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
-    ASSERT_EQ(ElectionModel(seed, voters, interruptions).run(), "") << "QUORATE_SEED=" << seed;
+    ASSERT_EQ(ElectionModel(seed, voters).run(), "") << "QUORATE_SEED=" << seed;
   }
 }
 
 TEST(ElectionModelTest, KeepsTurnsSerializableWithThreeVoters) {
-  expect_serializable_turns(3, SIZE_MAX, 40'000);
+  expect_serializable_turns(3, 40'000);
 }
 
-// With interrupted transfers, five voters have a known defect (docs/internals/elections.md).
-TEST(ElectionModelTest, KeepsTurnsSerializableWithFiveVotersIfTransfersComplete) {
-  expect_serializable_turns(5, 0, 16'000);
+TEST(ElectionModelTest, KeepsTurnsSerializableWithFiveVoters) {
+  expect_serializable_turns(5, 24'000);
 }
 
 }  // namespace

@@ -79,6 +79,21 @@ TEST_F(ElectionPlanTest, ProposesTheTermOnlyToTheVotersThatMakeItsMajority) {
   EXPECT_THAT(plan({own, old}).installers, ElementsAre(a_));
 }
 
+TEST_F(ElectionPlanTest, AdoptsATornTailOnlyIfAWholeOneReachesAsFar) {
+  electorate_ = {.majority = 3, .voters = 5};
+  const auto with_tail = [this](uint8_t voter, const std::string& tail, uint64_t turn, bool torn) {
+    Vote vote = vote_of({voter}, second_, tail);
+    vote.standing.complete = first_;
+    vote.standing.torn = torn;
+    vote.reach = {second_.round, turn};
+    return vote;
+  };
+  const ElectionPlan planned =
+      plan({with_tail(1, "a", 7, false), with_tail(2, "b", 7, true), with_tail(3, "c", 6, true),
+            with_tail(4, "d", 8, true), with_tail(5, "e", 8, true)});
+  EXPECT_EQ(planned.adopted, "abc");
+}
+
 TEST_F(ElectionPlanTest, DependsOnTheFirstWinnerOnlyIfOthersMayLackItsKeys) {
   const auto first_vote = [](const object::NodeId& voter, bool has_keys, bool has_caught_up) {
     return Vote{voter, true, {}, false, {}, {}, has_keys, has_caught_up};

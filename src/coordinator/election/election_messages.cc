@@ -117,6 +117,8 @@ std::string encode_vote(const Vote& vote) {
   out.sized(vote.tail_records);
   out.sized(vote.records);
   out.byte(vote.is_retired ? 1 : 0);
+  out.varint(vote.reach.round);
+  out.varint(vote.reach.turn);
   return body;
 }
 
@@ -132,7 +134,8 @@ std::optional<Vote> decode_vote(const object::NodeId& voter, std::string_view bo
             in.byte() != 0,
             std::string(in.sized()),
             std::string(in.sized()),
-            in.byte() != 0};
+            in.byte() != 0,
+            {in.varint(), in.varint()}};
   if (!in.finished()) return std::nullopt;
   return vote;
 }

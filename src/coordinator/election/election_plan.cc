@@ -63,8 +63,8 @@ class Planner {
     if (all_.size() < electorate_.voters || needs_predecessors(all_, Predecessors::missing))
       return std::unexpected(enough.error());
     oldest_adopted_ = latest_term_of_a_majority();
-    // A torn tail that no established term has discarded is a part of others, which are all here.
-    adopts_torn_tails_ = !check(all_);
+    // A torn tail that no established term has discarded may be a partial copy of a whole one.
+    if (!check(all_)) torn_tails_adopted_until_ = longest_whole_tail();
     is_forced_ = !check(all_);
     return plan_with(all_);
   }
@@ -87,6 +87,12 @@ class Planner {
     return std::min(installed[installed.size() / 2], latest_);
   }
 
+  Reach longest_whole_tail() const {
+    Reach longest;
+    for (const Vote* const vote : usable_among(all_)) longest = std::max(longest, vote->reach);
+    return longest;
+  }
+
   // Whether the voter has uncommitted changes whose receipts it has lost in a restart.
   bool has_forgotten_tail(const Vote& vote) const {
     return vote.has_tail && vote.receipts.term() >= latest_ &&
@@ -97,7 +103,7 @@ class Planner {
   bool is_polluted(const Vote& vote) const {
     if (!vote.has_tail || is_forced_ || runtime::mutant(Mutant::old_tail_adopted)) return false;
     const Ballot& term = vote.standing.tail_term;
-    const bool is_torn = vote.standing.torn && !(adopts_torn_tails_ && term >= oldest_adopted_);
+    const bool is_torn = vote.standing.torn && vote.reach > torn_tails_adopted_until_;
     return is_torn || term < oldest_adopted_ || term <= floor_ ||
            (discards_forgotten_tails_ && has_forgotten_tail(vote)) ||
            runtime::mutant(Mutant::tail_never_adopted);
@@ -225,7 +231,8 @@ class Planner {
   storage::Term last_;     // the latest term that a voter has installed
   Ballot latest_;          // the latest term that a voter has installed or has a tail of
   Ballot oldest_adopted_;  // The tails of earlier terms are discarded.
-  bool adopts_torn_tails_ = false, is_forced_ = false;
+  std::optional<Reach> torn_tails_adopted_until_;
+  bool is_forced_ = false;
   bool discards_forgotten_tails_ = false;  // The other voters are enough.
 };
 

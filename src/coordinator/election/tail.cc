@@ -8,14 +8,27 @@
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 
+#include "coordinator/election/term_log.h"
+
 namespace quorate::coordinator {
 namespace {
 
-constexpr uint8_t kLooseFlag = 1, kFlushFlag = 2, kOutcomeFlag = 4;
+constexpr uint8_t kLooseFlag = 1, kFlushFlag = 2, kOutcomeFlag = 4, kReachFlag = 8;
 
 object::Key key_of(const object::Change& change) {
   return {object::is_flush(change.kind) ? std::string_view() : change.key, 0, change.slot,
           change.db};
+}
+
+// Returns an entry that names no key.
+std::string entry_of(uint8_t flag, uint16_t slot, std::string_view value) {
+  std::string entry;
+  object::ByteWriter out(entry);
+  out.byte(flag);
+  out.varint(slot);
+  out.varint(0);
+  out.sized(value);
+  return entry;
 }
 
 }  // namespace
@@ -33,6 +46,11 @@ bool TailKeys::add(std::string_view encoded, const storage::StoreShape& shape) {
     if ((flags & kOutcomeFlag) != 0) {
       object::ByteReader commit(name);
       outcomes.insert({slot, storage::CommitId::decode(commit)});
+      continue;
+    }
+    if ((flags & kReachFlag) != 0) {
+      object::ByteReader fields(name);
+      reach = std::max(reach, Reach{fields.varint(), fields.varint()});
       continue;
     }
     if (!is_flush && object::key_slot(name, static_cast<uint16_t>(db)) != slot) return false;
@@ -59,10 +77,22 @@ const TailKeys& Tail::keys() const {
   return keys_;
 }
 
+Reach Tail::reach() const {
+  if (empty() || !followers_have_tails(state_.group())) return {};
+  const uint64_t turn = state_.tail().back().number;
+  if (turn == 0) return keys().reach;
+  return std::max(keys().reach, Reach{state_.standing().tail_term.round, turn});
+}
+
 std::string Tail::encoded() const {
-  std::string all;
+  std::string all, fields;
   for (const storage::ElectionState::Turn& turn : state_.tail()) all += turn.keys;
-  return all;
+  const Reach last = reach();
+  if (all.empty() || last == Reach()) return all;
+  object::ByteWriter out(fields);
+  out.varint(last.round);
+  out.varint(last.turn);
+  return all + entry_of(kReachFlag, state_.group().slots.first(), fields);
 }
 
 std::string Tail::encoded(const object::SlotSet& slots) const {
@@ -70,11 +100,12 @@ std::string Tail::encoded(const object::SlotSet& slots) const {
   std::string part;
   for (object::ByteReader in(all); in.ok() && in.remaining() != 0;) {
     const size_t begin = all.size() - in.remaining();
-    in.byte();
+    const bool is_reach = (in.byte() & kReachFlag) != 0;
     const uint64_t slot = in.varint();
     in.varint();
     in.sized();
-    if (in.ok() && slot < object::kSlots && slots.contains(static_cast<uint16_t>(slot))) {
+    if (in.ok() && !is_reach && slot < object::kSlots &&
+        slots.contains(static_cast<uint16_t>(slot))) {
       part.append(all, begin, all.size() - in.remaining() - begin);
     }
   }
@@ -135,14 +166,10 @@ void Tail::add(uint64_t turn, const object::Change& change, Durability durabilit
 
 void Tail::add(uint64_t turn, const storage::RecordId& outcome) {
   if (runtime::mutant(runtime::Mutant::outcome_kept)) return;
-  std::string name, entry;
-  object::ByteWriter commit(name), out(entry);
+  std::string name;
+  object::ByteWriter commit(name);
   outcome.commit.encode(commit);
-  out.byte(kOutcomeFlag);
-  out.varint(outcome.slot);
-  out.varint(0);
-  out.sized(name);
-  add(turn, std::string_view(entry));
+  add(turn, std::string_view(entry_of(kOutcomeFlag, outcome.slot, name)));
 }
 
 void Tail::add(uint64_t turn, std::string_view keys) {
@@ -169,12 +196,19 @@ void Tail::freeze() {
 
 // ---- a frozen tail
 
-// The keys may have committed changes of any term that this replica has taken part in.
-void Tail::tear(std::string_view keys) {
+void Tail::extend(std::string_view keys) {
   QUORATE_ASSERT(!is_live_);
   allows_repairs_ = false;
-  label(std::max(state_.standing().tail_term, state_.standing().installed.ballot), true);
-  if (!keys.empty() && !encoded().ends_with(keys)) add(0, keys);
+  if (!keys.empty() && !encoded().contains(keys)) add(0, keys);
+}
+
+// The keys may have committed changes of any term that this replica has taken part in.
+void Tail::tear(std::string_view keys, const storage::Ballot& valid_until) {
+  const storage::Standing& standing = state_.standing();
+  // The numbers of the turns belong to the present label.
+  if (valid_until > standing.tail_term && !empty()) state_.set_tail(encoded());
+  label(std::max({standing.tail_term, standing.installed.ballot, valid_until}), true);
+  extend(keys);
 }
 
 void Tail::resolve(const storage::Ballot& term, std::string keys) {

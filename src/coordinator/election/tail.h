@@ -8,6 +8,7 @@
 // *frozen*, and an election adopts or discards it. A key with a loose change is never discarded.
 //
 // A tail also names the outcomes of distributed transactions, which are discarded with their turns.
+// Keys that are copied to another tail end with their Reach.
 //
 //   keys = (flags u8, slot, database, name sized) …
 //
@@ -31,6 +32,8 @@
 #include "quorate/storage/store/election_state.h"
 #include "quorate/storage/store/intent_table.h"
 
+#include "coordinator/election/election_messages.h"
+
 namespace quorate::coordinator {
 
 // A strict change needs a majority, and is discarded if it does not commit. A loose change may be
@@ -50,6 +53,7 @@ struct TailKeys {
   object::SlotSet slots, loose_slots;  // with strict changes, and with loose ones
   object::SlotSet flushed;             // with a strict flush
   std::set<storage::RecordId> outcomes;
+  Reach reach;
 };
 
 class Tail {
@@ -63,8 +67,9 @@ class Tail {
 
   bool empty() const { return state_.tail().empty(); }
   const TailKeys& keys() const;
+  Reach reach() const;
   std::string encoded() const;
-  // Returns the part of encoded() that belongs to these slots.
+  // Returns the keys of these slots, without a Reach.
   std::string encoded(const object::SlotSet& slots) const;
   // Returns the keys of the last turn, if it has this number.
   std::string_view encoded(uint64_t turn) const;
@@ -85,8 +90,11 @@ class Tail {
   void freeze();
 
   // ---- a frozen tail
-  // Adds keys that are about to be copied, and marks all keys as torn.
-  void tear(std::string_view keys);
+  // Adds keys that are about to be copied.
+  void extend(std::string_view keys);
+  // Does the same, and marks all keys as torn. The tail has no change that an election before
+  // `valid_until` has discarded.
+  void tear(std::string_view keys, const storage::Ballot& valid_until);
   // Makes `keys` the whole tail, as turn 0 of the term.
   void resolve(const storage::Ballot& term, std::string keys);
   // Removes the keys of these slots, because another tail has them now or the slots are dropped.

@@ -29,7 +29,13 @@ Async<Status> TailRepair::run(Task task) {
   slots.add(adopted.slots);
   slots.add(adopted.loose_slots);
   TailKeys own = parts_.tail.keys();
-  if (task.discards_from || !task.adopted.empty()) parts_.tail.tear(task.adopted);
+  const bool is_copy = !task.discards_from && adopted.reach != Reach();
+  // A tail stays whole while it copies a shorter one.
+  if (is_copy && adopted.reach <= parts_.tail.reach()) {
+    parts_.tail.extend(task.adopted);
+  } else if (task.discards_from || !task.adopted.empty()) {
+    parts_.tail.tear(task.adopted, is_copy ? task.ballot : Ballot());
+  }
   for (const NodeId& source : task.sources) {
     if (task.adopted.empty()) break;
     ShareRequest request{task.ballot, {}, {}};

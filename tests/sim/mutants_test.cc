@@ -271,7 +271,7 @@ TEST(Mutants, SearchOfUnsettledSlotsIsCaught) {
   expect_caught(Mutant::unsettled_slots_read, run_each<search_under_faults>, 1);
 }
 TEST(Mutants, SearchAtALaggingLeaseHolderIsCaught) {
-  expect_caught(Mutant::commit_without_holders, run_each<search_under_faults>, 11);
+  expect_caught(Mutant::commit_without_holders, run_each<search_at_a_distant_holder>, 1);
 }
 TEST(Mutants, SnapshotWithoutCopyOnWriteIsCaught) {
   expect_caught(Mutant::snapshot_without_copies, run_each<dump_under_load>, 1);
@@ -380,6 +380,9 @@ TEST(ElectionMutants, WinnerWithoutAMajorityIsCaught) {
 }
 TEST(ElectionMutants, TurnOfAnOldBallotIsCaught) {
   expect_caught(Mutant::old_ballot_accepted, run_each<fail_over>, 8);
+}
+TEST(ElectionMutants, TurnAfterAGapIsCaught) {
+  expect_caught(Mutant::gap_accepted, run_each<commit_after_a_lost_turn>, 1);
 }
 TEST(ElectionMutants, UnrecordedTailIsCaught) {
   expect_caught(Mutant::tail_not_recorded, run_each<fail_over>, 2);

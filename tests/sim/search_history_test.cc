@@ -17,6 +17,10 @@ TEST(ClusterSearch, SeesEveryAcknowledgedWrite) {
   }
 }
 
+TEST(ClusterSearch, SeesEveryAcknowledgedWriteAtADistantLeaseHolder) {
+  EXPECT_EQ(search_at_a_distant_holder(1), "");
+}
+
 TEST(ClusterSearch, NeedsNoOtherNodeWhileItsLeasesLast) {
   SimCluster cluster(1, 3);
   cluster.start();

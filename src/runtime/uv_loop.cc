@@ -242,7 +242,7 @@ class UvLoopImpl final : public UvLoop {
     while (!stopping_.load(std::memory_order_acquire)) uv_run(&loop_, UV_RUN_ONCE);
     drain();
     end_turn();
-    stopping_.store(false, std::memory_order_relaxed);
+    stopping_.store(false, std::memory_order_relaxed);  // The loop can be run again.
     running_here = nullptr;
   }
   void run_ready() override {

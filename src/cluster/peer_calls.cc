@@ -389,8 +389,17 @@ void PeerCalls::on_message(const NodeId& from, uint8_t type, std::string_view bo
   if (type == request_message) return serve_request(from, id, rest);
   peers_[from].responded_us = peers_[from].received_us;
   if (is_from_wrong_node(from, id)) return;
+  // A prompt response shows that no other one is queued behind large messages. Overdue calls have
+  // then lost theirs, and must not wait for as long as the node sends large requests.
+  PeerState& state = peers_[from];
+  const auto call = state.delivers_us ? open_.find(id) : open_.end();
+  const bool is_prompt =
+      call != open_.end() &&
+      state.responded_us + call->second.timeout.timeout_us < call->second.deadline_us + kSilenceUs;
+  if (is_prompt) state.delivers_us.reset();
   finish(id,
          type == response_message ? Response(rest) : std::unexpected(CallFailure::unknown_service));
+  if (is_prompt) expire_calls();
 }
 
 // A node must not be able to complete a call that was made to another node.

@@ -206,6 +206,18 @@ TEST_F(SlowPeerCallsTest, WhatIsNeverAnsweredEndsThoughOthersAreAlways) {
   EXPECT_GT(one.results.size(), 10U);
 }
 
+TEST_F(PeerCallsTest, ALostResponseTimesOutAlthoughTheNodeKeepsSendingLargeRequests) {
+  CallingHost& one = add(1);
+  CallingHost& two = add(2);
+  one.ask(2, kSilent, "lost");
+  for (int i = 0; i < 15; ++i) {
+    two.ask(1, kSilent, std::string(size_t{2} << 20, 'x'));
+    one.ask(2, kEcho, "prompt");
+    world_.run_for(kSecond / 5);
+  }
+  EXPECT_THAT(one.results, testing::Contains("lost: no answer"));
+}
+
 TEST_F(PeerCallsTest, ItIsToldOfWhoLeavesQuestionsWaitingAndSaysNothing) {
   CallingHost& one = add(1);
   CallingHost& two = add(2);

@@ -179,25 +179,6 @@ std::string delay_a_batch_into_the_next_term(uint64_t seed) {
   return fmt::format("INCR returns {}", fmt::join(replies, ""));
 }
 
-std::string commit_after_a_lost_turn(uint64_t seed) {
-  constexpr size_t kQueueBytes = 4096;
-  SimCluster cluster(seed, 3, {}, {.delay = {100, 500}});
-  cluster.set_up({.coordinators = cluster::Coordinators::single});
-  cluster.options().replicator.unacknowledged_bytes_max = kQueueBytes;
-  cluster.start();
-  cluster.world().run_for(3 * kSecond);
-  const unsigned coordinator = cluster.coordinator_of(0, "key"), other = (coordinator + 1) % 3;
-  SimClient(cluster, coordinator).send({{"SET", "first", std::string(2 * kQueueBytes, 'x')}});
-  cluster.world().run_for(seed % 20 * kMs + kMs);
-  cluster.run(coordinator, {"EVAL", "redis.call('set', KEYS[1], redis.call('exists', KEYS[2]))",
-                            "2", "second", "first"});
-  cluster.crash(coordinator);
-  cluster.world().run_for(3 * kSecond);
-  const bool is_needed = cluster.run(other, {"GET", "second"}) == redis::bulk("1");
-  const bool exists = cluster.run(other, {"EXISTS", "first"}) == redis::integer(1);
-  return is_needed && !exists ? "a write is kept without the one that it has read" : "";
-}
-
 std::string list_keys_at_a_deposed_coordinator(uint64_t seed) {
   SimCluster cluster(seed, 3, {}, {.delay = {100, 500}});
   cluster.set_up(

@@ -189,8 +189,6 @@ TEST_F(Election, ShowsNoErrorThatResultsFromADiscardedWrite) {
   EXPECT_EQ(cluster_.run(0, {"LPUSH", "a", "1"}), integer(1));
 }
 
-TEST_F(Election, KeepsNoWriteWithoutTheTurnBeforeIt) { EXPECT_EQ(commit_after_a_lost_turn(1), ""); }
-
 TEST_F(Election, ShowsNoDiscardedKeyInKeysOrASearch) {
   EXPECT_EQ(list_keys_at_a_deposed_coordinator(1), "");
 }

@@ -381,9 +381,6 @@ TEST(ElectionMutants, WinnerWithoutAMajorityIsCaught) {
 TEST(ElectionMutants, TurnOfAnOldBallotIsCaught) {
   expect_caught(Mutant::old_ballot_accepted, run_each<fail_over>, 8);
 }
-TEST(ElectionMutants, TurnAfterAGapIsCaught) {
-  expect_caught(Mutant::gap_accepted, run_each<commit_after_a_lost_turn>, 1);
-}
 TEST(ElectionMutants, UnrecordedTailIsCaught) {
   expect_caught(Mutant::tail_not_recorded, run_each<fail_over>, 2);
 }

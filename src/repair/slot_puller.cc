@@ -21,6 +21,8 @@ using object::NodeId;
 namespace {
 
 constexpr uint64_t kCompareTimeoutUs = 5'000'000;  // for a compare request
+// All slots are compared in one round trip, because a failover may wait for that.
+constexpr unsigned kComparesMax = object::kSlots / kComparedSlotsMax;
 constexpr uint64_t kRetryUs = 300'000;
 constexpr unsigned kRetriesMax = 10;
 constexpr size_t kFetchesMax = 512;  // slots being fetched, from all sources together
@@ -115,7 +117,8 @@ void SlotPuller::set_reachable(const std::function<bool(const NodeId&)>& is_reac
 void SlotPuller::end_turn() {
   // A pull that fails immediately may queue a pull from another peer.
   for (auto& [id, with] : peers_) {
-    if (!with.waiting.empty() && !with.comparing && with.retry == nullptr) compare(id, with);
+    while (!with.waiting.empty() && with.comparing < kComparesMax && with.retry == nullptr)
+      compare(id, with);
   }
   if (page_bytes_ < kPendingPageBytesMax) fetcher_->flush();
 }
@@ -127,6 +130,7 @@ void SlotPuller::compare(const NodeId& id, Peer& with) {
     pulls.push_back(std::move(with.waiting.front()));
     with.waiting.pop_front();
   }
+  ++with.comparing;
   if (!with.reachable) {
     return compared(id, pulls, std::unexpected(cluster::CallFailure::not_sent));
   }
@@ -137,7 +141,6 @@ void SlotPuller::compare(const NodeId& id, Peer& with) {
     if (!clocks.empty() && clocks.back().slot == pull->slot) continue;
     clocks.push_back({pull->slot, parts_.store.clocks().clock(pull->slot)});
   }
-  with.comparing = true;
   parts_.calls.call(id, cluster::PeerService::pull_slot, encode_compare(clocks, parts_.actors),
                     kCompareTimeoutUs,
                     [this, id, pulls = std::move(pulls)](PeerCalls::Response response) {
@@ -148,7 +151,7 @@ void SlotPuller::compare(const NodeId& id, Peer& with) {
 void SlotPuller::compared(const NodeId& id, const std::vector<PullRef>& pulls,
                           PeerCalls::Response response) {
   Peer& with = peers_[id];
-  with.comparing = false;
+  --with.comparing;
   size_t slots = 0;
   for (size_t i = 0; i < pulls.size(); ++i) {
     slots += i == 0 || pulls[i]->slot != pulls[i - 1]->slot ? 1 : 0;

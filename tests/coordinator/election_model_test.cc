@@ -198,10 +198,13 @@ class ElectionModel {
         merge(*replacement, *source, tail(at) & ~tail(*source));
     }
     if (repair(at, keeps_own_tail_only ? Keys() : adopted, longest, sources, replacement, urgent)) {
+      const bool catches_up = plan->needs_complete_majority && !is_interrupted();
+      for (const Replica* const source : sources) merge(at, *source, catches_up ? ~Keys() : Keys());
+      const bool is_complete = plan->is_complete || catches_up;
       resolve(at, ballot, replacement != nullptr ? adopted : tail(at), longest);
       at.standing.installed = {ballot, {}};
-      if (plan->is_complete) at.standing.complete = ballot;
-      at.caught_up = plan->is_complete ? ~Keys() : urgent;
+      if (is_complete) at.standing.complete = ballot;
+      at.caught_up = is_complete ? ~Keys() : urgent;
       at.role = Role::proposed;
       at.installers = plan->installers;
     }
@@ -267,7 +270,7 @@ class ElectionModel {
       at.standing.tail_term = ballot;
       at.standing.torn = false;
       at.is_live = true;
-    } else if (leader.standing.complete == ballot && tail(leader).none()) {
+    } else if (leader.standing.complete == ballot && (is_proposed || tail(leader).none())) {
       merge(at, leader, ~Keys());
       at.standing.complete = ballot;
     }

@@ -178,6 +178,27 @@ TEST_F(Election, DiscardsAWriteWhileItsSuccessorIsDown) {
   expect_everywhere({{"GET", "a"}}, {bulk("3")});
 }
 
+// Only the lost node had the job before the failover, apart from the key that is discarded.
+TEST_F(Election, DiscardsAWriteAfterAVoterOfThatElectionIsLost) {
+  start({3, 1, 2});
+  cluster_.block(0, 1);
+  write(0, {{"RPUSH", "waiting", "job"}});
+  cluster_.block(0, 2);
+  SimClient(cluster_, 0).send({{"LMOVE", "waiting", "first", "LEFT", "LEFT"}});
+  cluster_.world().run_for(10 * kMs);
+  cluster_.crash(0);
+  for (const unsigned other : {1U, 2U}) {
+    cluster_.cut(0, other);
+    cluster_.unblock(0, other);
+  }
+  cluster_.world().run_for(100 * kMs);
+  EXPECT_EQ(cluster_.run(2, {"SET", "seen", "yes"}), kOk);
+  cluster_.lose(2);
+  restart(0);
+  EXPECT_EQ(cluster_.run(1, {"LMOVE", "waiting", "second", "LEFT", "LEFT"}), bulk("job"));
+  EXPECT_EQ(cluster_.run(0, {"EXISTS", "waiting", "first"}), integer(0));
+}
+
 TEST_F(Election, ShowsNoErrorThatResultsFromADiscardedWrite) {
   start();
   cluster_.part({0}, {1, 2});

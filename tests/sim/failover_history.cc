@@ -223,27 +223,11 @@ void FailoverHistory::operate() {
 
 // Each call takes the next step of the manual's procedure for node 0, or repeats the last one.
 void FailoverHistory::replace_lost_node(unsigned member) {
-  if (!cluster_.left(0)) {
-    if (have_same_term()) cluster_.lose(0);
-    return;
-  }
+  if (!cluster_.left(0)) return cluster_.lose(0);
   if (!cluster_.has_started(options_.nodes)) return cluster_.join(options_.nodes);
   if (!cluster_.node(member).running()) return;
   SimClient(cluster_, member)
       .send({{"CLUSTER", "FORGET", object::node_id_text(cluster_.node(0).identity().node)}});
-}
-
-// A disk must not be lost while a replica has uncommitted changes of an earlier term, because it
-// may have the only state that can replace them (docs/using/consistency.md).
-bool FailoverHistory::have_same_term() {
-  std::set<uint64_t> terms;
-  for (unsigned node = 0; node < options_.nodes; ++node) {
-    if (!cluster_.node(node).running()) return false;
-    const coordinator::ShardCluster& shard = *cluster_.node(node).shards().front().cluster;
-    if (shard.view() == nullptr) return false;
-    terms.insert(shard.stats().term);
-  }
-  return terms.size() == 1;
 }
 
 bool FailoverHistory::is_moving() {

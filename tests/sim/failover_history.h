@@ -74,7 +74,6 @@ class FailoverHistory {
   void fill(const std::string& tag);
   void operate();
   void replace_lost_node(unsigned member);
-  bool have_same_term();
   bool is_moving();
   void step(Client& client);
   void end(Client& client, const std::string& reply);

@@ -71,7 +71,7 @@ class SlotPuller final : private storage::StoreSubscriber {
   using PullRef = std::shared_ptr<Pull>;
   struct Peer {
     std::deque<PullRef> waiting;  // pulls that wait for their compare request
-    bool comparing = false;
+    unsigned comparing = 0;       // the compare requests in flight
     bool reachable = true;
     std::unique_ptr<runtime::Timer> retry;
   };

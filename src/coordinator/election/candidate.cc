@@ -180,6 +180,15 @@ Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan, std::vector<Vo
     status = co_await pulling;
   }
   if (!status) co_return std::unexpected(status.error());
+  const bool awaits_catch_up = plan.needs_complete_majority && parts_.is_current;
+  const uint64_t catch_up_until_us = awaits_catch_up ? parts_.shard.now_us() + kCatchUpUs : 0;
+  if (awaits_catch_up && !plan.is_complete) {
+    Async<Status> pulling = repair_.pull(parts_.slots(), plan.sources, kCatchUpUs);
+    status = co_await pulling;
+    if (!status && parts_.shard.now_us() < catch_up_until_us)
+      co_return std::unexpected(status.error());
+    plan.is_complete = status.has_value();
+  }
 
   // Loose changes may have arrived meanwhile, and their keys must stay protected.
   std::string tail = plan.discards_from ? std::move(plan.adopted) : parts_.tail.encoded();
@@ -190,7 +199,7 @@ Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan, std::vector<Vo
   if (plan.is_complete) standing.complete = ballot;
   parts_.state.save(standing);
   Victory victory{plan.is_complete ? parts_.slots() : urgent.slots, std::move(plan.receipts),
-                  std::move(plan.installers)};
+                  std::move(plan.installers), plan.is_complete ? catch_up_until_us : 0};
   co_return victory;
 }
 

@@ -24,6 +24,10 @@ class Candidate {
   // over can finish its writes. After that a majority is enough.
   static constexpr uint64_t kPatienceUs = 1'000'000;
 
+  // For this long a winner waits until a majority is complete. A replica that needs longer is far
+  // behind, and catches up while the term serves.
+  static constexpr uint64_t kCatchUpUs = 1'000'000;
+
   // REQUIRES: all three outlive it.
   Candidate(const ElectionParts& parts, Voter& voter, TailRepair& repair)
       : parts_(parts), voter_(voter), repair_(repair) {}
@@ -32,6 +36,8 @@ class Candidate {
     object::SlotSet caught_up;               // This node has every committed change of these slots.
     std::optional<ReceiptLog> receipts;      // ElectionPlan::receipts
     std::vector<object::NodeId> installers;  // ElectionPlan::installers
+    // Until then the term is established only by a majority that is complete.
+    uint64_t catch_up_until_us = 0;
   };
   // Makes one attempt. `since_us` is when the first attempt began.
   runtime::Async<runtime::Result<Victory>> stand(uint64_t since_us);

@@ -30,6 +30,7 @@ void encode_fields(const InstallRequest& request, std::string& body) {
   out.sized(request.tail);
   out.varint(request.last_turn);
   out.sized(request.records);
+  out.byte(request.is_complete ? 1 : 0);
 }
 
 void encode_fields(const ReceiptRequest& request, std::string& body) {
@@ -56,8 +57,9 @@ InstallRequest decode_install(object::ByteReader& in) {
                          in.varint(),
                          std::string(in.sized()),
                          in.varint(),
-                         std::string(in.sized())};
-  if (request.stage > InstallRequest::Stage::complete) in.reject();
+                         std::string(in.sized()),
+                         in.byte() != 0};
+  if (request.stage > InstallRequest::Stage::established) in.reject();
   return request;
 }
 

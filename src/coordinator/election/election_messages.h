@@ -64,7 +64,6 @@ struct InstallRequest {
   enum class Stage : uint8_t {
     proposed,     // No majority is known to have installed it yet.
     established,  // The coordinator serves.
-    complete,     // In addition, the coordinator has caught up in all slots.
   };
   storage::Term term;
   Stage stage = Stage::proposed;
@@ -72,6 +71,7 @@ struct InstallRequest {
   std::string tail;          // the adopted tail, while the term is only proposed
   uint64_t last_turn = 0;    // the last turn of the term so far, or 0
   std::string records = {};  // the updates of IntentTable, until the voter has installed the term
+  bool is_complete = false;  // The winner has every committed change, so the voter can catch up.
 };
 // The response is one byte.
 enum class Installation : uint8_t { failed, installed, complete, superseded };

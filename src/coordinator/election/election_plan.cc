@@ -221,6 +221,9 @@ class Planner {
     if (own_.standing.complete < last_.base && &best != &own_) plan.pulls_all_from = best.voter;
     plan.is_complete =
         latest_.node == own_.voter && own_.standing.complete == latest_ && !is_polluted(own_);
+    // During a handover the voters may lack what the previous replicas have.
+    plan.needs_complete_majority = usable.size() < electorate_.voters && !is_first() &&
+                                   electorate_.predecessors == Predecessors::none;
     return plan;
   }
 

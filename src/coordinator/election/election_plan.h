@@ -30,7 +30,10 @@ struct ElectionPlan {
   // A source from which the candidate must pull all slots, because no other may have the old data.
   std::optional<object::NodeId> pulls_all_from;
   bool is_complete = false;  // The candidate has every committed change already.
-  bool is_forced = false;    // All tails are merged, because no voter can replace them.
+  // A voter that takes no part may have a tail, which only a complete replica can replace later. So
+  // a majority should be complete before the term serves, in case one of them loses its disk.
+  bool needs_complete_majority = false;
+  bool is_forced = false;  // All tails are merged, because no voter can replace them.
   // The receipts of exactly those turns of the last term that are kept, if the voters know them.
   std::optional<ReceiptLog> receipts;
   std::string records;  // the updates of IntentTable that the new term begins with

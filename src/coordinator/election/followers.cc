@@ -23,8 +23,8 @@ Followers::Followers(const ElectionParts& parts, std::shared_ptr<const TermLog> 
   }
 }
 
-bool Followers::has_majority() const {
-  const auto has_installed = [](const Follower& of) { return of.state != Installation::failed; };
+bool Followers::has_majority(Installation at_least) const {
+  const auto has_installed = [at_least](const Follower& of) { return of.state >= at_least; };
   return 1 + static_cast<size_t>(std::ranges::count_if(followers_, has_installed)) >=
          log_->majority();
 }
@@ -48,7 +48,7 @@ bool Followers::is_due(const Follower& follower) const {
                             follower.state != Installation::failed;
   if (lacks_commit) return parts_.is_healthy(follower.id);
   const bool has_work = follower.state == Installation::failed || follower.is_in_doubt ||
-                        (stage_ == Stage::complete && follower.state != Installation::complete);
+                        (is_complete_ && follower.state != Installation::complete);
   return has_work && parts_.loop().clock().monotonic_us() >= follower.retry_at_us &&
          parts_.is_healthy(follower.id);
 }
@@ -65,6 +65,7 @@ void Followers::send(size_t index) {
   follower.has_request = true;
   follower.is_in_doubt = false;
   InstallRequest request{log_->term(), stage_, log_->committed(), {}, log_->last()};
+  request.is_complete = is_complete_;
   std::optional<uint64_t> committed;
   if (stage_ == Stage::proposed) {
     request.tail = parts_.tail.encoded();
@@ -100,16 +101,17 @@ void Followers::on_response(size_t index, std::optional<uint64_t> committed, Ins
     return on_change_();
   }
   const bool is_installed = result != Installation::failed;
-  const bool is_catching_up = result == Installation::installed && stage_ == Stage::complete;
+  const bool is_catching_up = result == Installation::installed && is_complete_;
+  const bool is_awaited = !is_installed || (is_catching_up && stage_ == Stage::proposed);
+  const uint64_t delay_us = is_catching_up && !is_awaited ? kCatchUpPollUs : kInstallRetryUs;
   follower.state = result;
-  follower.retry_at_us =
-      parts_.loop().clock().monotonic_us() + (is_catching_up ? kCatchUpPollUs : kInstallRetryUs);
+  follower.retry_at_us = parts_.loop().clock().monotonic_us() + delay_us;
   if (is_installed) {
     follower.committed = committed;
     parts_.host().on_installed(follower.id);
-  } else {
-    retry_ = parts_.loop().start_timer(kInstallRetryUs, 0, [] {});  // The turn ends with update().
   }
+  // The timer's turn ends with update().
+  if (is_awaited) retry_ = parts_.loop().start_timer(delay_us, 0, [] {});
   on_change_();
 }
 

@@ -26,13 +26,16 @@ class Followers : public std::enable_shared_from_this<Followers> {
   Followers(const ElectionParts& parts, std::shared_ptr<const TermLog> log,
             const std::vector<object::NodeId>& installers, std::function<void()> on_change);
 
-  bool has_majority() const;
+  // Whether a majority has installed the term, or with `complete` has also caught up.
+  bool has_majority(Installation at_least = Installation::installed) const;
   // Whether enough installers have installed the term, or are healthy.
   bool can_get_majority() const;
   // Whether a voter has promised a higher ballot.
   bool is_superseded() const { return is_superseded_; }
-  InstallRequest::Stage stage() const { return stage_; }
-  void set_stage(InstallRequest::Stage stage) { stage_ = stage; }
+  void establish() { stage_ = InstallRequest::Stage::established; }
+  // This node has every committed change, so the voters can catch up with it.
+  void announce_completeness() { is_complete_ = true; }
+  bool has_announced_completeness() const { return is_complete_; }
   // The voter has refused a turn or has reconnected, so it may have lost track of the term.
   void doubt(const object::NodeId& voter);
   // Sends the requests that are due.
@@ -58,6 +61,7 @@ class Followers : public std::enable_shared_from_this<Followers> {
   const std::function<void()> on_change_;
   std::vector<Follower> followers_;
   InstallRequest::Stage stage_ = InstallRequest::Stage::proposed;
+  bool is_complete_ = false;
   bool is_superseded_ = false;
   std::unique_ptr<runtime::Timer> retry_;
 };

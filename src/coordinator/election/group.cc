@@ -15,7 +15,6 @@ using cluster::ClusterView;
 using object::NodeId;
 using runtime::Async;
 using runtime::Status;
-using Stage = InstallRequest::Stage;
 
 constexpr uint64_t kCampaignRetryUsMin = 10'000, kCampaignRetryUsMax = 200'000;
 // A term ends if a turn with only loose changes has not committed after this long.
@@ -158,6 +157,7 @@ Async<Status> Group::campaign() {
     if (victory) {
       caught_up_ = victory->caught_up;
       installers = std::move(victory->installers);
+      catch_up_until_us_ = victory->catch_up_until_us;
       adopt_receipts(std::move(victory->receipts));
       break;
     }
@@ -174,6 +174,7 @@ Async<Status> Group::campaign() {
                                    parts_.host().last_turn());
   followers_ =
       std::make_shared<Followers>(parts_, log_, installers, [this] { on_followers_changed(); });
+  if (catch_up_until_us_ != 0) followers_->announce_completeness();
   co_return Status();
 }
 
@@ -189,11 +190,13 @@ void Group::on_followers_changed() {
     tail_.freeze();
     return step_down();
   }
-  if (role_ != Role::proposed || !followers_->has_majority()) return;
+  const bool awaits_catch_up = parts_.shard.now_us() < catch_up_until_us_;
+  const Installation needed = awaits_catch_up ? Installation::complete : Installation::installed;
+  if (role_ != Role::proposed || !followers_->has_majority(needed)) return;
   role_ = Role::established;
   for (ReceiptLog& log : std::exchange(adopted_receipts_, {}))
     receipts_.keep_decided(std::move(log));
-  followers_->set_stage(Stage::established);
+  followers_->establish();
   tail_.follow(log_->term().ballot);
   tail_.commit(log_->term().ballot, log_->committed());
   if (!is_current()) return;
@@ -228,12 +231,12 @@ void Group::tick() {
 }
 
 void Group::note_completeness() {
-  if (served() == nullptr || followers_->stage() == Stage::complete) return;
+  if (served() == nullptr || followers_->has_announced_completeness()) return;
   storage::Standing next = standing();
   if (next.complete != next.installed.ballot && !parts_.host().is_settled(parts_.slots())) return;
   next.complete = next.installed.ballot;
   parts_.state.save(next);
-  followers_->set_stage(Stage::complete);
+  followers_->announce_completeness();
 }
 
 // ---- turns

@@ -133,6 +133,7 @@ class Group {
   std::shared_ptr<TermLog> log_;
   std::shared_ptr<Followers> followers_;      // null unless the role is `proposed` or `established`
   object::SlotSet caught_up_;                 // It has every committed change of these slots.
+  uint64_t catch_up_until_us_ = 0;            // Candidate::Victory::catch_up_until_us
   std::vector<ReceiptLog> adopted_receipts_;  // They are final once a term is established.
   std::optional<Durability> unopened_;  // the strictest change of the term that is not sent yet
   std::string unsent_records_, sent_records_;  // updates of IntentTable

@@ -131,9 +131,11 @@ Async<Status> TailRepair::replace_keys(NodeId source, std::vector<TailKeys::Name
   co_return Status();
 }
 
-Async<Status> TailRepair::pull(object::SlotSet slots, std::vector<NodeId> sources) {
+Async<Status> TailRepair::pull(object::SlotSet slots, std::vector<NodeId> sources,
+                               std::optional<uint64_t> timeout_us) {
   if (slots.empty()) co_return Status();
   runtime::Future<Status> pulled(parts_.loop());
+  if (timeout_us) pulled.set_after(*timeout_us, runtime::fail("the catch-up has timed out"));
   const auto missing = std::make_shared<size_t>(slots.size());
   slots.for_each([&](uint16_t slot) {
     parts_.shard.puller.pull(slot, sources, [missing, set = pulled.setter()](Status status) {

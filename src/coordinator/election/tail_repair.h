@@ -38,8 +38,9 @@ class TailRepair {
 
   // REQUIRES: the tail is frozen, and no other run() is under way.
   runtime::Async<runtime::Status> run(Task task);
-  // Pulls each of the slots from all sources.
-  runtime::Async<runtime::Status> pull(object::SlotSet slots, std::vector<object::NodeId> sources);
+  // Pulls each of the slots from all sources. After a timeout it fails, but the pulls go on.
+  runtime::Async<runtime::Status> pull(object::SlotSet slots, std::vector<object::NodeId> sources,
+                                       std::optional<uint64_t> timeout_us = std::nullopt);
   // The number of keys and flushed slots whose changes were discarded since the process started.
   uint64_t discarded() const { return discarded_; }
 

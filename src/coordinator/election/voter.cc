@@ -149,11 +149,8 @@ void Voter::install(const object::NodeId& from, InstallRequest request,
     installation_ = run_installation(std::move(request), discards);
     return installation_.start();
   }
+  catch_up_if_possible(request);
   const bool is_complete = standing().complete == ballot;
-  if (request.stage == InstallRequest::Stage::complete && !is_complete && !catch_up_.is_running()) {
-    catch_up_ = catch_up(ballot);
-    catch_up_.start();
-  }
   parts_.shard.coordinator.after_journal([reply, is_complete] {
     respond(reply, is_complete ? Installation::complete : Installation::installed);
   });
@@ -184,7 +181,15 @@ void Voter::finish_installation(const InstallRequest& request) {
   next.installed = request.term;
   parts_.state.save(next);
   parts_.tail.follow(request.term.ballot);
+  catch_up_if_possible(request);
   respond_to_installation(Installation::installed);
+}
+
+void Voter::catch_up_if_possible(const InstallRequest& request) {
+  const Ballot& term = request.term.ballot;
+  if (!request.is_complete || standing().complete == term || catch_up_.is_running()) return;
+  catch_up_ = catch_up(term);
+  catch_up_.start();
 }
 
 void Voter::respond_to_installation(Installation result) {

@@ -58,6 +58,7 @@ class Voter {
   void note_committed(uint64_t turn);
   runtime::Async<runtime::Status> run_installation(InstallRequest request, bool discards);
   void finish_installation(const InstallRequest& request);
+  void catch_up_if_possible(const InstallRequest& request);
   runtime::Async<runtime::Status> catch_up(Ballot term);
   void respond_to_installation(Installation result);
 

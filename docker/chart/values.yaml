@@ -66,7 +66,10 @@ backup:
   storage:
     size: 32Gi
     className: ""
-  # If this is empty, the pod gets the nodes' `resources`.
+  # A restore needs temporary space for a copy of one generation and for the data. With a size, such as 64Gi, the pod gets a
+  # volume for that, which is deleted with the pod. If this is empty, a restore uses the disk of the pod's machine.
+  restoreSize: ""
+  # If this is empty, the pod gets the nodes' `resources`. A restore needs about 1 GiB of memory.
   resources: {}
 
 clusterDomain: cluster.local

@@ -122,7 +122,8 @@ class Chart(unittest.TestCase):
 
     def test_the_backup_volume_outlives_the_release(self) -> None:
         release = "quorate-" + "x" * 45  # the longest name that Helm allows
-        notes = self.install("replicas=1", "backup.enabled=true", "backup.storage.size=5Gi", release=release)
+        backup_values = ("backup.enabled=true", "backup.storage.size=5Gi", "backup.restoreSize=9Gi")
+        notes = self.install("replicas=1", *backup_values, release=release)
         backup = f"{release[:45]}-backup-0"
         self.assertIn(f"exec {backup} -- quorate-entrypoint --restore backup redis://{release[:46]}:6379", notes)
         self.wait_for("pods", [f"{release[:46]}-0", backup])

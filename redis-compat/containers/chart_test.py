@@ -2,8 +2,10 @@
 """The Helm chart: helm finds nothing, and its objects fit each other. stateful_set_test.py runs them."""
 
 import base64
+import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -15,6 +17,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import compat_case
 import helm
 import server as server_module
+from waiting import wait_until
 
 PLAIN = {"password": {"secret": "pw"}}
 FULL = {
@@ -147,11 +150,78 @@ class Chart(unittest.TestCase):
         labels = objects[BACKUP]["spec"]["template"]["metadata"]["labels"].items()
         self.assertFalse(objects["Service", "shop-quorate"]["spec"]["selector"].items() <= labels)
 
+    def test_a_restore_gets_the_machines_disk_or_a_volume(self):
+        def volume(**backup):
+            pod = pod_of(helm.render({**PLAIN, "backup": {"enabled": True, **backup}}), BACKUP)
+            return next(of for of in pod["volumes"] if of["name"] == "restore")
+
+        self.assertEqual(volume(restoreSize=None)["emptyDir"], {})
+        claim = volume(restoreSize="64Gi", storage={"className": "fast"})["ephemeral"]["volumeClaimTemplate"]["spec"]
+        self.assertEqual((claim["resources"]["requests"]["storage"], claim["storageClassName"]), ("64Gi", "fast"))
+
     def test_chart_and_image_have_the_projects_version(self):
         root = helm.CHART.parents[1]
         version = re.search(r"project\(quorate VERSION (\S+)", (root / "CMakeLists.txt").read_text())[1]
         self.assertEqual(yaml.safe_load((helm.CHART / "Chart.yaml").read_text())["appVersion"], version)
         self.assertIn(f'image.version="{version}"', (root / "docker" / "Dockerfile").read_text())
+
+
+class BackupPod(unittest.TestCase):
+    """Runs the pod's commands as its user, in a mount namespace in which only its volumes are writable."""
+
+    def setUp(self):
+        if os.geteuid() != 0 or subprocess.run(["unshare", "--mount", "true"]).returncode != 0:
+            self.skipTest("a mount namespace needs root")
+        self.pod = pod_of(helm.render({**PLAIN, "backup": {"enabled": True}}), BACKUP)
+        (self.container,) = self.pod["containers"]
+        self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(dir="/tmp")))
+        self.root.chmod(0o755)
+        for name in ("dev", "etc", "proc", "tmp", "usr"):
+            (self.root / name).mkdir()
+        for name in ("bin", "lib", "lib64"):
+            (self.root / name).symlink_to(f"usr/{name}")
+        shutil.copy(compat_case.binary(), self.root / "quorate-server")
+        shutil.copy(helm.CHART.parent / "entrypoint", self.root / "quorate-entrypoint")
+        (self.root / "redis-server").symlink_to("quorate-server")
+
+    def start(self, *command):
+        user = self.pod["securityContext"]["runAsUser"]
+        steps = ["mount --bind -o ro . .", 'cd "$PWD"', "mount --rbind /dev dev", "mount --rbind /proc proc"]
+        steps += [f"mount --bind -o ro /{name} {name}" for name in ("etc", "usr")]
+        for mount in self.container["volumeMounts"]:
+            folder = self.root / mount["mountPath"].lstrip("/")
+            folder.mkdir(parents=True, exist_ok=True)
+            os.chown(folder, user, user)
+            steps += [f"mount --bind {folder} {folder}", f"mount -o remount,bind,rw {folder}"]
+        steps.append(f'exec unshare --root=. --wd={self.container["workingDir"]} -S {user} -G {user} "$@"')
+        variables = {of["name"]: of.get("value", "s3cret") for of in self.container["env"]}
+        process = subprocess.Popen(
+            ["unshare", "--mount", "sh", "-ec", "\n".join(steps), "sh", *command],
+            cwd=self.root,
+            env={"PATH": "/:/usr/bin", **variables},
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
+        self.enterContext(process)
+        self.addCleanup(process.kill)
+        return process
+
+    def test_restores_on_its_read_only_root(self):
+        server = self.enterContext(server_module.Server(compat_case.binary(), password="s3cret"))
+        connection = self.enterContext(server.connect())
+        connection.call("SET", "key", "value")
+        url = f"redis://127.0.0.1:{server.port}"
+        arguments = [url if word.startswith("redis://") else word for word in self.container["args"]]
+        backup = self.start(*self.container["command"], *arguments)
+        wait_until("a restore point", lambda: any(self.root.glob("data/backup/*Z")), 60, 0.05)
+        backup.terminate()
+        backup.wait()
+        connection.call("FLUSHALL")
+        printed = re.search(r" -- (quorate-entrypoint --restore \S+)", (helm.CHART / "templates/NOTES.txt").read_text())
+        restore = self.start(*printed[1].split(), url)
+        self.assertIn("Restored to", restore.communicate(timeout=60)[0])
+        self.assertEqual(connection.call("GET", "key"), b"value")
 
 
 class Hook(unittest.TestCase):

@@ -21,6 +21,21 @@ spec:
       labels: *labels
     spec:
       {{- include "quorate.pod" . | nindent 6 }}
+        # The TMPDIR of a restore. It is a volume of its own, so that a restore cannot fill that of the backup.
+        - name: restore
+          {{- with .Values.backup.restoreSize }}
+          ephemeral:
+            volumeClaimTemplate:
+              spec:
+                accessModes: [ReadWriteOnce]
+                {{- with ($.Values.backup.storage).className }}
+                storageClassName: {{ quote . }}
+                {{- end }}
+                resources:
+                  requests: {storage: {{ . }}}
+          {{- else }}
+          emptyDir: {}
+          {{- end }}
       {{- include "quorate.nodeAffinity" . | nindent 6 }}
       containers:
         - name: backup
@@ -41,14 +56,16 @@ spec:
             {{- if .Values.tls.secret }}
             {{- include "quorate.tlsFiles" . | nindent 12 }}
             {{- end }}
-          {{- if .Values.password.secret }}
           env:
+            - {name: TMPDIR, value: /run/restore}
+            {{- if .Values.password.secret }}
             - {name: REDIS_PASSWORD, valueFrom: {secretKeyRef: {{ include "quorate.password" . }}}}
-          {{- end }}
+            {{- end }}
           resources: {{ .Values.backup.resources | default .Values.resources | toJson }}
           workingDir: /data
           volumeMounts:
             - {name: data, mountPath: /data}
+            - {name: restore, mountPath: /run/restore}
             {{- if .Values.tls.secret }}
             - {name: tls, mountPath: /run/tls, readOnly: true}
             {{- end }}

@@ -27,10 +27,11 @@ LABEL org.opencontainers.image.title="Quorate" \
 # The numbers of the official Redis image's user, so that a volume may change from one to the other.
 RUN groupadd --system --gid 999 quorate \
     && useradd --system --uid 999 --gid quorate --home-dir /data --shell /usr/sbin/nologin quorate
+# A rediss:// URL is verified with ca-certificates, unless tls-ca-cert-file names another authority.
 RUN apt-get update \
     && apt-get install -y --no-install-recommends \
         libfmt9 libjemalloc2 liblmdb0 libre2-9 libsimdjson14 libspdlog1.10 libssl3 libstemmer0d \
-        libutf8proc2 libuv1 libzstd1 redis-tools \
+        libutf8proc2 libuv1 libzstd1 ca-certificates redis-tools \
     && apt-get clean \
     && rm -rf /var/lib/apt/lists/* /var/cache/debconf/*-old /var/log/apt /var/log/dpkg.log
 COPY --from=build /quorate/build/package/quorate-server /usr/local/bin/

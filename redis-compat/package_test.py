@@ -48,12 +48,12 @@ class Package(unittest.TestCase):
 
     def test_what_it_says_of_itself(self):
         fields = run("dpkg-deb", "-f", self.package)
-        for needed in ("libc6", "libuv1", "liblmdb0", "adduser"):
+        for needed in ("libc6", "libuv1", "liblmdb0", "adduser", "ca-certificates"):
             self.assertIn(needed, fields)
         control = self.folder / "control"
         run("dpkg-deb", "-e", self.package, control)
-        conffiles = (control / "conffiles").read_text()
-        self.assertEqual(conffiles, "/etc/quorate/quorate.conf\n/etc/logrotate.d/quorate\n")
+        conffiles = ["/etc/quorate/quorate.conf", "/etc/quorate/backup.conf", "/etc/logrotate.d/quorate"]
+        self.assertEqual((control / "conffiles").read_text().split(), conffiles)
         for script in ("postinst", "prerm", "postrm"):
             run("sh", "-n", control / script)
         unit = (self.root / "usr/lib/systemd/system/quorate-server.service").read_text()
@@ -63,6 +63,22 @@ class Package(unittest.TestCase):
             self.assertIn(f"\n{directory}Directory=quorate\n", unit)
         for name in ("LICENSE", "SECURITY.md", "THIRD_PARTY_NOTICES.md"):
             self.assertTrue((self.root / "usr/share/doc/quorate" / name).is_file(), name)
+
+    def test_the_backup_is_hardened_like_the_server(self):
+        def hardening(name):
+            unit = (self.root / f"usr/lib/systemd/system/{name}.service").read_text()
+            return set(re.findall(r"^\w+=.*", unit[unit.index("CapabilityBoundingSet=") :], re.MULTILINE))
+
+        self.assertEqual(hardening("quorate-backup"), hardening("quorate-server") - {"ReadWritePaths=-/etc/quorate"})
+
+    @unittest.skipUnless(shutil.which("systemd-analyze"), "systemd-analyze is missing")
+    def test_systemd_accepts_the_units(self):
+        for name in ("quorate-server.service", "quorate-backup.service"):
+            unit = (self.root / "usr/lib/systemd/system" / name).read_text()
+            (self.folder / name).write_text(unit.replace("ExecStart=", f"ExecStart={self.root}"))
+            command = ["systemd-analyze", "verify", "--man=no", "--recursive-errors=no", self.folder / name]
+            done = subprocess.run(command, capture_output=True, text=True)
+            self.assertEqual(done.returncode, 0, done.stderr)
 
     @unittest.skipUnless(shutil.which("lintian"), "lintian is missing")
     def test_lintian_finds_no_error(self):
@@ -100,9 +116,12 @@ class RootScripts(unittest.TestCase):
         self.assertEqual((path.owner(), stat.S_IMODE(path.stat().st_mode)), (owner, mode))
 
     def test_postinst_gives_the_files_to_the_service(self):
+        backup_config = self.config.with_name("backup.conf")
         self.config.touch(0o644)
+        backup_config.touch(0o644)
         self.run_script("conf/debian/postinst", "configure")
         self.assert_access(self.config, USER, 0o640)
+        self.assert_access(backup_config, USER, 0o640)
         self.assert_access(self.config.parent, USER, 0o755)
         self.assert_access(self.root / "var/lib/quorate", USER, 0o750)
 

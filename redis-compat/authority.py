@@ -3,6 +3,8 @@
 import pathlib
 import subprocess
 
+DAYS = 90  # --status warns of a certificate that expires within 14 days.
+
 
 def openssl(*arguments: str) -> None:
     subprocess.run(["openssl", *arguments], check=True, capture_output=True)
@@ -18,11 +20,11 @@ class Authority:
         self._key = self._folder / "ca.key"
         openssl(
             *("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"),
-            *("-subj", f"/CN={name}", "-days", "2", "-keyout", str(self._key)),
+            *("-subj", f"/CN={name}", "-days", str(DAYS), "-keyout", str(self._key)),
             *("-out", str(self.certificate)),
         )
 
-    def sign(self, name: str, extensions: str = "subjectAltName=IP:127.0.0.1") -> tuple[str, str]:
+    def sign(self, name: str, extensions: str = "subjectAltName=IP:127.0.0.1", days: int = DAYS) -> tuple[str, str]:
         """A new certificate and its key. `extensions` are lines of OpenSSL's configuration."""
         certificate, key, request = (self._folder / f"{name}.{end}" for end in ("crt", "key", "csr"))
         names = self._folder / "names"
@@ -32,8 +34,13 @@ class Authority:
             *("-subj", f"/CN={name}", "-keyout", str(key), "-out", str(request)),
         )
         openssl(
-            *("x509", "-req", "-in", str(request), "-days", "2", "-CA", str(self.certificate)),
+            *("x509", "-req", "-in", str(request), "-days", str(days), "-CA", str(self.certificate)),
             *("-CAkey", str(self._key), "-CAcreateserial", "-extfile", str(names)),
             *("-out", str(certificate)),
         )
         return str(certificate), str(key)
+
+    def directives(self, name: str, days: int = DAYS) -> list[tuple[str, str]]:
+        """The directives of a server or tool that has a new certificate, and trusts this authority."""
+        certificate, key = self.sign(name, days=days)
+        return [("tls-cert-file", certificate), ("tls-key-file", key), ("tls-ca-cert-file", str(self.certificate))]

@@ -34,12 +34,13 @@ def utc(second):
 
 
 class Backup:
-    """The folder of a backup, and the process that writes it."""
+    """The folder of a backup, and the process that writes it. `url_of` returns the URL of a node."""
 
-    def __init__(self, case, node, *options):
+    def __init__(self, case, node, *options, url_of=url):
+        self._url_of = url_of
         self.root = pathlib.Path(case.enterContext(tempfile.TemporaryDirectory()))
         self.folder = self.root / "backup"
-        self._command = [compat_case.binary(), "--backup", url(node), self.folder, *options]
+        self._command = [compat_case.binary(), "--backup", url_of(node), self.folder, *options]
         self.process = None
         self.start()
         case.addCleanup(self.stop, signal.SIGKILL)
@@ -71,14 +72,15 @@ class Backup:
     def next_second(self):
         """Waits for a restore point that is later than this call, and returns its second."""
         now = time.time()
-        wait_until("a restore point", lambda: self.process.poll() is not None or max(self.seconds(), default=0) > now)
+        wait_until("a restore point", lambda: self.process.poll() is not None or max(self.seconds(), default=0) > now,
+                   details=self.log)
         assert self.process.poll() is None, self.log()
         return min(second for second in self.seconds() if second > now)
 
     def restore(self, node, *options, folder=None):
         staging = self.root / "staging"
         staging.mkdir(exist_ok=True)
-        command = [compat_case.binary(), "--restore", folder or self.folder, url(node), *map(str, options)]
+        command = [compat_case.binary(), "--restore", folder or self.folder, self._url_of(node), *map(str, options)]
         environment = {**os.environ, "TMPDIR": staging}
         run = subprocess.run(command, capture_output=True, text=True, timeout=120, env=environment)
         assert not list(staging.iterdir()), "the staging directory stays"

@@ -101,18 +101,22 @@ class Cluster:
                         return False
         return True
 
-    def join(self, prepare=lambda node: None):
+    def join(self, prepare=lambda node: None, seeded=False):
         """Starts one more node, which is prepared and meets the first one; returns it. It joins in
-        its own time."""
-        own = [("cluster-name", self._name), ("cluster-port", server_module.free_port())]
+        its own time. A `seeded` node has the first one as its seed, and is sent no CLUSTER MEET."""
+        peer_port = server_module.free_port()
+        own = [("cluster-name", self._name), ("cluster-port", peer_port)]
+        if seeded:
+            own.append(("cluster-seeds", f"{self.addresses[0]}@{self._peer_ports[0]}"))
         node = server_module.Server(
             self._binary, options=[*own, *self._options], **self._arguments
         )
         node.start()
         prepare(node)
-        meet(node, self.nodes[0], self._peer_ports[0])
+        if not seeded:
+            meet(node, self.nodes[0], self._peer_ports[0])
         self.nodes.append(node)
-        self._peer_ports.append(own[-1][1])
+        self._peer_ports.append(peer_port)
         return node
 
     def remove(self, node):

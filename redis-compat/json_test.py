@@ -94,6 +94,13 @@ UPDATES = ["CLEAR k $", "TOGGLE k $", "NUMINCRBY k $ 1", 'STRAPPEND k "x"', "ARR
            "ARRPOP k", "ARRTRIM k $ 0 1"]
 TREES = [{"id": 1, "name": "Oak", "m": 30}, {"id": 2, "name": "ash", "m": 12.5, "old": False},
          {"id": 3, "name": "aspen", "m": 20}]
+BEDS = [{"id": 1, "plants": ["rose", "mint"], "rows": [2, 9]}, {"id": 2, "plants": ["rose"], "rows": [4]},
+        {"id": 3, "plants": ["sage", "dill"], "rows": [3, 4]}, {"id": 4, "plants": [], "rows": []}]
+FILTERS_WITH_SEVERAL_MATCHES = [
+    ('@.plants[*] == "rose"', [1, 2]), ('"mint" == @.plants[*]', [1]), ('@.plants[*] != "rose"', [3, 4]),
+    ('@.plants[*] =~ "^d"', [3]), ("@.rows[*] > 4", [1]), ("@.rows[*] <= 3", [1, 3]),
+    ("@.rows[*] == $[2].rows[*]", [2, 3]), ("@.x == @.y", []), ("@.x != @.y", [1, 2, 3, 4]),
+]
 FILTERS = [
     ("@.m >= 20", [1, 3]), ("@.m == 20.0", [3]), ("@.name != 'ash'", [1, 3]), ("@.old", [2]),
     ("@.m < $[2].m", [2]), ("(@.id == 1 || @.id == 2) && @.m > 15", [1]), ("@.name > 5", []),
@@ -140,6 +147,25 @@ class Json(compat_case.ServerCase):
         for condition, ids in FILTERS:
             with self.subTest(condition):
                 self.assertEqual(json.loads(self.call("JSON.GET", "k", f"$[?({condition})].id")), ids)
+
+    def test_a_comparison_holds_if_any_match_satisfies_it(self):
+        self.store(json.dumps(BEDS))
+        for condition, ids in FILTERS_WITH_SEVERAL_MATCHES:
+            with self.subTest(condition):
+                self.assertEqual(json.loads(self.call("JSON.GET", "k", f"$[?({condition})].id")), ids)
+        self.assertEqual(self.call("JSON.DEL", "k", '$[?(@.plants[*] != "rose")]'), 2)
+        self.assertEqual(json.loads(self.call("JSON.GET", "k")), BEDS[:2])
+
+    def test_a_document_is_deleted_with_its_last_member(self):
+        for before, line, deleted, after in [
+            ('{"a":1}', "DEL k $.a", 1, None), ("[1,2]", "DEL k $[*]", 2, None), ('{"a":1}', "FORGET k a", 1, None),
+            ('{"a":[1]}', "DEL k $.a[0]", 1, b'{"a":[]}'), ('{"a":1,"b":2}', "DEL k $.a", 1, b'{"b":2}'),
+            ("{}", "DEL k $.a", 0, b"{}"), ('{"a":1}', "CLEAR k", 1, b"{}"),
+        ]:
+            with self.subTest(line, before=before):
+                self.store(before)
+                self.check(self.resp2, line, deleted)
+                self.assertEqual((self.call("JSON.GET", "k"), self.call("EXISTS", "k")), (after, after is not None))
 
     def test_several_paths_return_an_object(self):
         self.store()

@@ -153,7 +153,7 @@ class LoneNode(ModuleCase):
             f"JSON.SET k $ [{deep}]": "128 levels", f"JSON.ARRAPPEND k ${'[0]' * 127} []": "128 levels",
             f'JSON.SET k $ "{"x" * (64 << 20)}"': "64 MiB", "JSON.GET k $..*..*..*..*..*": "too expensive",
             f"JSON.GET k $[?{'(' * 999}@{')' * 999}]": "32 nested", f"JSON.DEL k ${'.a' * 40_000}": "64 KiB",
-            "BF.RESERVE b 0.0001 1000000000": "128 MiB", "CMS.INITBYDIM c 4294967296 4294967296": "128 MiB",
+            "BF.RESERVE b 0.0001 1000000000": "512 MiB", "CMS.INITBYDIM c 4294967296 4294967296": "512 MiB",
         }.items():
             self.assertIn(error, call(node, *command.split()))
         self.assertEqual(self.write(node, ["JSON.GET k", "DBSIZE"]), [deep.encode(), 1])

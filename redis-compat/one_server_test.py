@@ -172,6 +172,19 @@ class ThreeNodes(Case):
             self.assertIn("CONFIG SET failed", reply)
         self.assertEqual({setting(node, "maxmemory-policy") for node in self.nodes}, {"noeviction"})
 
+    def test_a_local_directive_is_set_on_all_nodes_on_request(self):
+        def limits():
+            return [int(setting(node, "maxmemory")) >> 30 for node in self.nodes]
+
+        self.addCleanup(call, self.nodes[0], "CONFIG", "SET", "maxmemory", 0, "NODES", "ALL")
+        self.assertEqual(call(self.nodes[1], "CONFIG", "SET", "maxmemory", "2gb", "nodes", "all"), b"OK")
+        self.assertEqual(limits(), [2, 2, 2])
+        self.assertEqual(call(self.nodes[2], "CONFIG", "SET", "maxmemory", "3gb"), b"OK")
+        self.assertEqual(limits(), [2, 2, 3])
+        for words in (("much", "NODES", "ALL"), ("1gb", "NODES", "SOME")):
+            self.assertIsInstance(call(self.nodes[0], "CONFIG", "SET", "maxmemory", *words), wire.ReplyError)
+        self.assertEqual(limits(), [2, 2, 3])
+
     def test_clients_of_all_nodes_are_listed_and_killed(self):
         for node in self.nodes:
             self.connect(node).call("SUBSCRIBE", "listed")
@@ -239,6 +252,16 @@ class Restarts(Case):
         self.assertIn("'maxmemory-policy', set with CONFIG SET, overrides the configuration", node.log())
         self.assertNotIn(SECRET, "".join(each.log() for each in servers.nodes))
         self.assertEqual(stat.S_IMODE(os.stat(os.path.join(node.directory, "members")).st_mode), 0o600)
+
+    def test_a_local_directive_for_all_nodes_is_an_error_while_one_is_down(self):
+        first, second, last = self.cluster().nodes
+        last.kill()
+        for gigabytes in (2, 3):  # The second command comes after the failure has been detected.
+            reply = call(first, "CONFIG", "SET", "maxmemory", f"{gigabytes}gb", "NODES", "ALL")
+            self.assertIsInstance(reply, wire.ReplyError)
+            self.assertEqual({setting(node, "maxmemory") for node in (first, second)}, {str(gigabytes << 30)})
+            wait_until("the node is dead", lambda: any(b"dead" in member for member in call(first, "DYN.MEMBERS")), 60)
+        self.assertEqual(setting(last.start(), "maxmemory"), "0")
 
     def test_a_lone_node_forgets_a_directive_at_a_restart_but_passes_it_to_a_new_node(self):
         servers = self.cluster(1)

@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 """Features of Redis 8.8 and Valkey 9.1 that depend on time, on other clients or on a restart."""
 
+import itertools
 import time
 
 import compat_case
+import wire
 from waiting import wait_until
 
 
@@ -93,6 +95,26 @@ class Features(compat_case.ServerCase):
             "MSET k 1 other 2": "overwritten set", "RENAME other k": "rename_to overwritten", "SADD set m": "",
             "SUNIONSTORE k set": "overwritten type_changed sunionstore", "DEL k": "del"})
 
+    def test_a_deadline_in_the_past_only_deletes(self):
+        self.assert_events("KA", "__keyspace@0__:k", {
+            "SET k 1 PXAT 1": "", "INCREX k PXAT 1": "", "SET k 1": "set", "SET k 2 PXAT 1": "del",
+            "INCR k": "incrby", "INCREX k EXAT 1": "del", "HSETEX k PX 0 FIELDS 1 f v": "hset hdel del",
+            "SADD k m": "sadd"})
+
+    def test_a_group_read_of_several_streams_delivers_nothing_if_one_fails(self):
+        good = ["a", "b", "c", "d"]
+        for key in good:
+            self.first.pipeline([("XADD", key, 1, "f", "v"), ("XGROUP", "CREATE", key, "g", 0)])
+        self.first.pipeline([("XADD", "groupless", 1, "f", "v"), ("SET", "string", 1)])
+        for bad, error in (("groupless", "^NOGROUP .*'groupless'"), ("none", "^NOGROUP .*'none'"),
+                           ("string", "^WRONGTYPE")):
+            for keys, block in itertools.product(([*good, bad], [bad, *good]), ("", "BLOCK 0")):
+                line = f"XREADGROUP GROUP g reader {block} STREAMS {' '.join(keys)}" + " >" * len(keys)
+                self.assertRegex(str(self.call(line)), error, line)
+                self.assertEqual([self.call(f"XPENDING {key} g")[0] for key in good], [0] * len(good), line)
+        delivered = self.call("XREADGROUP GROUP g reader STREAMS a b c d > > > >")
+        self.assertEqual(delivered, [[key.encode(), [[b"1-0", [b"f", b"v"]]]] for key in good])
+
     def test_subkey_events_name_the_changed_fields(self):
         self.assert_events("Sh", "__subkeyspace@0__:h", {
             "HSET h a 1 bb 2 c 3": "hset|1:a,2:bb,1:c", "HSET h c a": "hset|1:c", "HSET h a 1": "hset|1:a",
@@ -111,6 +133,24 @@ class Features(compat_case.ServerCase):
         for options in ("DB 99", "FLAGS Z", "NOT-IDLE 1", "NAME"):
             self.assertRegex(str(self.call(f"CLIENT KILL {options}")), "^ERR")
         self.assertEqual(self.call("CLIENT KILL NAME worker NODES ALL"), 1)
+
+    def test_the_list_of_clients_has_the_last_command_and_the_traffic(self):
+        def listed():
+            line = self.call("CLIENT LIST NAME busy NODES ALL").decode()
+            return dict(field.split("=", 1) for field in line.split())
+
+        self.second.call("CLIENT", "SETNAME", "busy")
+        before = listed()
+        commands = [("SET", "a", "v" * 5000), ("GET", "a"), ("GET", "b")]
+        received = 0
+        for command in commands:
+            self.second.send(*command)
+            received += len(self.second.read_with_bytes()[1])
+        after = listed()
+        self.assertEqual([int(after[name]) - int(before[name]) for name in ("tot-net-in", "tot-net-out", "tot-cmds")],
+                         [sum(len(wire.encode(*command)) for command in commands), received, len(commands)])
+        self.second.pipeline([("MULTI",), ("GET", "a"), ("INCR", "b"), ("EXEC",)])
+        self.assertEqual(listed()["cmd"], "exec")
 
     def test_clusterscan_returns_all_keys_or_those_of_a_slot(self):
         def scan(options):

@@ -20,10 +20,13 @@ def slot_of(key):
 
 
 class RedisCluster:
-    """Masters with equal shares of the slots. The nodes end with the test."""
+    """Masters with equal shares of the slots. The nodes end with the test.
 
-    def __init__(self, case, binary, size=3, **arguments):
+    With `tls_files`, the directives for a certificate, each node also has a tls-port, and the nodes use TLS."""
+
+    def __init__(self, case, binary, size=3, tls_files=(), **arguments):
         self._case, self._binary, self._arguments = case, binary, arguments
+        self._tls_files = tls_files
         self.nodes = []
         for number in range(size):
             slots = SLOTS * number // size, SLOTS * (number + 1) // size - 1
@@ -33,6 +36,9 @@ class RedisCluster:
     def _start(self, commands=()):
         bus_port = server_module.free_port()
         options = [*OPTIONS, ("cluster-port", bus_port), *self._arguments.get("options", [])]
+        if self._tls_files:
+            options += [("tls-port", server_module.free_port()), *self._tls_files]
+            options += [("tls-cluster", "yes"), ("tls-replication", "yes")]
         node = self._case.start(self._binary, **{**self._arguments, "options": options})
         for command in commands:
             assert call(node, *command) == b"OK"

@@ -147,6 +147,30 @@ class Failures(RegionCase):
         self.assert_equal_regions(eu, us)
         tally.check(self)
 
+    def test_a_clock_that_jumps_ahead_removes_nothing_from_the_other_region(self):
+        wrapper, shift = self.enterContext(shifted_clock(compat_case.binary()))
+        eu, us = self.region("eu"), self.region("us", wrapper=wrapper)
+        regions.link(eu, us)
+        numbers = range(1000)
+
+        def restart():
+            us.nodes[0].stop()
+            shift(7200)
+            us.nodes[0].start()
+
+        for step, jump in enumerate((lambda: shift(3600), lambda: None, restart)):
+            write_all(eu, (("SET", f"token:{step}:{i}", "v", "EX", 1800) for i in numbers))
+            write_all(eu, (("HSETEX", f"login:{step}:{i}", "EX", 1800, "FIELDS", 1, "token", "v") for i in numbers))
+            regions.wait_until_in_sync(eu, us)
+            jump()
+            wait_until("the skew is known", lambda: eu.link()["clock-skew-ms"] > 3_000_000)
+            time.sleep(3)  # The expiry cycles of the region with the wrong clock get time to do harm.
+            regions.wait_until_in_sync(eu, us)
+            with eu.node().connect() as connection:
+                tokens = connection.call("EXISTS", *(f"token:{step}:{i}" for i in numbers))
+                fields = sum(connection.pipeline([("HEXISTS", f"login:{step}:{i}", "token") for i in numbers]))
+            self.assertEqual((tokens, fields), (len(numbers), len(numbers)), f"step {step}")
+
     def test_a_login_is_prolonged_during_a_cut(self):
         eu, us = self.linked(3)
         write_all(eu, [("HSET", "login", "user", 7), ("EXPIRE", "login", 3), ("SET", "token", "v", "EX", 3),
@@ -207,6 +231,19 @@ class Failures(RegionCase):
         wait_until("the tombstones are gone", are_purged, 300, 5, details=lambda: eu.node().info("all")["cold_keys"])
         self.assert_equal_regions(eu, us)
         tally.check(self)
+
+    def test_caches_keep_the_keys_that_the_other_region_reads(self):
+        eu, us = self.linked(maxmemory="16mb", options=[("maxmemory-policy", "allkeys-lru")])
+        hot = {region: [f"hot:{region.name}:{i}" for i in range(300)] for region in (eu, us)}
+        for region, keys in hot.items():
+            write_all(region, (("SET", key, os.urandom(1000)) for key in keys))
+        for turn in range(90):
+            write_all(eu, [*(("SET", f"cold:{turn}:{i}", os.urandom(1000)) for i in range(500)), ("DYN.WAIT", 1, 0)])
+            for region, keys in hot.items():
+                write_all(region, [("MGET", *keys), ("INCR", "turns"), ("DYN.WAIT", 1, 0)])
+        self.assertLess(us.call("DBSIZE"), 20_000)
+        for region, keys in hot.items():
+            self.assertGreater(region.call("EXISTS", *keys), 0.95 * len(keys), region.name)
 
     def test_full_caches_keep_their_limit(self):
         self.check_full_caches(1)

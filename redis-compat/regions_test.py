@@ -3,6 +3,7 @@
 
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -12,10 +13,12 @@ import compat_case
 import regions
 import server as server_module
 import status_test
+import wire
+import writing_commands
 from authority import Authority
 from backup_test import Backup
 from region_case import RegionCase
-from replication_case import Load, call, contents_of
+from replication_case import Load, call, contents_of, url
 from waiting import wait_until
 
 
@@ -43,6 +46,24 @@ class Applications(RegionCase):
         for source, target in ((self.eu, self.us), (self.us, self.eu)):
             with source.node().connect() as writer, target.nodes[-1].connect(protocol=3, timeout_s=10) as reader:
                 yield writer, reader, target
+
+    def set_owners(self, rules):
+        for region in (self.eu, self.us):
+            self.assertEqual(region.call("CONFIG", "SET", "conflict-policy", rules), b"OK")
+            self.addCleanup(region.call, "CONFIG", "SET", "conflict-policy", "")
+
+    def merge(self, common, in_eu, in_us):
+        """Both regions have the result of the first lines, and then run their own during a cut."""
+        def run(region, lines):
+            with region.node().connect() as connection:
+                replies = connection.pipeline([line.split() for line in lines])
+            self.assertEqual([reply for reply in replies if isinstance(reply, wire.ReplyError)], [])
+
+        run(self.eu, [*common, "DYN.WAIT 1 0"])
+        regions.cut(self.eu, self.us)
+        run(self.eu, in_eu)
+        run(self.us, in_us)
+        regions.heal(self.eu, self.us)
 
     def test_all_types_converge_and_reach_replicas_and_backups(self):
         self.assert_equal_regions(self.eu, self.us)
@@ -126,9 +147,7 @@ class Applications(RegionCase):
             self.assertIsNone(reader.pipeline([("MULTI",), ("GET", "fleeting"), ("EXEC",)])[2])
 
     def test_only_the_owner_writes_a_prefix(self):
-        for region in (self.eu, self.us):
-            self.assertEqual(region.call("CONFIG", "SET", "conflict-policy", "own: owner=eu own:us: owner=us"), b"OK")
-            self.addCleanup(region.call, "CONFIG", "SET", "conflict-policy", "")
+        self.set_owners("own: owner=eu own:us: owner=us")
         for (writer, other, _), key in zip(self.directions(), ("own:1", "own:us:1")):
             self.assertEqual(writer.pipeline([("SADD", key, "a"), ("DYN.WAIT", 1, 0)]), [1, 1])
             for command in (("DEL", key), ("MSET", "free", 1, key, 1), ("BLPOP", key, 0), ("RENAME", key, "free"),
@@ -137,6 +156,53 @@ class Applications(RegionCase):
             self.assertIn("EXECABORT", other.pipeline([("MULTI",), ("SET", "free", 1), ("DEL", key), ("EXEC",)])[3])
             self.assertEqual(other.pipeline([("EXISTS", "free"), ("SUNIONSTORE", "copy", key)]), [0, 1])
         self.assertIn("immutable", self.eu.call("CONFIG", "SET", "conflict-policy", "own: lww"))
+
+    def test_every_writing_command_obeys_the_owner(self):
+        self.set_owners("owned: owner=eu")
+        with self.us.node().connect() as other:
+            self.assertEqual(writing_commands.commands_without_a_case(other), set())
+            for _, _, words in writing_commands.cases():
+                for key in set(words) & set(writing_commands.WRITTEN_KEYS):
+                    meanings = {key: "owned:key", "$PORT": self.eu.node().port}
+                    command = [meanings.get(word, word) for word in words]
+                    with self.subTest(command):
+                        self.assertRegex(str(other.call(*command)), "^NOTOWNER ")
+
+    def test_only_the_owner_consumes_a_stream_or_drops_documents(self):
+        self.set_owners("jobs: owner=eu")
+        owner, other = (self.enterContext(region.node().connect()) for region in (self.eu, self.us))
+        owner.pipeline([("XGROUP", "CREATE", "jobs:mail", "g", 0, "MKSTREAM"), ("XADD", "jobs:mail", 1, "f", "v"),
+                        ("HSET", "jobs:1", "state", "new"), ("DYN.WAIT", 1, 0)])
+        read = ("XREADGROUP", "GROUP", "g", "worker", "BLOCK", 0, "STREAMS", "jobs:mail", ">")
+        self.assertRegex(other.call(*read), "^NOTOWNER ")
+        self.assertEqual(len(owner.call(*read)), 1)
+        for drop in (("FT.DROPINDEX", "jobs", "DD"), ("FT.DROP", "jobs")):
+            other.call("FT.CREATE", "jobs", "PREFIX", 1, "jobs:", "SCHEMA", "state", "TAG")
+            wait_until("the document", lambda: other.call("FT.SEARCH", "jobs", "*", "NOCONTENT") == [1, b"jobs:1"])
+            self.assertRegex(str(other.call(*drop)), "^NOTOWNER ")
+            regions.wait_until_in_sync(self.eu, self.us)
+            self.assertEqual([region.call("EXISTS", "jobs:1") for region in (self.eu, self.us)], [1, 1])
+        other.call("FT.DROPINDEX", "jobs")
+
+    def test_removing_the_last_element_resets_its_counter(self):
+        self.merge(["HINCRBY last:hash f 10", "ZINCRBY last:sorted 10 m"],
+                   ["HINCRBY last:hash f 1", "ZINCRBY last:sorted 1 m"], ["HDEL last:hash f", "ZREM last:sorted m"])
+        for region in (self.eu, self.us):
+            self.assertEqual(region.call("HGET", "last:hash", "f"), b"1")
+            self.assertEqual(region.call("ZSCORE", "last:sorted", "m"), b"1")
+
+    def test_concurrent_increments_beyond_64_bits_keep_their_sum(self):
+        increments = ["INCRBY wide:high 8", "DECRBY wide:low 8", "HINCRBY wide:hash f 8"]
+        self.merge([f"MSET wide:high {2**63 - 10} wide:low {10 - 2**63}", f"HSET wide:hash f {2**63 - 10}"],
+                   increments, increments)
+        high, low = b"%d" % (2**63 + 6), b"%d" % (-2**63 - 6)
+        for region in (self.eu, self.us):
+            self.assertEqual(region.call("MGET", "wide:high", "wide:low"), [high, low])
+            self.assertEqual(region.call("HGET", "wide:hash", "f"), high)
+            self.assertEqual(region.call("STRLEN", "wide:high"), len(high))
+            self.assertRegex(str(region.call("INCR", "wide:high")), "^ERR ")
+        self.assertEqual([self.us.call(*line.split()) for line in ("SET wide:high 1", "INCR wide:high")], [b"OK", 2])
+        self.assertEqual(self.us.call("DEL", "wide:high", "wide:low", "wide:hash"), 3)
 
     def test_users_and_functions_stay_and_loads_are_refused(self):
         library = "#!lua name=local\nredis.register_function('one', function() return 1 end)"
@@ -213,6 +279,94 @@ class Linking(RegionCase):
         us.nodes[0].start()
         self.assert_equal_regions(eu, us)
         self.assertEqual(us.call("KEYS", "*"), [b"swapped"])
+
+    def test_a_forgotten_region_refuses_writes_until_its_link_is_removed(self):
+        eu, us = self.pair()
+        regions.link(eu, us)
+        self.assertEqual(eu.call("DYN.REGIONS", "FORGET", "us"), b"OK")
+        for restarts in (True, False):
+            wait_until("it knows", lambda: us.node().info("all")["readiness"] == "forgotten", details=us.link)
+            for command in (("SET", "order", 1), ("FLUSHALL",), ("EVAL", "return redis.call('DEL', 'key')", 0)):
+                self.assertRegex(str(us.call(*command)), "^READONLY ")
+            self.assertEqual((us.call("GET", "key"), eu.call("SET", "own", 1)), (b"v", b"OK"))
+            if restarts:
+                us.nodes[0].kill()
+                us.nodes[0].start()
+        for region in (eu, us):
+            self.assertNotRegex(status_test.tool(url(region.node()))[1], "DYN.REGIONS FORGET")
+        self.assertEqual(us.call("CONFIG", "SET", "region-link", ""), b"OK")
+        wait_until("a write", lambda: us.call("SET", "order", 1) == b"OK")
+        self.assertEqual((us.node().info("all")["readiness"], eu.call("EXISTS", "order")), ("ready", 0))
+
+    def test_a_region_that_loses_its_source_serves_a_partial_copy_on_request(self):
+        eu, us = self.pair()
+        keys = [f"key:{number}" for number in range(20_000)]
+        eu.call("MSET", *(word for key in keys for word in (key, os.urandom(1000))))
+        self.assertIsInstance(eu.call("DYN.REGIONS", "ACCEPT", "PARTIAL"), wire.ReplyError)
+        eu.balancer.bytes_per_s = us.balancer.bytes_per_s = 300_000
+        eu.link_to(us)
+        us.link_to(eu)
+        wait_until("the first keys", lambda: us.node().info("keyspace"), 120, details=us.link)
+        eu.nodes[0].kill()
+        wait_until("the link is down", lambda: us.link()["state"] == "down")
+        self.assertIn("LOADING", us.call("DBSIZE"))
+        self.assertEqual(us.call("DYN.REGIONS", "ACCEPT", "PARTIAL"), b"OK")
+        wait_until("a write", lambda: us.call("SET", "own", 1) == b"OK")
+        kept = us.call("EXISTS", *keys)
+        self.assertIn(kept, range(1, len(keys)))
+        self.assertEqual(us.call("DYN.REGIONS", "FORGET", "eu"), b"OK")
+        us.nodes[0].stop()
+        us.nodes[0].start()
+        self.assertEqual((us.call("EXISTS", *keys), us.call("INCR", "own")), (kept, 2))
+
+    def test_nodes_with_seeds_inherit_the_link_of_the_configuration(self):
+        self.check_joining_nodes(seeded=True)
+
+    def check_joining_nodes(self, seeded):
+        eu, us = self.pair()
+        regions.link(eu, us)
+        first = eu.nodes[0]
+        first.stop()
+        first.start()  # A lone node forgets CONFIG SET, so it now has the link only from its options.
+        joined = [eu.cluster.join(seeded=seeded) for _ in range(2)]
+        wait_until("they have joined", lambda: eu.cluster.agreed() and all(
+            node.info("all")["readiness"] == "ready" for node in joined), 120)
+        for node in joined:
+            self.assertEqual(call(node, "CONFIG", "GET", "region*"), call(first, "CONFIG", "GET", "region*"))
+        eu.balancer.ports = [node.port for node in joined]
+        first.kill()
+        for source, target in ((eu, us), (us, eu)):
+            keys = [f"{source.name}:{number}" for number in range(300)]
+            wait_until("the writes", lambda: source.call("MSET", *(word for key in keys for word in (key, 1))) == b"OK")
+            wait_until("their arrival", lambda: target.call("EXISTS", *keys) == len(keys), 60, details=source.link)
+
+    def test_the_status_advises_how_to_repair_a_wrong_password(self):
+        eu, us = self.pair()
+        us.call("ACL", "SETUSER", "link", "on", ">new", "+dyn.link")
+        us.link_to(eu)
+        eu.link_to(us, "redis://link:0ld@")
+        self.wait_for_error(eu, "down", "WRONGPASS")
+        code, screen = status_test.tool(url(eu.node()))
+        self.assertEqual(code, 1)
+        self.assertRegex(screen, "(?s)WRONGPASS.*region-link")
+        self.assertNotRegex(screen, "FORGET|0ld")
+
+    def test_the_status_names_its_region_and_notices_other_users_or_indexes(self):
+        eu, us = self.pair()
+        regions.link(eu, us)
+
+        def problems():
+            return " ".join(of["problem"] for of in status_test.status(eu.node())["problems"])
+
+        for subject, command in (("users", ("ACL", "SETUSER", "app", "on", ">secret", "+get")),
+                                 ("indexes", ("FT.CREATE", "i", "SCHEMA", "t", "TAG"))):
+            us.call(*command)
+            wait_until(subject, lambda: re.search(f"us .*{subject}|{subject}.* us", problems()), 60, details=problems)
+            status_test.wait_until_healthy(eu.node())
+            eu.call(*command)
+            wait_until(f"equal {subject}", lambda: subject not in problems(), 60, details=problems)
+        screen = status_test.tool(url(eu.node()), url(us.node()))[1]
+        self.assertEqual(re.findall(r"(?m)^region +(\w+)", screen), ["eu", "us"], screen)
 
     def test_two_stores_with_data_and_a_cache_are_refused(self):
         eu, us = self.pair()

@@ -20,6 +20,14 @@ def url(server, credentials="", database=""):
     return f"redis://{credentials}127.0.0.1:{server.port}{database}"
 
 
+def tls_port(server):
+    return int(call(server, "CONFIG", "GET", "tls-port")[1])
+
+
+def tls_url(server):
+    return f"rediss://127.0.0.1:{tls_port(server)}"
+
+
 def call(server, *command):
     with server.connect() as connection:
         return connection.call(*command)

@@ -1,9 +1,15 @@
 #!/usr/bin/env python3
 """What is secret in a command shows in nothing that others can read: MONITOR, the logs of commands, INFO, the lists of
-clients, the server's log."""
+clients, the server's log. Nor do the secrets of the configuration show in the process list or in an error."""
+
+import pathlib
+import tempfile
 
 import compat_case
+import server as server_module
 import wire
+from backup_test import Backup
+from replication_case import ReplicationCase, call, url
 
 SECRET = "correct-horse-battery"
 COMMANDS = [
@@ -71,6 +77,35 @@ class Secrets(compat_case.ServerCase):
         with self.node.connect() as reader:
             self.assertEqual(reader.call("AUTH", "reader", ""), b"OK")
             self.assertIsInstance(reader.call("CONFIG", "GET", "*"), wire.ReplyError)
+
+
+def command_line(process) -> str:
+    return pathlib.Path(f"/proc/{process.pid}/cmdline").read_text()
+
+
+class Configuration(ReplicationCase):
+    def test_the_process_list_has_no_password(self) -> None:
+        options = [(name, SECRET) for name in ("masterauth", "cluster-secret", "tls-key-file-pass")]
+        node = self.node(password=SECRET, options=options)
+        self.assertEqual(call(node, "CONFIG", "GET", "masterauth"), [b"masterauth", SECRET.encode()])
+        backups = [Backup(self, node, "--masterauth", SECRET),
+                   Backup(self, node, url_of=lambda server: url(server, f"default:{SECRET}@"))]
+        for backup in backups:
+            backup.next_second()
+        for process in (node.process, *(backup.process for backup in backups)):
+            self.assertIn(str(node.port), command_line(process))
+            self.assertNotIn(SECRET, command_line(process))
+
+    def test_the_error_for_a_mistyped_line_has_no_password(self) -> None:
+        file = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "quorate.conf")
+        for line in (f"requirepas {SECRET}", f"requirepass {SECRET} more", f'masterauth "{SECRET}',
+                     f"user app on >{SECRET} +@nothing", f"region-lnk us redis://link:{SECRET}@127.0.0.1:1"):
+            with self.subTest(line):
+                file.write_text(line + "\n")
+                with self.assertRaises(server_module.ServerFailed) as failure:
+                    self.node(config_file=file)
+                self.assertIn(line.split()[0], str(failure.exception))
+                self.assertNotIn(SECRET, str(failure.exception))
 
 
 if __name__ == "__main__":

@@ -1,16 +1,21 @@
 #!/usr/bin/env python3
 """quorate-server --status and DYN.STATUS: the worst problem comes first, its command fixes it, and the exit code says
-whether the cluster is healthy. Needs redis-server."""
+whether the cluster is healthy. Needs redis-server and openssl."""
 
 import concurrent.futures
+import os
+import pathlib
 import re
 import shlex
 import signal
 import subprocess
+import tempfile
 import time
 
 import compat_case
+import server as server_module
 import wire
+from authority import Authority
 from backup_test import Backup
 from replication_case import ReplicationCase, call, url
 from waiting import wait_until
@@ -108,6 +113,61 @@ class LoneNode(ReplicationCase):
         self.assertEqual(observed.result()["healthy"], 1)
         self.assertIn(slow, [of["problem"] for of in observed.result()["problems"]])
         self.assertNotIn(slow, [of["problem"] for of in status(node, 100)["problems"]])
+
+    def test_a_pause_is_critical_until_it_is_ended(self):
+        node = self.node()
+        self.assertEqual(call(node, "CLIENT", "PAUSE", 3_600_000, "WRITE"), b"OK")
+        paused = problem(node, "(?i)pause")
+        self.assertEqual((paused["severity"], status(node)["healthy"]), ("critical", 0))
+        self.assertEqual(fix(paused), "OK")
+        self.assertEqual(call(node, "SET", "k", 1), b"OK")
+        wait_until_healthy(node)
+
+    def test_a_certificate_that_expires_soon_is_a_warning_until_it_is_renewed(self):
+        authority = Authority(pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())), "ca")
+        node = self.node(options=[("tls-port", server_module.free_port()), *authority.directives("old", days=13)])
+        self.assertEqual(problem(node, "certificate .*expires")["severity"], "warning")
+        renewed = [word for directive in authority.directives("new", days=15) for word in directive]
+        self.assertEqual(call(node, "CONFIG", "SET", *renewed), b"OK")
+        wait_until_healthy(node)
+
+    def test_several_urls_get_a_screen_each_and_all_must_be_healthy(self):
+        nodes = [self.node(), self.node()]
+        code, screens = tool(*map(url, nodes))
+        self.assertEqual((code, screens.count("The cluster is healthy.")), (0, 2), screens)
+        self.assertEqual(re.findall(r"(?m)^127.0.0.1:(\d+) +ready", screens), [str(node.port) for node in nodes])
+        nodes[0].kill()
+        code, screens = tool(*map(url, nodes))
+        self.assertEqual((code, screens.count("The cluster is healthy.")), (1, 1), screens)
+
+
+class Limits(ReplicationCase):
+    def test_writes_that_are_refused_at_max_disk_are_critical(self):
+        node = self.node(options=[("max-disk", "8mb")])
+
+        def refusal():
+            with node.connect() as connection:
+                connection.pipeline([("SET", os.urandom(8), os.urandom(50_000)) for _ in range(20)])
+                connection.call("BGREWRITEAOF")
+                reply = connection.call("SET", "small", 1)
+            return isinstance(reply, wire.ReplyError) and reply
+
+        self.assertRegex(wait_until("a refused write", refusal, 120, 0.2), "^OOM .*max-disk")
+        self.assertEqual(problem(node, "max-disk")["severity"], "critical")
+        code, screen = tool(url(node))
+        self.assertEqual(code, 1, screen)
+        self.assertRegex(screen.splitlines()[0], "^CRITICAL .*max-disk")
+        self.assertEqual(call(node, "CONFIG", "SET", "max-disk", 0), b"OK")
+        wait_until("an accepted write", lambda: call(node, "SET", "small", 1) == b"OK")
+        wait_until_healthy(node)
+
+    def test_nodes_with_different_maxmemory_get_a_notice(self):
+        first, second, _ = self.cluster(maxmemory="1gb").nodes
+        call(second, "CONFIG", "SET", "maxmemory", "2gb")
+        self.assertEqual(problem(first, "maxmemory")["severity"], "notice")
+        wait_until_healthy(first)
+        self.assertEqual(call(first, "CONFIG", "SET", "maxmemory", "2gb", "NODES", "ALL"), b"OK")
+        wait_until("no notice", lambda: "maxmemory" not in str(status(first)["problems"]))
 
 
 class ThreeNodes(ReplicationCase):

@@ -6,12 +6,13 @@ import socket
 import subprocess
 import tempfile
 
-from search_case import keys_of, run
+from search_case import keys_of, pairs, run
 import compat_case
 import saved_indexes as saved
 import server as server_module
 import wire
-from replication_case import ReplicationCase, call
+from mock_server import MockServer, encoded
+from replication_case import ReplicationCase, call, url
 from saved_indexes import field, index, rdb, redisearch
 from waiting import wait_until
 
@@ -41,6 +42,30 @@ def valkey_schema(name, db=0):
     return {1: name, 2: ["k"], 3: 1, 6: attributes, 8: db, 11: ["a", "the"]}
 
 
+def valkey_info(name, release):
+    """The reply of valkey-search to FT.INFO in that release."""
+    def vector(dimensions, metric, *algorithm):
+        return ["VECTOR", "index", ["capacity", 10240, "dimensions", dimensions, "distance_metric", metric,
+                                    "size", b"0", "data_type", "FLOAT32", "algorithm", ["name", *algorithm]]]
+
+    is_new = release != "1.0"
+    case = ["CASESENSITIVE", "1"] if is_new else ["CASESENSITIVE"]
+    kinds = {"n": ["NUMERIC", "size", b"0"], "g": ["TAG", "SEPARATOR", ";", *case, "size", b"0"],
+             "p": ["TAG", "SEPARATOR", ",", *["CASESENSITIVE", "0"] * is_new, "size", b"0"],
+             "f": vector(2, "L2", "FLAT", "block_size", 1024),
+             "h": vector(384, "COSINE", "HNSW", "m", 5, "ef_construction", 40, "ef_runtime", 10)}
+    attributes = [["identifier", key, "attribute", key.upper(), *["user_indexed_memory", 0] * is_new, "type", *kind]
+                  for key, kind in kinds.items()]
+    return ["index_name", name, "index_definition", ["key_type", "HASH", "prefixes", ["k"], "default_score", b"1"],
+            "attributes", attributes, "num_docs", b"0", "backfill_in_progress", b"0"]
+
+
+def import_from(source_url, node):
+    command = [compat_case.binary(), "--import", source_url, url(node)]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+    return done.returncode, done.stdout + done.stderr
+
+
 class MovingIn(ReplicationCase):
     def load(self, contents, name="dump.rdb"):
         path = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), name)
@@ -55,7 +80,7 @@ class MovingIn(ReplicationCase):
         run(node, f"FT.CREATE expected {arguments}")
         found, expected = run(node, f"FT.INFO {name}"), run(node, "FT.INFO expected")
         self.assertEqual(found[2:8], expected[2:8])
-        self.assertEqual(*(each[each.index("stopwords_list") + 1] for each in (found, expected)))
+        self.assertEqual(*(pairs(each).get("stopwords_list") for each in (found, expected)))
 
     def assert_stream_was_applied(self, node):
         self.assert_indexes(node, ["i", "new"], 1)
@@ -83,6 +108,29 @@ class MovingIn(ReplicationCase):
             node, "i", "PREFIX 1 k STOPWORDS 2 a the SCHEMA n AS N NUMERIC g AS G TAG SEPARATOR ; CASESENSITIVE "
             "t AS T TEXT WEIGHT 2 NOSTEM f AS F VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2 "
             "h AS H VECTOR HNSW 10 TYPE FLOAT32 DIM 384 DISTANCE_METRIC COSINE M 5 EF_CONSTRUCTION 40")
+
+    def test_an_import_from_valkey_search(self):
+        for release in ("1.0", "1.2"):
+            replies = {"HELLO": [b"server", b"valkey", b"mode", b"standalone"], "INFO": b"# Keyspace\r\n",
+                       "SCAN": [b"0", []], "FUNCTION": [], "FT._LIST": ["i"], "FT.INFO": valkey_info("i", release)}
+            with self.subTest(release=release):
+                source, node = MockServer(self, lambda name, _: encoded(replies.get(name, "OK"))), self.node()
+                status, said = import_from(url(source), node)
+                self.assertEqual(status, 0, said)
+                self.assert_definition(
+                    node, "i", "PREFIX 1 k SCHEMA n AS N NUMERIC g AS G TAG SEPARATOR ; CASESENSITIVE p AS P TAG "
+                    "f AS F VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2 "
+                    "h AS H VECTOR HNSW 10 TYPE FLOAT32 DIM 384 DISTANCE_METRIC COSINE M 5 EF_CONSTRUCTION 40")
+
+    def test_an_import_that_may_not_list_the_indexes_says_so_and_copies_the_keys(self):
+        source, target = self.node(), self.node()
+        run(source, "FT.CREATE i SCHEMA n TAG", "HSET k n 1", "ACL SETUSER reader on >secret ~* +@all -ft._list")
+        status, said = import_from(url(source, "reader:secret@"), target)
+        self.assertEqual((status, "FT._LIST" in said), (0, True), said)
+        self.assertEqual((run(target, "FT._LIST"), run(target, "HGET k n")), ([], "1"))
+        run(source, "ACL SETUSER reader +ft._list -ft.info")
+        status, said = import_from(url(source, "reader:secret@"), target)
+        self.assertEqual((status, "NOPERM" in said), (1, True), said)
 
     def test_unsupported_options_are_counted_and_logged(self):
         node = self.load(rdb(redisearch(

@@ -1,4 +1,6 @@
-"""Builds RDB files with the index definitions of RediSearch and valkey-search, neither of which Debian has."""
+"""Builds RDB files with the keys of modules and the index definitions of RediSearch and valkey-search.
+
+Debian has none of these modules."""
 
 import string
 import struct
@@ -26,10 +28,18 @@ def module_fields(value):
     return b"\x05" + sized(value.encode() + b"\0" if isinstance(value, str) else value)
 
 
-def module_data(name, version, *fields):
+def module_id(name, version):
     alphabet = string.ascii_uppercase + string.ascii_lowercase + string.digits + "-_"
     number = sum(alphabet.index(letter) << 6 * place for place, letter in enumerate(reversed(name)))
-    return b"\xf7" + length(number << 10 | version) + module_fields([1, fields]) + b"\0"
+    return length(number << 10 | version)
+
+
+def module_data(name, version, *fields):
+    return b"\xf7" + module_id(name, version) + module_fields([1, fields]) + b"\0"
+
+
+def module_key(key, name, version, *fields):
+    return b"\x07" + sized(key) + module_id(name, version) + module_fields(fields) + b"\0"
 
 
 def rdb(before_keys=b"", after_keys=b""):

@@ -44,6 +44,7 @@ class Inspection(BackupCase):
         owner = cls()
         cls.addClassCleanup(owner.doCleanups)
         cls.server = owner.node()
+        call(cls.server, "SET", "n", 0)
         cls.backup = Backup(owner, cls.server)
         cls.seconds = []
         for number in range(3):

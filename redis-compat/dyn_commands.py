@@ -146,10 +146,11 @@ DESCRIPTIONS = {
     "dyn.regions": Description(
         "Returns the state of the links to other regions, or gives up a region.",
         """The numbers cover all members that respond. [Regions](../operating/regions.md#watch-the-links) explains the
-        states. After `FORGET`, no region keeps tombstones for the named one, and it can only return empty.""",
+        states. After `FORGET`, no region keeps tombstones for the named one, and it can only return empty.
+        `ACCEPT PARTIAL` ends a first copy whose source is lost for good, and serves the keys that have arrived.""",
         """a map of `region`, `stage` and `links`. Each link is a map of `region`, `state`, `error`, `lag-ms`,
         `queued-bytes`, `slots-behind`, `clock-skew-ms`, `round-trip-ms`, `sent-bytes` and `received-bytes`. `FORGET`
-        returns `OK`.""",
+        and `ACCEPT PARTIAL` return `OK`.""",
     ),
     "dyn.repair": Description(
         "Runs anti-entropy now: compares the replicas of all slots, or of one slot, and repairs differences.",

@@ -322,6 +322,9 @@ class Linking(RegionCase):
     def test_nodes_with_seeds_inherit_the_link_of_the_configuration(self):
         self.check_joining_nodes(seeded=True)
 
+    def test_nodes_that_meet_inherit_the_link_of_the_configuration(self):
+        self.check_joining_nodes(seeded=False)
+
     def check_joining_nodes(self, seeded):
         eu, us = self.pair()
         regions.link(eu, us)

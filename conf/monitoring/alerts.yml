@@ -32,6 +32,11 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "The disk of {{ $labels.instance }} is full or fails."}
+      - alert: QuorateWritesRefused
+        expr: quorate_max_disk_reached == 1 or quorate_maxmemory_reached == 1 or quorate_paused_milliseconds > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} has reached max-disk or maxmemory, or its writes are paused."}
       - alert: QuorateDiskLow
         expr: quorate_disk_free_bytes < 10 * 2^30 and quorate_disk_free_bytes / quorate_disk_size_bytes < 0.1
         for: 5m

@@ -77,7 +77,9 @@ class GossipOfMembers final : public Gossip {
   void probe_next();
   void conclude_probe(bool stalled);
   // Clients wait for this timeout, so a node that distrusts itself only doubles it.
-  uint64_t doubt_timeout_us() const { return settings_.doubt_timeout_us * (health_ == 0 ? 1 : 2); }
+  uint64_t doubt_timeout_us() const {
+    return settings_.doubt_timeout_us + (health_ == 0 ? 0 : settings_.doubt_timeout_us / 2);
+  }
   void probe_doubted(const NodeId& member);
   void conclude_doubt(const NodeId& member);
   void accuse(const NodeId& member);

@@ -305,6 +305,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
 void ShardCluster::set_regions(LinkedRegions& regions) {
   regions_ = &regions;
   removals_.set_regions(regions_);
+  uses_.set_regions(regions_);
 }
 
 // A node that was down may not know a key's new expiry: it must not remove the key for all.

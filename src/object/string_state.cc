@@ -57,14 +57,15 @@ std::expected<Decimal, CounterError> StringState::sum(bool fractional) const {
   const Totals on_top = latest.later_than(before);
   for (const ActorTotal& item : on_top.items())
     *sum = *sum + item.beyond(before.find(item.dot.actor));
-  if (sum->whole < INT64_MIN || sum->whole > INT64_MAX)
-    return std::unexpected(CounterError::overflow);
   return *sum;
 }
 
 std::expected<int64_t, CounterError> StringState::value() const {
   const auto decimal = sum();
   if (!decimal) return std::unexpected(decimal.error());
+  // Concurrent increments may leave the range. Reads still return their exact sum.
+  if (decimal->whole < INT64_MIN || decimal->whole > INT64_MAX)
+    return std::unexpected(CounterError::overflow);
   if (decimal->fraction != 0) return std::unexpected(CounterError::not_an_integer);
   return static_cast<int64_t>(decimal->whole);
 }

@@ -162,6 +162,8 @@ void RdbFileReader::read_aux_field() {
     if (words.empty()) return input_.reject("the definition of a search index is malformed");
     indexes_.commands.push_back(std::move(words));
   }
+  if (name == "valkey-ver") writer_ = ServerKind::valkey;
+  if (name == "redis-ver" && writer_ != ServerKind::valkey) writer_ = redis_of_version(value);
   uint64_t number = 0;
   const char* const end = value.data() + value.size();
   if (value.empty() || std::from_chars(value.data(), end, number).ptr != end) return;

@@ -42,6 +42,8 @@ enum class LinkService : uint8_t {
   pages = 5,
   ranges = 6,
   coverage = 7,
+  // The keys that clients have used, as in PeerService::use_report. The response is empty.
+  uses = 8,
 
   // The following are accepted only from the own region.
 

@@ -1,10 +1,27 @@
 #include "regions/region_context.h"
 
 #include <algorithm>
+#include <ranges>
 
 #include "quorate/runtime/mutants.h"
 
 namespace quorate::redis {
+namespace {
+
+// Each region may have its own passwords, whose hashes are the words that begin with '#'.
+uint64_t digest_of_texts(const cluster::SharedTexts& texts) {
+  uint64_t digest = 1;
+  for (const auto& [name, text] : texts) {
+    digest = XXH3_64bits_withSeed(name.data(), name.size(), digest);
+    for (const auto word : std::views::split(text, ' ')) {
+      if (!word.empty() && word.front() != '#')
+        digest = XXH3_64bits_withSeed(word.data(), word.size(), digest);
+    }
+  }
+  return digest;
+}
+
+}  // namespace
 
 const std::shared_ptr<const RegionRoutes>& RegionContext::routes() {
   if (std::exchange(routes_version_, view().version()) != view().version()) {
@@ -41,7 +58,9 @@ runtime::Result<RegionDescription> RegionContext::describe() {
       .owners_digest = XXH3_64bits(owners.data(), owners.size()),
       .wall_ms = wall_ms(),
       .routes = routes(),
-      .data_format = view().data_format()};
+      .data_format = view().data_format(),
+      .users_digest = digest_of_texts(*view().users()),
+      .indexes_digest = digest_of_texts(*view().search_indexes())};
 }
 
 LinkRequest RegionContext::request(LinkService service, std::string_view body) const {

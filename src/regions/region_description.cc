@@ -85,6 +85,8 @@ std::string RegionDescription::encode(uint64_t known_routes) const {
   out.byte(std::to_underlying(reverse));
   out.sized(routes->digest() == known_routes ? std::string_view() : routes->encoded());
   out.varint(data_format);
+  out.fixed64(users_digest);
+  out.fixed64(indexes_digest);
   return bytes;
 }
 
@@ -104,10 +106,23 @@ std::optional<RegionDescription> RegionDescription::decode(
   const std::string_view routes = in.sized();
   other.routes = routes.empty() ? std::move(known) : RegionRoutes::decode(routes);
   if (in.remaining() != 0) other.data_format = in.varint();
+  if (in.remaining() != 0) {
+    other.users_digest = in.fixed64();
+    other.indexes_digest = in.fixed64();
+  }
   const bool valid = in.ok() && other.routes != nullptr && other.reverse <= ReverseLink::up &&
                      other.database_map.size() <= cluster::Setting::kValueBytesMax &&
                      cluster::is_region_name(other.configured_name);
   return valid ? std::optional(std::move(other)) : std::nullopt;
+}
+
+// A region that was replaced knows only old rounds, so its verdict does not count.
+bool is_obsolete(const RegionDescription& one, const RegionDescription& other) {
+  const bool is_other_replaced =
+      one.state.record_of(other.name()).incarnation > other.state.identity.incarnation;
+  return one.state.identity.data_set != 0 &&
+         one.state.identity.data_set == other.state.identity.data_set && !is_other_replaced &&
+         !check_history(one, other);
 }
 
 runtime::Status check_link(const RegionDescription& own, const RegionDescription& other) {

@@ -34,6 +34,8 @@ struct RegionDescription {
   ReverseLink reverse = ReverseLink::up;
   std::shared_ptr<const RegionRoutes> routes = {};
   uint64_t data_format = 0;  // Release 0.10.0 announces none.
+  // Hashes of the users without their passwords, and of the indexes. Release 0.12.1 sends 0.
+  uint64_t users_digest = 0, indexes_digest = 0;
 
   const std::string& name() const { return state.identity.name; }
   bool is_complete() const {
@@ -51,6 +53,8 @@ struct RegionDescription {
                                                  std::shared_ptr<const RegionRoutes> known);
 };
 
+// Whether the other region will never again accept the changes of `one`.
+bool is_obsolete(const RegionDescription& one, const RegionDescription& other);
 // Fails, with a reason for the operator, if the two must not exchange data.
 runtime::Status check_link(const RegionDescription& own, const RegionDescription& other);
 

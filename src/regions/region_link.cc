@@ -4,8 +4,10 @@
 #include <fmt/format.h>
 #include <utility>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
+#include "quorate/runtime/tls.h"
 
 namespace quorate::redis {
 namespace {
@@ -13,7 +15,22 @@ namespace {
 constexpr uint64_t kHelloUs = 1'000'000, kHeartbeatUs = 500'000, kLinkReconnectUs = 250'000;
 // A node that has just started is unknown in the other region for a moment.
 constexpr uint64_t kUnknownSenderUs = 5'000'000;
-constexpr int64_t kClockSkewToleranceMs = 500;
+constexpr uint64_t kClockSkewToleranceMs = 500;
+
+LinkFault difference_between(const RegionDescription& own, const RegionDescription& other) {
+  if (other.users_digest == 0) return LinkFault::none;
+  const bool users_differ = own.users_digest != other.users_digest;
+  if (own.indexes_digest == other.indexes_digest)
+    return users_differ ? LinkFault::users_differ : LinkFault::none;
+  return users_differ ? LinkFault::users_and_indexes_differ : LinkFault::indexes_differ;
+}
+
+// These are the error codes of the other region, and the mark of an error of TLS.
+bool is_about_access(std::string_view error) {
+  constexpr std::string_view kCodes[] = {"WRONGPASS", "NOAUTH", "NOPERM", runtime::kTlsErrorPrefix};
+  return std::ranges::any_of(kCodes,
+                             [error](std::string_view code) { return error.contains(code); });
+}
 
 }  // namespace
 
@@ -147,8 +164,9 @@ void RegionLink::measure_clock(uint64_t sent_us) {
   round_trip_us_ = context_.now_us() - sent_us;
   fastest_round_trip_us_ = std::min(fastest_round_trip_us_, round_trip_us_);
   if (round_trip_us_ > fastest_round_trip_us_ + kJitterUs) return;
-  clock_skew_ms_ =
-      static_cast<int64_t>(other_->wall_ms + round_trip_us_ / 2000 - context_.wall_ms());
+  const uint64_t other_ms = other_->wall_ms + round_trip_us_ / 2000;
+  clock_skew_ms_ = static_cast<int64_t>(other_ms - context_.wall_ms());
+  clock_offset_ms_ = other_ms - context_.now_us() / 1000;
 }
 
 void RegionLink::judge() {
@@ -165,6 +183,8 @@ void RegionLink::judge() {
   is_established_ =
       is_configured() && verdict_ && own->has_recorded(*other_) && other_->has_recorded(*own);
   owners_differ_ = own && own->owners_digest != other_->owners_digest;
+  is_obsolete_ = own && is_obsolete(*own, *other_);
+  difference_ = own ? difference_between(*own, *other_) : LinkFault::none;
   outbox_.set_routes(is_up() && own->is_complete() ? other_->routes : nullptr);
   audits_.set_enabled(other_->reverse == ReverseLink::up);
 }
@@ -226,8 +246,9 @@ void RegionLink::receive_heartbeat(const LinkRequest& request) {
 uint64_t RegionLink::expiry_horizon_ms(uint16_t slot, storage::Form form) const {
   if (runtime::mutant(runtime::Mutant::expiry_ignores_regions)) return UINT64_MAX;
   if (form == storage::Form::raw) {
-    const bool is_slower = clock_skew_ms_ < -kClockSkewToleranceMs;
-    return context_.wall_ms() + (is_slower ? static_cast<uint64_t>(clock_skew_ms_) : 0);
+    // The monotonic clock advances the measurement, because the own wall clock may have jumped.
+    if (!clock_offset_ms_) return 0;
+    return context_.now_us() / 1000 + *clock_offset_ms_ + kClockSkewToleranceMs;
   }
   if (other_ && !other_->is_complete()) return other_->wall_ms;  // It took no writes until then.
   if (heartbeats_.empty()) return 0;
@@ -237,14 +258,45 @@ uint64_t RegionLink::expiry_horizon_ms(uint16_t slot, storage::Form form) const 
   return heartbeat->second.time_ms;
 }
 
+// ---- eviction
+
+// A congested link drops the reports, and release 0.12.1 does not know them.
+void RegionLink::report_use(uint16_t slot, std::string_view report) {
+  const auto& routes = outbox_.routes();
+  if (routes == nullptr || !other_->evicts || outbox_.is_congested() ||
+      other_->data_format < cluster::kElectionsFormat) {
+    return;
+  }
+  uses_.resize(routes->endpoints().size());
+  uses_[routes->endpoint_of(slot)] += report;
+}
+
+void RegionLink::send_uses() {
+  const auto routes = outbox_.routes();
+  const std::vector<std::string> uses = std::exchange(uses_, {});
+  for (size_t i = 0; i < uses.size(); ++i) {
+    if (!uses[i].empty())
+      call(routes->endpoints()[i], LinkService::uses, uses[i], [](const auto&) {});
+  }
+}
+
 // ---- reporting
+
+LinkFault RegionLink::fault() const {
+  if (context_.view().regions().record_of(region_).forgotten && (!is_connected_ || !verdict_))
+    return LinkFault::other_forgotten;
+  if (is_own_region_obsolete()) return LinkFault::own_obsolete;
+  if (is_connected_) return difference_;
+  return is_about_access(connection_error_) ? LinkFault::access : LinkFault::none;
+}
 
 RegionLinkStats RegionLink::stats() const {
   RegionLinkStats stats{.queued_bytes = outbox_.queued_bytes(),
                         .clock_skew_ms = clock_skew_ms_,
                         .round_trip_ms = round_trip_us_ / 1000,
                         .sent_bytes = connection_.sent_bytes(),
-                        .received_bytes = connection_.received_bytes()};
+                        .received_bytes = connection_.received_bytes(),
+                        .fault = fault()};
   const bool is_complete = context_.identity().stage == cluster::RegionIdentity::Stage::complete;
   if (is_complete && context_.view().regions().is_linked_to(region_)) {
     stats.lag_ms = outbox_.lag_us() / 1000;

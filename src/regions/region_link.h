@@ -38,6 +38,11 @@ class RegionLink {
   const RegionDescription* other() const { return is_connected_ && verdict_ ? &*other_ : nullptr; }
   // Whether the other region was no cache when it was last reached.
   bool keeps_all_keys() const { return other_ && !other_->evicts; }
+  // Whether the other region, when it was last reached, had given this one up.
+  bool is_own_region_obsolete() const { return is_configured() && is_obsolete_; }
+  // Reports that a key was used, if the other region is a cache. See coordinator::UseReports.
+  void report_use(uint16_t slot, std::string_view report);
+  void send_uses();
   // Whether requests can be sent.
   bool is_up() const { return is_connected_ && is_established_; }
   // Fails at once unless is_up().
@@ -68,6 +73,7 @@ class RegionLink {
   void follow_own_routes();
   void send_heartbeats();
   bool is_member(const object::Actor& actor) const;
+  LinkFault fault() const;
   void log_change();
 
   RegionContext& context_;
@@ -89,12 +95,17 @@ class RegionLink {
   runtime::Status verdict_;                 // whether the regions may be linked
   bool is_established_ = false;             // They may, and each has recorded the other.
   bool owners_differ_ = false;
+  bool is_obsolete_ = false;
+  LinkFault difference_ = LinkFault::none;
+  std::vector<std::string> uses_;  // by endpoint
   uint64_t recognized_us_ = 0;  // when the other region last did not take this node for a stranger
 
   bool awaits_hello_ = false;
   uint64_t next_connect_us_ = 0, next_hello_us_ = 0, next_heartbeat_us_ = 0;
   uint64_t round_trip_us_ = 0, fastest_round_trip_us_ = 0;
   int64_t clock_skew_ms_ = 0;
+  // The other region's wall clock minus the own monotonic clock, modulo 2^64.
+  std::optional<uint64_t> clock_offset_ms_;
   uint64_t own_routes_ = 0;                       // the digest that slots_ reflects
   std::map<LinkEndpoint, Heartbeat> heartbeats_;  // the last one of each sender
 };

@@ -111,13 +111,21 @@ void RegionRegistrar::store(const cluster::RegionIdentity& identity) {
   store([identity](const auto& members) { return std::vector{identity.setting(members)}; });
 }
 
+// The member list may be newer than the view from which the change was derived, as when a node has
+// just joined. Its region's identity must not be overwritten then.
 void RegionRegistrar::store(SettingsChange change) {
   constexpr uint64_t kRetryUs = 5'000'000;
   is_busy_ = true;
-  change_settings(context_.engine(), std::move(change), [this](const runtime::Status& status) {
-    if (!status) spdlog::warn("The region's state cannot be saved: {}", status.error().message);
-    context_.engine().run_after(status ? 0 : kRetryUs, [this] { is_busy_ = false; });
-  });
+  auto if_unchanged = [change = std::move(change), known = context_.identity().setting({}).value](
+                          const cluster::MemberList& members) mutable {
+    const bool is_same = cluster::RegionState::of(members).identity.setting({}).value == known;
+    return is_same ? change(members) : std::vector<cluster::Setting>();
+  };
+  change_settings(
+      context_.engine(), std::move(if_unchanged), [this](const runtime::Status& status) {
+        if (!status) spdlog::warn("The region's state cannot be saved: {}", status.error().message);
+        context_.engine().run_after(status ? 0 : kRetryUs, [this] { is_busy_ = false; });
+      });
 }
 
 }  // namespace quorate::redis

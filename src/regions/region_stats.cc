@@ -14,6 +14,13 @@ std::string_view link_state_text(LinkState state) {
   return kNames.at(std::to_underlying(state));
 }
 
+std::string_view link_fault_text(LinkFault fault) {
+  constexpr std::array<std::string_view, 7> kNames{
+      "none",   "users_differ",    "indexes_differ", "users_and_indexes_differ",
+      "access", "other_forgotten", "own_obsolete"};
+  return kNames.at(std::to_underlying(fault));
+}
+
 std::string_view region_stage_text(cluster::RegionIdentity::Stage stage) {
   constexpr std::array<std::string_view, 4> kNames{"none", "empty", "copying", "complete"};
   return kNames.at(std::to_underlying(stage));
@@ -22,6 +29,7 @@ std::string_view region_stage_text(cluster::RegionIdentity::Stage stage) {
 void RegionLinkStats::add(const RegionLinkStats& other) {
   if (!other.error.empty() && (error.empty() || other.state > state)) error = other.error;
   state = std::max(state, other.state);
+  fault = std::max(fault, other.fault);
   lag_ms = std::max(lag_ms, other.lag_ms);
   queued_bytes += other.queued_bytes;
   slots_behind += other.slots_behind;

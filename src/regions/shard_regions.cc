@@ -88,6 +88,10 @@ bool ShardRegions::awaits_copy() const {
 
 void ShardRegions::tick() {
   for (const auto& link : links_) link->tick();
+  // A node that has just returned may not know its region's latest rounds yet.
+  engine_.availability().set_obsolete_region(
+      context_->view().self_is_alive() &&
+      std::ranges::any_of(linked_, &RegionLink::is_own_region_obsolete));
   engine_.store().removals().forbid_eviction(
       std::ranges::any_of(linked_, &RegionLink::keeps_all_keys));
   catch_up_->tick();
@@ -122,6 +126,14 @@ bool ShardRegions::any_predates(uint64_t format) const {
 
 void ShardRegions::merged(uint16_t slot) {
   for (RegionLink* const link : linked_) link->slots().doubt(slot);
+}
+
+void ShardRegions::report_use(uint16_t slot, std::string_view report) {
+  for (RegionLink* const link : linked_) link->report_use(slot, report);
+}
+
+void ShardRegions::send_uses() {
+  for (RegionLink* const link : linked_) link->send_uses();
 }
 
 void ShardRegions::publish(bool is_shard_channel, std::string_view channel,
@@ -242,6 +254,9 @@ void ShardRegions::serve_region(const LinkRequest& request, Done done) {
       return catch_up_->serve_audit(*link, request, std::move(done));
     case LinkService::heartbeat:
       link->receive_heartbeat(request);
+      return done({});
+    case LinkService::uses:
+      context_->shard_cluster().receive_uses(request.body);
       return done({});
     case LinkService::pages:
     case LinkService::ranges:

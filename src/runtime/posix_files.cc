@@ -20,7 +20,7 @@
 namespace quorate::runtime {
 namespace {
 
-constexpr mode_t kFilePermissions = 0644;  // further narrowed by the umask
+constexpr mode_t kFilePermissions = 0640;  // further narrowed by the umask
 
 // Owns a file descriptor.
 class Descriptor {

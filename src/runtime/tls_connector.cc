@@ -7,9 +7,9 @@ namespace quorate::runtime {
 
 class TlsConnector::Attempt final : public PendingConnection {
  public:
-  Attempt(const TlsConnector& connector, std::string host, uint16_t port, uint64_t timeout_us,
+  Attempt(TlsConnector connector, std::string host, uint16_t port, uint64_t timeout_us,
           ConnectHandler on_done)
-      : connector_(connector),
+      : connector_(std::move(connector)),
         host_(std::move(host)),
         port_(port),
         timeout_us_(timeout_us),
@@ -56,7 +56,7 @@ class TlsConnector::Attempt final : public PendingConnection {
     on_done(std::move(stream));
   }
 
-  const TlsConnector& connector_;
+  const TlsConnector connector_;  // A copy, so that the original may be destroyed.
   const std::string host_;
   const uint16_t port_;
   const uint64_t timeout_us_;

@@ -10,46 +10,70 @@ namespace {
 
 constexpr int64_t kLastUnixSecond = 253'402'300'799;  // the end of the year 9999
 
-// Whether the text has a digit wherever `shape` has a 0, and equals it elsewhere.
-bool has_shape(std::string_view text, std::string_view shape) {
-  return std::ranges::equal(text, shape, [](char found, char wanted) {
-    return wanted == '0' ? found >= '0' && found <= '9' : found == wanted;
-  });
-}
+// Reads a time of ISO 8601 from left to right. After a part that does not fit, ok() is false.
+class TimeText {
+ public:
+  explicit TimeText(std::string_view text) : rest_(text) {}
 
-int digits_at(std::string_view text, size_t at, size_t count) {
-  int number = 0;
-  for (const char digit : text.substr(at, count)) number = number * 10 + (digit - '0');
-  return number;
-}
-
-std::optional<int> zone_offset_s(std::string_view zone) {
-  if (zone.empty() || zone == "Z") return 0;
-  if (!has_shape(zone, "+00:00") && !has_shape(zone, "-00:00")) return std::nullopt;
-  const int hours = digits_at(zone, 1, 2), minutes = digits_at(zone, 4, 2);
-  if (hours > 23 || minutes > 59) return std::nullopt;
-  return (zone[0] == '-' ? -60 : 60) * (hours * 60 + minutes);
-}
-
-std::optional<int64_t> parse_date_and_time(std::string_view text) {
-  constexpr std::string_view kShape = "0000-00-00T00:00:00";
-  std::string local(text.substr(0, kShape.size()));
-  std::ranges::replace(local, ' ', 'T');
-  if (!has_shape(local, kShape)) return std::nullopt;
-  std::tm fields{};
-  fields.tm_year = digits_at(local, 0, 4) - 1900;
-  fields.tm_mon = digits_at(local, 5, 2) - 1;
-  fields.tm_mday = digits_at(local, 8, 2);
-  fields.tm_hour = digits_at(local, 11, 2);
-  fields.tm_min = digits_at(local, 14, 2);
-  fields.tm_sec = digits_at(local, 17, 2);
-  const int64_t seconds = ::timegm(&fields);
-  const auto offset_s = zone_offset_s(text.substr(kShape.size()));
-  // timegm() turns February 30 into a day of March, so the result is checked.
-  if (!offset_s || seconds < 0 || format_utc_time(static_cast<uint64_t>(seconds)) != local + "Z") {
-    return std::nullopt;
+  bool ok() const { return ok_; }
+  bool at_end() const { return rest_.empty(); }
+  bool at_digit() const { return !rest_.empty() && rest_[0] >= '0' && rest_[0] <= '9'; }
+  // Takes the next character if it is one of these.
+  bool take(std::string_view any_of) {
+    const bool is_there = !rest_.empty() && any_of.contains(rest_[0]);
+    if (is_there) rest_.remove_prefix(1);
+    return is_there;
   }
-  return seconds - *offset_s;
+  int number(size_t digits, int most) {
+    int value = 0;
+    for (; digits > 0 && at_digit(); --digits, rest_.remove_prefix(1))
+      value = value * 10 + (rest_[0] - '0');
+    ok_ = ok_ && digits == 0 && value <= most;
+    return value;
+  }
+  // Returns 0 if the text has no further part of a time.
+  int optional_sixtieths() { return take(":") || at_digit() ? number(2, 59) : 0; }
+  void skip_fraction() {
+    if (!take(".,")) return;
+    ok_ = ok_ && at_digit();
+    while (at_digit()) rest_.remove_prefix(1);
+  }
+  int zone_offset_s() {
+    take(" ");
+    if (rest_ == "UTC") rest_ = {};
+    if (take("Zz") || at_end()) return 0;
+    const int sign = take("-") ? -1 : 1;
+    ok_ = ok_ && (sign < 0 || take("+"));
+    const int hours = number(2, 23);
+    return sign * 60 * (60 * hours + optional_sixtieths());
+  }
+
+ private:
+  std::string_view rest_;
+  bool ok_ = true;
+};
+
+std::optional<int64_t> parse_date_and_time(std::string_view whole) {
+  TimeText text(whole);
+  std::tm fields{};
+  fields.tm_year = text.number(4, 9999) - 1900;
+  text.take("-");
+  const int month = fields.tm_mon = text.number(2, 12) - 1;
+  text.take("-");
+  fields.tm_mday = text.number(2, 31);
+  int offset_s = 0;
+  if (text.take("Tt ")) {
+    fields.tm_hour = text.number(2, 23);
+    text.take(":");
+    fields.tm_min = text.number(2, 59);
+    fields.tm_sec = text.optional_sixtieths();
+    text.skip_fraction();
+    offset_s = text.zone_offset_s();
+  }
+  const int64_t seconds = ::timegm(&fields);
+  // timegm() turns February 30 into a day of March.
+  if (!text.ok() || !text.at_end() || seconds < 0 || fields.tm_mon != month) return std::nullopt;
+  return seconds - offset_s;
 }
 
 }  // namespace

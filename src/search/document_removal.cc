@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/session/local_client.h"
 #include "quorate/dispatch/session/session_table.h"
 #include "quorate/protocol/resp/reply_reader.h"
@@ -47,6 +48,8 @@ class DocumentRemoval final : public LocalClient {
           (user == nullptr || user->denial(*engine_.commands().find(args), args))) {
         error_ = "NOPERM No permissions to access a key";
       }
+      const Request unlink{.spec = engine_.commands().find(args), .args = args, .keys = {}};
+      if (error_.empty()) error_ = owner_refusal(unlink, engine_);
     }
   }
 

@@ -27,6 +27,7 @@ int main(int argc, char** argv) {
   const std::vector<std::string_view> arguments(argv + 1, argv + argc);
   auto command_line = quorate::server::read_command_line(
       arguments, quorate::server::process_config_files(), QUORATE_VERSION);
+  quorate::server::hide_passwords({argv + 1, argv + argc});
   if (!command_line) {
     std::fprintf(stderr, "%s\n", command_line.error().message.c_str());
     return EXIT_FAILURE;

@@ -26,14 +26,16 @@ inline std::string_view module_object_encoding(coordinator::KeySpace& /*space*/,
 //   ModuleValue Save(KeySpace&, const KeyRef&)
 //   std::optional<Decoded> Decode(const ModuleValue&)     returns nothing for a malformed value
 //   void Store(KeySpace&, const KeyRef&, const Decoded&)  gets a key that does not exist
-template <auto Save, auto Decode, auto Store>
+//
+// `Rule` tells the operator which values Decode accepts.
+template <auto Save, auto Decode, auto Store, const std::string_view& Rule>
 class ModuleRdb {
  public:
   static constexpr RdbOps ops(ValueType type) {
     return {
         .value_type = type,
         .unique_elements = false,
-        .accepts = accepts,
+        .module_refusal = refusal,
         .encoding = fixed_encoding<RdbEncoding::module>,
         .encoding_of_pieces = fixed_encoding<RdbEncoding::module>,
         .rdb9_encoding = RdbEncoding::module,
@@ -45,7 +47,9 @@ class ModuleRdb {
   }
 
  private:
-  static bool accepts(const ModuleValue& value) { return Decode(value).has_value(); }
+  static std::string_view refusal(const ModuleValue& value) {
+    return Decode(value) ? std::string_view() : Rule;
+  }
   static void write(RdbOutput& output, coordinator::KeySpace& space, const coordinator::KeyRef& key,
                     RdbEncoding /*encoding*/) {
     write_module_value(output, Save(space, key));

@@ -14,12 +14,11 @@
 #include <string_view>
 #include <utility>
 
+#include "quorate/dispatch/engine/sketch_limit.h"
+
 #include "types/composite_ref.h"
 
 namespace quorate::redis {
-
-// The largest filter or sketch.
-inline constexpr size_t kSketchBytesMax = size_t{128} << 20;
 
 // Identifies this node among those that count in one value. Each of them changes only its own
 // total, so concurrent counts add up. The writer 0 has what was counted without replicas.

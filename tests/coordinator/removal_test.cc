@@ -81,7 +81,7 @@ TEST_F(RemovalTest, WithNothingToEvictItIsOutOfMemory) {
     store().settings().eviction.policy = policy;
     store().settings().memory_bytes_max = 1;
     node().in_turn([] {});
-    EXPECT_TRUE(store().out_of_memory());
+    EXPECT_NE(store().reached_limit(), storage::ReachedLimit::none);
     const uint64_t turns = store().statistics().demoted_keys;
     for (int i = 0; i < 5; ++i) node().in_turn([] {});
     EXPECT_EQ(store().statistics().demoted_keys, turns) << "dirty entries stay";

@@ -148,7 +148,10 @@ void CoordinatorLoss::check_replies(Client& client) {
   std::ranges::replace(violation_, '\n', ' ');
 }
 
-std::string delay_a_batch_into_the_next_term(uint64_t seed) {
+namespace {
+
+// Returns nothing if the coordinator has not reconnected in time to be elected again.
+std::optional<std::string> try_to_delay_a_batch(uint64_t seed) {
   SimCluster cluster(seed, 3, {}, {.delay = {100, 500}});
   cluster.set_up({.coordinators = cluster::Coordinators::single});
   cluster.start();
@@ -168,15 +171,27 @@ std::string delay_a_batch_into_the_next_term(uint64_t seed) {
   client.send({{"INCR", "counter"}});
   cluster.unblock(coordinator, voter);
   cluster.world().run_for(2 * kSecond);
-  if (term() == first_term) return "the coordinator was not elected again";
+  if (term() == first_term) return std::nullopt;
   cluster.unblock(sender, coordinator);
   cluster.world().run_for(600 * kMs);
   cluster.cut(sender, coordinator);
   cluster.unblock(sender, voter);
   cluster.unblock(coordinator, sender);
   const SimClient::Replies replies = client.replies();
-  if (replies == SimClient::Replies{redis::integer(1)}) return {};
+  if (replies == SimClient::Replies{redis::integer(1)}) return "";
   return fmt::format("INCR returns {}", fmt::join(replies, ""));
+}
+
+}  // namespace
+
+// An attempt to connect that began while the link was blocked must time out first, so the history
+// does not come about with every seed.
+std::string delay_a_batch_into_the_next_term(uint64_t seed) {
+  constexpr uint64_t kAttempts = 8, kSeedStep = 1'000'000;
+  for (uint64_t attempt = 0; attempt < kAttempts; ++attempt) {
+    if (const auto violation = try_to_delay_a_batch(seed + attempt * kSeedStep)) return *violation;
+  }
+  return "the coordinator was not elected again";
 }
 
 std::string list_keys_at_a_deposed_coordinator(uint64_t seed) {

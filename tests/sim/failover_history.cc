@@ -230,6 +230,16 @@ void FailoverHistory::replace_lost_node(unsigned member) {
       .send({{"CLUSTER", "FORGET", object::node_id_text(cluster_.node(0).identity().node)}});
 }
 
+bool FailoverHistory::are_all_alive() {
+  for (unsigned node = 0; node < cluster_.size(); ++node) {
+    if (!cluster_.node(node).running()) continue;
+    const cluster::ClusterView& view = *cluster_.node(node).view();
+    const auto is_alive = [](const auto& of) { return of.liveness == cluster::Liveness::alive; };
+    if (!std::ranges::all_of(view.members(), is_alive)) return false;
+  }
+  return true;
+}
+
 bool FailoverHistory::is_moving() {
   // A node that has crashed just after it left starts again as no member, and must be stopped.
   const object::NodeId& first = cluster_.node(0).identity().node;
@@ -449,6 +459,9 @@ void FailoverHistory::check_final_state() {
       request.insert(request.begin() + 1, key);
       collect_log(key, run(request), logs);
     }
+    // DYN.REPAIR skips the slots of a returning node, whose catch-up may wait for a lost page.
+    if (!cluster_.world().run_until([this] { return are_all_alive(); }, now_us() + 30 * kSecond))
+      fail("a node has not caught up");
     for (const std::string& key : keys) {
       const std::string compared = run({"DYN.REPAIR", std::to_string(cluster_.slot_of(key))});
       const bool is_equal = compared.contains(redis::bulk("slots") + redis::integer(1)) &&

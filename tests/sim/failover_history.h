@@ -74,6 +74,7 @@ class FailoverHistory {
   void fill(const std::string& tag);
   void operate();
   void replace_lost_node(unsigned member);
+  bool are_all_alive();
   bool is_moving();
   void step(Client& client);
   void end(Client& client, const std::string& reply);

@@ -137,6 +137,8 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   void set_regions(LinkedRegions& regions);
   // Whether all members, and the linked regions as far as is known, can read that data format.
   bool all_can_read(uint64_t format) const;
+  // Applies a request of UseReports that another region has sent.
+  void receive_uses(std::string_view request) { uses_.receive(request); }
   // Whether this node stores keys as a stand-in for other nodes (hinted_handoff.h).
   bool keeps_hints() const;
   // Whether the shard has changes that only an election can commit or discard.

@@ -23,6 +23,7 @@
 #include "quorate/rdb/rdb_input.h"
 #include "quorate/rdb/rdb_output.h"
 #include "quorate/rdb/rdb_value.h"
+#include "quorate/rdb/server_kind.h"
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/files.h"
 
@@ -73,6 +74,8 @@ class RdbFileReader {
   // The database that is selected where the replication stream continues after this file. A replica
   // passes its master's stream on unchanged, so no SELECT repeats it. Valid after the first next().
   uint64_t stream_db() const { return stream_db_; }
+  // Valid after the first next().
+  ServerKind writer() const { return writer_; }
   const Skipped& skipped() const { return skipped_; }
   // Returns the code of the function libraries that were read since the last call.
   std::vector<std::string> take_libraries() { return std::exchange(libraries_, {}); }
@@ -96,6 +99,7 @@ class RdbFileReader {
   bool at_end_ = false;
   std::optional<uint64_t> moment_s_;
   uint64_t stream_db_ = 0;
+  ServerKind writer_ = ServerKind::redis;
   Skipped skipped_;
   std::vector<std::string> libraries_;
   SavedIndexes indexes_;

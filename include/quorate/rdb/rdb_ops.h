@@ -30,8 +30,8 @@ struct RdbOps {
   ValueType value_type;
   // Whether RESTORE refuses a value in which RdbVisitor::element() gets the same text twice.
   bool unique_elements;
-  // Whether the fields form a value of this type that is within its limits.
-  bool (&accepts)(const ModuleValue&);
+  // Returns the rule that the fields break, or an empty text if they form a value of this type.
+  std::string_view (&module_refusal)(const ModuleValue&);
   // Returns the encoding in which the key is written.
   RdbEncoding (&encoding)(coordinator::KeySpace&, const coordinator::KeyRef&);
   // The same for a key that is written in pieces. It must not visit every element.
@@ -108,7 +108,9 @@ uint64_t write_texts(RdbOutput& output, std::span<const DumpedElement> elements,
   return elements.size();
 }
 
-inline bool accept_no_module_value(const ModuleValue& /*value*/) { return false; }
+inline std::string_view refuse_module_value(const ModuleValue& /*value*/) {
+  return "its type belongs to no module";
+}
 
 inline void write_no_tail(RdbOutput& /*output*/, coordinator::KeySpace& /*space*/,
                           const coordinator::KeyRef& /*key*/, RdbEncoding /*encoding*/,

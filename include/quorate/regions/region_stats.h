@@ -17,6 +17,18 @@ enum class LinkState : uint8_t { up, catching_up, linking, down, unconfigured, r
 std::string_view link_state_text(LinkState state);
 std::string_view region_stage_text(cluster::RegionIdentity::Stage stage);
 
+// What is wrong with a link, as far as that decides the repair. A later one hides an earlier one.
+enum class LinkFault : uint8_t {
+  none,
+  users_differ,
+  indexes_differ,
+  users_and_indexes_differ,
+  access,           // The password or a certificate is refused.
+  other_forgotten,  // This region has forgotten the other one.
+  own_obsolete,     // This region must return empty.
+};
+std::string_view link_fault_text(LinkFault fault);
+
 struct RegionLinkStats {
   LinkState state = LinkState::up;
   std::string error = {};  // one line of printable ASCII
@@ -25,6 +37,7 @@ struct RegionLinkStats {
   int64_t clock_skew_ms = 0;  // positive if the other region's clock is ahead
   uint64_t round_trip_ms = 0;
   uint64_t sent_bytes = 0, received_bytes = 0;  // on the connections that this side has opened
+  LinkFault fault = LinkFault::none;  // It is not sent to other nodes, which read it in INFO.
 
   // Sums the amounts, and keeps the worst state and times.
   void add(const RegionLinkStats& other);

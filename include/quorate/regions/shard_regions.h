@@ -74,6 +74,8 @@ class ShardRegions final : private coordinator::LinkedRegions, private storage::
   // coordinator::LinkedRegions
   void view_changed() override;
   void merged(uint16_t slot) override;
+  void report_use(uint16_t slot, std::string_view report) override;
+  void send_uses() override;
   bool any_predates(uint64_t format) const override;
   void confirm(const std::vector<repair::SlotClock>& slots, Confirmed done) override;
   // storage::StoreSubscriber

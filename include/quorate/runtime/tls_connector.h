@@ -20,7 +20,7 @@ namespace quorate::runtime {
 
 class TlsConnector final : public Connector {
  public:
-  // REQUIRES: `plain` and `loop` outlive the connector, and the connector outlives its connections.
+  // REQUIRES: `plain` and `loop` outlive the connector and its connections.
   TlsConnector(Connector& plain, Loop& loop, std::function<TlsContext()> context, bool or_plain,
                std::string trusted_host = {})
       : plain_(plain),

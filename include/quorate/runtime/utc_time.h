@@ -13,8 +13,9 @@ namespace quorate::runtime {
 // Returns, for example, "2026-03-01T14:05:09Z".
 std::string format_utc_time(uint64_t unix_s);
 
-// Reads that format, or a number of Unix seconds. A space may replace the T, and an offset such as
-// +02:00 may replace the Z. A time without either is in UTC. The years are 1970 to 9999.
+// Reads a number of Unix seconds, or a calendar date of ISO 8601 with or without a time and its
+// separators. A fraction of a second is dropped. A space may replace the T, and a time without a
+// zone is in UTC. The years are 1970 to 9999.
 std::optional<uint64_t> parse_utc_time(std::string_view text);
 
 }  // namespace quorate::runtime

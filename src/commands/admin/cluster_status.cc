@@ -142,6 +142,7 @@ std::vector<std::pair<std::string_view, std::string>> ClusterStatus::summary() c
     lines.emplace(lines.begin() + 1, "coordinator", own().report.text("coordinator"));
   }
   if (std::string regions = regions_summary(*this); !regions.empty()) {
+    lines.emplace(lines.begin(), "region", own().report.text("region"));
     lines.emplace_back("regions", std::move(regions));
   }
   return lines;

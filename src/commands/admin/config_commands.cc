@@ -13,6 +13,7 @@
 #include "quorate/dispatch/engine/ask_control.h"
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/shared_directives.h"
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/dispatch/scripts/script_library.h"
@@ -30,8 +31,8 @@ constexpr size_t kArgumentsBegin = 2;
 constexpr std::array<std::string_view, 8> kConfigHelp{
     "GET <pattern>",
     "    Read the directives whose names match the glob pattern.",
-    "SET <directive> <value>",
-    "    Change a directive without a restart.",
+    "SET <directive> <value> [NODES ALL]",
+    "    Change a directive without a restart. NODES ALL also changes a local one on every node.",
     "RESETSTAT",
     "    Set the counters of INFO back to zero.",
     "REWRITE",
@@ -41,9 +42,19 @@ constexpr std::array<std::string_view, 8> kConfigHelp{
 using Words = std::vector<std::string>;
 using Pairs = std::vector<std::pair<std::string, std::string>>;
 
+bool is_for_all_nodes(const CommandContext& context) {
+  const Args args = context.args;
+  return args.size() > 4 && same_name(args[1], "SET") &&
+         same_name(args[args.size() - 2], "NODES") && same_name(args.back(), "ALL");
+}
+
+size_t arguments_end(const CommandContext& context) {
+  return context.args.size() - (is_for_all_nodes(context) ? 2 : 0);
+}
+
 // Copies the arguments after CONFIG GET or SET, for use on the control thread.
 Words arguments_of(const CommandContext& context) {
-  const Args args = context.args.subspan(kArgumentsBegin);
+  const Args args = context.args.first(arguments_end(context)).subspan(kArgumentsBegin);
   return {args.begin(), args.end()};
 }
 
@@ -62,13 +73,39 @@ runtime::Status change(Settings& settings, const Words& words) {
   return settings.set(changes);
 }
 
+// A local directive does not reach a node later, so one that is down makes the reply an error.
+void set_on_other_nodes(ShardEngine& engine, const Words& command, Words names, Finish finish) {
+  const std::vector<std::string_view> args(command.begin(), command.end());
+  run_admin_command(
+      engine, args,
+      [&engine, names = std::move(names),
+       finish = std::move(finish)](const NodeResponses& responses) mutable {
+        std::optional<std::string> failure = first_failure(engine, responses);
+        const auto is_down = [](const auto& member) {
+          return !member.responds() && !member.removed();
+        };
+        if (!failure && std::ranges::any_of(engine.cluster().view().members(), is_down))
+          failure = "a node is down";
+        if (!failure) return share_directives(engine, std::move(names), std::move(finish));
+        finish([&](ReplyWriter& reply) {
+          reply.error("ERR CONFIG SET has not changed all nodes: " + *failure);
+        });
+      });
+}
+
 // Returns the last step of a successful CONFIG SET, which also replies.
 std::function<void(Finish)> sharing_step(const CommandContext& context) {
   Words names;
-  for (size_t i = kArgumentsBegin; i < context.args.size(); i += 2) {
+  for (size_t i = kArgumentsBegin; i < arguments_end(context); i += 2) {
     names.emplace_back(context.args[i]);
   }
-  return [&engine = context.engine, names = std::move(names)](Finish finish) {
+  if (context.slots != nullptr) names.clear();  // The client's node shares them.
+  Words command;
+  if (is_for_all_nodes(context) && context.slots == nullptr)
+    command.assign(context.args.begin(), context.args.end());
+  return [&engine = context.engine, names = std::move(names),
+          command = std::move(command)](Finish finish) {
+    if (!command.empty()) return set_on_other_nodes(engine, command, names, std::move(finish));
     share_directives(engine, names, std::move(finish));
   };
 }
@@ -77,8 +114,9 @@ std::function<void(Finish)> sharing_step(const CommandContext& context) {
 // default user. In a cluster that includes an unchanged value, since another node may have changed
 // the rules.
 std::optional<std::string> new_password(const CommandContext& context) {
-  if (!context.engine.cluster().view().users()->contains(kDefaultUser)) return std::nullopt;
-  for (size_t i = kArgumentsBegin; i < context.args.size(); i += 2) {
+  if (context.slots != nullptr || !context.engine.cluster().view().users()->contains(kDefaultUser))
+    return std::nullopt;
+  for (size_t i = kArgumentsBegin; i < arguments_end(context); i += 2) {
     const bool changes =
         context.engine.clustered() || context.args[i + 1] != context.engine.settings().password;
     if (same_name(context.args[i], "requirepass") && changes) {
@@ -183,9 +221,9 @@ constexpr CommandSpec kConfigSubcommands[] = {
                 "Updates the configuration file with the current settings.",
                 {.tips = kAllNodesSucceedTips}),
     CommandSpec("set", -4, kAdmin | kNoScript | kLoading | kStale, {}, &config_set_command,
-                "data(parameter value)*", "2.0.0", "O(N) for N directives",
+                "data(parameter value)* NODES=nodes<ALL>?", "2.0.0", "O(N) for N directives",
                 "Changes directives without a restart.",
-                {.tips = kAllNodesSucceedTips, .history = kConfigSetHistory}),
+                {.tips = kAllNodesSucceedTips, .history = kConfigSetHistory, .everywhere = true}),
 };
 
 constexpr CommandSpec kConfigCommands[] = {

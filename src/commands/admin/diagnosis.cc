@@ -10,6 +10,7 @@
 #include "quorate/commands/admin/info_section.h"
 #include "quorate/object/counter.h"
 #include "quorate/runtime/readable_numbers.h"
+#include "quorate/runtime/utc_time.h"
 
 #include "commands/admin/region_diagnosis.h"
 
@@ -36,6 +37,7 @@ constexpr uint64_t kPeerLagMsMax = 5000, kSyncLagMsMax = 2000;
 constexpr double kSlowWriteS = 0.02;
 constexpr double kSlowCommandS = 0.001, kSlowCommandThreadShare = 0.1;
 constexpr double kDiskReadsPerSecondMax = 100;
+constexpr uint64_t kCertificateWarningS = 14 * 86'400;
 constexpr size_t kNamedMembersMax = 3;
 
 using ReportedMembers = std::vector<const MemberReport*>;
@@ -86,16 +88,18 @@ class Diagnosis {
     check_quorum();
     check_loads();
     check_disks();
+    check_refused_writes();
     for (const MemberReport& member : status_.members) check_liveness(member);
     check_lost_data();
     for (const MemberReport& member : status_.members) check_membership(member);
     check_copies();
     check_source();
-    std::ranges::move(diagnose_regions(status_, redis_cli(status_.own(), "DYN.REGIONS")),
+    std::ranges::move(diagnose_regions(status_, redis_cli(status_.own(), "")),
                       std::back_inserter(problems_));
     check_backup();
     check_clients();
     check_reports();
+    check_settings();
     for (const MemberReport& member : status_.members) check_latency(member);
     std::ranges::stable_sort(problems_, {}, &Problem::severity);
     return std::move(problems_);
@@ -107,6 +111,7 @@ class Diagnosis {
   void check_quorum();
   void check_loads();
   void check_disks();
+  void check_refused_writes();
   void check_liveness(const MemberReport& member);
   void check_lost_data();
   void check_membership(const MemberReport& member);
@@ -115,6 +120,7 @@ class Diagnosis {
   void check_backup();
   void check_clients();
   void check_reports();
+  void check_settings();
   void check_latency(const MemberReport& member);
 
   ReportedMembers members_where(const std::function<bool(const MemberReport&)>& holds) const {
@@ -214,6 +220,24 @@ void Diagnosis::check_disks() {
           space + "Free some space or enlarge the volume, before the node refuses writes.");
     }
   }
+}
+
+void Diagnosis::check_refused_writes() {
+  add_for(members_with("max_disk_reached", "1"), critical, "The data has reached max-disk on",
+          "Writes fail with OOM errors. Delete keys, or raise the limit:",
+          redis_cli(status_.own(), "CONFIG SET max-disk SIZE"));
+  add_for(members_with("maxmemory_reached", "1"), critical, "The data has reached maxmemory on",
+          "Writes fail with OOM errors, because nothing can be evicted or moved to disk. Delete "
+          "keys, or raise the limit:",
+          redis_cli(status_.own(), "CONFIG SET maxmemory SIZE NODES ALL"));
+  const ReportedMembers paused = members_where(
+      [](const MemberReport& of) { return of.report.number("paused_timeout_milliseconds") != 0; });
+  if (paused.empty()) return;
+  const double left_s = quotient(status_.largest("paused_timeout_milliseconds"), 1000);
+  add_for(paused, critical, "Writes are paused on",
+          fmt::format("A CLIENT PAUSE lasts for another {}. Unless a switchover needs it, end it:",
+                      readable_duration(left_s)),
+          redis_cli(*paused.front(), "CLIENT UNPAUSE"));
 }
 
 void Diagnosis::check_liveness(const MemberReport& member) {
@@ -353,6 +377,10 @@ void Diagnosis::check_source() {
 }
 
 void Diagnosis::check_backup() {
+  add_for(members_with("backup_base_status", "err"), warning,
+          "The base of a backup, or the copy for a replica, cannot be written from",
+          "The log of that node or the output of the backup says why. Both need free disk space "
+          "for a dump.");
   const ClusterStatus::Backup backup = status_.backup();
   const bool runs = backup.clients != 0;
   if (!backup.age_s || *backup.age_s <= (runs ? kRunningBackupAgeMaxS : kAbsentBackupAgeMaxS))
@@ -391,6 +419,25 @@ void Diagnosis::check_reports() {
   add_for(members_where(
               [](const MemberReport& of) { return of.node.responds() && of.readiness.empty(); }),
           warning, "No status has arrived from", "Such a node has just failed or is overloaded.");
+}
+
+void Diagnosis::check_settings() {
+  for (const MemberReport& member : status_.members) {
+    const uint64_t expiry_s = member.report.number("tls_certificate_expiry_time");
+    const uint64_t now_s = member.report.number("server_time_usec") / 1'000'000;
+    if (expiry_s == 0 || expiry_s > now_s + kCertificateWarningS) continue;
+    add(expiry_s > now_s ? warning : critical,
+        fmt::format("The certificate of {} {} at {}.", member.address(),
+                    expiry_s > now_s ? "expires" : "expired", runtime::format_utc_time(expiry_s)),
+        "Replace its files. The node reads the new ones without a restart.");
+  }
+  const uint64_t own_limit = status_.own().report.number("maxmemory");
+  add_for(members_where([own_limit](const MemberReport& of) {
+            return of.report.has("maxmemory") && of.report.number("maxmemory") != own_limit;
+          }),
+          notice, fmt::format("The maxmemory of {} differs from that of", status_.own().address()),
+          "A cache evicts at the smallest limit of its replicas. This sets it on all nodes:",
+          redis_cli(status_.own(), "CONFIG SET maxmemory SIZE NODES ALL"));
 }
 
 void Diagnosis::check_latency(const MemberReport& member) {

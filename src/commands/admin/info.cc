@@ -58,6 +58,7 @@ void add_statistics(EngineStatistics& to, const EngineStatistics& from) {
 
 void add_statistics(storage::StoreStatistics& to, const storage::StoreStatistics& from) {
   to.expired_keys += from.expired_keys;
+  to.expired_keys_active += from.expired_keys_active;
   to.evicted_keys += from.evicted_keys;
   to.demoted_keys += from.demoted_keys;
   to.segments_released += from.segments_released;
@@ -162,6 +163,10 @@ ShardStats shard_stats(ShardEngine& engine) {
   stats.tracked_readers = engine.tracking().readers();
   stats.tracked_prefixes = engine.tracking().prefixes();
   stats.writes_refused = !store.write_refusal().empty();
+  stats.has_reached_disk_limit = store.reached_limit() == storage::ReachedLimit::disk;
+  stats.has_reached_memory_limit = store.reached_limit() == storage::ReachedLimit::memory;
+  const ClientPause& pause = engine.sessions().pause();
+  stats.paused_ms = pause.is_by_command() ? pause.remaining_ms() : 0;
   stats.following = engine.role().master_link();
   if (engine.shard() == 0) stats.outgoing = engine.outgoing().stats();
   return stats;
@@ -206,6 +211,9 @@ void ShardStats::add(const ShardStats& other) {
   checkpoint_running = checkpoint_running || other.checkpoint_running;
   checkpoint_failing = checkpoint_failing || other.checkpoint_failing;
   writes_refused = writes_refused || other.writes_refused;
+  has_reached_memory_limit = has_reached_memory_limit || other.has_reached_memory_limit;
+  has_reached_disk_limit = has_reached_disk_limit || other.has_reached_disk_limit;
+  paused_ms = std::max(paused_ms, other.paused_ms);
   if (other.following.link != MasterLinkStats::Link::none) following = other.following;
   if (!other.outgoing.replication_id.empty()) outgoing = other.outgoing;
 }

@@ -108,12 +108,13 @@ void write_regions(const NodeStats& stats, InfoSection& out) {
   if (stage == Stage::copying) out.field("region_copied_slots", regions.copied_slots);
   out.field("region_links", regions.links.size());
   for (const auto& [region, link] : regions.links) {
-    out.field("regionlink_" + region,
-              fmt::format("state={},up={:d},lag_ms={},queued_bytes={},slots_behind={},"
-                          "clock_skew_ms={},round_trip_ms={},sent_bytes={},received_bytes={}",
-                          link_state_text(link.state), link.state <= LinkState::catching_up,
-                          link.lag_ms, link.queued_bytes, link.slots_behind, link.clock_skew_ms,
-                          link.round_trip_ms, link.sent_bytes, link.received_bytes));
+    out.field(
+        "regionlink_" + region,
+        fmt::format("state={},up={:d},lag_ms={},queued_bytes={},slots_behind={},"
+                    "clock_skew_ms={},round_trip_ms={},sent_bytes={},received_bytes={},fault={}",
+                    link_state_text(link.state), link.state <= LinkState::catching_up, link.lag_ms,
+                    link.queued_bytes, link.slots_behind, link.clock_skew_ms, link.round_trip_ms,
+                    link.sent_bytes, link.received_bytes, link_fault_text(link.fault)));
     if (!link.error.empty()) out.field("regionerror_" + region, link.error);
   }
 }

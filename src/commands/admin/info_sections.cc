@@ -9,6 +9,7 @@
 #include "quorate/commands/admin/info_section.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/psync/master/stream_requests.h"
+#include "quorate/runtime/certificate_expiry.h"
 #include "quorate/runtime/disk_space.h"
 #include "quorate/runtime/process.h"
 
@@ -55,6 +56,8 @@ void write_server(const NodeStats& stats, InfoSection& out) {
   out.field("threads", server.threads);
   out.field("executable", server.executable);
   out.field("config_file", server.config_file);
+  if (const auto expiry_s = runtime::certificate_expiry_s(stats.settings.certificate_file))
+    out.field("tls_certificate_expiry_time", *expiry_s);
   out.field("io_threads_active", 0);
   out.field("availability_zone", stats.settings.availability_zone);
 }
@@ -66,6 +69,7 @@ void write_clients(const NodeStats& stats, InfoSection& out) {
   out.field("client_recent_max_input_buffer", stats.shards.input_bytes_max);
   out.field("client_recent_max_output_buffer", stats.shards.output_bytes_max);
   out.field("blocked_clients", stats.shards.blocked_clients);
+  out.field("paused_timeout_milliseconds", stats.shards.paused_ms);
   out.field("tracking_clients", stats.shards.tracking_clients);
   out.field("pubsub_clients", stats.shards.pubsub_clients);
   out.field("watching_clients", stats.shards.watching_clients);
@@ -175,6 +179,7 @@ void write_persistence(const NodeStats& stats, InfoSection& out) {
   out.field("rdb_last_load_keys_loaded", stats.keys_loading.rdb_keys);
   out.field("backup_clients", shards.outgoing.backups);
   out.field("backup_last_time", shards.outgoing.backup_time_ms / 1000);
+  out.field("backup_base_status", shards.outgoing.has_base_failed ? "err" : "ok");
   out.field("aof_enabled", 1);
   out.field("aof_rewrite_in_progress", shards.checkpoint_running ? 1 : 0);
   out.field("aof_rewrite_scheduled", 0);
@@ -209,6 +214,8 @@ void write_persistence(const NodeStats& stats, InfoSection& out) {
     out.field("disk_free_bytes", disk->free);
     out.field("disk_total_bytes", disk->total);
   }
+  out.field("maxmemory_reached", shards.has_reached_memory_limit ? 1 : 0);
+  out.field("max_disk_reached", shards.has_reached_disk_limit ? 1 : 0);
   out.field("recovered_keys", stats.server.recovered_keys);
   out.field("recovery_ms", stats.server.recovery_ms);
 }
@@ -232,6 +239,7 @@ void write_stats(const NodeStats& stats, InfoSection& out) {
   out.field("sync_partial_ok", stats.shards.outgoing.partial_syncs);
   out.field("sync_partial_err", stats.shards.outgoing.refused_partial_syncs);
   out.field("expired_keys", store.expired_keys);
+  out.field("expired_keys_active", store.expired_keys_active);
   out.ratio("expired_stale_perc", 0);
   out.field("expired_time_cap_reached_count", 0);
   out.field("evicted_keys", store.evicted_keys);

@@ -25,6 +25,7 @@ std::string_view readiness_of(ShardEngine& engine) {
   if (view.load_interrupted()) return "load_interrupted";
   if (engine.availability().loading_locally()) return "loading";
   if (engine.availability().awaits_copy()) return "copying";
+  if (engine.availability().is_obsolete_region()) return "forgotten";
   if (view.seed_conflict()) return "conflict";
   if (view.self() == cluster::ClusterView::kNobody) return "leaving";
   const cluster::ClusterView::Node& self = view.member(view.self());

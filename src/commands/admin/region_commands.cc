@@ -70,7 +70,27 @@ void forget_region(CommandContext& context, const std::string& region) {
   });
 }
 
+// If the source returns, audits fetch the rest as they would any changes that were missed.
+void accept_partial_copy(CommandContext& context) {
+  using Stage = cluster::RegionIdentity::Stage;
+  if (context.engine.cluster().view().regions().identity.stage != Stage::copying)
+    return context.reply.error("ERR this region is not receiving its first copy");
+  const auto complete = [](const cluster::MemberList& members) {
+    spdlog::warn("DYN.REGIONS ACCEPT PARTIAL: this region serves the keys that it has so far");
+    cluster::RegionIdentity identity = cluster::RegionState::of(members).identity;
+    identity.stage = Stage::complete;
+    return std::vector{identity.setting(members)};
+  };
+  change_settings(context.engine, complete, [finish = context.defer()](const auto& status) mutable {
+    finish([&](ReplyWriter& reply) { reply_status(reply, status); });
+  });
+}
+
 void dyn_regions_command(CommandContext& context) {
+  if (context.args.size() == 3 && same_name(context.args[1], "ACCEPT") &&
+      same_name(context.args[2], "PARTIAL")) {
+    return accept_partial_copy(context);
+  }
   if (context.args.size() == 3 && same_name(context.args[1], "FORGET")) {
     return forget_region(context, std::string(context.args[2]));
   }
@@ -95,8 +115,8 @@ constexpr CommandSpec kRegionCommands[] = {
                     command_flag::kSkipSlowlog,
                 {}, &dyn_link_command, "frame", "0.9.0", "O(N) for a frame of N bytes",
                 "Carries a request of another region."),
-    CommandSpec("dyn.regions", -1, kRegionCommandFlags, {}, &dyn_regions_command, "FORGET=region?",
-                "0.9.0", "O(N) for N members",
+    CommandSpec("dyn.regions", -1, kRegionCommandFlags, {}, &dyn_regions_command,
+                "action<FORGET=region|ACCEPT=partial<PARTIAL>>?", "0.9.0", "O(N) for N members",
                 "Returns the state of the links to other regions, or gives up a region.",
                 {.tips = kNondeterministicTips}),
 };

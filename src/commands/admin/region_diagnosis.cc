@@ -1,5 +1,6 @@
 #include "commands/admin/region_diagnosis.h"
 
+#include <algorithm>
 #include <cmath>
 #include <fmt/format.h>
 #include <utility>
@@ -25,6 +26,14 @@ LinkState link_state_named(std::string_view name) {
   return state;
 }
 
+LinkFault link_fault_named(std::string_view name) {
+  LinkFault fault = LinkFault::own_obsolete;
+  while (fault != LinkFault::none && link_fault_text(fault) != name) {
+    fault = static_cast<LinkFault>(std::to_underlying(fault) - 1);
+  }
+  return fault;
+}
+
 RegionStats reported_links(const ClusterStatus& status) {
   constexpr std::string_view kPrefix = "regionlink_";
   RegionStats stats;
@@ -40,8 +49,8 @@ RegionStats reported_links(const ClusterStatus& status) {
            .lag_ms = report.number(field, "lag_ms"),
            .queued_bytes = report.number(field, "queued_bytes"),
            .slots_behind = report.number(field, "slots_behind"),
-           .clock_skew_ms =
-               object::parse_integer(report.text(field, "clock_skew_ms")).value_or(0)});
+           .clock_skew_ms = object::parse_integer(report.text(field, "clock_skew_ms")).value_or(0),
+           .fault = link_fault_named(report.text(field, "fault"))});
     }
   }
   return stats;
@@ -51,20 +60,65 @@ std::string lag_text(const RegionLinkStats& link) {
   return runtime::readable_duration(quotient(link.lag_ms, 1000));
 }
 
+// `cli` is redis-cli with the options for this node.
+Problem broken_link(const std::string& region, const RegionLinkStats& link,
+                    const std::string& cli) {
+  Problem problem{Problem::Severity::critical,
+                  fmt::format("The link to region {} is {}.", region, link_state_text(link.state)),
+                  link.error.empty() ? "" : "The reason is: " + link.error + ". "};
+  if (link.fault == LinkFault::other_forgotten) {
+    problem.severity = Problem::Severity::warning;
+    problem.advice +=
+        "It was forgotten. Start it with empty directories, or remove its region-link here.";
+  } else if (link.fault == LinkFault::own_obsolete) {
+    problem.advice +=
+        "This region refuses writes. Start it with empty directories, or remove its region-link "
+        "to keep it as a store of its own.";
+  } else if (link.fault == LinkFault::access) {
+    problem.advice +=
+        "Correct the link's user there, the certificates, or the URL here. This replaces all "
+        "links:";
+    problem.command = fmt::format("{}CONFIG SET region-link '{} URL'", cli, region);
+  } else if (link.state == LinkState::down) {
+    problem.advice +=
+        "Check that region, the network and the region-link of both. Tombstones pile up while a "
+        "region is away. Only if it is lost for good, run:";
+    problem.command = fmt::format("{}DYN.REGIONS FORGET {}", cli, region);
+  } else if (link.state == LinkState::unconfigured) {
+    problem.advice += "Add the region-link. Only if that region is lost for good, run:";
+    problem.command = fmt::format("{}DYN.REGIONS FORGET {}", cli, region);
+  } else {
+    problem.advice += "The link recovers by itself once that is corrected.";
+  }
+  return problem;
+}
+
+void add_differences(const std::string& region, LinkFault fault, std::vector<Problem>& problems) {
+  const bool has_both = fault == LinkFault::users_and_indexes_differ;
+  if (has_both || fault == LinkFault::users_differ) {
+    problems.push_back({Problem::Severity::notice,
+                        fmt::format("Region {} has other users.", region),
+                        "Users are not replicated, and clients need theirs after a failover to "
+                        "another region. Compare ACL LIST in both."});
+  }
+  if (has_both || fault == LinkFault::indexes_differ) {
+    problems.push_back({Problem::Severity::notice,
+                        fmt::format("Region {} has other search indexes.", region),
+                        "Their definitions are not replicated. Compare FT._LIST in both."});
+  }
+}
+
 }  // namespace
 
-std::vector<Problem> diagnose_regions(const ClusterStatus& status, const std::string& show_links) {
+std::vector<Problem> diagnose_regions(const ClusterStatus& status, const std::string& cli) {
   using enum Problem::Severity;
+  const std::string show_links = cli + "DYN.REGIONS";
   std::vector<Problem> problems;
   const RegionStats stats = reported_links(status);
   for (const auto& [region, link] : stats.links) {
     const std::string reason = link.error.empty() ? "" : "The reason is: " + link.error + ". ";
     if (link.state >= LinkState::down) {
-      problems.push_back(
-          {critical,
-           fmt::format("The link to region {} is {}.", region, link_state_text(link.state)),
-           reason + "Tombstones pile up while a region is away. Only if it is lost for good, run:",
-           fmt::format("{} FORGET {}", show_links, region)});
+      problems.push_back(broken_link(region, link, cli));
     } else if (link.lag_ms > kRegionLagMsMax) {
       problems.push_back(
           {warning, fmt::format("Region {} lags by {}.", region, lag_text(link)),
@@ -73,6 +127,7 @@ std::vector<Problem> diagnose_regions(const ClusterStatus& status, const std::st
       problems.push_back({warning, fmt::format("Region {} is configured differently.", region),
                           reason + "Use the same rules in all regions."});
     }
+    add_differences(region, link.fault, problems);
     const double skew_s = std::abs(static_cast<double>(link.clock_skew_ms)) / 1000;
     if (skew_s <= kRegionSkewSMax) continue;
     problems.push_back(
@@ -87,6 +142,12 @@ std::vector<Problem> diagnose_regions(const ClusterStatus& status, const std::st
         {warning, "This region is waiting for its first copy.",
          fmt::format("Clients get LOADING errors until then. It has {:.0f} % of the slots.",
                      percent(stats.copied_slots, object::kSlots))});
+    const auto is_away = [](const auto& of) { return of.second.state >= LinkState::down; };
+    if (status.own().report.text("region_stage") == "copying" &&
+        std::ranges::all_of(stats.links, is_away)) {
+      problems.back().advice += " Only if all other regions are lost for good, serve that part:";
+      problems.back().command = show_links + " ACCEPT PARTIAL";
+    }
   }
   return problems;
 }

@@ -9,8 +9,8 @@
 
 namespace quorate::redis {
 
-// `show_links` is the shell command that runs DYN.REGIONS.
-std::vector<Problem> diagnose_regions(const ClusterStatus& status, const std::string& show_links);
+// `cli` is the shell command for redis-cli at this node, and ends with a space.
+std::vector<Problem> diagnose_regions(const ClusterStatus& status, const std::string& cli);
 // Describes each link in a sentence. The result is empty if there is none.
 std::string regions_summary(const ClusterStatus& status);
 

@@ -36,6 +36,8 @@ void acknowledge(ShardEngine& first, uint64_t client, std::string_view offset) {
 
 // See psync/master/restore_points.h.
 void confirm_backup(ShardEngine& first, uint64_t client, Args args) {
+  if (args[2] == kBaseFailedOffset)
+    return first.loop().post([&first, client] { first.outgoing().backup_base_failed(client); });
   const int64_t offset = object::parse_integer(args[2]).value_or(-1);
   const int64_t time_ms = object::parse_integer(args[3]).value_or(-1);
   if (offset < 0 || time_ms < 0) return;

@@ -1,13 +1,13 @@
 // DUMP and RESTORE, and DYN.DUMP and DYN.RESTORE, which transfer large values in pieces. Source:
 // Redis 7.2 cluster.c.
 #include <algorithm>
-#include <boost/unordered/unordered_flat_set.hpp>
 #include <optional>
 #include <string>
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/engine/sketch_limit.h"
 #include "quorate/dispatch/transactions/key_lock.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -16,6 +16,7 @@
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/rdb/rdb_ops.h"
 #include "quorate/rdb/rdb_reader.h"
+#include "quorate/rdb/value_check.h"
 #include "quorate/storage/table/eviction.h"
 #include "quorate/storage/value/element_ranges.h"
 #include "quorate/types/stream/stream_ref.h"
@@ -66,51 +67,7 @@ std::optional<RestoreOptions> restore_options(CommandContext& context, size_t fi
   return options;
 }
 
-// Validates a whole value before any of it is stored. Redis refuses empty collections and duplicate
-// elements.
-class ValueCheck final : public RdbVisitor {
- public:
-  ValueCheck(const RdbOps& ops, uint64_t text_bytes_max)
-      : ops_(ops), text_bytes_max_(text_bytes_max) {}
-
-  bool passed() const { return good_ && parts_ > 0; }
-  // The number of fields or members; 0 for a list or stream.
-  size_t names() const { return names_.size(); }
-
-  void string(std::string_view text) override { count(text); }
-  void element(std::string_view text) override { ops_.unique_elements ? name(text) : count(text); }
-  void member(std::string_view text, double) override { name(text); }
-  void field(std::string_view text, std::string_view value, uint64_t) override {
-    name(text);
-    count(value);
-  }
-  void stream(StreamValue&& value) override {
-    ++parts_;
-    for (const StreamGroup& group : value.groups) {
-      good_ = good_ && group.name.size() <= StreamRef::kGroupBytesMax;
-    }
-  }
-  void module(const ModuleValue& value) override {
-    ++parts_;
-    good_ = ops_.accepts(value);
-  }
-
- private:
-  void count(std::string_view text) {
-    ++parts_;
-    if (text.size() > text_bytes_max_) good_ = false;
-  }
-  void name(std::string_view text) {
-    count(text);
-    if (good_ && !names_.emplace(text).second) good_ = false;
-  }
-
-  const RdbOps& ops_;
-  uint64_t text_bytes_max_;
-  uint64_t parts_ = 0;
-  bool good_ = true;
-  boost::unordered_flat_set<std::string> names_;
-};
+static_assert(ValueCheck::kGroupBytesMax == StreamRef::kGroupBytesMax);
 
 constexpr std::string_view kBadDataFormat = "ERR Bad data format";
 
@@ -125,9 +82,14 @@ std::expected<size_t, std::string_view> check_value(CommandContext& context,
   if (const auto refusal = context.engine.upgrade_refusal(*type); !refusal.empty()) {
     return std::unexpected(refusal);
   }
-  ValueCheck check(type->rdb, static_cast<uint64_t>(context.engine.settings().bulk_bytes_max));
+  ValueCheck check(context.engine.commands().types(),
+                   static_cast<uint64_t>(context.engine.settings().bulk_bytes_max),
+                   ValueCheck::Duplicates::refused);
   if (input.ok()) read_value(input, encoding, check);
-  if (!input.ok() || !check.passed()) return std::unexpected(kBadDataFormat);
+  if (!input.ok() || check.is_empty() || !check.refusal().empty())
+    return std::unexpected(kBadDataFormat);
+  if (check.sketch_bytes() > sketch_bytes_max(context.engine))
+    return std::unexpected("ERR the value exceeds 128 MiB, which needs all nodes to be upgraded");
   return check.names();
 }
 

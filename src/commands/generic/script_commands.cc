@@ -110,7 +110,8 @@ std::string_view refusal_of(ShardEngine& engine, const Script& script, bool read
   }
   if (script.has(script_flag::kNoWrites)) return {};
   if (read_only) return "ERR Can not execute a script with write flag using *_ro command.";
-  if (engine.store().out_of_memory() && !script.has(script_flag::kAllowOom)) {
+  if (engine.store().reached_limit() != storage::ReachedLimit::none &&
+      !script.has(script_flag::kAllowOom)) {
     return "OOM allow-oom flag is not set on the script, can not run it when used memory > "
            "'maxmemory'";
   }

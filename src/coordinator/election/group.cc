@@ -194,6 +194,9 @@ void Group::on_followers_changed() {
   const Installation needed = awaits_catch_up ? Installation::complete : Installation::installed;
   if (role_ != Role::proposed || !followers_->has_majority(needed)) return;
   role_ = Role::established;
+  if (catch_up_until_us_ != 0 && !awaits_catch_up)
+    spdlog::info("The group of slot {} serves although a replica is still catching up",
+                 first_slot_);
   for (ReceiptLog& log : std::exchange(adopted_receipts_, {}))
     receipts_.keep_decided(std::move(log));
   followers_->establish();

@@ -35,7 +35,7 @@ UseReports::~UseReports() { store_.set_use_observer(nullptr); }
 void UseReports::set_view(std::shared_ptr<const cluster::ClusterView> view) {
   view_ = std::move(view);
   const bool has_replicas = !view_->alone() && view_->quorum().replicas > 1;
-  store_.set_use_observer(has_replicas ? this : nullptr);
+  store_.set_use_observer(has_replicas || view_->regions().is_linked() ? this : nullptr);
 }
 
 bool UseReports::evicts_by_lru() const {
@@ -83,17 +83,23 @@ void UseReports::send_batch() {
   };
   // Without eviction only the coordinator needs them, for OBJECT IDLETIME.
   const bool to_all = evicts_by_lru() || settings_.eviction.uses_lfu();
+  const bool to_regions = to_all && regions_ != nullptr && view_->regions().is_linked();
+  std::string report;
   for (const Use& use : batch_) {
+    report.clear();
+    object::ByteWriter out(report);
+    out.varint(use.db);
+    out.sized(std::string_view(names_).substr(use.name_offset, use.name_bytes));
+    out.varint(use.uses);
+    if (to_regions) regions_->report_use(use.slot, report);
     for (const Place place : view_->replicas(use.slot)) {
       if (place == view_->self() || !view_->member(place).healthy()) continue;
       if (!to_all && place != view_->coordinator(use.slot)) continue;
-      object::ByteWriter out(requests[place]);
-      out.varint(use.db);
-      out.sized(std::string_view(names_).substr(use.name_offset, use.name_bytes));
-      out.varint(use.uses);
+      requests[place] += report;
       if (requests[place].size() >= kUseRequestBytes) send(place);
     }
   }
+  if (to_regions) regions_->send_uses();
   for (size_t place = 0; place < requests.size(); ++place) {
     if (!requests[place].empty()) send(place);
   }

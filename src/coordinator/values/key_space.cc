@@ -430,7 +430,7 @@ void KeySpace::remove_run(KeyRef& ref, size_t first, size_t count) {
 }
 
 void KeySpace::forget_element(KeyRef& ref, std::string_view id) {
-  refresh(ref, store_.remove_element(ref.key, ref.entry, id));
+  refresh(ref, store_.remove_element(ref.key, ref.entry, id, may_conflict_));
 }
 
 }  // namespace quorate::coordinator

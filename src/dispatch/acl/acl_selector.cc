@@ -13,6 +13,16 @@ constexpr std::array<std::string_view, 9> kRedisOnlyCommands = {
     "failover", "module|load", "module|loadex", "module|unload", "pfselftest",
     "psync",    "replconf",    "script|debug",  "sync"};
 
+// Redis 8 has these categories and commands, and Quorate has not, so a rule for them has no effect.
+bool is_of_missing_type(std::string_view name) {
+  constexpr std::string_view kCategories[] = {"@timeseries", "@cuckoo", "@topk", "@tdigest",
+                                              "@array"};
+  constexpr std::string_view kPrefixes[] = {"ts.", "cf.", "topk.", "tdigest."};
+  const std::string_view prefix = name.substr(0, name.find('.') + 1);
+  return std::ranges::any_of(kCategories, [name](auto other) { return same_name(name, other); }) ||
+         std::ranges::any_of(kPrefixes, [prefix](auto other) { return same_name(prefix, other); });
+}
+
 constexpr const char* kSyntax = "Syntax error";
 constexpr const char* kUnknownCommand = "Unknown command or category name in ACL";
 
@@ -108,6 +118,7 @@ runtime::Status AclSelector::add_channels(std::string_view glob) {
 runtime::Status AclSelector::change_commands(std::string_view name, bool allowed,
                                              const CommandTable& commands) {
   const auto is_name = [name](std::string_view other) { return same_name(name, other); };
+  if (is_of_missing_type(name)) return {};
   if (name.starts_with('@')) {
     const auto category = acl_category_by_name(name.substr(1));
     if (!category) return runtime::fail(kUnknownCommand);

@@ -6,7 +6,7 @@ namespace quorate::redis {
 
 void Availability::update_refusals() {
   refuses_some_ = loading() || !killer_.empty() || engine_.role().is_read_only() ||
-                  !engine_.settings().region.owners.empty();
+                  is_obsolete_region_ || !engine_.settings().region.owners.empty();
 }
 
 void Availability::read_view() {
@@ -22,6 +22,11 @@ void Availability::set_loader(uint64_t client_id) {
 
 void Availability::set_awaits_copy(bool awaits) {
   awaits_copy_ = awaits;
+  update_refusals();
+}
+
+void Availability::set_obsolete_region(bool is_obsolete) {
+  is_obsolete_region_ = is_obsolete;
   update_refusals();
 }
 

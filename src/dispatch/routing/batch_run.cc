@@ -469,10 +469,13 @@ void BatchRun::demand_transaction(size_t i) {
   refuse(i, runtime::fail(std::string(kNeedsTransaction)), BatchEnding::needs_transaction);
 }
 
-// The request has not run. Only after -TRYAGAIN is it sent again; any other error is its reply.
+// The request has not run. After -TRYAGAIN it is sent again. So it may be after -NOQUORUM, because
+// a node that was just cut off still suspects the others. Any other error is its reply.
 void BatchRun::refuse(size_t i, const runtime::Status& why, BatchEnding ending) {
   run(i, why);
-  step_past(i, is_refusal(i) ? ending : BatchEnding::complete);
+  const bool may_lag =
+      has_id(i) && !has_own_quorum(i) && why.error().message.starts_with("NOQUORUM");
+  step_past(i, is_refusal(i) || may_lag ? ending : BatchEnding::complete);
 }
 
 std::string_view BatchRun::written_reply(size_t i) const {

@@ -47,9 +47,11 @@ bool CommandRunner::refuses_write(const Request& request, ReplyWriter& reply) {
   } else if (!reason.empty()) {
     error = misconf_text(reason);
   } else if (spec.has(command_flag::kDenyOom) && !request.may_exceed_memory &&
-             store_.out_of_memory()) {
-    error = "OOM command not allowed when used memory > 'maxmemory'.";
-  } else if (!engine_.settings().region.owners.empty()) [[unlikely]] {
+             store_.reached_limit() != storage::ReachedLimit::none) {
+    error = store_.reached_limit() == storage::ReachedLimit::disk
+                ? "OOM command not allowed when used disk > 'max-disk'."
+                : "OOM command not allowed when used memory > 'maxmemory'.";
+  } else if (engine_.availability().refuses_some()) [[unlikely]] {
     error = owner_refusal(request, engine_);
   }
   if (spec.has(command_flag::kModule) && spec.type != nullptr && error.empty()) [[unlikely]]

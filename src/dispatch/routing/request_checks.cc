@@ -1,5 +1,6 @@
 #include "quorate/dispatch/routing/request_checks.h"
 
+#include <algorithm>
 #include <string>
 
 #include "quorate/dispatch/acl/acl_users.h"
@@ -62,11 +63,19 @@ bool is_http(Args args) { return same_name(args[0], "POST") || same_name(args[0]
 std::string owner_refusal(const Request& request, const ShardEngine& engine) {
   const cluster::RegionSettings& region = engine.settings().region;
   if (!request.spec->has(command_flag::kWrite) || request.by_internal_client) return {};
+  if (engine.availability().is_obsolete_region()) {
+    return "READONLY no other region accepts the writes of this one, which must return empty: see "
+           "DYN.REGIONS";
+  }
   KeyReferences keys;
   if (region.owners.empty() || !find_keys(*request.spec, request.args, keys)) return {};
+  // A write that declares all its keys read-only, as XREADGROUP does in Redis, changes them anyway.
+  const bool changes_all = std::ranges::all_of(
+      request.spec->keys, [](const KeySpec& of) { return (of.flags & key_flag::kRo) != 0; });
   for (const auto& [index, flags] : keys) {
+    if ((flags & key_flag::kRo) != 0 && !changes_all) continue;
     const std::string_view owner = region.owner_of(request.args[index]);
-    if (owner.empty() || owner == region.name || (flags & key_flag::kRo) != 0) continue;
+    if (owner.empty() || owner == region.name) continue;
     return "NOTOWNER only region " + std::string(owner) + " may write this key";
   }
   return {};

@@ -112,14 +112,15 @@ int protected_call_with_handler(lua_State* lua) {
 
 // ---- random numbers
 
-using Generator = std::mt19937_64;
+// This is lrand48() of POSIX, so that a seed gives the same numbers as in Redis.
+using Generator = std::linear_congruential_engine<uint64_t, 0x5DEECE66D, 0xB, uint64_t{1} << 48>;
 
 Generator& generator(lua_State* lua) {
   return *static_cast<Generator*>(lua_touserdata(lua, lua_upvalueindex(1)));
 }
 
 int draw(lua_State* lua) {
-  const double drawn = std::generate_canonical<double, 53>(generator(lua));
+  const double drawn = static_cast<double>((generator(lua)() >> 17) % INT32_MAX) / INT32_MAX;
   const int arguments = lua_gettop(lua);
   if (arguments == 0) {
     lua_pushnumber(lua, drawn);
@@ -134,7 +135,7 @@ int draw(lua_State* lua) {
 }
 
 int seed_generator(lua_State* lua) {
-  generator(lua).seed(static_cast<uint64_t>(luaL_checkinteger(lua, 1)));
+  generator(lua).seed(uint64_t{static_cast<uint32_t>(luaL_checkinteger(lua, 1))} << 16 | 0x330E);
   return 0;
 }
 

@@ -185,11 +185,33 @@ bool BlockingPop::can_try_all_at_once() const {
          std::ranges::all_of(keys_, is_untried) && fits_into_batch(engine_, request());
 }
 
+// XREADGROUP must fail before it delivers the entries of any stream. Reading the consumer's history
+// after the last possible ID has the same errors, and delivers nothing.
+void BlockingPop::check_groups() {
+  constexpr std::string_view kAfterAll = "18446744073709551615-18446744073709551614";
+  trying_ = true;
+  const auto replies = std::make_shared<ReplyParts>(
+      keys_.size(), [self = shared_from_this()](const std::vector<std::string>& all) {
+        self->trying_ = false;
+        if (self->finish_ == nullptr) return;
+        const auto error =
+            std::ranges::find_if(all, [](const auto& reply) { return reply.starts_with('-'); });
+        if (error != all.end()) return self->end(*error);
+        self->try_next();
+      });
+  for (size_t i = 0; i < keys_.size(); ++i)
+    session_.router().send(SingleKeyPop(request(), i, kAfterAll).request(), replies->sink(i));
+  session_.router().send_batches();
+}
+
 void BlockingPop::try_next() {
   if (is_paused()) {
     if (!timeout_ms_) time_out();  // It has timed out during its last attempt.
     return;
   }
+  if (reads_streams() && spec().may_write() && keys_.size() > 1 &&
+      !std::exchange(has_checked_groups_, true))
+    return check_groups();
   const bool tries_all = can_try_all_at_once();
   KeyIndexList next;
   for (size_t i = 0; i < keys_.size() && (next.empty() || reads_streams() || tries_all); ++i) {

@@ -75,6 +75,7 @@ class BlockingPop : public std::enable_shared_from_this<BlockingPop> {
   void start(bool tried);
   void start_timer();
   bool can_try_all_at_once() const;
+  void check_groups();
   void try_next();
   void on_replies(const KeyIndexList& keys, const std::vector<std::string>& replies);
   std::string join_replies(const KeyIndexList& keys, const std::vector<std::string>& replies);
@@ -100,6 +101,7 @@ class BlockingPop : public std::enable_shared_from_this<BlockingPop> {
   std::optional<uint64_t> timeout_ms_;  // nothing: it does not wait; 0: it waits for ever
   bool may_wait_ = false;               // timeout_ms_ had a value at the start
   std::vector<KeyState> keys_;
+  bool has_checked_groups_ = false;
   bool has_waited_ = false;
   bool is_uncounted_ = false;  // Its first attempt was taken out of the statistics.
   bool trying_ = false;        // an attempt is in flight

@@ -12,6 +12,15 @@
 #include "quorate/dispatch/session/session_table.h"
 
 namespace quorate::redis {
+namespace {
+
+// An EXEC runs as DYN.EXEC, which carries the queued commands.
+std::string_view last_command_of(const ClientState& client) {
+  if (client.last_command == nullptr) return "NULL";
+  return client.last_command->full_name == "dyn.exec" ? "exec" : client.last_command->full_name;
+}
+
+}  // namespace
 
 std::string client_flags(const ShardEngine& engine, const Session& session) {
   const ClientState& client = session.client();
@@ -61,10 +70,11 @@ std::string client_line(const ShardEngine& engine, const Session& session, uint6
                  client.watched.size(), session.input_bytes(), session.argument_bytes(),
                  session.transaction_bytes(), session.output_bytes(), session.output_bytes(),
                  session.memory_bytes());
-  fmt::format_to(to, " events=r cmd={} user={} redir={} resp={} lib-name={} lib-ver={}\n",
-                 client.last_command == nullptr ? "NULL" : client.last_command->full_name,
-                 user_name_of(client), redirect_of(client), client.protocol, client.library_name,
-                 client.library_version);
+  fmt::format_to(to, " events=r cmd={} user={} redir={} resp={} lib-name={} lib-ver={}",
+                 last_command_of(client), user_name_of(client), redirect_of(client),
+                 client.protocol, client.library_name, client.library_version);
+  fmt::format_to(to, " tot-net-in={} tot-net-out={} tot-cmds={}\n", client.input_bytes,
+                 client.output_bytes, client.commands);
   return line;
 }
 

@@ -45,7 +45,12 @@ void CommandFeed::apply(Args command, std::string_view encoded) {
     in_transaction_ = false;
     return;
   }
-  const auto rewritten = client_form_of(command);
+  if (has_other_meaning(command, origin_)) {
+    spdlog::warn("{} of the key {} is left out, because its path means something else in Valkey",
+                 quoted(command[0]), quoted(command[1]));
+    return source_->command_failed();
+  }
+  const auto rewritten = client_form_of(command, origin_);
   if (rewritten) command = *rewritten;
   if (in_transaction_) {
     const CommandSpec* const spec = commands_.find(command);
@@ -79,7 +84,7 @@ void CommandFeed::replied(std::string_view reply) {
   ++replies_;
   if (of_part) parts_.pop_front();
   if (of_part && !is_error(reply)) reply = error_in(reply);
-  if (is_error(reply)) refused(reason_of(reply));
+  if (is_error(reply) && !is_harmless_refusal(reason_of(reply))) refused(reason_of(reply));
 }
 
 void CommandFeed::refused(std::string_view error) {

@@ -19,6 +19,7 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/local_client.h"
+#include "quorate/rdb/server_kind.h"
 #include "quorate/runtime/error.h"
 
 namespace quorate::redis {
@@ -58,6 +59,7 @@ class CommandFeed final : public LocalClient {
     apply(Args(command.begin(), command.size()));
   }
   void select(std::string_view database);
+  void set_origin(ServerKind origin) { origin_ = origin; }
   using LocalClient::go_on;
 
  private:
@@ -71,6 +73,7 @@ class CommandFeed final : public LocalClient {
   const CommandTable& commands_;
   std::unique_ptr<CommandSource> source_;
   Ended ended_;  // null once it was called
+  ServerKind origin_ = ServerKind::redis;
   std::string database_ = "0";
   bool in_transaction_ = false;  // The source is between MULTI and EXEC.
   bool in_part_ = false;         // MULTI was sent for a part of that transaction.

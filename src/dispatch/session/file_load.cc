@@ -1,6 +1,7 @@
 #include "quorate/dispatch/session/file_load.h"
 
 #include <algorithm>
+#include <fmt/format.h>
 #include <iterator>
 #include <optional>
 #include <string_view>
@@ -18,6 +19,7 @@
 #include "quorate/rdb/aof_file.h"
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/rdb/rdb_value.h"
+#include "quorate/rdb/value_check.h"
 #include "quorate/rdb/value_pieces.h"
 #include "quorate/runtime/log.h"
 
@@ -160,6 +162,7 @@ runtime::Status FileCommands::restore_next(CommandFeed& feed) {
   }
   create_indexes(feed, dump_->take_indexes());
   if (*next) return restore(feed, **next);
+  feed.set_origin(dump_->writer());
   loaded_->module_keys += dump_->skipped().module_keys;
   const uint64_t left = dump_->bytes_left();
   dump_.reset();
@@ -311,7 +314,8 @@ std::optional<uint64_t> dump_moment_s(runtime::File& file) {
   return reader.next() ? reader.moment_s() : std::nullopt;
 }
 
-runtime::Result<std::vector<std::string>> check_dump(const SourceFile& dump, unsigned databases) {
+runtime::Result<std::vector<std::string>> check_dump(const SourceFile& dump,
+                                                     const DumpLimits& limits) {
   RdbFileReader reader(*dump.file, dump.bytes);
   std::vector<std::string> libraries;
   while (true) {
@@ -319,10 +323,18 @@ runtime::Result<std::vector<std::string>> check_dump(const SourceFile& dump, uns
     if (!key) return std::unexpected(key.error());
     std::ranges::move(reader.take_libraries(), std::back_inserter(libraries));
     if (!*key) return libraries;
-    if ((*key)->db >= databases) {
+    if ((*key)->db >= limits.databases) {
       return runtime::fail("it has keys in database " + std::to_string((*key)->db) +
                            ": start with 'databases' at least " + std::to_string((*key)->db + 1));
     }
+    // Strings are loaded with SET, which has no limit here.
+    const bool is_string = (*key)->encoding == RdbEncoding::string;
+    ValueCheck check(limits.types, is_string ? UINT64_MAX : limits.text_bytes_max,
+                     ValueCheck::Duplicates::not_checked);
+    if (const auto read = reader.read_value(check); !read) return std::unexpected(read.error());
+    if (check.refusal().empty()) continue;
+    return runtime::fail(
+        fmt::format("the key {} cannot be loaded: {}", quoted((*key)->name), check.refusal()));
   }
 }
 

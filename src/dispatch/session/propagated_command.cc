@@ -80,10 +80,58 @@ std::optional<std::vector<std::string_view>> replacing_libraries(Args command) {
   return std::nullopt;
 }
 
+bool is_json_command(Args command) {
+  return command.size() > 2 && same_name(command[0].substr(0, 5), "JSON.");
+}
+
+// A master propagates only a JSON.SET whose condition held, and XX then adds no member.
+std::optional<std::vector<std::string_view>> json_form_of(Args command, ServerKind origin) {
+  const auto is = [&](std::string_view name) { return same_name(command[0], name); };
+  const auto with = [&](size_t kept, std::string_view option) {
+    std::vector<std::string_view> words(command.begin(), command.begin() + kept);
+    words.push_back(option);
+    return words;
+  };
+  if (is("JSON.DEL") || is("JSON.FORGET")) return with(3, kKeepsEmptyDocument);
+  if (origin != ServerKind::valkey) return std::nullopt;
+  if (is("JSON.CLEAR")) return with(3, kPropagatedByValkey);
+  if (is("JSON.SET") && command.size() >= 4) return with(4, kPropagatedByValkey);
+  return std::nullopt;
+}
+
+// In valkey-json a missing value is not unequal to anything, and an operand has one value.
+bool has_filter_of_other_meaning(std::string_view path) {
+  const size_t filter = path.find("[?");
+  if (filter == path.npos) return false;
+  const std::string_view condition = path.substr(filter, path.rfind(")]") - filter);
+  return condition.contains('!') || condition.contains('*') || condition.contains("..");
+}
+
 }  // namespace
 
-std::optional<std::vector<std::string_view>> client_form_of(Args command) {
+bool has_other_meaning(Args command, ServerKind origin) {
+  if (origin != ServerKind::valkey || !is_json_command(command)) return false;
+  if (same_name(command[0], "JSON.MSET")) {
+    for (size_t at = 2; at < command.size(); at += 3) {
+      if (command[at].find_first_of("*?") != std::string_view::npos) return true;
+    }
+    return false;
+  }
+  const bool has_path = command.size() > 3 || !same_name(command[0], "JSON.STRAPPEND");
+  return has_path && has_filter_of_other_meaning(command[2]);
+}
+
+// Every master of a Redis Cluster propagates its own FUNCTION DELETE, and RedisBloom propagates a
+// BF.ADD that has failed.
+bool is_harmless_refusal(std::string_view error) {
+  return error == "ERR Library not found" || error == "ERR non scaling filter is full";
+}
+
+std::optional<std::vector<std::string_view>> client_form_of(Args command, ServerKind origin) {
   if (command.empty()) return std::nullopt;
+  if (origin != ServerKind::redis && is_json_command(command)) return json_form_of(command, origin);
+  if (command.size() > 3 && same_name(command[0], "EVAL") && command[1] == kOptionalCommandScript)
+    return std::vector<std::string_view>(command.begin() + 3, command.end());
   if (same_name(command[0], "SET")) return drop_options(command, 3, &set_option_at);
   if (same_name(command[0], "XADD") || same_name(command[0], "XTRIM")) {
     return drop_options(command, 2, &stream_option_at);

@@ -334,6 +334,9 @@ void RoutedBatch::prefetch_places() const {
 void RoutedBatch::replied(size_t i, std::string_view reply, BatchEnding ending) {
   if (ending <= BatchEnding::skipped) [[likely]]
     return finish(i, reply);
+  const cluster::ClusterView& view = origin_.cluster().view();
+  const bool lacks_quorum = view.healthy_replicas(items_[i].slot) < view.quorum().write;
+  if (lacks_quorum && reply.starts_with("-NOQUORUM ")) return finish(i, reply);
   unfinished_.push_back({i, ending, reply});
 }
 

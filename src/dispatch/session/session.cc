@@ -177,6 +177,7 @@ void Session::on_read(size_t size) {
   if (closed_ || input_ended_ || client_.close_after_reply) return;
   if (!client_.is_internal) {
     engine_.statistics().input_bytes += size;
+    client_.input_bytes += size;
     ++engine_.statistics().reads;
   }
   client_.last_command_ms = engine_.loop().clock().wall_ms();
@@ -561,12 +562,14 @@ void Session::flush() {
     client_.last_active_ms = engine_.loop().clock().wall_ms();
     if (!client_.is_internal) {
       engine_.statistics().output_bytes += written;
+      client_.output_bytes += written;
       ++engine_.statistics().writes;
     }
     replies_.ready().consume(written);
   }
   if (!replies_.ready().empty()) {
     engine_.statistics().output_bytes += replies_.ready().size();
+    client_.output_bytes += replies_.ready().size();
     writing_ = true;
     sending_ = std::exchange(replies_.ready(), OutputBuffer());
     stream_->write(sending_.view());

@@ -135,6 +135,7 @@ void ContinuousBackup::replace_base() {
     current_ = std::move(next_);
   } else if (next_->has_ended()) {
     job_.say("The new base has failed: " + next_->status().error().message);
+    current_->report_failed_base();
     next_ = nullptr;
     new_base_not_before_us_ = now_us() + kNewBaseRetryUs;
   }

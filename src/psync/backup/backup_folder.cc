@@ -26,10 +26,10 @@ uint64_t size_or_zero(runtime::FileSystem& files, const std::string& path) {
   return file ? (*file)->size().value_or(0) : 0;
 }
 
-// Appends the files of a generation to another file, and verifies them.
+// Verifies the files of a generation, and appends them to another file unless that is null.
 class VerifiedCopy {
  public:
-  VerifiedCopy(runtime::FileSystem& files, runtime::File& to,
+  VerifiedCopy(runtime::FileSystem& files, runtime::File* to,
                const BackupFolder::Progress& progress)
       : files_(files), to_(to), progress_(progress) {}
 
@@ -38,7 +38,7 @@ class VerifiedCopy {
   runtime::Result<bool> copy(BackupGeneration& generation) {
     std::vector<RestorePoint>& points = generation.index.points;
     all_bytes_ = generation.index.base.bytes + points.back().increments.bytes;
-    status_ = to_.truncate(0);
+    if (to_ != nullptr) status_ = to_->truncate(0);
     size_t good = 0;
     open(generation.file(BackupGeneration::kBase));
     if (copy_until(generation.index.base)) {
@@ -67,7 +67,7 @@ class VerifiedCopy {
       if ((*from_)->read_at(read_.bytes, std::span(buffer_.data(), wanted)) != wanted) return false;
       const std::string_view bytes(buffer_.data(), wanted);
       read_.extend(bytes);
-      status_ = to_.write_at(written_, bytes);
+      if (to_ != nullptr) status_ = to_->write_at(written_, bytes);
       written_ += wanted;
       progress_(written_, all_bytes_);
     }
@@ -75,7 +75,7 @@ class VerifiedCopy {
   }
 
   runtime::FileSystem& files_;
-  runtime::File& to_;
+  runtime::File* const to_;
   const BackupFolder::Progress& progress_;
   std::string path_;
   runtime::Result<std::unique_ptr<runtime::File>> from_;
@@ -103,6 +103,10 @@ std::string nearest_times(const std::vector<BackupGeneration>& generations, uint
 }
 
 }  // namespace
+
+std::string BackupGeneration::users_file(uint64_t after_ms) {
+  return fmt::format("users-{}.acl", after_ms);
+}
 
 std::string BackupFolder::path_of_generation(uint64_t first_point_ms) const {
   std::string name = runtime::format_utc_time(first_point_ms / 1000);
@@ -186,6 +190,35 @@ runtime::Status BackupFolder::remove_expired(uint64_t keep_s) const {
 
 // ---- restoring
 
+runtime::Result<std::vector<BackupGeneration>> BackupFolder::verified_generations(
+    const Progress& progress) const {
+  auto all = generations();
+  if (!all) return all;
+  for (BackupGeneration& generation : *all) {
+    if (generation.index.points.empty()) continue;
+    const auto intact = VerifiedCopy(files_, nullptr, progress).copy(generation);
+    if (!intact) return std::unexpected(intact.error());
+  }
+  return all;
+}
+
+runtime::Result<std::string> BackupFolder::users_at(const RestorePoint& point) const {
+  const auto all = generations();
+  if (!all) return std::unexpected(all.error());
+  for (const BackupGeneration& generation : *all) {
+    const std::vector<RestorePoint>& points = generation.index.points;
+    auto earlier = std::ranges::find(points, point);
+    if (earlier == points.end()) continue;
+    for (bool is_first = false; !is_first;) {
+      is_first = earlier == points.begin();
+      const uint64_t after_ms = is_first ? 0 : (--earlier)->time_ms;
+      const std::string path = generation.file(BackupGeneration::users_file(after_ms));
+      if (files_.exists(path)) return runtime::read_file(files_, path);
+    }
+  }
+  return runtime::fail("The backup has no users for that time. The server is unchanged.");
+}
+
 runtime::Result<RestorePoint> BackupFolder::extract(std::optional<uint64_t> until_s,
                                                     runtime::File& to,
                                                     const Progress& progress) const {
@@ -204,7 +237,7 @@ runtime::Result<RestorePoint> BackupFolder::extract(std::optional<uint64_t> unti
     const auto point = std::ranges::find(points, second, &RestorePoint::second);
     if (point == points.end()) continue;
     points.erase(point + 1, points.end());
-    const auto intact = VerifiedCopy(files_, to, progress).copy(part);
+    const auto intact = VerifiedCopy(files_, &to, progress).copy(part);
     if (!intact) return std::unexpected(intact.error());
     if (*intact) return points.back();
     generation = std::move(part);

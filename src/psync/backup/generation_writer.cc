@@ -102,6 +102,11 @@ runtime::Status GenerationWriter::add_point(uint64_t time_ms, uint64_t offset) {
   return {};
 }
 
+runtime::Status GenerationWriter::store_users(std::string_view lines) {
+  const std::string name = BackupGeneration::users_file(last_ ? last_->time_ms : 0);
+  return runtime::replace_file(folder_.files(), generation_.file(name), lines);
+}
+
 runtime::Status GenerationWriter::append_to_index(const std::string& line) {
   size_t& end = generation_.index.whole_lines_bytes;
   const runtime::Status status = index_->write_at(end, line);

@@ -4,8 +4,15 @@
 #include <utility>
 
 #include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/session/propagated_command.h"
+#include "quorate/protocol/resp/command_text.h"
+#include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/psync/import/import_ops.h"
+#include "quorate/psync/import/reply_parts.h"
 #include "quorate/psync/master/restore_points.h"
 #include "quorate/runtime/utc_time.h"
+
+#include "psync/import/remote_server.h"
 
 namespace quorate::redis {
 
@@ -25,6 +32,7 @@ Recording::Recording(const BackupJob& job, const ServerUrl& node, uint64_t numbe
           }) {}
 
 void Recording::run(Worker& worker) {
+  running_ = &worker;
   std::optional<StreamPosition> from;
   if (resumed_) from = {resumed_->index.replication_id, resumed_->index.points.back().offset};
   status_ = reader_.read(worker, from, *this);
@@ -62,11 +70,37 @@ runtime::Status Recording::on_stream_begin() {
   }
   resumed_.reset();
   confirm();
+  return store_users();
+}
+
+// A refusal leaves the users out. Any other failure ends the recording, so that it is repeated.
+runtime::Status Recording::store_users() {
+  RemoteServer node(*job_.source.connector, node_);
+  node.set_options({.attempts = 1, .accepts_loading = true});
+  const auto reply = node.execute(*running_, 0, {"ACL", "LIST"});
+  if (!reply) return std::unexpected(reply.error());
+  std::string lines;
+  if (!is_error((*reply)->text)) {
+    for (const std::string_view line : texts_in((*reply)->text)) lines.append(line).append("\n");
+  }
+  if (std::exchange(users_, lines) == lines) return {};
+  if (!lines.empty()) return checked(writer_->store_users(lines));
+  job_.say("The backup has no users, because it may not run ACL LIST");
   return {};
 }
 
+runtime::Status Recording::add_optional_command(Args words) {
+  std::vector<std::string_view> script{"EVAL", kOptionalCommandScript, "0"};
+  script.insert(script.end(), words.begin(), words.end());
+  std::string encoded;
+  append_command(encoded, script);
+  return checked(writer_->add_command(encoded));
+}
+
 runtime::Status Recording::on_command(Args words, std::string_view encoded) {
+  if (words[0].starts_with("FT.")) return add_optional_command(words);
   if (!same_name(words[0], "PING")) return checked(writer_->add_command(encoded));
+  if (words.back() == kUsersChangedMark) return store_users();
   const auto mark = RestorePointMark::of(words);
   const bool is_first = !writer_->last_point();
   if (!mark || (is_first && mark->during_full_sync)) return {};
@@ -80,6 +114,10 @@ runtime::Status Recording::on_command(Args words, std::string_view encoded) {
   confirm();
   changed_();
   return {};
+}
+
+void Recording::report_failed_base() {
+  reader_.send({"REPLCONF", "BACKUP", kBaseFailedOffset, "0"});
 }
 
 void Recording::confirm() {

@@ -32,6 +32,9 @@ class Recording final : private StreamReader::Listener {
   const runtime::Status& status() const { return status_; }
   bool has_disk_failed() const { return has_disk_failed_; }
 
+  // Tells the node that another recording has failed. REQUIRES: generation(), and it has not ended.
+  void report_failed_base();
+
   const ServerUrl& node() const { return node_; }
   // Returns the generation once this connection has stored a restore point in it, or else null.
   const GenerationWriter* generation() const { return has_point_ ? writer_.get() : nullptr; }
@@ -47,6 +50,8 @@ class Recording final : private StreamReader::Listener {
   void run(Worker& worker);
   runtime::Status checked(runtime::Status written);
   void confirm();
+  runtime::Status add_optional_command(Args words);
+  runtime::Status store_users();
 
   const BackupJob& job_;
   const ServerUrl node_;
@@ -58,6 +63,8 @@ class Recording final : private StreamReader::Listener {
   runtime::Status status_;
   bool has_point_ = false, has_ended_ = false, has_disk_failed_ = false;
   std::optional<uint64_t> confirmed_us_;
+  Worker* running_ = nullptr;         // the worker, once it has started
+  std::optional<std::string> users_;  // as they were last stored; empty if they cannot be read
   Worker worker_;
 };
 

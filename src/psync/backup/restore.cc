@@ -6,11 +6,16 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/protocol/table/index_texts.h"
 #include "quorate/psync/backup/backup_tools.h"
+#include "quorate/psync/import/import_ops.h"
 #include "quorate/psync/import/reply_parts.h"
+#include "quorate/rdb/rdb_file.h"
 
 #include "psync/import/remote_server.h"
+#include "psync/import/search_indexes.h"
 
 namespace quorate::redis {
 namespace {
@@ -40,6 +45,7 @@ class Restoring {
   }
   runtime::Status wait_for_staging();
   runtime::Status replace_all_keys();
+  runtime::Status create_missing_indexes();
 
  private:
   static runtime::Status call(Worker& worker, RemoteServer& server,
@@ -147,6 +153,37 @@ runtime::Status Restoring::replace_all_keys() {
   return {};
 }
 
+// Only a dump has the exact definitions and the aliases.
+runtime::Status Restoring::create_missing_indexes() {
+  if (auto replayed = wait_for_staging(); !replayed) return replayed;
+  const auto names = staging_.execute(*worker_, 0, {"FT._LIST"});
+  if (!names) return std::unexpected(names.error());
+  if (texts_in((*names)->text).empty()) return {};
+  if (auto saved = call(*worker_, staging_, {"SAVE"}); !saved) return saved;
+  const auto file = job_.files.open(job_.staging_dump, runtime::OpenMode::read_only);
+  const auto bytes = file ? (*file)->size() : std::unexpected(file.error());
+  if (!bytes) return std::unexpected(bytes.error());
+  RdbFileReader dump(**file, *bytes);
+  if (const auto first = dump.next(); !first) return std::unexpected(first.error());
+  for (const CommandWords& words : dump.take_indexes().commands) {
+    std::vector<std::string_view> command(words.begin(), words.end());
+    command[0] = command[0] == kSetAlias ? "FT.ALIASADD" : "FT.CREATE";  // These replace nothing.
+    CommandPipeline pipeline;
+    pipeline.add(command);
+    const auto reply = target_.execute(*worker_, 0, pipeline);
+    if (!reply) return std::unexpected(reply.error());
+    const std::string_view text = (*reply)->text;
+    if (is_unknown_command(text)) {
+      job_.copying.say("No search index is restored, because the server has no search");
+      return {};
+    }
+    if (is_existing_index_error(text)) continue;
+    if (is_error(text)) return target_.refusal(command[0], text);
+    job_.copying.say("Created the search index or alias " + redis::quoted(command[1]));
+  }
+  return {};
+}
+
 void run_restoring(const RestoreJob& job, Restoring::Steps steps, ImportDone done) {
   run_job(std::make_shared<Restoring>(job, steps), job.copying.loop, std::move(done));
 }
@@ -161,7 +198,10 @@ void restore_keys(const RestoreJob& job, ImportDone done) {
   if (job.copying.pattern.empty()) {
     return run_restoring(job, &Restoring::replace_all_keys, std::move(done));
   }
-  run_restoring(job, &Restoring::wait_for_staging,
+  const bool has_all_keys =
+      job.copying.pattern == "*" && job.copying.target.url.db.value_or(0) == 0;
+  run_restoring(job,
+                has_all_keys ? &Restoring::create_missing_indexes : &Restoring::wait_for_staging,
                 [copying = job.copying, done = std::move(done)](const runtime::Status& status) {
                   status ? import_keys(copying, done) : done(status);
                 });

@@ -51,6 +51,8 @@ class Import {
     if (auto status = copy_libraries(worker, *both); !status) return status;
     if (auto status = copy_indexes(worker, *both); !status) return status;
     report();
+    if (copying_.needs_a_match && copies_.empty() && removed_ == 0 && failed_.count() == 0)
+      return runtime::fail("No key matches " + redis::quoted(copying_.pattern));
     return conclude(copying_,
                     {&failed_, &not_removed_, &changed_, &failed_libraries_, &failed_indexes_});
   }
@@ -271,6 +273,10 @@ class Import {
     }
     RemoteServer source(*copying_.source.connector, both.source.nodes[0]);
     const auto indexes = read_indexes(worker, source);
+    if (!indexes && indexes.error().code == EACCES) {
+      copying_.say("No search index is copied, because " + indexes.error().message);
+      return {};
+    }
     if (!indexes) failed_indexes_.add("Not copied: the search indexes: " + indexes.error().message);
     if (!indexes || indexes->empty()) return {};
     CommandPipeline creations;

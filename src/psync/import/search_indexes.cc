@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <string_view>
 #include <utility>
 
@@ -26,12 +27,44 @@ void append_counted(IndexCreation& words, const char* option, std::string_view a
   append_words(words, array);
 }
 
+// valkey-search nests the options of a vector, has other names for some, gives its flags a value,
+// and adds statistics. This returns the words as RediSearch has them.
+void append_attribute_words(IndexCreation& words, std::string_view array) {
+  using Names = std::pair<std::string_view, std::string_view>;
+  constexpr std::array<std::string_view, 3> kStatistics{"user_indexed_memory", "size", "capacity"};
+  constexpr std::array<Names, 2> kOptions{{{"dimensions", "DIM"}, {"name", "algorithm"}}};
+  constexpr std::array<Names, 3> kFlags{{{"CASESENSITIVE", "CASESENSITIVE"},
+                                         {"NO_STEM", "NOSTEM"},
+                                         {"WITH_SUFFIX_TRIE", "WITHSUFFIXTRIE"}}};
+  const auto elements = elements_in_reply(array);
+  for (size_t i = 0; i < elements.size(); ++i) {
+    const std::string word = word_in_reply(elements[i]);
+    const std::string_view next = i + 1 < elements.size() ? elements[i + 1] : std::string_view();
+    const std::string value = word_in_reply(next);
+    const auto* const option = std::ranges::find(kOptions, word, &Names::first);
+    const auto* const flag = std::ranges::find(kFlags, word, &Names::first);
+    if (word == "identifier" || word == "attribute") {
+      words.insert(words.end(), {word, value});
+    } else if (is_array(next)) {
+      append_attribute_words(words, next);
+    } else if (option != kOptions.end()) {
+      words.insert(words.end(), {std::string(option->second), value});
+    } else if (flag != kFlags.end() && (value == "0" || value == "1")) {
+      if (value == "1") words.emplace_back(flag->second);
+    } else if (std::ranges::find(kStatistics, word) == kStatistics.end()) {
+      words.push_back(word);
+      continue;
+    }
+    ++i;
+  }
+}
+
 // An attribute has its identifier, name and type as pairs. The rest are options of FT.CREATE,
 // except that those of a vector have other names and no count.
 void append_attribute(IndexCreation& words, std::string_view attribute) {
   constexpr size_t kFirstOption = 6;
   IndexCreation given, vector, options;
-  append_words(given, attribute);
+  append_attribute_words(given, attribute);
   given.resize(std::max(given.size(), kFirstOption));
   words.insert(words.end(), {given[1], "AS", given[3], given[5]});
   for (size_t i = kFirstOption; i < given.size(); ++i) {
@@ -94,6 +127,8 @@ runtime::Result<std::vector<IndexCreation>> read_indexes(Worker& worker, RemoteS
   const auto list = ask({"FT._LIST"});
   if (!list) return std::unexpected(list.error());
   if (is_unknown_command(*list)) return indexes;
+  if (list->starts_with("-NOPERM"))
+    return std::unexpected(runtime::Error{EACCES, "the user may not run FT._LIST"});
   if (is_error(*list)) return server.refusal("FT._LIST", *list);
   for (const std::string_view element : elements_in_reply(*list)) {
     const auto info = ask({"FT.INFO", text_in_reply(element)});

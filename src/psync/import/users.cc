@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <map>
 #include <memory>
+#include <optional>
 #include <ranges>
 #include <string>
 #include <string_view>
@@ -37,13 +38,33 @@ std::vector<std::string> portable_rules(std::string_view listed) {
   return rules;
 }
 
+// Returns false if the line is none of ACL LIST.
+bool add_user(std::string_view line, UserRules& users) {
+  constexpr std::string_view kPrefix = "user ";
+  if (!line.starts_with(kPrefix)) return false;
+  const std::string_view rest = line.substr(kPrefix.size());
+  users.emplace(rest.substr(0, rest.find(' ')), portable_rules(line));
+  return true;
+}
+
+runtime::Result<UserRules> users_in_file(std::string_view lines) {
+  UserRules users;
+  for (const auto line : std::views::split(lines, '\n')) {
+    if (!line.empty() && !add_user(std::string_view(line.begin(), line.end()), users))
+      return runtime::fail("The file of the users is damaged");
+  }
+  return users;
+}
+
 class UserImport {
  public:
-  explicit UserImport(ImportJob copying) : copying_(std::move(copying)) {}
+  // Without `lines` it reads them from the source.
+  UserImport(ImportJob copying, std::optional<std::string> lines)
+      : copying_(std::move(copying)), lines_(std::move(lines)) {}
 
   // No node is changed unless all of them can be reached.
   runtime::Status run(Worker& worker) {
-    auto users = read_users(worker);
+    auto users = lines_ ? users_in_file(*lines_) : read_users(worker);
     if (!users) return std::unexpected(users.error());
     const auto urls = read_all_nodes(worker, copying_.target);
     if (!urls) return std::unexpected(urls.error());
@@ -68,12 +89,9 @@ class UserImport {
     RemoteServer source(*copying_.source.connector, copying_.source.url);
     const auto reply = source.execute(worker, 0, {"ACL", "LIST"});
     if (!reply) return std::unexpected(reply.error());
-    constexpr std::string_view kPrefix = "user ";
     UserRules users;
     for (const std::string_view line : texts_in((*reply)->text)) {
-      if (!line.starts_with(kPrefix)) return source.refusal("ACL LIST", line);
-      const std::string_view rest = line.substr(kPrefix.size());
-      users.emplace(rest.substr(0, rest.find(' ')), portable_rules(line));
+      if (!add_user(line, users)) return source.refusal("ACL LIST", line);
     }
     if (users.empty()) return source.refusal("ACL LIST", (*reply)->text);
     return users;
@@ -122,13 +140,18 @@ class UserImport {
   }
 
   const ImportJob copying_;
+  const std::optional<std::string> lines_;
   Findings failed_{"errors in copying users"};
 };
 
 }  // namespace
 
 void import_users(const ImportJob& copying, ImportDone done) {
-  run_job(std::make_shared<UserImport>(copying), copying.loop, std::move(done));
+  run_job(std::make_shared<UserImport>(copying, std::nullopt), copying.loop, std::move(done));
+}
+
+void write_users(const ImportJob& copying, std::string lines, ImportDone done) {
+  run_job(std::make_shared<UserImport>(copying, std::move(lines)), copying.loop, std::move(done));
 }
 
 }  // namespace quorate::redis

@@ -21,6 +21,7 @@ void write_expiry(KeyCommands& to, const KeyRef& key) {
 // Whether sending the whole key is cheaper than sending its changes, or is the only way.
 bool is_sent_whole(KeySpace& space, const KeyRef& key, const KeyChanges& changes) {
   constexpr size_t kSmall = 16, kSmallCompositeBytes = 2048;
+  if (key.type() == ElementType::string) return false;  // Its ReplicaOps decide.
   if (changes.whole || !changes.are_all_of(key.type())) return true;
   const bool is_small = storage::is_composite(key.type())
                             ? space.elements(key).full_bytes() <= kSmallCompositeBytes
@@ -32,7 +33,7 @@ bool is_sent_whole(KeySpace& space, const KeyRef& key, const KeyChanges& changes
 bool write_changes(const ReplicaOps& ops, const ReplicaCopy& copy, const KeyChanges& changes) {
   if (is_sent_whole(copy.space, copy.key, changes)) return false;
   if (!ops.write_changes(copy, changes, nullptr)) return false;
-  if (changes.elements.contains(Collection::kExpiryId) ||
+  if (changes.whole || changes.elements.contains(Collection::kExpiryId) ||
       changes.elements.contains(Collection::kRepeatedExpiryId)) {
     write_expiry(copy.to, copy.key);
   }
@@ -43,7 +44,8 @@ bool write_changes(const ReplicaOps& ops, const ReplicaCopy& copy, const KeyChan
 
 bool KeyChanges::are_all_of(ElementType type) const {
   return std::ranges::all_of(elements, [type](const auto& of) {
-    return Collection::is_expiry(of.first) || Collection::type_of(of.first) == type;
+    return Collection::is_expiry(of.first) ||
+           storage::key_type(Collection::type_of(of.first)) == type;
   });
 }
 

@@ -23,6 +23,9 @@ constexpr uint64_t kFlushQuietUs = 20'000;
 // Pieces of large keys are paused while a replica has this much of the stream still to read.
 constexpr uint64_t kPieceWindowBytes = uint64_t{8} << 20;
 
+// A failed base is reported for this long, and a backup repeats its attempt well before that.
+constexpr uint64_t kBaseFailureUs = 600'000'000;
+
 // A Redis replica retries after this error code.
 constexpr std::string_view kOutOfReach =
     "-LOADING a part of the cluster's keys cannot be reached now\r\n";
@@ -96,6 +99,10 @@ void ReplicationStream::backup_confirmed(uint64_t client, uint64_t offset, uint6
   restore_points_.confirmed(client, std::min(offset, backlog_.end()), time_ms);
 }
 
+void ReplicationStream::backup_base_failed(uint64_t client) {
+  if (replicas_.contains(client)) base_failed_us_ = engine_.loop().clock().monotonic_us();
+}
+
 void ReplicationStream::request_restore_point(uint64_t client, int64_t number) {
   if (!replicas_.contains(client)) return;
   append({"PING", std::to_string(number)});
@@ -117,6 +124,7 @@ void ReplicationStream::start() {
   running_ = true;
   ++number_;
   databases_ = engine_.databases();
+  users_ = engine_.cluster().view().users();
   last_replica_s_ = seconds_;
   for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
     ShardEngine& there = engine_.engine(shard);
@@ -208,8 +216,11 @@ void ReplicationStream::on_rdb_written(runtime::Result<std::shared_ptr<runtime::
         return true;
       },
       [](const auto&) {});
-  if (!rdb)
+  base_failed_us_.reset();
+  if (!rdb) {
     spdlog::error("The RDB file for replicas could not be written: {}", rdb.error().message);
+    base_failed_us_ = engine_.loop().clock().monotonic_us();
+  }
   for (const uint64_t client : std::exchange(syncing_, {})) {
     rdb ? replicas_.send_rdb(client, *rdb) : replicas_.close(client);
   }
@@ -293,6 +304,8 @@ void ReplicationStream::cluster_changed() {
   if (const auto known = indexes_; known && known != engine_.cluster().view().search_indexes()) {
     append_indexes(*known);
   }
+  const auto& users = engine_.cluster().view().users();
+  if (*std::exchange(users_, users) != *users) append({"PING", kUsersChangedMark});
   send_and_trim();
 }
 
@@ -404,6 +417,8 @@ ReplicationStreamStats ReplicationStream::stats() const {
           .refused_partial_syncs = refused_partial_syncs_,
           .backups = restore_points_.connected_backups(),
           .backup_time_ms = restore_points_.last_stored_ms(),
+          .has_base_failed = base_failed_us_ && engine_.loop().clock().monotonic_us() <
+                                                    *base_failed_us_ + kBaseFailureUs,
           .readers = replicas_.stats()};
 }
 

@@ -98,16 +98,18 @@ void ShardChanges::note(const object::Key& key, std::string_view element) {
       storage::is_visible(entry) && type_ops_in(engine_, storage::type_of(entry->state())).ordered;
   // The write may revive a key that has expired here, and that the replica therefore lacks.
   const bool exists = entry != nullptr && entry->live_at(engine_.store().trusted_now_ms());
-  if (element.empty() || !exists || (ordered && copying_)) {
-    change.whole = true;
-    change.elements.clear();
-    return;
-  }
-  const auto at = change.elements.lower_bound(element);
-  if (at != change.elements.end() && at->first == element) return;
-  change.elements.emplace_hint(at, element, ordered && has_element(key, *entry, element));
-  if (!ordered) return;
+  if (!exists || (ordered && copying_)) return change.make_whole();
   const coordinator::KeyRef ref{key, entry, true};
+  if (element.empty()) {
+    // The RDB file that is being written may have a later value than this one.
+    const bool is_known = change.elements.empty() && !copying_;
+    change.make_whole();
+    if (!is_known || ref.type() != ElementType::string) return;
+  } else {
+    const auto at = change.elements.lower_bound(element);
+    if (at != change.elements.end() && at->first == element) return;
+    change.elements.emplace_hint(at, element, ordered && has_element(key, *entry, element));
+  }
   type_ops_in(engine_, ref.type())
       .replica.before_change(change, engine_.coordinator().keys(), ref, element);
 }
@@ -133,7 +135,7 @@ void ShardChanges::note_details(const object::Key& key) {
 }
 
 void ShardChanges::note_whole(const object::Key& key) {
-  if (slots_.contains(key.slot) && key.name != kReplicaOffsetKey) change_of(key).whole = true;
+  if (slots_.contains(key.slot) && key.name != kReplicaOffsetKey) change_of(key).make_whole();
 }
 
 bool ShardChanges::note_all(uint16_t db) {
@@ -149,7 +151,7 @@ bool ShardChanges::note_all(uint16_t db) {
     if (counts.live == 0) continue;
     store.table().visit_slot(db, slot, 0, [&](uint64_t hash, const Entry* entry) {
       if (storage::is_visible(entry) && entry->key() != kReplicaOffsetKey) {
-        change_of({entry->key(), hash, slot, db}).whole = true;
+        change_of({entry->key(), hash, slot, db}).make_whole();
       }
       return true;
     });
@@ -166,14 +168,12 @@ void ShardChanges::begin_full_sync() {
   if (held_ != nullptr) withdraw();
   copying_ = true;
   // The new replica has missed the pieces so far.
-  if (transfer_) change_of(key_of(transfer_->id, engine_.hash_seed())).whole = true;
+  if (transfer_) change_of(key_of(transfer_->id, engine_.hash_seed())).make_whole();
   for (auto& [id, change] : changes_) {
     const auto ordered = [this](const auto& of) {
       return type_ops_in(engine_, Collection::type_of(of.first)).ordered;
     };
-    if (!std::ranges::any_of(change.elements, ordered)) continue;
-    change.whole = true;
-    change.elements.clear();
+    if (change.whole || std::ranges::any_of(change.elements, ordered)) change.make_whole();
   }
 }
 
@@ -254,7 +254,7 @@ void ShardChanges::send_held() { send_(std::move(std::exchange(held_, nullptr)->
 // The keys of the held batch are sent again as a whole, in whatever state they have by then.
 void ShardChanges::withdraw() {
   const std::shared_ptr<HeldBatch> held = std::exchange(held_, nullptr);
-  for (const std::string& id : held->ids) change_of(key_of(id, engine_.hash_seed())).whole = true;
+  for (const std::string& id : held->ids) change_of(key_of(id, engine_.hash_seed())).make_whole();
   for (const uint16_t db : held->batch.flushed) {
     if (std::ranges::find(flushed_, db) == flushed_.end()) flushed_.push_back(db);
   }
@@ -279,9 +279,9 @@ void ShardChanges::write(Batch& batch, const std::string& id) {
       if (transfer_->pieces.write_changes(commands, space, ref, changes)) return;
       transfer_->pieces.cancel(commands);
       transfer_.reset();
-      changes.whole = true;
+      changes.make_whole();
     }
-    if (postponed_.erase(id) != 0) changes.whole = true;
+    if (postponed_.erase(id) != 0) changes.make_whole();
     if (must_postpone(key, changes) ||
         !write_commands(commands, engine_.commands().types(), space, key, changes))
       postponed_.insert(id);

@@ -38,7 +38,8 @@ void MasterConnection::attach(SourceStreams& streams, SourceStreams::Master& mas
   download_ = nullptr;
   downloaded_ = false;
   if (std::exchange(rdb_received_, false) && stream_ == nullptr) connect_after(0);
-  const runtime::Status received = master.stream.receive(std::exchange(buffered_, {}));
+  const runtime::Status received =
+      master.stream.receive(std::exchange(buffered_, {}), master_kind_);
   if (!received) owner_.on_unusable(received.error().message);
 }
 
@@ -220,8 +221,9 @@ void MasterConnection::on_partial_resync(const std::string& replication_id) {
 }
 
 void MasterConnection::on_stream_bytes(std::string_view bytes) {
+  master_kind_ = protocol_->master_kind();
   if (master_ == nullptr) return void(buffered_ += bytes);
-  const runtime::Status received = master_->stream.receive(bytes);
+  const runtime::Status received = master_->stream.receive(bytes, master_kind_);
   if (!received) owner_.on_unusable(received.error().message);
 }
 

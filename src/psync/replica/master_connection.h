@@ -124,6 +124,7 @@ class MasterConnection final : private runtime::StreamHandler, private MasterPro
   std::unique_ptr<runtime::PendingConnection> connecting_;
   std::unique_ptr<runtime::Stream> stream_;
   std::unique_ptr<MasterProtocol> protocol_;
+  ServerKind master_kind_ = ServerKind::redis;
   bool linked_ = false;
   bool paused_ = false;  // Reading from the master is paused.
   std::string unsent_, in_flight_;

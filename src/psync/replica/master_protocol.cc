@@ -28,6 +28,18 @@ std::string escaped(std::string_view text) {
   return safe.substr(1, safe.size() - 2);
 }
 
+// `reply` is that of INFO or of HELLO. Valkey and Quorate also report the version of a Redis.
+ServerKind kind_of_server(std::string_view reply) {
+  if (reply.contains("quorate_version:")) return ServerKind::redis;
+  if (reply.contains("valkey_version:") || reply.contains("\nvalkey\r")) return ServerKind::valkey;
+  for (const std::string_view field :
+       {"redis_version:", "\nversion\r\n$5\r\n", "\nversion\r\n$6\r\n"}) {
+    if (const size_t at = reply.find(field); at != reply.npos)
+      return redis_of_version(reply.substr(at + field.size()));
+  }
+  return ServerKind::redis;
+}
+
 }  // namespace
 
 MasterProtocol::MasterProtocol(const Introduction& introduction, std::optional<StreamPosition> from,
@@ -149,6 +161,7 @@ runtime::Status MasterProtocol::read_mode(std::string_view& bytes) {
     output_ += encoded({"HELLO", "2"});
     return {};
   }
+  master_kind_ = kind_of_server(reply);
   // INFO has the field redis_mode or, in Valkey, server_mode. A node of Quorate sends all keys of
   // its cluster.
   if (stage_ == Stage::hello

@@ -21,6 +21,7 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/rdb/server_kind.h"
 #include "quorate/runtime/error.h"
 
 #include "psync/replica/stream_position.h"
@@ -53,6 +54,8 @@ class MasterProtocol {
   MasterProtocol(const Introduction& introduction, std::optional<StreamPosition> from,
                  Listener& listener);
 
+  // Valid once the listener has been told that the RDB file or the stream begins.
+  ServerKind master_kind() const { return master_kind_; }
   // Returns the bytes that must be sent to the master, and clears them.
   std::string take_output() { return std::exchange(output_, {}); }
   // Processes bytes from the master. After an error it must not be called again.
@@ -95,6 +98,7 @@ class MasterProtocol {
   Stage stage_ = Stage::handshake;
   std::string output_;
   std::string line_;  // The incomplete line or reply received so far.
+  ServerKind master_kind_ = ServerKind::redis;
   bool stopped_ = false;
   StreamPosition after_rdb_;     // Where the stream begins after the RDB file.
   uint64_t rdb_bytes_left_ = 0;  // Used in Stage::rdb_sized.

@@ -53,7 +53,7 @@ MasterStream::MasterStream(ShardEngine& engine, StreamPosition position, bool of
   parser_.limits().bulk_bytes_max = INT64_MAX;
 }
 
-runtime::Status MasterStream::receive(std::string_view bytes) {
+runtime::Status MasterStream::receive(std::string_view bytes, ServerKind origin) {
   bytes_ += bytes;
   while (parsed_offset_ < received_offset()) {
     const auto rest = std::string_view(bytes_).substr(parsed_offset_ - first_offset_);
@@ -62,11 +62,12 @@ runtime::Status MasterStream::receive(std::string_view bytes) {
     if (status == ParseStatus::error) {
       return runtime::fail("the master sends what is no command: " + std::string(parser_.error()));
     }
-    auto command = classify(parser_.args());
+    auto command = classify(parser_.args(), origin);
     if (!command) return std::unexpected(command.error());
     if (command->kind == Kind::select) parsed_db_ = command->db;
     if (command->kind == Kind::multi) in_transaction_ = true;
     if (command->kind == Kind::exec) in_transaction_ = false;
+    command->origin = origin;
     command->db = parsed_db_;
     command->offset = parsed_offset_;
     command->bytes = parser_.consumed();
@@ -79,9 +80,11 @@ runtime::Status MasterStream::receive(std::string_view bytes) {
   return {};
 }
 
-runtime::Result<MasterStream::Command> MasterStream::classify(Args arguments) const {
+runtime::Result<MasterStream::Command> MasterStream::classify(Args arguments,
+                                                              ServerKind origin) const {
   if (arguments.empty()) return Command{.kind = Kind::silent};
-  const auto rewritten = client_form_of(arguments);
+  if (has_other_meaning(arguments, origin)) return Command{.kind = Kind::other_meaning};
+  const auto rewritten = client_form_of(arguments, origin);
   if (rewritten) arguments = *rewritten;
   const CommandSpec* const spec = engine_.commands().find(arguments);
   KeyIndexes keys;

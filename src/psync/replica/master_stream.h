@@ -16,6 +16,7 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/object/key.h"
 #include "quorate/protocol/resp/request_parser.h"
+#include "quorate/rdb/server_kind.h"
 #include "quorate/runtime/error.h"
 
 #include "psync/replica/stream_position.h"
@@ -30,7 +31,8 @@ class MasterStream {
   enum class Kind : uint8_t {
     plain,
     unknown,
-    silent,  // It only advances the offset, as PING does.
+    other_meaning,  // It is left out like an unknown one (has_other_meaning()).
+    silent,         // It only advances the offset, as PING does.
     select,
     multi,
     exec,
@@ -49,14 +51,17 @@ class MasterStream {
     bool spans_databases = false;    // It may use a second database, as MOVE does.
     bool imports_key = false;        // RESTORE-ASKING, which MIGRATE sends
 
+    ServerKind origin = ServerKind::redis;
+
     uint64_t end() const { return offset + bytes; }
+    bool is_left_out() const { return kind == Kind::unknown || kind == Kind::other_meaning; }
   };
 
   // `of_cluster` says that the master is part of a Redis Cluster.
   MasterStream(ShardEngine& engine, StreamPosition position, bool of_cluster);
 
   // Fails if the bytes are no commands, or select a database that this server lacks.
-  runtime::Status receive(std::string_view bytes);
+  runtime::Status receive(std::string_view bytes, ServerKind origin = ServerKind::redis);
   void set_replication_id(const std::string& id) { applied_.replication_id = id; }
 
   const StreamPosition& applied() const { return applied_; }
@@ -83,7 +88,7 @@ class MasterStream {
   bool shares_key_with_next(const MasterStream& other, uint64_t end) const;
 
  private:
-  runtime::Result<Command> classify(Args arguments) const;
+  runtime::Result<Command> classify(Args arguments, ServerKind origin) const;
 
   ShardEngine& engine_;
   const bool of_cluster_;

@@ -87,7 +87,7 @@ runtime::Result<SourceStreams::Stop> SourceStreams::take_share(Master& master, B
     if (command->kind == Kind::multi) in_transaction = true;
     if (command->kind == Kind::exec) in_transaction = false;
     const bool runs = command->kind == Kind::plain || command->kind == Kind::alone;
-    if (runs || command->kind == Kind::unknown) batch.items.push_back({&stream, command});
+    if (runs || command->is_left_out()) batch.items.push_back({&stream, command});
     if (command->kind == Kind::alone) return Stop::batch_ends;
   }
   return Stop::exhausted;

@@ -12,8 +12,6 @@ namespace quorate::redis {
 namespace {
 
 constexpr const char* kOvertaken = "another node has gone on with the master's stream";
-// Every master of a Redis Cluster propagates its own FUNCTION DELETE.
-constexpr std::string_view kLibraryIsGone = "ERR Library not found";
 
 // Whether the same command may succeed later.
 bool is_transient(std::string_view error) {
@@ -86,7 +84,8 @@ void StreamApplier::send_command(std::initializer_list<std::string_view> argumen
 void StreamApplier::send_item(const Item& item, Expected expected) {
   if (item.command->rewritten) {
     RequestParser parser;
-    request(*client_form_of(item.stream->arguments_of(*item.command, parser)));
+    request(
+        *client_form_of(item.stream->arguments_of(*item.command, parser), item.command->origin));
   } else {
     encoded_request(item.stream->text_of(*item.command));
   }
@@ -189,6 +188,10 @@ void StreamApplier::on_exec_reply(std::string_view reply) {
                        ", which this version does not know: it is left out");
       continue;
     }
+    if (item.command != nullptr && item.command->is_left_out()) {
+      report("its path means something else in valkey-json", item);
+      continue;
+    }
     if (is_error(reply) && item.command == nullptr) return fail(std::string(reason_of(reply)));
     if (is_error(reply)) report(reason_of(reply), item);
     reply.remove_prefix(reply_bytes(reply));
@@ -199,7 +202,7 @@ void StreamApplier::on_exec_reply(std::string_view reply) {
 }
 
 void StreamApplier::report(std::string_view error, const Item& item) {
-  if (error == kLibraryIsGone) return;
+  if (is_harmless_refusal(error)) return;
   RequestParser parser;
   const Args arguments = item.stream->arguments_of(*item.command, parser);
   handler_.refused("The master's command " + quoted(arguments[0]) +

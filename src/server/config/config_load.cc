@@ -30,8 +30,18 @@ std::vector<std::string_view> views(const std::vector<std::string>& words) {
 // Returns a line for an error message. Secret values are hidden, to keep them out of terminals and
 // logs.
 std::string shown(std::string_view line, std::string_view name, const Directive* directive) {
-  if (directive == nullptr || !directive->has(kSensitive)) return std::string(line);
+  // An unknown name may be a mistyped `requirepass`.
+  if (directive == nullptr ? line == name : !directive->has(kSensitive)) return std::string(line);
   return std::string(name) + " (hidden)";
+}
+
+// Redis 8 and Valkey have dozens of directives for their modules, and add more with each release.
+bool is_directive_of_module(std::string_view name) {
+  constexpr std::string_view kPrefixes[] = {"search-", "ts-",   "cf-", "bf-",
+                                            "search.", "json.", "bf."};
+  return std::ranges::any_of(kPrefixes, [name](std::string_view prefix) {
+    return equal_nocase(name.substr(0, prefix.size()), prefix);
+  });
 }
 
 class Loader {
@@ -123,13 +133,17 @@ class Loader {
       return include(words[1], line, place, depth + 1);
     }
     const Directive* directive = find_directive(words.front());
-    if (directive == nullptr) return fatal(place, line, kBad);
+    if (directive == nullptr && words.size() > 1 && is_directive_of_module(words.front())) {
+      note_ignored(words.front());
+      return {};
+    }
+    if (directive == nullptr) return fatal(place, shown(line, words.front(), nullptr), kBad);
     const auto values = views(words);
     const auto status = apply_directive(*directive, result_.config, Words(values).subspan(1));
     if (!status) {
       return fatal(place, shown(line, words.front(), directive), status.error().message);
     }
-    note_ignored(*directive);
+    if (directive->has(kIgnored) && !directive->has(kForRedisFiles)) note_ignored(directive->name);
     given_[directive->name] = {++lines_, place, shown(line, words.front(), directive)};
     return {};
   }
@@ -151,10 +165,8 @@ class Loader {
     return {};
   }
 
-  void note_ignored(const Directive& directive) {
-    if (!directive.has(kIgnored) || directive.has(kForRedisFiles)) return;
-    if (std::find(ignored_.begin(), ignored_.end(), directive.name) != ignored_.end()) return;
-    ignored_.push_back(directive.name);
+  void note_ignored(std::string_view name) {
+    if (std::ranges::find(ignored_, name) == ignored_.end()) ignored_.emplace_back(name);
   }
 
   void add_warnings() {
@@ -171,7 +183,7 @@ class Loader {
     }
     if (!ignored_.empty()) {
       warnings.push_back("directives without a meaning here, accepted and ignored: " +
-                         join(ignored_, ", "));
+                         join(views(ignored_), ", "));
     }
   }
 
@@ -184,7 +196,7 @@ class Loader {
   };
   std::map<std::string_view, Given> given_;  // the last line of each directive
   size_t lines_ = 0;
-  std::vector<std::string_view> ignored_;  // without duplicates, in order of appearance
+  std::vector<std::string> ignored_;  // without duplicates, in order of appearance
   int files_read_ = 0;
 };
 
@@ -311,17 +323,38 @@ runtime::Result<CommandLine> read_command_line(std::span<const std::string_view>
   return result;
 }
 
+void hide_passwords(std::span<char*> arguments) {
+  bool is_secret = false;
+  for (char* const text : arguments) {
+    const std::string_view argument = text;
+    size_t from = 0, until = is_secret ? argument.size() : 0;
+    if (argument.starts_with("--")) {
+      from = std::min(argument.find(' '), argument.size());
+      const Directive* const directive = find_directive(argument.substr(2, from - 2));
+      is_secret = directive != nullptr && directive->has(kSensitive);
+      until = is_secret ? argument.size() : 0;
+    }
+    if (const size_t scheme = argument.find("://"); !is_secret && scheme != argument.npos) {
+      from = scheme + 3;
+      until = argument.contains('@') ? argument.rfind('@') : 0;
+    }
+    for (size_t i = from; i < until; ++i) text[i] = '*';
+  }
+}
+
 std::string command_line_help() {
   return R"(Usage: quorate-server [/path/to/quorate.conf] [options] [-]
        quorate-server - (read the configuration from standard input)
        quorate-server -v or --version
        quorate-server -h or --help
-       quorate-server --status [redis://host:6379] (show the cluster; exit 1 if it is not healthy)
+       quorate-server --status [redis://host:6379 …] (show the cluster; exit 1 if it is not healthy)
        quorate-server --import redis://old:6379 (copy all keys to the running server)
        quorate-server --import redis://from:6379 redis://to:6379 [--users] [--follow]
        quorate-server --compare redis://old:6379 (name the keys that differ)
        quorate-server --backup redis://host:6379 FOLDER [--keep 7d] [--base-every 1d]
-       quorate-server --restore FOLDER redis://host:6379 [--until TIME] [--match PATTERN]
+       quorate-server --restore FOLDER redis://host:6379 [--until TIME] [--match PATTERN] [--users]
+       quorate-server --list-backup FOLDER (show the times that can be restored)
+       quorate-server --verify-backup FOLDER (check all checksums; exit 1 if there is damage)
 
 Options that most people need:
        --port 6379                     where clients connect

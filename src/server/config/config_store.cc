@@ -161,6 +161,7 @@ cluster::SharedTexts ConfigStore::shared_texts(std::span<const std::string> name
 // No value is logged, because it may be a secret.
 void ConfigStore::adopt_shared(const cluster::MemberList& members) {
   const auto before = std::exchange(adopted_, text_records(members, cluster::TextKind::directive));
+  inherit(before);
   for (const auto& [name, record] : adopted_) {
     const auto known = before.find(name);
     if (known != before.end() && known->second == record) continue;

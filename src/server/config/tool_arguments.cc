@@ -47,6 +47,8 @@ constexpr Tool kTools[] = {
      {kFolderOperand, {&ToolArguments::target}},
      "a folder and a server: /backups redis://host:6379"},
     {"--status", ToolAction::show_status, {kTargetOperand}, ""},
+    {"--list-backup", ToolAction::list_backup, {kFolderOperand}, "a folder: /backups"},
+    {"--verify-backup", ToolAction::verify_backup, {kFolderOperand}, "a folder: /backups"},
 };
 
 constexpr unsigned for_tools(std::initializer_list<ToolAction> actions) {
@@ -93,9 +95,9 @@ constexpr ToolOption kToolOptions[] = {
      [](ToolArguments& into, std::string_view) { return into.delete_extra_keys = true; }},
     {"--follow", for_tools({ToolAction::import_keys}), "",
      [](ToolArguments& into, std::string_view) { return into.follow = true; }},
-    {"--users", for_tools({ToolAction::import_keys}), "",
+    {"--users", for_tools({ToolAction::import_keys, ToolAction::restore}), "",
      [](ToolArguments& into, std::string_view) { return into.copy_users = true; }},
-    {"--users-only", for_tools({ToolAction::import_keys}), "",
+    {"--users-only", for_tools({ToolAction::import_keys, ToolAction::restore}), "",
      [](ToolArguments& into, std::string_view) {
        into.copy_keys = false;
        return into.copy_users = true;
@@ -129,6 +131,10 @@ runtime::Status take_operands(const Tool& tool, ToolWords& words, ToolWords::ite
     } else if (operand.required) {
       return runtime::fail(std::string(tool.name) + " needs " + std::string(tool.needs));
     }
+  }
+  while (tool.action == ToolAction::show_status && end != words.end() && !end->starts_with('-') &&
+         end->contains("://")) {
+    into.more_targets.emplace_back(*end++);
   }
   words.erase(at, end);
   return {};

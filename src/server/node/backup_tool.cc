@@ -1,11 +1,13 @@
 #include "server/node/backup_tool.h"
 
+#include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 #include <fmt/format.h>
 #include <optional>
 #include <utility>
 
+#include "quorate/psync/backup/backup_listing.h"
 #include "quorate/psync/backup/backup_tools.h"
 #include "quorate/runtime/random.h"
 #include "quorate/runtime/utc_time.h"
@@ -18,21 +20,24 @@
 namespace quorate::server {
 namespace {
 
-// Verifies the backup, and makes it the file that the staging node loads.
-runtime::Result<redis::RestorePoint> stage_backup(const redis::BackupFolder& folder,
-                                                  std::optional<uint64_t> until_s,
-                                                  StagingNode& staging, runtime::UvLoop& loop) {
+redis::BackupFolder::Progress verification_progress(runtime::UvLoop& loop) {
   constexpr uint64_t kReportUs = 2'000'000;
-  const auto file = staging.create_file();
-  if (!file) return std::unexpected(file.error());
-  uint64_t reported_us = loop.clock().monotonic_us();
-  return folder.extract(until_s, **file, [&](uint64_t done, uint64_t all) {
+  return [&loop, reported_us = loop.clock().monotonic_us()](uint64_t done, uint64_t all) mutable {
     const uint64_t now_us = loop.clock().monotonic_us();
     if (now_us < reported_us + kReportUs) return;
     reported_us = now_us;
     ToolRunner::say(fmt::format("Verifying the backup: {} %", 100 * done / all));
     loop.run_ready();  // It handles signals.
-  });
+  };
+}
+
+// Verifies the backup, and makes it the file that the staging node loads.
+runtime::Result<redis::RestorePoint> stage_backup(const redis::BackupFolder& folder,
+                                                  std::optional<uint64_t> until_s,
+                                                  StagingNode& staging, runtime::UvLoop& loop) {
+  const auto file = staging.create_file();
+  if (!file) return std::unexpected(file.error());
+  return folder.extract(until_s, **file, verification_progress(loop));
 }
 
 // Returns the job without its source.
@@ -50,7 +55,8 @@ runtime::Result<redis::RestoreJob> restore_job(const CommandLine& command_line, 
                                        .keys_per_second = command_line.keys_per_second,
                                        .say = &ToolRunner::say,
                                        .pattern = command_line.pattern,
-                                       .delete_extra_keys = command_line.delete_extra_keys},
+                                       .delete_extra_keys = command_line.delete_extra_keys,
+                                       .needs_a_match = !command_line.pattern.empty()},
                            .files = files,
                            .upload_id = runtime::make_system_random()->next() >> 1};
 }
@@ -87,6 +93,23 @@ runtime::Status run_backup(const CommandLine& command_line) {
   });
 }
 
+runtime::Status inspect_backup(const CommandLine& command_line) {
+  ToolRunner runner(command_line.config);
+  const auto files = runtime::make_posix_file_system();
+  const redis::BackupFolder folder(*files, command_line.folder);
+  const bool verifies = command_line.action == CommandLine::Action::verify_backup;
+  const auto generations = verifies
+                               ? folder.verified_generations(verification_progress(runner.loop()))
+                               : folder.generations();
+  if (!generations) return std::unexpected(generations.error());
+  if (generations->empty()) return runtime::fail("'" + folder.path() + "' has no backup");
+  for (const std::string& line : redis::backup_listing(*generations)) ToolRunner::say(line);
+  if (!std::ranges::all_of(*generations, &std::string::empty, &redis::BackupGeneration::damage))
+    return runtime::fail("The backup is damaged.");
+  if (verifies) ToolRunner::say("The backup is intact.");
+  return {};
+}
+
 runtime::Status run_restore(const CommandLine& command_line) {
   const auto files = runtime::make_posix_file_system();
   runtime::Status status = check_target(command_line, *files);
@@ -103,18 +126,28 @@ runtime::Status run_restore(const CommandLine& command_line) {
   });
   if (!status) return status;
 
-  const auto point =
-      stage_backup({*files, command_line.folder}, command_line.until_s, *staging, runner.loop());
+  const redis::BackupFolder folder(*files, command_line.folder);
+  const auto point = stage_backup(folder, command_line.until_s, *staging, runner.loop());
   if (!point) return std::unexpected(point.error());
   std::string time = runtime::format_utc_time(point->second());
   time.insert(time.size() - 1, fmt::format(".{:03}", point->time_ms % 1000));
-  ToolRunner::say("The backup is intact. Replaying it up to " + time);
-  const auto url = staging->start(command_line.config, runner.loop());
-  if (!url) return std::unexpected(url.error());
-  job->copying.source = {*url, &runner.loop()};
-  job->copying.source.url.db = job->copying.target.url.db;
-  job->staging_dump = staging->dump_path();
-  status = runner.run([&](auto done) { restore_keys(*job, std::move(done)); });
+  const auto users = command_line.copy_users ? folder.users_at(*point) : std::string();
+  if (!users) return std::unexpected(users.error());
+  if (command_line.copy_keys) {
+    ToolRunner::say("The backup is intact. Replaying it up to " + time);
+    const auto url = staging->start(command_line.config, runner.loop());
+    if (!url) return std::unexpected(url.error());
+    job->copying.source = {*url, &runner.loop()};
+    job->copying.source.url.db = job->copying.target.url.db;
+    job->staging_dump = staging->dump_path();
+    status = runner.run([&](auto done) { restore_keys(*job, std::move(done)); });
+  }
+  if (status && command_line.copy_users) {
+    ToolRunner second(command_line.config);  // A loop runs only once.
+    const auto again = restore_job(command_line, second, *files);
+    if (!again) return std::unexpected(again.error());
+    status = second.run([&](auto done) { write_users(again->copying, *users, std::move(done)); });
+  }
   if (status) ToolRunner::say("Restored to " + time);
   return status;
 }

@@ -3,6 +3,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
+#include <fmt/format.h>
 #include <unistd.h>
 #include <utility>
 
@@ -16,13 +17,33 @@
 namespace quorate::server {
 namespace {
 
-runtime::Status run_status(const CommandLine& command_line) {
-  ToolRunner runner(command_line.config);
-  const auto server = runner.target(command_line.target);
+runtime::Status show_status_of(const std::string& url, const Config& config) {
+  ToolRunner runner(config);
+  const auto server = runner.target(url);
   if (!server) return std::unexpected(server.error());
   return runner.run([&](redis::ImportDone done) {
     redis::show_status(runner.loop(), *server, &ToolRunner::say, std::move(done));
   });
+}
+
+// Several URLs usually name one node of each region. Each gets its own screen.
+runtime::Status run_status(const CommandLine& command_line) {
+  if (command_line.more_targets.empty())
+    return show_status_of(command_line.target, command_line.config);
+  std::vector<std::string> urls{command_line.target};
+  urls.insert(urls.end(), command_line.more_targets.begin(), command_line.more_targets.end());
+  size_t failed = 0;
+  for (const std::string& url : urls) {
+    const auto parsed = redis::parse_server_url(url, "", "");
+    if (!parsed) return std::unexpected(parsed.error());
+    ToolRunner::say("==== " + parsed->address());
+    const runtime::Status status = show_status_of(url, command_line.config);
+    ToolRunner::say(status ? "" : status.error().message + "\n");
+    if (!status) ++failed;
+  }
+  if (failed == 0) return {};
+  return runtime::fail(
+      fmt::format("{} of {} servers report problems or do not respond.", failed, urls.size()));
 }
 
 runtime::Result<std::unique_ptr<runtime::File>> make_temporary_file(runtime::FileSystem& files) {
@@ -72,6 +93,8 @@ runtime::Status run_copy_tool(const CommandLine& command_line) {
   using Action = CommandLine::Action;
   if (command_line.action == Action::back_up) return run_backup(command_line);
   if (command_line.action == Action::restore) return run_restore(command_line);
+  if (command_line.action == Action::list_backup || command_line.action == Action::verify_backup)
+    return inspect_backup(command_line);
   if (command_line.action == Action::show_status) return run_status(command_line);
   ToolRunner runner(command_line.config);
   const auto source = runner.source(command_line.source);

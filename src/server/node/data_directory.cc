@@ -1,6 +1,7 @@
 #include "server/node/data_directory.h"
 
 #include <cerrno>
+#include <filesystem>
 #include <optional>
 #include <string_view>
 
@@ -53,6 +54,9 @@ runtime::Status DataDirectory::lock(const Config& config) {
     auto written = runtime::replace_file(files_, file, fmt::format("{}\n", runtime::process_id()));
     // The stock redis.conf names a pidfile that only root may write.
     if (!written) spdlog::warn("No pidfile: {}", written.error().message);
+    std::error_code ignored;  // It holds no data, so everyone may read it.
+    std::filesystem::permissions(file, std::filesystem::perms::others_read,
+                                 std::filesystem::perm_options::add, ignored);
   }
   return {};
 }

@@ -84,12 +84,12 @@ runtime::Result<redis::SourceFiles> DumpLoad::open() {
   return opened;
 }
 
-runtime::Result<std::vector<std::string>> DumpLoad::check(unsigned databases) const {
+runtime::Result<std::vector<std::string>> DumpLoad::check(const redis::DumpLimits& limits) const {
   const auto opened = found_.open(files_);
   if (!opened) return std::unexpected(opened.error());
   std::set<std::string> libraries;  // Each master of a Redis Cluster has its own copy of them.
   for (const redis::SourceFile& dump : opened->files) {
-    auto found = redis::check_dump(dump, databases);
+    auto found = redis::check_dump(dump, limits);
     if (!found) return found;
     libraries.insert(found->begin(), found->end());
   }
@@ -97,7 +97,7 @@ runtime::Result<std::vector<std::string>> DumpLoad::check(unsigned databases) co
 }
 
 void DumpLoad::replace(const std::vector<std::string>& names, const Shards& shards,
-                       uint64_t client_id, bool alone,
+                       uint64_t client_id, bool alone, const redis::DumpLimits& limits,
                        std::move_only_function<void(runtime::Status)> ended) {
   for (const std::string& name : names) found_.paths.push_back(directory_ + "/" + name);
   replaces_ = true;
@@ -105,8 +105,8 @@ void DumpLoad::replace(const std::vector<std::string>& names, const Shards& shar
   ended_ = std::move(ended);
   shards_ = &shards;
   disk_ = runtime::make_worker_thread("dump", runtime::Priority::background);
-  disk_->post([this, client_id, databases = shards[0]->store().shape().databases] {
-    control_.post([this, client_id, libraries = check(databases)] {
+  disk_->post([this, client_id, limits] {
+    control_.post([this, client_id, libraries = check(limits)] {
       disk_ = nullptr;
       if (!libraries) return finish(std::unexpected(libraries.error()));
       ShardThread& first = *(*shards_)[0];

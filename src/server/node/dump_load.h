@@ -51,7 +51,8 @@ class DumpLoad {
   // The same for the dumps with these names, which together replace all keys of the whole cluster.
   // Nothing is removed unless every file can be read to its end.
   void replace(const std::vector<std::string>& names, const Shards& shards, uint64_t client_id,
-               bool alone, std::move_only_function<void(runtime::Status)> ended);
+               bool alone, const redis::DumpLimits& limits,
+               std::move_only_function<void(runtime::Status)> ended);
   // Reports that the node stops. A load that does not complete is repeated at the next start.
   void leave() { stopping_ = true; }
 
@@ -59,7 +60,7 @@ class DumpLoad {
   std::string mark() const { return directory_ + "/dump-load"; }
   runtime::Result<redis::SourceFiles> open();
   void find_marked_backup();
-  runtime::Result<std::vector<std::string>> check(unsigned databases) const;
+  runtime::Result<std::vector<std::string>> check(const redis::DumpLimits& limits) const;
   void replace_by_checked(uint64_t client_id);
   void run(uint64_t client_id, redis::SourceFiles files);
   void loaded(const runtime::Result<redis::LoadedFiles>& result);

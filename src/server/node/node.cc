@@ -3,7 +3,6 @@
 #include <cstdlib>
 #include <utility>
 
-#include "quorate/cluster/tls_port.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/session_table.h"
 #include "quorate/runtime/log.h"
@@ -303,7 +302,9 @@ void NodeImpl::load_dump(const std::vector<std::string>& names,
   loading_.begin();
   dump_load_ = std::make_unique<DumpLoad>(*loop_, loading_, *load_fence_, *files_, data_.path());
   const bool alone = cluster_->members().size() == 1;
-  dump_load_->replace(names, shards_, clients_.next_client_id(), alone,
+  const redis::DumpLimits limits{commands_.types(), shards_[0]->store().shape().databases,
+                                 config_.current()->proto_max_bulk_len_bytes};
+  dump_load_->replace(names, shards_, clients_.next_client_id(), alone, limits,
                       [this, ended = std::move(ended)](runtime::Status status) mutable {
                         if (!status) spdlog::error("{}", status.error().message);
                         loading_.end();
@@ -370,21 +371,18 @@ void NodeImpl::publish_own_settings() {
   const cluster::ClusterView* const view = cluster_->view().get();
   if (view == nullptr || view->self() == cluster::ClusterView::kNobody || publishing_settings_)
     return;
-  const cluster::ClusterView::Node& known = view->member(view->self());
-  const uint16_t port = announced_tls_port(*config_.current());
-  const std::optional<cluster::Candidacy> own = candidacy(*config_.current());
-  if (known.tls_port == port && (view->alone() || !own || known.candidacy == own)) return;
+  cluster::SharedTexts inherited;
+  if (!has_offered_directives_)
+    inherited = config_.inheritable_changes(cluster_->members(), data_.identity().node);
+  has_offered_directives_ = inherited.empty();
+  redis::SettingsChange change =
+      own_settings_change(*config_.current(), *view, std::move(inherited));
+  if (!change) return;
   publishing_settings_ = true;
-  cluster_->change_settings(
-      [self = data_.identity().node, port, own](const cluster::MemberList& members) {
-        auto settings = cluster::tls_port_settings(members, self, port);
-        if (!own) return settings;
-        for (auto& setting : candidacy_settings(members, self, *own)) {
-          settings.push_back(std::move(setting));
-        }
-        return settings;
-      },
-      [this](const runtime::Status&) { publishing_settings_ = false; });
+  cluster_->change_settings(std::move(change), [this](const runtime::Status& status) {
+    publishing_settings_ = false;
+    if (status) has_offered_directives_ = true;
+  });
 }
 
 void NodeImpl::update_heartbeat() {

@@ -161,9 +161,10 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   Listeners listeners_;
   ClientAcceptor clients_{*loop_, *random_, config_, listeners_, shards_, *this};
   std::unique_ptr<PeerAcceptor> peer_acceptor_;
-  cluster::PeerProof proof_;          // as the shards last got it
-  bool publishing_settings_ = false;  // the announcement is under way
-  struct DataCheck {                  // a check of all shards for data
+  cluster::PeerProof proof_;             // as the shards last got it
+  bool has_offered_directives_ = false;  // ConfigStore::inheritable_changes() are published.
+  bool publishing_settings_ = false;     // the announcement is under way
+  struct DataCheck {                     // a check of all shards for data
     size_t missing = 0;
     runtime::Task done;
   };

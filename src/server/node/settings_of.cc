@@ -4,6 +4,7 @@
 #include <array>
 
 #include "quorate/cluster/data_format.h"
+#include "quorate/cluster/tls_port.h"
 #include "quorate/dispatch/acl/acl_text.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/memory_limit.h"
@@ -61,6 +62,7 @@ redis::EngineSettings engine_settings(const Config& config) {
   };
   redis::EngineSettings settings;
   settings.password = config.requirepass;
+  settings.certificate_file = config.tls.cert_file;
   settings.all_channels = config.acl_all_channels;
   settings.acl_log_max = config.acllog_max_len;
   settings.users_by_certificate = config.tls_users_by_name;
@@ -156,6 +158,24 @@ std::optional<cluster::Candidacy> candidacy(const Config& config) {
   return cluster::Candidacy{
       config.coordinator_priority != 0 ? config.coordinator_priority : config.weight,
       config.maxmemory_bytes, config.max_disk_bytes};
+}
+
+redis::SettingsChange own_settings_change(const Config& config, const cluster::ClusterView& view,
+                                          cluster::SharedTexts inherited) {
+  const cluster::ClusterView::Node& known = view.member(view.self());
+  const uint16_t port = announced_tls_port(config);
+  const std::optional<cluster::Candidacy> own = candidacy(config);
+  const bool is_known = known.tls_port == port && (view.alone() || !own || known.candidacy == own);
+  if (is_known && inherited.empty()) return nullptr;
+  return [self = known.id, port, own,
+          inherited = std::move(inherited)](const cluster::MemberList& members) {
+    auto settings = cluster::tls_port_settings(members, self, port);
+    std::ranges::move(text_settings(members, cluster::TextKind::directive, inherited),
+                      std::back_inserter(settings));
+    if (own)
+      std::ranges::move(candidacy_settings(members, self, *own), std::back_inserter(settings));
+    return settings;
+  };
 }
 
 uint64_t data_format(const Config& config) {

@@ -6,6 +6,7 @@
 
 #include "quorate/cluster/node_identity.h"
 #include "quorate/cluster/peer_links.h"
+#include "quorate/dispatch/engine/cluster_admin.h"
 #include "quorate/dispatch/engine/engine_settings.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/psync/replica/master_link.h"
@@ -27,6 +28,10 @@ storage::StoreSettings within_limits_of_replicas(storage::StoreSettings own,
                                                  const cluster::ClusterView& view, unsigned shards);
 // Returns nothing under `hold-data-format`, so that the cluster keeps the last release's protocol.
 std::optional<cluster::Candidacy> candidacy(const Config& config);
+// Returns the change that announces this node's TLS port, its candidacy and the `inherited`
+// directives to the other members, or null if they know all that. REQUIRES: the node is a member.
+redis::SettingsChange own_settings_change(const Config& config, const cluster::ClusterView& view,
+                                          cluster::SharedTexts inherited);
 uint64_t data_format(const Config& config);
 storage::SyncPolicy sync_policy(const Config& config);
 std::string policy_name(MaxmemoryPolicy policy);

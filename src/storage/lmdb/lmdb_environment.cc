@@ -19,7 +19,7 @@ using runtime::Result;
 using runtime::Status;
 
 constexpr uint64_t kMapBytesMin = 1ull << 30;
-constexpr mdb_mode_t kFilePermissions = 0644;
+constexpr mdb_mode_t kFilePermissions = 0640;
 
 int code_of(int result) {
   switch (result) {

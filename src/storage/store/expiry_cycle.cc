@@ -110,6 +110,8 @@ void ExpiryCycle::remove_due() {
   left_ += kEntriesPerDue * with_due_elements_.size();
   for (Entry* const entry : with_due_elements_) {
     if (!entry->live_at(store_.now_ms())) continue;
+    // HEXPIRE rewrites a field as EXPIRE does a string, so it has the same horizon.
+    if (!store_.removals().is_within_horizon(at_.slot, Form::raw, store_.now_ms())) continue;
     const std::string name(entry->key());
     store_.expire_some(key_of(name), entry);
   }
@@ -117,6 +119,7 @@ void ExpiryCycle::remove_due() {
     const std::string name(entry->key());
     if (store_.expire_if_due(key_of(name), entry)) {
       left_ += kEntriesPerDue;
+      ++core_.statistics().expired_keys_active;
     } else {
       next_ms_ = std::min(next_ms_, store_.now_ms() + kRemovalRetryMs);
     }
@@ -210,6 +213,8 @@ void ExpiryCycle::remove_loaded(const object::Key& key, const std::shared_ptr<St
     const bool due = entry != nullptr && !entry->live_at(store_.now_ms());
     if (due && (store_.pins().in_use(at.slot) || !store_.expire_if_due(loaded, entry))) {
       core_.counters().note_expiry(core_.counts(loaded), entry->expiry_ms());
+    } else if (due) {
+      ++core_.statistics().expired_keys_active;
     }
     one_removed(*of);
   });

@@ -168,10 +168,13 @@ Entry* ShardStore::put_element(const object::Key& key, Entry* before, std::strin
   return write(std::move(at), value);
 }
 
-Entry* ShardStore::remove_element(const object::Key& key, Entry* before, std::string_view id) {
+Entry* ShardStore::remove_element(const object::Key& key, Entry* before, std::string_view id,
+                                  object::MayConflict may_conflict) {
   WriteTarget at = core_.target(key, before, id);
   if (!at.before) return before;
-  if (at.elements()->size() == 1 && at.elements()->is_shown({id, *at.before})) {
+  // The removal of the whole key would not record which increments it has erased.
+  const bool resets = may_conflict == object::MayConflict::yes && at.before->form != Form::raw;
+  if (!resets && at.elements()->size() == 1 && at.elements()->is_shown({id, *at.before})) {
     remove(key, before);
     return core_.find(key);
   }
@@ -327,7 +330,12 @@ const std::string& ShardStore::write_refusal() const {
                                               : journal().blocked_reason();
 }
 
-bool ShardStore::out_of_memory() const { return workers_.residency->out_of_memory(); }
+ReachedLimit ShardStore::reached_limit() const {
+  if (!workers_.residency->out_of_memory()) return ReachedLimit::none;
+  const uint64_t bytes_max = core_.settings().disk_bytes_max;
+  const bool is_disk = bytes_max != 0 && workers_.checkpointer->disk_bytes_used() > bytes_max;
+  return is_disk ? ReachedLimit::disk : ReachedLimit::memory;
+}
 
 // ---- statistics
 
@@ -345,6 +353,7 @@ CompressionStatistics ShardStore::compression_statistics() const {
 
 void ShardStore::reset_statistics() {
   StoreStatistics& counts = core_.statistics();
+  counts.expired_keys_active = 0;
   counts.expired_keys = counts.evicted_keys = counts.demoted_keys = counts.loaded_keys = 0;
   counts.segments_released = counts.segments_loaded = counts.segments_waited_for = 0;
   counts.damaged_rows = 0;

@@ -16,7 +16,8 @@ namespace quorate::redis {
 namespace {
 
 constexpr std::string_view kNoFilter = "ERR not found";
-constexpr std::string_view kFilterTooLarge = "ERR the filter would exceed 128 MiB";
+constexpr std::string_view kFilterTooLarge =
+    "ERR the filter would exceed 512 MiB, or 128 MiB during an upgrade";
 
 // Makes a command handler of a function that works on the filter of the command's key.
 template <void (&Run)(CommandContext&, BloomRef&)>
@@ -58,12 +59,12 @@ struct FilterOptions {
 
   // Returns false if the filter would be too large. The layers of a filter that scales have half
   // the error rate, a quarter and so on.
-  bool create(BloomRef& filter) const {
+  bool create(CommandContext& context, BloomRef& filter) const {
     BloomShape shape;
     shape.expansion = expansion.value_or(shape.expansion);
     if (is_non_scaling || expansion == 0) shape.options |= BloomShape::kNonScaling;
     shape.layers = {BloomLayer::sized_for(capacity, shape.scales() ? error_rate / 2 : error_rate)};
-    if (shape.is_valid()) filter.create(shape);
+    if (shape.is_valid() && shape.bytes() <= sketch_bytes_max(context.engine)) filter.create(shape);
     return filter.exists();
   }
 
@@ -91,7 +92,7 @@ void bf_reserve_command(CommandContext& context, BloomRef& filter) {
     return context.reply.error("ERR Nonscaling filters cannot expand");
   }
   if (filter.exists()) return context.reply.error("ERR item exists");
-  options.create(filter) ? context.reply.ok() : context.reply.error(kFilterTooLarge);
+  options.create(context, filter) ? context.reply.ok() : context.reply.error(kFilterTooLarge);
 }
 
 void reply_added(ReplyWriter& reply, BloomRef::Added added) {
@@ -102,18 +103,20 @@ void reply_added(ReplyWriter& reply, BloomRef::Added added) {
 }
 
 void bf_add_command(CommandContext& context, BloomRef& filter) {
-  if (!filter.exists()) FilterOptions().create(filter);
-  reply_added(context.reply, filter.add(context.args[2]));
+  if (!filter.exists()) FilterOptions().create(context, filter);
+  reply_added(context.reply, filter.add(context.args[2], sketch_bytes_max(context.engine)));
   filter.flush();
 }
 
 // The reply ends with the first item that does not fit.
 void add_filter_items(CommandContext& context, BloomRef& filter, const FilterOptions& options,
                       Args items) {
-  if (!filter.exists() && !options.create(filter)) return context.reply.error(kFilterTooLarge);
+  if (!filter.exists() && !options.create(context, filter))
+    return context.reply.error(kFilterTooLarge);
   std::vector<BloomRef::Added> results;
+  const size_t bytes_max = sketch_bytes_max(context.engine);
   for (const std::string_view item : items) {
-    if (results.emplace_back(filter.add(item)) >= BloomRef::Added::filter_is_full) break;
+    if (results.emplace_back(filter.add(item, bytes_max)) >= BloomRef::Added::filter_is_full) break;
   }
   filter.flush();
   context.reply.array(results.size());
@@ -262,6 +265,11 @@ void bf_loadchunk_command(CommandContext& context, BloomRef& filter) {
     if (*cursor != 1) return context.reply.error(kNoFilter);
     const auto shape = BloomShape::from_header(chunk);
     if (!shape) return context.reply.error(kBadChunk);
+    const auto is_too_large = [&](const BloomLayer& layer) {
+      return layer.bytes() > sketch_bytes_max(context.engine);
+    };
+    if (std::ranges::any_of(shape->layers, is_too_large))
+      return context.reply.error(kFilterTooLarge);
     filter.create(*shape);
     return context.reply.ok();
   }

@@ -6,6 +6,9 @@
 namespace quorate::redis {
 namespace {
 
+constexpr std::string_view kFilterRule =
+    "a Bloom filter must be well-formed, with layers of at most 512 MiB";
+
 // A filter that a concurrent DEL has left without layers is saved as an empty one.
 ModuleValue save_filter(coordinator::KeySpace& space, const coordinator::KeyRef& key) {
   BloomRef filter(space, key);
@@ -33,6 +36,6 @@ void store_filter(coordinator::KeySpace& space, const coordinator::KeyRef& key,
 }  // namespace
 
 constinit const RdbOps kBloomRdb =
-    ModuleRdb<save_filter, BloomImage::decode, store_filter>::ops(ValueType::bloom);
+    ModuleRdb<save_filter, BloomImage::decode, store_filter, kFilterRule>::ops(ValueType::bloom);
 
 }  // namespace quorate::redis

@@ -71,13 +71,13 @@ bool BloomRef::contains(const BloomHash& hash) {
   return false;
 }
 
-BloomRef::Added BloomRef::add(std::string_view item) {
+BloomRef::Added BloomRef::add(std::string_view item, size_t bytes_max) {
   const BloomHash hash(shape_, item);
   if (contains(hash)) return Added::was_present;
   if (const BloomLayer last = shape_.layers.back(); last.items >= last.capacity) {
     if (!shape_.scales() || shape_.expansion == 0) return Added::filter_is_full;
     const auto next = BloomLayer::sized_for(last.capacity * shape_.expansion, last.error_rate / 2);
-    if (!next.is_valid() || shape_.bytes() + next.bytes() > kSketchBytesMax)
+    if (!next.is_valid() || shape_.bytes() + next.bytes() > bytes_max)
       return Added::filter_is_too_large;
     append_layer(next);
   }

@@ -41,7 +41,7 @@ class BloomRef {
   bool contains(std::string_view item) { return contains(BloomHash(shape_, item)); }
   // An item is stored by the next flush(). REQUIRES: the filter exists.
   enum class Added : uint8_t { yes, was_present, filter_is_full, filter_is_too_large };
-  Added add(std::string_view item);
+  Added add(std::string_view item, size_t bytes_max);
   void flush();
   // Sets the bits in the buffer of the last layer, without counting an item.
   void set_bits(const BloomHash& hash);

@@ -30,8 +30,11 @@ void with_sketch(CommandContext& context) {
 void create_sketch(CommandContext& context, const CountMinImage& empty) {
   const coordinator::KeyRef key = context.open(0);
   if (key.exists) return context.reply.error("CMS: key already exists");
-  if (!empty.has_valid_size())
-    return context.reply.error("CMS: the sketch would exceed 128 MiB or 4096 rows");
+  if (!empty.has_valid_size() ||
+      empty.width * empty.depth * sizeof(uint32_t) > sketch_bytes_max(context.engine)) {
+    return context.reply.error(
+        "CMS: the sketch would exceed 4096 rows or 512 MiB, or 128 MiB during an upgrade");
+  }
   CountMinRef(context.space, key).assign(empty);
   context.reply.ok();
 }

@@ -12,6 +12,9 @@
 namespace quorate::redis {
 namespace {
 
+constexpr std::string_view kSketchRule =
+    "a count-min sketch must be well-formed, with at most 512 MiB and 4096 rows";
+
 // A sketch that a concurrent DEL has left without a root is saved as an empty one.
 ModuleValue save_sketch(coordinator::KeySpace& space, const coordinator::KeyRef& key) {
   CountMinRef sketch(space, key);
@@ -55,7 +58,7 @@ runtime::Result<CopiedValue> sketch_from_reply(const PlainReply& /*reply*/) {
 }  // namespace
 
 constinit const RdbOps kCountMinRdb =
-    ModuleRdb<save_sketch, decode_sketch, store_sketch>::ops(ValueType::count_min);
+    ModuleRdb<save_sketch, decode_sketch, store_sketch, kSketchRule>::ops(ValueType::count_min);
 
 constinit const ReplicaOps kCountMinReplica{
     .write_whole = write_restore,

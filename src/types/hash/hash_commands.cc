@@ -426,11 +426,10 @@ void hsetex_command(CommandContext& context) {
     const std::string_view field = fields[i];
     const uint64_t expiry_ms =
         options->keep_expiry ? hash->expiry_ms(field).value_or(0) : options->expiry_ms.value_or(0);
-    if (expiry_ms != 0 && expiry_ms <= context.due_ms()) {
-      hash->remove(field);
-    } else {
-      hash->set(field, fields[i + 1], expiry_ms);
-    }
+    // As in Redis, a field is set even if its deadline has passed, which the events show.
+    const bool is_due = expiry_ms != 0 && expiry_ms <= context.due_ms();
+    hash->set(field, fields[i + 1], is_due ? 0 : expiry_ms);
+    if (is_due) hash->remove(field);
   }
   if (options->expiry_ms)
     context.engine.key_events().also(field_expiry_event(context, *options->expiry_ms));

@@ -92,7 +92,7 @@ void read_hash_value(RdbInput& input, RdbEncoding encoding, KeySpace& space, con
 constinit const RdbOps kHashRdb{
     .value_type = ValueType::hash,
     .unique_elements = false,
-    .accepts = accept_no_module_value,
+    .module_refusal = refuse_module_value,
     .encoding = hash_rdb_encoding,
     .encoding_of_pieces = hash_rdb_encoding_of_pieces,
     .rdb9_encoding = RdbEncoding::hash,

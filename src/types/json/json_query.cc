@@ -108,24 +108,39 @@ bool Query::test(const Expression& condition, const Node& current) {
   return value && value->text != "false";
 }
 
+// As in Redis, and unlike in RFC 9535, it holds if it does for any matches of the two operands.
 bool Query::test_comparison(const Expression& comparison, const Node& current) {
-  using Type = Expression::Type;
   std::string left_scratch, right_scratch;
-  const auto left = value_of(comparison.operands[0], current, left_scratch);
-  const auto right = value_of(comparison.operands[1], current, right_scratch);
-  const Type type = comparison.type;
-  const bool accepts_equal = type == Type::equal || type == Type::less_or_equal;
-  if (!left || !right) return accepts_equal && !left && !right;
-  if (left->kind() != right->kind()) return false;
-  if (accepts_equal && document_.equal(*left, *right)) return true;
-  const bool orders = type == Type::less || type == Type::less_or_equal;
-  if (orders && left->kind() == Kind::number) {
-    return std::is_lt(compare(document_.number(*left), document_.number(*right)));
+  const Nodes lefts = values_of(comparison.operands[0], current, left_scratch);
+  const Nodes rights = values_of(comparison.operands[1], current, right_scratch);
+  for (const Node& left : lefts) {
+    for (const Node& right : rights) {
+      if (compares(comparison.type, left, right)) return true;
+      document_.spend(1);
+    }
   }
-  if (type == Type::equal || left->kind() != Kind::string) return false;
-  document_.spend_on(left->text);
-  document_.spend_on(right->text);
-  const std::string one = unescape(inside(left->text)), other = unescape(inside(right->text));
+  return false;
+}
+
+Query::Nodes Query::values_of(const Expression& term, const Node& current, std::string& scratch) {
+  if (term.is_query()) return matches_of(term, current);
+  auto value = value_of(term, current, scratch);
+  return value ? Nodes{*std::move(value)} : Nodes();
+}
+
+bool Query::compares(Expression::Type type, const Node& left, const Node& right) {
+  using Type = Expression::Type;
+  const bool accepts_equal = type == Type::equal || type == Type::less_or_equal;
+  if (left.kind() != right.kind()) return false;
+  if (accepts_equal && document_.equal(left, right)) return true;
+  const bool orders = type == Type::less || type == Type::less_or_equal;
+  if (orders && left.kind() == Kind::number) {
+    return std::is_lt(compare(document_.number(left), document_.number(right)));
+  }
+  if (type == Type::equal || left.kind() != Kind::string) return false;
+  document_.spend_on(left.text);
+  document_.spend_on(right.text);
+  const std::string one = unescape(inside(left.text)), other = unescape(inside(right.text));
   if (orders) return one < other;
   const RE2& pattern = regex(other);
   if (!pattern.ok()) return false;

@@ -45,7 +45,9 @@ class Query {
   bool test(const Expression& condition, const Node& current);
   bool test_comparison(const Expression& comparison, const Node& current);
   Nodes matches_of(const Expression& query, const Node& current);
-  // A computed value views `scratch`.
+  bool compares(Expression::Type type, const Node& left, const Node& right);
+  // In both of these, a computed value views `scratch`.
+  Nodes values_of(const Expression& term, const Node& current, std::string& scratch);
   std::optional<Node> value_of(const Expression& term, const Node& current, std::string& scratch);
   const re2::RE2& regex(std::string_view pattern);
 

@@ -12,6 +12,8 @@ namespace quorate::redis::json {
 namespace {
 
 constexpr unsigned kTextVersion = 3, kCborVersion = 4;
+constexpr std::string_view kDocumentRule =
+    "a document must be JSON in UTF-8, with at most 128 levels and 512 MiB";
 
 ModuleValue save_document(coordinator::KeySpace& space, const coordinator::KeyRef& key) {
   std::string scratch;
@@ -42,6 +44,7 @@ std::optional<Value> from_module_value(const ModuleValue& value) {
 }
 
 constinit const RdbOps kRdb =
-    ModuleRdb<save_document, from_module_value, store_document>::ops(ValueType::json);
+    ModuleRdb<save_document, from_module_value, store_document, kDocumentRule>::ops(
+        ValueType::json);
 
 }  // namespace quorate::redis::json

@@ -105,7 +105,7 @@ class PathChanges {
   void write(Container& parent, const std::string& path, const ChildChange& change) {
     if (!change.node) {
       if (!change.replica_has_it) return;
-      // Redis removes the key if JSON.DEL leaves the root empty, even for a moment.
+      // Redis 8 removes the key if JSON.DEL leaves the root empty, even for a moment.
       if (parent.node().depth == 0 && parent.size() <= changed_.size()) is_expressible_ = false;
       commands_.add({"JSON.DEL", key_, child_path(parent, path, change.key)});
     } else if (change.replica_has_it || parent.node().kind() == Kind::object) {

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/session/propagated_command.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
@@ -59,7 +60,7 @@ void merge_into(Document& document, Editor& editor, const Node& node, std::strin
 
 class Assignment {
  public:
-  enum class Mode : uint8_t { always, if_absent, if_present, merge };
+  enum class Mode : uint8_t { always, if_absent, if_present, merge, as_in_valkey };
 
   Assignment(std::string_view path, std::string_view value, Mode mode = Mode::always)
       : value_(parse_argument(value)), path_(parse_path(path)), mode_(mode) {}
@@ -70,7 +71,8 @@ class Assignment {
     return path_.segments.empty() || plan(document, editor);
   }
   bool apply(Document& document) const {
-    if (path_.segments.empty() && (mode_ == Mode::always || !document.has({}))) {
+    if (path_.segments.empty() &&
+        (mode_ == Mode::always || mode_ == Mode::as_in_valkey || !document.has({}))) {
       if (mode_ != Mode::if_present) put_document(document, value_.text);
       return mode_ != Mode::if_present;
     }
@@ -86,6 +88,8 @@ class Assignment {
     if (!root && mode_ == Mode::if_present) return false;
     if (!root) throw Refusal("ERR new objects must be created at the root");
     Query query(document, *std::move(root));
+    if (mode_ == Mode::as_in_valkey && ends_with_name())
+      return plan_members(document, query, editor);
     const std::vector<Node> matches = query.select(path_.segments);
     if (matches.empty()) return mode_ != Mode::if_present && plan_new_member(query, editor);
     if (mode_ == Mode::if_absent) return false;
@@ -96,6 +100,27 @@ class Assignment {
       }
       if (matches.size() > 1) document.spend(value_.text.size() / kPatchBytesPerStep);
       merge_into(document, editor, node, value_.text, value_.depth);
+    }
+    return true;
+  }
+
+  bool ends_with_name() const {
+    const Segment& last = path_.segments.back();
+    return last.is_singular() && last.selectors.front().type == Selector::Type::name &&
+           std::ranges::none_of(path_.segments, &Segment::descends);
+  }
+
+  // valkey-json sets the member in every object that the rest of the path selects.
+  bool plan_members(Document& document, Query& query, Editor& editor) const {
+    const std::span<const Segment> path = path_.segments;
+    const std::string& name = path.back().selectors.front().name;
+    for (const Node& parent : query.select(path.first(path.size() - 1))) {
+      if (parent.kind() != Kind::object) continue;
+      if (const auto member = Container(document, parent).member(name)) {
+        editor.replace(*member, value_);
+      } else {
+        editor.add_member(parent, name, value_);
+      }
     }
     return true;
   }
@@ -129,6 +154,8 @@ void json_set_command(CommandContext& context) {
   using Mode = Assignment::Mode;
   constexpr std::string_view kPrecisions[] = {"BF16", "FP16", "FP32", "FP64"};
   const Args args = context.args;
+  if (args.size() == 5 && args[4] == kPropagatedByValkey)
+    return assign(context, Mode::as_in_valkey);
   Mode mode = Mode::always;
   for (size_t at = 4; at < args.size(); ++at) {
     const auto is = [&](std::string_view name) { return same_name(args[at], name); };
@@ -186,6 +213,7 @@ void json_mset_command(CommandContext& context) {
 
 // ---- JSON.DEL and JSON.CLEAR
 
+// As in Redis 8, a document that is left empty is deleted.
 void json_del_command(CommandContext& context) {
   Call call(context);
   if (!call.has_key()) return context.reply.integer(0);
@@ -196,17 +224,27 @@ void json_del_command(CommandContext& context) {
     }
     call.editor().remove(node);
   }
-  context.reply.integer(static_cast<int64_t>(call.editor().commit()));
+  const size_t removed = call.editor().commit();
+  context.reply.integer(static_cast<int64_t>(removed));
+  if (removed == 0 || context.args.back() == kKeepsEmptyDocument) return;
+  Document document = open_document(context);
+  const auto root = document.root();
+  if (root && Container(document, *root).size() == 0) document.clear();
 }
 
 void json_clear_command(CommandContext& context) {
-  if (context.args.size() > 3) return reply_wrong_arity(context);
+  const bool is_of_valkey = context.args.size() == 4 && context.args[3] == kPropagatedByValkey;
+  if (context.args.size() > 3 && !is_of_valkey) return reply_wrong_arity(context);
   Call call(context);
   for (const Node& node : call.matches()) {
     if (is_container(node.text) && Container(call.document(), node).size() != 0) {
       call.editor().replace(node, {node.kind() == Kind::array ? "[]" : "{}"});
     } else if (node.kind() == Kind::number && as_double(call.document().number(node)) != 0) {
       call.editor().replace(node, {"0"});
+    } else if (is_of_valkey && node.kind() == Kind::boolean) {
+      call.editor().replace(node, {"false"});
+    } else if (is_of_valkey && node.kind() == Kind::string) {
+      call.editor().replace(node, {R"("")"});
     }
   }
   context.reply.integer(static_cast<int64_t>(call.editor().commit()));

@@ -45,7 +45,7 @@ void read_list_value(RdbInput& input, RdbEncoding encoding, KeySpace& space, con
 constinit const RdbOps kListRdb{
     .value_type = ValueType::list,
     .unique_elements = false,
-    .accepts = accept_no_module_value,
+    .module_refusal = refuse_module_value,
     .encoding = fixed_encoding<RdbEncoding::list>,
     .encoding_of_pieces = fixed_encoding<RdbEncoding::list>,
     .rdb9_encoding = RdbEncoding::list,

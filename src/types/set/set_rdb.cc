@@ -45,7 +45,7 @@ void read_set_value(RdbInput& input, RdbEncoding encoding, KeySpace& space, cons
 constinit const RdbOps kSetRdb{
     .value_type = ValueType::set,
     .unique_elements = true,
-    .accepts = accept_no_module_value,
+    .module_refusal = refuse_module_value,
     .encoding = fixed_encoding<RdbEncoding::set>,
     .encoding_of_pieces = fixed_encoding<RdbEncoding::set>,
     .rdb9_encoding = RdbEncoding::set,

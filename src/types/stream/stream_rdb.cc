@@ -125,7 +125,7 @@ void read_stream_value(RdbInput& input, RdbEncoding encoding, KeySpace& space, c
 constinit const RdbOps kStreamRdb{
     .value_type = ValueType::stream,
     .unique_elements = false,
-    .accepts = accept_no_module_value,
+    .module_refusal = refuse_module_value,
     .encoding = fixed_encoding<RdbEncoding::stream_2>,
     .encoding_of_pieces = fixed_encoding<RdbEncoding::stream_2>,
     .rdb9_encoding = RdbEncoding::stream_1,

@@ -173,9 +173,15 @@ void apply_increx_expiry(CommandContext& context, KeyRef& key, const IncrexOptio
   if (!options.expiry_ms || (options.keeps_expiry && key.expiry_ms() != 0)) return;
   const uint64_t expiry_ms = *options.expiry_ms;
   if (expiry_ms == 0 && key.expiry_ms() == 0) return;
-  if (expiry_ms != 0 && expiry_ms <= context.due_ms()) return context.space.remove(key);
   context.space.set_expiry(key, expiry_ms);
   context.engine.key_events().also(expiry_ms == 0 ? "persist" : "expire");
+}
+
+bool expires_at_once(const CommandContext& context, const KeyRef& key,
+                     const IncrexOptions& options) {
+  if (options.keeps_expiry && key.exists && key.expiry_ms() != 0) return false;
+  const uint64_t expiry_ms = options.expiry_ms.value_or(0);
+  return expiry_ms != 0 && expiry_ms <= context.due_ms();
 }
 
 template <class Counter>
@@ -197,6 +203,9 @@ void increment_within_bounds(CommandContext& context, IncrexOptions options,
   Number after = std::clamp<Number>(before + amount, lower, upper);
   if (after != before + amount && !options.saturates) {
     after = before;
+  } else if (is_valid(after - before) && expires_at_once(context, *key, options)) {
+    if (key->exists) context.space.remove(*key);
+    context.engine.key_events().set_event("del");
   } else if (is_valid(after - before) && Counter::store(context, *key, before, after)) {
     apply_increx_expiry(context, *key, options);
   } else {

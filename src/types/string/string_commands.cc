@@ -79,7 +79,12 @@ void set_with_options(CommandContext& context) {
   if (options->get) reply_value(context, key);
   if (*allowed) {
     if (options->expiry == SetOptions::Expiry::keep && key.exists) expiry_ms = key.expiry_ms();
-    context.space.put(key, context.args[2], expiry_ms);
+    if (expiry_ms == 0 || expiry_ms > context.due_ms()) {
+      context.space.put(key, context.args[2], expiry_ms);
+    } else if (key.exists) {
+      context.space.remove(key);
+      context.engine.key_events().set_event("del");
+    }
   }
   if (options->get) return;
   if (!*allowed) return context.reply.null();

@@ -30,7 +30,7 @@ void read_string_value(RdbInput& input, RdbEncoding /*encoding*/, KeySpace& spac
 constinit const RdbOps kStringRdb{
     .value_type = ValueType::string,
     .unique_elements = false,
-    .accepts = accept_no_module_value,
+    .module_refusal = refuse_module_value,
     .encoding = fixed_encoding<RdbEncoding::string>,
     .encoding_of_pieces = fixed_encoding<RdbEncoding::string>,
     .rdb9_encoding = RdbEncoding::string,

@@ -32,6 +32,9 @@ std::optional<double> parse_double(std::string_view text) {
 std::optional<ScoreBound> parse_score_bound(std::string_view text) {
   const bool excluded = text.starts_with('(');
   if (excluded) text.remove_prefix(1);
+  // Redis reads a bound with strtod(), which skips white space.
+  if (const size_t begin = text.find_first_not_of(" \t\n\v\f\r"); begin != text.npos)
+    text.remove_prefix(begin);
   const auto score = text.empty() ? std::optional(0.0) : parse_double(text);
   if (!score) return std::nullopt;
   return ScoreBound{*score, excluded};

@@ -57,7 +57,7 @@ void read_sorted_set_value(RdbInput& input, RdbEncoding encoding, KeySpace& spac
 constinit const RdbOps kSortedSetRdb{
     .value_type = ValueType::sorted_set,
     .unique_elements = true,
-    .accepts = accept_no_module_value,
+    .module_refusal = refuse_module_value,
     .encoding = fixed_encoding<RdbEncoding::sorted_set>,
     .encoding_of_pieces = fixed_encoding<RdbEncoding::sorted_set>,
     .rdb9_encoding = RdbEncoding::sorted_set,

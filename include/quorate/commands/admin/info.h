@@ -61,6 +61,8 @@ struct ShardStats {
   uint64_t tracking_clients = 0, tracked_keys = 0, tracked_readers = 0, tracked_prefixes = 0;
   bool checkpoint_running = false, checkpoint_failing = false;
   bool writes_refused = false;
+  bool has_reached_memory_limit = false, has_reached_disk_limit = false;
+  uint64_t paused_ms = 0;           // the rest of a CLIENT PAUSE
   MasterLinkStats following;        // Only shard 0 has a link to a master.
   ReplicationStreamStats outgoing;  // Only shard 0 has a stream for Redis replicas.
 

@@ -2,8 +2,8 @@
 // eviction, OBJECT IDLETIME and OBJECT FREQ count the commands at all nodes.
 //
 // Only a key's coordinator evicts it, but under LRU and LFU all replicas get the reports: any of
-// them may be the coordinator after a failover. Reports are best effort, and a lost one is not sent
-// again.
+// them may be the coordinator after a failover. So do the coordinators of linked caches, whose
+// evictions remove the key here too. Reports are best effort, and a lost one is not sent again.
 //
 //     request = (db varint, key sized, uses varint) …          response: empty
 //
@@ -21,6 +21,7 @@
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/peer_calls.h"
+#include "quorate/coordinator/rebalancing/linked_regions.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/random.h"
 #include "quorate/storage/store/shard_store.h"
@@ -44,6 +45,8 @@ class UseReports final : private storage::UseObserver {
   UseReports& operator=(const UseReports&) = delete;
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
+  void set_regions(LinkedRegions* regions) { regions_ = regions; }
+  void receive(std::string_view request);
 
  private:
   struct Use {
@@ -58,7 +61,6 @@ class UseReports final : private storage::UseObserver {
   bool evicts_by_lru() const;
   void add(const object::Key& key, uint64_t uses);
   void send_batch();
-  void receive(std::string_view request);
 
   runtime::Loop& loop_;
   runtime::Random& random_;
@@ -66,6 +68,7 @@ class UseReports final : private storage::UseObserver {
   storage::ShardStore& store_;
   const storage::StoreSettings& settings_;
   std::shared_ptr<const cluster::ClusterView> view_;
+  LinkedRegions* regions_ = nullptr;
   std::vector<Use> batch_;
   std::string names_;
   boost::unordered_flat_map<uint64_t, size_t> indexes_;  // in batch_, by hash and database

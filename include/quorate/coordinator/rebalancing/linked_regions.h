@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <string_view>
 #include <vector>
 
 #include "quorate/object/slot_set.h"
@@ -19,6 +20,10 @@ class LinkedRegions {
   virtual void view_changed() = 0;
   // The slot has merged a new change from another node of this region.
   virtual void merged(uint16_t slot) = 0;
+  // Collects one entry of a request of UseReports for the slot's coordinators in other regions.
+  // REQUIRES: send_uses() follows in the same task.
+  virtual void report_use(uint16_t slot, std::string_view report) = 0;
+  virtual void send_uses() = 0;
   // Whether a linked region has announced a data format before `format` (cluster/data_format.h).
   virtual bool any_predates(uint64_t format) const = 0;
 

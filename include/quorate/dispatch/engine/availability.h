@@ -40,6 +40,9 @@ class Availability {
   // A new region serves no data before it has its first copy.
   void set_awaits_copy(bool awaits);
   bool awaits_copy() const { return awaits_copy_; }
+  // A region that the others have given up refuses writes, which could never reach them.
+  void set_obsolete_region(bool is_obsolete);
+  bool is_obsolete_region() const { return is_obsolete_region_; }
   // Whether keys are missing for any other reason.
   bool loading_locally() const { return yet_to_join_ || fenced_ || loader_ != 0; }
   bool loading() const { return awaits_copy_ || loading_locally(); }
@@ -64,6 +67,7 @@ class Availability {
   bool fenced_ = false;  // some node loads a dump (ClusterView::load())
   bool recovering_ = false;
   bool awaits_copy_ = false;
+  bool is_obsolete_region_ = false;
   uint64_t loader_ = 0;
   std::string_view killer_;
 };

@@ -80,7 +80,8 @@ struct ClientState {
   std::string name, library_name, library_version;
   std::string peer_address, local_address;
   uint64_t connected_ms = 0;
-  bool was_known = false;  // It has been authenticated at some time.
+  bool was_known = false;                      // It has been authenticated at some time.
+  uint64_t input_bytes = 0, output_bytes = 0;  // since it connected
   uint64_t last_command_ms = 0;
   uint64_t last_active_ms = 0;  // when output was last written to it
   uint64_t commands = 0;

@@ -18,8 +18,9 @@ struct OutputLimit {
 };
 
 struct EngineSettings {
-  std::string password;       // requirepass, which ACL SETUSER overrides; empty: none
-  bool all_channels = false;  // acl-pubsub-default allchannels
+  std::string certificate_file;  // empty unless the node uses TLS
+  std::string password;          // requirepass, which ACL SETUSER overrides; empty: none
+  bool all_channels = false;     // acl-pubsub-default allchannels
   uint64_t acl_log_max = 128;
   bool users_by_certificate = false;  // log clients in by their TLS certificate
   unsigned databases = 16;

@@ -24,8 +24,9 @@ struct ReplicationStreamStats {
   uint64_t first_offset = 0, offset = 0;  // the range of the backlog
   uint64_t copies = 0;                    // full syncs
   uint64_t partial_syncs = 0, refused_partial_syncs = 0;
-  uint64_t backups = 0;         // the readers that are continuous backups
-  uint64_t backup_time_ms = 0;  // the newest restore point that one of them has stored
+  uint64_t backups = 0;          // the readers that are continuous backups
+  uint64_t backup_time_ms = 0;   // the newest restore point that one of them has stored
+  bool has_base_failed = false;  // A recent RDB file for a backup or a replica has failed.
   std::vector<Reader> readers = {};
 };
 

@@ -57,9 +57,9 @@ bool transfers_large_value(ShardEngine& engine, const Request& request);
 
 // Says how far a batch has run. Nodes send these numbers to each other.
 enum class BatchEnding : uint8_t {
-  complete,  // All requests have run.
-  skipped,   // The requests behind the last reply have not been tried.
-  refused,   // Likewise, and the last reply is the -TRYAGAIN of a request that has not run.
+  complete,           // All requests have run.
+  skipped,            // The requests behind the last reply have not been tried.
+  refused,            // Likewise, and the last reply is the refusal of a request that has not run.
   needs_transaction,  // Like `refused`, but that request can only run as a distributed transaction.
 };
 

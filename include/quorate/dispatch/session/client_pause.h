@@ -34,6 +34,7 @@ class ClientPause {
   void begin(uint64_t until_ms, bool only_writes);
   void end();
   bool is_by_command() const { return by_command_ != Scope::nothing; }
+  uint64_t remaining_ms() const;  // REQUIRES: is_by_command().
   // Calls `done` with true when the writes that began before the CLIENT PAUSE have their replies,
   // or when the pause ends. After kDrainTimeoutUs it calls it with false. It may be called at once.
   void drain(std::move_only_function<void(bool drained)> done);
@@ -82,7 +83,6 @@ class ClientPause {
 
   bool has_finished(const Writer& writer) const;
   void complete_drains();
-  uint64_t remaining_ms() const;
   void set_backlogged(unsigned shard, bool on);
   void update();
 

@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "quorate/protocol/table/type_ops.h"
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/files.h"
 #include "quorate/runtime/stream.h"
@@ -49,9 +50,16 @@ struct LoadedFiles {
 // Returns the creation time that the dump states, if it has one.
 std::optional<uint64_t> dump_moment_s(runtime::File& file);
 
-// Reads the whole dump. Returns the code of its function libraries, or what is wrong with the file.
-// `databases` is the number of databases of this server.
-runtime::Result<std::vector<std::string>> check_dump(const SourceFile& dump, unsigned databases);
+// What this server can hold.
+struct DumpLimits {
+  TypeTable types;
+  unsigned databases = 0;
+  uint64_t text_bytes_max = 0;  // proto-max-bulk-len
+};
+
+// Reads the whole dump. Returns the code of its function libraries, or why it cannot be loaded.
+runtime::Result<std::vector<std::string>> check_dump(const SourceFile& dump,
+                                                     const DumpLimits& limits);
 // Checks that the libraries can be loaded. Thread: the shard's.
 runtime::Status check_libraries(ShardEngine& engine, const std::vector<std::string>& code);
 

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "quorate/protocol/resp/request_parser.h"
+#include "quorate/rdb/server_kind.h"
 
 namespace quorate::redis {
 
@@ -17,7 +18,19 @@ namespace quorate::redis {
 // the XADD is a duplicate: it propagates a new entry with its id, and a duplicate with "*".
 inline constexpr std::string_view kPropagatedIdmp = "DYN.IDMP";
 
+// These follow the arguments of a JSON command that means something else on its server.
+inline constexpr std::string_view kPropagatedByValkey = "DYN.VALKEY";
+inline constexpr std::string_view kKeepsEmptyDocument = "DYN.KEEP";
+// A backup stores a search command as the arguments of this script, which a Redis without search
+// runs without an error.
+inline constexpr std::string_view kOptionalCommandScript = "redis.pcall(unpack(ARGV))";
+
 // Returns nothing if the command needs no change. The result views the words of `command`.
-std::optional<std::vector<std::string_view>> client_form_of(Args command);
+std::optional<std::vector<std::string_view>> client_form_of(Args command,
+                                                            ServerKind origin = ServerKind::redis);
+// Whether the command may change other values here than it did there, so that it must be left out.
+bool has_other_meaning(Args command, ServerKind origin);
+// Whether a propagated command that fails with this error has changed nothing there either.
+bool is_harmless_refusal(std::string_view error);
 
 }  // namespace quorate::redis

@@ -30,6 +30,8 @@ struct BackupGeneration {
   BackupIndex index = {};
   std::string damage = {};  // why restore points are missing at its end; empty if none is
 
+  // The name of the ACL file for the restore points after that one, or with 0 for the first.
+  static std::string users_file(uint64_t after_ms);
   std::string file(std::string_view name) const { return path + "/" + std::string(name); }
 };
 
@@ -57,6 +59,11 @@ class BackupFolder {
   using Progress = std::function<void(uint64_t done, uint64_t all)>;
   runtime::Result<RestorePoint> extract(std::optional<uint64_t> until_s, runtime::File& to,
                                         const Progress& progress) const;
+  // Returns the generations without the points that depend on damaged bytes. It reads all files.
+  runtime::Result<std::vector<BackupGeneration>> verified_generations(
+      const Progress& progress) const;
+  // Returns the lines of ACL LIST as of that restore point.
+  runtime::Result<std::string> users_at(const RestorePoint& point) const;
 
  private:
   BackupGeneration read_generation(const std::string& name) const;

@@ -37,7 +37,8 @@ struct RestoreJob {
 // Checks that the target can be reached and accepts the restore. It changes no key.
 void check_restore_target(const RestoreJob& job, ImportDone done);
 // Waits for the staging node to load. It then copies the keys that match the job's pattern, or
-// without a pattern replaces all keys and functions of the target with DYN.LOAD.
+// without a pattern replaces all keys and functions of the target with DYN.LOAD. With the pattern
+// "*" it also creates the search indexes that the target lacks.
 void restore_keys(const RestoreJob& job, ImportDone done);
 
 }  // namespace quorate::redis

@@ -34,6 +34,8 @@ class GenerationWriter {
   runtime::Status add_to_base(std::string_view bytes);
   runtime::Status add_command(std::string_view encoded);
   runtime::Status add_point(uint64_t time_ms, uint64_t offset);
+  // Stores the lines of ACL LIST for the restore points that follow.
+  runtime::Status store_users(std::string_view lines);
 
   const std::string& path() const { return generation_.path; }
   uint64_t base_bytes() const { return generation_.index.base.bytes; }

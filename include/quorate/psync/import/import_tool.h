@@ -35,6 +35,7 @@ struct ImportJob {
   std::string pattern = {};
   // An import also removes those of the selected keys of the target that the source lacks.
   bool delete_extra_keys = false;
+  bool needs_a_match = false;  // An import fails if it has neither copied nor removed a key.
 };
 
 using ImportDone = std::function<void(runtime::Status)>;
@@ -47,6 +48,8 @@ void import_keys(const ImportJob& copying, ImportDone done);
 // Copies the source's ACL users to every node of the target, and overwrites those with the same
 // names. It leaves alone the users as which the tool and the target's replicas log in there.
 void import_users(const ImportJob& copying, ImportDone done);
+// The same for the users in these lines of ACL LIST. It does not use the job's source.
+void write_users(const ImportJob& copying, std::string lines, ImportDone done);
 
 // Succeeds only if every key and function library was seen to be equal. It prints the others.
 void compare_keys(const ImportJob& copying, ImportDone done);

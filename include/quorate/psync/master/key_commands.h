@@ -1,7 +1,7 @@
 // Builds the Redis commands that bring a Redis replica's copy of a key up to date.
 //
-// The commands assume that the replica has the version of the key that was last sent. Strings and
-// small collections are sent whole, and other collections as their changed elements. Every Redis
+// The commands assume that the replica has the version of the key that was last sent. Small
+// values are sent whole, and others as their changed elements or bytes. Every Redis
 // since 5.0 accepts the commands in KeyCommands::text. Those in KeyCommands::newer need a later
 // version: each of them is independent of the others, and the replica may refuse it. The commands
 // of each data type come from its ReplicaOps (replica_ops.h).
@@ -33,6 +33,12 @@ struct KeyChanges {
   // What ReplicaOps::before_change has saved about the replica's copy, or nothing.
   std::any replica_state = {};
 
+  // Nothing is known about the replica's copy from now on.
+  void make_whole() {
+    whole = true;
+    elements.clear();
+    replica_state.reset();
+  }
   bool are_all_of(storage::ElementType type) const;
   // For a composite type, whether the value was written as a whole.
   bool replaces_root(storage::ElementType type) const {

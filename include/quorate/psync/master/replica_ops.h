@@ -45,8 +45,9 @@ struct ReplicaOps {
   void (&write_details)(const ReplicaCopy&);
   // Whether write_details visits every element. A large key is then sent in pieces instead.
   bool details_visit_all;
-  // Runs before the first change of an element since the key was last sent, for ordered types only.
-  // It may save what write_changes needs to know about the copy in KeyChanges::replica_state.
+  // Runs before the first change of an element since the key was last sent, and with an empty id
+  // before an unchanged string is replaced. It may save what write_changes needs to know about the
+  // copy in KeyChanges::replica_state.
   void (&before_change)(KeyChanges&, coordinator::KeySpace&, const coordinator::KeyRef&,
                         std::string_view element_id);
   // Writes the changed elements, but not the key's expiry. If `until` is not null, the copy has

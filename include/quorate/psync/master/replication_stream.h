@@ -49,7 +49,11 @@ class ReplicationStream {
   void acknowledged(uint64_t client, uint64_t offset) { replicas_.acknowledged(client, offset); }
   // See restore_points.h.
   void backup_confirmed(uint64_t client, uint64_t offset, uint64_t time_ms);
-  void reset_statistics() { restore_points_.reset_statistics(); }
+  void backup_base_failed(uint64_t client);
+  void reset_statistics() {
+    restore_points_.reset_statistics();
+    base_failed_us_.reset();
+  }
   // See stream_flush.h.
   void flush(StreamFlush::Done done) { flush_.start(std::move(done)); }
   void request_restore_point(uint64_t client, int64_t number);
@@ -96,6 +100,8 @@ class ReplicationStream {
   cluster::DatabaseMap databases_;         // The database map as the replicas know it.
   const void* libraries_ = nullptr;        // Identifies the function libraries that were last sent.
   std::shared_ptr<const cluster::SharedTexts> indexes_;  // The search indexes that were last sent.
+  std::shared_ptr<const cluster::SharedTexts> users_;    // as of the last kUsersChangedMark
+  std::optional<uint64_t> base_failed_us_;
   std::vector<NewReplica> waiting_;  // The replicas that wait for the next RDB file.
   std::vector<uint64_t> syncing_;    // The clients that get the RDB file that is being written.
   bool writing_rdb_ = false;

@@ -37,6 +37,13 @@ struct RestorePointMark {
   static std::optional<RestorePointMark> of(Args command);
 };
 
+// A PING with this argument says that the users have changed. The stream does not carry them,
+// because a replica may lack the permission for ACL LIST.
+inline constexpr std::string_view kUsersChangedMark = "users-changed";
+// A backup sends this offset in REPLCONF BACKUP if it could not store a new base. Older releases
+// ignore it.
+inline constexpr std::string_view kBaseFailedOffset = "-1";
+
 class RestorePoints {
  public:
   struct StreamState {

@@ -244,6 +244,9 @@ struct CommandLine : ToolArguments {
     std::span<const std::string_view> arguments, const ConfigFiles& files,
     std::string_view version);
 
+// Overwrites the passwords in the arguments of the process, which `ps` shows to every user.
+void hide_passwords(std::span<char*> arguments);
+
 // The text of --help.
 [[nodiscard]] std::string command_line_help();
 
@@ -279,17 +282,25 @@ class ConfigStore final : public redis::Settings {
   // Applies the shared directives that have changed in the cluster settings since the last call.
   // With `cluster-enabled`, no directive is shared.
   void adopt_shared(const cluster::MemberList& members);
+  // Returns the shared texts that this node must change, once after its start, so that other
+  // members inherit the directives of its region.
+  cluster::SharedTexts inheritable_changes(const cluster::MemberList& members,
+                                           const object::NodeId& self) const;
 
  private:
+  using Records = std::map<std::string, cluster::Setting>;
+
+  void inherit(const Records& before);
   enum class Origin : uint8_t { client, cluster };
   runtime::Status change(std::span<const Change> changes, Origin origin);
 
   Snapshot current_;
+  const Snapshot configured_ = current_;  // as at the start
   runtime::FileSystem& files_;
   const std::string path_;
   std::function<void(const Snapshot&)> on_change_;
   Check check_;
-  std::map<std::string, cluster::Setting> adopted_;  // by the directive's name
+  Records adopted_;  // by the directive's name
 };
 
 }  // namespace quorate::server

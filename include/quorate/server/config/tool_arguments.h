@@ -26,12 +26,15 @@ struct ToolArguments {
     back_up,
     restore,
     show_status,
+    list_backup,
+    verify_backup,
   };
 
   Action action = Action::serve;
   // These are redis:// URLs. An empty target means the server that the configuration describes.
   std::string source, target;
-  std::string folder;  // of a backup
+  std::vector<std::string> more_targets;  // for --status
+  std::string folder;                     // of a backup
   uint64_t keys_per_second = 50'000;
   std::string pattern;  // Empty means all keys.
   bool delete_extra_keys = false;

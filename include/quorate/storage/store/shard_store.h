@@ -184,7 +184,8 @@ class ShardStore {
   // string, and `value` does not view its memory.
   Entry* put_element(const object::Key& key, Entry* before, std::string_view id,
                      const Value& value);
-  Entry* remove_element(const object::Key& key, Entry* before, std::string_view id);
+  Entry* remove_element(const object::Key& key, Entry* before, std::string_view id,
+                        object::MayConflict may_conflict = object::MayConflict::no);
   // Adds to the integer of the key or, with an id, of its element, as an increment of this node's
   // actor in a counter CRDT (counter.h). An absent value counts as 0. REQUIRES: replicated().
   std::expected<int64_t, object::CounterError> increment(
@@ -230,9 +231,9 @@ class ShardStore {
   bool backlogged() const;
   // The reason for which writes must be refused, or an empty string.
   const std::string& write_refusal() const;
-  // Whether a limit is exceeded and nothing can be evicted, so that commands which need memory must
-  // be refused.
-  bool out_of_memory() const;
+  // The limit that is exceeded although nothing can be evicted. Commands that need memory must be
+  // refused unless it is `none`.
+  ReachedLimit reached_limit() const;
 
   // ---- state and statistics; core().counters() has more
   uint64_t keys(uint16_t db) const { return core_.counters().keys(db); }

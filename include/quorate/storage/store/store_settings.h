@@ -54,7 +54,10 @@ struct StoreSettings {
   uint64_t checkpoint_batch_bytes = 4ull << 20;
 };
 
+enum class ReachedLimit : uint8_t { none, memory, disk };
+
 struct StoreStatistics {
+  uint64_t expired_keys_active = 0;  // those of expired_keys that no command has found
   uint64_t expired_keys = 0, evicted_keys = 0, demoted_keys = 0, loaded_keys = 0;
   uint64_t checkpoints_completed = 0, checkpoint_failures = 0;
   uint64_t checkpoint_rows_last = 0, checkpoint_us_last = 0;

@@ -21,7 +21,7 @@ using object::NodeId;
 namespace {
 
 constexpr uint64_t kCompareTimeoutUs = 5'000'000;  // for a compare request
-// All slots are compared in one round trip, because a failover may wait for that.
+// While a command or an election waits for a pull, all slots are compared in one round trip.
 constexpr unsigned kComparesMax = object::kSlots / kComparedSlotsMax;
 constexpr uint64_t kRetryUs = 300'000;
 constexpr unsigned kRetriesMax = 10;
@@ -117,7 +117,9 @@ void SlotPuller::set_reachable(const std::function<bool(const NodeId&)>& is_reac
 void SlotPuller::end_turn() {
   // A pull that fails immediately may queue a pull from another peer.
   for (auto& [id, with] : peers_) {
-    while (!with.waiting.empty() && with.comparing < kComparesMax && with.retry == nullptr)
+    if (with.waiting.empty()) continue;
+    const unsigned compares_max = hurried_.any() ? kComparesMax : 1;
+    while (!with.waiting.empty() && with.comparing < compares_max && with.retry == nullptr)
       compare(id, with);
   }
   if (page_bytes_ < kPendingPageBytesMax) fetcher_->flush();

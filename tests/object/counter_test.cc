@@ -200,13 +200,13 @@ TEST_F(CounterTest, RefusesWhatRedisRefuses) {
   EXPECT_EQ(increment(a.object, actors, {a.actor, 9}, 9, -1).error(), CounterError::overflow);
 }
 
-TEST_F(CounterTest, ASumBeyondTheRangeIsAnErrorUntilItComesBack) {
+TEST_F(CounterTest, ASumBeyondTheRangeIsReadExactlyButNotIncremented) {
   incr(a, INT64_MAX);
   incr(b, INT64_MAX);
   meet(a, b);
   EXPECT_EQ(counter_value(a.object, actors).error(), CounterError::overflow);
-  EXPECT_EQ(get(a), "(overflow)");
-  EXPECT_FALSE(set_expiry(a.object, actors, {a.actor, 9}, 9, 1));
+  EXPECT_EQ(get(a), "18446744073709551614");
+  EXPECT_TRUE(set_expiry(a.object, actors, {a.actor, 9}, 9, 1));
   set(a, "1");
   EXPECT_EQ(incr(a, 1), 2);
 }

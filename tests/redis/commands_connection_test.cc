@@ -222,9 +222,9 @@ TEST_F(ConnectionCommands, ClientNames) {
 TEST_F(ConnectionCommands, ClientSetinfo) {
   EXPECT_EQ(run({"CLIENT", "SETINFO", "LIB-NAME", "tester"}), kOk);
   EXPECT_EQ(run({"CLIENT", "SETINFO", "lib-ver", "1.2.3"}), kOk);
-  EXPECT_THAT(run({"CLIENT", "INFO"}), HasSubstr(" lib-name=tester lib-ver=1.2.3\n"));
+  EXPECT_THAT(run({"CLIENT", "INFO"}), HasSubstr(" lib-name=tester lib-ver=1.2.3 tot-net-in="));
   EXPECT_EQ(run({"CLIENT", "SETINFO", "lib-ver", ""}), kOk);
-  EXPECT_THAT(run({"CLIENT", "INFO"}), HasSubstr(" lib-name=tester lib-ver=\n"));
+  EXPECT_THAT(run({"CLIENT", "INFO"}), HasSubstr(" lib-name=tester lib-ver= tot-net-in="));
   EXPECT_EQ(run({"CLIENT", "SETINFO", "Nosuch", "x"}), error("ERR Unrecognized option 'Nosuch'"));
   EXPECT_EQ(run({"CLIENT", "SETINFO", "Lib-Name", "a b"}),
             error("ERR Lib-Name cannot contain spaces, newlines or special characters."));
@@ -259,7 +259,8 @@ TEST_F(ConnectionCommands, ClientInfoDescribesTheConnection) {
           "\\$[0-9]+\r\nid=1 addr=127.0.0.1:50000 laddr=127.0.0.1:6379 fd=-1 name=me age=5 "
           "idle=0 flags=N db=2 sub=0 psub=0 ssub=0 multi=-1 watch=0 qbuf=0 qbuf-free=0 argv-mem=0 "
           "multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=[0-9]+ events=r "
-          "cmd=client.info user=default redir=-1 resp=2 lib-name= lib-ver=\n\r\n"));
+          "cmd=client.info user=default redir=-1 resp=2 lib-name= lib-ver= tot-net-in=86 "
+          "tot-net-out=10 tot-cmds=2\n\r\n"));
   run({"HELLO", "3"});
   EXPECT_THAT(run({"CLIENT", "INFO"}), MatchesRegex("=[0-9]+\r\ntxt:id=1 .* resp=3 .*\n\r\n"));
 }

@@ -232,7 +232,7 @@ TEST(ConfigFile, AnErrorNamesFileLineTextAndReason) {
   EXPECT_EQ(error_of(load("# comment\n\nport 7000\r\n  foo bar  \nport 1\n")),
             "\n*** FATAL CONFIG FILE ERROR (Quorate 0.1.0) ***\n"
             "Reading the configuration file 'q.conf', at line 4\n"
-            ">>> 'foo bar'\n"
+            ">>> 'foo (hidden)'\n"
             "Bad directive or wrong number of arguments");
   EXPECT_EQ(error_of(run({"none.conf"})),
             "Fatal error, can't open config file 'none.conf': No such file or directory");
@@ -363,7 +363,7 @@ TEST(ConfigCommandLine, ValuesAreReadAsRedisServerReadsThem) {
 TEST(ConfigCommandLine, ErrorsNameTheOption) {
   EXPECT_EQ(error_of(run({"--port", "1", "--foo", "bar"})),
             "\n*** FATAL CONFIG FILE ERROR (Quorate 0.1.0) ***\nReading the command line\n"
-            ">>> 'foo \"bar\"'\nBad directive or wrong number of arguments");
+            ">>> 'foo (hidden)'\nBad directive or wrong number of arguments");
   EXPECT_THAT(error_of(run({"--port"})), EndsWith(">>> 'port'\nwrong number of arguments"));
   EXPECT_THAT(error_of(run({"--port", "--hz", "5"})),
               EndsWith(">>> 'port \"--hz\" \"5\"'\nwrong number of arguments"));

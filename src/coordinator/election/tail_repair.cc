@@ -142,6 +142,7 @@ Async<Status> TailRepair::pull(object::SlotSet slots, std::vector<NodeId> source
       if (!status || --*missing == 0) set(std::move(status));
     });
   });
+  parts_.shard.puller.hurry(slots.first());
   co_return co_await pulled;
 }
 

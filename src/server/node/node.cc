@@ -379,7 +379,7 @@ void NodeImpl::publish_own_settings() {
       own_settings_change(*config_.current(), *view, std::move(inherited));
   if (!change) return;
   publishing_settings_ = true;
-  cluster_->change_settings(std::move(change), [this](const runtime::Status& status) {
+  cluster_->change_settings(change, [this](const runtime::Status& status) {
     publishing_settings_ = false;
     if (status) has_offered_directives_ = true;
   });

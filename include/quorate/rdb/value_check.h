@@ -16,7 +16,8 @@ namespace quorate::redis {
 
 class ValueCheck final : public RdbVisitor {
  public:
-  static constexpr size_t kGroupBytesMax = UINT16_MAX;  // of the name of a consumer group
+  // The maximum length of a consumer group's name.
+  static constexpr size_t kGroupBytesMax = UINT16_MAX;
   // Finding duplicates takes as much memory as the names of the elements.
   enum class Duplicates : uint8_t { refused, not_checked };
 

@@ -33,8 +33,8 @@ struct ToolArguments {
   Action action = Action::serve;
   // These are redis:// URLs. An empty target means the server that the configuration describes.
   std::string source, target;
-  std::vector<std::string> more_targets;  // for --status
-  std::string folder;                     // of a backup
+  std::vector<std::string> more_targets;  // The further URLs that --status was given.
+  std::string folder;                     // The folder that holds the backup.
   uint64_t keys_per_second = 50'000;
   std::string pattern;  // Empty means all keys.
   bool delete_extra_keys = false;

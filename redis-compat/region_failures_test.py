@@ -164,6 +164,9 @@ class Failures(RegionCase):
             regions.wait_until_in_sync(eu, us)
             jump()
             wait_until("the skew is known", lambda: eu.link()["clock-skew-ms"] > 3_000_000)
+            with us.node().connect() as connection:
+                connection.pipeline([("HGET", f"login:{step}:{i}", "token") for i in numbers])
+                connection.pipeline([("GET", f"token:{step}:{i}") for i in numbers])
             time.sleep(3)  # The expiry cycles of the region with the wrong clock get time to do harm.
             regions.wait_until_in_sync(eu, us)
             with eu.node().connect() as connection:

@@ -62,6 +62,8 @@ def small_changes():
         ("SETRANGE", "text", 499_998, "across the end"), ("SETRANGE", "text", 1000, "y" * 20_000),
         ("SETBIT", "bitmap", 7, 1), ("SETBIT", "bitmap", 2**24, 1), ("SETBIT", "bitmap", 7, 0),
         ("SETBIT", "bitmap", 2**26, 1), ("BITFIELD", "bitmap", "INCRBY", "u16", 2**23 - 8, 257),
+        *(("BITFIELD", key, *(word for field in range(12) for word in ("INCRBY", "u8", 80_000 * field, 1)))
+          for key in ("bitmap", "log")),
         ("BITFIELD", "expiring", "SET", "i64", 80_000, -1), ("APPEND", "expiring", "more"),
         ("PERSIST", "expiring"), ("EXPIRE", "text", 9999), ("SETBIT", "text", 9, 1), ("PERSIST", "text"),
         ("PEXPIREAT", "bitmap", LATER_MS), *(("PFADD", "visitors", f"new {number}") for number in range(30)),

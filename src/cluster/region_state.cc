@@ -9,6 +9,7 @@ namespace quorate::cluster {
 namespace {
 
 constexpr std::string_view kRegionSetting = "region", kRegionRecordPrefix = "region ";
+constexpr std::string_view kRefusalPrefix = "refused by region ";
 constexpr unsigned kForgottenShift = 39, kRegionIncarnationShift = 40;
 
 // A record is stored as its setting's version, so that merging member lists keeps the greater one.
@@ -68,6 +69,8 @@ RegionState RegionState::of(const MemberList& members) {
     if (name == kRegionSetting) {
       object::ByteReader in(setting.value);
       state.identity = read_region_identity(in);
+    } else if (name.starts_with(kRefusalPrefix)) {
+      if (!setting.value.empty()) state.refused_by.insert(name.substr(kRefusalPrefix.size()));
     } else if (includes(setting)) {
       state.others[name.substr(kRegionRecordPrefix.size())] = unpacked_record(setting.version);
     }
@@ -76,7 +79,8 @@ RegionState RegionState::of(const MemberList& members) {
 }
 
 bool RegionState::includes(const Setting& setting) {
-  return setting.name == kRegionSetting || setting.name.starts_with(kRegionRecordPrefix);
+  return setting.name == kRegionSetting || setting.name.starts_with(kRegionRecordPrefix) ||
+         setting.name.starts_with(kRefusalPrefix);
 }
 
 RegionRecord RegionState::record_of(std::string_view region) const {
@@ -111,6 +115,12 @@ RegionState RegionState::decode(object::ByteReader& in) {
     state.others[name] = record;
   }
   return state;
+}
+
+Setting refusal_setting(const MemberList& members, std::string_view region, bool is_refused) {
+  const std::string name = std::string(kRefusalPrefix).append(region);
+  const Setting* const before = members.setting(name);
+  return {name, before == nullptr ? 1 : before->version + 1, {}, is_refused ? "yes" : ""};
 }
 
 void copy_region_state(const MemberList& from, MemberList& to) {

@@ -43,6 +43,11 @@ bool translate_version(Version& version, HandleOf& handle_of) {
   const std::optional<ActorId> handle = handle_of(version.dot.actor);
   if (!handle) return false;
   version.dot.actor = *handle;
+  if (version.is_amendment()) {
+    const std::optional<ActorId> original = handle_of(version.original.actor);
+    if (!original) return false;
+    version.original.actor = *original;
+  }
   if (version.baseline.empty()) return true;
   const auto baseline = Baseline::decode(version.baseline.view());
   Baseline result;

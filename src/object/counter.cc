@@ -71,6 +71,8 @@ std::expected<Delta, CounterError> delta_for(const Object& object, const ActorTa
       }
     }
   }
+  // A new counter must not inherit the expiry of one that was removed.
+  if (!state.exists()) supersede_amendments(object, delta);
   return delta;
 }
 

@@ -15,6 +15,21 @@ void keep_unseen(const Version& version, const CausalContext& seen_by_other, Ver
   if (!seen_by_other.covers(version.dot)) kept.push_back(version);
 }
 
+bool has_version(const Versions& versions, Dot dot) {
+  const auto version = std::lower_bound(versions.begin(), versions.end(), dot, dot_before);
+  return version != versions.end() && version->dot == dot;
+}
+
+// An original that neither side has seen is still on its way, so its amendment stays.
+void drop_orphans(Versions& versions, const CausalContext& x_seen, const CausalContext& y_seen) {
+  for (auto version = versions.begin(); version != versions.end();) {
+    const Dot original = version->original;
+    const bool is_orphan = version->is_amendment() && !has_version(versions, original) &&
+                           (x_seen.covers(original) || y_seen.covers(original));
+    version = is_orphan ? versions.erase(version) : version + 1;
+  }
+}
+
 Versions merge_versions(const Versions& x, const CausalContext& x_seen, const Versions& y,
                         const CausalContext& y_seen) {
   Versions kept;
@@ -32,6 +47,7 @@ Versions merge_versions(const Versions& x, const CausalContext& x_seen, const Ve
   }
   for (; a != x.end(); ++a) keep_unseen(*a, y_seen, kept);
   for (; b != y.end(); ++b) keep_unseen(*b, x_seen, kept);
+  drop_orphans(kept, x_seen, y_seen);
   return kept;
 }
 
@@ -61,6 +77,8 @@ Object part(const Object& object, const CausalContext& seen, bool covered) {
 }
 
 }  // namespace
+
+bool Element::has(Dot dot) const { return has_version(versions, dot); }
 
 const Element* Object::find(std::string_view id) const {
   const auto element = std::lower_bound(elements.begin(), elements.end(), id, id_before);

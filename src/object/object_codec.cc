@@ -3,7 +3,8 @@
 //   object   = format, seen, elements
 //   delta    = format, dots, superseded, elements
 //   elements = count, { id, count, version … } …
-//   version  = actor, n, hlc (fixed 64), kind and flags, [expiry], payload, [baseline]
+//   version  = actor, n, hlc (fixed 64), kind and flags, [expiry], payload, [baseline], [original]
+//   original = actor, n (since journal format 11)
 #include "quorate/object/baseline.h"
 #include "quorate/object/object.h"
 
@@ -15,6 +16,7 @@ constexpr uint8_t kObjectFormat = 1;
 constexpr uint8_t kKindMask = 0x0f;
 constexpr uint8_t kHasExpiry = 0x10;
 constexpr uint8_t kHasBaseline = 0x20;
+constexpr uint8_t kHasOriginal = 0x40;
 constexpr std::size_t kMinVersionBytes = 12;
 constexpr std::size_t kMinElementBytes = 2 + kMinVersionBytes;
 
@@ -22,6 +24,7 @@ void write_version(const Version& version, ByteWriter& out) {
   unsigned kind = static_cast<uint8_t>(version.kind);
   if (version.expiry_ms != 0) kind |= kHasExpiry;
   if (!version.baseline.empty()) kind |= kHasBaseline;
+  if (version.is_amendment()) kind |= kHasOriginal;
   out.varint(static_cast<uint64_t>(version.dot.actor));
   out.varint(version.dot.n);
   out.fixed64(version.hlc);
@@ -29,10 +32,21 @@ void write_version(const Version& version, ByteWriter& out) {
   if (version.expiry_ms != 0) out.varint(version.expiry_ms);
   out.sized(version.payload.view());
   if (!version.baseline.empty()) out.sized(version.baseline.view());
+  if (version.is_amendment()) {
+    out.varint(static_cast<uint64_t>(version.original.actor));
+    out.varint(version.original.n);
+  }
+}
+
+Dot read_dot(ByteReader& in) {
+  const uint64_t actor = in.varint();
+  const Dot dot{static_cast<ActorId>(actor), in.varint()};
+  if (actor > UINT32_MAX || dot.n == 0 || dot.n > Dot::kMaxN) in.reject();
+  return dot;
 }
 
 bool is_valid(const Version& version) {
-  if (version.dot.n == 0 || version.dot.n > Dot::kMaxN || version.hlc > kMaxHlc) return false;
+  if (version.hlc > kMaxHlc || (version.is_amendment() && version.kind != Kind::raw)) return false;
   if (!version.baseline.empty() && !Baseline::decode(version.baseline.view())) return false;
   switch (version.kind) {
     case Kind::raw:
@@ -47,18 +61,18 @@ bool is_valid(const Version& version) {
 }
 
 void read_version(ByteReader& in, Version& version) {
-  const uint64_t actor = in.varint();
-  version.dot = Dot{static_cast<ActorId>(actor), in.varint()};
+  version.dot = read_dot(in);
   version.hlc = in.fixed64();
   const uint8_t kind = in.byte();
   version.kind = static_cast<Kind>(kind & kKindMask);
   if ((kind & kHasExpiry) != 0) version.expiry_ms = in.varint();
   version.payload = Blob::make(in.sized());
   if ((kind & kHasBaseline) != 0) version.baseline = Blob::make(in.sized());
+  if ((kind & kHasOriginal) != 0) version.original = read_dot(in);
   const bool flags_true = ((kind & kHasExpiry) != 0) == (version.expiry_ms != 0) &&
                           ((kind & kHasBaseline) != 0) == !version.baseline.empty() &&
-                          (kind & ~(kKindMask | kHasExpiry | kHasBaseline)) == 0;
-  if (!in.ok() || actor > UINT32_MAX || !flags_true || !is_valid(version)) in.reject();
+                          (kind & ~(kKindMask | kHasExpiry | kHasBaseline | kHasOriginal)) == 0;
+  if (!in.ok() || !flags_true || !is_valid(version)) in.reject();
 }
 
 void write_elements(const Object::Elements& elements, ByteWriter& out) {

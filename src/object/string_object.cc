@@ -11,8 +11,26 @@ namespace quorate::object {
 
 namespace {
 
-bool holds_value(const Version& version) {
+bool has_bytes(const Version& version) {
   return version.kind == Kind::raw || version.kind == Kind::hyperloglog;
+}
+
+// Calls `visit` for each version that holds a value of the string. An amended original does not,
+// and neither does the amendment of increments that have been removed.
+template <class Visit>
+void visit_values(const Object& object, Visit&& visit) {
+  const Element* const string = object.find("");
+  if (string == nullptr) return;
+  const Element::Versions& versions = string->versions;
+  const bool has_amendments = std::ranges::any_of(versions, &Version::is_amendment);
+  const auto is_hidden = [&](const Version& version) {
+    if (version.original == version.dot)
+      return std::ranges::count(versions, Kind::counter, &Version::kind) == 0;
+    return std::ranges::count(versions, version.dot, &Version::original) != 0;
+  };
+  for (const Version& version : versions) {
+    if (has_bytes(version) && !(has_amendments && is_hidden(version))) visit(version);
+  }
 }
 
 bool has_absorbed(const Version& version) {
@@ -22,7 +40,7 @@ bool has_absorbed(const Version& version) {
 
 bool is_hyperloglog(const Version& version) {
   const std::string_view bytes = version.payload.view();
-  return holds_value(version) && hyperloglog::has_header(bytes) && hyperloglog::is_intact(bytes);
+  return has_bytes(version) && hyperloglog::has_header(bytes) && hyperloglog::is_intact(bytes);
 }
 
 // Whether both versions could come from EXPIREs of one value: they have the same bytes, each has
@@ -39,24 +57,21 @@ BlobRef joined_payload(const Object& object, const Version& winner) {
   hyperloglog::Registers own{};
   hyperloglog::merge(own, winner.payload.view());
   hyperloglog::Registers all = own;
-  for (const Version& version : object.find("")->versions) {
+  visit_values(object, [&](const Version& version) {
     const bool expired = version.expiry_ms != 0 && version.expiry_ms <= hlc_ms(winner.hlc);
-    if (&version == &winner || expired || !is_hyperloglog(version)) continue;
+    if (&version == &winner || expired || !is_hyperloglog(version)) return;
     hyperloglog::merge(all, version.payload.view());
-  }
+  });
   if (all == own) return winner.payload;
   return Blob::make(hyperloglog::encode(all, hyperloglog::Encoding::smaller));
 }
 
 uint64_t effective_expiry_ms(const Object& object, const Version& winner) {
   uint64_t expiry_ms = winner.expiry_ms;
-  const Element::Versions& versions = object.find("")->versions;
-  if (versions.size() == 1) return expiry_ms;
-  for (const Version& version : versions) {
-    if (holds_value(version) && same_value(version, winner)) {
+  visit_values(object, [&](const Version& version) {
+    if (&version != &winner && same_value(version, winner))
       expiry_ms = longer(expiry_ms, version.expiry_ms);
-    }
-  }
+  });
   return expiry_ms;
 }
 
@@ -84,29 +99,24 @@ bool is_newer(const Version& a, const Version& b, const ActorTable& actors) {
 }
 
 const Version* winner(const Object& object, const ActorTable& actors) {
-  const Element* string = object.find("");
-  if (string == nullptr) return nullptr;
   const Version* best = nullptr;
-  for (const Version& version : string->versions) {
-    if (!holds_value(version)) continue;
+  visit_values(object, [&](const Version& version) {
     if (best == nullptr || is_newer(version, *best, actors)) best = &version;
-  }
+  });
   return best;
 }
 
 std::size_t count_values(const Object& object) {
-  const Element* string = object.find("");
-  if (string == nullptr) return 0;
-  return static_cast<std::size_t>(std::ranges::count_if(string->versions, holds_value));
+  std::size_t count = 0;
+  visit_values(object, [&count](const Version&) { ++count; });
+  return count;
 }
 
 std::vector<SiblingValue> read_siblings(const Object& object, const ActorTable& actors) {
   std::vector<SiblingValue> values;
-  if (const Element* string = object.find("")) {
-    for (const Version& version : string->versions) {
-      if (holds_value(version)) values.push_back({version.payload, version.expiry_ms, &version});
-    }
-  }
+  visit_values(object, [&](const Version& version) {
+    values.push_back({version.payload, version.expiry_ms, &version});
+  });
   std::ranges::sort(values, [&](const SiblingValue& a, const SiblingValue& b) {
     return is_newer(*a.version, *b.version, actors);
   });
@@ -177,6 +187,27 @@ std::expected<Delta, CounterError> set_expiry(const Object& object, const ActorT
                           .baseline = baseline.encode(),
                           .kind = value->kind});
   delta.supersede_all(object);
+  return delta;
+}
+
+// Without a winner the value is 0 plus the increments, which keep their own versions.
+Delta amend(const Object& object, const ActorTable& actors, Dot dot, Hlc hlc,
+            std::optional<std::string_view> payload, uint64_t expiry_ms) {
+  const Version* const value = winner(object, actors);
+  Version amendment = value != nullptr ? *value : Version{.payload = Blob::make("0")};
+  if (value == nullptr || value->original == value->dot) {
+    amendment.original = dot;
+  } else if (!value->is_amendment()) {
+    amendment.original = value->dot;
+  }
+  amendment.dot = dot;
+  amendment.hlc = hlc;
+  amendment.expiry_ms = expiry_ms;
+  amendment.kind = Kind::raw;
+  if (payload) amendment.payload = Blob::make(*payload);
+  Delta delta;
+  delta.write("", std::move(amendment));
+  supersede_amendments(object, delta);
   return delta;
 }
 

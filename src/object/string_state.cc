@@ -86,4 +86,12 @@ Totals all_totals(const Object& object) {
   return totals;
 }
 
+void supersede_amendments(const Object& object, Delta& delta) {
+  const Element* const string = object.find("");
+  if (string == nullptr) return;
+  for (const Version& version : string->versions) {
+    if (version.is_amendment()) delta.supersede(version.dot);
+  }
+}
+
 }  // namespace quorate::object

@@ -48,4 +48,6 @@ struct StringState {
 // Returns all totals in the string's versions and baselines, for a write that erases them.
 [[nodiscard]] Totals all_totals(const Object& object);
 
+void supersede_amendments(const Object& object, Delta& delta);
+
 }  // namespace quorate::object

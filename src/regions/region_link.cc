@@ -183,7 +183,7 @@ void RegionLink::judge() {
   is_established_ =
       is_configured() && verdict_ && own->has_recorded(*other_) && other_->has_recorded(*own);
   owners_differ_ = own && own->owners_digest != other_->owners_digest;
-  is_obsolete_ = own && is_obsolete(*own, *other_);
+  if (own) is_obsolete_ = is_obsolete(*own, *other_);
   difference_ = own ? difference_between(*own, *other_) : LinkFault::none;
   outbox_.set_routes(is_up() && own->is_complete() ? other_->routes : nullptr);
   audits_.set_enabled(other_->reverse == ReverseLink::up);
@@ -281,6 +281,11 @@ void RegionLink::send_uses() {
 }
 
 // ---- reporting
+
+bool RegionLink::is_own_region_obsolete() const {
+  return is_configured() &&
+         is_obsolete_.value_or(context_.view().regions().refused_by.contains(region_));
+}
 
 LinkFault RegionLink::fault() const {
   if (context_.view().regions().record_of(region_).forgotten && (!is_connected_ || !verdict_))

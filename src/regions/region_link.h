@@ -39,7 +39,7 @@ class RegionLink {
   // Whether the other region was no cache when it was last reached.
   bool keeps_all_keys() const { return other_ && !other_->evicts; }
   // Whether the other region, when it was last reached, had given this one up.
-  bool is_own_region_obsolete() const { return is_configured() && is_obsolete_; }
+  bool is_own_region_obsolete() const;
   // Reports that a key was used, if the other region is a cache. See coordinator::UseReports.
   void report_use(uint16_t slot, std::string_view report);
   void send_uses();
@@ -95,7 +95,7 @@ class RegionLink {
   runtime::Status verdict_;                 // whether the regions may be linked
   bool is_established_ = false;             // They may, and each has recorded the other.
   bool owners_differ_ = false;
-  bool is_obsolete_ = false;
+  std::optional<bool> is_obsolete_;  // Empty until the other region has been reached.
   LinkFault difference_ = LinkFault::none;
   std::vector<std::string> uses_;  // by endpoint
   uint64_t recognized_us_ = 0;  // when the other region last did not take this node for a stranger

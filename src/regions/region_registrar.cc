@@ -26,6 +26,13 @@ void RegionRegistrar::tick() {
   if (auto records = new_records(); !records.empty()) {
     return store([records = std::move(records)](const auto&) { return records; });
   }
+  for (const auto& link : links_) {
+    const bool is_refused = link->is_own_region_obsolete();
+    if (is_refused == context_.view().regions().refused_by.contains(link->region())) continue;
+    return store([region = link->region(), is_refused](const cluster::MemberList& members) {
+      return std::vector{cluster::refusal_setting(members, region, is_refused)};
+    });
+  }
   // A store may be renamed until it has been linked. It could be a clone, so it gets a new data
   // set.
   if (context_.identity().stage == RegionStage::complete) {

@@ -107,17 +107,20 @@ void prolong_logins_during_a_cut() {
   }
   for (const std::string key : {"login", "token", "count", "idle"})
     regions.run(0, "EXPIRE " + key + " 2");
+  regions.run(0, "HSETEX fields EX 2 FIELDS 2 kept v idle v");
   ASSERT_EQ(regions.run(0, "DYN.WAIT 2 1000"), ":2\r\n");
   regions.isolate(1);
   for (const std::string key : {"login", "token", "count"})
     regions.run(1, "EXPIRE " + key + " 999");
+  regions.run(1, "HEXPIRE fields 999 FIELDS 1 kept");
   regions.world().run_for(7 * kSecond);
-  EXPECT_EQ(regions.run(0, "EXISTS login token count idle"), ":0\r\n");
+  EXPECT_EQ(regions.run(0, "EXISTS login token count idle fields"), ":0\r\n");
   heal_and_settle(regions);
   regions.world().run_for(3 * kSecond);
   expect_in_all(regions, "HGET login user", "$1\r\n7\r\n");
   expect_in_all(regions, "MGET token count", "*2\r\n$1\r\nv\r\n$1\r\n5\r\n");
-  expect_in_all(regions, "DBSIZE", ":3\r\n");
+  expect_in_all(regions, "HKEYS fields", "*1\r\n$4\r\nkept\r\n");
+  expect_in_all(regions, "DBSIZE", ":4\r\n");
 }
 
 TEST(Regions, ALoginThatWasProlongedDuringACutReturnsWhole) { prolong_logins_during_a_cut(); }
@@ -382,6 +385,11 @@ TEST(Regions, ARegionThatOneForgetsIsRefusedByAll) {
   regions.world().run_for(2 * kSecond);
   EXPECT_THAT(regions.stats(2, 1).error, testing::HasSubstr("r2 was forgotten by region r1"));
   EXPECT_EQ(regions.run(2, "EXISTS key"), ":0\r\n");
+  regions[2].crash(0);
+  regions.isolate(2);
+  regions[2].start(0);
+  regions.world().run_for(2 * kSecond);
+  EXPECT_THAT(regions.run(2, "SET lost v"), testing::StartsWith("-READONLY"));
   regions[2].crash(0);
   regions.replace(2);
   heal_and_settle(regions);

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -52,6 +53,8 @@ struct RegionRecord {
 struct RegionState {
   RegionIdentity identity;
   std::map<std::string, RegionRecord, std::less<>> others;
+  // The regions that had given this store up when they were last reached. They are not encoded.
+  std::set<std::string, std::less<>> refused_by = {};
 
   static RegionState of(const MemberList& members);
   // Whether the setting is a part of this state.
@@ -67,6 +70,9 @@ struct RegionState {
   // Marks `in` as failed if the state is malformed.
   static RegionState decode(object::ByteReader& in);
 };
+
+// Returns the setting that adds a region to RegionState::refused_by, or removes it.
+Setting refusal_setting(const MemberList& members, std::string_view region, bool is_refused);
 
 void copy_region_state(const MemberList& from, MemberList& to);
 // Gives a node that has left its cluster another data set, so that other regions do not mistake it

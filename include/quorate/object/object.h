@@ -37,6 +37,8 @@ struct Element {
   std::string id;
   Versions versions;
 
+  [[nodiscard]] bool has(Dot dot) const;
+
   friend bool operator==(const Element&, const Element&) = default;
 };
 
@@ -63,8 +65,9 @@ struct Object {
 };
 
 // The CRDT join. For each element, a version survives if both objects have it, or if the other
-// object's `seen` does not cover it. The result's `seen` is the union. The operation is
-// commutative, associative and idempotent. REQUIRES: x and y are full.
+// object's `seen` does not cover it. An amendment is dropped once its original has been removed.
+// The result's `seen` is the union. The operation is commutative, associative and idempotent.
+// REQUIRES: x and y are full.
 [[nodiscard]] Object merge(const Object& x, const Object& y);
 // Returns the union of the elements, with the newer versions where both objects have an element.
 // This repairs replicas that have the same causal context but differ because one has lost data.

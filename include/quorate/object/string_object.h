@@ -79,4 +79,10 @@ struct SiblingValue {
                                                             const ActorTable& actors, Dot dot,
                                                             Hlc hlc, uint64_t expiry_ms);
 
+// Implements HEXPIRE and, with a payload, LSET, so that a concurrent removal of the element wins.
+// It supersedes only earlier amendments (version.h). REQUIRES: read_string() returns a value, which
+// has no increments if there is a payload.
+[[nodiscard]] Delta amend(const Object& object, const ActorTable& actors, Dot dot, Hlc hlc,
+                          std::optional<std::string_view> payload, uint64_t expiry_ms);
+
 }  // namespace quorate::object

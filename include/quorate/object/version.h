@@ -27,6 +27,12 @@ struct Version {
   BlobRef payload{};
   BlobRef baseline{};  // the counter totals this version accounts for (baseline.h); empty for most
   Kind kind = Kind::raw;
+  // An *amendment* edits another version of its element, the original, without superseding it. It
+  // hides the original, and is dropped when that is removed. An amendment of a value that consists
+  // only of increments names itself. Other versions have Dot{} here.
+  Dot original{};
+
+  [[nodiscard]] bool is_amendment() const { return original.n != 0; }
 
   friend bool operator==(const Version&, const Version&) = default;
 };

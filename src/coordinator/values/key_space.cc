@@ -32,7 +32,10 @@ KeyRef KeySpace::open(const object::Key& key, Touch touch) {
   if (ref.entry->live_at(due_ms())) [[likely]] {
     ref.exists = true;
     if (touch == Touch::yes) store_.touch(key, ref.entry);
-    if (ref.entry->form() == Form::collection) refresh(ref, store_.expire_some(key, ref.entry));
+    if (ref.entry->form() == Form::collection) {
+      refresh(ref, store_.expire_some(key, ref.entry));
+      if (ref.exists && ref.entry->collection() != nullptr) ref.exists = live_size(ref) != 0;
+    }
     return ref;
   }
   // While the disk is full, an expired key stays hidden in the table, because its removal could not
@@ -316,6 +319,19 @@ size_t KeySpace::size(const KeyRef& ref) const {
                         : elements(ref).size();
 }
 
+size_t KeySpace::live_size(const KeyRef& ref) const {
+  constexpr size_t kScannedMax = 1024;
+  const storage::Collection* const stored = ref.entry->collection();
+  if (stored == nullptr) return size(ref);
+  if (stored->next_expiry_ms() > due_ms() || stored->size() > kScannedMax) return stored->size();
+  size_t live = 0;
+  stored->visit([&](const storage::ElementView& element) {
+    if (element.state.expiry_ms == 0 || element.state.expiry_ms > due_ms()) ++live;
+    return true;
+  });
+  return live;
+}
+
 // Removes an expired collection that is still in the table, so that adding an element does not
 // revive the others.
 void KeySpace::remove_if_expired(KeyRef& ref) {
@@ -374,8 +390,19 @@ void KeySpace::set_element_expiry(KeyRef& ref, std::string_view id, uint64_t exp
     std::string scratch;
     return put_element(ref, id, std::string(text(*element(ref, id), scratch)), expiry_ms);
   }
-  storage::WriteTarget at = store_.core().target(ref.key, ref.entry, id);
-  element_written(ref, store_.objects().set_expiry(at, expiry_ms, may_conflict_));
+  if (can_amend_) {
+    element_written(ref, store_.objects().amend(ref.key, ref.entry, id, std::nullopt, expiry_ms));
+  } else {
+    storage::WriteTarget at = store_.core().target(ref.key, ref.entry, id);
+    element_written(ref, store_.objects().set_expiry(at, expiry_ms, may_conflict_));
+  }
+  notify(ref.key);
+}
+
+void KeySpace::edit_element(KeyRef& ref, std::string_view id, std::string_view payload) {
+  if (!may_conflict() || !can_amend_ || elements(ref).shadows() != 0)
+    return put_element(ref, id, payload, 0);
+  element_written(ref, store_.objects().amend(ref.key, ref.entry, id, payload, 0));
   notify(ref.key);
 }
 

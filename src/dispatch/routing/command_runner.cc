@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/engine/remote_keys.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
@@ -82,6 +83,8 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
     if (refuses_write(request, reply)) return;
     keys_.set_may_conflict(store_.replicated() && engine_.shard_cluster() != nullptr &&
                            engine_.shard_cluster()->may_conflict(request.keys, request.quorums));
+    if (keys_.may_conflict())
+      keys_.set_can_amend(engine_.shard_cluster()->all_can_read(cluster::kElectionsFormat));
   }
   if (!request.by_internal_client) [[likely]] {
     statistics.count_call(spec);

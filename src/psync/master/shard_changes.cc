@@ -93,6 +93,7 @@ void ShardChanges::on_write(RecordType type, const object::Key& key, std::string
 void ShardChanges::note(const object::Key& key, std::string_view element) {
   Change& change = change_of(key);
   if (change.whole) return;
+  if (copying_) change.overlaps_copy = true;
   Entry* const entry = engine_.store().find(key);
   const bool ordered =
       storage::is_visible(entry) && type_ops_in(engine_, storage::type_of(entry->state())).ordered;

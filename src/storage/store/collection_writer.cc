@@ -15,9 +15,10 @@
 namespace quorate::storage {
 namespace {
 
-// A collection with more elements than this is scanned for expired ones at most this often.
+// A collection with more elements than this, or with expired ones that may not be removed yet, is
+// scanned for expired elements at most this often.
 constexpr size_t kSmallCollection = 1024;
-constexpr uint64_t kLargeAgainMs = 1000;
+constexpr uint64_t kScanPauseMs = 1000;
 
 }  // namespace
 
@@ -102,9 +103,15 @@ Entry* CollectionWriter::expire_elements(const object::Key& key, Entry* entry) {
   uint64_t next = UINT64_MAX;
   std::vector<std::string> due;
   Collection& elements = *entry->collection();
+  // A removal would win over an HEXPIRE that another replica or region has accepted in time.
+  const RemovalPolicy& removals = store_.removals();
+  const bool may_be_prolonged = elements.find(Collection::kRepeatedExpiryId).has_value() &&
+                                !removals.may_expire(key.slot, Removal::expired_unless_prolonged);
+  const uint64_t horizon_ms =
+      may_be_prolonged ? 0 : std::min(now, removals.horizon_ms(key.slot, Form::collection));
   elements.visit([&](const ElementView& element) {
     const uint64_t expiry_ms = element.state.expiry_ms;
-    if (expiry_ms != 0 && expiry_ms <= now) {
+    if (expiry_ms != 0 && expiry_ms <= horizon_ms) {
       due.emplace_back(element.id);
     } else if (expiry_ms != 0) {
       next = std::min(next, expiry_ms);
@@ -112,8 +119,8 @@ Entry* CollectionWriter::expire_elements(const object::Key& key, Entry* entry) {
     return true;
   });
   if (!due.empty()) store_.log().feed().will_lose(key, Loss::fields);
-  elements.set_expiry_scan_times(next,
-                                 elements.size() > kSmallCollection ? now + kLargeAgainMs : 0);
+  const bool pauses = elements.size() > kSmallCollection || next <= now;
+  elements.set_expiry_scan_times(next, pauses ? now + kScanPauseMs : 0);
   for (const std::string& id : due) entry = store_.remove_element(key, entry, id);
   return entry;
 }

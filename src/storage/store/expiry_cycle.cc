@@ -110,8 +110,6 @@ void ExpiryCycle::remove_due() {
   left_ += kEntriesPerDue * with_due_elements_.size();
   for (Entry* const entry : with_due_elements_) {
     if (!entry->live_at(store_.now_ms())) continue;
-    // HEXPIRE rewrites a field as EXPIRE does a string, so it has the same horizon.
-    if (!store_.removals().is_within_horizon(at_.slot, Form::raw, store_.now_ms())) continue;
     const std::string name(entry->key());
     store_.expire_some(key_of(name), entry);
   }

@@ -37,6 +37,8 @@ object::CausalContext covered_dots(const SlotClocks& clocks, uint16_t slot,
   for (const object::Element& element : object.elements) {
     for (const object::Version& version : element.versions) {
       if (clocks.covers(slot, version.dot)) dots.push_back(version.dot);
+      if (version.is_amendment() && clocks.covers(slot, version.original))
+        dots.push_back(version.original);
     }
   }
   std::ranges::sort(dots);  // so that each add() appends
@@ -210,10 +212,13 @@ void Merger::apply_to_element(WriteTarget& at, const object::Delta& delta,
                               const object::Change& change) {
   QUORATE_ASSERT(!at.element.empty() && at.elements() != nullptr);
   object::Object record = core_.values().object_of(at.before);
+  const auto add_if_seen = [&](object::Dot dot) {
+    if (store_.contexts().has_seen(at.key, at.elements(), dot)) record.seen.add(dot);
+  };
   for (const object::Element& element : delta.change.elements) {
     for (const object::Version& version : element.versions) {
-      if (store_.contexts().has_seen(at.key, at.elements(), version.dot))
-        record.seen.add(version.dot);
+      add_if_seen(version.dot);
+      if (version.is_amendment()) add_if_seen(version.original);
     }
   }
   object::Object after = object::merge(record, delta.change);

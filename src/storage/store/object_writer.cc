@@ -108,6 +108,19 @@ Entry* ObjectWriter::set_expiry(WriteTarget& at, uint64_t expiry_ms,
   return delta ? commit_delta(at, object, *delta, now) : at.entry;
 }
 
+Entry* ObjectWriter::amend(const object::Key& key, Entry* before, std::string_view id,
+                           std::optional<std::string_view> payload, uint64_t expiry_ms) {
+  WriteTarget at = core_.target(key, before, id);
+  QUORATE_ASSERT(core_.replicated() && at.before.has_value());
+  const object::Object object = core_.values().object_of(at.before);
+  const object::Hlc now = core_.hlc().next_after(before->hlc(), core_.now_ms());
+  const object::Hlc hlc =
+      payload ? now : object::hlc_just_after(hlc_of_value(object, core_.actors()));
+  const object::Dot dot = core_.clocks().next(key.slot);
+  return commit_delta(at, object,
+                      object::amend(object, core_.actors(), dot, hlc, payload, expiry_ms), now);
+}
+
 std::expected<int64_t, object::CounterError> ObjectWriter::increment(
     WriteTarget& at, int64_t amount, object::MayConflict may_conflict) {
   const object::Object object = core_.values().object_of(at.before);

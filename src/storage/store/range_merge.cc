@@ -168,20 +168,24 @@ void RangeMerge::merge_element(std::string_view id, const object::Element* their
     own = object_of(state);
     for (const object::Version& version : own.elements.front().versions) {
       if (state_.object.seen.covers(version.dot)) other.seen.add(version.dot);
+      if (version.is_amendment() && state_.object.seen.covers(version.original))
+        other.seen.add(version.original);
     }
   }
   if (theirs != nullptr) {
     other.elements.push_back({"", theirs->versions});
+    const auto is_here = [&](object::Dot dot) {
+      return place.found && own.elements.front().has(dot);
+    };
+    const auto was_removed = [&](object::Dot dot) {
+      return dot.n != 0 && !is_here(dot) && store_.contexts().has_seen(key_, elements_, dot);
+    };
     for (const object::Version& version : theirs->versions) {
       if (unites_ && store_.contexts().flushes_cover(key_.slot, key_.db, version.dot)) return;
-      const bool is_here =
-          place.found && std::ranges::count(own.elements.front().versions, version.dot,
-                                            &object::Version::dot) != 0;
       const bool was_accepted =
           from_ == From::journal && !runtime::mutant(runtime::Mutant::ranges_replayed_as_new);
-      if (is_here || was_accepted || state_.mode == Mode::replace ||
-          !store_.contexts().has_seen(key_, elements_, version.dot))
-        continue;
+      if (is_here(version.dot) || was_accepted || state_.mode == Mode::replace) continue;
+      if (!was_removed(version.dot) && !was_removed(version.original)) continue;
       own.seen.add(version.dot);
       refused_.push_back(version.dot);
     }

@@ -23,7 +23,7 @@ const object::Version* only_version(const object::Object::Elements& elements) {
   const object::Element& element = elements.front();
   if (!element.id.empty() || element.versions.size() != 1) return nullptr;
   const object::Version& version = element.versions.front();
-  return version.baseline.empty() ? &version : nullptr;
+  return version.baseline.empty() && !version.is_amendment() ? &version : nullptr;
 }
 
 // Returns the total of a counter contribution that has neither a fraction nor an expiry.

@@ -293,7 +293,7 @@ void hstrlen_command(CommandContext& context) {
 
 void hlen_command(CommandContext& context) {
   if (const auto hash = read_as<HashRef>(context)) {
-    context.reply.integer(static_cast<int64_t>(hash->size()));
+    context.reply.integer(static_cast<int64_t>(hash->live_size()));
   }
 }
 

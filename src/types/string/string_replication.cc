@@ -1,11 +1,13 @@
 // Builds the commands that send strings to Redis replicas.
 //
-// A long string is sent as SETRANGE commands for the blocks that have changed. The blocks of a
-// string in pieces are its pieces. Any other string is replaced as a whole, even by APPEND or
-// PFADD, so the digests of its blocks are saved before that, and compared afterwards.
+// A long string is sent as SETRANGE commands for the blocks that have changed. Of a string in
+// pieces, the old bytes of the changed pieces are saved. Any other string is replaced as a whole,
+// even by APPEND or PFADD, so the digests of its blocks are saved before that, and compared
+// afterwards.
 #include <algorithm>
 #include <any>
 #include <cstddef>
+#include <map>
 #include <string>
 #include <vector>
 #include <xxhash.h>
@@ -25,14 +27,17 @@ using coordinator::PieceId;
 
 constexpr uint64_t kWholeSentBytesMax = 1536;
 // PFADD changes single bytes all over a value of 12 KiB, so short strings have short blocks.
-constexpr uint64_t kShortStringBytesMax = 16 << 10, kShortBlockBytes = 16;
+constexpr uint64_t kShortStringBytesMax = 16 << 10, kShortBlockBytes = 16, kLongBlockBytes = 64;
+// Further pieces of a large write are sent whole.
+constexpr size_t kSavedPiecesMax = 256;
 constexpr uint64_t kSetRangeOverheadBytes = 40;  // without the key
 
 // The string as the replica has it.
 struct SentString {
   uint64_t size = 0;
-  uint64_t block_bytes = StringRef::kPieceBytes;
-  std::vector<uint64_t> digests = {};  // empty if the string was in pieces
+  uint64_t block_bytes = kShortBlockBytes;
+  std::vector<uint64_t> digests = {};           // empty if the string was in pieces
+  std::map<uint64_t, std::string> pieces = {};  // by number
 };
 
 uint64_t block_digest(std::string_view block) { return XXH3_64bits(block.data(), block.size()); }
@@ -54,6 +59,15 @@ class ChangedRanges {
     if (from >= until) return;
     if (ranges_.empty() || ranges_.back().until < from) ranges_.push_back({from, until});
     ranges_.back().until = until;
+  }
+  // Adds the blocks of a piece that differ from its old bytes, or all blocks if `old` is null.
+  void add_piece(uint64_t piece, const std::string* old) {
+    const std::string_view bytes = read(piece * StringRef::kPieceBytes, StringRef::kPieceBytes);
+    for (uint64_t at = 0; at < bytes.size(); at += block_bytes_) {
+      const bool is_same = old != nullptr && at < old->size() &&
+                           old->compare(at, block_bytes_, bytes.substr(at, block_bytes_)) == 0;
+      if (!is_same) add((piece * StringRef::kPieceBytes + at) / block_bytes_);
+    }
   }
   // Whether the commands would take at most half as much as the whole string.
   bool are_cheaper() const {
@@ -107,19 +121,29 @@ void write_whole_string(const ReplicaCopy& copy, const RdbOps& rdb) {
   copy.to.add({"SET", copy.name, copy.space.text(copy.key, scratch)});
 }
 
-void save_sent_string(KeyChanges& changes, KeySpace& space, const KeyRef& key,
-                      std::string_view element_id) {
-  if (changes.replica_state.has_value()) return;
-  if (key.in_pieces()) {
-    if (!element_id.empty()) changes.replica_state = SentString{StringRef(space, key).size()};
+void save_piece(KeyChanges& changes, KeySpace& space, const KeyRef& key, std::string_view id) {
+  const StringRef string(space, key);
+  if (!changes.replica_state.has_value()) changes.replica_state = SentString{string.size()};
+  auto* const sent = std::any_cast<SentString>(&changes.replica_state);
+  if (sent == nullptr || sent->pieces.size() >= kSavedPiecesMax ||
+      storage::Collection::type_of(id) != storage::ElementType::piece) {
     return;
   }
-  if (!element_id.empty()) return;
+  const uint64_t number = PieceId::number_in(id);
+  std::string scratch;
+  sent->pieces.emplace(
+      number, string.read(number * StringRef::kPieceBytes, StringRef::kPieceBytes, scratch));
+}
+
+void save_sent_string(KeyChanges& changes, KeySpace& space, const KeyRef& key,
+                      std::string_view element_id) {
+  if (key.in_pieces() && !element_id.empty()) return save_piece(changes, space, key, element_id);
+  if (changes.replica_state.has_value() || key.in_pieces() || !element_id.empty()) return;
   std::string scratch;
   const std::string_view text = space.text(key, scratch);
   if (text.size() <= kWholeSentBytesMax) return;
   SentString sent{text.size()};
-  if (text.size() <= kShortStringBytesMax) sent.block_bytes = kShortBlockBytes;
+  if (text.size() > kShortStringBytesMax) sent.block_bytes = kLongBlockBytes;
   for (size_t at = 0; at < text.size(); at += sent.block_bytes)
     sent.digests.push_back(block_digest(text.substr(at, sent.block_bytes)));
   changes.replica_state = std::move(sent);
@@ -154,7 +178,11 @@ bool write_string_changes(const ReplicaCopy& copy, const KeyChanges& changes,
     if (!copy.key.in_pieces() || copy.space.elements(copy.key).shadows() != 0) return false;
     if (ranges.block(0).starts_with("HYLL")) ranges.add(0);
     for (const auto& [id, had] : changes.elements) {
-      if (!storage::Collection::is_expiry(id)) ranges.add(PieceId::number_in(id));
+      if (storage::Collection::is_expiry(id)) continue;
+      const uint64_t piece = PieceId::number_in(id);
+      const auto old = sent->pieces.find(piece);
+      const bool is_known = old != sent->pieces.end() && !changes.overlaps_copy;
+      ranges.add_piece(piece, is_known ? &old->second : nullptr);
     }
   }
   if (!ranges.are_cheaper()) return false;

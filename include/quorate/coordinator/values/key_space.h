@@ -60,6 +60,8 @@ class KeySpace final : private storage::StoreSubscriber {
   // Says whether the writes of the next command may conflict. REQUIRES: if so, the store is
   // replicated.
   void set_may_conflict(bool may) { may_conflict_ = object::MayConflict{may}; }
+  // Says whether all replicas and regions can read amendments (object/version.h).
+  void set_can_amend(bool can) { can_amend_ = can; }
   bool may_conflict() const { return may_conflict_ == object::MayConflict::yes; }
 
   enum class Touch : uint8_t { yes, no };
@@ -124,6 +126,8 @@ class KeySpace final : private storage::StoreSubscriber {
   // which visit() and element() avoid. REQUIRES: the key exists and is a collection.
   const storage::Collection& elements(const KeyRef& ref) const;
   size_t size(const KeyRef& ref) const;
+  // Does not count the expired elements that a small collection still stores.
+  size_t live_size(const KeyRef& ref) const;
   template <class Visit>
   void visit(const KeyRef& ref, Visit&& visit) const {
     if (is_packed(ref)) return storage::PackedCollection(state(ref).payload).visit(visit);
@@ -135,8 +139,9 @@ class KeySpace final : private storage::StoreSubscriber {
   void remove_element(KeyRef& ref, std::string_view id);
   // Replaces all elements of a composite value with its root. The key keeps its expiry.
   void put_root(KeyRef& ref, std::string_view id, std::string_view payload);
-  // REQUIRES: the element exists.
+  // These two do not undo a concurrent removal of the element. REQUIRES: the element exists.
   void set_element_expiry(KeyRef& ref, std::string_view id, uint64_t expiry_ms);
+  void edit_element(KeyRef& ref, std::string_view id, std::string_view payload);
   // Removes `count` elements of an ordered collection, from the rank `first` on. REQUIRES: at least
   // one element remains.
   void remove_run(KeyRef& ref, size_t first, size_t count);
@@ -217,7 +222,7 @@ class KeySpace final : private storage::StoreSubscriber {
   storage::ShardStore& store_;
   const object::ActorTable& actors_;
   std::vector<KeyListener*> listeners_;
-  bool has_notified_ = false;
+  bool has_notified_ = false, can_amend_ = false;
   object::MayConflict may_conflict_ = object::MayConflict::no;
   // Counts the created keys by hash bucket. It is allocated when the version of a missing key is
   // first requested.

@@ -32,6 +32,8 @@ struct KeyChanges {
   std::map<std::string, bool, std::less<>> elements = {};
   // What ReplicaOps::before_change has saved about the replica's copy, or nothing.
   std::any replica_state = {};
+  // An element has changed while an RDB file was written, which may have its later value.
+  bool overlaps_copy = false;
 
   // Nothing is known about the replica's copy from now on.
   void make_whole() {

@@ -8,7 +8,9 @@
 
 #include <cstdint>
 #include <expected>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "quorate/object/change.h"
@@ -29,6 +31,11 @@ class ObjectWriter {
   Entry* put_beside(const object::Key& key, Entry* before, const NewValue& value,
                     const object::CausalContext& seen);
   Entry* remove_seen(const object::Key& key, Entry* before, const object::CausalContext& seen);
+
+  // Changes the expiry of an element, or with a payload its value, by an amendment
+  // (object/version.h). REQUIRES: the element exists, and the store is replicated.
+  Entry* amend(const object::Key& key, Entry* before, std::string_view id,
+               std::optional<std::string_view> payload, uint64_t expiry_ms);
 
   // ---- for ShardStore. REQUIRES: the target exists.
   // Supersedes all versions of the target by `value`, which may be kNoValue.

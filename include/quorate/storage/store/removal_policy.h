@@ -39,8 +39,11 @@ class RemovalPolicy {
   void set_horizon(std::function<uint64_t(uint16_t slot, Form form)> horizon) {
     horizon_ = std::move(horizon);
   }
+  uint64_t horizon_ms(uint16_t slot, Form form) const {
+    return horizon_ ? horizon_(slot, form) : UINT64_MAX;
+  }
   bool is_within_horizon(uint16_t slot, Form form, uint64_t expiry_ms) const {
-    return !horizon_ || expiry_ms <= horizon_(slot, form);
+    return expiry_ms <= horizon_ms(slot, form);
   }
   // An eviction would remove the key from a linked region that is no cache.
   void forbid_eviction(bool on) { eviction_forbidden_ = on; }

@@ -13,6 +13,8 @@ class HashRef : public coordinator::CollectionRef {
   HashRef(coordinator::KeySpace& space, const coordinator::KeyRef& key)
       : CollectionRef(space, key, kType) {}
 
+  size_t live_size() const { return exists() ? space_.live_size(key_) : 0; }
+
   // Returns 0 if the field does not expire, and nothing if it does not exist.
   std::optional<uint64_t> expiry_ms(std::string_view field) {
     const auto state = find(field);

@@ -73,7 +73,7 @@ class ListRef : public coordinator::CollectionRef {
     space_.put_element(key_, id_of(position), value, 0);
   }
   void set(size_t index, std::string_view value) {
-    space_.put_element(key_, id_of(std::string(position_at(index))), value, 0);
+    space_.edit_element(key_, id_of(std::string(position_at(index))), value);
   }
   void remove(size_t index) { space_.remove_element(key_, id_of(std::string(position_at(index)))); }
   void remove(size_t index, size_t count) {

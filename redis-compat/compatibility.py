@@ -27,8 +27,7 @@ REFUSED = {
 } | {
     "ft." + name
     for name in (
-        "config dictadd dictdel dictdump explain explaincli hybrid profile spellcheck sugadd sugdel sugget"
-        " suglen syndump synupdate tagvals"
+        "config dictadd dictdel dictdump explain explaincli profile spellcheck syndump synupdate"
     ).split()
 }
 

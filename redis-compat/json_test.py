@@ -2,6 +2,7 @@
 """The JSON.* commands of Redis 8.8. The expected replies were not recorded from a running Redis."""
 
 import json
+import random
 import re
 
 import redis
@@ -23,6 +24,7 @@ DOCUMENT = b'{"n":4,"s":"elm","b":true,"a":[5,6,7,6],"o":{"n":1.5,"s":null,"a":[
 READS = [
     ("GET k", DOCUMENT), ("GET k $", b"[%b]" % DOCUMENT), ("GET k $..n", b"[4,1.5]"), ("GET k ..n", b"4"),
     ("GET k o.n", b"1.5"), ("GET k ['a'][-2]", b"7"), ("GET k NOESCAPE s", b'"elm"'),
+    ("GET k FORMAT STRING $.n", b"[4]"), ("GET k FORMAT EXPAND $.n", ERROR),
     ("GET k $.x", b"[]"), ("GET k x", NO_PATH), ("GET k n x", NO_PATH), ("GET none $", None),
     ("GET k INDENT > NEWLINE | SPACE _ o", b'{|>"n":_1.5,|>"s":_null,|>"a":_[]|}'),
     ("GET k $.a[1:3]", b"[6,7]"), ("GET k $.a[::2]", b"[5,7]"), ("GET k $.a[-2:]", b"[7,6]"),
@@ -166,6 +168,47 @@ class Json(compat_case.ServerCase):
                 self.store(before)
                 self.check(self.resp2, line, deleted)
                 self.assertEqual((self.call("JSON.GET", "k"), self.call("EXISTS", "k")), (after, after is not None))
+
+    def test_integers_above_63_bits_stay_exact(self):
+        with self.server.connect() as connection:
+            connection.call("JSON.SET", "k", "$", 2**63 + 1)
+            for command, operand, result in (("NUMINCRBY", 1, 2**63 + 2), ("NUMINCRBY", -3, 2**63 - 1),
+                                             ("NUMINCRBY", 2**63, 2**64 - 1), ("NUMMULTBY", 1, 2**64 - 1)):
+                self.assertEqual(connection.call("JSON." + command, "k", ".", operand), b"%d" % result)
+
+    def test_commands_that_change_thousands_of_values(self):
+        rows = [{"n": n, "gone": 1, "a": [1, {"a": []}]} for n in range(1500)]
+        with self.server.connect() as connection:
+            replies = connection.pipeline([("JSON.SET", "k", "$", json.dumps(rows)), *(
+                ("JSON." + line).split() for line in ("NUMINCRBY k $[7].n 5", "NUMINCRBY k $[*].n 1", "DEL k $..gone",
+                                                      "ARRINSERT k $..a 0 8 9", 'MERGE k $[*] {"new":{}}',
+                                                      "ARRAPPEND k $[*].a 7", "GET k"))])
+        self.assertEqual(replies[3], len(rows))
+        self.assertEqual(json.loads(replies[-1]), [
+            {"n": n + 1 + 5 * (n == 7), "a": [8, 9, 1, {"a": [8, 9]}, 7], "new": {}} for n in range(len(rows))])
+
+    def test_inserts_in_the_middle_take_linear_memory(self):
+        model = [0, 0]
+        for n in range(6000):
+            model.insert(len(model) // 2, n)
+        with self.server.connect() as connection:
+            connection.call("JSON.SET", "k", "$", json.dumps({"a": [0, 0], "text": "x" * 400_000}))
+            connection.pipeline([("JSON.ARRINSERT", "k", "$.a", (n + 2) // 2, n) for n in range(6000)])
+            self.assertEqual(json.loads(connection.call("JSON.GET", "k", "a")), model)
+            self.assertLess(connection.call("MEMORY", "USAGE", "k"), 800_000)
+
+    def test_expensive_paths_and_replies_are_refused(self):
+        letters = "".join(random.Random(1).choices("ab", k=200_000))
+        with self.server.connect() as connection:
+            connection.call("JSON.SET", "k", "$", json.dumps([letters, *[{"n": 1}] * 20_000]))
+            self.assertEqual(connection.call("JSON.STRLEN", "k", '$[?(@ =~ "^[ab]+$")]'), [len(letters)])
+            self.assertIn("too expensive", connection.call("JSON.GET", "k", '$[?(@ =~ "a[ab]{500}c")]'))
+            self.assertIn("too expensive", connection.call("JSON.MSET", *("k", "$[?(@.n==1)].n", 2) * 200))
+            self.assertEqual(connection.call("JSON.GET", "k", "[1].n"), b"1")
+            connection.call("CONFIG", "SET", "proto-max-bulk-len", "1mb")
+            refusal = connection.call("JSON.MGET", *["k"] * 9, "$")
+            connection.call("CONFIG", "SET", "proto-max-bulk-len", "512mb")
+            self.assertIn("proto-max-bulk-len", refusal)
 
     def test_several_paths_return_an_object(self):
         self.store()

@@ -58,6 +58,7 @@ CASES_BY_TYPE = {
         BF.ADD k a; BF.MADD k a b; BF.INSERT k ITEMS a; BF.RESERVE new 0.01 100000; BF.LOADCHUNK new 1 $HEADER""",
     "sketch": """
         CMS.INCRBY k a 1; CMS.MERGE k 1 source; CMS.INITBYDIM new 10000 5; CMS.INITBYPROB new 0.0002 0.03""",
+    "suggestions": "FT.SUGADD k fresh 1; FT.SUGDEL k m1",
 }
 # Nodes send these to each other, and clients cannot.
 INTERNAL = {"DYN.EXEC", "DYN.REMOVE"}
@@ -111,4 +112,5 @@ def large_value(kind, key, seed):
                   json.dumps({"number": 3, "flag": True, "text": "t", "object": {"a": 1}, "array": noise}))],
         "filter": [("BF.RESERVE", key, 0.01, 100_000), ("BF.MADD", key, *noise)],
         "sketch": [("CMS.INITBYDIM", key, 10_000, 5), ("CMS.INCRBY", key, *flat(noise, range(1, ELEMENTS + 1)))],
+        "suggestions": [("FT.SUGADD", key, member, 1, "PAYLOAD", text) for member, text in zip(members, noise)],
     }[kind]

@@ -27,9 +27,9 @@ class SearchCase(compat_case.ServerCase):
         self.assertIsInstance(reply, wire.ReplyError, line)
         self.assertIn(text, reply)
 
-    def assert_matches(self, expected):
+    def assert_matches(self, expected, *options):
         """Takes a map from queries to the one-letter keys of their matches."""
-        self.assertEqual({query: "".join(keys_of(self.server, query)) for query in expected}, expected)
+        self.assertEqual({query: "".join(keys_of(self.server, query, "i", *options)) for query in expected}, expected)
 
 
 class Queries(SearchCase):
@@ -44,9 +44,70 @@ class Queries(SearchCase):
             "fox -@body:dog": "b", "red | fox dog": "abc", "(red | fox) dog": "ab", "bro*": "abc", "*ing": "b",
             "*öß*": "c", "w'd?g'": "b", "%fix%": "ab", "%fine%": "", "%%fine%%": "", "%%fax1%%": "ab", "GRÖßE": "c",
             r"e\-mail": "b", "(brown quick)=>{$slop:1}": "ac", "(brown quick)=>{$slop:0}": "a",
-            "(brown quick)=>{$inorder:true}": "b", "brown ~red": "abc", "*": "abc"})
+            "(brown quick)=>{$inorder:true}": "b", "brown ~red": "abc", "*": "abc"}, "DIALECT", 2)
         self.assertEqual(self.call("FT.SEARCH i jump VERBATIM"), [0])
         self.assertEqual(self.call("FT.SEARCH i $w NOCONTENT INFIELDS 1 body PARAMS 2 w fox"), [1, "b"])
+
+    def test_dialect_1_is_the_default(self):
+        self.run_all("FT.CREATE i SCHEMA name TEXT notes TEXT city TAG",
+                     "HSET a name 'Steve Miller' notes tea city rome", "HSET b name Alice notes Bob city oslo",
+                     "HSET c name 'Steve Young' notes Miller city oslo", "HSET d name 'Bob Hill' notes tea city bern")
+        by_dialect = {
+            "@name:Steve|Bob": ("acd", "abcd"), "@name:Steve Miller": ("a", "ac"), "-Steve Miller": ("bd", ""),
+            "@name:Steve the Miller": ("ac", "ac"), "@name:Steve @city:{oslo}": ("c", "c"),
+            "Steve Young | Bob Hill": ("cd", "cd"), 'Steve | Bob "tea"': ("ad", "acd"), "-Steve -Alice": ("d", "d"),
+            "@city:{rome} | @city:{oslo} @name:Steve": ("ac", "ac"), "@city:{bern} | @city:{oslo} Steve": ("c", "cd"),
+            "-@city:{oslo} Steve": ("abd", "a"), "@name:Alice | @notes:tea": ("b", "abd"),
+            "@name:Steve Miller -w'x'": ("ac", "ac")}
+        first, second = ({query: both[n] for query, both in by_dialect.items()} for n in range(2))
+        self.assert_matches(first)
+        self.assert_matches(second, "DIALECT", 2)
+        self.run_all("CONFIG SET search-default-dialect 2")
+        self.addCleanup(self.run_all, "CONFIG SET search-default-dialect 1")
+        self.assert_matches(second)
+        self.assert_matches(first, "DIALECT", 1)
+
+    def test_words_beside_typographic_marks_and_emoji(self):
+        self.run_all("FT.CREATE i SCHEMA t TEXT", ("HSET", "a", "t", "“Red”\u00a0fox🦊runs"), "HSET b t red")
+        self.assert_matches({"red": "ab", "fox runs": "a", "«fox»": "a", "🦊": "a", '"red fox"': "a", "run*": "a"})
+
+    def test_long_chains_and_lists(self):
+        self.run_all("FT.CREATE i SCHEMA id TAG n NUMERIC", *(f"HSET k{n} id t{n} n {n}" for n in range(3000)))
+        chain = "(" * 999 + "@id:{t0}" + "".join(f" | @id:{{t{2 * n}}})" for n in range(1, 1000))
+        ranges = "|".join(f"(@n:[{n} {n + 1}] -@id:{{t{n}}})" for n in range(0, 2000, 2))
+        for dialect in (1, 2):
+            for query, first in ((chain, 0), (ranges, 1)):
+                self.assertEqual(keys_of(self.server, query, "i", "DIALECT", dialect),
+                                 sorted(f"k{n}" for n in range(first, 2000, 2)))
+
+    def test_a_score_field_multiplies_the_scores(self):
+        self.run_all("FT.CREATE i SCORE 0.5 SCORE_FIELD rank SCHEMA t TEXT", "HSET {s}a t x rank 0.25",
+                     "HSET {s}b t x", "HSET {s}c t x rank 0.75")
+        self.assertEqual(self.call("FT.SEARCH i x NOCONTENT"), [3, "{s}c", "{s}b", "{s}a"])
+        self.run_all("HSET {s}a rank 1")
+        self.assertEqual(self.call("FT.SEARCH i x NOCONTENT"), [3, "{s}a", "{s}c", "{s}b"])
+        self.assertEqual(pairs(pairs(self.call("FT.INFO i"))["index_definition"])["score_field"], "rank")
+
+    def test_hybrid_queries_fuse_two_rankings(self):
+        self.run_all("FT.CREATE i SCHEMA t TEXT g TAG v VECTOR SVS-VAMANA 10 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2 "
+                     "COMPRESSION LVQ8 GRAPH_MAX_DEGREE 40",
+                     *(("HSET", f"{{s}}{key}", "t", text, "g", key, "v", blob(x, 0))
+                       for key, text, x in (("a", "red red", 9), ("b", "red fox", 1), ("c", "fox", 0))))
+
+        def results(options, protocol=2):
+            reply = self.call(f"FT.HYBRID i SEARCH red {options} PARAMS 2 q", blob(0, 0), protocol=protocol)
+            return reply["results"] if protocol == 3 else [pairs(row) for row in pairs(reply)["results"]]
+
+        fused = results("VSIM @v $q KNN 2 K 2")
+        self.assertEqual([row["__key"] for row in fused], ["{s}b", "{s}a", "{s}c"])
+        self.assertAlmostEqual(float(fused[0]["__score"]), 2 / 62)
+        self.assertEqual(results("VSIM @v $q RANGE 2 RADIUS 2 FILTER -@g:{c} YIELD_SCORE_AS near "
+                                 "COMBINE LINEAR 6 ALPHA 0 BETA 2 YIELD_SCORE_AS all LOAD 1 @g", 3),
+                         [{"g": "b", "near": "0.5", "all": "1"}, {"g": "a", "all": "0"}])
+        self.assertEqual(results("VSIM @v $q COMBINE RRF 2 WINDOW 1 LOAD 1 @g SORTBY 2 @g DESC LIMIT 0 1"),
+                         [{"g": "c"}])
+        self.assert_refused("VECTOR field", "FT.HYBRID i SEARCH red VSIM @t $q PARAMS 2 q x")
+        self.assert_refused("VSIM argument", "FT.HYBRID i SEARCH red SCORER BM25 SCORER BM25")
 
     def test_scores_favor_heavy_fields_frequent_words_and_short_documents(self):
         self.run_all("FT.CREATE i SCHEMA title TEXT WEIGHT 5 body TEXT", "HSET {s}a body 'x y y y y y'",
@@ -65,7 +126,11 @@ class Queries(SearchCase):
             "@t:{new york}": "a", r"@t:{x\-1 | a\}b}": "ac", '@t:{"x-1"}': "a", '@t:{""}': "b", "@t:{new*}": "a",
             "@u:{a}": "c", r"@u:{A\,b}": "a", "ismissing(@u)": "b", "-@t:{x*}": "bc", "@n:[1 2.5]": "ab",
             "@n:[(1 +inf]": "b", "@n:[-inf (1]": "c", "@n:[3 1]": "", "@n>=1 @n!=2.5": "a", "@n==1|@n<0": "ac",
-            "@p:[13.4 52.5 5 km]": "a", "@p:[13.4 52.5 30 mi]": "ab", "@p:[0 0 99999 km]": "abc"})
+            "@p:[13.4 52.5 5 km]": "a", "@p:[13.4 52.5 30 mi]": "ab", "@p:[0 0 99999 km]": "abc",
+            '@t:{"x-"*}': "a", '@t:{*"-1"}': "a"})
+        self.assertEqual(self.call("FT.SEARCH i * NOCONTENT GEOFILTER p 13.4 52.5 5 km"), [1, "a"])
+        self.assertEqual(self.call("FT.TAGVALS i t"), ["", "a}b", "new york", "x-1"])
+        self.assert_refused("Not a tag field", "FT.TAGVALS i n")
         self.assertEqual(self.call("FT.SEARCH i * NOCONTENT FILTER n (1 9"), [1, "b"])
 
     def test_fields_may_have_the_names_of_options_and_types(self):
@@ -153,12 +218,13 @@ class Queries(SearchCase):
     def test_malformed_and_excessive_queries_are_refused(self):
         self.run_all("FT.CREATE i SCHEMA t TEXT n NUMERIC")
         for query, error in (("(a", "Syntax error"), ("@n:[1", "Syntax error"), ("@t:{x}", "expected a TAG"),
-                             ("@x:y", "Unknown field"), ("$p", "No such parameter"), ("(" * 9999, "64 levels"),
+                             ("@x:y", "Unknown field"), ("$p", "No such parameter"), ("-(" * 9999, "256 levels"),
+                             ("(" * 999 + "x" + " y)|z)" * 499 + ")", "256 levels"),
                              ("x " * 70_000, "65536 clauses"), ("x" * 2_000_000, "1 MiB")):
             self.assert_refused(error, "FT.SEARCH i", query)
         for line, error in (("FT.SEARCH i * LIMIT 999999 2", "LIMIT exceeds"), ("FT.SEARCH i * WHAT", "Unknown"),
                             ("FT.SEARCH i * SORTBY x", "nor in schema"), ("FT.SEARCH j *", "j: no such index"),
-                            ("FT.SEARCH i x HIGHLIGHT", "not supported"), ("FT.SUGADD s x 1", "not supported"),
+                            ("FT.SEARCH i x HIGHLIGHT", "not supported"), ("FT.SYNDUMP i", "not supported"),
                             ("FT._DEFINE index/x y", "only the nodes")):
             self.assert_refused(error, line)
 
@@ -193,6 +259,42 @@ class Aggregations(SearchCase):
         self.assertEqual(self.call("FT.AGGREGATE i * LOAD 1 extra APPLY split(@extra) AS s GROUPBY 1 @s "
                                    "REDUCE COUNT 0 FILTER @__generated_aliascount>1"),
                          [1, ["s", "y", "__generated_aliascount", "20"]])
+
+    def test_a_sortable_tag_is_grouped_in_lower_case(self):
+        self.run_all("FT.CREATE j PREFIX 1 b SCHEMA brand TAG SORTABLE brand AS raw TAG SORTABLE UNF",
+                     "HSET b1 brand Sony", "HSET b2 brand SONY")
+        self.assertEqual(self.call("FT.AGGREGATE j * GROUPBY 1 @brand"), [1, ["brand", "sony"]])
+        self.assertEqual(self.call("FT.AGGREGATE j * GROUPBY 1 @raw"), [2, ["raw", "SONY"], ["raw", "Sony"]])
+
+    def test_pages_load_only_their_own_rows(self):
+        """The 40 loads of each key would exceed the limit of a result if all matches were loaded."""
+        self.run_all("FT.CREATE j PREFIX 1 p SCHEMA n NUMERIC SORTABLE",
+                     *(("HSET", f"p{n:04}", "n", n, "v", f"{n:04}" * 1000) for n in range(3000)))
+        load = "LOAD 120 " + " ".join(f"v AS v{n}" for n in range(40))
+
+        def numbers(rows):
+            return [int(pairs(row)["v39"][:4]) for row in rows]
+
+        for steps, total, expected in (("LIMIT 2 2", 3000, [2, 3]), ("SORTBY 2 @n DESC MAX 2", 3000, [2999, 2998]),
+                                       ("SORTBY 1 @n LIMIT 2900 2", 3000, [2900, 2901]),
+                                       ("APPLY -@n AS m FILTER @m<-9 SORTBY 2 @m DESC MAX 2", 2990, [10, 11])):
+            count, *rows = self.call(f"FT.AGGREGATE j * {load} {steps}")
+            self.assertEqual((count, numbers(rows)), (total, expected), steps)
+        (_, *rows), cursor = self.call(f"FT.AGGREGATE j * {load} APPLY @n+1 AS m SORTBY 1 @m MAX 9 WITHCURSOR COUNT 4")
+        self.run_all("DEL p0005")
+        while cursor != 0:
+            (_, *more), cursor = self.call(f"FT.CURSOR READ j {cursor}")
+            rows += more
+        self.assertEqual((numbers(rows), pairs(rows[-1])["m"]), ([0, 1, 2, 3, 4, 6, 7, 8], "9"))
+
+    def test_the_cursors_of_one_index_do_not_block_another(self):
+        self.run_all("FT.CREATE j SCHEMA n NUMERIC")
+        with self.server.connect() as connection:
+            cursors = [send(connection, "FT.AGGREGATE j * WITHCURSOR COUNT 1") for _ in range(129)]
+            self.assertIn("Too many cursors", cursors[-1])
+            self.assertNotEqual(send(connection, "FT.AGGREGATE i * WITHCURSOR COUNT 1")[1], 0)
+            send(connection, "FT.DROPINDEX j")
+            self.assertEqual(send(connection, f"FT.CURSOR READ j {cursors[0][1]}"), "Cursor not found")
 
     def test_sortby_keeps_ten_rows_by_default(self):
         for rest, rows in (("", 10), ("MAX 12", 12), ("APPLY 1 AS x LIMIT 0 15", 15), ("GROUPBY 1 @n", 20)):
@@ -304,6 +406,44 @@ class Indexes(SearchCase):
             self.assertEqual(send(reader, f"FT.CURSOR READ i {cursor}"), "Cursor not found")
             self.assertIn("NOPERM", send(reader, "FT.DROPINDEX i DD"))
         self.assertEqual(len(keys_of(self.server, "*")), 3)
+
+    def test_only_a_user_who_reads_all_its_keys_changes_an_index(self):
+        self.run_all("FT.CREATE a PREFIX 1 a:x SCHEMA t TAG", "FT.CREATE b PREFIX 2 a: b: SCHEMA t TAG",
+                     "FT.ALIASADD nick b", "HSET a:x1 t mine", "HSET b:1 t secret",
+                     "ACL SETUSER tenant on nopass ~a:* ~b: +@search",
+                     "ACL SETUSER app on nopass ~* +@all -@dangerous")
+        self.addCleanup(self.run_all, "ACL DELUSER tenant app")
+        with self.server.connect() as connection:
+            send(connection, "AUTH tenant any")
+            for line in ("FT.DROPINDEX b", "FT.ALTER nick SCHEMA ADD u TAG", "FT.ALIASADD mine b", "FT.ALIASDEL nick",
+                         "FT.ALIASUPDATE nick a"):
+                self.assertIn("NOPERM", send(connection, line), line)
+            self.assertEqual(send(connection, "FT.TAGVALS b t"), ["mine"])
+            self.assertEqual(send(connection, "FT.ALTER a SCHEMA ADD u TAG"), "OK")
+            send(connection, "AUTH app any")
+            self.assertIn("NOPERM", send(connection, "FT.DROPINDEX a DD"))
+
+
+class Suggestions(SearchCase):
+    def test_completions_ignore_case_and_are_ordered_by_score(self):
+        self.assertEqual([self.call(f"FT.SUGADD s {words}") for words in (
+            "hello 1", "'Hello World' 9 PAYLOAD p", "help 1", "hello 1 INCR", "Äpfel 1", "yellow 50")],
+            [1, 2, 3, 3, 4, 5])
+        for words, expected in (("hel", ["Hello World", "hello", "help"]), ("HELLO MAX 1", ["hello"]),
+                                ("äp", ["Äpfel"]), ("x", []), ("helo FUZZY MAX 9", ["Hello World", "hello", "help"]),
+                                ("hell FUZZY MAX 2", ["yellow", "Hello World"]), ("apfel FUZZY", ["Äpfel"]),
+                                ("hel MAX 2 WITHPAYLOADS", ["Hello World", "p", "hello", None]),
+                                ("hel MAX 1 WITHSCORES", ["Hello World", "3"])):
+            self.assertEqual(self.call(f"FT.SUGGET s {words}"), expected, words)
+        self.assertEqual([self.call(line) for line in ("TYPE s", "FT.SUGDEL s help", "FT.SUGDEL s x", "FT.SUGLEN s")],
+                         ["trietype0", 1, 0, 4])
+
+    def test_the_key_ends_with_its_last_string(self):
+        self.run_all("FT.SUGADD s only 1", "FT.SUGDEL s only", "SET text 1")
+        self.assertEqual([self.call(line) for line in ("EXISTS s", "FT.SUGLEN s", "FT.SUGGET s o")], [0, 0, []])
+        for line, error in (("FT.SUGADD text x 1", "WRONGTYPE"), ("FT.SUGADD s x y", "invalid score"),
+                            (f"FT.SUGADD s {'x' * 1025} 1", "1 KiB"), ("FT.SUGGET s x MAX 0", "MAX")):
+            self.assert_refused(error, line)
 
 
 if __name__ == "__main__":

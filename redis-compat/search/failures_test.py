@@ -60,6 +60,15 @@ class LoneNode(IndexCase):
             node.kill()
             node.start()
 
+    def test_the_first_vector_is_counted_once(self):
+        node = self.node(maxmemory="32mb", options=[("maxmemory-policy", "allkeys-lru")])
+        run(node, "FT.CREATE i SCHEMA n TAG v VECTOR HNSW 6 TYPE FLOAT32 DIM 1536 DISTANCE_METRIC L2",
+            *(f"HSET k{n} n 1" for n in range(8000)), "FT.SEARCH i * LIMIT 0 0")
+        before = int(node.info("memory")["used_memory"])
+        run(node, ("HSET", "k7999", "v", blob(*range(1536))), "FT.SEARCH i * LIMIT 0 0")
+        self.assertLess(int(node.info("memory")["used_memory"]), before + 1_000_000)
+        self.assertEqual(run(node, "DBSIZE"), 8000)
+
     def test_a_search_fails_rather_than_answer_in_part(self):
         node = self.node()
         run(node, *documents(range(60_000)))
@@ -165,6 +174,22 @@ class Cluster(IndexCase):
         for node in cluster.nodes:
             self.assertEqual(keys_of(node, "word7"), names(range(507, 1500, 10)))
             self.assertEqual(pairs(run(node, "FT.INFO late"))["num_docs"], 1000)
+
+    def test_searches_go_on_while_a_restarted_node_builds_its_index(self):
+        cluster = self.cluster(options=[("coordinators", "spread")])
+        cluster.join()
+        cluster.wait_until_agreed()
+        *others, restarted = cluster.nodes
+        text = " ".join(f"w{n}" for n in range(150))
+        run(others[0], CREATE, *(("HSET", f"k{n}", "n", n, "t", text) for n in range(8000)))
+        search = "FT.SEARCH", "i", "@n:[1 5]", "LIMIT", 0, 0
+        for node in cluster.nodes:
+            self.assertEqual(run(node, search), [5])
+        restarted.stop()
+        restarted.start()
+        while restarted.info("progress")["readiness"] != "ready":
+            self.assertEqual(run(others[0], search), [5])
+        self.assertEqual(float(pairs(run(restarted, "FT.INFO i"))["percent_indexed"]), 1)
 
     def test_a_result_larger_than_a_message_is_complete(self):
         cluster = self.cluster(options=[("cluster-enabled", "yes")])

@@ -65,7 +65,8 @@ class RedisVl(compat_case.ServerCase):
 
     def test_text_and_hybrid_queries_on_an_existing_index(self):
         from redisvl.index import SearchIndex
-        from redisvl.query import AggregateHybridQuery, CountQuery, TextQuery
+        from redisvl.query import AggregateHybridQuery, CountQuery, HybridQuery, TextQuery
+        from redisvl.query.filter import Text
 
         vector = {"dims": 64, "algorithm": "hnsw", "distance_metric": "cosine", "datatype": "float32"}
         SearchIndex.from_dict({"index": {"name": "notes", "prefix": "note", "storage_type": "json"},
@@ -79,6 +80,15 @@ class RedisVl(compat_case.ServerCase):
                       AggregateHybridQuery("pear", "text", embed("green"), "vector", return_fields=["text"],
                                            stopwords=None)):
             self.assertEqual(index.query(query)[0]["text"], "green pears")
+        for options in ({}, {"combination_method": "RRF", "vector_search_method": "KNN", "yield_vsim_score_as": "v"},
+                        {"combination_method": "LINEAR", "vector_search_method": "RANGE", "range_radius": 0.9,
+                         "yield_text_score_as": "t", "yield_combined_score_as": "both",
+                         "filter_expression": Text("text") % "red"}):
+            query = HybridQuery("wine", "text", embed("red wine"), "vector", return_fields=["text"], num_results=2,
+                                stopwords=None, **options)
+            rows = index.query(query)
+            self.assertEqual([row["text"] for row in rows], ["red wine", "red apples"], options)
+        self.assertAlmostEqual(float(rows[0]["both"]), 0.3 * float(rows[0]["t"]) + 0.7)
 
 
 if __name__ == "__main__":

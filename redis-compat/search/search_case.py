@@ -42,8 +42,8 @@ def run(server, *lines):
     return decoded(replies[-1])
 
 
-def keys_of(server, query, index="i"):
+def keys_of(server, query, index="i", *options):
     """Returns the sorted keys of all matches."""
-    total, *keys = run(server, ("FT.SEARCH", index, query, "NOCONTENT", "LIMIT", 0, 1_000_000))
+    total, *keys = run(server, ("FT.SEARCH", index, query, "NOCONTENT", "LIMIT", 0, 1_000_000, *options))
     assert total == len(keys), (total, len(keys))
     return sorted(keys)

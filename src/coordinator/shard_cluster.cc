@@ -9,6 +9,7 @@
 #include "quorate/storage/store/commit_records.h"
 
 #include "coordinator/election/elections.h"
+#include "coordinator/election_events.h"
 
 namespace quorate::coordinator {
 namespace {
@@ -35,13 +36,6 @@ cluster::PeerLinksSettings with_lane(cluster::PeerLinksSettings settings, cluste
 
 constexpr uint64_t kPromiseTimeoutUs = 2'000'000;
 
-bool is_empty(const storage::ShardStore& store) {
-  for (unsigned db = 0; db < store.shape().databases; ++db) {
-    if (store.keys(static_cast<uint16_t>(db)) != 0) return false;
-  }
-  return true;
-}
-
 // A node that can store nothing takes part in no election, and must not hold up a join.
 bool may_pull_slots(const Elections& elections, const storage::ShardStore& store,
                     const SlotTransfer& transfer) {
@@ -50,51 +44,6 @@ bool may_pull_slots(const Elections& elections, const storage::ShardStore& store
 }
 
 }  // namespace
-
-// Connects Elections to the promises of slots, the leases and replication.
-class ShardCluster::ElectionEvents final : public ElectionHost {
- public:
-  ElectionEvents(ShardCluster& of, std::function<void(uint64_t)> on_elected)
-      : of_(of), on_elected_(std::move(on_elected)) {}
-
-  bool may_promise(const NodeId& candidate, const object::SlotSet& slots) override {
-    const auto is_wanted = [&](uint16_t slot) { return slots.contains(slot); };
-    const bool withholds_slots = std::ranges::any_of(of_.before_promises_(), is_wanted);
-    return of_.promises_.claim_all(candidate, slots) && !withholds_slots &&
-           of_.has_finished_coordinating();
-  }
-  void on_promised(const NodeId& candidate, const object::SlotSet& slots) override {
-    of_.promises_.end_all_except(candidate, slots);
-  }
-  void on_role_changed(const object::SlotSet& slots) override {
-    if (!of_.elections_->term_of(slots.first())) of_.turn_of_loss_ = last_turn();
-    of_.settled_.doubt_all(slots);
-    of_.settled_.retry_now();
-    of_.elections_->notify_change();
-  }
-  void on_elected(uint64_t round) override {
-    if (on_elected_) on_elected_(round);
-  }
-  void on_installed(const NodeId& voter) override { of_.replicator_.on_up(voter); }
-  void on_replaced(uint16_t slot) override { of_.replica_reads_.merged(slot); }
-  void hurry(uint16_t slot) override { of_.admission_.hurry(slot); }
-  bool has_keys() const override { return !is_empty(of_.coordinator_.store()); }
-  bool has_caught_up() const override { return of_.caught_up_; }
-  bool is_settled(const object::SlotSet& slots) const override {
-    object::SlotSet unsettled = slots;
-    unsettled.remove(of_.settled_.all());
-    return unsettled.empty();
-  }
-  uint64_t last_turn() const override { return of_.replicator_.turn_of_last_change(); }
-  void send_turn(uint16_t slot, size_t bytes) override { of_.replicator_.send_turn(slot, bytes); }
-  unsigned copies(uint16_t slot, uint64_t turn) const override {
-    return of_.replicator_.write_quorum().copies(slot, turn);
-  }
-
- private:
-  ShardCluster& of_;
-  const std::function<void(uint64_t)> on_elected_;
-};
 
 ShardCluster::ShardCluster(Parts parts, Settings settings)
     : coordinator_(parts.coordinator),
@@ -283,6 +232,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   store.set_keeps_tombstones(!alone_ || linked_);
   store.removals().set_clock_check(view_->clock());
   coordinator_.set_alone(alone_);
+  coordinator_.keys().set_has_elections(view_->has_elections());
   replicator_.set_regions(linked_ ? regions_ : nullptr);
   store.removals().restrict_to(
       alone_ ? std::function<bool(uint16_t, Removal)>()
@@ -438,7 +388,12 @@ void ShardCluster::report_liveness() {
   using cluster::Liveness;
   caught_up_ = caught_up_ || (view_ != nullptr && !catch_up_.behind());
   const bool lacks_keys = !caught_up_ && pages_at_join_ != puller_.pages();
-  Liveness now = lacks_keys ? Liveness::returning : Liveness::alive;
+  const auto is_alive = [](const ClusterView::Node& node) {
+    return node.liveness == Liveness::alive;
+  };
+  const bool lacks_indexes = builds_indexes_ && liveness_ == Liveness::returning && !alone_ &&
+                             view_ != nullptr && std::ranges::any_of(view_->members(), is_alive);
+  Liveness now = lacks_keys || lacks_indexes ? Liveness::returning : Liveness::alive;
   if (!coordinator_.store().write_refusal().empty()) now = Liveness::impaired;
   const bool is_due = caught_up_ && std::exchange(reports_catching_up_, false);
   if ((std::exchange(liveness_, now) != now || is_due) && on_liveness_) on_liveness_(now);

@@ -11,8 +11,8 @@ namespace {
 
 enum class FieldKind : uint64_t { end, signed_number, unsigned_number, float32, float64, string };
 
-// No value of a known type has more fields. Each takes twenty times its smallest encoding.
-constexpr size_t kModuleFieldsMax = 65'536;
+// A field takes twenty times its smallest encoding. Only suggestions have fields for each element.
+size_t fields_max(ValueType type) { return type == ValueType::suggestions ? 16'000'001 : 65'536; }
 
 struct ModuleFormat {
   ValueType type;
@@ -24,6 +24,7 @@ constexpr ModuleFormat kModuleFormats[] = {
     {ValueType::json, module_type_id("ReJSON-RL"), 2, 4},
     {ValueType::bloom, module_type_id("MBbloom--"), 4, 4},
     {ValueType::count_min, module_type_id("CMSk-TYPE"), 0, 0},
+    {ValueType::suggestions, module_type_id("trietype0"), 0, 2},
 };
 
 std::optional<ModuleValue> empty_module_value(uint64_t id) {
@@ -90,7 +91,7 @@ ModuleValue read_module_value(RdbInput& input) {
   }
   while (auto field = read_module_field(input)) {
     value->fields.push_back(*std::move(field));
-    if (value->fields.size() > kModuleFieldsMax)
+    if (value->fields.size() > fields_max(value->type))
       input.reject("a module's value has too many fields");
   }
   return *std::move(value);

@@ -46,6 +46,7 @@ RdbEncoding plain_encoding(ValueType type) {
     case ValueType::json:
     case ValueType::bloom:
     case ValueType::count_min:
+    case ValueType::suggestions:
       return RdbEncoding::module;
     case ValueType::string:
       break;

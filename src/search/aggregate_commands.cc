@@ -1,13 +1,18 @@
 // FT.AGGREGATE and FT.CURSOR. Source: RediSearch 2.10.
+//
+// The shards return only what the pipeline needs. If its first step keeps a few rows, each shard
+// selects these. Otherwise the values that no step reads are loaded by a second request, and only
+// for the rows of the reply.
 #include <algorithm>
 #include <utility>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/search/shard_search.h"
 
-#include "search/aggregate/pipeline.h"
+#include "search/aggregate/row_options.h"
 #include "search/command_lists.h"
 #include "search/index_request.h"
 #include "search/query/hits.h"
@@ -20,10 +25,24 @@ constexpr std::string_view kNoCursor = "Cursor not found";
 // FT.CURSOR READ encodes its rows in one turn, so it stops at the row that exceeds this.
 constexpr size_t kBytesPerReadMax = size_t{8} << 20;
 
+// A deferred load names at most this many keys, and saves nothing for fewer than the minimum.
+constexpr size_t kDeferredRowsMax = 65'536, kDeferredRowsMin = 1000;
+// With these options the node that was asked requests the two phases of a deferred load.
+constexpr std::string_view kInputsOnly = "_INPUTSONLY", kOnlyKeys = "_KEYS";
+
+// Rows for one reply.
+struct Page {
+  std::deque<Row> rows;
+  uint64_t total = 0;
+  std::optional<uint64_t> cursor;  // 0 after the last page
+};
+
 struct Aggregation {
   Selection selection;
   Pipeline pipeline;
   std::optional<Cursor> cursor;
+  std::shared_ptr<const DeferredLoad> load;
+  Page page;  // It waits for the load.
 };
 
 Cursor parse_cursor_options(ArgumentReader& in) {
@@ -39,115 +58,228 @@ Cursor parse_cursor_options(ArgumentReader& in) {
   }
 }
 
-// Adds the columns for the properties that the pipeline reads but that no LOAD has named.
-void add_inputs(const Definition& definition, Aggregation& aggregation) {
-  Selection& selection = aggregation.selection;
-  for (const std::string& name : aggregation.pipeline.inputs()) {
-    const bool is_known =
-        definition.find(name) || name == "__key" || selection.all_values ||
-        std::ranges::find(selection.columns, name, &Column::name) != selection.columns.end();
-    if (!is_known) throw Refusal("Property `" + excerpt(name) + "` not loaded nor in schema");
-    selection.add_column(definition, name, name);
-  }
+// Returns the order in which a shard has the values of the column, if it has one.
+std::optional<Order> order_of(const Definition& definition, const Column& column, bool descending) {
+  if (column.of == Column::Of::distance) return Order{{}, column.vector, descending};
+  if (column.of == Column::Of::indexed) return Order{column.field, 0, descending};
+  const auto field = definition.find(column.name);
+  const bool is_own_number =
+      field && column.of == Column::Of::number &&
+      definition.fields[*field].type == FieldType::numeric &&
+      definition.fields[*field].source.identifier == column.source.identifier;
+  return is_own_number ? std::optional(Order{field, 0, descending}) : std::nullopt;
 }
 
-void parse_aggregation(const Definition& definition, Args args, Aggregation& aggregation) {
+// Lets each shard return only the rows that the first step could keep.
+void push_down_head(const Definition& definition, const Pipeline::Head& head,
+                    Selection& selection) {
+  if (head.rows > kResultsMax) return;
+  if (!head.property.empty()) {
+    const auto column = std::ranges::find(selection.columns, head.property, &Column::name);
+    if (column == selection.columns.end()) return;
+    selection.order = order_of(definition, *column, head.descending);
+    if (!selection.order) return;
+  }
+  selection.wanted = head.rows;
+}
+
+bool should_defer_load(ShardEngine& engine, const Aggregation& aggregation) {
+  const Selection& selection = aggregation.selection;
+  size_t rows = selection.wanted.value_or(SIZE_MAX);
+  if (selection.query.is_knn) rows = selection.query.vectors.back().wanted.count;
+  const auto* const cluster = engine.shard_cluster();
+  return rows > kDeferredRowsMin &&
+         (aggregation.cursor || aggregation.pipeline.rows_max() <= kDeferredRowsMax) &&
+         (cluster == nullptr || cluster->all_can_read(cluster::kElectionsFormat));
+}
+
+std::shared_ptr<const DeferredLoad> deferred_load(const Definition& definition,
+                                                  const Request& request, const RowOptions& rows,
+                                                  const Selection& selection) {
+  DeferredLoad load{rows.load_arguments(), request.restricted_as, request.quorums};
+  load.args.insert(load.args.begin(), {"ft.aggregate", definition.name, "*", "DIALECT",
+                                       selection.json_arrays ? "3" : "2"});
+  return std::make_shared<const DeferredLoad>(std::move(load));
+}
+
+void parse_aggregation(ShardEngine& engine, const Definition& definition, const Request& request,
+                       Aggregation& aggregation) {
   Selection& selection = aggregation.selection;
-  SharedOptions shared;
-  std::vector<std::pair<std::string_view, std::string_view>> loaded;
-  for (ArgumentReader in(args.subspan(3)); !in.at_end();) {
-    if (shared.parse(in, selection) || aggregation.pipeline.parse_step(in)) continue;
+  SharedOptions shared(engine.settings().search_default_dialect, selection);
+  RowOptions rows(aggregation.pipeline);
+  const bool is_part = request.slots != nullptr;
+  bool is_inputs_only = false;
+  for (ArgumentReader in(request.args.subspan(3)); !in.at_end();) {
+    if (shared.parse(in) || rows.parse(in)) continue;
     if (in.skip("WITHCURSOR")) {
       aggregation.cursor = parse_cursor_options(in);
     } else if (in.skip("ADDSCORES")) {
-      loaded.emplace_back("__score", "__score");
-    } else if (!in.skip("LOAD")) {
-      if (!in.skip_any({"WITHCOUNT", "WITHOUTCOUNT"})) in.fail_unknown();
-    } else if (aggregation.pipeline.has_groups()) {
-      throw Refusal("LOAD cannot be applied after projectors or reducers");
-    } else if (in.skip("*")) {
-      selection.all_values = true;
-    } else {
-      for (const auto& named : parse_identifiers(in.list("LOAD"))) loaded.push_back(named);
-      if (loaded.size() > 4 * kFieldsMax) throw Refusal("ERR more than 4096 fields are loaded");
+      rows.load("__score");
+    } else if (is_part && in.skip(kInputsOnly)) {
+      is_inputs_only = true;
+    } else if ((is_part || request.by_internal_client) && in.skip(kOnlyKeys)) {
+      const Args keys = in.list(kOnlyKeys, kDeferredRowsMax);
+      selection.keys.emplace(keys.begin(), keys.end());
+    } else if (!in.skip_any({"WITHCOUNT", "WITHOUTCOUNT"})) {
+      in.fail_unknown();
     }
   }
-  selection.query = parse_query(args[2], definition, shared.query);
+  aggregation.pipeline.end_parsing();
+  selection.query = parse_query(request.args[2], definition, shared.query);
   selection.add_distances(definition);
-  const auto bare = [](std::string_view name) {
-    return name.substr(name.starts_with('@') ? 1 : 0);
-  };
-  for (const auto& [identifier, name] : loaded)
-    selection.add_column(definition, bare(identifier), bare(name));
-  add_inputs(definition, aggregation);
+  rows.add_columns(definition, selection);
+  push_down_head(definition, aggregation.pipeline.head(), selection);
+  if (is_inputs_only || aggregation.pipeline.has_groups()) {
+    rows.remove_unneeded_columns(selection);
+  } else if (!is_part && should_defer_load(engine, aggregation) &&
+             rows.remove_unneeded_columns(selection)) {
+    aggregation.load = deferred_load(definition, request, rows, selection);
+  }
 }
 
-// Writes and removes the first `count` rows.
-void write_rows(ReplyWriter& reply, std::deque<Row>& rows, size_t count, uint64_t total,
-                Pace& pace) {
-  const auto write_all = [&] {
-    for (size_t i = 0; i < count; ++i, rows.pop_front()) {
+// ---- pages
+
+void write_page(ReplyWriter& reply, Page& page, Pace& pace) {
+  const auto write_rows = [&] {
+    for (; !page.rows.empty(); page.rows.pop_front()) {
       if (reply.resp3()) reply.raw("%2\r\n+extra_attributes\r\n");
-      write_row(reply, rows.front());
+      write_row(reply, page.rows.front());
       if (reply.resp3()) reply.raw("+values\r\n*0\r\n");
-      pace.step_bytes(memory_bytes(rows.front()));
+      pace.step_bytes(memory_bytes(page.rows.front()));
     }
   };
+  if (page.cursor) reply.array(2);
   if (reply.resp3()) {
-    return write_resp3_results(reply, total, [&] {
-      reply.array(count);
-      write_all();
+    write_resp3_results(reply, page.total, [&] {
+      reply.array(page.rows.size());
+      write_rows();
     });
+  } else {
+    reply.array(1 + page.rows.size());
+    reply.integer(static_cast<int64_t>(page.total));
+    write_rows();
   }
-  reply.array(1 + count);
-  reply.integer(static_cast<int64_t>(total));
-  write_all();
+  if (page.cursor) reply.integer(static_cast<int64_t>(*page.cursor));
 }
 
-// Writes the next rows. The caller then writes the id of the cursor, or 0 after the last row.
-void write_page(ReplyWriter& reply, Cursor& cursor, Pace& pace) {
-  size_t count = 0;
-  const size_t most = std::min(cursor.rows.size(), cursor.rows_per_read);
-  for (size_t bytes = 0; count < most && bytes < kBytesPerReadMax; ++count) {
-    bytes += memory_bytes(cursor.rows[count]);
+Page take_page(Cursor& cursor) {
+  Page page{.rows = {}, .total = cursor.total, .cursor = 0};
+  const size_t most =
+      cursor.load ? std::min(cursor.rows_per_read, kDeferredRowsMax) : cursor.rows_per_read;
+  for (size_t bytes = 0;
+       !cursor.rows.empty() && page.rows.size() < most && bytes < kBytesPerReadMax;) {
+    bytes += memory_bytes(page.rows.emplace_back(std::move(cursor.rows.front())));
+    cursor.rows.pop_front();
   }
-  reply.array(2);
-  write_rows(reply, cursor.rows, count, cursor.total, pace);
+  return page;
 }
 
-void reply_aggregation(ShardEngine& engine, Aggregation& aggregation,
-                       std::span<const std::string> parts, ReplyWriter& reply, Pace& pace) {
+// The values that the steps have seen stay. A row whose key is gone is left out.
+void add_loaded_values(Page& page, std::span<const std::string> parts, Pace& pace) {
+  std::map<std::string, Row> loaded;
+  merge_parts({}, parts, pace, [&](Hit hit) { loaded.emplace(hit.key, std::move(hit.row)); });
+  for (Row& row : std::exchange(page.rows, {})) {
+    const auto found = loaded.find(value_of(row, DeferredLoad::kKeyProperty).to_string());
+    if (found == loaded.end()) continue;
+    Row& complete = page.rows.emplace_back(std::move(found->second));
+    for (auto& [name, value] : row) {
+      if (name != DeferredLoad::kKeyProperty) set_value(complete, name, std::move(value));
+      pace.step(complete.size());
+    }
+  }
+}
+
+IndexPlan plan_aggregation(ShardEngine& engine, const std::shared_ptr<const Definition>& definition,
+                           const Request& request);
+
+// A failure closes the cursor, because a further read would skip the rows of this page.
+void load_and_reply(ShardEngine& engine, const DeferredLoad& load, Page rows, int protocol,
+                    Finish finish) {
+  const auto page = std::make_shared<Page>(std::move(rows));
+  const std::string count = std::to_string(page->rows.size());
+  std::vector<std::string_view> args(load.args.begin(), load.args.end());
+  args.insert(args.end(), {kOnlyKeys, count});
+  for (const Row& row : page->rows) {
+    const std::string* const key = value_of(row, DeferredLoad::kKeyProperty).string();
+    args.push_back(key == nullptr ? std::string_view() : *key);
+  }
+  const Request request{.spec = engine.commands().find(args),
+                        .args = args,
+                        .keys = {},
+                        .protocol = protocol,
+                        .quorums = load.quorums,
+                        .restricted_as = load.user,
+                        .by_internal_client = true};
+  const auto planner = [page](ShardEngine& shard, const auto& definition, const Request& own) {
+    IndexPlan plan = plan_aggregation(shard, definition, own);
+    plan.combine = [page](std::span<const std::string> parts, ReplyWriter& reply, Pace& pace) {
+      add_loaded_values(*page, parts, pace);
+      write_page(reply, *page, pace);
+      page->cursor.reset();
+    };
+    return plan;
+  };
+  request_from_index(engine, request, planner,
+                     [&engine, page, finish = std::move(finish)](const auto& write) mutable {
+                       if (page->cursor) engine.search().cursors().close(*page->cursor);
+                       finish(write);
+                     });
+}
+
+// ---- aggregating
+
+Page run_pipeline(Aggregation& aggregation, std::span<const std::string> parts, Pace& pace) {
   Pipeline& pipeline = aggregation.pipeline;
-  merge_parts(aggregation.selection, parts, pace,
-              [&](Hit hit) { pipeline.push(std::move(hit.row), pace); });
+  const uint64_t matches = merge_parts(aggregation.selection, parts, pace, [&](Hit hit) {
+    if (aggregation.load) hit.row.emplace_back(DeferredLoad::kKeyProperty, Value{hit.key});
+    pipeline.push(std::move(hit.row), pace);
+  });
   std::deque<Row> rows = pipeline.finish(pace);
-  if (!aggregation.cursor) return write_rows(reply, rows, rows.size(), pipeline.total(), pace);
-  Cursor& cursor = *aggregation.cursor;
-  cursor.rows = std::move(rows);
-  cursor.total = pipeline.total();
-  write_page(reply, cursor, pace);
+  return {std::move(rows), pipeline.counts_input() ? matches : pipeline.total(), std::nullopt};
+}
+
+// Returns the first page, and keeps the other rows.
+Page open_cursor(ShardEngine& engine, Cursor cursor, Page all, Pace& pace) {
+  cursor.rows = std::move(all.rows);
+  cursor.total = all.total;
+  Page first = take_page(cursor);
   for (const Row& row : cursor.rows) {
     cursor.bytes += memory_bytes(row);
     pace.step();
   }
-  const uint64_t id = cursor.rows.empty() ? 0 : engine.search().cursors().open(std::move(cursor));
-  reply.integer(static_cast<int64_t>(id));
+  if (!cursor.rows.empty()) first.cursor = engine.search().cursors().open(std::move(cursor));
+  return first;
 }
 
 IndexPlan plan_aggregation(ShardEngine& engine, const std::shared_ptr<const Definition>& definition,
                            const Request& request) {
   const auto aggregation = std::make_shared<Aggregation>();
-  parse_aggregation(*definition, request.args, *aggregation);
-  if (aggregation->cursor) aggregation->cursor->user = request.restricted_as;
-  return {
-      .timeout_ms = aggregation->selection.timeout_ms,
-      .compute_part =
-          [aggregation](const ShardScope& scope) {
-            return run_selection(aggregation->selection, scope);
-          },
-      .combine = [&engine, aggregation](
-                     std::span<const std::string> parts, ReplyWriter& reply,
-                     Pace& pace) { reply_aggregation(engine, *aggregation, parts, reply, pace); }};
+  parse_aggregation(engine, *definition, request, *aggregation);
+  if (std::optional<Cursor>& cursor = aggregation->cursor) {
+    cursor->index = definition->name;
+    cursor->load = aggregation->load;
+    cursor->user = request.restricted_as;
+  }
+  IndexPlan plan;
+  plan.timeout_ms = aggregation->selection.timeout_ms;
+  plan.compute_part = [aggregation](const ShardScope& scope) {
+    return run_selection(aggregation->selection, scope);
+  };
+  plan.combine = [&engine, aggregation](std::span<const std::string> parts, ReplyWriter& reply,
+                                        Pace& pace) {
+    Page& page = aggregation->page;
+    page = run_pipeline(*aggregation, parts, pace);
+    if (aggregation->cursor)
+      page = open_cursor(engine, *aggregation->cursor, std::move(page), pace);
+    if (aggregation->load == nullptr || page.rows.empty()) write_page(reply, page, pace);
+  };
+  if (aggregation->load == nullptr) return plan;
+  plan.last_argument = kInputsOnly;
+  plan.follow_up = [&engine, aggregation, protocol = request.protocol](Finish finish) {
+    load_and_reply(engine, *aggregation->load, std::move(aggregation->page), protocol,
+                   std::move(finish));
+  };
+  return plan;
 }
 
 void ft_aggregate_command(CommandContext& context) {
@@ -163,31 +295,44 @@ struct CursorCall {
   size_t count = 0;  // 0: as many rows as before
 };
 
-// Returns the reply, or nothing if the shard does not have the cursor.
-std::string run_cursor_call(ShardEngine& engine, const CursorCall& call) {
+// `done` gets the reply, or nothing if the shard does not have the cursor.
+void run_cursor_call(ShardEngine& engine, const CursorCall& call,
+                     ShardEngine::Continuation<std::string> done) {
   Cursors& cursors = engine.search().cursors();
   Cursor* const cursor = cursors.use(call.id, call.user);
-  if (cursor == nullptr) return {};
-  OutputBuffer out;
-  ReplyWriter reply(out, call.protocol);
+  if (cursor == nullptr) return done({});
+  Finish finish = [protocol = call.protocol, done = std::move(done)](const auto& write) mutable {
+    OutputBuffer out;
+    ReplyWriter reply(out, protocol);
+    write(reply);
+    done(std::string(out.view()));
+  };
   if (call.deletes) {
-    reply.ok();
-  } else {
-    if (call.count != 0) cursor->rows_per_read = call.count;
-    Pace unlimited;
-    write_page(reply, *cursor, unlimited);
-    reply.integer(cursor->rows.empty() ? 0 : static_cast<int64_t>(call.id));
+    cursors.close(call.id);
+    return finish([](ReplyWriter& reply) { reply.ok(); });
   }
-  if (call.deletes || cursor->rows.empty()) cursors.close(call.id);
-  return std::string(out.view());
+  if (call.count != 0) cursor->rows_per_read = call.count;
+  Page page = take_page(*cursor);
+  const auto load = cursor->load;
+  if (cursor->rows.empty()) {
+    cursors.close(call.id);
+  } else {
+    page.cursor = call.id;
+  }
+  if (load) return load_and_reply(engine, *load, std::move(page), call.protocol, std::move(finish));
+  Pace unlimited;
+  finish([&](ReplyWriter& reply) { write_page(reply, page, unlimited); });
 }
 
 void finish_with_first(Finish& finish, const std::vector<std::string>& replies) {
-  const auto found = std::ranges::find_if(
+  const std::string absent = "-" + std::string(kNoCursor) + "\r\n";
+  auto found = std::ranges::find_if(
       replies, [](const auto& each) { return !each.empty() && !is_error(each); });
-  finish([&](ReplyWriter& reply) {
-    found == replies.end() ? reply.error(kNoCursor) : reply.raw(*found);
-  });
+  if (found == replies.end()) {
+    found = std::ranges::find_if(replies,
+                                 [&](const auto& each) { return !each.empty() && each != absent; });
+  }
+  finish([&](ReplyWriter& reply) { reply.raw(found == replies.end() ? absent : *found); });
 }
 
 // A client behind a load balancer may continue a cursor through another node.
@@ -202,8 +347,10 @@ void ft_cursor_command(CommandContext& context) {
   const auto copies = std::make_shared<RequestCopies>();
   copies->add(context.request());
   copies->seal();
-  context.engine.on_every_shard<std::string>(
-      [call](ShardEngine& shard) { return run_cursor_call(shard, call); },
+  context.engine.on_every_shard_async<std::string>(
+      [call](ShardEngine& shard, ShardEngine::Continuation<std::string> done) {
+        run_cursor_call(shard, call, std::move(done));
+      },
       [&engine = context.engine, copies, is_from_peer = context.slots != nullptr,
        finish =
            std::make_shared<Finish>(context.defer())](const std::vector<std::string>& replies) {

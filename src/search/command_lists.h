@@ -10,9 +10,11 @@
 namespace quorate::redis::search {
 
 ConstList<CommandSpec> aggregate_commands();
+ConstList<CommandSpec> hybrid_commands();
 ConstList<CommandSpec> index_commands();
 ConstList<CommandSpec> info_commands();
 ConstList<CommandSpec> search_commands();
+ConstList<CommandSpec> suggestion_commands();
 
 // Makes a command handler of a function that may throw a Refusal before it replies or defers.
 template <void (&Run)(CommandContext&)>

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "quorate/cluster/data_format.h"
+#include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/table/index_texts.h"
@@ -71,10 +72,9 @@ void ft_define_command(CommandContext& context) {
 }
 
 // `command` is the text that defines an index or an alias, and its first argument is the name.
-void define(CommandContext& context, std::string_view prefix, Args command) {
+void define(CommandContext& context, std::string_view prefix, Args command, uint64_t data_format) {
   ShardEngine& engine = context.engine;
-  if (engine.shard_cluster() != nullptr &&
-      !engine.shard_cluster()->all_can_read(cluster::kModuleTypesFormat)) {
+  if (engine.shard_cluster() != nullptr && !engine.shard_cluster()->all_can_read(data_format)) {
     throw Refusal("ERR an index cannot be created until all nodes and regions are upgraded");
   }
   if (command[1].size() > kIndexNameBytesMax) throw Refusal("ERR the name exceeds 190 bytes");
@@ -89,10 +89,23 @@ void define(CommandContext& context, std::string_view prefix, Args command) {
   change_everywhere(engine, {{std::move(name), std::move(text)}}, context.defer());
 }
 
+// As in Redis, only a user who may read all keys of an index may change it or its aliases.
+void check_access(const CommandContext& context, const Definition& definition) {
+  if (context.restricted_as == 0) return;
+  const auto user = context.engine.users().find(context.restricted_as);
+  for (const std::string& prefix : definition.prefixes) {
+    const auto reads = [&](const AclSelector& each) { return each.reads_keys_with(prefix); };
+    if (user == nullptr || std::ranges::none_of(user->selectors(), reads))
+      throw Refusal("NOPERM User does not have the required permissions to change the index");
+  }
+}
+
+// Returns the definition of an index that the command is about to change.
 const Definition& existing_index(CommandContext& context, std::string_view name,
                                  const char* error) {
   const auto live = context.engine.search().catalog().find(name);
   if (live == nullptr) throw Refusal(error);
+  check_access(context, *live->definition());
   return *live->definition();
 }
 
@@ -103,10 +116,10 @@ void ft_create_command(CommandContext& context) {
     if (!is_idempotent_form(context)) throw Refusal("Index already exists");
     return context.reply.ok();
   }
-  Definition::parse(context.args.subspan(1));
+  const uint64_t data_format = Definition::parse(context.args.subspan(1)).data_format();
   std::vector<std::string_view> command(context.args.begin(), context.args.end());
   command[0] = kCreateIndex;
-  define(context, kIndexTextPrefix, command);
+  define(context, kIndexTextPrefix, command, data_format);
 }
 
 // The schema ends the definition, so new fields are appended to it.
@@ -125,8 +138,8 @@ void ft_alter_command(CommandContext& context) {
           text_name(kIndexTextPrefix, definition.name)));
   std::vector<std::string_view> command(words.begin(), words.end());
   command.insert(command.end(), fields.begin(), fields.end());
-  Definition::parse(Args(command).subspan(1));
-  define(context, kIndexTextPrefix, command);
+  const uint64_t data_format = Definition::parse(Args(command).subspan(1)).data_format();
+  define(context, kIndexTextPrefix, command, data_format);
 }
 
 void ft_dropindex_command(CommandContext& context) {
@@ -168,11 +181,17 @@ void ft_alias_command(CommandContext& context) {
     if (!is_idempotent_form(context)) throw Refusal("Alias already exists");
     return context.reply.ok();
   }
-  define(context, kAliasTextPrefix, std::array{kSetAlias, alias, context.args[2]});
+  for (const std::string_view name : {alias, context.args[2]}) {
+    if (const auto live = catalog.find(name)) check_access(context, *live->definition());
+  }
+  define(context, kAliasTextPrefix, std::array{kSetAlias, alias, context.args[2]},
+         cluster::kModuleTypesFormat);
 }
 
 void ft_aliasdel_command(CommandContext& context) {
-  if (context.engine.search().catalog().aliases().contains(context.args[1])) {
+  const Catalog& catalog = context.engine.search().catalog();
+  if (catalog.aliases().contains(context.args[1])) {
+    if (const auto live = catalog.find(context.args[1])) check_access(context, *live->definition());
     return change_everywhere(context.engine, {{text_name(kAliasTextPrefix, context.args[1]), ""}},
                              context.defer());
   }
@@ -184,7 +203,8 @@ void ft_aliasdel_command(CommandContext& context) {
 
 constexpr std::string_view kCreateSyntax =
     "index ON=type<HASH|JSON>? PREFIX=prefixes(count:integer prefix*)? LANGUAGE=language? "
-    "SCORE=score:double? STOPWORDS=stopwords(count:integer word?*)? SCHEMA field*";
+    "SCORE=score:double? SCORE_FIELD=score_field? "
+    "STOPWORDS=stopwords(count:integer word?*)? SCHEMA field*";
 constexpr std::string_view kAlterSyntax = "index SKIPINITIALSCAN? SCHEMA ADD field*";
 constexpr std::string_view kOfAllKeys = "O(K) for K keys, in the background.";
 constexpr std::string_view kForReplicas =
@@ -194,6 +214,13 @@ constexpr CommandSpec changing(std::string_view name, int32_t arity, CommandHand
                                std::string_view syntax, std::string_view summary, Bits flags = 0) {
   return {name,   arity,   kWrites | flags, {},      run,
           syntax, "2.0.0", kOfAllKeys,      summary, kOverAllSlots};
+}
+
+constexpr CommandSpec dropping(std::string_view name, std::string_view syntax,
+                               std::string_view summary, Bits flags = 0) {
+  CommandSpec spec = changing(name, -2, handler<ft_dropindex_command>, syntax, summary, flags);
+  spec.categories = acl_category::kSearch | acl_category::kDangerous;
+  return spec;
 }
 
 using command_flag::kNoScript;
@@ -207,12 +234,11 @@ constexpr CommandSpec kIndexCommands[] = {
              "Extends an index's schema with more fields.", command_flag::kDenyOom),
     changing("ft._alterifnx", -5, handler<ft_alter_command>, kAlterSyntax, kForReplicas,
              command_flag::kDenyOom),
-    changing("ft.dropindex", -2, handler<ft_dropindex_command>, "index DD?",
-             "Drops an index, and with DD its documents.", kNoScript),
-    changing("ft.drop", -2, handler<ft_dropindex_command>, "index KEEPDOCS?",
-             "Drops an index, and without KEEPDOCS its documents.", kNoScript),
-    changing("ft._dropindexifx", -2, handler<ft_dropindex_command>, "index DD?", kForReplicas),
-    changing("ft._dropifx", -2, handler<ft_dropindex_command>, "index KEEPDOCS?", kForReplicas),
+    dropping("ft.dropindex", "index DD?", "Drops an index, and with DD its documents.", kNoScript),
+    dropping("ft.drop", "index KEEPDOCS?", "Drops an index, and without KEEPDOCS its documents.",
+             kNoScript),
+    dropping("ft._dropindexifx", "index DD?", kForReplicas),
+    dropping("ft._dropifx", "index KEEPDOCS?", kForReplicas),
     changing("ft.aliasadd", 3, handler<ft_alias_command>, "alias index",
              "Makes an index reachable under a second name."),
     changing("ft._aliasaddifnx", 3, handler<ft_alias_command>, "alias index", kForReplicas),

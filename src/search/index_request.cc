@@ -54,6 +54,7 @@ std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64
     return std::unexpected(usable.error().message);
   live->refresh();
   if (share.plan.is_query && !live->is_built()) {
+    if (share.needs_leases) return std::unexpected(std::string(kNotLeased));
     if (worker.now_us() < deadline_us) return std::nullopt;
     return std::unexpected(
         fmt::format("LOADING the index is being built ({:.0f} %)", 100 * live->progress()));
@@ -117,12 +118,14 @@ void compute_on_shards(ShardEngine& engine, std::shared_ptr<const NodeShare> sha
 }
 
 // Responds with the parts of this node's shards for some slots.
-void serve_slots(CommandContext& context, Planner planner) {
+void serve_slots(CommandContext& context, const Planner& planner) {
   const auto live = context.engine.search().catalog().find_by_id(context.args[1]);
   if (live == nullptr) return context.reply.error(kOtherDefinition);
+  Request request = context.request();
+  request.slots = context.slots;
   auto share = std::make_shared<const NodeShare>(
-      planner(context.engine, live->definition(), context.request()), live->definition()->id,
-      &context.spec, context.restricted_as, context.slots, context.quorums);
+      planner(context.engine, live->definition(), request), live->definition()->id, &context.spec,
+      context.restricted_as, context.slots, context.quorums);
   compute_on_shards(context.engine, std::move(share),
                     [finish = std::make_shared<Finish>(context.defer())](const Parts& parts) {
                       (*finish)([&](ReplyWriter& reply) {
@@ -136,12 +139,13 @@ void serve_slots(CommandContext& context, Planner planner) {
 // A client's request, on the shard of its connection.
 class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
  public:
-  IndexRequest(CommandContext& context, Planner planner, MissingIndexError missing)
-      : engine_(context.engine),
-        planner_(planner),
+  IndexRequest(ShardEngine& engine, const Request& request, Planner planner,
+               MissingIndexError missing)
+      : engine_(engine),
+        planner_(std::move(planner)),
         missing_(missing),
         retry_until_us_(engine_.search().worker().now_us() + kDefinitionTimeoutUs) {
-    copies_.add(context.request());
+    copies_.add(request);
     copies_.seal();
   }
 
@@ -181,6 +185,7 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
     Request request = copies_.request(0);
     std::vector<std::string_view> args(request.args.begin(), request.args.end());
     args[1] = share_->index_id;
+    if (!share_->plan.last_argument.empty()) args.push_back(share_->plan.last_argument);
     request.args = args;
     request.by_internal_client = true;  // The client's call has been counted.
     GatheredRequest::start(engine_, request, GatheredRequest::Missing::fail,
@@ -229,6 +234,7 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
       reply.error(refusal.what());
     }
     worker.run_outside([self = shared_from_this()] {
+      if (self->reply_.empty()) return self->share_->plan.follow_up(std::move(self->finish_));
       self->finish_([&](ReplyWriter& to) { to.raw(self->reply_.view()); });
     });
     return true;
@@ -260,9 +266,22 @@ void write_result_value(ReplyWriter& reply, const Value& value) {
 
 void run_on_index(CommandContext& context, Planner planner, MissingIndexError missing) {
   if (context.slots != nullptr) return serve_slots(context, planner);
-  const auto request = std::make_shared<IndexRequest>(context, planner, missing);
+  const auto request = std::make_shared<IndexRequest>(context.engine, context.request(),
+                                                      std::move(planner), missing);
   request->prepare();
   request->start(context.defer());
+}
+
+void request_from_index(ShardEngine& engine, const Request& request, Planner planner,
+                        Finish finish) {
+  const auto own =
+      std::make_shared<IndexRequest>(engine, request, std::move(planner), no_such_index);
+  try {
+    own->prepare();
+  } catch (const Refusal& refusal) {
+    return finish([&](ReplyWriter& reply) { reply.error(refusal.what()); });
+  }
+  own->start(std::move(finish));
 }
 
 std::string no_such_index(std::string_view name) { return excerpt(name) + ": no such index"; }

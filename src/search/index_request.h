@@ -24,15 +24,22 @@ struct IndexPlan {
   // Both run within a Worker's fiber and may throw a Refusal. The first runs on all shards at once.
   std::function<std::string(const ShardScope&)> compute_part;
   std::function<void(std::span<const std::string> parts, ReplyWriter&, Pace&)> combine;
+  // If `combine` has written nothing, this replies instead, outside of the fiber.
+  std::function<void(Finish)> follow_up = {};
+  // The other nodes get this as an additional argument, unless it is empty.
+  std::string_view last_argument = {};
 };
 
 // Parses the request, whose second argument names the index. Throws a Refusal.
-using Planner = IndexPlan (&)(ShardEngine&, const std::shared_ptr<const Definition>&,
-                              const Request&);
+using Planner = std::function<IndexPlan(ShardEngine&, const std::shared_ptr<const Definition>&,
+                                        const Request&)>;
 // Returns the error for an index that does not exist.
 using MissingIndexError = std::string (&)(std::string_view name);
 
 void run_on_index(CommandContext& context, Planner planner, MissingIndexError missing);
+// The same for a request that a command makes by itself. It throws nothing.
+void request_from_index(ShardEngine& engine, const Request& request, Planner planner,
+                        Finish finish);
 
 // The error of FT.SEARCH and FT.AGGREGATE.
 std::string no_such_index(std::string_view name);

@@ -1,5 +1,5 @@
-// FT.INFO and FT._LIST. Clients read FT.INFO by position, so it has all fields of RediSearch 2.10
-// in their order. Those about structures that Quorate does not have are 0.
+// FT.INFO, FT.TAGVALS and FT._LIST. Clients read FT.INFO by position, so it has all fields of
+// RediSearch 2.10 in their order. Those about structures that Quorate does not have are 0.
 #include <algorithm>
 #include <cmath>
 #include <utility>
@@ -121,12 +121,17 @@ void write_attribute(ReplyWriter& reply, const Field& field) {
     map.add("SEPARATOR").bulk(field.separator ? std::string(1, *field.separator) : "");
   }
   if (const VectorOptions& vector = field.vector; field.type == FieldType::vector) {
-    map.add("algorithm").bulk(vector.has_graph ? "HNSW" : "FLAT");
+    map.add("algorithm").bulk(vector.is_vamana ? "SVS-VAMANA" : vector.has_graph ? "HNSW" : "FLAT");
     map.add("data_type").bulk(kComponentTypeNames[static_cast<size_t>(vector.type)]);
     map.add_count("dim", vector.dimensions);
     map.add("distance_metric").bulk(kMetricNames[static_cast<size_t>(vector.metric)]);
-    if (vector.has_graph) map.add_count("M", vector.m);
-    if (vector.has_graph) map.add_count("ef_construction", vector.ef_construction);
+    if (vector.is_vamana) {
+      map.add_count("graph_max_degree", 2 * vector.m);
+      map.add_count("construction_window_size", vector.ef_construction);
+    } else if (vector.has_graph) {
+      map.add_count("M", vector.m);
+      map.add_count("ef_construction", vector.ef_construction);
+    }
   }
   std::vector<std::string_view> flags;
   for (const auto& [is_set, flag] : {std::pair(field.case_sensitive, "CASESENSITIVE"),
@@ -151,6 +156,7 @@ void add_definition(MapWriter& info, const Definition& definition) {
   write_texts(rule.add("prefixes"), definition.prefixes);
   if (definition.language != "english") rule.add("default_language").bulk(definition.language);
   rule.add("default_score").double_(definition.score);
+  if (definition.score_field) rule.add("score_field").bulk(definition.score_field->identifier);
   rule.write(reply);
   info.add("attributes").array(definition.fields.size());
   for (const Field& field : definition.fields) write_attribute(reply, field);
@@ -209,6 +215,53 @@ void ft_info_command(CommandContext& context) {
   run_on_index(context, plan_info, unknown_index_name);
 }
 
+// A part is the tags of the documents that the request sees, each with its size before it.
+std::string compute_tags(FieldId field, const ShardScope& scope) {
+  Index& index = scope.live.index();
+  const auto is_seen = [&](DocumentId id) {
+    scope.pace.step();
+    return scope.sees(index.document(id).slot, index.document(id).key);
+  };
+  std::string part;
+  for (const auto& [tag, term] : index.terms(field).terms()) {
+    if (std::ranges::any_of(term.documents, is_seen)) object::ByteWriter(part).sized(tag);
+    if (part.size() > kPartResultBytesMax) throw Refusal(kResultTooLarge);
+  }
+  return part;
+}
+
+void reply_tags(std::span<const std::string> parts, ReplyWriter& reply, Pace& pace) {
+  std::vector<std::string_view> tags;
+  for (const std::string& part : parts) {
+    for (object::ByteReader in(part); in.remaining() != 0; pace.step()) {
+      tags.push_back(in.sized());
+      if (!in.ok()) throw Refusal("ERR another node's tags are malformed");
+    }
+  }
+  std::ranges::sort(tags, [&pace](std::string_view one, std::string_view other) {
+    pace.step();
+    return one < other;
+  });
+  tags.erase(std::unique(tags.begin(), tags.end()), tags.end());
+  reply.set(tags.size());
+  for (const std::string_view tag : tags) {
+    reply.bulk(tag);
+    pace.step_bytes(tag.size());
+  }
+}
+
+IndexPlan plan_tags(ShardEngine& /*engine*/, const std::shared_ptr<const Definition>& definition,
+                    const Request& request) {
+  const auto field = definition->find(request.args[2]);
+  if (!field) throw Refusal("No such field");
+  if (definition->fields[*field].type != FieldType::tag) throw Refusal("Not a tag field");
+  return {.compute_part = std::bind_front(compute_tags, *field), .combine = reply_tags};
+}
+
+void ft_tagvals_command(CommandContext& context) {
+  run_on_index(context, plan_tags, unknown_index_name);
+}
+
 void ft_list_command(CommandContext& context) {
   const Catalog::Indexes& indexes = context.engine.search().catalog().indexes();
   context.reply.set(indexes.size());
@@ -219,6 +272,9 @@ constexpr CommandSpec kIndexInfoCommands[] = {
     CommandSpec("ft.info", 2, kReads, {}, handler<ft_info_command>, "index", "1.0.0",
                 "O(D) for D indexed documents.",
                 "Reports an index's definition, size and indexing progress.", kOverAllSlots),
+    CommandSpec("ft.tagvals", 3, kReads, {}, handler<ft_tagvals_command>, "index field", "1.0.0",
+                "O(T) for T distinct tags.", "Lists the distinct tags of one field of an index.",
+                kOverAllSlots),
     CommandSpec("ft._list", 1, kReads, {}, ft_list_command, "", "2.0.0", "O(I) for I indexes.",
                 "Names every search index.", kOverAllSlots),
 };

@@ -18,10 +18,10 @@ struct Search {
 
 class SearchParser {
  public:
-  SearchParser(const Definition& definition, Args args)
-      : definition_(definition), in_(args.subspan(3)) {
+  SearchParser(const Definition& definition, Args args, uint64_t default_dialect)
+      : definition_(definition), in_(args.subspan(3)), shared_(default_dialect, selection_) {
     while (!in_.at_end()) {
-      if (!shared_.parse(in_, selection_)) parse_option();
+      if (!shared_.parse(in_)) parse_option();
     }
     selection_.query = parse_query(args[2], definition, shared_.query);
     if (!filters_.empty()) {
@@ -40,8 +40,8 @@ class SearchParser {
 
  private:
   void parse_option() {
-    in_.refuse_any({"SUMMARIZE", "HIGHLIGHT", "EXPANDER", "EXPLAINSCORE", "PAYLOAD", "WITHPAYLOADS",
-                    "GEOFILTER"});
+    in_.refuse_any(
+        {"SUMMARIZE", "HIGHLIGHT", "EXPANDER", "EXPLAINSCORE", "PAYLOAD", "WITHPAYLOADS"});
     if (in_.skip("LIMIT")) {
       search_.offset = in_.count("LIMIT");
       count_ = in_.count("LIMIT");
@@ -66,6 +66,8 @@ class SearchParser {
         fields.push_back(field_of(name, FieldType::text));
     } else if (in_.skip("FILTER")) {
       parse_filter();
+    } else if (in_.skip("GEOFILTER")) {
+      parse_geo_filter();
     } else if (!in_.skip_any({"WITHCOUNT", "WITHOUTCOUNT"})) {
       in_.fail_unknown();
     }
@@ -91,6 +93,14 @@ class SearchParser {
     filters_.push_back({.kind = Clause::Kind::range,
                         .field = field,
                         .range = {bound(HUGE_VAL), bound(-HUGE_VAL)}});
+  }
+
+  // GEOFILTER field longitude latitude radius unit is the older form of @field:[…].
+  void parse_geo_filter() {
+    const FieldId field = field_of(in_.text("GEOFILTER"), FieldType::geo);
+    const Place center{in_.number("GEOFILTER"), in_.number("GEOFILTER")};
+    const double radius = in_.number("GEOFILTER");
+    filters_.push_back(area_clause(field, center, radius, in_.text("GEOFILTER")));
   }
 
   void resolve_order() {
@@ -164,7 +174,8 @@ void reply_search(const Search& search, std::span<const std::string> parts, Repl
   std::vector<Hit> hits;
   size_t rank = 0;
   const uint64_t total = merge_parts(search.selection, parts, pace, [&](Hit hit) {
-    if (rank++ >= search.offset) hits.push_back(std::move(hit));
+    if (rank >= search.offset && rank < search.selection.wanted) hits.push_back(std::move(hit));
+    ++rank;
   });
   const auto write_hits = [&] {
     for (Hit& hit : hits) {
@@ -184,10 +195,10 @@ void reply_search(const Search& search, std::span<const std::string> parts, Repl
   write_hits();
 }
 
-IndexPlan plan_search(ShardEngine& /*engine*/, const std::shared_ptr<const Definition>& definition,
+IndexPlan plan_search(ShardEngine& engine, const std::shared_ptr<const Definition>& definition,
                       const Request& request) {
-  const auto search =
-      std::make_shared<const Search>(SearchParser(*definition, request.args).take());
+  const auto search = std::make_shared<const Search>(
+      SearchParser(*definition, request.args, engine.settings().search_default_dialect).take());
   return {.timeout_ms = search->selection.timeout_ms,
           .compute_part =
               [search](const ShardScope& scope) { return run_selection(search->selection, scope); },
@@ -227,16 +238,10 @@ constexpr CommandSpec kSearchCommands[] = {
     unsupported("ft.dictdump"),
     unsupported("ft.explain"),
     unsupported("ft.explaincli"),
-    unsupported("ft.hybrid"),
     unsupported("ft.profile"),
     unsupported("ft.spellcheck"),
-    unsupported("ft.sugadd"),
-    unsupported("ft.sugdel"),
-    unsupported("ft.sugget"),
-    unsupported("ft.suglen"),
     unsupported("ft.syndump"),
     unsupported("ft.synupdate"),
-    unsupported("ft.tagvals"),
 };
 
 }  // namespace

@@ -2,8 +2,6 @@
 
 #include <utility>
 
-#include "quorate/cluster/data_format.h"
-
 #include "search/command_lists.h"
 #include "search/shard/catalog.h"
 #include "search/shard/cursors.h"
@@ -21,17 +19,23 @@ ShardSearch::~ShardSearch() { worker_.reset(); }
 
 void ShardSearch::take(std::shared_ptr<const cluster::SharedTexts> definitions) {
   catalog_->take(std::move(definitions));
+  cursors_->close_if(
+      [this](const search::Cursor& cursor) { return !catalog_->indexes().contains(cursor.index); });
 }
+
+bool ShardSearch::is_building() const { return catalog_->is_building(); }
 
 void ShardSearch::run_slice() { worker_->run_slice(); }
 
 void register_search_commands(CommandTable& table) {
-  // Since Redis 8, its modules have the version of the server.
-  static constexpr ModuleInfo kModule{"search", 8'08'00, cluster::kModuleTypesFormat};
-  table.add_module(kModule);
-  for (const auto specs : {search::index_commands(), search::info_commands(),
-                           search::search_commands(), search::aggregate_commands()}) {
+  for (const auto specs :
+       {search::index_commands(), search::info_commands(), search::search_commands(),
+        search::aggregate_commands(), search::hybrid_commands()}) {
     table.add({.name = "search"}, acl_category::kSearch, specs);
+  }
+  for (CommandSpec spec : search::suggestion_commands()) {
+    spec.type = &table.types().of(storage::ElementType::suggestions);
+    table.add({.name = "suggestion"}, acl_category::kSearch, {&spec, 1});
   }
 }
 

@@ -8,6 +8,7 @@
 #include "types/set/set_type.h"
 #include "types/stream/stream_type.h"
 #include "types/string/string_type.h"
+#include "types/suggestions/suggestions_type.h"
 #include "types/zset/sorted_set_type.h"
 
 namespace quorate::redis {
@@ -15,7 +16,7 @@ namespace quorate::redis {
 TypeTable all_types() {
   static constexpr const TypeOps* kTypes[] = {
       &kStringType, &kHashType, &kSetType,   &kListType,     &kSortedSetType,
-      &kStreamType, &kJsonType, &kBloomType, &kCountMinType,
+      &kStreamType, &kJsonType, &kBloomType, &kCountMinType, &kSuggestionsType,
   };
   return TypeTable(kTypes);
 }

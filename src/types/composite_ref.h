@@ -59,14 +59,23 @@ class CompositeRef : public coordinator::CollectionRef {
   // Calls visit(the rest of the name, value) for the parts whose names have the prefix, in order.
   template <class Visit>
   void visit_prefixed(std::string_view prefix, Visit&& visit) {
-    const size_t rank = rank_of(prefix);
+    visit_from(prefix, [&](std::string_view name, std::string_view value) {
+      if (!name.starts_with(prefix)) return false;
+      visit(name.substr(prefix.size()), value);
+      return true;
+    });
+  }
+  // Calls visit(name, value) for the parts that are not less than `from`, until it returns false.
+  template <class Visit>
+  void visit_from(std::string_view from, Visit&& visit) {
+    const size_t rank = rank_of(from);
     if (rank == tree().size()) return;
     std::string scratch;
     storage::ElementPlace place = tree().place_at(rank);
     do {
       const storage::ElementView element = place.element();
-      if (!elements().is_shown(element) || !name_of(element).starts_with(prefix)) return;
-      visit(name_of(element).substr(prefix.size()), space_.text_of(element, scratch));
+      if (!elements().is_shown(element)) return;
+      if (!visit(name_of(element), space_.text_of(element, scratch))) return;
     } while (tree().move(place, storage::ElementTree::Way::forward));
   }
   // REQUIRES: the root exists and is not in the range.

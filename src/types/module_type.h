@@ -15,6 +15,7 @@ namespace quorate::redis {
 // Since Redis 8, its modules have the version of the server.
 inline constexpr ModuleInfo kJsonModule{"ReJSON", 8'08'00, cluster::kModuleTypesFormat};
 inline constexpr ModuleInfo kSketchModule{"bf", 8'08'00, cluster::kModuleTypesFormat};
+inline constexpr ModuleInfo kSearchModule{"search", 8'08'00, cluster::kElectionsFormat};
 
 inline std::string_view module_object_encoding(coordinator::KeySpace& /*space*/,
                                                const coordinator::KeyRef& /*key*/) {

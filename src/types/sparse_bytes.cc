@@ -1,5 +1,9 @@
 #include "types/sparse_bytes.h"
 
+#include <algorithm>
+
+#include "quorate/protocol/resp/byte_order.h"
+
 namespace quorate::redis {
 
 // The node counts and not its incarnation, because each writer has a copy of a sketch's counters.
@@ -15,46 +19,105 @@ std::string SparseBytes::name_of(size_t piece) const {
   return name;
 }
 
-std::string_view SparseBytes::read(size_t offset) {
+const char* SparseBytes::stored(size_t piece) {
   static constexpr Piece kZeros{};
-  const char* piece = kZeros.data();
-  if (const auto buffered = changed_.find(offset / kPieceBytes); buffered != changed_.end()) {
-    piece = buffered->second.data();
-  } else if (const auto stored = value_->part(name_of(offset / kPieceBytes), scratch_)) {
-    if (stored->size() == kPieceBytes) piece = stored->data();
+  const auto bytes = value_->part(name_of(piece), scratch_);
+  return bytes && bytes->size() == kPieceBytes ? bytes->data() : kZeros.data();
+}
+
+SparseBytes::Buffered* SparseBytes::find(size_t piece) {
+  if (places_.empty()) {
+    const auto found = std::ranges::find(buffered_, piece, &Buffered::number);
+    return found == buffered_.end() ? nullptr : &*found;
   }
+  const auto found = places_.find(static_cast<uint32_t>(piece));
+  return found == places_.end() ? nullptr : &buffered_[found->second];
+}
+
+SparseBytes::Buffered& SparseBytes::buffer(size_t piece) {
+  constexpr size_t kScannedMax = 16;
+  if (Buffered* const known = find(piece)) return *known;
+  buffered_.reserve(kScannedMax);
+  Buffered& added = buffered_.emplace_back(static_cast<uint32_t>(piece));
+  std::copy_n(stored(piece), kPieceBytes, added.bytes.begin());
+  while (buffered_.size() > kScannedMax && places_.size() < buffered_.size()) {
+    const auto place = static_cast<uint32_t>(places_.size());
+    places_.emplace(buffered_[place].number, place);
+  }
+  return added;
+}
+
+// A command with many items reads the same pieces again and again.
+std::string_view SparseBytes::read(size_t offset) {
+  constexpr size_t kCachedPiecesMax = 200'000, kUncachedReads = 32;
+  const size_t number = offset / kPieceBytes;
+  const bool caches = buffered_.size() < kCachedPiecesMax && ++reads_ > kUncachedReads;
+  const Buffered* const known = caches ? &buffer(number) : find(number);
+  const char* const piece = known != nullptr ? known->bytes.data() : stored(number);
   return {piece + offset % kPieceBytes, piece + kPieceBytes};
 }
 
 char* SparseBytes::change(size_t offset) {
-  const size_t number = offset / kPieceBytes;
-  auto buffered = changed_.find(number);
-  if (buffered == changed_.end()) {
-    Piece piece{};
-    read(number * kPieceBytes).copy(piece.data(), piece.size());
-    buffered = changed_.emplace(number, piece).first;
+  Buffered& piece = buffer(offset / kPieceBytes);
+  piece.has_changed = true;
+  return &piece.bytes[offset % kPieceBytes];
+}
+
+bool SparseBytes::set_bit(size_t bit) {
+  Buffered& piece = buffer(bit / 8 / kPieceBytes);
+  char& byte = piece.bytes[bit / 8 % kPieceBytes];
+  const auto mask = static_cast<char>(1 << bit % 8);
+  if ((byte & mask) != 0) return false;
+  piece.has_changed = true;
+  byte |= mask;
+  return true;
+}
+
+std::vector<size_t> SparseBytes::changed() const {
+  std::vector<size_t> numbers;
+  numbers.reserve(buffered_.size());
+  for (const Buffered& piece : buffered_) {
+    if (piece.has_changed) numbers.push_back(piece.number);
   }
-  return buffered->second.data() + offset % kPieceBytes;
+  std::ranges::sort(numbers);
+  return numbers;
 }
 
 void SparseBytes::flush() {
-  for (const auto& [number, piece] : changed_)
-    value_->put(name_of(number), {piece.data(), piece.size()});
-  changed_.clear();
+  for (const size_t number : changed())
+    value_->put(name_of(number), {find(number)->bytes.data(), kPieceBytes});
+  buffered_.clear();
+  if (!places_.empty()) places_ = {};
 }
 
 std::string SparseBytes::copy(size_t offset, size_t size) {
-  std::string bytes;
-  bytes.reserve(size);
-  while (bytes.size() < size) bytes += read(offset + bytes.size()).substr(0, size - bytes.size());
+  flush();
+  const size_t first = offset / kPieceBytes, skipped = offset % kPieceBytes;
+  const size_t pieces = (skipped + size + kPieceBytes - 1) / kPieceBytes;
+  std::string bytes(pieces * kPieceBytes, '\0');
+  const std::string until = name_of(first + pieces);
+  value_->visit_from(name_of(first), [&](std::string_view name, std::string_view piece) {
+    if (name >= until) return false;
+    if (name.size() == until.size() && piece.size() == kPieceBytes)
+      piece.copy(&bytes[(big_endian(name.substr(prefix_.size())) - first) * kPieceBytes],
+                 kPieceBytes);
+    return true;
+  });
+  bytes.erase(0, skipped).resize(size);
   return bytes;
 }
 
 void SparseBytes::assign(size_t offset, std::string_view bytes) {
+  flush();
   while (!bytes.empty()) {
-    const std::string_view old = read(offset).substr(0, bytes.size());
-    if (!bytes.starts_with(old)) bytes.copy(change(offset), old.size());
-    flush();
+    Piece piece;
+    std::copy_n(stored(offset / kPieceBytes), kPieceBytes, piece.begin());
+    char* const first = &piece[offset % kPieceBytes];
+    const std::string_view old = std::string_view(first, piece.end()).substr(0, bytes.size());
+    if (!bytes.starts_with(old)) {
+      bytes.copy(first, old.size());
+      value_->put(name_of(offset / kPieceBytes), {piece.data(), kPieceBytes});
+    }
     offset += old.size();
     bytes.remove_prefix(old.size());
   }

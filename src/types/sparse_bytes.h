@@ -7,12 +7,13 @@
 #pragma once
 
 #include <array>
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "quorate/dispatch/engine/sketch_limit.h"
 
@@ -39,20 +40,35 @@ class SparseBytes {
   // call.
   std::string_view read(size_t offset);
   char* change(size_t offset);
-  // The buffered pieces by number.
-  const std::map<size_t, Piece>& changed() const { return changed_; }
+  // Returns whether the bit was clear.
+  bool set_bit(size_t bit);
+  size_t buffered_pieces() const { return buffered_.size(); }
+  // The ascending numbers of the pieces that flush() would write.
+  std::vector<size_t> changed() const;
   void flush();
 
+  // Both flush first. assign() writes the pieces that differ. REQUIRES: the value exists.
   std::string copy(size_t offset, size_t size);
-  // Writes the pieces that differ. It flushes.
   void assign(size_t offset, std::string_view bytes);
 
  private:
+  struct Buffered {
+    uint32_t number = 0;
+    bool has_changed = false;
+    Piece bytes{};
+  };
+
   std::string name_of(size_t piece) const;
+  const char* stored(size_t piece);
+  Buffered* find(size_t piece);
+  Buffered& buffer(size_t piece);
 
   CompositeRef* value_;
   std::string prefix_, scratch_;
-  std::map<size_t, Piece> changed_;
+  std::vector<Buffered> buffered_;
+  // The places in `buffered_` by number. It is empty while a scan is faster.
+  boost::unordered_flat_map<uint32_t, uint32_t> places_;
+  size_t reads_ = 0;
 };
 
 }  // namespace quorate::redis

@@ -28,18 +28,20 @@ std::unique_ptr<Index> make_index() {
   Pace pace;
   std::vector<FieldValues> values(index->definition().fields.size());
   values[0].strings.emplace_back("the fox is red");
-  index->put(object::Key::of("a", 0, 0), values, 0, pace);
+  index->put(object::Key::of("a", 0, 0), values, 0, 1, pace);
   values[0].strings.emplace_back("red foxes run");
   values[1].strings.emplace_back("x,y");
   values[2].numbers = values[3].numbers = {1};
   values[4].strings.emplace_back("abcd");
-  index->put(object::Key::of("b", 0, 0), values, 0, pace);
+  index->put(object::Key::of("b", 0, 0), values, 0, 1, pace);
   return index;
 }
 
+template <Dialect Grammar>
 void run_query(std::string_view text, Pace& pace) {
   static const std::unique_ptr<Index> kIndex = make_index();
   QueryOptions options;
+  options.dialect = Grammar;
   options.parameters = {{"q", "abcd"}, {"n", "2"}};
   const Query query = parse_query(text, kIndex->definition(), options);
   std::set<DocumentId> found;
@@ -58,7 +60,8 @@ void run_expression(std::string_view text, Pace& pace) {
 
 void run_input(std::string_view text) {
   Pace pace;
-  for (const auto run : {run_query, run_expression}) {
+  for (const auto run :
+       {&run_query<Dialect::first>, &run_query<Dialect::second>, &run_expression}) {
     try {
       run(text, pace);
     } catch (const Refusal& refusal) {

@@ -42,10 +42,14 @@ class VectorRig {
   explicit VectorRig(const VectorOptions& options) : options_(options), index_(options, 100) {}
 
   VectorIndex& index() { return index_; }
+  // Moves the random vectors away from zero, or makes their norms differ.
+  void set_centre(double centre) { centre_ = centre; }
+  void set_norm_spread(double spread) { norm_spread_ = spread; }
 
   Components random_vector() {
     Components components(options_.dimensions);
-    for (double& component : components) component = normal_(random_);
+    const double size = std::exp(norm_spread_ * normal_(random_));
+    for (double& component : components) component = centre_ + size * normal_(random_);
     return *decode_vector(options_, *encode_vector(options_.type, components));
   }
   void set(DocumentId id, const Components& components) {
@@ -74,8 +78,7 @@ class VectorRig {
       std::sort(truth.begin(), truth.end());
       truth.resize(std::min(truth.size(), wanted.count));
       expected += truth.size();
-      for (const Neighbor& hit :
-           index_.find(index_.vectors().probe(query), wanted, filter, pace_)) {
+      for (const Neighbor& hit : index_.find(index_.probe(query), wanted, filter, pace_)) {
         EXPECT_NEAR(hit.distance, distance(query, all_.at(hit.id)), 1e-9);
         found += std::ranges::count(truth, hit.id, &Neighbor::id);
       }
@@ -100,6 +103,7 @@ class VectorRig {
   VectorIndex index_;
   std::map<DocumentId, Components> all_;
   Pace pace_;
+  double centre_ = 0, norm_spread_ = 0;
   std::mt19937 random_{1};
   std::normal_distribution<double> normal_;
 };
@@ -154,6 +158,39 @@ TEST(VectorGraph, FindsVectorsThatAreNotLinkedYetAndSurvivesMassRemoval) {
   rig.link_all();
   for (DocumentId id = 0; id < 1800; ++id) rig.remove(id);
   EXPECT_GT(rig.recall({.count = 10}), 0.95);
+}
+
+TEST(VectorGraph, KeepsItsRecallWhereTheCodesAreAlike) {
+  for (const Metric metric : {Metric::cosine, Metric::l2}) {
+    VectorOptions options = kSmallGraph;
+    options.metric = metric;
+    VectorRig rig(options);
+    rig.set_centre(300);
+    for (DocumentId id = 0; id < 1500; ++id) rig.set(id, rig.random_vector());
+    rig.link_all();
+    EXPECT_GT(rig.recall({.count = 10}), 0.95);
+  }
+}
+
+TEST(VectorGraph, FindsTheLargestInnerProductsAmongVaryingNorms) {
+  VectorOptions options = kSmallGraph;
+  options.metric = Metric::inner_product;
+  VectorRig rig(options);
+  rig.set_norm_spread(1);
+  for (DocumentId id = 0; id < 1500; ++id) rig.set(id, rig.random_vector());
+  rig.link_all();
+  EXPECT_GT(rig.recall({.count = 10}), 0.95);
+}
+
+TEST(VectorMemory, FollowsTheVectorsAndNotTheDocuments) {
+  constexpr size_t kBytesPerVector = 5 * 1024 + 64;
+  VectorRig rig({.dimensions = 1024});
+  for (DocumentId id = 0; id < 1000; ++id) rig.set(100 * id, rig.random_vector());
+  EXPECT_GT(rig.index().memory_bytes(), 1000 * kBytesPerVector);
+  EXPECT_LT(rig.index().memory_bytes(), 1500 * kBytesPerVector);
+  for (DocumentId id = 0; id < 990; ++id) rig.remove(100 * id);
+  EXPECT_LT(rig.index().memory_bytes(), 200 * kBytesPerVector);
+  EXPECT_EQ(rig.recall({.count = 3}), 1);
 }
 
 TEST(VectorGraph, CopiesOfOneVectorDoNotTrapTheSearch) {

@@ -13,6 +13,14 @@ TEST(Words, AreSeparatedByPunctuationUnlessItIsEscaped) {
   EXPECT_THAT(words, testing::ElementsAre("äpfel", "a_b-c", "ω\xff", "42"));
 }
 
+TEST(Words, AreSeparatedByUnicodePunctuationAndSymbols) {
+  std::vector<std::string> words;
+  for_each_word("“Red” fox\u00a0runs—far🦊❤\ufe0fyes €5 a\\’b",
+                [&](const std::string& word) { words.push_back(word); });
+  EXPECT_THAT(words,
+              testing::ElementsAre("red", "fox", "runs", "far", "🦊", "❤", "yes", "€", "5", "a’b"));
+}
+
 TEST(Words, EditsAreCountedInCharacters) {
   EXPECT_TRUE(is_within_edits("grün", "grun", 1));
   EXPECT_TRUE(is_within_edits("", "ab", 2));

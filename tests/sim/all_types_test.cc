@@ -124,6 +124,16 @@ const std::map<std::string_view, TypeSample> kTypeSamples = {
       no_sample_details,
       [](const std::string& key) { return std::vector<Words>{Words{"DUMP", key}}; }, true,
       Words{"CMS.INITBYDIM", "1000", "4"}, "CMS.QUERY"}},
+    {"trietype0",
+     {[](const std::string& key, int i) {
+        return Words{"FT.SUGADD", key, sample_element(i), "0.1", "PAYLOAD", std::string(40, 'p')};
+      },
+      no_sample_details,
+      [](const std::string& key) {
+        return std::vector<Words>{
+            {"FT.SUGGET", key, "<", "MAX", "999", "WITHSCORES", "WITHPAYLOADS"}};
+      },
+      true}},
 };
 
 // A single node that also accepts connections from the simulated network.
@@ -326,7 +336,8 @@ TEST_P(EveryType, ReachesARedisReplica) {
 TEST_P(EveryType, IsImportedAndCompared) {
   fill_source();
   source_.run({"ACL", "SETUSER", "default", "-dump"});
-  if (GetParam()->tag == storage::ElementType::count_min) {
+  if (GetParam()->tag == storage::ElementType::count_min ||
+      GetParam()->tag == storage::ElementType::suggestions) {
     EXPECT_NE(run_tool(redis::import_keys), "");
     EXPECT_THAT(tool_output_, testing::HasSubstr("can only be read with DUMP"));
     source_.run({"ACL", "SETUSER", "default", "+dump"});

@@ -112,6 +112,9 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   bool may_conflict(std::span<const object::Key> keys, QuorumChoice quorums) const;
   // Whether the shard has fetched what the other members had when this node started or joined.
   bool caught_up() const { return caught_up_; }
+  // A node that has started stays `returning` while it builds its search indexes, so that other
+  // replicas keep answering for its slots.
+  void set_builds_indexes(bool builds) { builds_indexes_ = builds; }
 
   // Returns the node that should run a request for the slot, or nothing if that is this node.
   std::optional<object::NodeId> route(uint16_t slot, Access access, QuorumChoice own = {}) const;
@@ -264,7 +267,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   cluster::Liveness liveness_ = cluster::Liveness::returning;
   // Report the end of the catch-up, even if the liveness is unchanged.
   bool reports_catching_up_ = false;
-  bool caught_up_ = false;
+  bool caught_up_ = false, builds_indexes_ = false;
   std::optional<uint64_t> pages_at_join_;
   bool alone_ = true;
   bool linked_ = false;  // to another region

@@ -37,7 +37,8 @@ enum class ValueType : uint8_t {
   stream,
   json,
   bloom,
-  count_min
+  count_min,
+  suggestions
 };
 
 // The byte that precedes a value, as encoding_in() returns it. Quorate writes those marked with w.

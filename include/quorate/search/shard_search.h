@@ -30,6 +30,8 @@ class ShardSearch {
 
   // Applies the definitions of a new cluster view. REQUIRES: the engine has its database map.
   void take(std::shared_ptr<const cluster::SharedTexts> definitions);
+  // Whether searches here would have to wait for the build of an index.
+  bool is_building() const;
   bool has_work() const { return has_work_; }
   // Works for about a millisecond. REQUIRES: has_work(), recovery has ended, and no command runs.
   void run_slice();

@@ -255,8 +255,8 @@ void Diagnosis::check_liveness(const MemberReport& member) {
         "timedatectl");
   } else if (member.node.liveness == Liveness::returning) {
     add(warning, fmt::format("Node {} is catching up.", address),
-        "It coordinates its slots again once it has the writes that it missed. Stop no other node "
-        "until then." +
+        "It coordinates its slots again once it has the writes that it missed, and has built any "
+        "search indexes. Stop no other node until then." +
             progress_sentence(member.report));
   } else if (member.node.liveness == Liveness::suspected) {
     add(critical, fmt::format("Node {} is not responding.", address),

@@ -219,6 +219,14 @@ bool AclSelector::allows_key(std::string_view key, Bits flags) const {
   });
 }
 
+// A pattern that ends in a wildcard and matches the prefix also matches whatever follows it.
+bool AclSelector::reads_keys_with(std::string_view prefix) const {
+  return all_keys_ || std::ranges::any_of(keys_, [&](const KeyPattern& pattern) {
+           return (pattern.access & kRead) != 0 && pattern.glob.ends_with('*') &&
+                  !pattern.glob.ends_with("\\*") && glob_match(pattern.glob, prefix);
+         });
+}
+
 bool AclSelector::allows_channel(std::string_view name, Name kind) const {
   return all_channels_ || std::ranges::any_of(channels_, [&](const std::string& glob) {
            return kind == Name::pattern ? glob == name : glob_match(glob, name);

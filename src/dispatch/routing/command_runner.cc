@@ -13,6 +13,7 @@
 #include "quorate/dispatch/routing/speculation.h"
 #include "quorate/dispatch/scripts/command_times.h"
 
+#include "dispatch/routing/bounded_reply.h"
 #include "dispatch/routing/single_key_pop.h"
 
 namespace quorate::redis {
@@ -113,12 +114,15 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
   store_.core().values().forget_expanded();
   if (engine_.role().observes_requests()) [[unlikely]]
     engine_.role().observe(request);
+  size_t refused_bytes = 0;
   try {
-    if (observed_) [[unlikely]] {
-      notifier_.run_observed(context);
-    } else {
-      spec.handler(context);
-    }
+    refused_bytes = write_bounded_reply(context, [&] {
+      if (observed_) [[unlikely]] {
+        notifier_.run_observed(context);
+      } else {
+        spec.handler(context);
+      }
+    });
   } catch (const storage::UnreadableSegment& error) {
     out.truncate(reply_begin);
     reply.error(std::string("ERR the key could not be read from disk: ") + error.what());
@@ -127,8 +131,9 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
     times_.took(request, client, times_.now_us() - began_us, weight, out.size() - reply_begin);
   }
   const size_t reply_bytes = out.size() - reply_begin;
-  if (reply_bytes >= static_cast<uint64_t>(engine_.settings().large_reply_bytes)) [[unlikely]]
-    times_.keep(CommandLog::large_reply, request, client, reply_bytes);
+  const size_t built_bytes = std::max(reply_bytes, refused_bytes);
+  if (built_bytes >= static_cast<uint64_t>(engine_.settings().large_reply_bytes)) [[unlikely]]
+    times_.keep(CommandLog::large_reply, request, client, built_bytes);
   if (reply_bytes != 0 && out.data()[reply_begin] == '-') [[unlikely]]
     count_error(statistics.failed, spec, out.view().substr(reply_begin + 1));
   end_running(request);

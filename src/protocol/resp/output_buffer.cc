@@ -31,6 +31,7 @@ OutputBuffer& OutputBuffer::operator=(OutputBuffer&& other) noexcept {
 OutputBuffer::~OutputBuffer() { std::free(data_); }
 
 void OutputBuffer::make_room(size_t bytes) {
+  constexpr size_t kHugeBytes = size_t{256} << 20;
   const size_t used = size();
   const size_t needed = used + bytes;
   // If at most half of the allocation is in use, move the content to the front instead of growing.
@@ -41,7 +42,10 @@ void OutputBuffer::make_room(size_t bytes) {
     end_ = used;
     return;
   }
-  resize(std::bit_ceil(std::max({needed, capacity_ + 1, kSmallestBytes})));
+  const size_t least = std::max({needed, capacity_ + 1, kSmallestBytes});
+  // Doubling a huge buffer beyond its limit could fail where the limit itself fits.
+  const bool stops_at_limit = least > kHugeBytes && size_max_ >= least;
+  resize(stops_at_limit ? std::min(std::bit_ceil(least), size_max_) : std::bit_ceil(least));
 }
 
 bool OutputBuffer::make_room_within_limit(size_t bytes) {

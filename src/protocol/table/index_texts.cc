@@ -5,6 +5,10 @@
 
 namespace quorate::redis {
 
+bool is_index_command(std::string_view name) {
+  return name.starts_with("FT.") && !name.starts_with("FT.SUG");
+}
+
 std::vector<std::string> words_of_index_text(std::string_view text) {
   RequestParser parser;
   if (parser.parse(text) != ParseStatus::complete) return {};

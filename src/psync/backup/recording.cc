@@ -7,6 +7,7 @@
 #include "quorate/dispatch/session/propagated_command.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/protocol/table/index_texts.h"
 #include "quorate/psync/import/import_ops.h"
 #include "quorate/psync/import/reply_parts.h"
 #include "quorate/psync/master/restore_points.h"
@@ -98,7 +99,7 @@ runtime::Status Recording::add_optional_command(Args words) {
 }
 
 runtime::Status Recording::on_command(Args words, std::string_view encoded) {
-  if (words[0].starts_with("FT.")) return add_optional_command(words);
+  if (is_index_command(words[0])) return add_optional_command(words);
   if (!same_name(words[0], "PING")) return checked(writer_->add_command(encoded));
   if (words.back() == kUsersChangedMark) return store_users();
   const auto mark = RestorePointMark::of(words);

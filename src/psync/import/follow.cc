@@ -12,6 +12,7 @@
 
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/protocol/table/index_texts.h"
 #include "quorate/psync/import/import_tool.h"
 #include "quorate/psync/import/reply_parts.h"
 #include "quorate/psync/master/restore_points.h"
@@ -263,7 +264,7 @@ runtime::Status Follow::apply(Args words) {
     db_ = static_cast<uint16_t>(object::parse_integer(words[1]).value_or(0));
   } else if (name == "FLUSHDB" || name == "SWAPDB" || name == "FUNCTION") {
     status = apply_to_databases(words);
-  } else if (name.starts_with("FT.") && words.size() > 1) {
+  } else if (is_index_command(name) && words.size() > 1) {
     const bool selected = copying_.pattern.empty() && copying_.source.url.db.value_or(0) == 0;
     if (selected) status = indexes_.apply(words);
   } else if (const auto key = ChangeWriter::key_of(words);

@@ -120,7 +120,7 @@ class Expression::Parser {
       operand = parse_binary(1);
       if (!skip(")")) fail();
     } else if (skip("@")) {
-      operand.property_ = take_word(rest_);
+      operand.property_ = take_name(rest_);
       if (operand.property_.empty()) fail();
       use_(operand.property_);
     } else if (rest_.starts_with('"') || rest_.starts_with('\'')) {
@@ -154,7 +154,7 @@ class Expression::Parser {
   }
 
   void parse_call(Expression& call) {
-    const std::string name = take_word(rest_);
+    const std::string name = take_name(rest_);
     if (name.empty() || !skip("(")) fail();
     call.function_ = find_function(name);
     if (call.function_ == nullptr) throw Refusal("Unknown function name '" + excerpt(name) + "'");

@@ -16,6 +16,8 @@ class Pipeline::Step {
   virtual bool accept(Row& row, int64_t& held, Pace& pace) = 0;
   // Emits the rows that it has kept, and subtracts their bytes.
   virtual void flush(const std::function<void(Row)>& /*emit*/, int64_t& /*held*/, Pace& /*pace*/) {}
+  virtual Head head() const { return {}; }
+  virtual uint64_t rows_max() const { return UINT64_MAX; }
 };
 
 namespace {
@@ -54,6 +56,8 @@ class LimitStep final : public Pipeline::Step {
     const uint64_t rank = seen_++;
     return rank >= offset_ && rank - offset_ < count_;
   }
+  Pipeline::Head head() const override { return {offset_ + count_}; }
+  uint64_t rows_max() const override { return count_; }
 
  private:
   const uint64_t offset_, count_;
@@ -73,6 +77,10 @@ class Pipeline::SortStep final : public Pipeline::Step {
 
   // Only this many of the first rows are needed.
   void keep_only(uint64_t rows) { kept_max_ = std::min(kept_max_, rows); }
+  Head head() const override {
+    return keys_.size() == 1 ? Head{kept_max_, keys_[0].property, keys_[0].descending} : Head{};
+  }
+  uint64_t rows_max() const override { return kept_max_; }
 
   bool accept(Row& row, int64_t& held, Pace& pace) override {
     constexpr size_t kBatchMin = 1024;
@@ -259,6 +267,19 @@ bool Pipeline::parse_step(ArgumentReader& in) {
   return true;
 }
 
+void Pipeline::end_parsing() {
+  constexpr uint64_t kSortedRowsByDefault = 10;  // as in RediSearch
+  if (unlimited_sort_ != nullptr) unlimited_sort_->keep_only(kSortedRowsByDefault);
+}
+
+Pipeline::Head Pipeline::head() const { return steps_.empty() ? Head{} : steps_[0]->head(); }
+
+uint64_t Pipeline::rows_max() const {
+  uint64_t rows = UINT64_MAX;
+  for (const auto& step : steps_) rows = std::min(rows, step->rows_max());
+  return rows;
+}
+
 void Pipeline::push(size_t from_step, Row row, Pace& pace) {
   for (size_t step = from_step;; ++step) {
     if (step == std::min(counted_step_, steps_.size())) ++total_;
@@ -271,8 +292,6 @@ void Pipeline::push(size_t from_step, Row row, Pace& pace) {
 }
 
 std::deque<Row> Pipeline::finish(Pace& pace) {
-  constexpr uint64_t kSortedRowsByDefault = 10;  // as in RediSearch
-  if (unlimited_sort_ != nullptr) unlimited_sort_->keep_only(kSortedRowsByDefault);
   for (size_t step = 0; step < steps_.size(); ++step) {
     steps_[step]->flush([&](Row row) { push(step + 1, std::move(row), pace); }, held_bytes_, pace);
   }

@@ -38,6 +38,23 @@ class Pipeline {
   // The properties that the steps read and that no earlier step has computed.
   const std::vector<std::string>& inputs() const { return inputs_; }
   bool has_groups() const { return has_groups_; }
+  // Says that the caller adds this property to each row. REQUIRES: no step has read it yet.
+  void provide(std::string_view property) { computed_.emplace(property); }
+  // REQUIRES: this follows the last parse_step(), and precedes all functions below.
+  void end_parsing();
+
+  // What the first step needs of its input: only the first `rows`, in the order of a property if
+  // that is not empty.
+  struct Head {
+    uint64_t rows = UINT64_MAX;
+    std::string property = {};
+    bool descending = false;
+  };
+  Head head() const;
+  // The most rows that LIMIT and SORTBY let pass, or UINT64_MAX.
+  uint64_t rows_max() const;
+  // Whether total() is the number of rows that were pushed.
+  bool counts_input() const { return counted_step_ == 0; }
 
   void push(Row row, Pace& pace) { push(0, std::move(row), pace); }
   // Returns the rows that leave the last step.

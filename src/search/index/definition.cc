@@ -3,6 +3,7 @@
 #include <cmath>
 #include <utility>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/object/key.h"
 #include "quorate/protocol/resp/command_text.h"
 
@@ -24,8 +25,8 @@ std::optional<Enum> skip_name(ArgumentReader& in, const std::array<std::string_v
 VectorOptions parse_vector_options(ArgumentReader& outer) {
   constexpr uint64_t kLinksMax = 256;
   VectorOptions options;
-  outer.refuse_any({"SVS-VAMANA"});
-  options.has_graph = outer.skip("HNSW");
+  options.is_vamana = outer.skip("SVS-VAMANA");
+  options.has_graph = options.is_vamana || outer.skip("HNSW");
   if (!options.has_graph && !outer.skip("FLAT")) {
     ArgumentReader::fail("vector similarity algorithm", "Unknown argument");
   }
@@ -40,12 +41,16 @@ VectorOptions parse_vector_options(ArgumentReader& outer) {
       options.dimensions = in.count("DIM", 1, kDimensionsMax);
     } else if (in.skip("M")) {
       options.m = in.count("M", 2, kLinksMax);
-    } else if (in.skip("EF_CONSTRUCTION")) {
+    } else if (options.is_vamana && in.skip("GRAPH_MAX_DEGREE")) {  // A node has up to 2 * M links.
+      options.m = std::max<uint64_t>(2, in.count("GRAPH_MAX_DEGREE", 1, 2 * kLinksMax) / 2);
+    } else if (in.skip(options.is_vamana ? "CONSTRUCTION_WINDOW_SIZE" : "EF_CONSTRUCTION")) {
       options.ef_construction = in.count("EF_CONSTRUCTION", 1, kBeamMax);
-    } else if (in.skip("EF_RUNTIME")) {
+    } else if (in.skip(options.is_vamana ? "SEARCH_WINDOW_SIZE" : "EF_RUNTIME")) {
       options.ef_runtime = in.count("EF_RUNTIME", 1);
     } else if (in.skip_any({"INITIAL_CAP", "BLOCK_SIZE", "EPSILON"})) {
       in.number("a vector parameter");
+    } else if (options.is_vamana && in.skip_any({"COMPRESSION", "TRAINING_THRESHOLD", "REDUCE"})) {
+      in.text("a vector parameter");
     } else {
       in.fail_unknown();
     }
@@ -115,7 +120,7 @@ Field parse_field(ArgumentReader& in, const Definition& definition) {
 }
 
 void parse_index_option(ArgumentReader& in, Definition& definition) {
-  in.refuse_any({"FILTER", "LANGUAGE_FIELD", "SCORE_FIELD", "PAYLOAD_FIELD", "TEMPORARY"});
+  in.refuse_any({"FILTER", "LANGUAGE_FIELD", "PAYLOAD_FIELD", "TEMPORARY"});
   const std::string_view option = in.rest()[0];
   if (in.skip("ON")) {
     definition.on_json = in.skip("JSON");
@@ -129,6 +134,8 @@ void parse_index_option(ArgumentReader& in, Definition& definition) {
   } else if (in.skip("SCORE")) {
     definition.score = in.number("SCORE");
     if (definition.score < 0 || definition.score > 1) throw Refusal("Invalid score");
+  } else if (in.skip("SCORE_FIELD")) {
+    definition.score_field = Source{std::string(in.text("SCORE_FIELD"))};
   } else if (in.skip("STOPWORDS")) {
     WordSet& words = definition.own_stop_words.emplace();
     for (const std::string_view word : in.list("STOPWORDS")) words.insert(lower_case(word));
@@ -152,6 +159,8 @@ Definition Definition::parse(Args args) {
     parse_index_option(in, definition);
   }
   if (definition.prefixes.empty()) definition.prefixes.emplace_back();
+  // ON may follow SCORE_FIELD.
+  if (auto& source = definition.score_field) source = definition.source_of(source->identifier);
   if (in.at_end()) throw Refusal("Fields arguments are missing");
   while (!in.at_end()) {
     if (definition.fields.size() == kFieldsMax) throw Refusal("Schema is limited to 1024 fields");
@@ -161,6 +170,12 @@ Definition Definition::parse(Args args) {
   append_command(encoded, args);
   definition.id = std::to_string(XXH3_64bits(encoded.data(), encoded.size()));
   return definition;
+}
+
+uint64_t Definition::data_format() const {
+  const auto is_vamana = [](const Field& field) { return field.vector.is_vamana; };
+  return score_field || std::ranges::any_of(fields, is_vamana) ? cluster::kElectionsFormat
+                                                               : cluster::kModuleTypesFormat;
 }
 
 std::optional<FieldId> Definition::find(std::string_view field_name) const {

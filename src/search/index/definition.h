@@ -44,6 +44,9 @@ struct Field {
   bool sortable = false, unnormalized = false;
   bool no_index = false, index_empty = false, index_missing = false;
   VectorOptions vector;
+
+  // Whether a Document has the value by which the field sorts.
+  bool has_indexed_value() const { return sortable || (type == FieldType::numeric && !no_index); }
 };
 
 struct Definition {
@@ -57,6 +60,7 @@ struct Definition {
   std::vector<std::string> prefixes;
   std::string language = "english";
   double score = 1;
+  std::optional<Source> score_field;
   std::optional<WordSet> own_stop_words;
   std::vector<std::string> ignored_options;  // FT.INFO lists them.
   std::vector<Field> fields;
@@ -67,6 +71,8 @@ struct Definition {
   bool is_stop_word(std::string_view word) const {
     return (own_stop_words ? *own_stop_words : default_stop_words()).contains(word);
   }
+  // The data format that a node needs to parse this definition (cluster/data_format.h).
+  uint64_t data_format() const;
   std::optional<FieldId> find(std::string_view field_name) const;
   // Throws a Refusal if the index is on JSON and the identifier is no valid path.
   Source source_of(std::string_view identifier) const;

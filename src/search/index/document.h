@@ -24,6 +24,7 @@ struct Document {
   std::string key;
   uint16_t slot = 0;
   bool is_live = false;
+  float score = 1;                  // It multiplies the score of each match.
   uint64_t digest = 0;              // This is a hash of the indexed values.
   uint64_t expiry_ms = 0;           // KeyReader::expiry_ms()
   std::vector<Occurrence> terms;    // sorted by the address of the term

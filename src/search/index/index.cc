@@ -71,10 +71,11 @@ void Index::set_expiry(DocumentId id, uint64_t expiry_ms) {
 }
 
 void Index::put(const object::Key& key, const std::vector<FieldValues>& values, uint64_t expiry_ms,
-                Pace& pace) {
+                double score, Pace& pace) {
   const DocumentId id = id_for(key);
   Document& document = documents_[id];
   set_expiry(id, expiry_ms);
+  document.score = static_cast<float>(score);
   const uint64_t digest = digest_of(values);
   if (document.is_live && document.digest == digest) return;
   document.is_live = true;
@@ -224,9 +225,7 @@ VectorIndex* Index::vectors_with_backlog() {
 size_t Index::vector_bytes() const {
   size_t bytes = 0;
   for (const FieldIndex& field : fields_) {
-    // Vectors are stored by document id, so a document without one takes its place too.
-    const size_t vectors = field.vectors == nullptr ? 0 : field.vectors->vectors().size();
-    if (vectors != 0) bytes += field.vectors->memory_bytes() / vectors * size();
+    if (field.vectors != nullptr) bytes += field.vectors->memory_bytes();
   }
   return bytes;
 }

@@ -34,7 +34,7 @@ class Index {
 
   // Adds or replaces the document of the key. `values` is what KeyReader has read.
   void put(const object::Key& key, const std::vector<FieldValues>& values, uint64_t expiry_ms,
-           Pace& pace);
+           double score, Pace& pace);
   void remove(std::string_view key, Pace& pace);
   // Frees the memory in slices. Only the destructor may follow.
   void dispose(Pace& pace);
@@ -43,6 +43,10 @@ class Index {
   // Documents below this id exist, but some may not be live.
   DocumentId end() const { return static_cast<DocumentId>(documents_.size()); }
   const Document& document(DocumentId id) const { return documents_[id]; }
+  std::optional<DocumentId> find(std::string_view key) const {
+    const auto known = ids_.find(key);
+    return known == ids_.end() ? std::nullopt : std::optional(known->second);
+  }
   // Pairs of an expiry time and a document, for the documents that have one.
   const std::set<std::pair<uint64_t, DocumentId>>& expiries() const { return expiries_; }
   // The number of words in all documents.
@@ -57,7 +61,7 @@ class Index {
   // Returns a field whose graph has a backlog, or null.
   VectorIndex* vectors_with_backlog();
 
-  // Estimates of the memory in use, without what is free to be used again.
+  // The memory of vectors is what is allocated, and the rest is an estimate.
   size_t memory_bytes() const;
   size_t vector_bytes() const;
 

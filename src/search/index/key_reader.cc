@@ -1,7 +1,9 @@
 #include "search/index/key_reader.h"
 
 #include <algorithm>
+#include <cmath>
 #include <fmt/format.h>
+#include <limits>
 #include <utility>
 
 #include "quorate/types/hash/hash_ref.h"
@@ -127,14 +129,23 @@ std::vector<FieldValues> KeyReader::indexed_values() {
   return all;
 }
 
+double KeyReader::score() {
+  if (!definition_.score_field) return definition_.score;
+  const auto own = load(*definition_.score_field, false).to_number();
+  const bool is_usable = own && std::abs(*own) <= std::numeric_limits<float>::max();
+  return is_usable ? *own : definition_.score;
+}
+
 uint64_t KeyReader::expiry_ms() {
   uint64_t first_ms = key_.expiry_ms();
   if (definition_.on_json) return first_ms;
   HashRef hash(space_, key_);
-  for (const Field& field : definition_.fields) {
-    const uint64_t own_ms = hash.expiry_ms(field.source.identifier).value_or(0);
+  const auto include = [&](const Source& source) {
+    const uint64_t own_ms = hash.expiry_ms(source.identifier).value_or(0);
     if (own_ms != 0 && (first_ms == 0 || own_ms < first_ms)) first_ms = own_ms;
-  }
+  };
+  for (const Field& field : definition_.fields) include(field.source);
+  if (definition_.score_field) include(*definition_.score_field);
   return first_ms;
 }
 

@@ -44,6 +44,8 @@ class KeyReader {
 
   // Returns the values of all fields of the schema.
   std::vector<FieldValues> indexed_values();
+  // The value of SCORE_FIELD if that is a number, and otherwise the score of the index.
+  double score();
   // The time at which the key or a field of the schema expires, or 0.
   uint64_t expiry_ms();
 

@@ -96,7 +96,6 @@ uint64_t merge_parts(const Selection& selection, std::span<const std::string> pa
     pace.step();
     return is_before(selection, one.sort_key, one.key, other.sort_key, other.key);
   });
-  hits.resize(std::min(hits.size(), selection.wanted.value_or(SIZE_MAX)));
   for (Hit& hit : hits) {
     visit(std::move(hit));
     pace.step();

@@ -40,7 +40,8 @@ void append_hit(std::string& part, const Hit& hit);
 void end_part(std::string& part, uint64_t matches);
 
 // Calls `visit` for the hits of all parts, in their order if the selection needs that, and without
-// those of a KNN query that are not among the nearest of all parts. Returns the number of matches.
+// those of a KNN query that are not among the nearest of all parts. There may be more hits than the
+// selection wants. Returns the number of matches.
 uint64_t merge_parts(const Selection& selection, std::span<const std::string> parts, Pace& pace,
                      const std::function<void(Hit)>& visit);
 

@@ -72,7 +72,7 @@ bool has_window(const PositionLists& lists, uint64_t span, Pace& pace) {
 Matcher::Matcher(Index& index, const Query& query, Pace& pace)
     : index_(index), query_(query), pace_(pace) {
   for (const VectorClause& vector : query.vectors) {
-    probes_.push_back(index.vectors(vector.field)->vectors().probe(vector.components));
+    probes_.push_back(index.vectors(vector.field)->probe(vector.components));
   }
   root_ = compile(query.filter);
 }
@@ -107,6 +107,8 @@ Matcher::Node Matcher::compile(const Clause& clause) {
   constexpr size_t kScannedPerCandidate = 4;
   Node node{.clause = &clause};
   for (const Clause& child : clause.children) node.children.push_back(compile(child));
+  node.has_vectors = clause.kind == Clause::Kind::vector_range ||
+                     std::ranges::any_of(node.children, &Node::has_vectors);
   switch (clause.kind) {
     case Clause::Kind::stop_word:
       break;
@@ -171,7 +173,15 @@ void Matcher::visit_candidates(const Node& node, const VisitDocument& visit) {
   }
 }
 
+void Matcher::restrict_to(std::vector<DocumentId> documents) {
+  if (documents.size() < root_.cost) candidates_ = std::move(documents);
+}
+
 void Matcher::visit_distinct_candidates(const VisitDocument& visit) {
+  if (candidates_) {
+    std::ranges::for_each(*candidates_, std::cref(visit));
+    return;
+  }
   VisitedSet& visited = index_.visited();
   visited.reset(index_.end());
   visit_candidates(root_, [&](DocumentId id) {
@@ -186,7 +196,8 @@ std::vector<Neighbor> Matcher::nearest(const DocumentFilter& filter) {
   const VectorClause& knn = query_.vectors.back();
   VectorIndex& vectors = *index_.vectors(knn.field);
   const DocumentFilter passes = [&](DocumentId id) { return filter(id) && test(root_, id); };
-  if (root_.cost >= vectors.cost(knn.wanted) * 2 || root_.cost >= index_.end() / 2) {
+  const size_t cost = candidates_ ? candidates_->size() : root_.cost;
+  if (cost >= vectors.cost(knn.wanted) * 2 || cost >= index_.end() / 2) {
     return vectors.find(probes_.back(), knn.wanted, passes, pace_);
   }
   std::vector<DocumentId> candidates;
@@ -200,7 +211,7 @@ void Matcher::visit(const DocumentFilter& filter,
     const auto score = test(root_, id);
     if (!score) return;
     // Rounding makes the score independent of the order in which its terms were added.
-    const double rounded = static_cast<float>(*score * index_.definition().score);
+    const double rounded = static_cast<float>(*score * index_.document(id).score);
     visit(id, std::isnan(rounded) ? 0 : rounded);
   };
   if (query_.is_knn) {
@@ -216,11 +227,9 @@ void Matcher::visit(const DocumentFilter& filter,
 
 std::optional<double> Matcher::distance(size_t vector, DocumentId id) {
   const VectorClause& clause = query_.vectors[vector];
-  VectorStore& store = index_.vectors(clause.field)->vectors();
-  if (!store.has(id)) return std::nullopt;
-  pace_.step_bytes(store.blob(id).size());
-  const double exact = store.exact_distance(probes_[vector], id);
-  return exact <= clause.wanted.radius ? std::optional(exact) : std::nullopt;
+  pace_.step_bytes(probes_[vector].blob.size());
+  const auto exact = index_.vectors(clause.field)->distance(probes_[vector], id);
+  return exact && *exact <= clause.wanted.radius ? exact : std::nullopt;
 }
 
 std::optional<double> Matcher::test(const Node& node, DocumentId id) {
@@ -246,9 +255,7 @@ std::optional<double> Matcher::test(const Node& node, DocumentId id) {
       score = test_all(node, id);
       break;
     case Clause::Kind::any_of:
-      for (const Node& child : node.children) {
-        if (const auto own = test(child, id)) score = score.value_or(0) + *own;
-      }
+      score = test_any(node, id);
       break;
     case Clause::Kind::terms:
       score = test_terms(node, index_.document(id));
@@ -268,6 +275,38 @@ std::optional<double> Matcher::test_all(const Node& node, DocumentId id) {
   if (node.clause->proximity.applies() && !are_close(node, index_.document(id)))
     return std::nullopt;
   return sum;
+}
+
+// Testing every child of a long union on every candidate would take quadratic time. So once that
+// has cost as much as finding all matches of the union, they are found.
+std::optional<double> Matcher::test_any(const Node& node, DocumentId id) {
+  constexpr size_t kShortUnion = 16;
+  if (node.matches == nullptr && node.children.size() > kShortUnion && !node.has_vectors) {
+    node.tests += node.children.size();
+    if (node.tests > node.cost) collect_matches(node);
+  }
+  if (node.matches != nullptr) {
+    const auto found = node.matches->find(id);
+    return found == node.matches->end() ? std::nullopt : std::optional(found->second.score);
+  }
+  std::optional<double> score;
+  for (const Node& child : node.children) {
+    if (const auto own = test(child, id)) score = score.value_or(0) + *own;
+  }
+  return score;
+}
+
+void Matcher::collect_matches(const Node& node) {
+  auto matches = std::make_unique<UnionMatches>();
+  for (const Node& child : node.children) {
+    visit_candidates(child, [&](DocumentId id) {
+      const auto score = test(child, id);
+      if (!score) return;
+      UnionMatch& match = (*matches)[id];
+      if (std::exchange(match.last_child, &child) != &child) match.score += *score;
+    });
+  }
+  node.matches = std::move(matches);
 }
 
 bool Matcher::test_numbers(const Node& node, const Document& document) {

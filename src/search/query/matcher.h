@@ -5,8 +5,10 @@
 // index. The index must not change while the matcher exists. Errors: Refusal. Thread: the shard's.
 #pragma once
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -22,18 +24,31 @@ class Matcher {
  public:
   Matcher(Index& index, const Query& query, Pace& pace);
 
+  // Says that only these distinct documents can pass the filter.
+  void restrict_to(std::vector<DocumentId> documents);
   // Calls `visit` with each match that passes the filter, and with its score.
   void visit(const DocumentFilter& filter, const std::function<void(DocumentId, double)>& visit);
   // Returns the document's distance for Query::vectors[vector], if it is within the radius.
   std::optional<double> distance(size_t vector, DocumentId id);
 
  private:
+  struct UnionMatch {
+    double score = 0;
+    const void* last_child = nullptr;  // A child may have a candidate more than once.
+  };
+  using UnionMatches = boost::unordered_flat_map<DocumentId, UnionMatch>;
+
   struct Node {
     const Clause* clause = nullptr;
     std::vector<Node> children = {};
     std::vector<const Term*> terms = {};  // sorted by address
     std::vector<NumberRange> ranges = {};
     size_t cost = 0;  // about the number of candidates
+    bool has_vectors = false;
+    // For a union: how often its children have been tested, and all its matches once they are
+    // known.
+    mutable size_t tests = 0;
+    mutable std::unique_ptr<UnionMatches> matches = nullptr;
   };
   using VisitDocument = std::function<void(DocumentId)>;
 
@@ -46,6 +61,8 @@ class Matcher {
   // Returns the score if the document matches.
   std::optional<double> test(const Node& node, DocumentId id);
   std::optional<double> test_all(const Node& node, DocumentId id);
+  std::optional<double> test_any(const Node& node, DocumentId id);
+  void collect_matches(const Node& node);
   std::optional<double> test_terms(const Node& node, const Document& document);
   double score_of(const Term& term, double frequency, double document_words) const;
   bool test_numbers(const Node& node, const Document& document);
@@ -60,6 +77,7 @@ class Matcher {
   std::vector<Probe> probes_;  // for Query::vectors
   size_t expansions_ = 0;
   Node root_;
+  std::optional<std::vector<DocumentId>> candidates_;  // if they are fewer than those of the root
 };
 
 }  // namespace quorate::redis::search

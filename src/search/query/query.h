@@ -1,6 +1,5 @@
-// A Query is the syntax tree of the query language of RediSearch, dialect 2, with its parameters
-// substituted and its fields resolved. Thread: it is constant once parsed, and any thread may read
-// it.
+// A Query is the syntax tree of the query language of RediSearch, with its parameters substituted
+// and its fields resolved. Thread: it is constant once parsed, and any thread may read it.
 #pragma once
 
 #include <cstddef>
@@ -23,9 +22,12 @@ namespace quorate::redis::search {
 // The limits of docs/reference/limits.md.
 inline constexpr size_t kQueryBytesMax = 1 << 20;
 inline constexpr size_t kClausesMax = 65'536;
-inline constexpr unsigned kQueryDepthMax = 64;
+inline constexpr unsigned kQueryDepthMax = 256;
 inline constexpr size_t kPatternBytesMax = 1024;
 inline constexpr size_t kVectorClausesMax = 16;
+
+// Dialects 3 and 4 have the grammar of the second.
+enum class Dialect : uint8_t { first, second };
 
 // How a clause selects terms from a dictionary.
 enum class TermMatch : uint8_t { exact, stem, prefix, suffix, infix, glob, fuzzy, missing };
@@ -54,6 +56,7 @@ struct Clause {
 
   Kind kind = Kind::everything;
   std::vector<Clause> children = {};
+  unsigned depth = 0;  // the number of levels below it
   double weight = 1;
   Proximity proximity = {};
   // The field of a clause. A word without one is looked up in Query::text_fields[field_set].
@@ -90,6 +93,7 @@ struct Query {
 
 struct QueryOptions {
   std::map<std::string_view, std::string_view, std::less<>> parameters;
+  Dialect dialect = Dialect::second;
   Scorer scorer = Scorer::bm25;
   bool verbatim = false;  // no stemming
   bool keeps_stop_words = false;
@@ -97,7 +101,16 @@ struct QueryOptions {
   std::optional<std::vector<FieldId>> text_fields;  // INFIELDS
 };
 
-// Throws a Refusal if the text is malformed or beyond a limit.
+// ---- These throw a Refusal for input that is malformed or beyond a limit.
+
+// A query that the first dialect cannot express is parsed in the second.
 Query parse_query(std::string_view text, const Definition& definition, const QueryOptions& options);
+// Joins the children by Kind::all_of or Kind::any_of, without their stop words.
+Clause combined(Clause::Kind kind, std::vector<Clause> children);
+// Applies Kind::negation or Kind::optional.
+Clause wrapped(Clause::Kind kind, Clause child);
+// REQUIRES, of both: the field has the right type.
+Clause area_clause(FieldId field, Place center, double radius, std::string_view unit);
+VectorClause vector_clause(const Definition& definition, FieldId field, std::string_view blob);
 
 }  // namespace quorate::redis::search

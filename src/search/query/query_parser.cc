@@ -1,4 +1,4 @@
-// The parser of queries. Its grammar is:
+// The parser of queries. The grammar of dialect 2 is:
 //
 //   query   = union [ "=>" "[" "KNN" count "@" field "$" name { option } "]" [ attributes ] ]
 //   union   = factor { factor } { "|" factor { factor } }
@@ -6,12 +6,17 @@
 //   primary = "(" union ")" | "*" | words | "ismissing(@" field ")" | "@" field comparison number
 //           | "@" field ":" ( "{" tag { "|" tag } "}" | "[" … "]" )
 //           | "@" field { "|" field } ":" factor
+//
+// In dialect 1, `|` binds tighter than an intersection, but less tightly than a run of plain words.
+// A field covers a whole union. A `-` covers all that follows up to the next `-`, `~` or phrase,
+// and a `~` up to the next `~`.
 #include <algorithm>
 #include <cmath>
 #include <limits>
 #include <utility>
 
 #include "search/base/refusal.h"
+#include "search/base/value.h"
 #include "search/query/query.h"
 #include "search/query/query_scanner.h"
 
@@ -46,24 +51,11 @@ TermMatch affix_match(bool star_before, bool star_after, TermMatch otherwise) {
   return star_after ? TermMatch::prefix : otherwise;
 }
 
-Clause combined(Kind kind, std::vector<Clause> children) {
-  std::erase_if(children, [](const Clause& child) { return child.kind == Kind::stop_word; });
-  if (children.empty()) return {.kind = Kind::stop_word};
-  if (children.size() == 1) return std::move(children[0]);
-  return {.kind = kind, .children = std::move(children)};
-}
-
-Clause wrapped(Kind kind, Clause child) {
-  if (child.kind == Kind::stop_word) return child;
-  Clause clause{.kind = kind};
-  clause.children.push_back(std::move(child));
-  return clause;
-}
-
 class QueryParser {
  public:
-  QueryParser(std::string_view text, const Definition& definition, const QueryOptions& options)
-      : in_(text, options), definition_(definition), options_(options) {
+  QueryParser(std::string_view text, const Definition& definition, const QueryOptions& options,
+              Dialect dialect)
+      : in_(text, options, dialect), definition_(definition), options_(options) {
     std::vector<FieldId>& all = query_.text_fields.emplace_back();
     for (size_t i = 0; i < definition.fields.size(); ++i) {
       if (definition.fields[i].type == FieldType::text) all.push_back(static_cast<FieldId>(i));
@@ -73,7 +65,8 @@ class QueryParser {
 
   Query parse() {
     query_.scorer = options_.scorer;
-    query_.filter = is_at_end_of_intersection() ? Clause{.kind = Kind::stop_word} : parse_union();
+    query_.filter =
+        is_at_end_of_intersection() ? Clause{.kind = Kind::stop_word} : parse_expression();
     if (in_.skip("=>")) parse_knn();
     in_.skip_separators();
     if (!in_.rest().empty()) in_.fail();
@@ -86,35 +79,80 @@ class QueryParser {
     return in_.rest().empty() || in_.is_at(")") || in_.is_at("|") || in_.is_at("=>");
   }
 
-  Clause parse_union() {
+  bool is_dialect_1() const { return in_.dialect() == Dialect::first; }
+
+  // In these functions `first` is the first factor, if the caller has parsed that already.
+  Clause parse_expression(std::optional<Clause> first = {}) {
+    if (is_dialect_1()) return parse_unions_until({}, std::move(first));
     std::vector<Clause> alternatives;
     do {
       std::vector<Clause> factors;
       do {
-        factors.push_back(parse_factor());
+        factors.push_back(first ? *std::exchange(first, std::nullopt) : parse_factor());
       } while (!is_at_end_of_intersection());
-      Clause& all = alternatives.emplace_back(combined(Kind::all_of, std::move(factors)));
-      if (!all.proximity.applies()) all.proximity = options_.proximity;
+      alternatives.push_back(intersection_of(std::move(factors)));
     } while (in_.skip("|"));
     return combined(Kind::any_of, std::move(alternatives));
   }
 
+  // Parses an intersection of dialect 1, which ends before any of these operators.
+  Clause parse_unions_until(std::string_view operators, std::optional<Clause> first = {}) {
+    std::vector<Clause> unions;
+    do {
+      unions.push_back(parse_union_of_factors(std::exchange(first, std::nullopt)));
+    } while (!is_at_end_of_intersection() && !operators.contains(in_.rest()[0]));
+    return intersection_of(std::move(unions));
+  }
+
+  Clause parse_union_of_factors(std::optional<Clause> first = {}) {
+    std::vector<Clause> alternatives;
+    do {
+      alternatives.push_back(first ? *std::exchange(first, std::nullopt) : parse_factor());
+      in_.skip_separators();
+    } while (in_.skip("|"));
+    return combined(Kind::any_of, std::move(alternatives));
+  }
+
+  Clause intersection_of(std::vector<Clause> clauses) const {
+    Clause all = combined(Kind::all_of, std::move(clauses));
+    if (!all.proximity.applies()) all.proximity = options_.proximity;
+    return all;
+  }
+
   Clause parse_factor() {
-    if (++depth_ > kQueryDepthMax) in_.fail("The query is nested more than 64 levels deep");
+    if (++depth_ > kQueryDepthMax) in_.fail("The query is nested more than 256 levels deep");
     count_clause();
     in_.skip_separators();
     Clause clause;
     if (in_.skip("-")) {
-      clause = wrapped(Kind::negation, parse_factor());
+      clause =
+          wrapped(Kind::negation, is_dialect_1() ? parse_unions_until("-~\"") : parse_factor());
     } else if (in_.skip("~")) {
-      clause = wrapped(Kind::optional, parse_factor());
+      clause = wrapped(Kind::optional, is_dialect_1() ? parse_unions_until("~") : parse_factor());
     } else {
-      clause = parse_primary();
-      parse_attributes(
-          clause, clause.kind == Kind::vector_range ? &query_.vectors[clause.vector] : nullptr);
+      clause = with_attributes(parse_primary());
     }
     --depth_;
     return clause;
+  }
+
+  Clause with_attributes(Clause clause) {
+    const bool is_vector = clause.kind == Kind::vector_range;
+    parse_attributes(clause, is_vector ? &query_.vectors[clause.vector] : nullptr);
+    return clause;
+  }
+
+  // A run of opening parentheses needs no recursion, so a chain may have any length.
+  Clause parse_group() {
+    size_t open = 0;
+    for (; in_.skip("("); ++open) count_clause(open == 0 ? 0 : 1);
+    std::optional<Clause> inner;
+    for (; open > 0; --open) {
+      if (inner) inner = with_attributes(*std::move(inner));
+      inner = parse_expression(std::move(inner));
+      in_.expect(")");
+    }
+    return std::move(inner).value();
   }
 
   void count_clause(size_t clauses = 1) {
@@ -123,12 +161,9 @@ class QueryParser {
   }
 
   Clause parse_primary() {
-    if (in_.skip("(")) {
-      Clause inner = parse_union();
-      in_.expect(")");
-      return inner;
-    }
+    if (in_.is_at("(")) return parse_group();
     if (in_.skip("ismissing(")) {
+      in_.require_dialect_2();
       const FieldId field = parse_field_name();
       if (!definition_.fields[field].index_missing) {
         throw Refusal("'ismissing' requires field '" + excerpt(definition_.fields[field].name) +
@@ -142,17 +177,38 @@ class QueryParser {
     if (in_.is_at("%")) return parse_fuzzy();
     if (in_.skip("w'")) return text_clause(TermMatch::glob, parse_wildcard());
     const bool star_before = in_.skip("*");
-    const std::string_view next = in_.rest();
-    const bool word_follows =
-        !next.empty() && (is_word_byte(next[0]) || next[0] == '\\' || next[0] == '$');
-    if (star_before && !word_follows) return {.kind = Kind::everything};
+    if (star_before && !in_.is_at_word() && !in_.rest().starts_with('$')) {
+      if (depth_ > 1 || clauses_ > 1 || !trimmed(in_.rest()).empty()) in_.require_dialect_2();
+      return {.kind = Kind::everything};
+    }
     const std::string word = in_.word_or_parameter();
     const bool star_after = in_.rest().starts_with('*') && in_.skip("*");
-    const TermMatch whole = options_.verbatim ? TermMatch::exact : TermMatch::stem;
-    return text_clause(affix_match(star_before, star_after, whole), word);
+    Clause clause = text_clause(affix_match(star_before, star_after, whole_match()), word);
+    const bool is_plain = !star_before && !star_after && clause.kind == Kind::terms;
+    return is_plain && is_dialect_1() ? parse_run_of_words(std::move(clause)) : clause;
   }
 
   // ---- words
+
+  TermMatch whole_match() const { return options_.verbatim ? TermMatch::exact : TermMatch::stem; }
+
+  // The run ends before a stop word or a pattern. Only its first two words may be numbers.
+  Clause parse_run_of_words(Clause first) {
+    std::vector<Clause> words;
+    words.push_back(std::move(first));
+    for (in_.skip_separators(); in_.is_at_word(); in_.skip_separators()) {
+      std::string_view rest = in_.rest();
+      if (rest.starts_with("w'")) break;
+      const std::string word = take_word(rest);
+      Clause clause = text_clause(whole_match(), word);
+      if (clause.kind == Kind::stop_word || rest.starts_with('*')) break;
+      if (words.size() > 1 && parse_number(word)) break;
+      in_.advance(in_.rest().size() - rest.size());
+      count_clause();
+      words.push_back(std::move(clause));
+    }
+    return intersection_of(std::move(words));
+  }
 
   Clause term_clause(TermMatch match, std::string text) {
     const bool is_pattern = match != TermMatch::exact && match != TermMatch::stem;
@@ -174,7 +230,10 @@ class QueryParser {
 
   Clause parse_phrase() {
     const std::string_view text = in_.quoted();
-    if (text.empty()) return text_clause(TermMatch::exact, text);
+    if (text.empty()) {
+      in_.require_dialect_2();
+      return text_clause(TermMatch::exact, text);
+    }
     std::vector<Clause> words;
     for_each_word(text, [&](const std::string& word) {
       count_clause();
@@ -196,6 +255,7 @@ class QueryParser {
 
   // REQUIRES: w' has been read.
   std::string parse_wildcard() {
+    in_.require_dialect_2();
     std::string_view pattern;
     if (in_.rest().starts_with('$')) {
       pattern = in_.parameter();
@@ -251,20 +311,26 @@ class QueryParser {
       return clause;
     }
     for (const FieldId field : fields) require(field, FieldType::text);
+    if (is_dialect_1() && field_set_ != 0) {  // The words must be in the fields of both.
+      const std::vector<FieldId>& enclosing = query_.text_fields[field_set_];
+      std::erase_if(fields, [&](FieldId id) { return std::ranges::count(enclosing, id) == 0; });
+    }
     const size_t outer = std::exchange(field_set_, query_.text_fields.size());
     query_.text_fields.push_back(std::move(fields));
-    Clause clause = parse_factor();
+    Clause clause = is_dialect_1() ? parse_union_of_factors() : parse_factor();
     field_set_ = outer;
     return clause;
   }
 
   Clause parse_tag() {
-    if (in_.is_at("\"")) return term_clause(TermMatch::exact, without_escapes(in_.quoted()));
     if (in_.skip("w'")) return term_clause(TermMatch::glob, parse_wildcard());
     const bool star_before = in_.skip("*");
     std::string tag;
     if (in_.is_at("$")) {
       tag = in_.parameter();
+    } else if (in_.is_at("\"")) {
+      in_.require_dialect_2();
+      tag = without_escapes(in_.quoted());
     } else {
       tag = trimmed(without_escapes(take_until("|}*")));
       if (tag.empty()) in_.fail();
@@ -287,6 +353,7 @@ class QueryParser {
   // ---- numbers and places
 
   Clause parse_comparison(FieldId field) {
+    in_.require_dialect_2();
     Clause clause{.kind = Kind::range, .field = field, .range = {-kInfinity, kInfinity}};
     const bool differs = in_.skip("!=");
     if (differs || in_.skip("==")) {
@@ -316,42 +383,24 @@ class QueryParser {
     if (definition_.fields[field].type == FieldType::geo) return parse_area(field);
     Clause clause{.kind = Kind::range, .field = require(field, FieldType::numeric)};
     clause.range.least = parse_bound(in_.skip("("), kInfinity);
+    if (in_.is_at("]")) in_.require_dialect_2();
     clause.range.most =
         in_.is_at("]") ? clause.range.least : parse_bound(in_.skip("("), -kInfinity);
     return clause;
   }
 
   Clause parse_area(FieldId field) {
-    constexpr std::pair<std::string_view, double> kUnits[] = {
-        {"m", 1}, {"km", 1000}, {"mi", 1609.34}, {"ft", 0.3048}};
-    Clause clause{.kind = Kind::area, .field = field};
-    clause.area.center = {parse_bound(false, 0), parse_bound(false, 0)};
-    if (!is_on_map(clause.area.center)) throw Refusal("Invalid GeoFilter lat/lon");
+    const Place center{parse_bound(false, 0), parse_bound(false, 0)};
     const double radius = parse_bound(false, 0);
-    if (radius <= 0 || std::isinf(radius)) throw Refusal("Invalid GeoFilter radius");
-    const std::string name = lower_case(in_.word_or_parameter());
-    const auto* const unit = std::ranges::find(kUnits, name, [](auto each) { return each.first; });
-    if (unit == std::end(kUnits)) throw Refusal("Invalid GeoFilter unit");
-    constexpr double kAroundTheEarthM = 41e6;
-    clause.area.half_width_m = clause.area.half_height_m =
-        std::min(radius * unit->second, kAroundTheEarthM);
-    return clause;
+    return area_clause(field, center, radius, in_.name_or_parameter());
   }
 
   // ---- vectors
 
   VectorClause& parse_vector(FieldId field) {
-    const VectorOptions& options = definition_.fields[require(field, FieldType::vector)].vector;
+    require(field, FieldType::vector);
     if (query_.vectors.size() == kVectorClausesMax) in_.fail("The query has more than 16 vectors");
-    const std::string_view blob = in_.parameter();
-    auto components = decode_vector(options, blob);
-    if (blob.size() != options.blob_bytes()) {
-      throw Refusal("Error parsing vector similarity query: query vector blob size (" +
-                    std::to_string(blob.size()) + ") does not match index's expected size (" +
-                    std::to_string(options.blob_bytes()) + ").");
-    }
-    if (!components) throw Refusal("Error parsing vector similarity query: a value is not finite");
-    return query_.vectors.emplace_back(field, *std::move(components));
+    return query_.vectors.emplace_back(vector_clause(definition_, field, in_.parameter()));
   }
 
   void parse_knn() {
@@ -364,7 +413,7 @@ class QueryParser {
     query_.is_knn = true;
     while (!in_.skip("]")) {
       if (in_.skip_keyword("AS")) {
-        knn.distance_name = in_.word_or_parameter();
+        knn.distance_name = in_.name_or_parameter();
       } else if (!parse_vector_option(knn)) {
         in_.fail();
       }
@@ -380,14 +429,14 @@ class QueryParser {
       in_.expect(separator);
       return true;
     };
-    if (skip_option("EF_RUNTIME")) {
+    if (skip_option("EF_RUNTIME") || skip_option("SEARCH_WINDOW_SIZE")) {
       vector.wanted.ef = in_.count();
     } else if (skip_option("YIELD_DISTANCE_AS")) {
-      vector.distance_name = in_.word_or_parameter();
-    } else if (skip_option("HYBRID_POLICY")) {
-      in_.word_or_parameter();
+      vector.distance_name = in_.name_or_parameter();
+    } else if (skip_option("HYBRID_POLICY") || skip_option("USE_SEARCH_HISTORY")) {
+      in_.name_or_parameter();
     } else if (skip_option("BATCH_SIZE") || skip_option("EPSILON") ||
-               skip_option("SHARD_K_RATIO")) {
+               skip_option("SHARD_K_RATIO") || skip_option("SEARCH_BUFFER_CAPACITY")) {
       in_.number();
     } else {
       return false;
@@ -402,7 +451,7 @@ class QueryParser {
     for (in_.expect("{"); !in_.skip("}"); in_.skip(";")) {
       in_.expect("$");
       if (vector != nullptr && parse_vector_option(*vector, ":")) continue;
-      const std::string name = lower_case(in_.word());
+      const std::string name = lower_case(in_.name());
       in_.expect(":");
       if (name == "weight") {
         clause.weight = in_.number();
@@ -410,7 +459,7 @@ class QueryParser {
       } else if (name == "slop") {
         clause.proximity.slop = static_cast<uint32_t>(in_.count());
       } else if (name == "inorder") {
-        clause.proximity.in_order = lower_case(in_.word_or_parameter()) == "true";
+        clause.proximity.in_order = lower_case(in_.name_or_parameter()) == "true";
       } else {
         throw Refusal("Invalid attribute " + excerpt(name));
       }
@@ -428,16 +477,15 @@ class QueryParser {
 
 }  // namespace
 
-std::optional<size_t> Query::find_distance(std::string_view name) const {
-  const auto found = std::ranges::find(vectors, name, &VectorClause::distance_name);
-  if (found == vectors.end() || name.empty()) return std::nullopt;
-  return static_cast<size_t>(found - vectors.begin());
-}
-
 Query parse_query(std::string_view text, const Definition& definition,
                   const QueryOptions& options) {
   if (text.size() > kQueryBytesMax) throw Refusal("The query exceeds 1 MiB");
-  return QueryParser(text, definition, options).parse();
+  try {
+    return QueryParser(text, definition, options, options.dialect).parse();
+  } catch (const Refusal&) {
+    if (options.dialect == Dialect::second) throw;
+  }
+  return QueryParser(text, definition, options, Dialect::second).parse();
 }
 
 }  // namespace quorate::redis::search

@@ -17,11 +17,14 @@ void QueryScanner::skip_space() {
 
 void QueryScanner::skip_separators() {
   constexpr std::string_view kOperators = "\"$%()*-:;@[]{|}~";
-  for (; !rest_.empty(); advance(1)) {
-    const bool is_escape = rest_[0] == '\\' && rest_.size() > 1;
-    if (is_escape || is_word_byte(rest_[0]) || kOperators.contains(rest_[0])) return;
-    if (rest_.starts_with("=>")) return;
+  while (!rest_.empty() && !is_at_word() && !kOperators.contains(rest_[0]) &&
+         !rest_.starts_with("=>")) {
+    advance(separator_bytes(rest_));
   }
+}
+
+void QueryScanner::require_dialect_2() const {
+  if (dialect_ == Dialect::first) fail();
 }
 
 bool QueryScanner::is_at(std::string_view token) {
@@ -47,28 +50,35 @@ bool QueryScanner::skip_keyword(std::string_view keyword) {
   return true;
 }
 
-std::string QueryScanner::word() {
+std::string QueryScanner::name() {
   skip_space();
-  std::string taken = take_word(rest_);
+  std::string taken = take_name(rest_);
   if (taken.empty()) fail();
   return taken;
 }
 
+std::string QueryScanner::word_or_parameter() {
+  if (is_at("$")) return std::string(parameter());
+  if (!is_at_word()) fail();
+  return take_word(rest_);
+}
+
 std::string QueryScanner::field_name() {
-  std::string name = word();
+  std::string dotted = name();
   while (rest_.starts_with('.')) {
     advance(1);
-    name += '.' + take_word(rest_);
+    dotted += '.' + take_name(rest_);
   }
-  return name;
+  return dotted;
 }
 
 std::string_view QueryScanner::parameter() {
+  require_dialect_2();
   expect("$");
-  const std::string name = word();
-  const auto found = options_.parameters.find(name);
+  const std::string wanted = name();
+  const auto found = options_.parameters.find(wanted);
   if (found == options_.parameters.end()) {
-    throw Refusal("No such parameter `" + excerpt(name) + "`");
+    throw Refusal("No such parameter `" + excerpt(wanted) + "`");
   }
   constexpr size_t kParameterBytesMax = size_t{8} << 20;
   parameter_bytes_ += found->second.size();

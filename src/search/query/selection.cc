@@ -48,14 +48,19 @@ void SharedOptions::parse_parameters(ArgumentReader& in) {
   }
 }
 
-bool SharedOptions::parse(ArgumentReader& in, Selection& selection) {
+void SharedOptions::set_dialect(uint64_t dialect) {
+  query.dialect = dialect == 1 ? Dialect::first : Dialect::second;
+  selection_.json_arrays = dialect >= 3;
+}
+
+bool SharedOptions::parse(ArgumentReader& in) {
   if (in.skip("PARAMS")) {
     parse_parameters(in);
   } else if (in.skip("DIALECT")) {
-    selection.json_arrays = in.count("DIALECT", 1, 4) >= 3;
+    set_dialect(in.count("DIALECT", 1, 4));
   } else if (in.skip("TIMEOUT")) {
     const uint64_t asked_ms = in.count("TIMEOUT");
-    selection.timeout_ms = asked_ms == 0 ? kTimeoutMaxMs : std::min(asked_ms, kTimeoutMaxMs);
+    selection_.timeout_ms = asked_ms == 0 ? kTimeoutMaxMs : std::min(asked_ms, kTimeoutMaxMs);
   } else if (in.skip("VERBATIM")) {
     query.verbatim = true;
   } else if (in.skip("NOSTOPWORDS")) {
@@ -68,14 +73,17 @@ bool SharedOptions::parse(ArgumentReader& in, Selection& selection) {
   } else if (in.skip("LANGUAGE")) {
     if (!Stemmer::knows(lower_case(in.text("LANGUAGE")))) throw Refusal("No such language");
   } else if (in.skip("SCORER")) {
-    query.scorer = in.skip_any({"TFIDF", "TFIDF.DOCNORM"}) ? Scorer::tf_idf : Scorer::bm25;
-    if (query.scorer == Scorer::bm25 && !in.skip_any({"BM25", "BM25STD"})) {
-      refuse_unsupported("SCORER " + excerpt(in.text("SCORER")));
-    }
+    query.scorer = parse_scorer(in);
   } else {
     return false;
   }
   return true;
+}
+
+Scorer parse_scorer(ArgumentReader& in) {
+  if (in.skip_any({"TFIDF", "TFIDF.DOCNORM"})) return Scorer::tf_idf;
+  if (in.skip_any({"BM25", "BM25STD"})) return Scorer::bm25;
+  refuse_unsupported("SCORER " + excerpt(in.text("SCORER")));
 }
 
 std::vector<std::pair<std::string_view, std::string_view>> parse_identifiers(Args args) {

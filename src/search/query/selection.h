@@ -22,12 +22,15 @@ inline constexpr size_t kResultsMax = 1'000'000;
 
 // One value of each result.
 struct Column {
-  enum class Of : uint8_t { value, number, key, score, distance };
+  enum class Of : uint8_t { value, number, indexed, key, score, distance };
 
   std::string name;
   Of of = Of::value;
   Source source = {};  // A value or a number is read from here.
   size_t vector = 0;   // For a distance, this is an index into Query::vectors.
+  FieldId field = 0;   // An indexed value is the one by which this field sorts.
+
+  bool is_read_from_key() const { return of == Of::value || of == Of::number; }
 };
 
 // SORTBY of FT.SEARCH. It has either a field or a vector.
@@ -61,13 +64,23 @@ class SharedOptions {
  public:
   QueryOptions query;
 
+  // This also applies the dialect to the selection.
+  SharedOptions(uint64_t default_dialect, Selection& selection) : selection_(selection) {
+    set_dialect(default_dialect);
+  }
+
   // Consumes one option. Returns false if the next argument is none of these.
-  bool parse(ArgumentReader& in, Selection& selection);
+  bool parse(ArgumentReader& in);
 
  private:
   void parse_parameters(ArgumentReader& in);
+  void set_dialect(uint64_t dialect);
+
+  Selection& selection_;
 };
 
+// Parses the argument of SCORER.
+Scorer parse_scorer(ArgumentReader& in);
 // Parses the arguments of RETURN or LOAD into pairs of an identifier and a name.
 std::vector<std::pair<std::string_view, std::string_view>> parse_identifiers(Args args);
 

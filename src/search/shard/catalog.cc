@@ -52,9 +52,15 @@ void Catalog::take(std::shared_ptr<const cluster::SharedTexts> texts) {
   }
   texts_ = std::move(texts);
   db_ = db;
+  update_is_building();
   indexes_.empty() ? engine_.store().unsubscribe(storage::StoreEvent::write, *this)
                    : engine_.store().subscribe(storage::StoreEvent::write, *this);
   if (!indexes_.empty() || !dropped_.empty()) worker_.wake();
+}
+
+void Catalog::update_is_building() {
+  is_building_ =
+      std::ranges::any_of(indexes_, [](const auto& named) { return named.second->is_building(); });
 }
 
 std::shared_ptr<LiveIndex> Catalog::find(std::string_view name_or_alias) const {
@@ -94,6 +100,7 @@ bool Catalog::work() {
   uint64_t bytes = 0;
   for (const auto& [name, index] : indexes_) bytes += index->memory_bytes();
   engine_.store().set_index_bytes(bytes);
+  update_is_building();
   return has_more;
 }
 

@@ -35,6 +35,9 @@ class Catalog final : private storage::StoreSubscriber {
   std::shared_ptr<LiveIndex> find(std::string_view name_or_alias) const;
   std::shared_ptr<LiveIndex> find_by_id(std::string_view id) const;
 
+  // Whether some index has yet to read keys that it had at its creation or at the start.
+  bool is_building() const { return is_building_; }
+
   // The Worker's background work.
   bool work();
 
@@ -43,11 +46,13 @@ class Catalog final : private storage::StoreSubscriber {
                   std::string_view element) override;
   std::shared_ptr<LiveIndex> index_for(const std::string& text_name, const std::string& text,
                                        uint16_t db);
+  void update_is_building();
 
   ShardEngine& engine_;
   Worker& worker_;
   std::shared_ptr<const cluster::SharedTexts> texts_;
   uint16_t db_ = 0;
+  bool is_building_ = false;
   Indexes indexes_;
   Aliases aliases_;
   std::vector<std::shared_ptr<LiveIndex>> dropped_;  // They are freed in slices.

@@ -1,5 +1,6 @@
 #include "search/shard/cursors.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "search/base/refusal.h"
@@ -8,7 +9,11 @@ namespace quorate::redis::search {
 
 uint64_t Cursors::open(Cursor cursor) {
   constexpr uint64_t kIdEnd = uint64_t{1} << 53;  // JavaScript and Lua keep such numbers exactly.
-  if (open_.size() == kCursorsMax || bytes_ + cursor.bytes > kCursorBytesMax) {
+  const auto is_of_index = [&](const auto& each) {
+    return each.second.cursor.index == cursor.index;
+  };
+  const auto of_index = static_cast<size_t>(std::ranges::count_if(open_, is_of_index));
+  if (of_index == kCursorsPerIndexMax || bytes_ + cursor.bytes > kCursorBytesMax) {
     throw Refusal("Too many cursors allocated for index");
   }
   uint64_t id = 0;
@@ -30,8 +35,17 @@ Cursor* Cursors::use(uint64_t id, uint64_t user) {
 }
 
 void Cursors::close(uint64_t id) {
-  bytes_ -= open_.at(id).cursor.bytes;
-  open_.erase(id);
+  const auto found = open_.find(id);
+  if (found == open_.end()) return;
+  bytes_ -= found->second.cursor.bytes;
+  open_.erase(found);
+}
+
+void Cursors::close_if(const std::function<bool(const Cursor&)>& is_obsolete) {
+  for (auto at = open_.begin(); at != open_.end();) {
+    const auto& [id, open] = *at++;
+    if (is_obsolete(open.cursor)) close(id);
+  }
 }
 
 }  // namespace quorate::redis::search

@@ -7,8 +7,12 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
 
 #include "quorate/dispatch/engine/shard_engine.h"
 
@@ -17,11 +21,23 @@
 namespace quorate::redis::search {
 
 // The limits of docs/reference/limits.md, for each shard.
-inline constexpr size_t kCursorsMax = 128;
+inline constexpr size_t kCursorsPerIndexMax = 128;
 inline constexpr size_t kCursorBytesMax = size_t{512} << 20;
 inline constexpr uint64_t kCursorIdleMaxMs = 300'000;
 
+// How the rows of an aggregation get the values that no step has needed. Each row names its key
+// under kKeyProperty until then.
+struct DeferredLoad {
+  static constexpr std::string_view kKeyProperty{"\0key", 4};
+
+  std::vector<std::string> args;  // an FT.AGGREGATE that lacks only the keys
+  uint64_t user = 0;              // Request::restricted_as
+  coordinator::QuorumChoice quorums = {};
+};
+
 struct Cursor {
+  std::string index;
+  std::shared_ptr<const DeferredLoad> load;  // null if the rows are complete
   std::deque<Row> rows;
   uint64_t total = 0;
   size_t rows_per_read = 1000;
@@ -38,7 +54,9 @@ class Cursors {
   uint64_t open(Cursor cursor);
   // Returns null if the user has no such cursor here. Otherwise its idle time starts again.
   Cursor* use(uint64_t id, uint64_t user);
+  // Does nothing if the cursor is closed already.
   void close(uint64_t id);
+  void close_if(const std::function<bool(const Cursor&)>& is_obsolete);
 
  private:
   struct Open {

@@ -18,6 +18,7 @@ size_t bytes_in_set(std::string_view key) {
 struct KeyValues {
   std::optional<std::vector<FieldValues>> values;
   uint64_t expiry_ms = 0;
+  double score = 1;
   std::string failure;
 };
 
@@ -79,6 +80,7 @@ void LiveIndex::index_keys(std::span<const std::string> names) {
       KeyReader reader(worker_.engine().coordinator().keys(), keys[i], *definition_);
       if (!reader.exists()) return;
       try {
+        read[i].score = reader.score();
         read[i].values = reader.indexed_values();
         read[i].expiry_ms = reader.expiry_ms();
       } catch (const Refusal& refusal) {
@@ -90,8 +92,11 @@ void LiveIndex::index_keys(std::span<const std::string> names) {
     position_ = 0;
   }
   for (size_t i = 0; i < keys.size(); ++i) {
-    read[i].values ? index_.put(keys[i], *read[i].values, read[i].expiry_ms, pace_)
-                   : index_.remove(keys[i].name, pace_);
+    if (read[i].values) {
+      index_.put(keys[i], *read[i].values, read[i].expiry_ms, read[i].score, pace_);
+    } else {
+      index_.remove(keys[i].name, pace_);
+    }
     set_failure(keys[i].name, read[i].failure);
   }
 }
@@ -144,7 +149,7 @@ void LiveIndex::build_some() {
 
 bool LiveIndex::work() {
   constexpr size_t kLinksPerRound = 4;
-  if (!is_built() && read_error_.empty()) build_some();
+  if (is_building()) build_some();
   if (!dirty_.empty() || has_dirty_slots_) index_dirty_keys();
   if (!is_built()) return read_error_.empty();
   for (size_t i = 0; i < kLinksPerRound; ++i) {

@@ -42,6 +42,7 @@ class LiveIndex {
   // The fraction of the keys that the build has passed.
   double progress() const { return static_cast<double>(position_) / static_cast<double>(kWalkEnd); }
   bool is_built() const { return position_ == kWalkEnd; }
+  bool is_building() const { return !is_built() && read_error_.empty(); }
   // Indexes all keys that are dirty or have expired by now. If a read has failed since the last
   // call, it throws a Refusal, and the build starts again.
   void refresh();

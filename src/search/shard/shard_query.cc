@@ -25,6 +25,7 @@ class SelectionRun {
       return scope_.sees(document.slot, document.key) &&
              (!selection_.keys || selection_.keys->contains(document.key));
     };
+    if (selection_.keys) matcher_.restrict_to(documents_of(*selection_.keys));
     matcher_.visit(is_visible, [this](DocumentId id, double score) { add_match(id, score); });
     rank_unsorted();
     for (size_t i = 0; i < kept_.size(); i += kKeysPerRead) {
@@ -42,6 +43,15 @@ class SelectionRun {
     double score = 0;
     Value sort_key = {};
   };
+
+  std::vector<DocumentId> documents_of(const WordSet& keys) const {
+    std::vector<DocumentId> documents;
+    for (const std::string& key : keys) {
+      if (const auto id = index_.find(key)) documents.push_back(*id);
+      scope_.pace.step(2);
+    }
+    return documents;
+  }
 
   double knn_distance(DocumentId id) {
     return selection_.query.is_knn ? *matcher_.distance(selection_.query.vectors.size() - 1, id)
@@ -61,7 +71,9 @@ class SelectionRun {
       match.sort_key = {selection_.query.is_knn ? knn_distance(id) : -score};
     } else if (!order->field) {
       match.sort_key = distance_value(order->vector, id);
-    } else if (!take_sort_key(*order->field, match)) {
+    } else if (index_.definition().fields[*order->field].has_indexed_value()) {
+      match.sort_key = indexed_value(*order->field, id);
+    } else {
       unsorted_.push_back(std::move(match));
       if (unsorted_.size() == kKeysPerRead) rank_unsorted();
       return;
@@ -69,17 +81,14 @@ class SelectionRun {
     keep(std::move(match));
   }
 
-  // Returns false if the index does not have the values of the field.
-  bool take_sort_key(FieldId id, Match& match) const {
-    const Field& field = index_.definition().fields[id];
-    const Document& document = index_.document(match.id);
-    const auto take = [&](const auto& values) {
-      const auto found = std::ranges::find(values, id, [](const auto& each) { return each.first; });
-      if (found != values.end()) match.sort_key = {found->second};
+  Value indexed_value(FieldId field, DocumentId id) const {
+    const Document& document = index_.document(id);
+    const auto first_in = [field](const auto& values) {
+      const auto found = std::ranges::find(values, field, [](auto& each) { return each.first; });
+      return found == values.end() ? Value{} : Value{found->second};
     };
-    take(document.numbers);
-    take(document.sort_texts);
-    return field.sortable || (field.type == FieldType::numeric && !field.no_index);
+    Value number = first_in(document.numbers);
+    return number.is_null() ? first_in(document.sort_texts) : number;
   }
 
   void rank_unsorted() {
@@ -135,6 +144,7 @@ class SelectionRun {
             std::move(match.sort_key)};
     for (const Column& column : selection_.columns) {
       Value& value = hit.row.emplace_back(column.name, Value{}).second;
+      if (column.of == Column::Of::indexed) value = indexed_value(column.field, match.id);
       if (column.of == Column::Of::key) value = {hit.key};
       if (column.of == Column::Of::score) value = {hit.score};
       if (column.of == Column::Of::distance) value = distance_value(column.vector, match.id);
@@ -147,7 +157,7 @@ class SelectionRun {
     size_t bytes = 0;
     for (size_t i = 0; i < selection_.columns.size(); ++i) {
       const Column& column = selection_.columns[i];
-      if (column.of != Column::Of::value && column.of != Column::Of::number) continue;
+      if (!column.is_read_from_key()) continue;
       Value& value = row[i].second;
       value = reader.load(column.source, selection_.json_arrays && column.of == Column::Of::value);
       if (const auto number = column.of == Column::Of::number ? value.to_number() : std::nullopt) {
@@ -169,8 +179,8 @@ class SelectionRun {
     std::vector<Hit> hits;
     for (Match& match : matches) hits.push_back(hit_of(match));
     const size_t before = part_.size();
-    const auto is_stored = [](const Column& column) { return column.of <= Column::Of::number; };
-    if (selection_.all_values || std::ranges::any_of(selection_.columns, is_stored)) {
+    if (selection_.all_values ||
+        std::ranges::any_of(selection_.columns, &Column::is_read_from_key)) {
       matches_ -= matches.size();
       read_keys(matches, [&](size_t i, KeyReader& reader) {
         load_values(hits[i].row, reader);

@@ -35,6 +35,29 @@ std::string with_case(std::string_view text, char first, int32_t (&convert)(int3
   return result;
 }
 
+enum class CharacterClass : uint8_t { letter, joiner, symbol, separator };
+
+// Removes the first character, and returns its class.
+CharacterClass take_class(std::string_view& text) {
+  constexpr int32_t kZeroWidthSpace = 0x200b, kZeroWidthJoiner = 0x200d, kByteOrderMark = 0xfeff;
+  constexpr int32_t kTextStyle = 0xfe0e, kEmojiStyle = 0xfe0f;
+  const char first = text[0];
+  const int32_t character = take_character(text);
+  if (character < 0x80)
+    return is_word_byte(first) ? CharacterClass::letter : CharacterClass::separator;
+  if (character == kZeroWidthJoiner) return CharacterClass::joiner;
+  if (character == kZeroWidthSpace || character == kByteOrderMark || character == kTextStyle ||
+      character == kEmojiStyle) {
+    return CharacterClass::separator;
+  }
+  const utf8proc_category_t category = utf8proc_category(character);
+  if (category < UTF8PROC_CATEGORY_PD || category > UTF8PROC_CATEGORY_ZP)
+    return CharacterClass::letter;
+  const bool is_symbol = category == UTF8PROC_CATEGORY_SM || category == UTF8PROC_CATEGORY_SC ||
+                         category == UTF8PROC_CATEGORY_SO;
+  return is_symbol ? CharacterClass::symbol : CharacterClass::separator;
+}
+
 }  // namespace
 
 const WordSet& default_stop_words() {
@@ -54,7 +77,7 @@ std::string_view trimmed(std::string_view text) {
   return text;
 }
 
-std::string take_word(std::string_view& text) {
+std::string take_name(std::string_view& text) {
   std::string word;
   for (; !text.empty(); text.remove_prefix(1)) {
     if (text[0] == '\\' && text.size() > 1) {
@@ -67,13 +90,37 @@ std::string take_word(std::string_view& text) {
   return word;
 }
 
+size_t separator_bytes(std::string_view text) {
+  if (text[0] == '\\' && text.size() > 1) return 0;
+  std::string_view rest = text;
+  const CharacterClass first = take_class(rest);
+  const bool separates = first == CharacterClass::separator || first == CharacterClass::joiner;
+  return separates ? text.size() - rest.size() : 0;
+}
+
+std::string take_word(std::string_view& text) {
+  std::string word;
+  while (!text.empty()) {
+    const bool is_escaped = text[0] == '\\' && text.size() > 1;
+    if (is_escaped) text.remove_prefix(1);
+    std::string_view rest = text;
+    const CharacterClass found = take_class(rest);
+    const CharacterClass next = is_escaped ? CharacterClass::letter : found;
+    if (next == CharacterClass::separator || (next == CharacterClass::symbol && !word.empty()))
+      break;
+    word.append(text.begin(), rest.begin());
+    text = rest;
+    if (next == CharacterClass::symbol) break;
+  }
+  return word;
+}
+
 void for_each_word(std::string_view text, const std::function<void(std::string word)>& visit) {
   while (!text.empty()) {
-    const std::string word = take_word(text);
-    if (word.empty()) {
-      text.remove_prefix(1);
+    if (const size_t bytes = separator_bytes(text); bytes != 0) {
+      text.remove_prefix(bytes);
     } else {
-      visit(lower_case(word));
+      visit(lower_case(take_word(text)));
     }
   }
 }

@@ -14,7 +14,7 @@ using WordSet = std::set<std::string, std::less<>>;
 // The English words that an index leaves out unless it has STOPWORDS.
 const WordSet& default_stop_words();
 
-// Whether the byte belongs to a word. White space and ASCII punctuation other than '_' do not.
+// Whether the byte may belong to a word. White space and ASCII punctuation other than '_' do not.
 constexpr bool is_word_byte(char byte) {
   return static_cast<unsigned char>(byte) >= 0x80 || byte == '_' || (byte >= '0' && byte <= '9') ||
          ((byte | 0x20) >= 'a' && (byte | 0x20) <= 'z');
@@ -25,9 +25,15 @@ std::string lower_case(std::string_view text);
 std::string upper_case(std::string_view text);
 std::string_view trimmed(std::string_view text);
 
-// Removes the word with which `text` begins, and returns it without escapes. A backslash makes the
-// next byte a part of the word. The result is empty if `text` begins with a separator.
+// Removes the name with which `text` begins, and returns it without escapes. A backslash makes the
+// next byte a part of the name. The result is empty if `text` begins with an ASCII separator.
+std::string take_name(std::string_view& text);
+// The same for a word. Unlike in RediSearch, all spaces and punctuation of Unicode end it, and an
+// emoji or another symbol is a word of its own.
 std::string take_word(std::string_view& text);
+// Returns the size of the character with which `text` begins if that separates words, or else 0.
+// REQUIRES: the text is not empty.
+size_t separator_bytes(std::string_view text);
 // Calls `visit` with each word of the text, in lower case.
 void for_each_word(std::string_view text, const std::function<void(std::string word)>& visit);
 

@@ -42,23 +42,23 @@ NeighborGraph::NeighborGraph(const VectorStore& vectors, const VectorOptions& op
       m_(options.m),
       links_max_(2 * options.m),
       ef_construction_(std::max(options.ef_construction, options.m)),
-      base_level_((1 + links_max_) * sizeof(DocumentId)) {}
+      base_level_((1 + links_max_) * sizeof(VectorId)) {}
 
 size_t NeighborGraph::memory_bytes() const {
-  return (size_ + 2 * upper_levels_.size()) * base_level_.record_bytes();
+  return base_level_.memory_bytes() + 2 * upper_levels_.size() * base_level_.record_bytes();
 }
 
-DocumentId* NeighborGraph::record(DocumentId id, unsigned level) {
-  if (level == 0) return reinterpret_cast<DocumentId*>(base_level_[id]);
+VectorId* NeighborGraph::record(VectorId id, unsigned level) {
+  if (level == 0) return reinterpret_cast<VectorId*>(base_level_[id]);
   return &upper_levels_.at(id)[(level - 1) * (1 + links_max_)];
 }
 
-std::span<const DocumentId> NeighborGraph::links(DocumentId id, unsigned level) {
-  const DocumentId* const found = record(id, level);
+std::span<const VectorId> NeighborGraph::links(VectorId id, unsigned level) {
+  const VectorId* const found = record(id, level);
   return {found + 1, found[0]};
 }
 
-unsigned NeighborGraph::top_level(DocumentId id) const {
+unsigned NeighborGraph::top_level(VectorId id) const {
   const auto found = upper_levels_.find(id);
   if (found == upper_levels_.end()) return 0;
   return static_cast<unsigned>(found->second.size() / (1 + links_max_));
@@ -67,14 +67,14 @@ unsigned NeighborGraph::top_level(DocumentId id) const {
 // ---- searching
 
 // Walks greedily through the levels above `to_level`.
-Neighbor NeighborGraph::descend(const Code& target, unsigned to_level) {
-  Neighbor nearest{vectors_.estimate_distance(target, vectors_.code(entry_)), entry_};
+Neighbor NeighborGraph::descend(const Origin& target, unsigned to_level) {
+  Neighbor nearest{vectors_.estimate_distance(target, entry_), entry_};
   for (unsigned level = top_level(entry_); level > to_level;) {
-    const DocumentId from = nearest.id;
+    const VectorId from = nearest.id;
     const auto next = links(from, level);
-    for (const DocumentId id : next) vectors_.prefetch(id);
-    for (const DocumentId id : next) {
-      nearest = std::min(nearest, {vectors_.estimate_distance(target, vectors_.code(id)), id});
+    for (const VectorId id : next) vectors_.prefetch(id);
+    for (const VectorId id : next) {
+      nearest = std::min(nearest, {vectors_.estimate_distance(target, id), id});
     }
     if (nearest.id == from) --level;
   }
@@ -84,7 +84,7 @@ Neighbor NeighborGraph::descend(const Code& target, unsigned to_level) {
 // A best-first search mostly waits for memory. So `visited_` also serves as a queue of nodes to
 // compare, whose next codes are being prefetched, and the next node is expanded before that queue
 // is empty.
-std::optional<std::vector<Neighbor>> NeighborGraph::explore(const Code& target, Neighbor start,
+std::optional<std::vector<Neighbor>> NeighborGraph::explore(const Origin& target, Neighbor start,
                                                             unsigned level, const Search& search,
                                                             Pace& pace) {
   constexpr size_t kPrefetched = 8;
@@ -97,7 +97,7 @@ std::optional<std::vector<Neighbor>> NeighborGraph::explore(const Code& target, 
     if (nearest_passing.admits(node.distance) && (*search.filter)(node.id)) {
       nearest_passing.offer(node.distance);
     }
-    for (const DocumentId id : links(node.id, level)) visited_.insert(id);
+    for (const VectorId id : links(node.id, level)) visited_.insert(id);
     pace.step(m_ * vectors_.steps_per_estimate());
   };
   visited_.reset(linked_.size());
@@ -107,8 +107,8 @@ std::optional<std::vector<Neighbor>> NeighborGraph::explore(const Code& target, 
     if (visited_.size() > search.visits_max) return std::nullopt;
     while (fetched < std::min(visited_.size(), compared + kPrefetched))
       vectors_.prefetch(visited_[fetched++]);
-    const DocumentId id = visited_[compared++];
-    const double estimate = vectors_.estimate_distance(target, vectors_.code(id));
+    const VectorId id = visited_[compared++];
+    const double estimate = vectors_.estimate_distance(target, id);
     if (estimate < bound()) {
       nearest.offer(estimate);
       frontier.push({estimate, id});
@@ -125,24 +125,24 @@ std::optional<std::vector<Neighbor>> NeighborGraph::explore(const Code& target, 
   return found;
 }
 
-std::optional<std::vector<Neighbor>> NeighborGraph::search(const Code& target, const Search& search,
-                                                           Pace& pace) {
+std::optional<std::vector<Neighbor>> NeighborGraph::search(const Origin& target,
+                                                           const Search& search, Pace& pace) {
   if (size_ == 0) return std::vector<Neighbor>();
   return explore(target, descend(target, 0), 0, search, pace);
 }
 
 // ---- changing
 
-void NeighborGraph::link(DocumentId one, DocumentId other, unsigned level) {
+void NeighborGraph::link(VectorId one, VectorId other, unsigned level) {
   for (const auto& [from, to] : {std::pair(one, other), {other, one}}) {
-    DocumentId* const own = record(from, level);
+    VectorId* const own = record(from, level);
     own[++own[0]] = to;
   }
 }
 
-void NeighborGraph::unlink(DocumentId one, DocumentId other, unsigned level) {
+void NeighborGraph::unlink(VectorId one, VectorId other, unsigned level) {
   for (const auto& [from, to] : {std::pair(one, other), {other, one}}) {
-    DocumentId* const own = record(from, level);
+    VectorId* const own = record(from, level);
     *std::find(own + 1, own + own[0], to) = own[own[0]];
     --own[0];
   }
@@ -158,12 +158,12 @@ bool NeighborGraph::is_occluded(const Neighbor& candidate, std::span<const Neigh
 
 // Drops the least useful link of a full node. Returns false if that would be the newcomer's. A
 // node that has few links keeps them, so that it stays reachable.
-bool NeighborGraph::make_room(DocumentId full, const Neighbor& newcomer, unsigned level) {
+bool NeighborGraph::make_room(VectorId full, const Neighbor& newcomer, unsigned level) {
   std::vector<Neighbor> all{newcomer};
-  for (const DocumentId id : links(full, level)) vectors_.prefetch(id);
-  for (const DocumentId id : links(full, level)) all.push_back({distance(full, id), id});
+  for (const VectorId id : links(full, level)) vectors_.prefetch(id);
+  for (const VectorId id : links(full, level)) all.push_back({distance(full, id), id});
   std::sort(all.begin(), all.end());
-  std::optional<DocumentId> victim;
+  std::optional<VectorId> victim;
   for (size_t i = all.size(); i-- > 0;) {
     if (links(all[i].id, level).size() <= m_ / 2) continue;
     const bool occluded = is_occluded(all[i], std::span(all).first(i));
@@ -176,7 +176,7 @@ bool NeighborGraph::make_room(DocumentId full, const Neighbor& newcomer, unsigne
   return true;
 }
 
-void NeighborGraph::link_to_diverse(DocumentId id, std::span<const Neighbor> candidates,
+void NeighborGraph::link_to_diverse(VectorId id, std::span<const Neighbor> candidates,
                                     unsigned level, Pace& pace) {
   std::vector<Neighbor> chosen, skipped;
   const auto choose = [&](const Neighbor& candidate) {
@@ -196,7 +196,7 @@ void NeighborGraph::link_to_diverse(DocumentId id, std::span<const Neighbor> can
   }
 }
 
-void NeighborGraph::insert(DocumentId id, Pace& pace) {
+void NeighborGraph::insert(VectorId id, Pace& pace) {
   constexpr unsigned kLevelsMax = 16;
   unsigned levels = 0;
   uint64_t random = object::key_hash({}, ++insertions_);
@@ -205,10 +205,10 @@ void NeighborGraph::insert(DocumentId id, Pace& pace) {
   if (levels != 0) upper_levels_[id].resize(levels * (1 + links_max_));
   if (id >= linked_.size()) linked_.resize(id + size_t{1});
   if (size_ != 0) {
-    const Code& code = vectors_.code(id);
-    Neighbor start = descend(code, levels);
+    const Origin origin = vectors_.origin_for_links(id);
+    Neighbor start = descend(origin, levels);
     for (unsigned level = std::min(levels, top_level(entry_)) + 1; level-- > 0;) {
-      const auto candidates = *explore(code, start, level, {.beam = ef_construction_}, pace);
+      const auto candidates = *explore(origin, start, level, {.beam = ef_construction_}, pace);
       link_to_diverse(id, candidates, level, pace);
       start = candidates[0];
     }
@@ -219,14 +219,14 @@ void NeighborGraph::insert(DocumentId id, Pace& pace) {
 
 // Gives each former neighbor of a removed node a link to the nearest of the others that has room
 // and that it has no link to.
-void NeighborGraph::reconnect(std::span<const DocumentId> orphans, unsigned level, Pace& pace) {
-  for (const DocumentId id : orphans) vectors_.prefetch(id);
-  for (const DocumentId id : orphans) {
+void NeighborGraph::reconnect(std::span<const VectorId> orphans, unsigned level, Pace& pace) {
+  for (const VectorId id : orphans) vectors_.prefetch(id);
+  for (const VectorId id : orphans) {
     pace.step(orphans.size() * vectors_.steps_per_estimate());
     const auto own = links(id, level);
     if (own.size() == links_max_) continue;
     std::optional<Neighbor> nearest;
-    for (const DocumentId other : orphans) {
+    for (const VectorId other : orphans) {
       if (other == id || links(other, level).size() == links_max_ ||
           std::ranges::find(own, other) != own.end()) {
         continue;
@@ -238,19 +238,43 @@ void NeighborGraph::reconnect(std::span<const DocumentId> orphans, unsigned leve
   }
 }
 
-std::vector<DocumentId> NeighborGraph::remove(DocumentId id, Pace& pace) {
-  std::vector<DocumentId> orphans;
+std::vector<VectorId> NeighborGraph::remove(VectorId id, Pace& pace) {
+  std::vector<VectorId> orphans;
   for (unsigned level = top_level(id) + 1; level-- > 0;) {
     const auto own = links(id, level);
     orphans.assign(own.begin(), own.end());
-    for (const DocumentId orphan : orphans) unlink(id, orphan, level);
+    for (const VectorId orphan : orphans) unlink(id, orphan, level);
     reconnect(orphans, level, pace);
   }
   upper_levels_.erase(id);
   linked_[id] = false;
   if (--size_ != 0 && id == entry_) choose_entry();
-  std::erase_if(orphans, [&](DocumentId orphan) { return links(orphan, 0).size() > m_ / 4; });
+  std::erase_if(orphans, [&](VectorId orphan) { return links(orphan, 0).size() > m_ / 4; });
   return orphans;
+}
+
+void NeighborGraph::fill_gap(VectorId id) {
+  const VectorId last = vectors_.size();
+  if (has(last)) {
+    for (unsigned level = top_level(last) + 1; level-- > 0;) {
+      for (const VectorId neighbor : links(last, level)) {
+        VectorId* const theirs = record(neighbor, level);
+        std::replace(theirs + 1, theirs + 1 + theirs[0], last, id);
+      }
+    }
+    base_level_.make(id);
+    std::copy_n(record(last, 0), 1 + links_max_, record(id, 0));
+    record(last, 0)[0] = 0;
+    if (const auto upper = upper_levels_.find(last); upper != upper_levels_.end()) {
+      std::vector<VectorId> records = std::move(upper->second);
+      upper_levels_.erase(upper);
+      upper_levels_.emplace(id, std::move(records));
+    }
+    linked_[id] = true;
+    if (entry_ == last) entry_ = id;
+  }
+  if (linked_.size() > last) linked_.resize(last);
+  base_level_.truncate(last);
 }
 
 void NeighborGraph::choose_entry() {
@@ -259,7 +283,7 @@ void NeighborGraph::choose_entry() {
   });
   entry_ = highest != upper_levels_.end()
                ? highest->first
-               : static_cast<DocumentId>(std::ranges::find(linked_, true) - linked_.begin());
+               : static_cast<VectorId>(std::ranges::find(linked_, true) - linked_.begin());
 }
 
 void NeighborGraph::dispose(Pace& pace) {

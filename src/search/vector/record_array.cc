@@ -19,22 +19,39 @@ RecordArray::Page RecordArray::allocate(size_t bytes) {
   return page;
 }
 
-void RecordArray::make(DocumentId id) {
+void RecordArray::resize_first_page(size_t bytes) {
+  const Page old = std::exchange(pages_[0], allocate(bytes));
+  if (old != nullptr) std::memcpy(pages_[0].get(), old.get(), std::min(first_page_bytes_, bytes));
+  first_page_bytes_ = bytes;
+}
+
+void RecordArray::make(VectorId id) {
   const size_t number = id / per_page_;
   if (pages_.size() <= number) pages_.resize(number + 1);
-  if (number != 0) {
-    if (pages_[number] == nullptr) pages_[number] = allocate(kPageBytes);
-    return;
+  if (number == 0) {
+    const size_t bytes = std::bit_ceil(std::max(kCacheLineBytes, (id + 1) * record_bytes_));
+    if (bytes > first_page_bytes_) resize_first_page(bytes);
+  } else if (pages_[number] == nullptr) {
+    pages_[number] = allocate(kPageBytes);
+    ++later_pages_;
   }
-  const size_t bytes = std::bit_ceil(std::max(kCacheLineBytes, (id + 1) * record_bytes_));
-  if (bytes <= first_page_bytes_) return;
-  const Page old = std::exchange(pages_[0], allocate(bytes));
-  if (old != nullptr) std::memcpy(pages_[0].get(), old.get(), first_page_bytes_);
-  first_page_bytes_ = bytes;
+}
+
+// The reserve keeps a size that goes up and down from allocating each time.
+void RecordArray::truncate(size_t count) {
+  const size_t kept = count + std::min<size_t>(count, per_page_ / 2);
+  while (pages_.size() > (kept + per_page_ - 1) / per_page_) free_page();
+  const size_t bytes = std::bit_ceil(std::max(kCacheLineBytes, kept * record_bytes_));
+  if (bytes < first_page_bytes_) resize_first_page(bytes);
 }
 
 bool RecordArray::free_page() {
   if (pages_.empty()) return false;
+  if (pages_.size() == 1) {
+    first_page_bytes_ = 0;
+  } else if (pages_.back() != nullptr) {
+    --later_pages_;
+  }
   pages_.pop_back();
   return true;
 }

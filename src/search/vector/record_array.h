@@ -17,6 +17,8 @@ namespace quorate::redis::search {
 
 // The number of a document within an index. The numbers of removed documents are used again.
 using DocumentId = uint32_t;
+// The number of a vector within its field. These numbers have no gaps.
+using VectorId = uint32_t;
 
 inline constexpr size_t kCacheLineBytes = 64;
 
@@ -29,15 +31,18 @@ class RecordArray {
 
   size_t record_bytes() const { return record_bytes_; }
   // Allocates the record unless it exists. That may move the records of the first page.
-  void make(DocumentId id);
+  void make(VectorId id);
+  // Frees most of the memory beyond the first `count` records. That may move them too.
+  void truncate(size_t count);
+  size_t memory_bytes() const { return first_page_bytes_ + later_pages_ * kPageBytes; }
   // Frees the last page. Returns false if there is none.
   bool free_page();
 
   // REQUIRES, of both: make(id) was called.
-  std::byte* operator[](DocumentId id) const {
+  std::byte* operator[](VectorId id) const {
     return pages_[id / per_page_].get() + id % per_page_ * record_bytes_;
   }
-  void prefetch(DocumentId id) const {
+  void prefetch(VectorId id) const {
     constexpr size_t kLinesMax = 8;  // The processor prefetches the rest.
     const size_t lines = (record_bytes_ + kCacheLineBytes - 1) / kCacheLineBytes;
     storage::prefetch_lines((*this)[id], static_cast<int>(std::min(lines, kLinesMax)));
@@ -51,11 +56,12 @@ class RecordArray {
   using Page = std::unique_ptr<std::byte, FreePage>;
 
   static Page allocate(size_t bytes);
+  void resize_first_page(size_t bytes);
 
   const size_t record_bytes_;
   const uint32_t per_page_;
   std::vector<Page> pages_;
-  size_t first_page_bytes_ = 0;
+  size_t first_page_bytes_ = 0, later_pages_ = 0;
 };
 
 }  // namespace quorate::redis::search

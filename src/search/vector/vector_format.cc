@@ -87,6 +87,21 @@ void decode_components(ComponentType type, const char* blob, std::span<double> c
   });
 }
 
+double scaled_distance(const VectorOptions& options, const char* one, double one_factor,
+                       const char* other, double other_factor) {
+  return with_component_type(options.type, [&]<class Component>(Component) {
+    const auto value_at = [](const char* blob, size_t i) {
+      Component component{};
+      std::memcpy(&component, blob + i * sizeof component, sizeof component);
+      return component.value();
+    };
+    return sum_of(options.dimensions, [&](size_t i) {
+      const double difference = value_at(one, i) * one_factor - value_at(other, i) * other_factor;
+      return difference * difference;
+    });
+  });
+}
+
 std::optional<std::vector<double>> decode_vector(const VectorOptions& options,
                                                  std::string_view blob) {
   constexpr double kComponentMax = 1e150;

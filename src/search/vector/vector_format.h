@@ -5,6 +5,7 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <numeric>
 #include <optional>
 #include <span>
 #include <string>
@@ -25,11 +26,24 @@ inline constexpr size_t kDimensionsMax = 32'768;
 // The most candidates that a search of the graph keeps (HNSW's `ef`).
 inline constexpr size_t kBeamMax = 4096;
 
+// Sums term(i) for all i below `size`. Independent partial sums let the compiler use SIMD.
+template <class Term>
+double sum_of(size_t size, Term term) {
+  std::array<double, 8> sums{};
+  size_t i = 0;
+  for (; i + sums.size() <= size; i += sums.size()) {
+    for (size_t lane = 0; lane < sums.size(); ++lane) sums[lane] += term(i + lane);
+  }
+  for (; i < size; ++i) sums[0] += term(i);
+  return std::accumulate(sums.begin(), sums.end(), 0.0);
+}
+
 struct VectorOptions {
   ComponentType type = ComponentType::float32;
   Metric metric = Metric::cosine;
   size_t dimensions = 0;
-  bool has_graph = false;  // HNSW instead of FLAT
+  bool has_graph = false;  // HNSW or SVS-VAMANA instead of FLAT
+  bool is_vamana = false;  // This changes only the names in FT.INFO.
   size_t m = 16, ef_construction = 200, ef_runtime = 64;
 
   size_t blob_bytes() const;
@@ -41,6 +55,9 @@ std::optional<std::vector<double>> decode_vector(const VectorOptions& options,
                                                  std::string_view blob);
 // The same without checks. REQUIRES: `blob` has as many components as `components`.
 void decode_components(ComponentType type, const char* blob, std::span<double> components);
+// Returns the squared distance between two vectors, each of which is multiplied by its factor.
+double scaled_distance(const VectorOptions& options, const char* one, double one_factor,
+                       const char* other, double other_factor);
 // Rounds to the nearest value of the type. Returns nothing if a component is beyond its range.
 std::optional<std::string> encode_vector(ComponentType type, std::span<const double> components);
 

@@ -2,28 +2,32 @@
 
 #include <algorithm>
 #include <cmath>
+#include <ranges>
 
 namespace quorate::redis::search {
 
-// Keeps the nearest of the documents that it is offered.
+// Keeps the nearest of the vectors that it is offered.
 class VectorIndex::Selection {
  public:
-  Selection(VectorStore& vectors, const Probe& probe, const Wanted& wanted, Pace& pace)
-      : vectors_(vectors),
+  Selection(VectorIndex& index, const Probe& probe, const Wanted& wanted,
+            const DocumentFilter& filter, Pace& pace)
+      : vectors_(index.vectors_),
+        documents_(index.documents_),
         probe_(probe),
+        filter_(filter),
         count_(wanted.count),
         radius_(wanted.radius),
         pace_(pace) {}
 
-  void offer(DocumentId id, const DocumentFilter& filter) {
+  void offer(VectorId id) {
     constexpr size_t kEstimatesPerExactDistance = 16;
     pace_.step(vectors_.steps_per_estimate());
-    if (vectors_.least_distance(probe_.code(), vectors_.code(id)) > radius_) return;
-    if (!filter(id)) return;
+    if (vectors_.least_distance(probe_, id) > radius_) return;
+    if (!filter_(documents_[id])) return;
     pace_.step(kEstimatesPerExactDistance * vectors_.steps_per_estimate());
     const double distance = vectors_.exact_distance(probe_, id);
     if (distance > radius_ || count_ == 0) return;
-    heap_.push_back({distance, id});
+    heap_.push_back({distance, documents_[id]});
     std::push_heap(heap_.begin(), heap_.end());
     if (heap_.size() > count_) {
       std::pop_heap(heap_.begin(), heap_.end());
@@ -32,13 +36,12 @@ class VectorIndex::Selection {
     if (heap_.size() == count_) radius_ = heap_.front().distance;
   }
 
-  void offer_all(std::span<const DocumentId> ids, const DocumentFilter& filter) {
+  template <class Ids>
+  void offer_all(const Ids& ids) {
     constexpr size_t kAhead = 4;
     for (size_t i = 0; i < ids.size(); ++i) {
-      if (i + kAhead < ids.size() && vectors_.has(ids[i + kAhead])) {
-        vectors_.prefetch(ids[i + kAhead]);
-      }
-      if (vectors_.has(ids[i])) offer(ids[i], filter);
+      if (i + kAhead < ids.size()) vectors_.prefetch(ids[i + kAhead]);
+      offer(ids[i]);
     }
   }
 
@@ -52,7 +55,9 @@ class VectorIndex::Selection {
 
  private:
   VectorStore& vectors_;
+  const std::vector<DocumentId>& documents_;
   const Probe& probe_;
+  const DocumentFilter& filter_;
   const size_t count_;
   double radius_;  // It shrinks once the heap is full.
   Pace& pace_;
@@ -65,41 +70,73 @@ VectorIndex::VectorIndex(const VectorOptions& options, size_t graph_vectors_min)
       vectors_(options),
       graph_(vectors_, options) {}
 
-void VectorIndex::add_unlinked(DocumentId id) {
+size_t VectorIndex::memory_bytes() const {
+  const size_t ids = vector_ids_.capacity() + documents_.capacity() + unlinked_.capacity() +
+                     unlinked_at_.capacity();
+  return vectors_.memory_bytes() + graph_.memory_bytes() + ids * sizeof(VectorId);
+}
+
+std::optional<double> VectorIndex::distance(const Probe& probe, DocumentId document) {
+  const VectorId id = vector_of(document);
+  if (id == kNoVector) return std::nullopt;
+  return vectors_.exact_distance(probe, id);
+}
+
+void VectorIndex::add_unlinked(VectorId id) {
   if (id >= unlinked_at_.size()) unlinked_at_.resize(id + size_t{1});
   unlinked_at_[id] = static_cast<uint32_t>(unlinked_.size());
   unlinked_.push_back(id);
 }
 
-void VectorIndex::remove_unlinked(DocumentId id) {
+void VectorIndex::remove_unlinked(VectorId id) {
   unlinked_[unlinked_at_[id]] = unlinked_.back();
   unlinked_at_[unlinked_.back()] = unlinked_at_[id];
   unlinked_.pop_back();
 }
 
-void VectorIndex::set(DocumentId id, std::string_view blob, Pace& pace) {
+void VectorIndex::set(DocumentId document, std::string_view blob, Pace& pace) {
   pace.step(options_.dimensions / 8);
-  if (vectors_.has(id) && vectors_.blob(id) == blob) return;
-  remove(id, pace);
-  vectors_.add(id, blob);
+  if (const VectorId old = vector_of(document); old != kNoVector && vectors_.blob(old) == blob)
+    return;
+  remove(document, pace);
+  const VectorId id = vectors_.add(blob);
+  if (document >= vector_ids_.size()) vector_ids_.resize(document + size_t{1}, kNoVector);
+  vector_ids_[document] = id;
+  documents_.push_back(document);
   if (options_.has_graph) add_unlinked(id);
 }
 
-void VectorIndex::remove(DocumentId id, Pace& pace) {
-  if (!vectors_.has(id)) return;
+void VectorIndex::remove(DocumentId document, Pace& pace) {
+  const VectorId id = vector_of(document);
+  if (id == kNoVector) return;
   if (graph_.has(id)) {
-    for (const DocumentId weak : graph_.remove(id, pace)) {
+    for (const VectorId weak : graph_.remove(id, pace)) {
       graph_.remove(weak, pace);
       add_unlinked(weak);
     }
   } else if (options_.has_graph) {
     remove_unlinked(id);
   }
+  erase(id);
+}
+
+// The last vector fills the gap, so that the memory follows the number of vectors.
+void VectorIndex::erase(VectorId id) {
+  const VectorId last = vectors_.size() - 1;
+  if (id != last && options_.has_graph && !graph_.has(last)) {
+    unlinked_at_[id] = unlinked_at_[last];
+    unlinked_[unlinked_at_[id]] = id;
+  }
   vectors_.remove(id);
+  graph_.fill_gap(id);
+  vector_ids_[documents_[last]] = id;
+  vector_ids_[documents_[id]] = kNoVector;
+  documents_[id] = documents_[last];
+  documents_.pop_back();
 }
 
 void VectorIndex::link_next(Pace& pace) {
-  const DocumentId id = unlinked_.back();
+  const VectorId id = unlinked_.back();
   graph_.insert(id, pace);
   remove_unlinked(id);
 }
@@ -120,18 +157,18 @@ bool VectorIndex::uses_graph(const Wanted& wanted) const {
 
 size_t VectorIndex::cost(const Wanted& wanted) const {
   if (!uses_graph(wanted)) return vectors_.size();
-  return std::min(vectors_.size(), unlinked_.size() + beam_for(wanted) * 2 * options_.m);
+  return std::min<size_t>(vectors_.size(), unlinked_.size() + beam_for(wanted) * 2 * options_.m);
 }
 
 // Returns false, and selects nothing, if a scan is cheaper.
-bool VectorIndex::search_graph(const Probe& probe, const Wanted& wanted,
-                               const DocumentFilter& filter, Selection& selection, Pace& pace) {
+bool VectorIndex::search_graph(const Probe& probe, const Wanted& wanted, const VectorFilter& filter,
+                               Selection& selection, Pace& pace) {
   constexpr size_t kScannedPerVisit = 4, kBeamGrowth = 4;
   const bool is_range = wanted.count == SIZE_MAX;
   // A range query widens its beam until a good part of it lies outside of the radius.
   for (size_t beam = beam_for(wanted); beam <= kBeamMax; beam *= kBeamGrowth) {
     const auto found = graph_.search(
-        probe.code(),
+        probe.origin(),
         {.beam = beam,
          .wanted = is_range ? 0 : wanted.count + wanted.count / 2,
          .filter = &filter,
@@ -143,7 +180,7 @@ bool VectorIndex::search_graph(const Probe& probe, const Wanted& wanted,
     for (size_t i = 0; i < std::min(found->size(), kPrefetchedBlobs); ++i) {
       vectors_.prefetch_blob((*found)[i].id);
     }
-    for (const Neighbor& next : *found) selection.offer(next.id, filter);
+    for (const Neighbor& next : *found) selection.offer(next.id);
     return true;
   }
   return false;
@@ -151,15 +188,12 @@ bool VectorIndex::search_graph(const Probe& probe, const Wanted& wanted,
 
 std::vector<Neighbor> VectorIndex::find(const Probe& probe, const Wanted& wanted,
                                         const DocumentFilter& filter, Pace& pace) {
-  Selection selection(vectors_, probe, wanted, pace);
-  if (uses_graph(wanted) && search_graph(probe, wanted, filter, selection, pace)) {
-    selection.offer_all(unlinked_, filter);
-    return selection.take_sorted();
-  }
-  constexpr DocumentId kAhead = 4;
-  for (DocumentId id = 0; id < vectors_.end(); ++id) {
-    if (vectors_.has(id + kAhead)) vectors_.prefetch(id + kAhead);
-    if (vectors_.has(id)) selection.offer(id, filter);
+  Selection selection(*this, probe, wanted, filter, pace);
+  const VectorFilter passes = [&](VectorId id) { return filter(documents_[id]); };
+  if (uses_graph(wanted) && search_graph(probe, wanted, passes, selection, pace)) {
+    selection.offer_all(unlinked_);
+  } else {
+    selection.offer_all(std::views::iota(VectorId{0}, vectors_.size()));
   }
   return selection.take_sorted();
 }
@@ -167,8 +201,13 @@ std::vector<Neighbor> VectorIndex::find(const Probe& probe, const Wanted& wanted
 std::vector<Neighbor> VectorIndex::find_among(std::span<const DocumentId> candidates,
                                               const Probe& probe, const Wanted& wanted,
                                               const DocumentFilter& filter, Pace& pace) {
-  Selection selection(vectors_, probe, wanted, pace);
-  selection.offer_all(candidates, filter);
+  std::vector<VectorId> ids;
+  for (const DocumentId document : candidates) {
+    if (const VectorId id = vector_of(document); id != kNoVector) ids.push_back(id);
+    pace.step();
+  }
+  Selection selection(*this, probe, wanted, filter, pace);
+  selection.offer_all(ids);
   return selection.take_sorted();
 }
 

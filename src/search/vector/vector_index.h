@@ -7,13 +7,17 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
 #include <limits>
+#include <optional>
 #include <string_view>
 #include <vector>
 
 #include "search/vector/neighbor_graph.h"
 
 namespace quorate::redis::search {
+
+using DocumentFilter = std::function<bool(DocumentId)>;
 
 class VectorIndex {
  public:
@@ -24,12 +28,18 @@ class VectorIndex {
   VectorIndex(const VectorIndex&) = delete;
   VectorIndex& operator=(const VectorIndex&) = delete;
 
-  VectorStore& vectors() { return vectors_; }
-  size_t memory_bytes() const { return vectors_.memory_bytes() + graph_.memory_bytes(); }
+  // What is allocated for the field.
+  size_t memory_bytes() const;
+  // REQUIRES: decode_vector() has returned the components.
+  Probe probe(std::vector<double> components) const {
+    return vectors_.probe(std::move(components));
+  }
+  // Returns nothing if the document has no vector.
+  std::optional<double> distance(const Probe& probe, DocumentId document);
 
   // REQUIRES: decode_vector() accepts the blob.
-  void set(DocumentId id, std::string_view blob, Pace& pace);
-  void remove(DocumentId id, Pace& pace);
+  void set(DocumentId document, std::string_view blob, Pace& pace);
+  void remove(DocumentId document, Pace& pace);
   void dispose(Pace& pace);
 
   // The number of vectors that wait for link_next().
@@ -44,7 +54,8 @@ class VectorIndex {
   };
   // Roughly how many vectors a query compares.
   size_t cost(const Wanted& wanted) const;
-  // Both return the nearest documents that pass the filter, by ascending distance.
+  // Both return the nearest documents that pass the filter, by ascending distance. The ids in the
+  // result are those of documents.
   std::vector<Neighbor> find(const Probe& probe, const Wanted& wanted, const DocumentFilter& filter,
                              Pace& pace);
   std::vector<Neighbor> find_among(std::span<const DocumentId> candidates, const Probe& probe,
@@ -53,20 +64,28 @@ class VectorIndex {
  private:
   class Selection;
 
-  void add_unlinked(DocumentId id);
-  void remove_unlinked(DocumentId id);
+  static constexpr VectorId kNoVector = UINT32_MAX;
+
+  VectorId vector_of(DocumentId document) const {
+    return document < vector_ids_.size() ? vector_ids_[document] : kNoVector;
+  }
+  void add_unlinked(VectorId id);
+  void remove_unlinked(VectorId id);
+  void erase(VectorId id);
   bool wants_graph() const { return options_.has_graph && vectors_.size() >= graph_vectors_min_; }
   bool uses_graph(const Wanted& wanted) const;
   size_t beam_for(const Wanted& wanted) const;
-  bool search_graph(const Probe& probe, const Wanted& wanted, const DocumentFilter& filter,
+  bool search_graph(const Probe& probe, const Wanted& wanted, const VectorFilter& filter,
                     Selection& selection, Pace& pace);
 
   const VectorOptions options_;
   const size_t graph_vectors_min_;
   VectorStore vectors_;
   NeighborGraph graph_;
+  std::vector<VectorId> vector_ids_;   // by document
+  std::vector<DocumentId> documents_;  // by vector
   // The vectors of an HNSW field that are not in the graph, and the position of each in that list.
-  std::vector<DocumentId> unlinked_;
+  std::vector<VectorId> unlinked_;
   std::vector<uint32_t> unlinked_at_;
 };
 

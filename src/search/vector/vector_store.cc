@@ -1,28 +1,12 @@
 #include "search/vector/vector_store.h"
 
 #include <algorithm>
-#include <array>
 #include <cmath>
 #include <cstring>
-#include <limits>
-#include <numeric>
 #include <utility>
 
 namespace quorate::redis::search {
 namespace {
-
-// Sums term(i) for all i below `size`. Independent partial sums let the compiler use SIMD.
-template <class Term>
-double sum_of(size_t size, Term term) {
-  std::array<double, 8> sums{};
-  size_t i = 0;
-  for (; i + sums.size() <= size; i += sums.size()) {
-#pragma GCC unroll 8
-    for (size_t lane = 0; lane < sums.size(); ++lane) sums[lane] += term(i + lane);
-  }
-  for (; i < size; ++i) sums[0] += term(i);
-  return std::accumulate(sums.begin(), sums.end(), 0.0);
-}
 
 double dot_of(std::span<const double> one, std::span<const double> other) {
   return sum_of(one.size(), [&](size_t i) { return one[i] * other[i]; });
@@ -37,38 +21,55 @@ VectorStore::VectorStore(const VectorOptions& options)
       blobs_(options.blob_bytes()),
       scratch_(options.dimensions) {}
 
+// A vector without a usable direction counts as orthogonal to all others.
 void VectorStore::quantize(std::span<const double> components, Code& code) const {
-  constexpr double kLevels = 127;
+  constexpr double kLevels = 127, kNormMin = 1e-70;
+  auto* const bytes = reinterpret_cast<int8_t*>(&code + 1);
+  code = {.norm = std::sqrt(dot_of(components, components))};
+  code.inverse_norm = 1 / std::max(code.norm, kNormMin);
+  if (code.norm < kNormMin) {
+    code.squared_length = 1;
+    code.error = 2;
+    return;
+  }
   double largest = 0;
   for (const double component : components) largest = std::max(largest, std::abs(component));
-  const double step = std::max(largest / kLevels, std::numeric_limits<double>::min());
-  auto* const bytes = reinterpret_cast<int8_t*>(&code + 1);
-  const double squared_error = sum_of(components.size(), [&, per_step = 1 / step](size_t i) {
+  const double step = largest / kLevels;
+  const double squared_levels = sum_of(components.size(), [&, per_step = 1 / step](size_t i) {
     const double level = std::nearbyint(components[i] * per_step);
     bytes[i] = static_cast<int8_t>(level);
-    return (components[i] - level * step) * (components[i] - level * step);
+    return level * level;
   });
-  const double norm = std::sqrt(dot_of(components, components));
-  const double factor = options_.metric != Metric::cosine ? 1 : norm == 0 ? 0 : 1 / norm;
-  code.scale = step * factor;
-  code.norm = norm * factor;
-  code.error = std::sqrt(squared_error) * factor;
+  code.scale = step * code.inverse_norm;
+  code.squared_length = squared_levels * code.scale * code.scale;
+  const double squared_error = sum_of(components.size(), [&](size_t i) {
+    const double difference = components[i] * code.inverse_norm - bytes[i] * code.scale;
+    return difference * difference;
+  });
+  code.error = std::sqrt(squared_error);
+  // Errors e in random directions shift a gap g by about e^2, and scatter it by
+  // 2 e sqrt(g / dimensions). These factors keep the shift below 1/16 and the scatter below 1 %.
+  constexpr double kForShift = 16, kForScatter = 40'000, kForRounding = 1e-12;
+  const double factor = std::max(kForShift, kForScatter / static_cast<double>(components.size()));
+  code.precise_gap = squared_error * factor + kForRounding;
 }
 
-void VectorStore::add(DocumentId id, std::string_view blob) {
+VectorId VectorStore::add(std::string_view blob) {
+  const VectorId id = size_++;
   codes_.make(id);
   blobs_.make(id);
   std::memcpy(blobs_[id], blob.data(), blob.size());
   decode_components(options_.type, blob.data(), scratch_);
   quantize(scratch_, *reinterpret_cast<Code*>(codes_[id]));
-  if (id >= present_.size()) present_.resize(id + size_t{1});
-  present_[id] = true;
-  ++size_;
+  return id;
 }
 
-void VectorStore::remove(DocumentId id) {
-  present_[id] = false;
-  --size_;
+void VectorStore::remove(VectorId id) {
+  const VectorId last = --size_;
+  for (RecordArray* const records : {&codes_, &blobs_}) {
+    if (id != last) std::memcpy((*records)[id], (*records)[last], records->record_bytes());
+    records->truncate(size_);
+  }
 }
 
 void VectorStore::dispose(Pace& pace) {
@@ -76,13 +77,15 @@ void VectorStore::dispose(Pace& pace) {
 }
 
 Probe VectorStore::probe(std::vector<double> components) const {
-  Probe probe{std::move(components), std::vector<Code>(codes_.record_bytes() / sizeof(Code))};
+  std::string blob = encode_vector(options_.type, components).value();
+  Probe probe{std::move(components), std::move(blob),
+              std::vector<Code>(codes_.record_bytes() / sizeof(Code))};
   std::memset(static_cast<void*>(probe.storage.data()), 0, codes_.record_bytes());
   quantize(probe.components, probe.storage[0]);
   return probe;
 }
 
-double VectorStore::exact_distance(const Probe& probe, DocumentId id) {
+double VectorStore::exact_distance(const Probe& probe, VectorId id) {
   decode_components(options_.type, blob(id).data(), scratch_);
   const std::span<const double> one = probe.components, other = scratch_;
   if (options_.metric == Metric::l2) {
@@ -97,14 +100,16 @@ double VectorStore::exact_distance(const Probe& probe, DocumentId id) {
   return distance < kRoundingError ? 0 : distance;
 }
 
-// By the Cauchy-Schwarz inequality, the dot products of two vectors x and y and of their codes
-// differ by at most error(x) |y| + (|x| + error(x)) error(y).
-double VectorStore::least_distance(const Code& one, const Code& other) const {
-  constexpr double kRoundingError = 1e-9;
-  const double dot_error = one.error * other.norm + (one.norm + one.error) * other.error;
-  const double rounding = kRoundingError * (1 + one.norm * one.norm + other.norm * other.norm);
-  return estimate_distance(one, other) - (options_.metric == Metric::l2 ? 2 : 1) * dot_error -
-         rounding;
+// By the triangle inequality, the distance of two directions is at least that of their codes less
+// both errors.
+double VectorStore::least_distance(const Probe& probe, VectorId id) const {
+  constexpr double kRoundingError = 1e-9, kRoundingOfRoot = 1e-6;
+  const Code &one = probe.storage[0], &other = code(id);
+  const double apart = std::sqrt(std::max(quantized_gap(one, other), 0.0));
+  const double least = std::max(apart - one.error - other.error - kRoundingOfRoot, 0.0);
+  const double size =
+      options_.metric == Metric::cosine ? 0 : one.norm * one.norm + other.norm * other.norm;
+  return distance_at(one.norm, other.norm, least * least) - kRoundingError * (1 + size);
 }
 
 }  // namespace quorate::redis::search

@@ -1,14 +1,17 @@
 // VectorStore has the vectors of one field, each in its original form and as a *code*.
 //
-// A code has one signed byte per component (scalar quantization), so distances between codes are
-// several times cheaper. It also records its quantization error, which bounds the error of such a
-// distance. A scan therefore computes few exact distances and still finds the exact result.
+// A code is a vector's norm, and its direction with one signed byte per component (scalar
+// quantization). Every metric follows from two norms and the *gap*, which is the squared distance
+// between the two directions. A code records its quantization error, which bounds the error of a
+// gap. So a scan computes few exact distances and still finds the exact result, and an estimate
+// reads the original vectors if their codes are too close to tell them apart.
 // Thread: one at a time.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <string>
 #include <string_view>
 #include <vector>
 
@@ -19,70 +22,106 @@
 
 namespace quorate::redis::search {
 
-// The quantized components follow this header. Under Metric::cosine they are those of the
-// normalized vector.
+// The quantized components of the direction follow this header.
 struct alignas(kCacheLineBytes) Code {
-  double scale = 0;  // A component is about its byte times this.
-  double norm = 0;
-  double error = 0;  // The distance between the vector and what the code stands for.
+  double norm = 0, inverse_norm = 0;
+  double scale = 0;           // A component is about its byte times this.
+  double squared_length = 0;  // of the quantized direction
+  double error = 0;           // The distance between the true and the quantized direction.
+  double precise_gap = 0;     // Gaps below the sum of this for two codes are not estimated.
 
   const int8_t* bytes() const { return reinterpret_cast<const int8_t*>(this + 1); }
+};
+
+// A view of the vector from which distances are measured.
+struct Origin {
+  const Code* code = nullptr;
+  const char* blob = nullptr;
+  // The inner product is no metric, so a graph for it is linked by the distances of the inverted
+  // vectors x / |x|^2 (Zhou et al., "Möbius Transformation for Fast Inner Product Search on
+  // Graph").
+  bool is_inverted = false;
 };
 
 // A query vector.
 struct Probe {
   std::vector<double> components;
+  std::string blob;
   std::vector<Code> storage;
 
-  const Code& code() const { return storage[0]; }
+  Origin origin() const { return {storage.data(), blob.data()}; }
 };
 
 class VectorStore {
  public:
   explicit VectorStore(const VectorOptions& options);
 
-  size_t size() const { return size_; }
-  // One more than the highest id that was ever stored.
-  DocumentId end() const { return static_cast<DocumentId>(present_.size()); }
-  bool has(DocumentId id) const { return id < present_.size() && present_[id]; }
-  size_t memory_bytes() const { return size_ * (codes_.record_bytes() + blobs_.record_bytes()); }
+  // The ids of the vectors are those below this.
+  VectorId size() const { return size_; }
+  size_t memory_bytes() const { return codes_.memory_bytes() + blobs_.memory_bytes(); }
 
-  // REQUIRES: !has(id), and decode_vector() accepts the blob.
-  void add(DocumentId id, std::string_view blob);
+  // REQUIRES: decode_vector() accepts the blob.
+  VectorId add(std::string_view blob);
   // Frees the memory in slices. Only the destructor may follow.
   void dispose(Pace& pace);
   // REQUIRES: decode_vector() has returned the components.
   Probe probe(std::vector<double> components) const;
 
-  // ---- REQUIRES: has(id)
-  void remove(DocumentId id);
-  std::string_view blob(DocumentId id) const {
+  // ---- REQUIRES: id < size()
+  // The last vector takes the id.
+  void remove(VectorId id);
+  std::string_view blob(VectorId id) const {
     return {reinterpret_cast<const char*>(blobs_[id]), blobs_.record_bytes()};
   }
-  const Code& code(DocumentId id) const { return *reinterpret_cast<const Code*>(codes_[id]); }
-  void prefetch(DocumentId id) const { codes_.prefetch(id); }
-  void prefetch_blob(DocumentId id) const { blobs_.prefetch(id); }
-  double exact_distance(const Probe& probe, DocumentId id);
+  void prefetch(VectorId id) const { codes_.prefetch(id); }
+  void prefetch_blob(VectorId id) const { blobs_.prefetch(id); }
+  // Returns the origin with which the vector chooses its neighbors in a graph.
+  Origin origin_for_links(VectorId id) const {
+    return {&code(id), blob(id).data(), options_.metric == Metric::inner_product};
+  }
 
-  double estimate_distance(const Code& one, const Code& other) const {
-    const double dot = one.scale * other.scale * dot_(one.bytes(), other.bytes(), code_bytes_);
-    if (options_.metric != Metric::l2) return 1 - dot;
-    return one.norm * one.norm + other.norm * other.norm - 2 * dot;
+  double exact_distance(const Probe& probe, VectorId id);
+  double estimate_distance(const Origin& from, VectorId id) const {
+    const Code& other = code(id);
+    double gap = quantized_gap(*from.code, other);
+    if (gap < from.code->precise_gap + other.precise_gap) {
+      gap = scaled_distance(options_, from.blob, from.code->inverse_norm, blob(id).data(),
+                            other.inverse_norm);
+    }
+    if (from.is_inverted) return inverted_distance(*from.code, other, gap);
+    return distance_at(from.code->norm, other.norm, gap);
   }
   // Returns a number that the exact distance is not below.
-  double least_distance(const Code& one, const Code& other) const;
+  double least_distance(const Probe& probe, VectorId id) const;
+
   // The cost of one estimate for a Pace.
   size_t steps_per_estimate() const { return 1 + code_bytes_ / 256; }
 
  private:
+  const Code& code(VectorId id) const { return *reinterpret_cast<const Code*>(codes_[id]); }
   void quantize(std::span<const double> components, Code& code) const;
+  double quantized_gap(const Code& one, const Code& other) const {
+    const double dot = one.scale * other.scale * dot_(one.bytes(), other.bytes(), code_bytes_);
+    return one.squared_length + other.squared_length - 2 * dot;
+  }
+  // Differences of the norms count more than in the paper. The longest vectors would otherwise be
+  // the nearest neighbors of all others, and have no links left for each other.
+  static double inverted_distance(const Code& one, const Code& other, double gap) {
+    constexpr double kNormWeight = 4;
+    const double apart = one.inverse_norm - other.inverse_norm;
+    return kNormWeight * apart * apart + one.inverse_norm * other.inverse_norm * gap;
+  }
+  double distance_at(double norm, double other_norm, double gap) const {
+    if (options_.metric == Metric::cosine) return gap / 2;
+    if (options_.metric == Metric::inner_product) return 1 - norm * other_norm * (1 - gap / 2);
+    return (norm - other_norm) * (norm - other_norm) + norm * other_norm * gap;
+  }
 
   const VectorOptions options_;
   const size_t code_bytes_;
   decltype(DotKernel::run) dot_ = dot_kernels()[0].run;
   RecordArray codes_, blobs_;
-  std::vector<bool> present_;
-  size_t size_ = 0;
+  VectorId size_ = 0;
   std::vector<double> scratch_;
 };
 

@@ -418,6 +418,8 @@ void add_clients(Table& table) {
   table.push_back(integer("busy-reply-threshold", &C::busy_reply_threshold_ms, 0, kLongMax,
                           kMutable | kShared, "Milliseconds from which a script is busy"));
   table.back().alias = "lua-time-limit";
+  table.push_back(integer("search-default-dialect", &C::search_default_dialect, 1, 4,
+                          kMutable | kShared, "The dialect of searches that name none"));
   table.push_back({"notify-keyspace-events", "", "event classes", kMutable | kShared,
                    "The classes of keyspace events to publish", set_event_classes,
                    [](const Config& config) { return config.notify_keyspace_events; }});

@@ -84,6 +84,7 @@ redis::EngineSettings engine_settings(const Config& config) {
   settings.replica_output = limit_of(ClientClass::replica);
   settings.replication_backlog_bytes = config.repl_backlog_bytes;
   settings.busy_reply_threshold_ms = config.busy_reply_threshold_ms;
+  settings.search_default_dialect = config.search_default_dialect;
   settings.key_event_classes = config.notify_keyspace_events;
   settings.tracked_keys_max = config.tracking_table_max_keys;
   settings.siblings_max = config.siblings_max;

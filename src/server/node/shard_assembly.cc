@@ -188,6 +188,8 @@ void ShardAssembly::end_turn() {
   const bool recovered = !engine_.availability().recovering();
   if (recovered) {
     if (search_->has_work()) search_->run_slice();
+    if (auto* const cluster = engine_.shard_cluster())
+      cluster->set_builds_indexes(search_->is_building());
     engine_.commit_turn();
     sessions_->pause().check_backlog();
     if (regions_ != nullptr) regions_->end_turn();

@@ -104,8 +104,8 @@ void reply_added(ReplyWriter& reply, BloomRef::Added added) {
 
 void bf_add_command(CommandContext& context, BloomRef& filter) {
   if (!filter.exists()) FilterOptions().create(context, filter);
-  reply_added(context.reply, filter.add(context.args[2], sketch_bytes_max(context.engine)));
-  filter.flush();
+  const auto results = filter.add(context.args.subspan(2), sketch_bytes_max(context.engine));
+  reply_added(context.reply, results[0]);
 }
 
 // The reply ends with the first item that does not fit.
@@ -113,12 +113,12 @@ void add_filter_items(CommandContext& context, BloomRef& filter, const FilterOpt
                       Args items) {
   if (!filter.exists() && !options.create(context, filter))
     return context.reply.error(kFilterTooLarge);
-  std::vector<BloomRef::Added> results;
-  const size_t bytes_max = sketch_bytes_max(context.engine);
-  for (const std::string_view item : items) {
-    if (results.emplace_back(filter.add(item, bytes_max)) >= BloomRef::Added::filter_is_full) break;
-  }
-  filter.flush();
+  const BloomLayer& last = filter.shape().layers.back();
+  const size_t written_bytes =
+      std::min(last.bytes(), items.size() * last.hashes * SparseBytes::kPieceBytes);
+  const size_t probes = filter.shape().probes_per_item(items.size());
+  if (refuses_work(context, {items.size(), probes, written_bytes})) return;
+  const auto results = filter.add(items, sketch_bytes_max(context.engine));
   context.reply.array(results.size());
   for (const BloomRef::Added added : results) reply_added(context.reply, added);
 }
@@ -159,17 +159,22 @@ void bf_insert_command(CommandContext& context, BloomRef& filter) {
 // ---- reading
 
 // As in Redis, a key of another type contains no item.
-void bf_exists_command(CommandContext& context) {
+coordinator::KeyRef read_if_filter(CommandContext& context) {
   coordinator::KeyRef key = read_key(context, 0);
   key.exists = key.exists && key.type() == BloomRef::kType;
-  BloomRef filter(context.space, key);
-  for (const std::string_view item : context.args.subspan(2))
-    context.reply.boolean(filter.contains(item));
+  return key;
+}
+
+void bf_exists_command(CommandContext& context) {
+  context.reply.boolean(BloomRef(context.space, read_if_filter(context)).contains(context.args[2]));
 }
 
 void bf_mexists_command(CommandContext& context) {
-  context.reply.array(context.args.size() - 2);
-  bf_exists_command(context);
+  BloomRef filter(context.space, read_if_filter(context));
+  const Args items = context.args.subspan(2);
+  if (refuses_work(context, {items.size(), filter.shape().probes_per_item(0)})) return;
+  context.reply.array(items.size());
+  for (const std::string_view item : items) context.reply.boolean(filter.contains(item));
 }
 
 void bf_card_command(CommandContext& context, BloomRef& filter) {

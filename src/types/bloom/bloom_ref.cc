@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <boost/sort/pdqsort/pdqsort.hpp>
 #include <utility>
 
 #include "quorate/protocol/resp/byte_order.h"
@@ -58,8 +59,8 @@ void BloomRef::create(const BloomShape& shape) {
   for (const BloomLayer& layer : shape.layers) append_layer(layer);
 }
 
-bool BloomRef::contains(const BloomHash& hash) {
-  for (size_t i = layers_.size(); i-- > 0;) {
+bool BloomRef::contains(const BloomHash& hash, size_t layers) {
+  for (size_t i = layers; i-- > 0;) {
     const BloomLayer& layer = shape_.layers[i];
     bool has_all = true;
     for (uint64_t number = 0; has_all && number < layer.hashes; ++number) {
@@ -71,42 +72,80 @@ bool BloomRef::contains(const BloomHash& hash) {
   return false;
 }
 
-BloomRef::Added BloomRef::add(std::string_view item, size_t bytes_max) {
-  const BloomHash hash(shape_, item);
-  if (contains(hash)) return Added::was_present;
-  if (const BloomLayer last = shape_.layers.back(); last.items >= last.capacity) {
-    if (!shape_.scales() || shape_.expansion == 0) return Added::filter_is_full;
-    const auto next = BloomLayer::sized_for(last.capacity * shape_.expansion, last.error_rate / 2);
-    if (!next.is_valid() || shape_.bytes() + next.bytes() > bytes_max)
-      return Added::filter_is_too_large;
-    append_layer(next);
-  }
-  set_bits(hash);
-  ++shape_.layers.back().items;
-  ++layers_.back().added;
+BloomRef::Added BloomRef::grow(size_t bytes_max) {
+  if (!shape_.scales() || shape_.expansion == 0) return Added::filter_is_full;
+  const BloomLayer& last = shape_.layers.back();
+  const auto next = BloomLayer::sized_for(last.capacity * shape_.expansion, last.error_rate / 2);
+  if (!next.is_valid() || shape_.bytes() + next.bytes() > bytes_max)
+    return Added::filter_is_too_large;
+  append_layer(next);
   return Added::yes;
+}
+
+std::vector<BloomRef::Added> BloomRef::add(std::span<const std::string_view> items,
+                                           size_t bytes_max) {
+  constexpr uint64_t kBitsPerBatch = 4'000'000;
+  std::vector<Added> results;
+  results.reserve(items.size());
+  while (results.size() < items.size()) {
+    const auto rest = items.subspan(results.size());
+    if (const BloomLayer& last = shape_.layers.back(); last.items < last.capacity) {
+      const uint64_t count = std::min<uint64_t>(
+          {rest.size(), last.capacity - last.items, kBitsPerBatch / last.hashes});
+      add_to_last_layer(rest.first(count), results);
+    } else if (contains(rest[0])) {
+      results.push_back(Added::was_present);
+    } else if (const Added grown = grow(bytes_max); grown != Added::yes) {
+      results.push_back(grown);
+      break;
+    }
+  }
+  return results;
+}
+
+// Setting the bits in ascending order reads and writes each piece once. An item is new if it is the
+// first to set some bit, so the results are those of adding one item after the other.
+void BloomRef::add_to_last_layer(std::span<const std::string_view> items,
+                                 std::vector<Added>& results) {
+  constexpr size_t kBufferedPiecesMax = 16, kBitsPerPiece = 8 * SparseBytes::kPieceBytes;
+  const BloomLayer& layer = shape_.layers.back();
+  std::vector<uint64_t> probes;  // a bit's number above the number of its item
+  probes.reserve(items.size() * layer.hashes);
+  for (size_t i = 0; i < items.size(); ++i) {
+    const BloomHash hash(shape_, items[i]);
+    if (contains(hash, layers_.size() - 1)) continue;
+    for (uint64_t number = 0; number < layer.hashes; ++number)
+      probes.push_back(hash.bit(layer, number) << 32 | i);
+  }
+  boost::sort::pdqsort_branchless(probes.begin(), probes.end());
+  results.resize(results.size() + items.size(), Added::was_present);
+  const std::span<Added> own = std::span(results).last(items.size());
+  SparseBytes& bits = layers_.back().bits;
+  size_t piece = 0;
+  for (const uint64_t probe : probes) {
+    const size_t bit = probe >> 32;
+    const bool is_next_piece = std::exchange(piece, bit / kBitsPerPiece) != bit / kBitsPerPiece;
+    if (is_next_piece && bits.buffered_pieces() >= kBufferedPiecesMax) bits.flush();
+    if (bits.set_bit(bit)) own[static_cast<uint32_t>(probe)] = Added::yes;
+  }
+  bits.flush();
+  count_items(static_cast<uint64_t>(std::ranges::count(own, Added::yes)));
 }
 
 void BloomRef::set_bits(const BloomHash& hash) {
   const BloomLayer& layer = shape_.layers.back();
   SparseBytes& bits = layers_.back().bits;
-  for (uint64_t number = 0; number < layer.hashes; ++number) {
-    const uint64_t bit = hash.bit(layer, number);
-    const auto mask = static_cast<char>(1 << bit % 8);
-    if ((bits.read(bit / 8).front() & mask) == 0) *bits.change(bit / 8) |= mask;
-  }
+  for (uint64_t number = 0; number < layer.hashes; ++number) bits.set_bit(hash.bit(layer, number));
 }
 
-void BloomRef::flush() {
-  for (Layer& layer : layers_) {
-    if (layer.added == 0) continue;
-    layer.bits.flush();
-    std::string name = 'l' + layer.id, scratch, total;
-    append_sortable(name, counting_writer(parts_.space()));
-    const uint64_t before = object::ByteReader(parts_.part(name, scratch).value_or("")).varint();
-    object::ByteWriter(total).varint(before + std::exchange(layer.added, 0));
-    parts_.put(name, total);
-  }
+void BloomRef::count_items(uint64_t added) {
+  if (added == 0) return;
+  shape_.layers.back().items += added;
+  std::string name = 'l' + layers_.back().id, scratch, total;
+  append_sortable(name, counting_writer(parts_.space()));
+  const uint64_t before = object::ByteReader(parts_.part(name, scratch).value_or("")).varint();
+  object::ByteWriter(total).varint(before + added);
+  parts_.put(name, total);
 }
 
 }  // namespace quorate::redis

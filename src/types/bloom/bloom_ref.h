@@ -15,6 +15,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -38,11 +39,11 @@ class BloomRef {
   // REQUIRES: the filter does not exist, and the shape is valid.
   void create(const BloomShape& shape);
 
-  bool contains(std::string_view item) { return contains(BloomHash(shape_, item)); }
-  // An item is stored by the next flush(). REQUIRES: the filter exists.
+  bool contains(std::string_view item) { return contains(BloomHash(shape_, item), layers_.size()); }
   enum class Added : uint8_t { yes, was_present, filter_is_full, filter_is_too_large };
-  Added add(std::string_view item, size_t bytes_max);
-  void flush();
+  // Returns the result of each item, up to the first that does not fit. REQUIRES: the filter
+  // exists.
+  std::vector<Added> add(std::span<const std::string_view> items, size_t bytes_max);
   // Sets the bits in the buffer of the last layer, without counting an item.
   void set_bits(const BloomHash& hash);
 
@@ -52,10 +53,13 @@ class BloomRef {
   struct Layer {
     std::string id;
     SparseBytes bits;
-    uint64_t added = 0;  // since the last flush()
   };
 
-  bool contains(const BloomHash& hash);
+  // Whether one of the first `layers` has the item.
+  bool contains(const BloomHash& hash, size_t layers);
+  Added grow(size_t bytes_max);
+  void add_to_last_layer(std::span<const std::string_view> items, std::vector<Added>& results);
+  void count_items(uint64_t added);
   void append_layer(const BloomLayer& layer);
   void open_layer(const BloomLayer& layer, const std::string& id);
 

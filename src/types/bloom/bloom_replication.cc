@@ -65,8 +65,7 @@ bool write_filter_changes(const ReplicaCopy& copy, const KeyChanges& changes,
     }
   }
   for (const std::string& item : placeholders) copy.to.add({"BF.ADD", copy.name, item});
-  for (const auto& [piece, bits] : replica.bits_of(last).changed())
-    write_chunk(copy, filter, last, piece);
+  for (const size_t piece : replica.bits_of(last).changed()) write_chunk(copy, filter, last, piece);
   return true;
 }
 

@@ -84,6 +84,14 @@ bool BloomShape::is_valid() const {
          options < 2 * kNonScaling && expansion <= kExpansionMax;
 }
 
+// A full layer refutes an item after two bits on average, and each new layer has one more hash.
+size_t BloomShape::probes_per_item(size_t added) const {
+  if (layers.empty()) return 0;
+  const size_t new_layers =
+      scales() && expansion == 1 ? std::min(added / layers.back().capacity, kBloomLayersMax) : 0;
+  return 2 * layers.size() + layers.back().hashes + 3 * new_layers / 2;
+}
+
 std::string BloomShape::header() const {
   std::string encoded;
   append_little_endian(encoded, sum_of(&BloomLayer::items), 8);

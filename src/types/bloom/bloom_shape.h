@@ -45,6 +45,8 @@ struct BloomShape {
   uint64_t sum_of(uint64_t BloomLayer::* field) const;
   size_t bytes() const;
   bool is_valid() const;
+  // About how many bits an item takes to test or add while the filter gets that many more.
+  size_t probes_per_item(size_t added) const;
 
   // The first chunk of BF.SCANDUMP.
   std::string header() const;

@@ -69,6 +69,11 @@ void cms_incrby_command(CommandContext& context, CountMinRef& sketch) {
     if (*amount < 0) return context.reply.error("CMS: Number cannot be negative");
     increments.emplace_back(args[at], *amount);
   }
+  const size_t bytes_per_row =
+      std::min(sketch.width() * sizeof(uint32_t), increments.size() * SparseBytes::kPieceBytes);
+  if (refuses_work(context,
+                   {increments.size(), 2 * sketch.depth(), bytes_per_row * sketch.depth()}))
+    return;
   context.reply.array(increments.size());
   for (const auto& [item, amount] : increments) {
     sketch.add(item, amount);
@@ -80,6 +85,7 @@ void cms_incrby_command(CommandContext& context, CountMinRef& sketch) {
 }
 
 void cms_query_command(CommandContext& context, CountMinRef& sketch) {
+  if (refuses_work(context, {context.args.size() - 2, sketch.depth()})) return;
   context.reply.array(context.args.size() - 2);
   for (const std::string_view item : context.args.subspan(2))
     context.reply.integer(sketch.estimate(item));

@@ -65,7 +65,7 @@ void json_arrindex_command(CommandContext& context) {
   const Args args = context.args;
   if (args.size() > 6) return reply_wrong_arity(context);
   // The index keeps the comparison with a large value from scanning it for each element.
-  const auto wanted = std::make_shared<Fragment>();
+  const auto wanted = boost::make_local_shared<Fragment>();
   wanted->scratch = StoredValue{.text = parse_argument(args[3]).text}.encode();
   wanted->value = StoredValue::decode(wanted->scratch);
   const Node value{wanted->value.text, wanted};

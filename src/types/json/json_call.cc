@@ -32,7 +32,7 @@ Call::Call(CommandContext& context, size_t path_at)
   }
 }
 
-const std::vector<Node>& Call::matches() const {
+const Nodes& Call::matches() const {
   if (!has_key()) throw Refusal(kNoSuchKey);
   return *matches_;
 }

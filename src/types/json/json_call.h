@@ -49,7 +49,7 @@ class Call {
   Document& document() { return document_; }
   Editor& editor() { return editor_; }
   // Throws if the key does not exist.
-  const std::vector<Node>& matches() const;
+  const Nodes& matches() const;
 
   // Calls `reply` for each match of that kind, or of any kind, and then commits the editor. `reply`
   // writes the result for its node to the context.
@@ -60,7 +60,7 @@ class Call {
   Document document_;
   Editor editor_{document_};
   const Path path_;
-  std::optional<std::vector<Node>> matches_;
+  std::optional<Nodes> matches_;
 };
 
 }  // namespace quorate::redis::json

@@ -17,14 +17,19 @@ std::string Fragment::place_at(size_t offset) const {
 
 // ---- Document
 
-void Document::spend(size_t steps) {
+void Document::require(size_t steps) const {
   if (steps > steps_left_) throw Refusal("ERR the path is too expensive for this document");
+}
+
+void Document::spend(size_t steps) {
+  require(steps);
   steps_left_ -= steps;
+  steps_spent_ += steps;
 }
 
 // Makes the node the value that is stored under this name. Returns false if there is none.
 bool Document::enter(Node& node, std::string name, std::string scope) {
-  auto fragment = std::make_shared<Fragment>();
+  auto fragment = boost::make_local_shared<Fragment>();
   const auto payload = part(name, fragment->scratch);
   // These copies may stay in memory with a match, so they cost more than visited bytes.
   constexpr size_t kCopiedBytesPerStep = 4;

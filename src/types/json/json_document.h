@@ -4,6 +4,8 @@
 // number of patches. Nodes and Containers are valid until the key changes. Thread: the shard's.
 #pragma once
 
+#include <boost/smart_ptr/local_shared_ptr.hpp>
+#include <boost/smart_ptr/make_local_shared.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -32,16 +34,19 @@ struct Fragment {
   }
 };
 
+// Every match of a path copies two of these, so their count is not atomic.
+using SharedFragment = boost::local_shared_ptr<const Fragment>;
+
 // A value within a document or, without a fragment, any canonical text.
 struct Node {
   // This lacks the patches of a container and the increments of a number.
   std::string_view text;
-  std::shared_ptr<const Fragment> fragment = {};
+  SharedFragment fragment = {};
   // The member's name, or the position of an element that a patch has added.
   std::string_view key = {};
   // Where a child that no patch has added stands in its parent's stored text.
   struct Origin {
-    std::shared_ptr<const Fragment> fragment;
+    SharedFragment fragment;
     std::string_view text;
     uint32_t parent_offset = 0, number = 0;
   } origin = {};
@@ -74,6 +79,9 @@ class Document : public CompositeRef {
   static constexpr size_t kUnlimited = SIZE_MAX;
   void set_budget(size_t steps) { steps_left_ = steps; }
   void spend(size_t steps);
+  // Throws as spend() would, but spends nothing.
+  void require(size_t steps) const;
+  size_t steps_spent() const { return steps_spent_; }
   void spend_on(std::string_view bytes) { spend(1 + bytes.size() / 32); }
 
   void append_text(const Node& node, std::string& out);
@@ -89,7 +97,7 @@ class Document : public CompositeRef {
   void apply_patches(Node& node);
   void append_around_patches(const Node& node, std::string& out);
 
-  size_t steps_left_ = kUnlimited;
+  size_t steps_left_ = kUnlimited, steps_spent_ = 0;
 };
 
 // The current children of an array or object.

@@ -1,4 +1,5 @@
-// Editor collects the changes of one command to a document, and then writes them as patches.
+// Editor collects the changes of one command to a document, and then writes them as patches, or
+// rewrites the document if they are many.
 //
 // Nodes stay valid until commit(), and a Refusal leaves the document unchanged. A change is dropped
 // if the command also replaces or removes an ancestor of its node. Thread: the shard's.
@@ -14,6 +15,7 @@
 
 #include "types/json/json_document.h"
 #include "types/json/json_parser.h"
+#include "types/json/json_rewriter.h"
 
 namespace quorate::redis::json {
 
@@ -42,21 +44,31 @@ class Editor {
 
  private:
   struct Edit {
+    enum class Effect : uint8_t { replaces, adds_child, increments };
+
     unsigned depth = 0;
     std::string name;
     std::optional<std::string> payload;  // Without one, the element is removed.
     NameRange obsolete;                  // The patches that are removed with the old value.
     size_t hidden_bytes = 0;             // The stored text that no read will use any more.
+    // For a rewrite: the value, or the parent of a new child, and the result of an increment.
+    std::string place = {};
+    Effect effect = Effect::replaces;
+    int64_t sum = 0;
   };
 
+  void count_change(size_t bytes, bool may_grow);
   void add(Edit edit);
   void add_child(const Node& parent, std::string_view key, const Value& value, uint64_t order);
-  bool may_fold() const;
+  size_t write_patches();
+  bool may_rewrite() const;
+  void begin_rewrite();
   void fold_if_wasteful(size_t hidden_bytes);
 
   Document& document_;
   std::vector<Edit> edits_;
-  size_t added_bytes_ = 0;
+  std::optional<Rewriter> rewriter_;  // Once it exists, it gets all changes.
+  size_t changes_ = 0, added_bytes_ = 0;
 };
 
 }  // namespace quorate::redis::json

@@ -6,7 +6,7 @@
 namespace quorate::redis::json {
 namespace {
 
-constexpr size_t kStepsMin = 2'000'000, kStepsPerByte = 6;
+constexpr size_t kStepsMin = 2'000'000, kStepsPerByte = 2;
 constexpr size_t kKeptRegexesMax = 64;
 constexpr int64_t kRegexBytesMax = 1 << 20;
 
@@ -15,7 +15,28 @@ size_t code_points_in(std::string_view name) {
   return static_cast<size_t>(std::ranges::count_if(unescape(name), begins_one));
 }
 
+// An upper bound for the states in which a search can be at once. A class such as \pL has many
+// instructions, but few of them are active, whereas a counted repetition multiplies them.
+size_t active_states_max(const RE2& regex) {
+  const auto instructions = static_cast<size_t>(regex.ProgramSize());
+  const std::string& pattern = regex.pattern();
+  return pattern.contains('{') ? instructions : std::min(instructions, 2 * pattern.size());
+}
+
 }  // namespace
+
+// The first path in a document may cost as much as it could alone, but further ones only a part.
+void SharedBudget::charge(const Document& document) {
+  constexpr size_t kStepsPerPath = 256, kBytesPerStep = 4;
+  spent_ += document.steps_spent();
+  allowed_ += kStepsPerPath;
+  if (document.steps_spent() != 0 && keys_.insert(document.key().key.name).second) {
+    const size_t bytes = document.stored_bytes();
+    allowed_ += std::min(document.steps_spent(), kStepsPerByte * bytes) + bytes / kBytesPerStep;
+  }
+  if (spent_ > kStepsMin + allowed_)
+    throw Refusal("ERR the paths are too expensive for these documents");
+}
 
 Query::Query(Document& document, Node root) : document_(document), root_(std::move(root)) {
   document.set_budget(kStepsMin + kStepsPerByte * document.stored_bytes());
@@ -23,13 +44,16 @@ Query::Query(Document& document, Node root) : document_(document), root_(std::mo
 
 // ---- segments
 
-Query::Nodes Query::select(const Node& from, std::span<const Segment> path) {
-  Nodes nodes{from}, next;
-  for (const Segment& segment : path) {
-    for (const Node& node : nodes) apply(segment, node, next);
-    nodes.swap(next);
-    next.clear();
+Nodes Query::select(const Node& from, std::span<const Segment> path) {
+  if (path.empty()) return {from};
+  Nodes nodes;
+  apply(path.front(), from, nodes);
+  for (const Segment& segment : path.subspan(1)) {
     if (nodes.empty()) break;
+    Nodes next;
+    next.reserve(nodes.size());
+    for (const Node& node : nodes) apply(segment, node, next);
+    nodes = std::move(next);
   }
   return nodes;
 }
@@ -66,6 +90,8 @@ void Query::apply(const Selector& selector, Container& container, Nodes& matches
       if (is_array) apply_slice(selector, container, matches);
       return;
     case Selector::Type::wildcard:
+      if (matches.empty()) matches.reserve(std::min(container.size(), kMatchesMax));
+      [[fallthrough]];
     case Selector::Type::filter:
       return container.visit([&](const Node& child) {
         if (selector.filter == nullptr || test(*selector.filter, child)) add(child, matches);
@@ -90,7 +116,7 @@ void Query::apply_slice(const Selector& slice, Container& array, Nodes& matches)
 
 // ---- filters
 
-Query::Nodes Query::matches_of(const Expression& query, const Node& current) {
+Nodes Query::matches_of(const Expression& query, const Node& current) {
   return select(query.type == Expression::Type::absolute_query ? root_ : current, query.segments);
 }
 
@@ -122,7 +148,7 @@ bool Query::test_comparison(const Expression& comparison, const Node& current) {
   return false;
 }
 
-Query::Nodes Query::values_of(const Expression& term, const Node& current, std::string& scratch) {
+Nodes Query::values_of(const Expression& term, const Node& current, std::string& scratch) {
   if (term.is_query()) return matches_of(term, current);
   auto value = value_of(term, current, scratch);
   return value ? Nodes{*std::move(value)} : Nodes();
@@ -142,11 +168,25 @@ bool Query::compares(Expression::Type type, const Node& left, const Node& right)
   document_.spend_on(right.text);
   const std::string one = unescape(inside(left.text)), other = unescape(inside(right.text));
   if (orders) return one < other;
-  const RE2& pattern = regex(other);
-  if (!pattern.ok()) return false;
-  constexpr size_t kInstructionsPerStep = 256;
-  document_.spend(one.size() * static_cast<size_t>(pattern.ProgramSize()) / kInstructionsPerStep);
-  return type == Type::match ? RE2::FullMatch(one, pattern) : RE2::PartialMatch(one, pattern);
+  return matches_regex(one, other, type == Type::match);
+}
+
+// RE2 takes a few nanoseconds per byte while its automaton fits into its cache, and otherwise as
+// much for each active state. It does not say which happened, so a search pays for its time. It
+// cannot be interrupted, so that of a large expression starts only if the worst case is affordable.
+bool Query::matches_regex(const std::string& text, std::string_view pattern, bool is_whole) {
+  const RE2& compiled = regex(pattern);
+  if (!compiled.ok()) return false;
+  constexpr size_t kFewStates = 64, kStatesPerStep = 8, kStepsPerUs = 16;
+  const size_t states = active_states_max(compiled);
+  const size_t steps_max = text.size() * states / kStatesPerStep;
+  if (states > kFewStates) document_.require(steps_max);
+  const runtime::Clock& clock = document_.space().store().core().loop().clock();
+  const uint64_t began_us = clock.latest_us();
+  const bool matches =
+      is_whole ? RE2::FullMatch(text, compiled) : RE2::PartialMatch(text, compiled);
+  document_.spend(std::min(steps_max, (clock.latest_us() - began_us) * kStepsPerUs));
+  return matches;
 }
 
 std::optional<Node> Query::value_of(const Expression& term, const Node& current,

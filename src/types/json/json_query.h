@@ -5,11 +5,13 @@
 // Thread: the shard's.
 #pragma once
 
+#include <boost/container/small_vector.hpp>
 #include <cstddef>
 #include <functional>
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -26,16 +28,29 @@ namespace quorate::redis::json {
 
 inline constexpr size_t kMatchesMax = 1'000'000;
 
+// Most paths within a filter have one match.
+using Nodes = boost::container::small_vector<Node, 1>;
+
+// The budget of a command that evaluates many paths, each with a Query of its own.
+class SharedBudget {
+ public:
+  // Throws a Refusal if the paths so far have cost more than their documents allow together.
+  // REQUIRES: the name of the document's key outlives this object.
+  void charge(const Document& document);
+
+ private:
+  std::set<std::string_view> keys_;
+  size_t spent_ = 0, allowed_ = 0;
+};
+
 class Query {
  public:
   Query(Document& document, Node root);
 
   // Returns the matches in the order that RFC 9535 defines.
-  std::vector<Node> select(std::span<const Segment> path) { return select(root_, path); }
+  Nodes select(std::span<const Segment> path) { return select(root_, path); }
 
  private:
-  using Nodes = std::vector<Node>;
-
   Nodes select(const Node& from, std::span<const Segment> path);
   void apply(const Segment& segment, const Node& node, Nodes& matches);
   void apply(const Selector& selector, Container& container, Nodes& matches);
@@ -49,6 +64,7 @@ class Query {
   // In both of these, a computed value views `scratch`.
   Nodes values_of(const Expression& term, const Node& current, std::string& scratch);
   std::optional<Node> value_of(const Expression& term, const Node& current, std::string& scratch);
+  bool matches_regex(const std::string& text, std::string_view pattern, bool is_whole);
   const re2::RE2& regex(std::string_view pattern);
 
   Document& document_;

@@ -1,12 +1,14 @@
 // The JSON commands that read values of any type, strings and objects.
 #include <algorithm>
 #include <array>
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/protocol/table/spec_parts.h"
 
 #include "types/json/json_call.h"
@@ -20,7 +22,7 @@ namespace {
 // Appends an array of all matches, or only the first match. Returns false if that does not exist.
 bool append_matches(Document& document, Query& query, const Path& path, bool as_array,
                     std::string& out) {
-  const std::vector<Node> matches = query.select(path.segments);
+  const Nodes matches = query.select(path.segments);
   if (as_array) out += '[';
   for (const Node& node : matches) {
     if (&node != matches.data()) out += ',';
@@ -78,6 +80,10 @@ void json_get_command(CommandContext& context) {
     if (option != nullptr) {
       if (++at == context.args.size()) return reply_wrong_arity(context);
       *option = context.args[at];
+    } else if (same_name(word, "FORMAT")) {
+      if (++at == context.args.size()) return reply_wrong_arity(context);
+      if (!same_name(context.args[at], "STRING") && !same_name(context.args[at], "STRINGS"))
+        throw Refusal("ERR only FORMAT STRING is supported by Quorate");
     } else if (!same_name(word, "NOESCAPE")) {
       paths.push_back(word);
     }
@@ -94,21 +100,40 @@ void json_get_command(CommandContext& context) {
   context.reply.bulk(text);
 }
 
+std::optional<std::string> text_at(Document& document, const Path& path) {
+  const bool is_document = document.exists() && document.key().type() == Document::kType;
+  const auto root = is_document ? document.root() : std::nullopt;
+  if (!root) return std::nullopt;
+  Query query(document, *root);
+  std::string text;
+  if (!append_matches(document, query, path, !path.is_legacy, text)) return std::nullopt;
+  return text;
+}
+
+// A key that is named again is not read again, so a reply that is too large is refused quickly.
 void json_mget_command(CommandContext& context) {
   const Path path = parse_path(context.args.back());
-  context.reply.array(context.keys.size());
+  std::map<std::string_view, std::optional<std::string>> texts;
+  SharedBudget budget;
+  size_t bytes = 0;
   for (size_t i = 0; i < context.keys.size(); ++i) {
-    const coordinator::KeyRef key = read_key(context, i);
-    Document document(context.space, key);
-    const auto root = key.exists && key.type() == Document::kType ? document.root() : std::nullopt;
-    if (!root) {
-      context.reply.null();
-      continue;
+    const auto [at, is_new] = texts.try_emplace(context.keys[i].name);
+    if (is_new) {
+      Document document(context.space, read_key(context, i));
+      at->second = text_at(document, path);
+      budget.charge(document);
     }
-    Query query(document, *root);
-    std::string text;
-    append_matches(document, query, path, !path.is_legacy, text) ? context.reply.bulk(text)
-                                                                 : context.reply.null();
+    if (at->second) bytes += at->second->size();
+    if (i != 0 && bytes > reply_bytes_max(context.engine))
+      return context.reply.error(kReplyTooLarge);
+  }
+  context.reply.array(context.keys.size());
+  for (const object::Key& key : context.keys) {
+    if (const auto& text = texts.at(key.name)) {
+      context.reply.bulk(*text);
+    } else {
+      context.reply.null();
+    }
   }
 }
 

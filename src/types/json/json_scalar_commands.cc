@@ -30,11 +30,29 @@ std::optional<int64_t> whole_result(Arithmetic operation, int64_t left, int64_t 
   return overflows ? std::nullopt : std::optional(result);
 }
 
+// The same for operands of which one is above 2^63, and for a result that may be so too.
+std::optional<object::Int128> unsigned_result(Arithmetic operation, object::Int128 left,
+                                              object::Int128 right) {
+  constexpr object::Int128 kMax = UINT64_MAX;
+  if (operation == Arithmetic::power) return std::nullopt;
+  if (operation == Arithmetic::multiply && left != 0 && right > kMax / std::max(left, -left))
+    return std::nullopt;
+  if (operation == Arithmetic::multiply && std::min(left, right) < -1) return std::nullopt;
+  const object::Int128 result = operation == Arithmetic::add ? left + right : left * right;
+  return result < INT64_MIN || result > kMax ? std::nullopt : std::optional(result);
+}
+
 Number calculate(Arithmetic operation, const Number& left, const Number& right) {
   if (as_int64(left) && as_int64(right)) {
     const auto result = whole_result(operation, *as_int64(left), *as_int64(right));
     if (!result) throw Refusal("ERR numeric overflow");
     return object::Int128{*result};
+  }
+  if (std::holds_alternative<object::Int128>(left) &&
+      std::holds_alternative<object::Int128>(right)) {
+    const auto exact =
+        unsigned_result(operation, std::get<object::Int128>(left), std::get<object::Int128>(right));
+    if (exact) return *exact;
   }
   const double one = as_double(left), other = as_double(right);
   const double result = operation == Arithmetic::add        ? one + other
@@ -66,8 +84,11 @@ void json_arithmetic_command(CommandContext& context) {
     last.clear();
     append_number(last, result);
     all += last;
-    whole&& Operation == Arithmetic::add ? call.editor().increment(node, *as_int64(operand), *whole)
-                                         : call.editor().replace(node, {last});
+    if (const auto amount = as_int64(operand); whole && amount && Operation == Arithmetic::add) {
+      call.editor().increment(node, *amount, *whole);
+    } else {
+      call.editor().replace(node, {last});
+    }
     if (reply.resp3()) whole ? reply.integer(*whole) : reply.double_(as_double(result));
   }
   call.editor().commit();

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/engine/sketch_limit.h"
 #include "quorate/dispatch/session/propagated_command.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -90,7 +91,7 @@ class Assignment {
     Query query(document, *std::move(root));
     if (mode_ == Mode::as_in_valkey && ends_with_name())
       return plan_members(document, query, editor);
-    const std::vector<Node> matches = query.select(path_.segments);
+    const Nodes matches = query.select(path_.segments);
     if (matches.empty()) return mode_ != Mode::if_present && plan_new_member(query, editor);
     if (mode_ == Mode::if_absent) return false;
     for (const Node& node : matches) {
@@ -130,7 +131,7 @@ class Assignment {
     if (!std::ranges::all_of(path, &Segment::is_singular)) throw Refusal("ERR wrong static path");
     const Selector& last = path.back().selectors.front();
     if (last.type == Selector::Type::index) throw Refusal("ERR array index out of range");
-    const std::vector<Node> parents = query.select(path.first(path.size() - 1));
+    const Nodes parents = query.select(path.first(path.size() - 1));
     if (parents.empty() || parents.front().kind() != Kind::object) return false;
     editor.add_member(parents.front(), last.name, value_);
     return true;
@@ -187,15 +188,23 @@ bool apply_if_possible(const Assignment& assignment, Document document) {
 // As in Redis, all assignments are checked against the documents as they were before the command.
 // The owner of a remote key gets all of its assignments at once, so its checks agree.
 void json_mset_command(CommandContext& context) {
+  constexpr size_t kInnerPathsMax = 25'000;
   if (context.args.size() % 3 != 1) return reply_wrong_arity(context);
+  size_t inner_paths = 0;
+  for (size_t at = 2; at < context.args.size(); at += 3)
+    inner_paths += context.args[at].size() > 1 ? 1 : 0;
+  if (inner_paths > kInnerPathsMax && refuses_batch(context)) return;
   std::vector<std::pair<size_t, Assignment>> local;
   std::map<std::string_view, std::vector<std::string>> remote;
   bool sets_all = true;
+  SharedBudget budget;
   for (size_t i = 0; i < context.keys.size(); ++i) {
     const Args triple = context.args.subspan(3 * i + 1, 3);
     Document document = open_document(context, i);
     Assignment assignment(triple[1], triple[2]);
-    if (!assignment.check(document)) {
+    const bool is_possible = assignment.check(document);
+    budget.charge(document);
+    if (!is_possible) {
       sets_all = false;
     } else if (context.is_away(i)) {
       std::vector<std::string>& request =

@@ -1,5 +1,6 @@
 #include "quorate/types/list/list_position.h"
 
+#include <algorithm>
 #include <array>
 #include <optional>
 
@@ -25,6 +26,13 @@ void add_digit(std::string& position, uint64_t digit) {
   position.append(bytes.data() + bytes.size() - kDigitBytes, kDigitBytes);
 }
 
+// Pushes take neighboring numbers as their first digit. Inserts leave room on both sides, so that
+// further inserts at the same place seldom need another digit.
+uint64_t step_within(uint64_t gap, size_t digit) {
+  constexpr uint64_t kStepMax = uint64_t{1} << 24;
+  return digit == 0 ? 1 : std::min(gap / 2, kStepMax);
+}
+
 }  // namespace
 
 std::string position_between(std::string_view low, std::string_view high, uint64_t mark) {
@@ -36,11 +44,11 @@ std::string position_between(std::string_view low, std::string_view high, uint64
     const uint64_t below = bounded ? digit_at(high, i).value_or(0) : kDigits;
     std::optional<uint64_t> digit;
     if (above) {
-      if (*above + 1 < below) digit = *above + 1;
+      if (*above + 1 < below) digit = *above + step_within(below - *above, i);
     } else if (!bounded) {
       digit = kDigits / 2;
     } else if (below > 1) {
-      digit = below - 1;
+      digit = below - step_within(below, i);
     }
     if (digit) {
       add_digit(position, *digit);

@@ -27,13 +27,6 @@ namespace {
 constexpr std::string_view kExhausted =
     "ERR The stream has exhausted the last possible ID, unable to add more items";
 
-// Whether an entry that another coordinator has added meanwhile would be discarded, not merged.
-bool is_elected_writer(CommandContext& context) {
-  const coordinator::ShardCluster* const cluster = context.engine.shard_cluster();
-  return !context.space.may_conflict() && cluster != nullptr && cluster->view() != nullptr &&
-         cluster->view()->has_elections();
-}
-
 // Generates the id for "*". A pseudorandom number keeps the ids of concurrent writers apart. The
 // sequence starts at it in a new millisecond, and advances by it if others may continue from the
 // same last id.
@@ -41,7 +34,7 @@ std::optional<StreamId> own_id(CommandContext& context, const StreamHead& head) 
   const StreamId last = head.last_id;
   const bool is_later = context.now_ms() > last.ms;
   if (!is_later && (!context.space.may_conflict() || last.sequence > INT64_MAX)) return last.next();
-  if (is_later && is_elected_writer(context)) return StreamId{context.now_ms(), 0};
+  if (is_later && context.space.is_elected_writer()) return StreamId{context.now_ms(), 0};
   const uint64_t mark =
       context.space.mark_of_next(context.space.open(context.keys[0])) & UINT32_MAX;
   return is_later ? StreamId{context.now_ms(), mark} : StreamId{last.ms, last.sequence + 1 + mark};

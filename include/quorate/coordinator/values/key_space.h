@@ -64,6 +64,10 @@ class KeySpace final : private storage::StoreSubscriber {
   void set_can_amend(bool can) { can_amend_ = can; }
   bool may_conflict() const { return may_conflict_ == object::MayConflict::yes; }
 
+  // Whether an election would discard, and not merge, what another coordinator writes meanwhile.
+  bool is_elected_writer() const { return has_elections_ && !may_conflict(); }
+  void set_has_elections(bool has) { has_elections_ = has; }
+
   enum class Touch : uint8_t { yes, no };
   // Looks the key up, and removes it first if it has expired.
   KeyRef open(const object::Key& key, Touch touch = Touch::yes);
@@ -222,7 +226,7 @@ class KeySpace final : private storage::StoreSubscriber {
   storage::ShardStore& store_;
   const object::ActorTable& actors_;
   std::vector<KeyListener*> listeners_;
-  bool has_notified_ = false, can_amend_ = false;
+  bool has_notified_ = false, can_amend_ = false, has_elections_ = false;
   object::MayConflict may_conflict_ = object::MayConflict::no;
   // Counts the created keys by hash bucket. It is allocated when the version of a missing key is
   // first requested.

@@ -47,6 +47,9 @@ class AclSelector {
     return allows_command(spec, {}) && (all_keys_ || allows_key(key, key_flag::kAccess));
   }
 
+  // Whether every key that begins with the prefix may be read.
+  bool reads_keys_with(std::string_view prefix) const;
+
   // These return the rules as ACL GETUSER shows them.
   std::string commands_text() const;
   std::string keys_text() const;

@@ -36,6 +36,7 @@ struct EngineSettings {
   OutputLimit replica_output;                     // for Redis replicas
   uint64_t replication_backlog_bytes = 1u << 20;  // repl-backlog-size
   uint64_t busy_reply_threshold_ms = 5000;
+  uint64_t search_default_dialect = 1;
   std::string key_event_classes;          // notify-keyspace-events
   uint64_t tracked_keys_max = 1'000'000;  // per shard; 0: unlimited
   uint32_t siblings_max = 64;             // per key, for DYN.PUT

@@ -11,6 +11,7 @@
 // memory throws std::bad_alloc, as in every other container. Thread: the connection's.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
@@ -61,14 +62,16 @@ class OutputBuffer {
   }
 
   // Calls `write` and drops whatever would make the buffer allocate for more than `size_max` bytes.
-  // Returns false if the limit was exceeded; what `write` appended is then incomplete.
+  // Returns false if the limit was exceeded; what `write` appended is then incomplete. Calls may be
+  // nested, and the lower limit then applies.
   template <class Write>
   bool write_within(size_t size_max, const Write& write) {
-    const size_t outer_size_max = std::exchange(size_max_, size_max);
+    const size_t outer_size_max = std::exchange(size_max_, std::min(size_max, size_max_));
     const bool outer_overflowed = std::exchange(overflowed_, false);
     write();
     size_max_ = outer_size_max;
-    return !std::exchange(overflowed_, outer_overflowed) && size() <= size_max;
+    const bool exceeds_outer = overflowed_ && outer_size_max <= size_max;
+    return !std::exchange(overflowed_, outer_overflowed || exceeds_outer) && size() <= size_max;
   }
 
   const char* data() const { return data_ + begin_; }

@@ -17,6 +17,8 @@ inline constexpr std::string_view kIndexTextPrefix = "index/", kAliasTextPrefix 
 inline constexpr std::string_view kCreateIndex = "FT._CREATEIFNX", kSetAlias = "FT.ALIASUPDATE";
 inline constexpr std::string_view kDropIndex = "FT._DROPINDEXIFX", kDropAlias = "FT._ALIASDELIFX";
 
+// Whether a command of a replication stream is about an index or an alias, and so names no key.
+bool is_index_command(std::string_view name);
 // Returns the words of the command, or none if the text is neither kCreateIndex nor kSetAlias.
 std::vector<std::string> words_of_index_text(std::string_view text);
 // Returns the commands, in RESP, that give a server with the definitions `before` those of `after`.

@@ -157,6 +157,7 @@ struct Config {
   uint64_t maxmemory_clients_bytes = 0;
   uint32_t maxmemory_clients_percent = 0;
   uint64_t busy_reply_threshold_ms = 5000;
+  uint64_t search_default_dialect = 1;
   std::string notify_keyspace_events;            // event classes, as in Redis; empty: none
   uint64_t tracking_table_max_keys = 1'000'000;  // 0: unlimited
   uint64_t stream_node_max_entries = 100, stream_node_max_bytes = 4096;

@@ -48,23 +48,25 @@
 namespace quorate::storage {
 
 enum class ElementType : char {
-  string = '\0',     // the id is empty
-  piece = 'B',       // a piece of a long string; ordered (element_tree.h)
-  expiry = 'x',      // the key's expiry; not part of the value
-  hash = 'h',        // a field
-  set = 's',         // a member, without a value
-  sorted_set = 'z',  // a member; its value is the score (object/score.h)
-  list = 'L',        // a position (types/list/list_ref.h); ordered
-  stream = 'S',      // an entry or metadata (types/stream/stream_ref.h); ordered
-  json = 'J',        // a document or a patch (types/json/json_ids.h); ordered
-  bloom = 'F',       // metadata or bits of a filter (types/bloom/bloom_ref.h); ordered
-  count_min = 'C',   // metadata or counters of a sketch (types/count_min/count_min_ref.h); ordered
+  string = '\0',      // the id is empty
+  piece = 'B',        // a piece of a long string; ordered (element_tree.h)
+  expiry = 'x',       // the key's expiry; not part of the value
+  hash = 'h',         // a field
+  set = 's',          // a member, without a value
+  sorted_set = 'z',   // a member; its value is the score (object/score.h)
+  list = 'L',         // a position (types/list/list_ref.h); ordered
+  stream = 'S',       // an entry or metadata (types/stream/stream_ref.h); ordered
+  json = 'J',         // a document or a patch (types/json/json_ids.h); ordered
+  bloom = 'F',        // metadata or bits of a filter (types/bloom/bloom_ref.h); ordered
+  count_min = 'C',    // metadata or counters of a sketch (types/count_min/count_min_ref.h); ordered
+  suggestions = 'T',  // a string to suggest (types/suggestions/suggestions_ref.h); ordered
 };
 
 // The elements of a *composite* type are the parts of one value. They mean nothing without the
 // *root* element, whose id is just the type's tag.
 constexpr bool is_composite(ElementType type) {
-  return type == ElementType::json || type == ElementType::bloom || type == ElementType::count_min;
+  return type == ElementType::json || type == ElementType::bloom ||
+         type == ElementType::count_min || type == ElementType::suggestions;
 }
 
 // Whether concurrent versions of the element are read as their bitwise OR.

@@ -1,0 +1,66 @@
+// ElectionEvents connects the Elections of a ShardCluster to the promises of slots, the leases and
+// replication. Thread: the shard's.
+#pragma once
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "quorate/coordinator/shard_cluster.h"
+
+#include "coordinator/election/elections.h"
+
+namespace quorate::coordinator {
+
+inline bool is_empty(const storage::ShardStore& store) {
+  for (unsigned db = 0; db < store.shape().databases; ++db) {
+    if (store.keys(static_cast<uint16_t>(db)) != 0) return false;
+  }
+  return true;
+}
+
+class ShardCluster::ElectionEvents final : public ElectionHost {
+ public:
+  ElectionEvents(ShardCluster& of, std::function<void(uint64_t)> on_elected)
+      : of_(of), on_elected_(std::move(on_elected)) {}
+
+  bool may_promise(const object::NodeId& candidate, const object::SlotSet& slots) override {
+    const auto is_wanted = [&](uint16_t slot) { return slots.contains(slot); };
+    const bool withholds_slots = std::ranges::any_of(of_.before_promises_(), is_wanted);
+    return of_.promises_.claim_all(candidate, slots) && !withholds_slots &&
+           of_.has_finished_coordinating();
+  }
+  void on_promised(const object::NodeId& candidate, const object::SlotSet& slots) override {
+    of_.promises_.end_all_except(candidate, slots);
+  }
+  void on_role_changed(const object::SlotSet& slots) override {
+    if (!of_.elections_->term_of(slots.first())) of_.turn_of_loss_ = last_turn();
+    of_.settled_.doubt_all(slots);
+    of_.settled_.retry_now();
+    of_.elections_->notify_change();
+  }
+  void on_elected(uint64_t round) override {
+    if (on_elected_) on_elected_(round);
+  }
+  void on_installed(const object::NodeId& voter) override { of_.replicator_.on_up(voter); }
+  void on_replaced(uint16_t slot) override { of_.replica_reads_.merged(slot); }
+  void hurry(uint16_t slot) override { of_.admission_.hurry(slot); }
+  bool has_keys() const override { return !is_empty(of_.coordinator_.store()); }
+  bool has_caught_up() const override { return of_.caught_up_; }
+  bool is_settled(const object::SlotSet& slots) const override {
+    object::SlotSet unsettled = slots;
+    unsettled.remove(of_.settled_.all());
+    return unsettled.empty();
+  }
+  uint64_t last_turn() const override { return of_.replicator_.turn_of_last_change(); }
+  void send_turn(uint16_t slot, size_t bytes) override { of_.replicator_.send_turn(slot, bytes); }
+  unsigned copies(uint16_t slot, uint64_t turn) const override {
+    return of_.replicator_.write_quorum().copies(slot, turn);
+  }
+
+ private:
+  ShardCluster& of_;
+  const std::function<void(uint64_t)> on_elected_;
+};
+
+}  // namespace quorate::coordinator

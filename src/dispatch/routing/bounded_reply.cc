@@ -1,0 +1,34 @@
+#include "dispatch/routing/bounded_reply.h"
+
+#include <boost/container/small_vector.hpp>
+#include <fmt/format.h>
+
+namespace quorate::redis {
+
+// A reply takes more bytes than the stored form of small or compressed values.
+size_t reply_bytes_with_keys(const CommandContext& context) {
+  constexpr size_t kReplyBytesPerStoredByte = 8;
+  storage::ShardStore& store = context.space.store();
+  boost::container::small_vector<const storage::Entry*, 1> entries;
+  for (const object::Key& key : context.keys) {
+    if (!store.shape().owns(key.slot)) continue;
+    if (const storage::Entry* const entry = store.find(key)) entries.push_back(entry);
+  }
+  std::ranges::sort(entries);
+  entries.erase(std::unique(entries.begin(), entries.end()), entries.end());
+  size_t stored_bytes = 0;
+  for (const storage::Entry* const entry : entries) {
+    const storage::Collection* const elements = entry->collection();
+    stored_bytes += elements != nullptr ? elements->full_bytes() : entry->memory_bytes();
+  }
+  return std::max(reply_bytes_without_keys(context.engine),
+                  kReplyBytesPerStoredByte * stored_bytes);
+}
+
+void refuse_unbounded_reply(CommandContext& context, size_t begin) {
+  if (!context.spec.has(command_flag::kWrite)) return refuse_large_reply(context, begin);
+  context.reply.buffer().truncate(begin);
+  context.reply.error(fmt::format("{}; the command has taken effect", kReplyTooLarge));
+}
+
+}  // namespace quorate::redis

@@ -40,18 +40,23 @@ def orders(count):
     return document([{"id": n, "name": f"n{n}", "paid": True, "tags": ["a", "b"]} for n in range(count)])
 
 
+def assignments(paths):
+    return words("JSON.MSET", *(word for path in paths for word in ("k", path, 0)))
+
+
 def json_cases(n):
     """Yields the commands that prepare a case, and the command itself."""
-    for line in ("GET k INDENT t NEWLINE n $", "GET k $..name", "GET k $[?(@.id>9&&@.name=~'n1.*')]", "MGET k k $[*].id",
-                 "TYPE k $[*].*", "STRLEN k $[*].name", "OBJLEN k $[*]", "OBJKEYS k $[*]", "RESP k", "ARRLEN k $..tags",
+    for line in ("GET k INDENT t NEWLINE n $", "GET k $..name", "GET k $[?(@.id>9&&@.name=~'n1.*')]",
+                 "MGET k k $[*].id", "TYPE k $[*].*", "STRLEN k $[*].name", "OBJLEN k $[*]", "OBJKEYS k $[*]",
+                 "RESP k", "ARRLEN k $..tags",
                  "DEBUG MEMORY k $[*]", "ARRINDEX k $ 1", "ARRAPPEND k $[*].tags 1", "ARRINSERT k $[*].tags 1 1",
                  "ARRPOP k $[*].tags", "ARRTRIM k $[*].tags 0 0", "NUMINCRBY k $[*].id 1", "NUMMULTBY k $[*].id 2",
                  "NUMPOWBY k $[*].id 2", 'STRAPPEND k $[*].name "x"', "TOGGLE k $[*].paid", "CLEAR k $[*].tags",
                  "DEL k $[*].name", "FORGET k $[?(@.id>9)]", "SET k $[*].name null", 'MERGE k $[*] {"new":1}'):
         yield [orders(n)], words("JSON." + line)
     yield [], orders(n)
-    yield [orders(n)], words("JSON.MSET", *(word for i in range(n) for word in ("k", f"$[{i}].id", 0)))
-    yield [orders(n)], words("JSON.MSET", *(word for i in range(200) for word in ("k", f"$[?(@.id=={i})].id", 0)))
+    yield [orders(n)], assignments(f"$[{i}].id" for i in range(n))
+    yield [orders(n)], assignments(f"$[?(@.id=={i})].id" for i in range(200))
     yield [document([0, 0])], words("JSON.ARRINSERT k $ 1", *range(n))
     letters = random.Random(1).choices("ab", k=20 * n)
     yield [document(["".join(letters)])], words("JSON.GET k", '$[?(@ =~ "a[ab]{500}c")]')
@@ -110,7 +115,7 @@ def cases_at_limits():
     for count, is_beyond in ((1_000_000, False), (1_000_001, True)):
         yield [document([123456789] * count)], words("JSON.NUMINCRBY k $[*] 1"), is_beyond
     for count, is_beyond in ((25_000, False), (25_001, True)):
-        yield [orders(count)], words("JSON.MSET", *(word for i in range(count) for word in ("k", f"$[{i}].id", 0))), is_beyond
+        yield [orders(count)], assignments(f"$[{i}].id" for i in range(count)), is_beyond
     yield [], words("BF.RESERVE k 0.01 380000000"), False
     yield [], words("BF.RESERVE k 0.01 400000000"), True
     yield [], words("CMS.INITBYDIM k 32768 4096"), False
@@ -153,7 +158,8 @@ class Costs(unittest.TestCase):
             value, encoded = reply.result()
             megabytes = (len(request) + len(encoded) + max(stored, client.call("MEMORY", "USAGE", "k") or 0)) / MB
             factor = next((each for name, each in WAIT_FACTORS.items() if command[0].startswith(name)), 1)
-            self.assertLessEqual(wait_s, factor * (WAIT_S + WAIT_S_PER_MB * megabytes), f"the wait, for {megabytes:.1f} MB")
+            wait_max_s = factor * (WAIT_S + WAIT_S_PER_MB * megabytes)
+            self.assertLessEqual(wait_s, wait_max_s, f"the wait, for {megabytes:.1f} MB")
             return value, megabytes, cpu_s, peak
 
     def check_growth(self, cases):

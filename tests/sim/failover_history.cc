@@ -9,6 +9,7 @@
 #include <sstream>
 #include <utility>
 
+#include "quorate/cluster/coordinator_choice.h"
 #include "quorate/cluster/node_id.h"
 
 #include "history/linearizability.h"
@@ -120,6 +121,20 @@ std::vector<size_t> integers_in(const std::string& reply) {
   return numbers;
 }
 
+// Does what CONFIG SET coordinators does, which the simulated nodes lack.
+void change_coordinators(SimCluster& cluster, unsigned through, cluster::Coordinators value) {
+  SimNode& node = cluster.node(through);
+  const auto change = [value, writer = node.identity().node](const cluster::MemberList& members) {
+    cluster::Setting setting = cluster::configured_coordinators(value, writer);
+    if (const cluster::Setting* const old = members.setting(setting.name))
+      setting.version = old->version + 1;
+    return std::vector{setting};
+  };
+  node.control_loop().post([&node, change] {
+    node.server_control().cluster().change_settings(change, [](const runtime::Status&) {});
+  });
+}
+
 }  // namespace
 
 FailoverHistory::FailoverHistory(uint64_t seed, FailoverOptions options)
@@ -193,6 +208,10 @@ std::string FailoverHistory::run() {
   if (!cluster_.world().run_until([this] { return !is_moving(); }, now_us() + 60 * kSecond)) {
     return "a node is still joining or leaving";
   }
+  if (options_.operation == OperatorTask::switch_coordinators && operator_requests_ == 0 &&
+      cluster_.node(0).view()->has_one_coordinator()) {
+    return "the groups have never split";
+  }
   check_final_state();
   if (regions_ != nullptr) check_other_region();
   return violation_;
@@ -209,8 +228,10 @@ void FailoverHistory::operate() {
     ++operator_requests_;
   } else if (options_.operation == OperatorTask::switch_coordinators &&
              cluster_.node(node).running()) {
-    const char* const value = ++operator_requests_ % 2 == 0 ? "single" : "spread";
-    SimClient(cluster_, node).send({{"CONFIG", "SET", "coordinators", value}});
+    using enum cluster::Coordinators;
+    const bool is_single = cluster_.node(node).view()->coordinators() == single;
+    if (!is_single) ++operator_requests_;
+    change_coordinators(cluster_, node, is_single ? spread : single);
   } else if (options_.operation == OperatorTask::replace_disk && ++operator_requests_ > 2) {
     replace_lost_node(node);
   } else if (options_.operation == OperatorTask::join_and_leave && !cluster_.has_started(spare)) {

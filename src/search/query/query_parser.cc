@@ -475,15 +475,25 @@ class QueryParser {
   size_t clauses_ = 0, term_bytes_ = 0;
 };
 
+// Dialect 1 cannot parse such a query, and finding that out would cost an exception. If a quote or
+// a brace follows, the arrow may be part of a phrase or a tag.
+bool ends_with_vector_clause(std::string_view text) {
+  const size_t arrow = text.rfind("=>[KNN ");
+  return arrow != std::string_view::npos && text.ends_with(']') &&
+         text.find_first_of("\"'}", arrow) == std::string_view::npos;
+}
+
 }  // namespace
 
 Query parse_query(std::string_view text, const Definition& definition,
                   const QueryOptions& options) {
   if (text.size() > kQueryBytesMax) throw Refusal("The query exceeds 1 MiB");
-  try {
-    return QueryParser(text, definition, options, options.dialect).parse();
-  } catch (const Refusal&) {
-    if (options.dialect == Dialect::second) throw;
+  if (options.dialect != Dialect::second && !ends_with_vector_clause(text)) {
+    try {
+      return QueryParser(text, definition, options, options.dialect).parse();
+    } catch (const Refusal&) {
+      return QueryParser(text, definition, options, Dialect::second).parse();
+    }
   }
   return QueryParser(text, definition, options, Dialect::second).parse();
 }

@@ -95,7 +95,7 @@ double VectorStore::exact_distance(const Probe& probe, VectorId id) {
   if (options_.metric == Metric::inner_product) return 1 - dot;
   // Rounding must not keep a vector from being found within the radius 0 of itself.
   constexpr double kRoundingError = 1e-15;
-  const double norms = std::sqrt(dot_of(one, one)) * std::sqrt(dot_of(other, other));
+  const double norms = probe.storage[0].norm * code(id).norm;
   const double distance = norms == 0 ? 1 : 1 - dot / norms;
   return distance < kRoundingError ? 0 : distance;
 }

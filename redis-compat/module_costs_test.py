@@ -22,7 +22,7 @@ MB = 1_000_000
 MEMORY_CAP_BYTES = 3 << 30
 WAIT_S, WAIT_S_PER_MB = 0.25, 0.025
 # On a slow core, the largest cases of these commands exceed that wait. limits.md has the figures.
-WAIT_FACTORS = {"JSON.": 3, "HGETEX": 3, "BF.INSERT": 1.5, "CMS.": 1.5}
+WAIT_FACTORS = {"JSON.": 3, "HGETEX": 3, "BF.INSERT": 1.5, "CMS.": 1.5, "FT.SEARCH": 1.5}
 # Below these, the clock ticks and the allocator's reserves would decide.
 CPU_FLOOR_S, MEMORY_FLOOR_BYTES = 0.05, 32 * MB
 VECTOR = "v VECTOR HNSW 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2"

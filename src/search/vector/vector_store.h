@@ -26,7 +26,7 @@ namespace quorate::redis::search {
 struct alignas(kCacheLineBytes) Code {
   double norm = 0, inverse_norm = 0;
   double scale = 0;           // A component is about its byte times this.
-  double squared_length = 0;  // of the quantized direction
+  double squared_length = 0;  // The squared length of the quantized direction.
   double error = 0;           // The distance between the true and the quantized direction.
   double precise_gap = 0;     // Gaps below the sum of this for two codes are not estimated.
 

@@ -1,7 +1,7 @@
 // Rewriter builds the text that a document has after a set of changes, in one pass. For many
 // changes that is cheaper than a patch for each.
 //
-// Of two changes of one value, the first counts. Thread: the shard's.
+// If a value is changed twice, only the first change is applied. Thread: the shard's.
 #pragma once
 
 #include <cstddef>
@@ -37,7 +37,7 @@ class Rewriter {
     uint32_t begin = 0, size = 0;  // in `texts_`
   };
   struct Change {
-    uint32_t offset = 0;  // of the value, or of the parent of a new child
+    uint32_t offset = 0;  // Where the value begins, or the parent if a child is added.
     bool adds_child = false;
     Span text, key;
   };

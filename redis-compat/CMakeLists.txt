@@ -129,6 +129,10 @@ compat_test(cluster_random_replies 1 replies/random_test.py --nodes 3 --depth 10
 compat_test(cluster_meeting 2 clients/meeting_test.py)
 compat_test(cluster_leave 2 history/leave_test.py --nodes 4 --keys 2000)
 compat_test(cluster_one_server 3 one_server_test.py ThreeNodes)
+# Caches
+compat_test(cache 3 cache_test.py InMemory Unlink OnDisk.test_keys_that_are_read_stay_although_they_are_not_in_memory)
+compat_test(cluster_unlink 2 cache_test.py --nodes 3 Unlink)
+compat_test(cluster_diskless 2 diskless_test.py LoneNode Restarts)
 # Moving in and back, backups and regions
 compat_test(changing_over 3 clients/changing_over_test.py)
 compat_test(cluster_follow_redis_cluster 2 follow_cluster_test.py Following)
@@ -159,6 +163,10 @@ compat_test(cluster_spread_order 3 history/order_test.py --nodes 3 --seconds 2 -
   --cold-mb 24 ${spread})
 compat_test(cluster_spread_linearize 2 history/linearize_test.py ${checker} --nodes 3 ${spread})
 compat_test(order 2 history/order_test.py --seconds 3)
+compat_test(cluster_disk_cache 6 cache_test.py OnDisk)
+compat_test(cluster_spread_unlink 2 cache_test.py --nodes 3 --threads 2 ${spread} Unlink)
+compat_test(cluster_diskless_outages 2 diskless_test.py Outages)
+compat_test(small_disk 3 history/full_disk_test.py --cache)
 compat_test(swapdb 2 swapdb_test.py)
 compat_test(tls 2 clients/tls_test.py --threads 2)
 compat_test(starting 2 starting_test.py)

@@ -198,6 +198,14 @@ DESCRIPTIONS = {
         milliseconds, and 0 means none.""",
         "an integer, the number of other regions that had confirmed the writes when the wait ended.",
     ),
+    "dyn.unlink": Description(
+        "Deletes the keys that match a pattern.",
+        """The command scans the selected database on all nodes, and removes the keys in slices, as UNLINK does. `TYPE`
+        selects the keys that have that type when they are found. Every matching key that existed at the start is gone
+        at the end, unless it was written again. After an error, some keys may remain: repeat the command. A user
+        also needs the permission for UNLINK, and keys that the user may not write are left alone.""",
+        "an integer, the number of keys that were removed.",
+    ),
     "dyn.why": Description(
         "Shows what each node stores for a key.",
         "The command reads each node's own copy without a quorum, so it shows replicas that differ.",

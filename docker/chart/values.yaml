@@ -27,6 +27,8 @@ tls:
 config: {}
 
 storage:
+  # false runs a cache without volumes (persistence no). It cannot be changed in an existing release.
+  enabled: true
   size: 8Gi
   className: ""
 

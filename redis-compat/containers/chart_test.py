@@ -68,6 +68,14 @@ class Chart(unittest.TestCase):
         self.assertEqual((three["replicas"], five["replicas"]), (3, 5))
         self.assertEqual(three["template"], five["template"])
 
+    def test_a_cache_without_storage_claims_no_volume(self):
+        objects = helm.render({**PLAIN, "storage": {"enabled": False}})
+        self.assertNotIn("volumeClaimTemplates", objects[NODES]["spec"])
+        pod = pod_of(objects, NODES)
+        self.assertIn({"name": "data", "emptyDir": {}}, pod["volumes"])
+        arguments = pod["containers"][0]["args"]
+        self.assertEqual(arguments[arguments.index("--persistence") + 1], "no")
+
     def test_directives_become_options(self):
         arguments = helm.render(FULL)[NODES]["spec"]["template"]["spec"]["containers"][0]["args"]
         expected = ["--appendfsync", "always", "--lazyfree-lazy-expire", "yes", "--maxmemory", "2000000000"]

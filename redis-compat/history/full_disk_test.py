@@ -2,6 +2,7 @@
 """A full disk: writes are refused in Redis's words and not applied, reads go on, writes resume when
 there is room again, and nothing that was acknowledged is lost, also not by a SIGKILL afterwards.
 With --nodes one node of a cluster has that disk: no client notices, whichever node it asks.
+With --cache the node is a cache whose keys do not fit on that disk: it refuses no write.
 
 The server's directory is a small tmpfs in a mount namespace of this test's own, which needs the
 right to make one: without it the test exits with 77 (skipped).
@@ -171,6 +172,18 @@ def run_cluster(cluster, ballast):
         check_values(through_full, some, value_of, "acknowledged values through it afterwards")
 
 
+def run_cache(server):
+    numbers = range(200_000)
+    with server.connect() as connection:
+        replies = set()
+        for first in numbers[::BATCH]:
+            replies.update(connection.pipeline([("SET", f"k{n}", value_of(n)) for n in range(first, first + BATCH)]))
+        check(replies == {b"OK"}, f"all writes are accepted: {replies}")
+        check_values(connection, numbers[-BATCH:], value_of, "the newest keys")
+        keys = connection.call("DBSIZE")
+        check(keys > 5000, f"the cache has {keys} keys")
+
+
 def main():
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -178,6 +191,7 @@ def main():
     server_module.add_server_arguments(parser)
     parser.add_argument("--threads", type=int, default=2)
     parser.add_argument("--nodes", type=int, default=1)
+    parser.add_argument("--cache", action="store_true")
     arguments = parser.parse_args()
     if INSIDE not in os.environ:
         for options in (("--mount",), ("--mount", "--map-root-user")):
@@ -194,6 +208,11 @@ def main():
             ballast = pathlib.Path(directory) / "ballast"
             ballast.write_bytes(b"\0" * (BALLAST_MB << 20))
             data = os.path.join(directory, "data")
+            if arguments.cache:
+                options += [("maxmemory", "64mb"), ("maxmemory-policy", "allkeys-lru"), ("value-compression", "no")]
+                with server_module.Server(arguments.server, directory=data, options=options) as server:
+                    run_cache(server)
+                return 0
             options.insert(0, ("journal-segment-size", "4mb"))
             if arguments.nodes > 1:
                 with cluster_module.Cluster(

@@ -80,7 +80,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
       reads_(QuorumReads::Parts{calls_, parts.coordinator, replicator_, parts.actors, catch_up_,
                                 range_puller_},
              settings.reads),
-      uses_(parts.loop, parts.random, calls_, parts.coordinator.store()),
+      uses_(parts.loop, calls_, parts.coordinator.store()),
       election_events_(std::make_unique<ElectionEvents>(*this, std::move(settings.on_elected))),
       elections_(
           std::make_unique<Elections>(*election_events_, repair_, puller_, parts.coordinator)),

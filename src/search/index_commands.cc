@@ -8,13 +8,13 @@
 #include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/dispatch/session/key_removal.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/table/index_texts.h"
 #include "quorate/search/shard_search.h"
 
 #include "search/base/argument_reader.h"
 #include "search/command_lists.h"
-#include "search/document_removal.h"
 #include "search/shard/catalog.h"
 
 namespace quorate::redis::search {
@@ -142,6 +142,19 @@ void ft_alter_command(CommandContext& context) {
   define(context, kIndexTextPrefix, command, data_format);
 }
 
+// Each page begins with the first document, because the earlier ones have been removed.
+KeyListing documents_of(const std::string& index, uint64_t restricted_as) {
+  constexpr uint64_t kKeysPerPage = 50'000;
+  const auto read_header = [](ReplyReader& page, std::vector<std::string>& request) {
+    page.number('*');
+    if (page.number(':') <= kKeysPerPage) request.clear();
+  };
+  return {
+      .request = {"FT.SEARCH", index, "*", "NOCONTENT", "LIMIT", "0", std::to_string(kKeysPerPage)},
+      .read_header = read_header,
+      .restricted_as = restricted_as};
+}
+
 void ft_dropindex_command(CommandContext& context) {
   ShardEngine& engine = context.engine;
   if (is_idempotent_form(context) && engine.search().catalog().find(context.args[1]) == nullptr) {
@@ -162,12 +175,12 @@ void ft_dropindex_command(CommandContext& context) {
     return change_everywhere(engine, std::move(changes), context.defer());
   if (context.transaction != nullptr)
     throw Refusal("ERR documents cannot be deleted with their index in a transaction");
-  remove_documents(engine, name, context.restricted_as,
-                   [&engine, changes, finish = context.defer()](const std::string& error) mutable {
-                     if (error.empty())
-                       return change_everywhere(engine, std::move(changes), std::move(finish));
-                     finish([&](ReplyWriter& reply) { reply.error(error); });
-                   });
+  remove_listed_keys(engine, documents_of(name, context.restricted_as),
+                     [&engine, changes, finish = context.defer()](const auto& removed) mutable {
+                       if (removed)
+                         return change_everywhere(engine, std::move(changes), std::move(finish));
+                       finish([&](ReplyWriter& reply) { reply.error(removed.error()); });
+                     });
 }
 
 void ft_alias_command(CommandContext& context) {

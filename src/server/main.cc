@@ -1,6 +1,7 @@
 // This is the entry point of quorate-server. It parses the arguments and then runs a node.
 #include <cstdio>
 #include <cstdlib>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -59,12 +60,17 @@ int main(int argc, char** argv) {
     std::fprintf(stderr, "%s\n", log.error().message.c_str());
     return EXIT_FAILURE;
   }
-  auto node =
-      Node::start({config, command_line->config_file, command_line->warnings, QUORATE_VERSION});
-  if (!node) {
-    std::fprintf(stderr, "%s\n", node.error().message.c_str());
-    return EXIT_FAILURE;
+  std::optional<Node::Start> start{
+      {config, command_line->config_file, command_line->warnings, QUORATE_VERSION}};
+  for (bool is_attached = detach;; is_attached = false) {
+    auto node = Node::start(*std::move(start));
+    if (!node) {
+      std::fprintf(stderr, "%s\n", node.error().message.c_str());
+      return EXIT_FAILURE;
+    }
+    if (is_attached) quorate::runtime::detach_from_parent();
+    const bool is_clean = (*node)->run();
+    start = (*node)->next_start();
+    if (!start) return is_clean ? EXIT_SUCCESS : EXIT_FAILURE;
   }
-  if (detach) quorate::runtime::detach_from_parent();
-  return (*node)->run() ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -156,7 +156,8 @@ TEST(ConfigFile, WrongValuesAreRefusedWithTheWordsOfRedis) {
       {"protected-mode maybe", "argument must be 'yes' or 'no'"},
       {"maxmemory-policy x",
        "argument(s) must be one of the following: volatile-lru, volatile-lfu, volatile-random, "
-       "volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, noeviction"},
+       "volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, noeviction, volatile-adaptive, "
+       "allkeys-adaptive"},
       {"loglevel loud",
        "argument(s) must be one of the following: debug, verbose, notice, warning, nothing"},
       {"appendfsync often", "argument(s) must be one of the following: everysec, always, no"},

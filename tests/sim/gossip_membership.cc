@@ -82,6 +82,8 @@ class GossipControlPlane final : public SimNode::ControlPlane, private server::C
   }
   std::string requirepass() const override { return {}; }
   void left() override { on_left_(); }
+  void start_over() override { QUORATE_ASSERT(false); }  // Simulated nodes are persistent.
+  bool is_short_of_memory() const override { return false; }
 
   void check_shards_from(size_t index, runtime::Task done) {
     if (index == node_.shards().size()) return done();

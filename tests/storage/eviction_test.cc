@@ -13,6 +13,13 @@ OwnedEntry entry_with(uint32_t access, uint64_t expiry_ms = 0) {
   return entry;
 }
 
+void report_uses(const EvictionSettings& settings, Entry& entry, uint64_t uses, uint64_t now_ms,
+                 runtime::Random& random) {
+  entry.set_referenced(true);
+  entry.set_reused(true);
+  entry.set_access(reported_access(settings, entry.access(), uses, now_ms, random));
+}
+
 constexpr uint64_t kNow_ms = 1'800'000'000'000;
 constexpr uint64_t kMinute_ms = 60'000;
 
@@ -28,14 +35,14 @@ TEST(Eviction, LruPrefersTheLongestUnused) {
   const auto random = runtime::make_seeded_random(1);
   const auto old = entry_with(initial_access(lru, kNow_ms - 10 * kMinute_ms));
   const auto fresh = entry_with(initial_access(lru, kNow_ms));
-  EXPECT_GT(eviction_score(lru, *old, kNow_ms, *random),
-            eviction_score(lru, *fresh, kNow_ms, *random));
+  EXPECT_GT(eviction_score(lru, take_sample(lru, *old), kNow_ms, *random),
+            eviction_score(lru, take_sample(lru, *fresh), kNow_ms, *random));
   // Once the clock was set back by an hour, what was used since stays, as in Redis.
   const uint64_t now_ms = kNow_ms - 60 * kMinute_ms;
   const auto used_since = entry_with(initial_access(lru, now_ms));
-  EXPECT_GT(eviction_score(lru, *fresh, now_ms, *random),
-            eviction_score(lru, *used_since, now_ms, *random));
-  EXPECT_EQ(idle_s(fresh->access(), kNow_ms - 2000), 0U) << "in the same moment";
+  EXPECT_GT(eviction_score(lru, take_sample(lru, *fresh), now_ms, *random),
+            eviction_score(lru, take_sample(lru, *used_since), now_ms, *random));
+  EXPECT_EQ(idle_s(lru, fresh->access(), kNow_ms - 2000), 0U) << "in the same moment";
 }
 
 TEST(Eviction, LruAgesAKeyThatWasNeverUsedAgainTwiceAsFast) {
@@ -44,7 +51,7 @@ TEST(Eviction, LruAgesAKeyThatWasNeverUsedAgainTwiceAsFast) {
   const auto score = [&](uint64_t idle_minutes, bool reused) {
     const auto entry = entry_with(initial_access(lru, kNow_ms - idle_minutes * kMinute_ms));
     entry->set_reused(reused);
-    return eviction_score(lru, *entry, kNow_ms, *random);
+    return eviction_score(lru, take_sample(lru, *entry), kNow_ms, *random);
   };
   EXPECT_GT(score(10, false), score(19, true));
   EXPECT_LT(score(10, false), score(21, true));
@@ -55,11 +62,11 @@ TEST(Eviction, LruOrdersUsesWithinOneSecond) {
   const auto random = runtime::make_seeded_random(1);
   const auto earlier = entry_with(0);
   const auto later = entry_with(0);
-  add_reported_uses(lru, *earlier, 0, kNow_ms, *random);
-  eviction_score(lru, *earlier, kNow_ms + 100, *random);
-  add_reported_uses(lru, *later, 0, kNow_ms + 200, *random);
-  EXPECT_GT(eviction_score(lru, *earlier, kNow_ms + 300, *random),
-            eviction_score(lru, *later, kNow_ms + 300, *random));
+  report_uses(lru, *earlier, 0, kNow_ms, *random);
+  eviction_score(lru, take_sample(lru, *earlier), kNow_ms + 100, *random);
+  report_uses(lru, *later, 0, kNow_ms + 200, *random);
+  EXPECT_GT(eviction_score(lru, take_sample(lru, *earlier), kNow_ms + 300, *random),
+            eviction_score(lru, take_sample(lru, *later), kNow_ms + 300, *random));
 }
 
 TEST(Eviction, ReportedUsesMoveAnLfuCounterAsLocalOnesDo) {
@@ -74,11 +81,11 @@ TEST(Eviction, ReportedUsesMoveAnLfuCounterAsLocalOnesDo) {
       access = next_access(lfu, before, kNow_ms, *random);
       uses += lfu_uses_between(lfu, before, access, kNow_ms);
     }
-    add_reported_uses(lfu, *replica, uses, kNow_ms, *random);
+    report_uses(lfu, *replica, uses, kNow_ms, *random);
     EXPECT_EQ(replica->access(), access);
   }
   EXPECT_GT(lfu_counter(lfu, access, kNow_ms), 30);
-  add_reported_uses(lfu, *replica, UINT64_MAX, kNow_ms, *random);
+  report_uses(lfu, *replica, UINT64_MAX, kNow_ms, *random);
   EXPECT_EQ(lfu_counter(lfu, replica->access(), kNow_ms), 255);
 }
 
@@ -87,8 +94,8 @@ TEST(Eviction, TtlPrefersTheSoonestExpiry) {
   const auto random = runtime::make_seeded_random(1);
   const auto soon = entry_with(0, kNow_ms + 1);
   const auto late = entry_with(0, kNow_ms + kMinute_ms);
-  EXPECT_GT(eviction_score(ttl, *soon, kNow_ms, *random),
-            eviction_score(ttl, *late, kNow_ms, *random));
+  EXPECT_GT(eviction_score(ttl, take_sample(ttl, *soon), kNow_ms, *random),
+            eviction_score(ttl, take_sample(ttl, *late), kNow_ms, *random));
 }
 
 TEST(Eviction, LfuCountsUsesLogarithmicallyAndForgets) {
@@ -107,8 +114,8 @@ TEST(Eviction, LfuCountsUsesLogarithmicallyAndForgets) {
   EXPECT_EQ(lfu_counter(lfu, access, kNow_ms + 1000 * kMinute_ms), 0);
   const auto used = entry_with(access);
   const auto unused = entry_with(initial_access(lfu, kNow_ms));
-  EXPECT_GT(eviction_score(lfu, *unused, kNow_ms, *random),
-            eviction_score(lfu, *used, kNow_ms, *random));
+  EXPECT_GT(eviction_score(lfu, take_sample(lfu, *unused), kNow_ms, *random),
+            eviction_score(lfu, take_sample(lfu, *used), kNow_ms, *random));
 }
 
 TEST(Eviction, AFullLfuCounterStays) {

@@ -13,7 +13,7 @@ keys are repeated here. Maps that are not listed, such as `config` and `resource
   "region.service." "annotations type"
   "service." "annotations type"
   "serviceMonitor." "enabled interval labels"
-  "storage." "className size"
+  "storage." "className enabled size"
   "tls." "authClients secret" }}
 {{- $unknown := list }}
 {{- range $prefix, $keys := $known }}

@@ -5,6 +5,10 @@
 {{- fail "region.links needs the name of this region in region.name" }}
 {{- end }}
 {{- $name := include "quorate.name" . }}
+{{- $diskless := eq (toString .Values.storage.enabled) "false" }}
+{{- if and $diskless (.Values.region).name }}
+{{- fail "A region needs storage.enabled" }}
+{{- end }}
 {{- $secrets := include "quorate.secretDirectives" . }}
 {{- $annotations := deepCopy (.Values.podAnnotations | default dict) }}
 {{- if $secrets }}
@@ -34,6 +38,10 @@ spec:
       {{- end }}
     spec:
       {{- include "quorate.pod" . | nindent 6 }}
+        {{- if $diskless }}
+        # Only dumps are written here: for SAVE, a backup or a replica.
+        - {name: data, emptyDir: {}}
+        {{- end }}
         {{- if $secrets }}
         - {name: directives, secret: {secretName: {{ $name }}-directives, defaultMode: 288}}
         {{- end }}
@@ -58,8 +66,8 @@ spec:
             - --cluster-name
             - {{ $name }}.{{ .Release.Namespace }}
             - --cluster-seeds
-            {{- /* An empty node with links waits until it has met another seed, if it has any. */}}
-            {{- range until (ternary 1 3 (and (eq (int .Values.replicas) 1) (not (empty .Values.region.links)))) }}
+            {{- /* An empty node with links or without a disk waits until it has met another seed, if it has any. */}}
+            {{- range until (ternary 1 3 (and (eq (int .Values.replicas) 1) (or $diskless (not (empty .Values.region.links))))) }}
             - {{ $name }}-{{ . }}.{{ include "quorate.domain" $ }}:6379
             {{- end }}
             - --cluster-announce-ip
@@ -68,6 +76,10 @@ spec:
             - $(ZONE)
             - --protected-mode
             - "no"
+            {{- if $diskless }}
+            - --persistence
+            - "no"
+            {{- end }}
             {{- if .Values.tls.secret }}
             {{- range splitList " " "--port 0 --tls-port 6379 --tls-cluster yes" }}
             - {{ quote . }}
@@ -129,6 +141,7 @@ spec:
             {{- if .Values.tls.secret }}
             - {name: tls, mountPath: /run/tls, readOnly: true}
             {{- end }}
+  {{- if not $diskless }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
@@ -138,3 +151,4 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ .Values.storage.size }}}
+  {{- end }}

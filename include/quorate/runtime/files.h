@@ -71,6 +71,8 @@ class FileSystem {
 };
 
 std::unique_ptr<FileSystem> make_posix_file_system();
+// Returns a file system that is always empty. Every write succeeds, and is discarded.
+std::unique_ptr<FileSystem> make_null_file_system();
 
 // Disables copy-on-write for an empty file. A copy-on-write file system (btrfs) needs free space
 // even to overwrite allocated blocks, which fails on a full disk. Other file systems write in place

@@ -60,6 +60,8 @@ void add_statistics(storage::StoreStatistics& to, const storage::StoreStatistics
   to.expired_keys += from.expired_keys;
   to.expired_keys_active += from.expired_keys_active;
   to.evicted_keys += from.evicted_keys;
+  to.refilled_keys += from.refilled_keys;
+  to.refilled_ghosts += from.refilled_ghosts;
   to.demoted_keys += from.demoted_keys;
   to.segments_released += from.segments_released;
   to.segments_loaded += from.segments_loaded;

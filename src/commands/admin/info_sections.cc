@@ -180,7 +180,7 @@ void write_persistence(const NodeStats& stats, InfoSection& out) {
   out.field("backup_clients", shards.outgoing.backups);
   out.field("backup_last_time", shards.outgoing.backup_time_ms / 1000);
   out.field("backup_base_status", shards.outgoing.has_base_failed ? "err" : "ok");
-  out.field("aof_enabled", 1);
+  out.field("aof_enabled", stats.server.is_persistent ? 1 : 0);
   out.field("aof_rewrite_in_progress", shards.checkpoint_running ? 1 : 0);
   out.field("aof_rewrite_scheduled", 0);
   out.field("aof_last_rewrite_time_sec",
@@ -210,7 +210,8 @@ void write_persistence(const NodeStats& stats, InfoSection& out) {
   out.field("checkpoint_last_us", shards.store.checkpoint_us_last);
   out.field("dirty_bytes", shards.dirty_bytes);
   out.field("damaged_rows", shards.store.damaged_rows);
-  if (const auto disk = runtime::disk_space(stats.server.data_directory)) {
+  const auto disk = runtime::disk_space(stats.server.data_directory);
+  if (disk && stats.server.is_persistent) {
     out.field("disk_free_bytes", disk->free);
     out.field("disk_total_bytes", disk->total);
   }
@@ -218,6 +219,21 @@ void write_persistence(const NodeStats& stats, InfoSection& out) {
   out.field("max_disk_reached", shards.has_reached_disk_limit ? 1 : 0);
   out.field("recovered_keys", stats.server.recovered_keys);
   out.field("recovery_ms", stats.server.recovery_ms);
+}
+
+// A client refills a key after a miss. So the share of refilled keys that a larger cache would
+// still have had is the share of the misses that it would have saved.
+void write_hit_rate_estimate(const NodeStats& stats, InfoSection& out) {
+  const EngineStatistics& engine = stats.shards.engine;
+  const storage::StoreStatistics& store = stats.shards.store;
+  out.field("refilled_keys", store.refilled_keys);
+  out.field("refilled_keys_saved_at_double_size", store.refilled_ghosts);
+  const uint64_t reads = engine.keyspace_hits + engine.keyspace_misses;
+  if (store.refilled_keys == 0 || reads == 0) return;
+  const double saved = std::min(quotient(store.refilled_ghosts, store.refilled_keys), 1.0);
+  const double missed = quotient(engine.keyspace_misses, reads);
+  out.ratio("hit_rate_perc", 100 * (1 - missed));
+  out.ratio("hit_rate_at_double_size_perc", 100 * (1 - missed * (1 - saved)));
 }
 
 void write_stats(const NodeStats& stats, InfoSection& out) {
@@ -284,6 +300,7 @@ void write_stats(const NodeStats& stats, InfoSection& out) {
   out.field("loaded_segments", store.segments_loaded);
   out.field("blocking_segment_reads", store.segments_waited_for);
   out.field("loaded_keys", store.loaded_keys);
+  write_hit_rate_estimate(stats, out);
 }
 
 int64_t seconds_since(const NodeStats& stats, uint64_t moment_ms) {

@@ -128,7 +128,11 @@ void waitaof_command(CommandContext& context) {
   }
   const auto timeout_ms = milliseconds_argument(context, 3);
   if (!timeout_ms) return;
-  if (!may_wait(context)) {
+  const bool is_persistent = context.engine.store().shape().is_persistent;
+  if (!is_persistent && (*here != 0 || *wanted != 0)) {
+    return context.reply.error("ERR WAITAOF needs a disk, and this node has 'persistence no'");
+  }
+  if (!may_wait(context) || !is_persistent) {
     context.reply.array(2);
     context.reply.integer(0);
     return context.reply.integer(0);

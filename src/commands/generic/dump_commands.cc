@@ -101,9 +101,8 @@ void set_access(CommandContext& context, const KeyRef& key, const RestoreOptions
     const uint32_t minute = storage::initial_access(eviction, now_ms) & ~uint32_t{UINT8_MAX};
     key.entry->set_access(minute | static_cast<uint32_t>(*options.frequency));
   } else if (!eviction.uses_lfu() && options.idle_s) {
-    constexpr int64_t kIdleMaxS = storage::Entry::kAccessMax / 2;  // so that it can still age
-    const auto idle_s = static_cast<uint32_t>(std::min(*options.idle_s, kIdleMaxS));
-    key.entry->set_access(storage::initial_access(eviction, now_ms) - idle_s);
+    const auto idle_s = static_cast<uint64_t>(*options.idle_s);
+    key.entry->set_access(storage::access_after_idling(eviction, idle_s, now_ms));
   }
 }
 

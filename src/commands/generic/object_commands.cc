@@ -58,12 +58,13 @@ void object_freq_command(CommandContext& context) {
 void object_idletime_command(CommandContext& context) {
   const auto key = examined(context);
   if (!key) return;
-  if (context.engine.store().settings().eviction.uses_lfu()) {
+  const storage::EvictionSettings& eviction = context.engine.store().settings().eviction;
+  if (eviction.uses_lfu()) {
     return context.reply.error(
         "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that when "
         "switching between policies at runtime LRU and LFU data will take some time to adjust.");
   }
-  context.reply.integer(storage::idle_s(key->entry->access(), context.now_ms()));
+  context.reply.integer(storage::idle_s(eviction, key->entry->access(), context.now_ms()));
 }
 
 void object_refcount_command(CommandContext& context) {

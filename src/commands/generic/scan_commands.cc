@@ -1,8 +1,9 @@
-// SCAN and CLUSTERSCAN. Every shard walks its keys from the cursor on, and the reply has the first
-// COUNT keys of the merged result.
+// SCAN, CLUSTERSCAN and DYN.UNLINK. Every shard walks its keys from the cursor on, and the reply
+// has the first COUNT keys of the merged result.
 //
 // The cursor holds the position up to which every shard has been scanned. It is 0 at the start and
-// at the end. Source: Redis 7.2 db.c scanGenericCommand.
+// at the end. DYN.UNLINK removes the keys of a whole scan. Source: Redis 7.2 db.c
+// scanGenericCommand.
 #include <algorithm>
 #include <memory>
 #include <optional>
@@ -15,6 +16,7 @@
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/cluster_scan.h"
+#include "quorate/dispatch/session/key_removal.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -165,6 +167,39 @@ void scan_command(CommandContext& context) {
       });
 }
 
+void read_scan_header(ReplyReader& page, std::vector<std::string>& request) {
+  page.number('*');
+  request[1] = page.bulk();
+  page.number('*');
+  if (request[1] == "0") request.clear();
+}
+
+void dyn_unlink_command(CommandContext& context) {
+  const Args args = context.args;
+  const bool has_type = args.size() == 5 && same_name(args[3], "TYPE");
+  if (!same_name(args[1], "MATCH") || (args.size() != 3 && !has_type)) {
+    return context.reply.error(kSyntaxError);
+  }
+  // A mistyped name must not look like a successful invalidation.
+  const auto is_named = [&](const TypeOps* type) { return same_name(args[4], type->name); };
+  if (has_type && std::ranges::none_of(context.engine.commands().types(), is_named)) {
+    return context.reply.error("ERR unknown type name");
+  }
+  KeyListing listing{.request = {"CLUSTERSCAN", "0", "COUNT", "1000"},
+                     .read_header = read_scan_header,
+                     .db = context.engine.databases().shown(context.db),
+                     .restricted_as = context.restricted_as,
+                     .skips_denied_keys = true};
+  listing.request.insert(listing.request.end(), args.begin() + 1, args.end());
+  remove_listed_keys(context.engine, std::move(listing),
+                     [finish = context.defer()](const auto& removed) mutable {
+                       finish([&](ReplyWriter& reply) {
+                         if (!removed) return reply.error(removed.error());
+                         reply.integer(static_cast<int64_t>(*removed));
+                       });
+                     });
+}
+
 // ---- the table's entries
 
 using command_flag::kReadonly;
@@ -195,10 +230,20 @@ constexpr CommandSpec kScanCommands[] = {
                 {.tips = kScanTips, .history = kScanHistory, .gather = Gather::pages}),
 };
 
+constexpr CommandSpec kRemovalCommands[] = {
+    CommandSpec("dyn.unlink", -3,
+                command_flag::kWrite | command_flag::kNoScript | command_flag::kNoMulti, {},
+                &dyn_unlink_command, "MATCH=pattern:pattern TYPE=type?", "0.13.0",
+                "O(N) for N keys in the database, in slices",
+                "Deletes the keys that match a pattern on all nodes, and returns their number."),
+};
+
 }  // namespace
 
 void register_scan_commands(CommandTable& table) {
   table.add(command_group::kGeneric, acl_category::kKeyspace, kScanCommands);
+  table.add(command_group::kDynamo, acl_category::kKeyspace | acl_category::kDangerous,
+            kRemovalCommands);
 }
 
 }  // namespace quorate::redis

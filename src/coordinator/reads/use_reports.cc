@@ -19,9 +19,8 @@ constexpr uint64_t kUseTimeoutUs = 1'000'000;
 
 }  // namespace
 
-UseReports::UseReports(runtime::Loop& loop, runtime::Random& random, cluster::PeerCalls& calls,
-                       storage::ShardStore& store)
-    : loop_(loop), random_(random), calls_(calls), store_(store), settings_(store.settings()) {
+UseReports::UseReports(runtime::Loop& loop, cluster::PeerCalls& calls, storage::ShardStore& store)
+    : loop_(loop), calls_(calls), store_(store), settings_(store.settings()) {
   calls_.serve(
       cluster::PeerService::use_report,
       [this](const object::NodeId&, std::string_view request, cluster::PeerCalls::Reply reply) {
@@ -38,8 +37,8 @@ void UseReports::set_view(std::shared_ptr<const cluster::ClusterView> view) {
   store_.set_use_observer(has_replicas || view_->regions().is_linked() ? this : nullptr);
 }
 
-bool UseReports::evicts_by_lru() const {
-  return settings_.eviction.uses_lru() &&
+bool UseReports::evicts_by_recency() const {
+  return (settings_.eviction.uses_lru() || settings_.eviction.is_adaptive()) &&
          (settings_.memory_bytes_max != 0 || settings_.disk_bytes_max != 0);
 }
 
@@ -47,7 +46,7 @@ bool UseReports::evicts_by_lru() const {
 // after a few comparisons.
 void UseReports::used(const object::Key& key, uint32_t access_before, uint32_t access_after) {
   const storage::EvictionSettings& eviction = settings_.eviction;
-  const bool lru = evicts_by_lru();
+  const bool lru = evicts_by_recency();
   if (access_before == access_after && !lru) return;
   if (eviction.uses_lfu()) {
     return add(key,
@@ -57,7 +56,9 @@ void UseReports::used(const object::Key& key, uint32_t access_before, uint32_t a
   // The periods of different keys begin at different seconds, which spreads their reports.
   const unsigned bits = lru ? kLruPeriodBits : kIdlePeriodBits;
   const uint64_t phase = key.hash & UINT8_MAX;
-  const bool new_period = (access_before + phase) >> bits != (access_after + phase) >> bits;
+  const uint64_t now_s = store_.now_ms() / 1000 + phase;
+  const uint64_t before_s = now_s - storage::idle_s(eviction, access_before, store_.now_ms());
+  const bool new_period = before_s >> bits != now_s >> bits;
   if (new_period || batch_.size() < prompt_keys_) add(key, 0);
 }
 
@@ -82,7 +83,7 @@ void UseReports::send_batch() {
                 cluster::CallTimeout::while_healthy(kUseTimeoutUs), [](const auto&) {});
   };
   // Without eviction only the coordinator needs them, for OBJECT IDLETIME.
-  const bool to_all = evicts_by_lru() || settings_.eviction.uses_lfu();
+  const bool to_all = evicts_by_recency() || settings_.eviction.uses_lfu();
   const bool to_regions = to_all && regions_ != nullptr && view_->regions().is_linked();
   std::string report;
   for (const Use& use : batch_) {
@@ -108,10 +109,10 @@ void UseReports::send_batch() {
   indexes_.clear();
   const uint64_t created = store_.core().counters().created_keys() -
                            std::exchange(created_keys_, store_.core().counters().created_keys());
-  prompt_keys_ = kPromptKeys + (evicts_by_lru() ? kPromptKeysPerCreatedKey * created : 0);
+  prompt_keys_ = kPromptKeys + (evicts_by_recency() ? kPromptKeysPerCreatedKey * created : 0);
 }
 
-// Keys that are not in memory are skipped, and so is the rest of a malformed request.
+// The rest of a malformed request is skipped.
 void UseReports::receive(std::string_view request) {
   const storage::StoreShape& shape = store_.shape();
   std::vector<std::pair<object::Key, uint64_t>> reports;
@@ -123,14 +124,10 @@ void UseReports::receive(std::string_view request) {
     const auto key = object::Key::of(name, static_cast<uint16_t>(db), shape.hash_seed);
     if (shape.owns(key.slot)) reports.emplace_back(key, uses);
   }
-  const uint64_t now_ms = store_.now_ms();
   for (size_t i = 0; i < reports.size(); ++i) {
     store_.prefetch_ahead(i, reports.size(), storage::ShardStore::For::look_up,
                           [&](size_t of) { return reports[of].first; });
-    const auto& [key, uses] = reports[i];
-    if (storage::Entry* const entry = store_.find(key)) {
-      storage::add_reported_uses(settings_.eviction, *entry, uses, now_ms, random_);
-    }
+    store_.note_reported_uses(reports[i].first, reports[i].second);
   }
 }
 

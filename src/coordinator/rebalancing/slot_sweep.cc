@@ -92,7 +92,7 @@ void SlotSweep::note_slots() {
 }
 
 void SlotSweep::apply_settings() {
-  if (!has_other_copies() || !storage::is_cache(store_.settings())) {
+  if (!has_other_copies() || !storage::evicts(store_.settings())) {
     cache_.noted.clear();
     cache_timer_.reset();
   } else if (cache_timer_ == nullptr) {
@@ -104,7 +104,10 @@ void SlotSweep::tick_cache() {
   const uint64_t slots = store_.shape().slots();
   const uint64_t changes =
       store_.log().changes() - std::exchange(cache_changes_, store_.log().changes());
-  const uint64_t changes_per_pass = store_.memory_bytes_max() / kCacheBytesPerChange + 1;
+  const uint64_t limit = store_.memory_bytes_max() != 0
+                             ? store_.memory_bytes_max()
+                             : store_.settings().disk_bytes_max / store_.shape().shards;
+  const uint64_t changes_per_pass = limit / kCacheBytesPerChange + 1;
   cache_slots_due_ += slots / kCacheTicksPerPass + 1 + changes * slots / changes_per_pass;
   cache_slots_due_ = std::min(cache_slots_due_, slots);
   if (!all_healthy()) return cache_.noted.clear();

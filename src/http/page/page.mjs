@@ -104,6 +104,14 @@ async function watchStatus() {
   if (!await showStatus('api/watch')) await new Promise((later) => setTimeout(later, STATE_MS));
 }
 
+// The counts of refilled keys are samples, which need a longer time than one interval.
+function hitRateAtDoubleSize(now, hitRate) {
+  const refilled = now.sum('quorate_refilled_keys_total');
+  if (!refilled) return {};
+  const saved = Math.min(now.sum('quorate_refilled_keys_saved_at_double_size_total') / refilled, 1);
+  return { 'Hit rate at twice the size': `about ${Math.round(100 - (100 - hitRate) * (1 - saved))} %` };
+}
+
 function showFigures(interval) {
   const { now } = interval;
   const { labels } = now.all('redis_instance_info')[0];
@@ -117,6 +125,7 @@ function showFigures(interval) {
     'Keys': count(now.sum('redis_db_keys')),
     'Commands per second': count(interval.commandRate()),
     'Hit rate': reads ? `${Math.round(hits * 100 / reads)} %` : '–',
+    ...reads ? hitRateAtDoubleSize(now, hits * 100 / reads) : {},
     'Write quorum wait': duration(interval.quorumWait('write')),
     'Memory': bytes(now.sum('redis_memory_used_bytes')) + (limit ? ` of ${bytes(limit)}` : ''),
     'Clients': count(now.sum('redis_connected_clients')),

@@ -196,6 +196,24 @@ std::optional<Contradiction> contradiction_in(const Config& config) {
   if (!config.replicaof.empty() && !config.region.links.empty()) {
     return Contradiction{{"replicaof", "region-link"}, "a linked region cannot be a replica"};
   }
+  return mutable_contradiction_in(config);
+}
+
+std::optional<Contradiction> mutable_contradiction_in(const Config& config) {
+  const std::pair<std::string_view, bool> needs_disk[] = {
+      {"max-disk", config.max_disk_bytes != 0},
+      {"appendfsync", config.appendfsync == AppendFsync::always},
+      {"hold-data-format", config.hold_data_format},
+      {"region-link", !config.region.links.empty()},
+      {"region", !config.region.name.empty()},
+  };
+  for (const auto& [directive, is_set] : needs_disk) {
+    if (config.persistence || !is_set) continue;
+    return Contradiction{{directive, "persistence"},
+                         fmt::format("this value of '{}' needs a disk, and the node has "
+                                     "'persistence no'",
+                                     directive)};
+  }
   return region_contradiction_in(config);
 }
 

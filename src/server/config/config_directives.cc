@@ -342,6 +342,8 @@ void add_process(Table& table) {
 
 void add_durability(Table& table) {
   using C = Config;
+  table.push_back(yes_no("persistence", &C::persistence, 0,
+                         "Whether the node keeps its data on disk; no for a cache in memory"));
   table.push_back(text("dir", &C::dir, 0, "The directory that holds the data"));
   table.push_back({"dbfilename", "", "file name", 0,
                    "The RDB file that an empty node loads and BGSAVE writes", set_dump_name,
@@ -372,10 +374,11 @@ void add_memory(Table& table) {
   using C = Config;
   table.push_back(memory("maxmemory", &C::maxmemory_bytes, 0, kMemoryMax, kMutable,
                          "Memory limit; 0 for none"));
-  table.push_back(choice("maxmemory-policy", &C::maxmemory_policy,
-                         {"volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl",
-                          "allkeys-lru", "allkeys-lfu", "allkeys-random", "noeviction"},
-                         kMutable | kShared, "Which keys are evicted"));
+  table.push_back(choice(
+      "maxmemory-policy", &C::maxmemory_policy,
+      {"volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru",
+       "allkeys-lfu", "allkeys-random", "noeviction", "volatile-adaptive", "allkeys-adaptive"},
+      kMutable | kShared, "Which keys are evicted"));
   table.push_back(integer("maxmemory-samples", &C::maxmemory_samples, 1, kIntMax,
                           kMutable | kShared, "Keys sampled for one eviction"));
   table.push_back(memory("max-disk", &C::max_disk_bytes, 0, kMemoryMax, kMutable,

@@ -71,6 +71,7 @@ struct Contradiction {
 };
 [[nodiscard]] std::optional<Contradiction> contradiction_in(const Config& config);
 // The part of that check which CONFIG SET can make fail.
+[[nodiscard]] std::optional<Contradiction> mutable_contradiction_in(const Config& config);
 [[nodiscard]] std::optional<Contradiction> region_contradiction_in(const Config& config);
 [[nodiscard]] runtime::Status check_region_name(std::string_view name);
 

@@ -172,11 +172,10 @@ class Loader {
   void add_warnings() {
     const Config& config = result_.config;
     auto& warnings = result_.warnings;
-    if (find_directive("appendonly")->get(config) == "no") {
+    if (config.persistence && find_directive("appendonly")->get(config) == "no") {
       warnings.emplace_back(
           "'appendonly no' only makes an empty node load a Redis's dump, not its AOF: the journal "
-          "is "
-          "always on; 'appendfsync' says when it is synced");
+          "stays on. A cache that needs no disk takes 'persistence no'");
     }
     for (std::string& warning : protection_warnings(Config{}, config)) {
       warnings.push_back(std::move(warning));

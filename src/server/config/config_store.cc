@@ -130,8 +130,8 @@ runtime::Status ConfigStore::change(std::span<const Change> changes, Origin orig
     if (next->conflict_rules != current_->conflict_rules) {
       return refused("conflict-policy", "can't set immutable config, except for owner= rules");
     }
-    const auto wrong = region_contradiction_in(*next);
-    if (wrong && !region_contradiction_in(*current_)) {
+    const auto wrong = mutable_contradiction_in(*next);
+    if (wrong && !mutable_contradiction_in(*current_)) {
       return refused(wrong->directives.front(), wrong->reason);
     }
   }

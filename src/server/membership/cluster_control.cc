@@ -19,6 +19,7 @@
 #include "server/membership/peer_credentials.h"
 #include "server/membership/refusal_log.h"
 #include "server/membership/seed_conflict.h"
+#include "server/membership/vacancies.h"
 
 namespace quorate::server {
 namespace {
@@ -142,6 +143,8 @@ class ClusterControlImpl final : public ClusterControl,
   }
   void wait_to_move() { move_.begin(members(), wants_to_move()); }
   void advance_move();
+  runtime::Status remove(const Member& member, Liveness at_best, std::string_view cause);
+  void vacate();
   std::string name_of(const NodeId& node) const { return name_in(members(), node); }
   std::function<Liveness(const NodeId&)> liveness() const {
     return [this](const NodeId& node) { return gossip_->liveness(node); };
@@ -178,6 +181,7 @@ class ClusterControlImpl final : public ClusterControl,
   Meetings meetings_;
   ClockWatch clocks_{parts_.loop, links_, settings_.node};
   Incumbency incumbency_{parts_.loop, settings_.node};
+  Vacancies vacancies_{parts_.loop, parts_.host, settings_};
   RefusalLog refusals_{parts_.loop};
   SeedConflict conflict_;
   std::set<NodeId> empty_peers_;  // peers whose cluster had no data when they last connected
@@ -406,7 +410,9 @@ void ClusterControlImpl::advance_move() {
   if (leave_requested_) leaves = Leaves::for_good;
   auto changed = joining_step(members(), settings_.node, leaves);
   // A seed that is no member may belong to the cluster that all members are waiting to join.
-  if (!changed && move_.is_over() && !meetings_.has_unmet_seed()) {
+  const bool knows_seeds = !meetings_.has_unmet_seed() ||
+                           (!settings_.is_persistent && vacancies_.has_most_seeds(*gossip_));
+  if (!changed && move_.is_over() && knows_seeds) {
     changed = founding_record(members(), settings_.node, liveness());
   }
   if (changed) gossip_->announce(*std::move(changed));
@@ -436,15 +442,28 @@ runtime::Status ClusterControlImpl::forget(std::string_view text) {
     return runtime::fail("I tried hard but I can't forget myself...");
   }
   if (!known->belongs()) return {};
-  const auto is_dead = [&](const NodeId& id) { return gossip_->liveness(id) == Liveness::dead; };
-  auto changed = removed_record(members(), *known, settings_.node, is_dead);
+  return remove(*known, Liveness::dead, "CLUSTER FORGET");
+}
+
+// A member counts as dead if its liveness is no better than `at_best`.
+runtime::Status ClusterControlImpl::remove(const Member& member, Liveness at_best,
+                                           std::string_view cause) {
+  const auto is_dead = [&](const NodeId& id) { return gossip_->liveness(id) >= at_best; };
+  auto changed = removed_record(members(), member, settings_.node, is_dead);
   if (!changed) return std::unexpected(changed.error());
-  if (*changed == *known) return {};
-  spdlog::info("CLUSTER FORGET: removing node {}", name_of(*node));
+  if (*changed == member) return {};
+  spdlog::info("{}: removing node {}", cause, name_of(member.id));
   changed->version += kForgetVersionStep;
-  met_.erase(*node);
+  met_.erase(member.id);
   gossip_->announce(*std::move(changed));
   return {};
+}
+
+// A removal that is refused is tried again in a later turn.
+void ClusterControlImpl::vacate() {
+  if (settings_.is_persistent || !started_ || leaving_ || !belongs(settings_.node)) return;
+  const std::optional<NodeId> failed = vacancies_.check(*gossip_);
+  if (failed) (void)remove(*members().find(*failed), Liveness::suspected, "Without persistence");
 }
 
 runtime::Status ClusterControlImpl::leave() {
@@ -457,6 +476,10 @@ runtime::Status ClusterControlImpl::leave() {
 void ClusterControlImpl::removed() {
   if (std::exchange(leaving_, true)) return;
   expelled_ = true;
+  if (!settings_.is_persistent) {
+    spdlog::warn("This node was removed from its cluster, and drops its data");
+    return parts_.loop.post([this] { parts_.host.start_over(); });
+  }
   spdlog::warn(
       "This node was removed from its cluster: it serves no clients until its directory is "
       "emptied, or "
@@ -578,7 +601,12 @@ bool ClusterControlImpl::may_serve() const {
   const bool agreed = !joined || members().setting(kClusterKeySetting) != nullptr;
   using Joined = Meetings::Joined;
   const Joined others = has_fixed_key(members()) ? Joined::nodes_with_data : Joined::empty_nodes;
-  if (!joined && settings_.has_region_links && meetings_.has_unmet_seed()) return false;
+  const bool needs_seeds = settings_.has_region_links || !settings_.is_persistent;
+  if (!joined && needs_seeds && meetings_.has_unmet_seed()) return false;
+  if (!settings_.is_persistent && meetings_.has_unmet_seed() &&
+      !vacancies_.has_most_seeds(*gossip_)) {
+    return false;
+  }
   return agreed && (joined || !expelled_) &&
          !meetings_.may_lead_to_a_cluster(joined ? others : Joined::none);
 }
@@ -597,6 +625,7 @@ void ClusterControlImpl::end_turn() {
     list_changed_ = true;
   }
   watch_seeds();
+  vacate();
   if (started_ && clocks_.update(*gossip_, list_changed_ || liveness_changed_)) {
     list_changed_ = true;
     gossip_->set_own_liveness(own_liveness());

@@ -18,50 +18,67 @@ constexpr std::string_view kStoreIdRecord = "store-id";
 // This file marks the directory of a node that has ended by DYN.LEAVE. Other nodes have all its
 // data.
 constexpr const char* kLeftFile = "left";
+constexpr const char* kWithoutDisk = " (a cache with 'persistence no' needs none)";
 
 }  // namespace
 
+DataDirectory::DataDirectory(runtime::FileSystem& files, const Config& config)
+    : real_files_(files),
+      null_files_(config.persistence ? nullptr : runtime::make_null_file_system()),
+      files_(config.persistence ? files : *null_files_),
+      directory_(config.dir) {}
+
 runtime::Status DataDirectory::open(const Config& config, runtime::Random& random) {
-  if (auto locked = lock(config); !locked) return locked;
+  if (auto locked = lock(); !locked) return locked;
+  if (!config.pidfile.empty()) write_pidfile(config.pidfile);
+  if (!config.persistence && real_files_.exists(path("node.identity"))) {
+    spdlog::warn("The data in '{}' is neither read nor changed: 'persistence no'", directory_);
+  }
   if (auto opened = open_rows(); !opened) return opened;
   if (auto opened = open_identity(config, random); !opened) return opened;
   return migrate_spread_databases(config);
 }
 
 runtime::Status DataDirectory::mark_left() {
-  return runtime::replace_file(files_, path(kLeftFile),
+  return runtime::replace_file(real_files_, path(kLeftFile),
                                object::node_id_text(identity_.node) + "\n");
 }
 
-runtime::Status DataDirectory::lock(const Config& config) {
+runtime::Status DataDirectory::lock() {
   if (auto made = files_.make_directory(directory_); !made) {
-    return runtime::fail("Can't use the data directory: " + made.error().message);
+    return runtime::fail("Can't use the data directory: " + made.error().message + kWithoutDisk);
   }
   auto locked = files_.lock(path("quorate.lock"));
   if (!locked) {
     if (locked.error().code == EWOULDBLOCK) {
       return runtime::fail("Another instance is using the data directory '" + directory_ + "'");
     }
-    return runtime::fail("Can't lock the data directory: " + locked.error().message);
+    return runtime::fail("Can't lock the data directory: " + locked.error().message + kWithoutDisk);
   }
   lock_ = std::move(*locked);
   // From now on the node may accept writes that no other node has.
-  if (files_.exists(path(kLeftFile))) {
-    if (auto removed = files_.remove(path(kLeftFile)); !removed) return removed;
+  if (real_files_.exists(path(kLeftFile))) {
+    if (auto removed = real_files_.remove(path(kLeftFile)); !removed) return removed;
     if (auto synced = files_.sync_directory(directory_); !synced) return synced;
-  }
-  if (const std::string& file = config.pidfile; !file.empty()) {
-    auto written = runtime::replace_file(files_, file, fmt::format("{}\n", runtime::process_id()));
-    // The stock redis.conf names a pidfile that only root may write.
-    if (!written) spdlog::warn("No pidfile: {}", written.error().message);
-    std::error_code ignored;  // It holds no data, so everyone may read it.
-    std::filesystem::permissions(file, std::filesystem::perms::others_read,
-                                 std::filesystem::perm_options::add, ignored);
   }
   return {};
 }
 
+void DataDirectory::write_pidfile(const std::string& file) {
+  auto written =
+      runtime::replace_file(real_files_, file, fmt::format("{}\n", runtime::process_id()));
+  // The stock redis.conf names a pidfile that only root may write.
+  if (!written) spdlog::warn("No pidfile: {}", written.error().message);
+  std::error_code ignored;  // It holds no data, so everyone may read it.
+  std::filesystem::permissions(file, std::filesystem::perms::others_read,
+                               std::filesystem::perm_options::add, ignored);
+}
+
 runtime::Status DataDirectory::open_rows() {
+  if (null_files_ != nullptr) {
+    rows_ = storage::RowStore::make_null();
+    return {};
+  }
   storage::RowStore::Options options;
   options.directory = path("rows");
   if (auto made = files_.make_directory(options.directory); !made) return made;

@@ -1,8 +1,9 @@
 // DataDirectory opens what a node keeps on disk apart from its journals: it locks the directory,
 // writes the pidfile, opens the row store and begins a new incarnation of the node's identity.
 //
-// The lock is held until the object is destroyed. Errors: open() fails with one line for the
-// operator. Thread: the control thread.
+// Under `persistence no` the file system and the row store are null objects, so every start is that
+// of a new, empty node. The lock is held until the object is destroyed. Errors: open() fails with
+// one line for the operator. Thread: the control thread.
 #pragma once
 
 #include <cstdint>
@@ -21,13 +22,16 @@ namespace quorate::server {
 
 class DataDirectory {
  public:
-  DataDirectory(runtime::FileSystem& files, std::string directory)
-      : files_(files), directory_(std::move(directory)) {}
+  // REQUIRES: `files` outlives this.
+  DataDirectory(runtime::FileSystem& files, const Config& config);
 
   runtime::Status open(const Config& config, runtime::Random& random);
 
   const std::string& path() const { return directory_; }
   std::string path(const std::string& name) const { return directory_ + "/" + name; }
+
+  // The file system for the node's own state. Dumps and the configuration are always real files.
+  runtime::FileSystem& state_files() const { return files_; }
 
   // REQUIRES, of the following: open() has succeeded.
   storage::RowStore& rows() { return *rows_; }
@@ -39,12 +43,15 @@ class DataDirectory {
   runtime::Status mark_left();
 
  private:
-  runtime::Status lock(const Config& config);
+  runtime::Status lock();
+  void write_pidfile(const std::string& file);
   runtime::Status open_rows();
   runtime::Status open_identity(const Config& config, runtime::Random& random);
   // Converts the data of earlier releases (spread_databases.h).
   runtime::Status migrate_spread_databases(const Config& config);
 
+  runtime::FileSystem& real_files_;
+  const std::unique_ptr<runtime::FileSystem> null_files_;  // null for a persistent node
   runtime::FileSystem& files_;
   const std::string directory_;
   std::unique_ptr<runtime::FileLock> lock_;

@@ -15,7 +15,7 @@
 namespace quorate::server {
 
 runtime::Result<bool> DumpLoad::is_due(const Config& config, bool empty, bool joins) {
-  const bool begun = files_.exists(mark());
+  const bool begun = marker_files_.exists(mark());
   if (!empty && !begun) return false;
   auto found = find_redis_files(files_, directory_, config);
   if (!found) return std::unexpected(found.error());
@@ -39,15 +39,15 @@ runtime::Result<bool> DumpLoad::is_due(const Config& config, bool empty, bool jo
 }
 
 runtime::Status DumpLoad::forget_begun() {
-  if (!files_.exists(mark())) return {};
-  const auto removed = files_.remove(mark());
-  return removed ? files_.sync_directory(directory_) : removed;
+  if (!marker_files_.exists(mark())) return {};
+  const auto removed = marker_files_.remove(mark());
+  return removed ? marker_files_.sync_directory(directory_) : removed;
 }
 
 // The marker may name dumps that DYN.LOAD or a replica began to load, one on each line, rather than
 // a file that a Redis has left.
 void DumpLoad::find_marked_backup() {
-  std::istringstream lines(runtime::read_file(files_, mark()).value_or(""));
+  std::istringstream lines(runtime::read_file(marker_files_, mark()).value_or(""));
   std::vector<std::string> paths;
   for (std::string named; std::getline(lines, named);) {
     const size_t slash = named.rfind('/');
@@ -76,10 +76,11 @@ void DumpLoad::warn_of_newer_files(const Config& config, uint64_t stopped_ms) co
 runtime::Result<redis::SourceFiles> DumpLoad::open() {
   auto opened = found_.open(files_);
   if (!opened) return opened;
-  opened->begun = replaces_ || files_.exists(mark());
+  opened->begun = replaces_ || marker_files_.exists(mark());
   if (!marks_) return opened;
   const auto named = std::span(found_.paths).last(found_.append_only ? 1 : found_.paths.size());
-  auto marked = runtime::replace_file(files_, mark(), fmt::format("{}\n", fmt::join(named, "\n")));
+  auto marked =
+      runtime::replace_file(marker_files_, mark(), fmt::format("{}\n", fmt::join(named, "\n")));
   if (!marked) return std::unexpected(marked.error());
   return opened;
 }
@@ -124,7 +125,7 @@ void DumpLoad::replace_by_checked(uint64_t client_id) {
   start(*shards_, client_id, [this, ended = std::move(ended_)](runtime::Status status) mutable {
     if (!status && stopping_) return;  // The file and its marker stay for the next start.
     // Another start must not undo what clients write from now on.
-    if (!status && marks_) std::ignore = files_.remove(mark());
+    if (!status && marks_) std::ignore = marker_files_.remove(mark());
     ended(std::move(status));
   });
 }

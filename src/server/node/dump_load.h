@@ -18,6 +18,7 @@
 #include "quorate/server/config/config.h"
 
 #include "server/membership/load_fence.h"
+#include "server/node/data_directory.h"
 #include "server/node/loading.h"
 #include "server/node/redis_files.h"
 #include "server/node/shard_thread.h"
@@ -29,12 +30,13 @@ class DumpLoad {
   using Shards = std::vector<std::unique_ptr<ShardThread>>;
 
   DumpLoad(runtime::Executor& control, Loading& loading, LoadFence& fence,
-           runtime::FileSystem& files, std::string directory)
+           runtime::FileSystem& files, const DataDirectory& data)
       : control_(control),
         loading_(loading),
         fence_(fence),
         files_(files),
-        directory_(std::move(directory)) {}
+        marker_files_(data.state_files()),
+        directory_(data.path()) {}
 
   // Returns whether there is something to load, which requires an empty node or an unfinished load.
   // It fails if the files of an unfinished load are gone, or if the files cannot be read.
@@ -72,6 +74,7 @@ class DumpLoad {
   Loading& loading_;
   LoadFence& fence_;
   runtime::FileSystem& files_;
+  runtime::FileSystem& marker_files_;
   std::string directory_;
   RedisFiles found_;
   const Shards* shards_ = nullptr;

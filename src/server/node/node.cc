@@ -39,7 +39,7 @@ runtime::Status NodeImpl::open() {
     // a supervisor retries.
     const uint64_t incarnation = shards_.empty() ? 0 : data_.identity().starts;
     const auto removed =
-        storage::remove_journals(*files_, data_.path(), incarnation, incarnation + 1);
+        storage::remove_journals(data_.state_files(), data_.path(), incarnation, incarnation + 1);
     if (!removed) spdlog::warn("{}", removed.error().message);
     return status;
   }
@@ -82,11 +82,13 @@ runtime::Status NodeImpl::open_shards() {
   info_.process_id = runtime::process_id();
   info_.tcp_port = client_port(config);
   info_.cluster_enabled = config.cluster_enabled;
+  info_.is_persistent = config.persistence;
   info_.threads = threads;
 
-  actors_ = std::make_unique<ActorRegistry>(*loop_, workers_.sync_thread(), *files_,
+  actors_ = std::make_unique<ActorRegistry>(*loop_, workers_.sync_thread(), data_.state_files(),
                                             data_.path("node.identity"), data_.identity());
   ShardThread::Shared shared{*files_,
+                             data_.state_files(),
                              data_.rows(),
                              workers_.cold_reader(),
                              workers_.sync_thread(),
@@ -96,6 +98,7 @@ runtime::Status NodeImpl::open_shards() {
                              commands_,
                              *this};
   shared.peers = data_links_settings(config, data_.identity());
+  store_bytes_ = shared.node_bytes;
   shared.node_tls = node_tls_;
   shared.heartbeat = &heartbeat_;
   shared.transferred = [this](unsigned shard, uint64_t ring) {
@@ -114,16 +117,13 @@ runtime::Status NodeImpl::open_shards() {
     loop_->post([this, linked] { publish_master_link(linked); });
   };
   const object::ActorId actor = *data_.identity().actors.find(data_.identity().actor());
+  storage::Journal::Options journal = journal_options(config, threads, data_.rows());
+  journal.directory = data_.path();
+  journal.generation = data_.identity().starts;
   for (unsigned i = 0; i < threads; ++i) {
-    const storage::Journal::Options journal{data_.path(),
-                                            data_.identity().starts,
-                                            i,
-                                            threads,
-                                            config.journal_segment_size_bytes,
-                                            sync_policy(config),
-                                            static_cast<uint32_t>(data_format(config))};
-    const storage::ShardStore::Shape shape{i, threads, config.databases, actor,
-                                           data_.identity().hash_seed};
+    journal.shard = i;
+    const storage::ShardStore::Shape shape{
+        i, threads, config.databases, actor, data_.identity().hash_seed, config.persistence};
     auto shard = ShardThread::make(shared, journal, shape, config);
     if (!shard) return std::unexpected(shard.error());
     shards_.push_back(std::move(*shard));
@@ -148,7 +148,8 @@ runtime::Status NodeImpl::open_cluster() {
   settings.users = *std::move(users);
   runtime::Connector& connector = tls_connector_ != nullptr ? *tls_connector_ : *loop_;
   auto control = ClusterControl::make(
-      {*loop_, connector, *random_, *files_, workers_.sync_thread(), *this}, std::move(settings));
+      {*loop_, connector, *random_, data_.state_files(), workers_.sync_thread(), *this},
+      std::move(settings));
   if (!control) return std::unexpected(control.error());
   cluster_ = std::move(*control);
   config_.adopt_shared(cluster_->members());
@@ -211,7 +212,7 @@ runtime::Status NodeImpl::recover() {
     });
     return rows;
   };
-  auto report = storage::recover({*files_, data_.path(), data_.rows(), fetch, stores,
+  auto report = storage::recover({data_.state_files(), data_.path(), data_.rows(), fetch, stores,
                                   data_.identity().starts, start_.config.repair_journal, progress});
   if (!report) return std::unexpected(std::move(report.error()));
   recovery_ = std::move(*report);
@@ -249,7 +250,7 @@ void NodeImpl::watch_first_checkpoints() {
 
 runtime::Status NodeImpl::find_dump() {
   const bool joins = cluster_->members().size() > 1 || !start_.config.cluster_seeds.empty();
-  dump_load_ = std::make_unique<DumpLoad>(*loop_, loading_, *load_fence_, *files_, data_.path());
+  dump_load_ = std::make_unique<DumpLoad>(*loop_, loading_, *load_fence_, *files_, data_);
   const cluster::MemberList& members = cluster_->members();
   const bool fenced_member =
       members.size() > 1 && members.setting(cluster::kLoadSetting) != nullptr;
@@ -300,7 +301,7 @@ void NodeImpl::load_dump(const std::vector<std::string>& names,
   if (loading().began_ms != 0) return ended(runtime::fail("Keys are being loaded already"));
   if (dump().began_ms != 0) return ended(runtime::fail("Background save already in progress"));
   loading_.begin();
-  dump_load_ = std::make_unique<DumpLoad>(*loop_, loading_, *load_fence_, *files_, data_.path());
+  dump_load_ = std::make_unique<DumpLoad>(*loop_, loading_, *load_fence_, *files_, data_);
   const bool alone = cluster_->members().size() == 1;
   const redis::DumpLimits limits{commands_.types(), shards_[0]->store().shape().databases,
                                  config_.current()->proto_max_bulk_len_bytes};
@@ -438,10 +439,15 @@ void NodeImpl::show_banner() const {
   spdlog::info("Quorate {} (answers as Redis {}), pid {}, node {} epoch {}", start_.version,
                kRedisVersion, info_.process_id, info_.node_id.substr(0, 12),
                data_.identity().epoch);
-  spdlog::info("Data in '{}', {} shard thread{}", data_.path(), info_.threads,
-               info_.threads == 1 ? "" : "s");
-  spdlog::info("Recovered {} keys in {} ms ({} journal records)", info_.recovered_keys,
-               info_.recovery_ms, recovery_.records);
+  const std::string threads =
+      fmt::format("{} shard thread{}", info_.threads, info_.threads == 1 ? "" : "s");
+  if (info_.is_persistent) {
+    spdlog::info("Data in '{}', {}", data_.path(), threads);
+    spdlog::info("Recovered {} keys in {} ms ({} journal records)", info_.recovered_keys,
+                 info_.recovery_ms, recovery_.records);
+  } else {
+    spdlog::info("Data in memory only (persistence no), {}", threads);
+  }
   const Config& config = *config_.current();
   if (config.port != 0) spdlog::info("Listening on port {}", config.port);
   if (config.tls_port != 0) spdlog::info("Listening on port {} with TLS", config.tls_port);
@@ -565,12 +571,29 @@ void NodeImpl::left() {
   stop();
 }
 
+// A cluster that was formed by CLUSTER MEET has no seeds, so its members take their place.
+void NodeImpl::start_over() {
+  if (std::exchange(leaving_, true)) return;
+  next_start_ = {*config_.current(), start_.config_file, {}, start_.version};
+  if (start_.config.cluster_seeds.empty()) {
+    next_start_->config.cluster_seeds = seeds_of(cluster_->members());
+  }
+  stop_now();
+}
+
+// A cache exceeds its limit by so much only if tombstones pile up (cache_budget.h).
+bool NodeImpl::is_short_of_memory() const {
+  const uint64_t limit = memory_limit_.load();
+  return limit != 0 && store_bytes_->load(std::memory_order_relaxed) > limit + limit / 6;
+}
+
 void NodeImpl::shutdown() {
   spdlog::info("User requested shutdown...");
   stop();
 }
 
 void NodeImpl::stop() {
+  next_start_.reset();
   if (!running_) {
     spdlog::info("Stopped during recovery, which the next start repeats");
     remove_runtime_files();

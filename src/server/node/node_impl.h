@@ -38,7 +38,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
         clock_(runtime::make_system_clock()),
         random_(runtime::make_system_random()),
         files_(runtime::make_posix_file_system()),
-        data_(*files_, start_.config.dir),
+        data_(*files_, start_.config),
         loop_(runtime::UvLoop::make()),
         config_(start_.config, *files_, start_.config_file, [this](const auto& to) { apply(*to); }),
         log_limiter_(*loop_),
@@ -61,6 +61,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
 
   runtime::Status open();
   bool run() override;
+  const std::optional<Start>& next_start() const override { return next_start_; }
   void request_stop() override {
     loop_->post([this] { stop(); });
   }
@@ -101,6 +102,8 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   bool adopt_cluster_key(uint64_t key, bool force) override;
   void view_changed(std::shared_ptr<const cluster::ClusterView> view) override;
   void left() override;
+  void start_over() override;
+  bool is_short_of_memory() const override;
   std::string requirepass() const override { return config_.current()->requirepass; }
 
  private:
@@ -140,6 +143,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   void remove_runtime_files();
 
   Start start_;
+  std::optional<Start> next_start_;
   std::unique_ptr<runtime::Clock> clock_;
   std::unique_ptr<runtime::Random> random_;
   std::unique_ptr<runtime::FileSystem> files_;
@@ -181,6 +185,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   bool running_ = false, signalled_ = false, leaving_ = false, stopping_ = false, clean_ = true;
   Drain drain_{*loop_, clients_.connected()};
   std::atomic<uint64_t> memory_limit_{0};
+  std::shared_ptr<const std::atomic<uint64_t>> store_bytes_;  // the memory of all shards
   mutable std::atomic<uint64_t> memory_peak_{0};
   std::atomic<MaxmemoryPolicy> policy_{MaxmemoryPolicy::noeviction};
 };

@@ -4,11 +4,13 @@
 #include <array>
 
 #include "quorate/cluster/data_format.h"
+#include "quorate/cluster/peer_handshake.h"
 #include "quorate/cluster/tls_port.h"
 #include "quorate/dispatch/acl/acl_text.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/memory_limit.h"
 #include "quorate/storage/store/cache_budget.h"
+#include "quorate/storage/store/disk_budget.h"
 
 #include "server/config/config_values.h"
 #include "server/membership/own_record.h"
@@ -21,7 +23,7 @@ struct PolicyName {
   std::string_view name;
 };
 
-constexpr std::array<PolicyName, 8> kPolicies{{
+constexpr std::array<PolicyName, 10> kPolicies{{
     {MaxmemoryPolicy::volatile_lru, "volatile-lru"},
     {MaxmemoryPolicy::volatile_lfu, "volatile-lfu"},
     {MaxmemoryPolicy::volatile_random, "volatile-random"},
@@ -30,6 +32,8 @@ constexpr std::array<PolicyName, 8> kPolicies{{
     {MaxmemoryPolicy::allkeys_lfu, "allkeys-lfu"},
     {MaxmemoryPolicy::allkeys_random, "allkeys-random"},
     {MaxmemoryPolicy::noeviction, "noeviction"},
+    {MaxmemoryPolicy::volatile_adaptive, "volatile-adaptive"},
+    {MaxmemoryPolicy::allkeys_adaptive, "allkeys-adaptive"},
 }};
 
 // Returns a specific address from `bind`, if there is one. It prefers one that other machines can
@@ -44,6 +48,14 @@ std::string bound_ip(const Config& config) {
     if (better && runtime::is_ip_address(std::string(address))) found = address;
   }
   return found;
+}
+
+// Nodes with and without persistence must not form one cluster, so they differ in its name.
+std::string peer_cluster_name(const Config& config) {
+  if (config.persistence) return config.cluster_name;
+  const std::string_view suffix = " (persistence no)";
+  return config.cluster_name.substr(0, cluster::kClusterNameBytesMax - suffix.size())
+      .append(suffix);
 }
 
 }  // namespace
@@ -184,6 +196,35 @@ uint64_t data_format(const Config& config) {
   return config.hold_data_format ? cluster::kHeldDataFormat : cluster::kNewestDataFormat;
 }
 
+std::vector<std::string> seeds_of(const cluster::MemberList& members) {
+  std::vector<std::string> seeds;
+  for (const auto& [id, member] : members.members()) {
+    if (!member.belongs() || member.address.ip.empty()) continue;
+    std::string seed = cluster::node_address_text(member.address);
+    if (parse_seed(seed) && std::ranges::find(seeds, seed) == seeds.end()) {
+      seeds.push_back(std::move(seed));
+    }
+  }
+  return seeds;
+}
+
+storage::Journal::Options journal_options(const Config& config, unsigned shards,
+                                          const storage::RowStore& rows) {
+  storage::Journal::Options options;
+  options.shards = shards;
+  options.policy = sync_policy(config);
+  options.version = static_cast<uint32_t>(data_format(config));
+  // Without persistence the only segment is a null file, which never fills up.
+  constexpr uint64_t kNullSegmentBytes = uint64_t{1} << 61;
+  options.segment_bytes =
+      config.persistence ? config.journal_segment_size_bytes : kNullSegmentBytes;
+  if (config.persistence) {
+    const storage::DiskBudget budget(store_settings(config, shards), shards, rows.statistics(), 0);
+    options.segment_bytes_max = budget.segment_bytes();
+  }
+  return options;
+}
+
 storage::SyncPolicy sync_policy(const Config& config) {
   switch (config.appendfsync) {
     case AppendFsync::always:
@@ -228,7 +269,8 @@ ClusterControlSettings cluster_settings(const Config& config) {
   settings.candidacy = candidacy(config);
   settings.data_format = data_format(config);
   settings.coordinators = config.coordinators;
-  settings.cluster_name = config.cluster_name;
+  settings.cluster_name = peer_cluster_name(config);
+  settings.is_persistent = config.persistence;
   settings.secret = config.cluster_secret;
   settings.quorum = {config.replicas, config.read_quorum, config.write_quorum};
   settings.conflict_policies = cluster::ConflictPolicies(config.conflict_rules);

@@ -33,6 +33,11 @@ std::optional<cluster::Candidacy> candidacy(const Config& config);
 redis::SettingsChange own_settings_change(const Config& config, const cluster::ClusterView& view,
                                           cluster::SharedTexts inherited);
 uint64_t data_format(const Config& config);
+// Returns the addresses of the members, as values of `cluster-seeds`.
+std::vector<std::string> seeds_of(const cluster::MemberList& members);
+// The caller fills in the directory, the generation and the shard.
+storage::Journal::Options journal_options(const Config& config, unsigned shards,
+                                          const storage::RowStore& rows);
 storage::SyncPolicy sync_policy(const Config& config);
 std::string policy_name(MaxmemoryPolicy policy);
 

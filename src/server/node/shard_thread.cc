@@ -28,8 +28,8 @@ runtime::Result<std::unique_ptr<ShardThread>> ShardThread::make(
   shard->random_ = runtime::make_system_random();
   shard->actors_ = std::make_unique<ShardActors>(shared.actors, *shard->loop_);
   const object::ActorTable& actors = shard->actors_->table();
-  auto journal =
-      storage::Journal::open(shared.files, *shard->loop_, shared.sync_thread, journal_options);
+  auto journal = storage::Journal::open(shared.journal_files, *shard->loop_, shared.sync_thread,
+                                        journal_options);
   if (!journal) return std::unexpected(journal.error());
   shard->store_ = std::make_unique<storage::ShardStore>(
       storage::ShardStore::Parts{*shard->loop_, *shard->random_, std::move(*journal), shared.rows,

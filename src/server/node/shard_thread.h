@@ -32,6 +32,7 @@ class ShardThread {
  public:
   struct Shared {  // what all shards share
     runtime::FileSystem& files;
+    runtime::FileSystem& journal_files;
     storage::RowStore& rows;
     storage::ColdReader& cold_reader;
     runtime::Executor& sync_thread;

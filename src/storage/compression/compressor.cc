@@ -96,8 +96,9 @@ void Compressor::begin_sweep() {
   checkpoints_missing_ = shards_.size();
   for (const Shard& shard : shards_) {
     shard.loop->post([this, checkpoint = shard.checkpoint] {
-      checkpoint([this] {
-        thread_.post([this] {
+      checkpoint([this](bool is_saved) {
+        thread_.post([this, is_saved] {
+          if (!is_saved) unneeded_.clear();
           if (--checkpoints_missing_ == 0) sweep_rows({});
         });
       });

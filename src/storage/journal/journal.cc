@@ -62,9 +62,11 @@ class SegmentedJournal final : public Journal {
   bool accepts_writes() const override { return blocked_reason_.empty(); }
   const std::string& blocked_reason() const override { return blocked_reason_; }
   void set_policy(SyncPolicy policy) override;
+  void limit_segment_bytes(uint64_t bytes) override { options_.segment_bytes_max = bytes; }
   void remove_before(uint64_t position) override;
   Status restart(uint64_t covered_position) override;
   Statistics statistics() const override;
+  uint64_t file_bytes() const override;
 
  private:
   struct SyncOutcome {
@@ -98,7 +100,8 @@ class SegmentedJournal final : public Journal {
 
   SegmentHeader next_header();
   uint64_t segment_file_bytes() const {
-    return std::max(options_.segment_bytes, kSegmentHeaderBytes + wanted_bytes_);
+    return std::max(std::min(options_.segment_bytes, options_.segment_bytes_max),
+                    kSegmentHeaderBytes + wanted_bytes_);
   }
   void request_allocation();
   void finish_allocation(Result<Segment> made, bool fresh_start);
@@ -494,6 +497,12 @@ Journal::Statistics SegmentedJournal::statistics() const {
   return statistics;
 }
 
+uint64_t SegmentedJournal::file_bytes() const {
+  uint64_t bytes = next_ ? next_->capacity : 0;
+  for (const Segment& segment : segments_) bytes += segment.capacity;
+  return bytes;
+}
+
 }  // namespace
 
 Result<std::unique_ptr<Journal>> Journal::open(runtime::FileSystem& files, runtime::Loop& loop,
@@ -504,7 +513,7 @@ Result<std::unique_ptr<Journal>> Journal::open(runtime::FileSystem& files, runti
   header.version = options.version;
   header.name = {options.generation, options.shard, 0};
   header.shards = options.shards;
-  uint64_t bytes = options.segment_bytes;
+  uint64_t bytes = std::min(options.segment_bytes, options.segment_bytes_max);
   auto first = create_segment(files, options.directory, header, bytes);
   // On a full disk, fall back to smaller segments so that the node can start and serve reads.
   while (!first && first.error().code == ENOSPC && bytes > kSegmentBytesMin) {

@@ -14,6 +14,7 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/runtime/crc32c.h"
+#include "quorate/runtime/disk_space.h"
 #include "quorate/runtime/log.h"
 #include "quorate/storage/lmdb/row_store.h"
 
@@ -516,7 +517,11 @@ class LmdbRowStore final : public RowStore {
 
   Statistics statistics() const override {
     const std::lock_guard lock(mutex_);
-    return environment_ == nullptr ? Statistics() : environment_->statistics();
+    if (environment_ == nullptr) return {};
+    Statistics statistics = environment_->statistics();
+    if (const auto disk = runtime::disk_space(options_.directory))
+      statistics.free_bytes = disk->free;
+    return statistics;
   }
 
  private:

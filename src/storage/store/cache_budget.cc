@@ -28,7 +28,8 @@ uint64_t keys_in_all_databases(const ShardStore& store) {
 CacheBudget::CacheBudget(const ShardStore& store)
     : limit_(store.memory_bytes_max()),
       tombstones_(std::min(store.table().tally().tombstone_bytes, store.table().memory_bytes())),
-      keys_(store.table().memory_bytes() - tombstones_ + store.index_bytes() + kEmptyTableBytes),
+      keys_(store.table().memory_bytes() - tombstones_ + store.index_bytes() +
+            store.eviction_bytes() + kEmptyTableBytes),
       charged_(keys_) {
   if (tombstones_ <= tombstone_allowance()) return;
   if (keys_ < kDisplacedKeyBytesMin * keys_in_all_databases(store)) return;

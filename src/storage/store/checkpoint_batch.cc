@@ -28,7 +28,8 @@ void CheckpointBatch::clear() {
   stale.clear();
   removed.clear();
   swept.clear();
-  journal_position = disk_bytes_used = 0;
+  journal_position = 0;
+  disk.reset();
   slots_end = 0;
   last = sweep_failed = false;
 }
@@ -71,7 +72,7 @@ runtime::Status CheckpointBatch::write(RowStore& store) {
   }
   sweep_failed = !erase_unused_segments(store, swept);
   if (bytes.capacity() > kCapacityBytesMax) bytes = {};  // slow, so it is done on this thread
-  disk_bytes_used = store.statistics().used_bytes;
+  disk = store.statistics();
   return {};
 }
 

@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -43,9 +44,9 @@ struct CheckpointBatch {
   std::vector<Removed> removed;  // tombstones to forget after the commit
   std::vector<uint16_t> swept;   // complete slots whose unused segments are to be erased
   bool sweep_failed = false;
-  uint64_t journal_position = 0;  // the journal must be synced up to here before write()
-  unsigned slots_end = 0;         // slots below are complete
-  uint64_t disk_bytes_used = 0;   // after the commit
+  uint64_t journal_position = 0;             // the journal must be synced up to here before write()
+  unsigned slots_end = 0;                    // slots below are complete
+  std::optional<RowStore::Statistics> disk;  // after the commit
   bool last = false;
 
   // Adds a row that consists of `bytes` from `begin` to the end.

@@ -60,7 +60,7 @@ struct Batch {
 };
 
 struct ScanRange {
-  RowKey from;
+  std::vector<RowKey> from;
   size_t rows_max = 0;
   size_t bytes_max = 0;
 };
@@ -72,22 +72,23 @@ struct ScanResult {
 
 ScanResult scan_rows(const Result<Transaction*>& transaction, const ScanRange& range) {
   ScanResult found;
-  if (!transaction) {
-    found.rows.push_back(failed_result(range.from, transaction.error()));
-    return found;
-  }
   size_t bytes = 0;
-  const auto visit = [&](const RowStore::Row& row) {
-    if (row.key.slot != range.from.slot || row.key.db != range.from.db) return false;
-    found.more = found.rows.size() >= range.rows_max || bytes >= range.bytes_max;
-    if (found.more) return false;
-    bytes += row.value.size();
-    found.rows.push_back(result_of(row));
-    return true;
-  };
-  if (const auto status = (*transaction)->scan(range.from, visit); !status) {
-    const RowKey reached = found.rows.empty() ? range.from : found.rows.back().key;
-    found.rows.push_back(failed_result(reached, status.error()));
+  for (const RowKey& from : range.from) {
+    const auto visit = [&](const RowStore::Row& row) {
+      if (row.key.slot != from.slot || row.key.db != from.db) return false;
+      found.more = found.rows.size() >= range.rows_max || bytes >= range.bytes_max;
+      if (found.more) return false;
+      bytes += row.value.size();
+      found.rows.push_back(result_of(row));
+      return true;
+    };
+    const runtime::Status status =
+        transaction ? (*transaction)->scan(from, visit) : std::unexpected(transaction.error());
+    if (!status) {
+      const RowKey reached = found.rows.empty() ? from : found.rows.back().key;
+      found.rows.push_back(failed_result(reached, status.error()));
+    }
+    if (!status || found.more) break;
   }
   return found;
 }
@@ -184,20 +185,25 @@ ColdResult ColdReader::read_blocking(const RowKey& key, const Prepare& prepare) 
 
 void ColdReader::scan(RowKey from, size_t rows_max, size_t bytes_max, Executor& reply_to,
                       ScanDone done, Prepare prepare) {
-  const ScanRange range{from, rows_max, bytes_max};
-  Pool::post(pool_,
-             [range, &reply_to, done = std::move(done), prepare = std::move(prepare)](
-                 const Result<Transaction*>& transaction) mutable -> Task {
-               ScanResult scanned = scan_rows(transaction, range);
-               for (ColdResult& row : scanned.rows) {
-                 if (prepare && row.kind == ColdResult::Kind::found) prepare(row, **transaction);
-               }
-               return [&reply_to, found = std::move(scanned), done = std::move(done)]() mutable {
-                 reply_to.post([found = std::move(found), done = std::move(done)]() mutable {
-                   done(std::move(found.rows), found.more);
-                 });
-               };
-             });
+  scan_all({from}, rows_max, bytes_max, reply_to, std::move(done), std::move(prepare));
+}
+
+void ColdReader::scan_all(std::vector<RowKey> from, size_t rows_max, size_t bytes_max,
+                          Executor& reply_to, ScanDone done, Prepare prepare) {
+  Pool::post(
+      pool_,
+      [range = ScanRange{std::move(from), rows_max, bytes_max}, &reply_to, done = std::move(done),
+       prepare = std::move(prepare)](const Result<Transaction*>& transaction) mutable -> Task {
+        ScanResult scanned = scan_rows(transaction, range);
+        for (ColdResult& row : scanned.rows) {
+          if (prepare && row.kind == ColdResult::Kind::found) prepare(row, **transaction);
+        }
+        return [&reply_to, found = std::move(scanned), done = std::move(done)]() mutable {
+          reply_to.post([found = std::move(found), done = std::move(done)]() mutable {
+            done(std::move(found.rows), found.more);
+          });
+        };
+      });
 }
 
 void ColdReader::set_delay_us(uint64_t delay_us) { pool_->delay_us = delay_us; }

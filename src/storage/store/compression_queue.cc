@@ -53,7 +53,12 @@ CompressionQueue::CompressionQueue(ShardStore& store, Compressor& compressor,
 
 void CompressionQueue::start() {
   started_ = true;
-  compressor_.join({&core_.loop(), [this](auto done) { store_.checkpoint(std::move(done)); },
+  const auto checkpoint = [this](std::function<void(bool)> done) {
+    if (store_.shape().is_persistent)
+      return store_.checkpoint(std::bind_front(std::move(done), true));
+    done(core_.counters().all_keys() == 0 || core_.table().tally().compressed_values == 0);
+  };
+  compressor_.join({&core_.loop(), checkpoint,
                     [this](auto all) { core_.values().set_dictionaries(std::move(all)); }},
                    store_.shape().shards);
   core_.loop().post([] {});  // a turn, for what recovery has stored

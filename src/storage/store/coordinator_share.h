@@ -20,10 +20,13 @@ class CoordinatorShare {
   void note_evicted(uint64_t bytes) { excess_bytes_ -= std::min(excess_bytes_, bytes); }
   bool is_exceeded() const { return excess_bytes_ != 0; }
   bool is_empty() const { return empty_; }
+  // The part of the shard's keys, in memory and on disk, that this node may evict.
+  double key_fraction() const { return key_fraction_; }
 
  private:
   uint64_t excess_bytes_ = 0;
   bool empty_ = false;
+  double key_fraction_ = 1;
   uint64_t updated_us_ = 0;
   uint64_t changes_ = 0;  // of the store, at the last update
 };

@@ -11,6 +11,8 @@
 
 #include "storage/store/checkpointer.h"
 #include "storage/store/expiry_cycle.h"
+#include "storage/store/key_usage.h"
+#include "storage/store/place_order.h"
 #include "storage/store/segment_pager.h"
 #include "storage/store/segment_rows.h"
 
@@ -27,11 +29,6 @@ constexpr uint64_t kDemotionUs = 1000;
 constexpr uint64_t kPausePerPass = 9;
 constexpr uint64_t kArrivalsUs = 2000;
 constexpr size_t kCellsPerTimeCheck = 32;
-constexpr size_t kEvictedPerTurn = 64;  // for the disk limit, where the effect shows only later
-constexpr uint64_t kEvictionUs = 4000;
-constexpr size_t kEvictedPerTimeCheck = 16;
-// After this many entries one candidate is enough, because few keys may have an expiry.
-constexpr size_t kCellsPerVictim = 512;
 constexpr size_t kLoadedPerTurn = 256;
 constexpr size_t kWarmRows = 512;
 constexpr size_t kWarmBytes = 256u << 10;
@@ -42,7 +39,6 @@ constexpr uint64_t kReserveDivisor = 8;
 constexpr uint64_t kReserveMax = 48ull << 20;
 // A backlog that is larger than this part of the limit is loaded without its middle.
 constexpr uint64_t kResidentBacklogDivisor = 16;
-constexpr uint64_t kDiskReliefDivisor = 20;
 
 runtime::Status unreadable(uint16_t slot, const char* how) {
   return std::unexpected(
@@ -52,7 +48,7 @@ runtime::Status unreadable(uint16_t slot, const char* how) {
 }  // namespace
 
 Residency::Residency(ShardStore& store) : store_(store), core_(store.core()) {
-  hand_.slot = victims_from_.slot = warm_from_.slot = static_cast<uint16_t>(store.shape().shard);
+  hand_ = warm_from_ = PlaceOrder::first(store.shape());
 }
 
 void Residency::load(const object::Key& key, Done done) {
@@ -126,7 +122,7 @@ void Residency::admit(const object::Key& key, OwnedEntry entry) {
   store_.contexts().note_context(key, state);
   if (state.expiry_ms != 0) core_.counters().note_expiry(counts, state.expiry_ms);
   entry->set_referenced(true);
-  entry->set_access(initial_access(core_.settings().eviction, store_.now_ms()));
+  core_.usage().note_loaded(key, *entry);
   core_.values().forget_expanded(entry.get());
   core_.note_stored(key, entry.get());
   core_.table().insert(key, entry.release());
@@ -224,54 +220,18 @@ runtime::Status Residency::load_blocking(const object::Key& key) {
 
 void Residency::end_turn() {
   read_wanted();
-  out_of_memory_ = false;
-  const uint64_t disk_max = core_.settings().disk_bytes_max;
-  const bool evicts = core_.settings().eviction.policy != EvictionPolicy::noeviction;
-  if (disk_max != 0 && store_.workers().checkpointer->disk_bytes_used() > disk_max) {
-    if (evicts) {
-      relieve_disk();
-    } else {
-      out_of_memory_ = true;
-    }
-  }
   if (must_demote() && !release_segments()) demote_some();
-  const uint64_t created = core_.counters().created_keys() -
-                           std::exchange(created_keys_, core_.counters().created_keys());
-  if (!is_cache(core_.settings())) {
-    // Demoting keys does not shrink their indexes.
-    out_of_memory_ |= store_.index_bytes() != 0 && core_.settings().memory_bytes_max != 0 &&
-                      store_.index_bytes() > memory_limit();
-    return;
-  }
-  evict_some(created);
-  // Every miss in a slot with cold rows would wait for the disk, and cold keys are never evicted.
-  if (core_.counters().cold_rows() != 0 && core_.loop().clock().monotonic_us() >= warm_again_us_) {
+  // Every miss in a slot with cold rows would wait for the disk.
+  if (is_cache(core_.settings()) && core_.counters().cold_rows() != 0 &&
+      core_.loop().clock().monotonic_us() >= warm_again_us_) {
     start_warming();
   }
 }
 
-// Disk use is measured only when a checkpoint commits. So each measurement leads to one round of
-// evictions, sized by the excess.
-void Residency::relieve_disk() {
-  list_databases();
-  const uint64_t checkpoints = core_.statistics().checkpoints_completed;
-  if (relief_checkpoint_ != checkpoints) {
-    relief_checkpoint_ = checkpoints;
-    relief_bytes_ =
-        (store_.workers().checkpointer->disk_bytes_used() - core_.settings().disk_bytes_max +
-         core_.settings().disk_bytes_max / kDiskReliefDivisor) /
-        store_.shape().shards;
-  }
-  for (size_t i = 0; i < kEvictedPerTurn && relief_bytes_ > 0; ++i) {
-    const uint64_t before = core_.table().memory_bytes();
-    const Evicted evicted = evict_one();
-    out_of_memory_ = evicted == Evicted::none || (evicted == Evicted::later && none_left_);
-    if (evicted == Evicted::later) return core_.loop().post([] {});
-    if (evicted == Evicted::none) return;
-    const uint64_t freed = before - std::min(before, core_.table().memory_bytes());
-    relief_bytes_ -= std::min(relief_bytes_, std::max<uint64_t>(freed, 64));
-    if (relief_bytes_ == 0) store_.checkpoint(nullptr);
-  }
+bool Residency::is_out_of_memory() const {
+  if (core_.settings().memory_bytes_max == 0 || is_cache(core_.settings())) return false;
+  if (!store_.shape().is_persistent) return store_.memory_bytes() > store_.memory_bytes_max();
+  return store_.index_bytes() > memory_limit();  // Demoting keys does not shrink their indexes.
 }
 
 uint64_t Residency::memory_limit() const {
@@ -281,6 +241,7 @@ uint64_t Residency::memory_limit() const {
 
 // A lone cache has no use for the disk: it can evict every key, and its tombstones are not saved.
 bool Residency::must_demote() const {
+  if (!store_.shape().is_persistent) return false;
   if (is_cache(core_.settings())) {
     return core_.keeps_tombstones() && CacheBudget(store_).overflows();
   }
@@ -309,7 +270,6 @@ bool Residency::demotable(const Entry* entry, uint16_t db, uint16_t slot) const 
 }
 
 void Residency::demote_some() {
-  list_databases();
   const uint64_t now = core_.loop().clock().monotonic_us();
   const uint64_t checkpoints = core_.statistics().checkpoints_completed;
   if (now < nothing_until_us_ && checkpoints == nothing_since_) return;
@@ -317,11 +277,12 @@ void Residency::demote_some() {
   const uint64_t began_us = core_.loop().turn_us();
   hand_until_us_ = began_us + kDemotionUs;
   const size_t before = core_.statistics().demoted_keys;
-  const unsigned places = count_places();
+  const PlaceOrder order(core_);
+  const unsigned places = order.size();
   unsigned place = 0;
   for (may_demote_ = false; place < places && budget > 0; ++place) {
     if (!demote_slot(hand_.db, hand_.slot, budget)) break;
-    hand_ = next_place(hand_);
+    hand_ = order.after(hand_);
     if (hand_.db == 0 && core_.statistics().demoted_keys - before >= kDemotedPerTurn) break;
   }
   if (place == places && !may_demote_) {
@@ -378,139 +339,13 @@ bool Residency::demote_slot(uint16_t db, uint16_t slot, size_t& budget) {
     const uint64_t expiry_ms = entry->expiry_ms();
     if (expiry_ms != 0) store_.workers().expiry_cycle->note_demoted(slot, db, expiry_ms);
     if (entry->form() == Form::tombstone) store_.workers().checkpointer->note_released(*entry);
-    core_.table().erase({entry->key(), hash, slot, db}, entry);
+    const object::Key key{entry->key(), hash, slot, db};
+    core_.usage().note_demoted(key, *entry);
+    core_.table().erase(key, entry);
   }
   core_.counters().count_demoted(counts, static_cast<uint32_t>(victims_.size()));
   core_.statistics().demoted_keys += victims_.size();
   return complete;
-}
-
-bool Residency::has_too_much() const {
-  const CacheBudget budget(store_);
-  return budget.is_full() || (share_.is_exceeded() && budget.is_nearly_full());
-}
-
-// This may exceed its time limit in order to evict as many keys as the turn has created. Otherwise
-// it would fall behind.
-void Residency::evict_some(uint64_t created) {
-  if (!CacheBudget(store_).is_nearly_full()) return;
-  if (core_.keeps_tombstones()) {
-    share_.update(store_, core_.loop().clock().monotonic_us());
-    // A search for a victim would pass through all slots, in every turn.
-    if (share_.is_empty() && !CacheBudget(store_).keys_overflow()) return;
-  }
-  list_databases();
-  const uint64_t until_us = core_.loop().turn_us() + kEvictionUs;
-  for (size_t i = 1; has_too_much(); ++i) {
-    const Evicted evicted = evict_one();
-    if (evicted != Evicted::one) {
-      // In a cluster the other coordinators may still make room.
-      const CacheBudget budget(store_);
-      const bool none = evicted == Evicted::none || none_left_;
-      out_of_memory_ =
-          none && (core_.keeps_tombstones() ? budget.keys_overflow() : budget.keys_exceed_limit());
-      if (evicted == Evicted::later) core_.loop().post([] {});
-      return;
-    }
-    if (i < created || i % kEvictedPerTimeCheck != 0 || core_.loop().turn_us() < until_us) continue;
-    return core_.loop().post([] {});  // continues in another turn
-  }
-}
-
-// The number of keys that the policy allows to be evicted.
-uint64_t Residency::candidates() const {
-  const KeyCounters& counters = core_.counters();
-  return core_.settings().eviction.volatile_only() ? counters.all_volatile_keys()
-                                                   : counters.all_keys();
-}
-
-// Samples the next keys that the policy allows, and evicts the best victim among them. Keys are in
-// the order of their hashes, so the next ones are as good as a random sample, and no key is ever
-// missed.
-Residency::Evicted Residency::evict_one() {
-  if (!store_.write_refusal().empty() || store_.removals().is_suspended()) return Evicted::none;
-  const uint64_t now_us = core_.loop().clock().monotonic_us();
-  if (now_us < barren_until_us_ && candidates() == barren_candidates_) return Evicted::none;
-  const uint64_t began_us = core_.loop().turn_us();
-  const EvictionSettings& eviction = core_.settings().eviction;
-  const uint64_t now = store_.now_ms();
-  Victim best;
-  unsigned taken = 0;
-  size_t visited = 0;
-  const auto consider = [&](uint64_t hash, Entry* entry) {
-    const bool enough = taken == eviction.samples || (taken > 0 && visited >= kCellsPerVictim) ||
-                        visited >= kCellsPerTurn;
-    if (enough) victims_from_.hash = hash;
-    if (enough) return false;
-    ++visited;
-    if (entry->form() == Form::tombstone) return true;
-    if (eviction.volatile_only() && entry->expiry_ms() == 0) return true;
-    ++taken;
-    const uint64_t score = eviction_score(eviction, *entry, now, core_.random());
-    if (best.entry == nullptr || score > best.score) {
-      best = {entry, {entry->key(), hash, victims_from_.slot, victims_from_.db}, score};
-    }
-    return true;
-  };
-  const unsigned places = count_places();
-  // The first place is visited twice: its keys before the hand come last.
-  for (unsigned place = 0; place <= places; ++place) {
-    const RowKey& at = victims_from_;
-    const bool passed =
-        !has_victims(at.db, at.slot) || core_.table().visit_slot(at.db, at.slot, at.hash, consider);
-    if (!passed) break;
-    victims_from_ = next_place(at);
-  }
-  if (best.entry == nullptr) {
-    barren_ += visited;
-    barren_us_ += core_.loop().turn_us() - began_us;
-    if (visited >= kCellsPerTurn && barren_ < core_.table().size()) return Evicted::later;
-    // A full round found nothing. The search pauses for a multiple of the time that it took, unless
-    // the candidates change.
-    barren_until_us_ = now_us + kPausePerPass * std::exchange(barren_us_, 0);
-    barren_ = 0;
-    barren_candidates_ = candidates();
-    none_left_ = true;
-    return Evicted::none;
-  }
-  barren_ = barren_us_ = 0;
-  none_left_ = false;
-  store_.log().feed().will_lose(best.key, Loss::evicted);
-  share_.note_evicted(best.entry->memory_bytes());
-  store_.remove(best.key, best.entry);
-  ++core_.statistics().evicted_keys;
-  return Evicted::one;
-}
-
-// Whether the slot and database may have a victim, judged by their counts alone.
-bool Residency::has_victims(uint16_t db, uint16_t slot) const {
-  if (!core_.table().has_database(db) || !store_.removals().may_evict(slot)) return false;
-  if (store_.pins().in_use(slot)) return false;
-  const SlotCounts& counts = core_.table().counts(db, slot);
-  const bool volatile_only = core_.settings().eviction.volatile_only();
-  return counts.resident != 0 && (volatile_only ? counts.volatile_keys : counts.live) != 0;
-}
-
-// The number of pairs of a slot and a database in use. Database 0 always counts.
-unsigned Residency::count_places() const {
-  return store_.shape().slots() * (1 + static_cast<unsigned>(databases_.size()));
-}
-
-// The beginning of the slot's next database in use or, after the last one, of the next slot.
-RowKey Residency::next_place(const RowKey& place) const {
-  const auto& shape = store_.shape();
-  const auto next = std::ranges::upper_bound(databases_, place.db);
-  if (next != databases_.end()) return {place.slot, *next, 0};
-  const unsigned slot = place.slot + shape.shards;
-  return {static_cast<uint16_t>(slot < object::kSlots ? slot : shape.shard), 0, 0};
-}
-
-void Residency::list_databases() {
-  databases_.clear();
-  for (unsigned number = 1; number < store_.shape().databases; ++number) {
-    const auto db = static_cast<uint16_t>(number);
-    if (core_.table().has_database(db)) databases_.push_back(db);
-  }
 }
 
 void Residency::start_warming() {

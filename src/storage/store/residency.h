@@ -1,7 +1,7 @@
 // Residency decides which keys of a shard are in memory.
 //
 // It loads cold keys when a command needs them. Under memory pressure it demotes clean entries to
-// disk with the CLOCK (second chance) algorithm, or evicts keys if a cache policy is set. After a
+// disk with the CLOCK (second chance) algorithm, unless the Evictor removes keys instead. After a
 // start it warms memory with cold keys while there is room, and a cache does so whenever it has
 // cold rows. The work per turn is bounded. Thread: the shard's. See docs/internals/storage.md.
 #pragma once
@@ -15,7 +15,6 @@
 
 #include "quorate/storage/store/shard_store.h"
 
-#include "storage/store/coordinator_share.h"
 #include "storage/store/row_unpacker.h"
 
 namespace quorate::storage {
@@ -36,13 +35,13 @@ class Residency {
   runtime::Status load_to_replay(const ColdResult& row);
   // The same, but only if the context of one of the keys is ahead of the slot clock.
   runtime::Status load_ahead(const RowStore::Row& row);
-  // Starts the turn's reads, and frees memory. REQUIRES: called before the turn's journal batch is
-  // written, so that evictions are journaled and replicated with the turn.
+  // Starts the turn's reads, and demotes keys if memory is short.
   void end_turn();
   void start_warming();
   // Makes the reads in flight start over, because a flush or the erasure of its rows outdates them.
   void invalidate_reads() { ++flushes_; }
-  bool out_of_memory() const { return out_of_memory_; }
+  // Whether a store that is no cache exceeds its memory limit with what cannot be demoted.
+  bool is_out_of_memory() const;
 
  private:
   struct RowKeyHash {
@@ -66,20 +65,6 @@ class Residency {
   bool demote_slot(uint16_t db, uint16_t slot, size_t& budget);
   bool demotes_keys(uint16_t slot) const;
   bool demotable(const Entry* entry, uint16_t db, uint16_t slot) const;
-  bool has_too_much() const;
-  void evict_some(uint64_t created);
-  enum class Evicted : uint8_t {
-    one,
-    none,   // the policy admits none
-    later,  // the search continues in another turn
-  };
-  Evicted evict_one();
-  uint64_t candidates() const;
-  bool has_victims(uint16_t db, uint16_t slot) const;
-  void list_databases();
-  unsigned count_places() const;
-  RowKey next_place(const RowKey& place) const;
-  void relieve_disk();
   void end_warming();
   bool has_free_memory() const;
   bool evicts_to_warm() const;
@@ -100,26 +85,6 @@ class Residency {
   uint64_t flushes_ = 0;         // calls of invalidate_reads()
   std::deque<Arrived> arrived_;  // results that are not processed yet
   std::shared_ptr<const RowUnpacker> unpacker_;
-  bool out_of_memory_ = false;
-  std::vector<uint16_t> databases_;  // in use, other than 0, as list_databases() found them
-
-  uint64_t relief_checkpoint_ = UINT64_MAX;
-  uint64_t relief_bytes_ = 0;
-
-  struct Victim {
-    Entry* entry = nullptr;
-    object::Key key;
-    uint64_t score = 0;
-  };
-  RowKey victims_from_;     // where the search for a victim continues
-  size_t barren_ = 0;       // the entries visited since the last victim
-  bool none_left_ = false;  // whether the last full round found no victim
-  uint64_t barren_us_ = 0;  // the time spent on those entries
-  // After a round without a victim, the search pauses until this time, or until the number of
-  // candidates changes.
-  uint64_t barren_until_us_ = 0, barren_candidates_ = 0;
-  CoordinatorShare share_;
-  uint64_t created_keys_ = 0;  // of the store, at the end of the last turn
 
   RowKey hand_;                 // the clock hand of demotion
   uint64_t hand_until_us_ = 0;  // when this turn's demotion must end

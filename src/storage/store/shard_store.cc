@@ -10,7 +10,10 @@
 
 #include "storage/store/checkpointer.h"
 #include "storage/store/compression_queue.h"
+#include "storage/store/disk_evictor.h"
+#include "storage/store/evictor.h"
 #include "storage/store/expiry_cycle.h"
+#include "storage/store/key_usage.h"
 #include "storage/store/residency.h"
 #include "storage/store/segment_pager.h"
 
@@ -79,6 +82,8 @@ ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
   workers_.checkpointer =
       std::make_unique<Checkpointer>(*this, parts.rows, parts.compressor, parts.checkpoint_thread);
   workers_.residency = std::make_unique<Residency>(*this);
+  workers_.evictor = std::make_unique<Evictor>(*this);
+  workers_.disk_evictor = std::make_unique<DiskEvictor>(*this);
   workers_.expiry_cycle = std::make_unique<ExpiryCycle>(*this);
   core_.attach(*workers_.pager, workers_.compression.get());
 }
@@ -106,8 +111,13 @@ void ShardStore::touch(const object::Key& key, Entry* entry) {
   entry->set_reused(true);
   entry->set_used(true);
   const uint32_t before = entry->access();
+  core_.usage().note_hit(before);
   entry->set_access(next_access(core_.settings().eviction, before, core_.now_ms(), core_.random()));
   if (use_observer_ != nullptr) use_observer_->used(key, before, entry->access());
+}
+
+void ShardStore::note_reported_uses(const object::Key& key, uint64_t uses) {
+  core_.usage().note_reported(key, uses);
 }
 
 // ---- changing
@@ -291,7 +301,7 @@ runtime::Status ShardStore::end_turn() {
   publish_memory_use();
   core_.values().forget_expanded();
   if (workers_.compression != nullptr) workers_.compression->end_turn();
-  workers_.residency->end_turn();
+  make_room();
   elections_->end_turn();
   runtime::Status written = log_.end_turn();
   syncs_.end_turn();
@@ -301,6 +311,16 @@ runtime::Status ShardStore::end_turn() {
     background_.post([gone = std::move(discarded)] {});
   }
   return written;
+}
+
+// This precedes the turn's journal batch, so that evictions are journaled and replicated with it.
+void ShardStore::make_room() {
+  core_.usage().end_turn();
+  workers_.residency->end_turn();
+  const bool fits_memory = workers_.evictor->end_turn() && !workers_.residency->is_out_of_memory();
+  const bool fits_disk = workers_.disk_evictor->end_turn();
+  reached_limit_ = fits_memory ? ReachedLimit::none : ReachedLimit::memory;
+  if (!fits_disk) reached_limit_ = ReachedLimit::disk;
 }
 
 void ShardStore::start_background() {
@@ -319,6 +339,10 @@ bool ShardStore::checkpoint_failing() const { return workers_.checkpointer->fail
 
 bool ShardStore::backlogged() const {
   if (workers_.compression != nullptr && workers_.compression->pauses_writers()) return true;
+  if (!shape().is_persistent) return false;
+  if (workers_.checkpointer->is_journal_too_long() || workers_.disk_evictor->is_behind()) {
+    return true;
+  }
   const uint64_t limit = memory_bytes_max();
   if (limit == 0 || core_.counters().dirty_bytes() <= limit / kBacklogDivisor) return false;
   // A cache can evict a dirty key as well as a clean one.
@@ -328,13 +352,6 @@ bool ShardStore::backlogged() const {
 const std::string& ShardStore::write_refusal() const {
   return checkpoint_failing() && backlogged() ? workers_.checkpointer->refusal()
                                               : journal().blocked_reason();
-}
-
-ReachedLimit ShardStore::reached_limit() const {
-  if (!workers_.residency->out_of_memory()) return ReachedLimit::none;
-  const uint64_t bytes_max = core_.settings().disk_bytes_max;
-  const bool is_disk = bytes_max != 0 && workers_.checkpointer->disk_bytes_used() > bytes_max;
-  return is_disk ? ReachedLimit::disk : ReachedLimit::memory;
 }
 
 // ---- statistics
@@ -356,14 +373,17 @@ void ShardStore::reset_statistics() {
   counts.expired_keys_active = 0;
   counts.expired_keys = counts.evicted_keys = counts.demoted_keys = counts.loaded_keys = 0;
   counts.segments_released = counts.segments_loaded = counts.segments_waited_for = 0;
+  counts.refilled_keys = counts.refilled_ghosts = 0;
   counts.damaged_rows = 0;
 }
 
 uint64_t ShardStore::memory_bytes() const {
   return core_.table().memory_bytes() + index_bytes_ + journal().statistics().memory_bytes +
-         workers_.checkpointer->memory_bytes() +
+         workers_.checkpointer->memory_bytes() + eviction_bytes() +
          (workers_.compression != nullptr ? workers_.compression->memory_bytes() : 0);
 }
+
+uint64_t ShardStore::eviction_bytes() const { return core_.usage().memory_bytes(); }
 
 uint64_t ShardStore::memory_bytes_max() const {
   const uint64_t part = core_.settings().memory_bytes_max;

@@ -11,6 +11,7 @@
 #include "quorate/storage/value/stored_object.h"
 
 #include "storage/store/compression_queue.h"
+#include "storage/store/key_usage.h"
 #include "storage/store/segment_pager.h"
 #include "storage/store/undo_log.h"
 
@@ -29,7 +30,10 @@ StoreCore::StoreCore(runtime::Loop& loop, runtime::Random& random, const object:
       actors_(actors),
       collections_{actors},
       counters_(shape.databases),
-      values_(actors) {}
+      values_(actors),
+      usage_(std::make_unique<KeyUsage>(*this)) {}
+
+StoreCore::~StoreCore() = default;
 
 void StoreCore::attach(SegmentPager& pager, CompressionQueue* compression) {
   collections_.cold_leaves = &pager;
@@ -205,7 +209,9 @@ void StoreCore::replace(const object::Key& key, Entry* before, Entry* after, boo
 
 Entry* StoreCore::exchange(const object::Key& key, Entry* before, Entry* after) {
   if (before == nullptr) {
-    after->set_access(initial_access(settings_.eviction, now_ms()));
+    const bool is_created = after->form() != Form::tombstone && !is_preparing();
+    after->set_access(is_created ? usage_->note_created(key)
+                                 : initial_access(settings_.eviction, now_ms()));
     table_.insert(key, after);
     if (undo_ != nullptr) undo_->note_new(key);
     return after;
@@ -254,7 +260,7 @@ void StoreCore::count_change(const object::Key& key, Entry* before, bool visible
   counters_.count_created();
   if (before == nullptr) return;
   // The new key inherits these from the tombstone, which still has the removed key's values.
-  before->set_access(initial_access(settings_.eviction, now_ms()));
+  before->set_access(usage_->note_created(key));
   before->set_reused(false);
 }
 

@@ -22,22 +22,35 @@ uint64_t lfu_uses_per_step(const EvictionSettings& settings, uint32_t counter) {
 // A key that was never used after its creation ages twice as fast: most such keys of a cache are
 // never read. The reference bit orders keys that were used in the same second, which matters when
 // the whole cache turns over in a few.
-uint64_t lru_score(Entry& entry, uint64_t now_ms) {
-  const uint64_t idle = idle_s(entry.access(), now_ms);
-  const uint64_t age = entry.reused() ? idle : 2 * idle + 1;
-  const bool referenced = entry.referenced();
-  entry.set_referenced(false);
-  return 2 * age + (referenced ? 0 : 1);
+uint64_t lru_score(const EvictionSettings& settings, const EvictionSample& sample,
+                   uint64_t now_ms) {
+  const uint64_t idle = idle_s(settings, sample.access, now_ms);
+  const uint64_t age = sample.reused ? idle : 2 * idle + 1;
+  return 2 * age + (sample.referenced ? 0 : 1);
+}
+
+uint32_t time_mask(const EvictionSettings& settings) {
+  return settings.is_adaptive() ? access_with_count(1) - 1 : Entry::kAccessMax;
+}
+
+// The counts stand for about 1, 2, 3, 4, 6, 10, 18 and 34 uses.
+unsigned next_use_count(unsigned count, runtime::Random& random) {
+  constexpr unsigned kExactCounts = 3, kCountMax = (1u << kUseCountBits) - 1;
+  if (count < kExactCounts) return count + 1;
+  if (count == kCountMax) return count;
+  return random.below(uint64_t{2} << (count - kExactCounts)) == 0 ? count + 1 : count;
 }
 
 }  // namespace
 
 std::optional<EvictionPolicy> eviction_policy_of(std::string_view redis_name) {
-  static constexpr std::array<std::pair<std::string_view, EvictionPolicy>, 8> kNames{{
+  static constexpr std::array<std::pair<std::string_view, EvictionPolicy>, 10> kNames{{
       {"noeviction", EvictionPolicy::noeviction},
       {"allkeys-lru", EvictionPolicy::allkeys_lru},
       {"allkeys-lfu", EvictionPolicy::allkeys_lfu},
       {"allkeys-random", EvictionPolicy::allkeys_random},
+      {"allkeys-adaptive", EvictionPolicy::allkeys_adaptive},
+      {"volatile-adaptive", EvictionPolicy::volatile_adaptive},
       {"volatile-lru", EvictionPolicy::volatile_lru},
       {"volatile-lfu", EvictionPolicy::volatile_lfu},
       {"volatile-random", EvictionPolicy::volatile_random},
@@ -57,21 +70,30 @@ uint8_t lfu_counter(const EvictionSettings& settings, uint32_t access, uint64_t 
   return static_cast<uint8_t>(counter - std::min(counter, periods));
 }
 
-uint32_t idle_s(uint32_t access, uint64_t now_ms) {
-  const uint32_t idle = (static_cast<uint32_t>(now_ms / 1000) - access) & Entry::kAccessMax;
+uint32_t idle_s(const EvictionSettings& settings, uint32_t access, uint64_t now_ms) {
+  const uint32_t idle = (static_cast<uint32_t>(now_ms / 1000) - access) & time_mask(settings);
   // An access time in the future means that the clock was set back. A small step back counts as no
   // idle time, and a larger one makes the key look very old.
-  return idle > Entry::kAccessMax - kClockStepS ? 0 : idle;
+  return idle > time_mask(settings) - kClockStepS ? 0 : idle;
+}
+
+uint32_t access_after_idling(const EvictionSettings& settings, uint64_t seconds, uint64_t now_ms) {
+  const uint64_t idle = std::min<uint64_t>(seconds, time_mask(settings) / 2);
+  return static_cast<uint32_t>(now_ms / 1000 - idle) & time_mask(settings);
 }
 
 uint32_t initial_access(const EvictionSettings& settings, uint64_t now_ms) {
   if (settings.uses_lfu()) return minutes(now_ms) << kCounterBits | kLfuInitial;
-  return static_cast<uint32_t>(now_ms / 1000);
+  return access_after_idling(settings, 0, now_ms);
 }
 
 uint32_t next_access(const EvictionSettings& settings, uint32_t access, uint64_t now_ms,
                      runtime::Random& random) {
-  if (!settings.uses_lfu()) return static_cast<uint32_t>(now_ms / 1000);
+  if (settings.is_adaptive()) {
+    return access_with_count(next_use_count(use_count(access), random)) |
+           initial_access(settings, now_ms);
+  }
+  if (!settings.uses_lfu()) return initial_access(settings, now_ms);
   uint32_t counter = lfu_counter(settings, access, now_ms);
   if (counter < UINT8_MAX && random.below(lfu_uses_per_step(settings, counter)) == 0) ++counter;
   return minutes(now_ms) << kCounterBits | counter;
@@ -83,33 +105,40 @@ uint64_t lfu_uses_between(const EvictionSettings& settings, uint32_t before, uin
   return lfu_counter(settings, after, now_ms) > counter ? lfu_uses_per_step(settings, counter) : 0;
 }
 
-void add_reported_uses(const EvictionSettings& settings, Entry& entry, uint64_t uses,
-                       uint64_t now_ms, runtime::Random& random) {
-  entry.set_referenced(true);
-  entry.set_reused(true);
-  if (!settings.uses_lfu()) return entry.set_access(initial_access(settings, now_ms));
-  uint32_t counter = lfu_counter(settings, entry.access(), now_ms);
+uint32_t reported_access(const EvictionSettings& settings, uint32_t access, uint64_t uses,
+                         uint64_t now_ms, runtime::Random& random) {
+  if (!settings.uses_lfu()) return next_access(settings, access, now_ms, random);
+  uint32_t counter = lfu_counter(settings, access, now_ms);
   while (uses != 0 && counter < UINT8_MAX) {
     const uint64_t step = lfu_uses_per_step(settings, counter);
     if (random.below(step) < uses) ++counter;
     uses -= std::min(uses, step);
   }
-  entry.set_access(minutes(now_ms) << kCounterBits | counter);
+  return minutes(now_ms) << kCounterBits | counter;
 }
 
-uint64_t eviction_score(const EvictionSettings& settings, Entry& entry, uint64_t now_ms,
-                        runtime::Random& random) {
+EvictionSample take_sample(const EvictionSettings& settings, Entry& entry) {
+  const EvictionSample sample{entry.access(), entry.reused(), entry.referenced(),
+                              entry.expiry_ms()};
+  if (settings.uses_lru()) entry.set_referenced(false);
+  return sample;
+}
+
+uint64_t eviction_score(const EvictionSettings& settings, const EvictionSample& sample,
+                        uint64_t now_ms, runtime::Random& random) {
   switch (settings.policy) {
     case EvictionPolicy::allkeys_lru:
     case EvictionPolicy::volatile_lru:
-      return lru_score(entry, now_ms);
+      return lru_score(settings, sample, now_ms);
     case EvictionPolicy::allkeys_lfu:
     case EvictionPolicy::volatile_lfu:
-      return 255u - lfu_counter(settings, entry.access(), now_ms);
+      return 255u - lfu_counter(settings, sample.access, now_ms);
     case EvictionPolicy::volatile_ttl:
-      return UINT64_MAX - entry.expiry_ms();
+      return UINT64_MAX - sample.expiry_ms;
     case EvictionPolicy::allkeys_random:
     case EvictionPolicy::volatile_random:
+    case EvictionPolicy::allkeys_adaptive:
+    case EvictionPolicy::volatile_adaptive:
     case EvictionPolicy::noeviction:
       break;
   }

@@ -8,7 +8,7 @@
 //     request = (db varint, key sized, uses varint) …          response: empty
 //
 // `uses` is what the LFU counter has grown by, as a number of uses. Thread: the shard's. See
-// docs/internals/storage.md, "Eviction in a cluster".
+// docs/internals/eviction.md, "In a cluster".
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -23,7 +23,6 @@
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/coordinator/rebalancing/linked_regions.h"
 #include "quorate/runtime/loop.h"
-#include "quorate/runtime/random.h"
 #include "quorate/storage/store/shard_store.h"
 
 namespace quorate::coordinator {
@@ -38,8 +37,7 @@ class UseReports final : private storage::UseObserver {
   static constexpr size_t kKeyBytesMax = size_t{64} << 10;
 
   // REQUIRES: all outlive it.
-  UseReports(runtime::Loop& loop, runtime::Random& random, cluster::PeerCalls& calls,
-             storage::ShardStore& store);
+  UseReports(runtime::Loop& loop, cluster::PeerCalls& calls, storage::ShardStore& store);
   ~UseReports() override;
   UseReports(const UseReports&) = delete;
   UseReports& operator=(const UseReports&) = delete;
@@ -58,12 +56,11 @@ class UseReports final : private storage::UseObserver {
   // storage::UseObserver
   void used(const object::Key& key, uint32_t access_before, uint32_t access_after) override;
 
-  bool evicts_by_lru() const;
+  bool evicts_by_recency() const;
   void add(const object::Key& key, uint64_t uses);
   void send_batch();
 
   runtime::Loop& loop_;
-  runtime::Random& random_;
   cluster::PeerCalls& calls_;
   storage::ShardStore& store_;
   const storage::StoreSettings& settings_;

@@ -30,6 +30,7 @@ struct ServerInfo {
   int process_id = 0;
   uint16_t tcp_port = 0;
   bool cluster_enabled = false;  // Even a single node presents itself as a cluster.
+  bool is_persistent = true;
   unsigned threads = 1;
   uint64_t recovered_keys = 0;
   uint64_t recovery_ms = 0;

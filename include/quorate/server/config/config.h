@@ -50,6 +50,8 @@ enum class MaxmemoryPolicy : uint8_t {
   allkeys_lfu,
   allkeys_random,
   noeviction,
+  volatile_adaptive,
+  allkeys_adaptive,
 };
 
 // A client is disconnected as soon as its output buffer exceeds `hard_bytes`, or when the buffer
@@ -138,6 +140,7 @@ struct Config {
   bool lazyfree_lazy_user_flush = false;
 
   // Durability
+  bool persistence = true;
   std::string dir = "./";
   std::string dbfilename = "dump.rdb";
   bool rdb_module_keys = true;

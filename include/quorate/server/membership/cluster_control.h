@@ -72,6 +72,10 @@ class ClusterHost {
   virtual std::string requirepass() const = 0;
   // Called when this node has left the cluster on request and other members have all its data.
   virtual void left() = 0;
+  // These concern only nodes without persistence (vacancies.h). start_over() replaces this node by
+  // a new, empty one.
+  virtual void start_over() = 0;
+  virtual bool is_short_of_memory() const = 0;
 };
 
 struct ClusterControlSettings {
@@ -98,6 +102,7 @@ struct ClusterControlSettings {
   // An empty node with links to other regions waits for its seeds without a timeout. On its own, it
   // would take the place of its whole region.
   bool has_region_links = false;
+  bool is_persistent = true;
   cluster::GossipSettings gossip;
 };
 

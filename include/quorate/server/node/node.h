@@ -34,6 +34,9 @@ class Node {
   virtual ~Node() = default;
   // Serves until the node is told to stop. Returns false if the stop was not a clean one.
   virtual bool run() = 0;
+  // If run() has ended because a node without persistence must drop its data, this is how to start
+  // the new node that replaces it.
+  virtual const std::optional<Start>& next_start() const = 0;
   // Tells the node to stop. Thread: any.
   virtual void request_stop() = 0;
 };

@@ -65,7 +65,8 @@ class Compressor {
   // A shard's callbacks. They are called on its loop.
   struct Shard {
     runtime::Executor* loop = nullptr;
-    std::function<void(std::function<void()> done)> checkpoint;
+    // `is_saved` says whether the rows now have all compressed values that the shard had before.
+    std::function<void(std::function<void(bool is_saved)> done)> checkpoint;
     std::function<void(std::shared_ptr<const DictionarySet>)> use_dictionaries;
   };
   // Registers a shard that has finished recovery. `shards` is the total number of shards.

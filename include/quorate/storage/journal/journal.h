@@ -65,6 +65,7 @@ class Journal {
     SyncPolicy policy = SyncPolicy::everysec;
     // The version in new segments. REQUIRES: no record of a later version is appended.
     uint32_t version = kJournalVersion;
+    uint64_t segment_bytes_max = UINT64_MAX;  // See limit_segment_bytes().
   };
 
   // Creates and syncs the first segment. `loop` is the shard's. `sync_thread` runs fdatasync and
@@ -112,6 +113,8 @@ class Journal {
   virtual bool accepts_writes() const = 0;
   virtual const std::string& blocked_reason() const = 0;  // empty when writes are accepted
   virtual void set_policy(SyncPolicy policy) = 0;
+  // Makes new segments no larger than this, unless a single batch needs more.
+  virtual void limit_segment_bytes(uint64_t bytes) = 0;
 
   // Removes the segments that end at or before `position`, which a durable checkpoint covers. This
   // runs in the background; failures are logged and retried.
@@ -132,6 +135,8 @@ class Journal {
     uint64_t segments = 0, memory_bytes = 0;
   };
   virtual Statistics statistics() const = 0;
+  // The size of all segments.
+  virtual uint64_t file_bytes() const = 0;
 
  protected:
   Journal() = default;

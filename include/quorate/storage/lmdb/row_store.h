@@ -41,6 +41,8 @@ class RowStore {
   };
   // Creates the environment if it does not exist.
   static runtime::Result<std::unique_ptr<RowStore>> open(const Options& options);
+  // Returns a store that is always empty, and discards what is written to it.
+  static std::unique_ptr<RowStore> make_null();
   virtual ~RowStore() = default;
 
   // The destructor aborts the transaction unless it was committed.
@@ -87,6 +89,7 @@ class RowStore {
     uint64_t rows = 0;
     uint64_t used_bytes = 0;  // pages in use, free pages excluded
     uint64_t file_bytes = 0;
+    std::optional<uint64_t> free_bytes = {};  // of the file system, if it reports that
   };
   virtual Statistics statistics() const = 0;
 };

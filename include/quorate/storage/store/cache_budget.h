@@ -4,8 +4,7 @@
 // count, because buffers differ from node to node and replicas must agree on when the cache is
 // full. Tombstones have an allowance on top of the limit, since only a sweep or a checkpoint frees
 // them. Nothing is demoted to disk until the table overflows, so no command of a cache that keeps
-// up waits for the disk. Thread: the shard's. Units: bytes. See docs/internals/storage.md, "A full
-// cache".
+// up waits for the disk. Thread: the shard's. Units: bytes. See docs/internals/eviction.md.
 #pragma once
 
 #include <cstdint>
@@ -16,10 +15,15 @@ namespace quorate::storage {
 
 class ShardStore;
 
+// Whether keys are evicted at `maxmemory` or at `max-disk`.
+inline bool evicts(const StoreSettings& settings) {
+  return (settings.memory_bytes_max != 0 || settings.disk_bytes_max != 0) &&
+         settings.eviction.policy != EvictionPolicy::noeviction && !settings.replicates_master;
+}
+
 // Whether keys are evicted at `maxmemory`, instead of being demoted to disk.
 inline bool is_cache(const StoreSettings& settings) {
-  return settings.memory_bytes_max != 0 && settings.disk_bytes_max == 0 &&
-         settings.eviction.policy != EvictionPolicy::noeviction && !settings.replicates_master;
+  return evicts(settings) && settings.disk_bytes_max == 0;
 }
 
 class CacheBudget {
@@ -54,7 +58,7 @@ class CacheBudget {
 
   uint64_t limit_;
   uint64_t tombstones_;
-  uint64_t keys_;     // the rest of the table, and the search indexes
+  uint64_t keys_;     // the rest of the table, the search indexes and the policy's data
   uint64_t charged_;  // against the limit
 };
 

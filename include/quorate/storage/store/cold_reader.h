@@ -74,6 +74,10 @@ class ColdReader {
   void scan(RowKey from, size_t rows_max, size_t bytes_max, runtime::Executor& reply_to,
             ScanDone done, Prepare prepare = {});
 
+  // Does the same for several slots and databases, one after the other, within the same limits.
+  void scan_all(std::vector<RowKey> from, size_t rows_max, size_t bytes_max,
+                runtime::Executor& reply_to, ScanDone done, Prepare prepare = {});
+
   // Delays every part of a read, so that tests can simulate a slow disk. 0 ends the delay.
   void set_delay_us(uint64_t delay_us);
 

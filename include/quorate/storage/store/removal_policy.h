@@ -47,6 +47,7 @@ class RemovalPolicy {
   }
   // An eviction would remove the key from a linked region that is no cache.
   void forbid_eviction(bool on) { eviction_forbidden_ = on; }
+  bool is_eviction_forbidden() const { return eviction_forbidden_; }
 
   // Suspends all expiry and eviction while the replication stream of a Redis master is replayed.
   // The master's own removals are in that stream, and the commands before them still need the key.

@@ -64,7 +64,9 @@ namespace quorate::storage {
 class Checkpointer;
 class CommitRecords;
 class Compressor;
+class DiskEvictor;
 class ElectionStore;
+class Evictor;
 class ExpiryCycle;
 class Residency;
 
@@ -89,6 +91,8 @@ class ShardStore {
     std::unique_ptr<CompressionQueue> compression;  // null without a compressor
     std::unique_ptr<Checkpointer> checkpointer;
     std::unique_ptr<Residency> residency;
+    std::unique_ptr<Evictor> evictor;
+    std::unique_ptr<DiskEvictor> disk_evictor;
     std::unique_ptr<ExpiryCycle> expiry_cycle;
   };
   using Shape = StoreShape;
@@ -168,6 +172,8 @@ class ShardStore {
   runtime::Status load_blocking(const object::Key& key);
   // Records an access for the eviction policy.
   void touch(const object::Key& key, Entry* entry);
+  // Records accesses on another node (reported_access() in eviction.h).
+  void note_reported_uses(const object::Key& key, uint64_t uses);
   // The observer is null, as it is at first, while no other node needs to know of accesses.
   void set_use_observer(UseObserver* observer) { use_observer_ = observer; }
 
@@ -227,13 +233,14 @@ class ShardStore {
   bool checkpoint_running() const;
   // Whether the running checkpoint has failed and is being retried.
   bool checkpoint_failing() const;
-  // Whether checkpoints or compression are so far behind that writers should wait (backpressure).
+  // Whether checkpoints, eviction or compression are so far behind that writers should wait
+  // (backpressure).
   bool backlogged() const;
   // The reason for which writes must be refused, or an empty string.
   const std::string& write_refusal() const;
   // The limit that is exceeded although nothing can be evicted. Commands that need memory must be
   // refused unless it is `none`.
-  ReachedLimit reached_limit() const;
+  ReachedLimit reached_limit() const { return reached_limit_; }
 
   // ---- state and statistics; core().counters() has more
   uint64_t keys(uint16_t db) const { return core_.counters().keys(db); }
@@ -249,6 +256,8 @@ class ShardStore {
   // Resets the counts of keys and segments that were removed, demoted or loaded.
   void reset_statistics();
   uint64_t memory_bytes() const;
+  // The part of that which the eviction policy needs for keys that are not in memory.
+  uint64_t eviction_bytes() const;
   // The memory of search indexes. It counts against the limit, and shrinks only with their keys.
   uint64_t index_bytes() const { return index_bytes_; }
   void set_index_bytes(uint64_t bytes) { index_bytes_ = bytes; }
@@ -264,6 +273,7 @@ class ShardStore {
  private:
   Entry* write_simple(WriteTarget& at, const EntryState& state);
   std::optional<Entry*> remove_leftovers(const WriteTarget& at);
+  void make_room();
   void publish_memory_use();
 
   // The parts are members rather than pointers, so that reads and writes reach them at no cost.
@@ -289,6 +299,7 @@ class ShardStore {
   std::unique_ptr<ElectionStore> elections_;
   Workers workers_;
   uint64_t index_bytes_ = 0;
+  ReachedLimit reached_limit_ = ReachedLimit::none;
 };
 
 }  // namespace quorate::storage

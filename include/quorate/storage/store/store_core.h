@@ -29,6 +29,7 @@
 namespace quorate::storage {
 
 class CompressionQueue;
+class KeyUsage;
 class SegmentPager;
 class UndoLog;
 
@@ -66,6 +67,7 @@ class StoreCore {
   // REQUIRES: `loop`, `random` and `actors` outlive this.
   StoreCore(runtime::Loop& loop, runtime::Random& random, const object::ActorTable& actors,
             StoreShape shape, StoreSettings settings);
+  ~StoreCore();
   // REQUIRES: called once, before the first entry is made. `compression` may be null.
   void attach(SegmentPager& pager, CompressionQueue* compression);
 
@@ -86,6 +88,7 @@ class StoreCore {
   object::HlcClock& hlc() { return hlc_; }
   KeyCounters& counters() { return counters_; }
   const KeyCounters& counters() const { return counters_; }
+  KeyUsage& usage() const { return *usage_; }
   ValueReader& values() { return values_; }
   const ValueReader& values() const { return values_; }
 
@@ -182,6 +185,7 @@ class StoreCore {
   KeyCounters counters_;
   ValueReader values_;
   StoreStatistics statistics_;
+  const std::unique_ptr<KeyUsage> usage_;
 };
 
 }  // namespace quorate::storage

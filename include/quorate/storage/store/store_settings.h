@@ -18,6 +18,7 @@ struct StoreShape {
   unsigned databases = 16;
   object::ActorId actor{};
   uint64_t hash_seed = 0;
+  bool is_persistent = true;  // If not, no checkpoint runs, and no key ever leaves memory.
 
   unsigned slots() const { return (object::kSlots - shard + shards - 1) / shards; }
   // Whether the slot is this shard's.
@@ -59,6 +60,9 @@ enum class ReachedLimit : uint8_t { none, memory, disk };
 struct StoreStatistics {
   uint64_t expired_keys_active = 0;  // those of expired_keys that no command has found
   uint64_t expired_keys = 0, evicted_keys = 0, demoted_keys = 0, loaded_keys = 0;
+  // These count the keys that were created since eviction began, and estimate how many of them a
+  // cache of twice the size would still have had.
+  uint64_t refilled_keys = 0, refilled_ghosts = 0;
   uint64_t checkpoints_completed = 0, checkpoint_failures = 0;
   uint64_t checkpoint_rows_last = 0, checkpoint_us_last = 0;
   uint64_t checkpoint_completed_ms = 0;  // the time of the last one, or 0

@@ -1,9 +1,9 @@
-// These functions implement Redis's eviction policies, which decide which key a cache drops first.
+// These functions implement the eviction policies, which decide which key a cache drops first.
 //
 // The meaning of Entry::access depends on the current policy. Under LFU it is 16 bits of minutes
-// and an 8-bit logarithmic counter that decays over time, as in Redis 4.0. Otherwise it is the time
-// of the last access in seconds. Thread: the shard's. Source: Redis 7.2 evict.c, redis.conf
-// "maxmemory-policy".
+// and an 8-bit logarithmic counter that decays over time, as in Redis 4.0. Under an adaptive policy
+// it is a 3-bit logarithmic use count and 21 bits of seconds. Otherwise it is the time of the last
+// access in seconds. Thread: the shard's. Source: Redis 7.2 evict.c, redis.conf "maxmemory-policy".
 #pragma once
 
 #include <cstdint>
@@ -21,10 +21,12 @@ enum class EvictionPolicy : uint8_t {
   allkeys_lru,
   allkeys_lfu,
   allkeys_random,
+  allkeys_adaptive,
   volatile_lru,
   volatile_lfu,
   volatile_random,
   volatile_ttl,
+  volatile_adaptive,
 };
 
 std::optional<EvictionPolicy> eviction_policy_of(std::string_view redis_name);
@@ -41,6 +43,10 @@ struct EvictionSettings {
   bool uses_lfu() const {
     return policy == EvictionPolicy::allkeys_lfu || policy == EvictionPolicy::volatile_lfu;
   }
+  bool is_adaptive() const {
+    return policy == EvictionPolicy::allkeys_adaptive ||
+           policy == EvictionPolicy::volatile_adaptive;
+  }
   bool volatile_only() const { return policy >= EvictionPolicy::volatile_lru; }
 };
 
@@ -51,6 +57,18 @@ class UseObserver {
   virtual void used(const object::Key& key, uint32_t access_before, uint32_t access_after) = 0;
 };
 
+// What the policies know about a candidate for eviction, which may be in memory or on disk.
+struct EvictionSample {
+  uint32_t access = 0;
+  bool reused = false, referenced = false;  // as in Entry
+  uint64_t expiry_ms = 0;
+};
+
+inline constexpr unsigned kUseCountBits = 3, kAdaptiveTimeBits = 21;
+// The use count in Entry::access under an adaptive policy.
+constexpr unsigned use_count(uint32_t access) { return access >> kAdaptiveTimeBits; }
+constexpr uint32_t access_with_count(unsigned count) { return count << kAdaptiveTimeBits; }
+
 // Returns Entry::access for a new key.
 uint32_t initial_access(const EvictionSettings& settings, uint64_t now_ms);
 // Returns the new Entry::access for a key that is accessed now.
@@ -60,16 +78,22 @@ uint32_t next_access(const EvictionSettings& settings, uint32_t access, uint64_t
 // not grow, and otherwise the average number that an increment takes.
 uint64_t lfu_uses_between(const EvictionSettings& settings, uint32_t before, uint32_t after,
                           uint64_t now_ms);
-// Records accesses that happened on another node. `uses` is a sum of lfu_uses_between() results.
-void add_reported_uses(const EvictionSettings& settings, Entry& entry, uint64_t uses,
-                       uint64_t now_ms, runtime::Random& random);
-// Entries with higher scores are evicted first. Under LRU this clears Entry::referenced, so that
-// the next sample of the entry shows whether it was used in between.
-uint64_t eviction_score(const EvictionSettings& settings, Entry& entry, uint64_t now_ms,
-                        runtime::Random& random);
+// Returns the new Entry::access after accesses on another node. `uses` is a sum of
+// lfu_uses_between() results.
+uint32_t reported_access(const EvictionSettings& settings, uint32_t access, uint64_t uses,
+                         uint64_t now_ms, runtime::Random& random);
+// Under LRU this clears Entry::referenced, so that the next sample of the entry shows whether it
+// was used in between.
+EvictionSample take_sample(const EvictionSettings& settings, Entry& entry);
+// Keys with higher scores are evicted first. REQUIRES: the policy is not adaptive (hit_density.h).
+uint64_t eviction_score(const EvictionSettings& settings, const EvictionSample& sample,
+                        uint64_t now_ms, runtime::Random& random);
 // Returns the seconds since the last access, for OBJECT IDLETIME. As in Redis, the value wraps
-// around after 194 days.
-uint32_t idle_s(uint32_t access, uint64_t now_ms);
+// around after 194 days. Under an adaptive policy it does so after 24 days.
+uint32_t idle_s(const EvictionSettings& settings, uint32_t access, uint64_t now_ms);
+// Returns Entry::access for a key that has been idle for that long, but for no more than half of
+// the time at which idle_s() wraps around. REQUIRES: the policy is not LFU.
+uint32_t access_after_idling(const EvictionSettings& settings, uint64_t seconds, uint64_t now_ms);
 // The LFU counter with its decay applied, as OBJECT FREQ shows it.
 uint8_t lfu_counter(const EvictionSettings& settings, uint32_t access, uint64_t now_ms);
 

@@ -1,0 +1,76 @@
+// DiskEvictor keeps a cache within its disk budget (disk_budget.h), by removing the keys whose rows
+// the eviction policy ranks highest.
+//
+// The effect of an eviction on the disk shows only after a checkpoint. So evictions are paced by
+// the writes: each journaled byte adds to a *debt*, the more so the fuller the disk is. Rows beyond
+// the budget, as after a change of the limit, are removed in rounds, with a checkpoint after each.
+//
+// A hand scans the rows on a cold-read thread, and the best eighth of them are loaded and removed.
+// Cold keys rank above those in memory. Thread: the shard's. See docs/internals/eviction.md.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "quorate/storage/store/disk_budget.h"
+#include "quorate/storage/store/shard_store.h"
+
+#include "storage/store/key_usage.h"
+
+namespace quorate::storage {
+
+class DiskEvictor {
+ public:
+  explicit DiskEvictor(ShardStore& store);
+
+  // Returns false if the rows exceed `max-disk`, and the policy admits no victim.
+  bool end_turn();
+  // Whether the debt is so large that writers must wait.
+  bool is_behind() const { return state_ != State::barren && debt_bytes_ > debt_bytes_max_; }
+
+ private:
+  enum class State : uint8_t {
+    idle,
+    scanning,
+    removing,
+    barren,  // A whole round has found no candidate, so the hand rests.
+  };
+  enum class Excess : uint8_t { unknown, evicting, erasing };
+  struct Candidate {
+    RowKey row;
+    std::string name;
+    object::Hlc written = 0;
+    EvictionRank rank;
+  };
+
+  uint64_t take_written_bytes();
+  void add_debt(const DiskBudget& budget, uint64_t written_bytes);
+  bool is_over_limit() const;
+  void scan();
+  void scanned(const std::vector<ColdResult>& rows);
+  void add_candidates(const ColdResult& row);
+  void remove_best();
+  void remove(const Candidate& candidate);
+  void pay(uint64_t bytes);
+  void rest();
+
+  ShardStore& store_;
+  StoreCore& core_;
+  State state_ = State::idle;
+  RowKey hand_;
+  std::vector<Candidate> candidates_;
+  size_t passed_places_ = 0;    // since the last victim was chosen
+  size_t loading_ = 0;          // victims that are being loaded
+  uint64_t rest_until_us_ = 0;  // of State::barren
+  bool none_left_ = false;      // whether the last whole round found no candidate
+
+  uint64_t counted_journal_bytes_ = 0;
+  int64_t debt_bytes_ = 0, debt_bytes_max_ = 0;
+  uint64_t victim_bytes_ = 1024;  // a moving average
+  Excess excess_ = Excess::unknown;
+  uint64_t excess_bytes_ = 0;  // what the current round has yet to evict
+};
+
+}  // namespace quorate::storage

@@ -1,0 +1,158 @@
+#include "storage/store/evictor.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/storage/store/cache_budget.h"
+
+namespace quorate::storage {
+namespace {
+
+constexpr uint64_t kEvictionUs = 4000;
+constexpr size_t kEvictedPerTimeCheck = 16;
+constexpr size_t kCellsPerSearch = 2048;
+// After this many entries one candidate is enough, because few keys may have an expiry.
+constexpr size_t kCellsPerVictim = 512;
+constexpr unsigned kAdaptiveSamplesMin = 8;
+// A pass over all slots is slow. After one that found nothing, the next waits this many times as
+// long as it took, so that such passes use at most a tenth of the time.
+constexpr uint64_t kPausePerBarrenPass = 9;
+
+}  // namespace
+
+Evictor::Evictor(ShardStore& store)
+    : store_(store), core_(store.core()), hand_(PlaceOrder::first(store.shape())) {}
+
+bool Evictor::is_allowed() const {
+  return store_.write_refusal().empty() && !store_.removals().is_suspended();
+}
+
+bool Evictor::has_victims(const RowKey& place) const {
+  if (!core_.table().has_database(place.db)) return false;
+  const SlotCounts& counts = core_.table().counts(place.db, place.slot);
+  if ((core_.settings().eviction.volatile_only() ? counts.volatile_keys : counts.live) == 0) {
+    return false;
+  }
+  return store_.removals().may_evict(place.slot) && !store_.pins().in_use(place.slot);
+}
+
+void Evictor::evict(const object::Key& key, Entry* entry, uint64_t cache_bytes) {
+  store_.log().feed().will_lose(key, Loss::evicted);
+  share_.note_evicted(entry->memory_bytes());
+  // This node sees only the evictions of the keys that it coordinates.
+  const double own_bytes = static_cast<double>(cache_bytes) * share_.key_fraction();
+  core_.usage().note_evicted(key, *entry, static_cast<uint64_t>(own_bytes));
+  store_.remove(key, entry);
+  ++core_.statistics().evicted_keys;
+}
+
+const CoordinatorShare& Evictor::updated_share() {
+  if (core_.keeps_tombstones()) {
+    share_.update(store_, core_.loop().clock().monotonic_us());
+  } else {
+    share_ = {};
+  }
+  return share_;
+}
+
+bool Evictor::has_too_much() const {
+  const CacheBudget budget(store_);
+  return budget.is_full() || (share_.is_exceeded() && budget.is_nearly_full());
+}
+
+// This may exceed its time limit in order to evict as many keys as the turn has created. Otherwise
+// it would fall behind.
+bool Evictor::end_turn() {
+  const uint64_t all_created = core_.counters().created_keys();
+  const uint64_t created = all_created - std::exchange(created_keys_, all_created);
+  if (!is_cache(core_.settings()) || !CacheBudget(store_).is_nearly_full()) return true;
+  // A search for a victim would pass through all slots, in every turn.
+  if (updated_share().is_empty() && !CacheBudget(store_).keys_overflow()) return true;
+  const PlaceOrder order(core_);
+  const uint64_t until_us = core_.loop().turn_us() + kEvictionUs;
+  for (size_t i = 1; has_too_much(); ++i) {
+    const Evicted evicted = evict_one(order);
+    if (evicted != Evicted::one) {
+      if (evicted == Evicted::later) core_.loop().post([] {});
+      if (evicted == Evicted::later && !none_left_) return true;
+      // In a cluster the other coordinators may still make room.
+      const CacheBudget budget(store_);
+      return core_.keeps_tombstones() ? !budget.keys_overflow() : !budget.keys_exceed_limit();
+    }
+    if (i >= created && i % kEvictedPerTimeCheck == 0 && core_.loop().turn_us() >= until_us) {
+      core_.loop().post([] {});  // Eviction continues in another turn.
+      break;
+    }
+  }
+  return true;
+}
+
+// The number of keys that the policy allows to be evicted.
+uint64_t Evictor::candidates() const {
+  const KeyCounters& counters = core_.counters();
+  return core_.settings().eviction.volatile_only() ? counters.all_volatile_keys()
+                                                   : counters.all_keys();
+}
+
+Evictor::Evicted Evictor::evict_one(const PlaceOrder& order) {
+  if (!is_allowed()) return Evicted::none;
+  const uint64_t now_us = core_.loop().clock().monotonic_us();
+  if (now_us < barren_until_us_ && candidates() == barren_candidates_) return Evicted::none;
+  const uint64_t began_us = core_.loop().turn_us();
+  size_t visited = 0;
+  const Victim victim = choose_victim(order, visited);
+  if (victim.entry != nullptr) {
+    barren_ = barren_us_ = 0;
+    none_left_ = false;
+    evict(victim.key, victim.entry, store_.memory_bytes_max());
+    return Evicted::one;
+  }
+  barren_ += visited;
+  barren_us_ += core_.loop().turn_us() - began_us;
+  if (visited >= kCellsPerSearch && barren_ < core_.table().size()) return Evicted::later;
+  barren_until_us_ = now_us + kPausePerBarrenPass * std::exchange(barren_us_, 0);
+  barren_ = 0;
+  barren_candidates_ = candidates();
+  none_left_ = true;
+  return Evicted::none;
+}
+
+// Keys are in the order of their hashes, so the next ones are as good as a random sample, and no
+// key is ever missed.
+Evictor::Victim Evictor::choose_victim(const PlaceOrder& order, size_t& visited) {
+  const EvictionSettings& eviction = core_.settings().eviction;
+  const unsigned samples =
+      eviction.is_adaptive() ? std::max(eviction.samples, kAdaptiveSamplesMin) : eviction.samples;
+  const uint64_t now_ms = store_.now_ms();
+  Victim best;
+  unsigned taken = 0;
+  const auto has_enough = [&] {
+    if (visited >= kCellsPerSearch) return true;
+    if (!best.rank.is_eligible) return taken >= std::max(samples, 2u);
+    return taken >= samples || visited >= kCellsPerVictim;
+  };
+  const auto consider = [&](uint64_t hash, Entry* entry) {
+    if (has_enough()) {
+      hand_.hash = hash;
+      return false;
+    }
+    ++visited;
+    if (entry->form() == Form::tombstone) return true;
+    if (eviction.volatile_only() && entry->expiry_ms() == 0) return true;
+    ++taken;
+    const EvictionRank rank = core_.usage().rank(*entry, now_ms);
+    if (best.entry == nullptr || rank > best.rank) {
+      best = {entry, {entry->key(), hash, hand_.slot, hand_.db}, rank};
+    }
+    return true;
+  };
+  // The first place is visited twice: its keys before the hand come last.
+  for (unsigned left = order.size() + 1; left > 0; --left) {
+    if (has_victims(hand_) && !core_.table().visit_slot(hand_.db, hand_.slot, hand_.hash, consider))
+      break;
+    hand_ = order.after(hand_);
+  }
+  return best;
+}
+
+}  // namespace quorate::storage

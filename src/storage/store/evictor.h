@@ -1,0 +1,67 @@
+// Evictor keeps a cache within its memory limit (cache_budget.h), by removing the keys that the
+// eviction policy ranks highest.
+//
+// A hand moves through the table in storage order, and each victim is the best of the next few
+// keys. In a cluster only a key's coordinator evicts it. The work per turn is bounded. Thread: the
+// shard's. See docs/internals/eviction.md.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+#include "quorate/storage/store/shard_store.h"
+
+#include "storage/store/coordinator_share.h"
+#include "storage/store/key_usage.h"
+#include "storage/store/place_order.h"
+
+namespace quorate::storage {
+
+class Evictor {
+ public:
+  explicit Evictor(ShardStore& store);
+
+  // Evicts keys if the cache is full. Returns false if it is, and the policy admits no victim.
+  bool end_turn();
+
+  // These are shared with the DiskEvictor.
+  // Whether keys may be evicted at present.
+  bool is_allowed() const;
+  // Whether the slot and database may have a victim, judged by their counts alone.
+  bool has_victims(const RowKey& place) const;
+  // Removes the key from a cache of that size.
+  void evict(const object::Key& key, Entry* entry, uint64_t cache_bytes);
+  // Returns this node's part of the keys in a cluster.
+  const CoordinatorShare& updated_share();
+
+ private:
+  enum class Evicted : uint8_t {
+    one,
+    none,   // the policy admits none
+    later,  // the search continues in another turn
+  };
+  struct Victim {
+    Entry* entry = nullptr;
+    object::Key key;
+    EvictionRank rank;
+  };
+
+  bool has_too_much() const;
+  Evicted evict_one(const PlaceOrder& order);
+  Victim choose_victim(const PlaceOrder& order, size_t& visited);
+  uint64_t candidates() const;
+
+  ShardStore& store_;
+  StoreCore& core_;
+  CoordinatorShare share_;
+  uint64_t created_keys_ = 0;  // of the store, at the end of the last turn
+  RowKey hand_;
+  size_t barren_ = 0;       // the entries visited since the last victim
+  bool none_left_ = false;  // whether the last full round found no victim
+  uint64_t barren_us_ = 0;  // the time spent on those entries
+  // After a round without a victim, the search pauses until this time, or until the number of
+  // candidates changes.
+  uint64_t barren_until_us_ = 0, barren_candidates_ = 0;
+};
+
+}  // namespace quorate::storage

@@ -114,22 +114,19 @@ class OnDisk(CacheCase):
     LIMIT = 64 * MIB
     SIZE = 12_000
 
-    def disk_cache(self, policy="allkeys-lru", **more):
-        return self.start(maxmemory="8mb", max_disk=self.LIMIT, maxmemory_policy=policy, **more)
+    def disk_cache(self, policy="allkeys-lru", scale=1, **more):
+        return self.start(maxmemory=scale * 8 * MIB, max_disk=scale * self.LIMIT, maxmemory_policy=policy, **more)
 
-    def follows_a_change_of_popularity(self, server):
-        nodes = getattr(server, "nodes", [server])
-        for step in range(6):
+    def follows_a_change_of_popularity(self, server, scale=1):
+        nodes, limit = getattr(server, "nodes", [server]), scale * self.LIMIT
+        for step in range(10):
+            keys, first = (20_000, 0) if step < 6 else (1500, 1_000_000)
             with server.connect() as connection:
-                look_up(connection, zipf(3000, 20_000, step), self.SIZE)
-            self.assertLess(max(node.disk_bytes() for node in nodes), 1.1 * self.LIMIT)
-        for step in range(4):
-            with server.connect() as connection:
-                hit_rate = look_up(connection, zipf(3000, 1500, step, first=100_000), self.SIZE)
-            self.assertLess(max(node.disk_bytes() for node in nodes), 1.1 * self.LIMIT)
+                hit_rate = look_up(connection, zipf(scale * 3000, scale * keys, step, first), self.SIZE)
+            self.assertLess(max(node.disk_bytes() for node in nodes), 1.1 * limit)
         self.assertGreater(hit_rate, 0.85)
         with server.connect() as connection:
-            self.assertGreater(connection.call("DBSIZE") * self.SIZE, self.LIMIT / 2)
+            self.assertGreater(connection.call("DBSIZE") * self.SIZE, limit / 2)
 
     def test_one_node_evicts_the_keys_that_are_no_longer_used(self):
         server = self.disk_cache(threads=2)
@@ -139,10 +136,10 @@ class OnDisk(CacheCase):
         self.follows_a_change_of_popularity(server)
 
     def test_three_nodes_do_so_too(self):
-        self.follows_a_change_of_popularity(self.disk_cache("allkeys-adaptive", nodes=3))
+        self.follows_a_change_of_popularity(self.disk_cache("allkeys-adaptive", 4, nodes=3), 4)
 
     def test_three_coordinators_do_so_too(self):
-        self.follows_a_change_of_popularity(self.disk_cache("allkeys-lfu", nodes=3, coordinators="spread"))
+        self.follows_a_change_of_popularity(self.disk_cache("allkeys-lfu", 4, nodes=3, coordinators="spread"), 4)
 
     def test_keys_that_are_read_stay_although_they_are_not_in_memory(self):
         with self.disk_cache().connect() as connection:

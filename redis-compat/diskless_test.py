@@ -234,7 +234,7 @@ class Outages(ClusterCase):
         returning.kill()
         down.kill()
         returning.launch().close()
-        self.wait_until_whole([survivor, returning], within_s=150)
+        self.wait_until_whole([survivor, returning], within_s=90)
 
 
 if __name__ == "__main__":

@@ -209,7 +209,7 @@ TEST_F(CommandTableTest, CommandsAboutAllKeysSayHowTheyAreGathered) {
   for_each_spec([&](const CommandSpec& of) {
     SCOPED_TRACE(of.full_name);
     const bool by_handler = of.gather == Gather::by_handler;
-    EXPECT_TRUE(!by_handler || of.group.name == "search");
+    EXPECT_TRUE(!by_handler || of.group.name == "search" || of.name == "dyn.unlink");
     if (of.gather != Gather::none && !by_handler) gathered.insert(of.full_name);
     // Redis says of LOLWUT that it reads; it reads no key. SWAPDB is refused.
     const bool about_all_keys = of.keys.empty() && of.name != "help" && of.name != "lolwut" &&

@@ -51,9 +51,12 @@ class ControlCluster {
     }
 
     void left() override { has_left = true; }
+    void start_over() override { must_start_over = true; }
+    bool is_short_of_memory() const override { return lacks_memory; }
     std::string requirepass() const override { return password; }
 
     bool data = false, adopts = true, has_left = false;
+    bool must_start_over = false, lacks_memory = false;
     uint64_t cluster_key = 0;
     std::string password;
     std::shared_ptr<const cluster::ClusterView> view;

@@ -235,7 +235,8 @@ constexpr CommandSpec kRemovalCommands[] = {
                 command_flag::kWrite | command_flag::kNoScript | command_flag::kNoMulti, {},
                 &dyn_unlink_command, "MATCH=pattern:pattern TYPE=type?", "0.13.0",
                 "O(N) for N keys in the database, in slices",
-                "Deletes the keys that match a pattern on all nodes, and returns their number."),
+                "Deletes the keys that match a pattern on all nodes, and returns their number.",
+                {.gather = Gather::by_handler}),
 };
 
 }  // namespace

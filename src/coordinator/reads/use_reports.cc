@@ -127,7 +127,7 @@ void UseReports::receive(std::string_view request) {
   for (size_t i = 0; i < reports.size(); ++i) {
     store_.prefetch_ahead(i, reports.size(), storage::ShardStore::For::look_up,
                           [&](size_t of) { return reports[of].first; });
-    store_.note_reported_uses(reports[i].first, reports[i].second);
+    store_.core().note_reported_uses(reports[i].first, reports[i].second);
   }
 }
 

@@ -14,6 +14,7 @@
 #include "server/membership/link_stats.h"
 #include "server/membership/meetings.h"
 #include "server/membership/member_file.h"
+#include "server/membership/member_removal.h"
 #include "server/membership/move_wait.h"
 #include "server/membership/own_record.h"
 #include "server/membership/peer_credentials.h"
@@ -33,9 +34,6 @@ using object::NodeId;
 
 constexpr uint64_t kReconnectMaxUs = 1'000'000;  // the longest backoff for an unreachable node
 constexpr uint64_t kDrainUs = 2'000'000;         // time for this node's departure to be gossiped
-// CLUSTER FORGET raises the record's version by this much, so that the record supersedes any change
-// that the node makes to it while it is cut off.
-constexpr uint64_t kForgetVersionStep = 1 << 20;
 constexpr unsigned kIncarnationShift = 32, kRestartShift = 16;
 
 class ClusterControlImpl final : public ClusterControl,
@@ -85,7 +83,7 @@ class ClusterControlImpl final : public ClusterControl,
     meetings_.attempt(meetings_.add(Meetings::Kind::command, {host, peer_port}));
     return {};
   }
-  runtime::Status forget(std::string_view node) override;
+  runtime::Status forget(std::string_view node) override { return removal_.forget(*gossip_, node); }
   runtime::Status leave() override;
   void change_settings(const redis::SettingsChange& change, redis::SettingsChanged done) override;
   std::vector<redis::ClusterLinkStats> links() const override {
@@ -143,8 +141,6 @@ class ClusterControlImpl final : public ClusterControl,
   }
   void wait_to_move() { move_.begin(members(), wants_to_move()); }
   void advance_move();
-  runtime::Status remove(const Member& member, Liveness at_best, std::string_view cause);
-  void vacate();
   std::string name_of(const NodeId& node) const { return name_in(members(), node); }
   std::function<Liveness(const NodeId&)> liveness() const {
     return [this](const NodeId& node) { return gossip_->liveness(node); };
@@ -186,6 +182,7 @@ class ClusterControlImpl final : public ClusterControl,
   SeedConflict conflict_;
   std::set<NodeId> empty_peers_;  // peers whose cluster had no data when they last connected
   std::set<NodeId> met_;          // non-members whose gossip is accepted
+  MemberRemoval removal_{settings_.node, [this](const NodeId& node) { met_.erase(node); }};
   // The last non-member that was turned away. Its address is kept in order to send it the response.
   std::pair<NodeId, cluster::NodeAddress> refused_;
   // A non-member that is introduced again once the outgoing connection to it is up.
@@ -434,38 +431,6 @@ void ClusterControlImpl::transferred(unsigned shard, uint64_t ring_digest) {
 
 // ---- leaving
 
-runtime::Status ClusterControlImpl::forget(std::string_view text) {
-  const auto node = object::parse_node_id(text);
-  const Member* const known = node ? members().find(*node) : nullptr;
-  if (known == nullptr) return runtime::fail("Unknown node " + std::string(text));
-  if (*node == settings_.node) {
-    return runtime::fail("I tried hard but I can't forget myself...");
-  }
-  if (!known->belongs()) return {};
-  return remove(*known, Liveness::dead, "CLUSTER FORGET");
-}
-
-// A member counts as dead if its liveness is no better than `at_best`.
-runtime::Status ClusterControlImpl::remove(const Member& member, Liveness at_best,
-                                           std::string_view cause) {
-  const auto is_dead = [&](const NodeId& id) { return gossip_->liveness(id) >= at_best; };
-  auto changed = removed_record(members(), member, settings_.node, is_dead);
-  if (!changed) return std::unexpected(changed.error());
-  if (*changed == member) return {};
-  spdlog::info("{}: removing node {}", cause, name_of(member.id));
-  changed->version += kForgetVersionStep;
-  met_.erase(member.id);
-  gossip_->announce(*std::move(changed));
-  return {};
-}
-
-// A removal that is refused is tried again in a later turn.
-void ClusterControlImpl::vacate() {
-  if (settings_.is_persistent || !started_ || leaving_ || !belongs(settings_.node)) return;
-  const std::optional<NodeId> failed = vacancies_.check(*gossip_);
-  if (failed) (void)remove(*members().find(*failed), Liveness::suspected, "Without persistence");
-}
-
 runtime::Status ClusterControlImpl::leave() {
   if (members().size() == 1) return runtime::fail("This node is in no cluster");
   leave_requested_ = true;
@@ -625,7 +590,9 @@ void ClusterControlImpl::end_turn() {
     list_changed_ = true;
   }
   watch_seeds();
-  vacate();
+  if (!settings_.is_persistent && started_ && !leaving_ && belongs(settings_.node)) {
+    if (const auto failed = vacancies_.check(*gossip_)) removal_.vacate(*gossip_, *failed);
+  }
   if (started_ && clocks_.update(*gossip_, list_changed_ || liveness_changed_)) {
     list_changed_ = true;
     gossip_->set_own_liveness(own_liveness());

@@ -39,10 +39,9 @@ std::optional<object::NodeId> Vacancies::check(const cluster::Gossip& gossip) {
   watch_majority(*members.find(self_), census, now_us);
   if (failed_since_us_.empty() || census.remover->id != self_) return std::nullopt;
 
-  const bool is_abandoned = census.failed_owners == census.owners;
-  const bool may_decide = (census.has_majority() || is_abandoned) && has_most_seeds(gossip);
-  // Then no node with data can be running elsewhere.
-  const bool are_all_gone = census.succeeded_owners == census.failed_owners;
+  const bool may_decide =
+      (census.has_majority() || !census.has_responding_owner) && has_most_seeds(gossip);
+  if (!may_decide) return std::nullopt;
   const bool is_urgent = census.has_majority() && host_.is_short_of_memory();
   for (const auto& [id, since_us] : failed_since_us_) {
     const Member& member = *members.find(id);
@@ -50,9 +49,7 @@ std::optional<object::NodeId> Vacancies::check(const cluster::Gossip& gossip) {
         member.status > cluster::MemberStatus::normal && member.admitted == self_;
     if (is_being_removed) continue;
     const bool is_overdue = now_us - since_us >= (is_urgent ? kUrgentTimeoutUs : kTimeoutUs);
-    if (may_decide && is_overdue) return id;
-    const bool is_decisive = are_all_gone || (may_decide && !is_abandoned) || !is_owner(member);
-    if (is_decisive && has_successor(members, member)) return id;
+    if (is_overdue || has_successor(members, member)) return id;
   }
   return std::nullopt;
 }
@@ -76,28 +73,36 @@ Vacancies::Census Vacancies::take_census(const MemberList& members) const {
   Census census;
   for (const auto& [id, member] : members.members()) {
     if (!member.belongs()) continue;
-    if (is_owner(member)) ++census.owners;
-    if (!failed_since_us_.contains(id)) {
-      const bool is_better =
-          census.remover == nullptr || (census.remover->status != cluster::MemberStatus::normal &&
-                                        member.status == cluster::MemberStatus::normal);
-      if (is_better) census.remover = &member;
-    } else if (is_owner(member)) {
-      ++census.failed_owners;
-      if (has_successor(members, member)) ++census.succeeded_owners;
+    if (failed_since_us_.contains(id)) {
+      if (is_owner(member) && !has_successor(members, member)) ++census.failed;
+      continue;
     }
+    const auto is_predecessor = [this, &member](const auto& of) {
+      return is_successor(member, of.second);
+    };
+    if (is_owner(member) || std::ranges::any_of(members.members(), is_predecessor)) {
+      ++census.responding;
+    }
+    census.has_responding_owner = census.has_responding_owner || is_owner(member);
+    const bool is_better =
+        census.remover == nullptr || (census.remover->status != cluster::MemberStatus::normal &&
+                                      member.status == cluster::MemberStatus::normal);
+    if (is_better) census.remover = &member;
   }
   return census;
 }
 
 // A container may return with another IP address, but under its old host name.
+bool Vacancies::is_successor(const Member& member, const Member& of) const {
+  const bool is_gone = !of.belongs() || failed_since_us_.contains(of.id);
+  if (!is_gone || !member.belongs() || failed_since_us_.contains(member.id)) return false;
+  if (member.address.peer_port != of.address.peer_port) return false;
+  return member.address.ip == of.address.ip || (member.host == of.host && !is_owner(member));
+}
+
 bool Vacancies::has_successor(const MemberList& members, const Member& failed) const {
-  return std::ranges::any_of(members.members(), [&](const auto& of) {
-    const Member& other = of.second;
-    if (!other.belongs() || failed_since_us_.contains(other.id)) return false;
-    if (other.address.peer_port != failed.address.peer_port) return false;
-    return other.address.ip == failed.address.ip || (other.host == failed.host && !is_owner(other));
-  });
+  return std::ranges::any_of(members.members(),
+                             [&](const auto& of) { return is_successor(of.second, failed); });
 }
 
 void Vacancies::watch_majority(const Member& own, const Census& census, uint64_t now_us) {

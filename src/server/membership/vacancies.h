@@ -36,16 +36,19 @@ class Vacancies {
   bool has_most_seeds(const cluster::Gossip& gossip) const;
 
  private:
+  // A successor counts in the place of its predecessor, and other joining members do not count.
   struct Census {
-    size_t owners = 0, failed_owners = 0, succeeded_owners = 0;
-    // The responding member with the lowest id, among the owners if any of them responds.
+    size_t responding = 0, failed = 0;
+    bool has_responding_owner = false;
+    // The responding member with the lowest id, among the normal ones if there are any.
     const cluster::Member* remover = nullptr;
 
-    bool has_majority() const { return 2 * failed_owners < owners; }
+    bool has_majority() const { return responding > failed; }
   };
 
   void note_failures(const cluster::Gossip& gossip, uint64_t now_us);
   Census take_census(const cluster::MemberList& members) const;
+  bool is_successor(const cluster::Member& member, const cluster::Member& of) const;
   bool has_successor(const cluster::MemberList& members, const cluster::Member& failed) const;
   void watch_majority(const cluster::Member& own, const Census& census, uint64_t now_us);
 

@@ -11,6 +11,7 @@
 #include "quorate/storage/store/cache_budget.h"
 
 #include "server/config/access.h"
+#include "server/node/banner.h"
 #include "server/node/dump_upload.h"
 #include "server/node/node_impl.h"
 #include "server/node/settings_of.h"
@@ -435,30 +436,6 @@ bool NodeImpl::adopt_cluster_key(uint64_t key, bool force) {
 
 // ---- running
 
-void NodeImpl::show_banner() const {
-  spdlog::info("Quorate {} (answers as Redis {}), pid {}, node {} epoch {}", start_.version,
-               kRedisVersion, info_.process_id, info_.node_id.substr(0, 12),
-               data_.identity().epoch);
-  const std::string threads =
-      fmt::format("{} shard thread{}", info_.threads, info_.threads == 1 ? "" : "s");
-  if (info_.is_persistent) {
-    spdlog::info("Data in '{}', {}", data_.path(), threads);
-    spdlog::info("Recovered {} keys in {} ms ({} journal records)", info_.recovered_keys,
-                 info_.recovery_ms, recovery_.records);
-  } else {
-    spdlog::info("Data in memory only (persistence no), {}", threads);
-  }
-  const Config& config = *config_.current();
-  if (config.port != 0) spdlog::info("Listening on port {}", config.port);
-  if (config.tls_port != 0) spdlog::info("Listening on port {} with TLS", config.tls_port);
-  if (cluster_->proof().open() && is_open_to_others(config)) {
-    spdlog::warn(
-        "Any machine that can reach port {} can join as a node and read all keys: set "
-        "requirepass or cluster-secret",
-        peer_port(config));
-  }
-}
-
 void NodeImpl::loaded() {
   dumps_.forget_changes();
   loading_.end();
@@ -505,7 +482,8 @@ bool NodeImpl::run() {
   shards_running_ = shards_.size();
   cluster_->start();
   for (auto& shard : shards_) shard->run();
-  show_banner();
+  log_banner(info_, *config_.current(),
+             {data_.identity().epoch, recovery_.records, cluster_->proof().open()});
   dump_load_ != nullptr ? load_found_dump() : loaded();
   loop_->run();
   for (auto& shard : shards_) shard->join();
@@ -517,6 +495,7 @@ bool NodeImpl::run() {
     clean_ = saved.has_value();
   }
   remove_runtime_files();
+  if (next_start_) return clean_;
   spdlog::info(clean_ ? "Stopped cleanly, bye bye..." : "Stopped, but not cleanly");
   return clean_;
 }
@@ -543,7 +522,7 @@ void NodeImpl::apply(const Config& config) {
   clients_.set_max_clients(config.maxclients);
   memory_limit_ = config.maxmemory_bytes;
   policy_ = config.maxmemory_policy;
-  const bool is_cache = storage::is_cache(store_settings(config, 1));
+  const bool is_cache = storage::evicts(store_settings(config, 1));
   runtime::keep_freed_pages_for(is_cache ? kFreedPagesOfCacheMs : kFreedPagesMs);
   dumps_.apply(config);
   for (auto& shard : shards_) shard->apply(config, static_cast<unsigned>(shards_.size()));

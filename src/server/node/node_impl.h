@@ -126,7 +126,6 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   bool anything_written() const;
   void shard_checked(uint64_t id, bool written);
   void watch_first_checkpoints();
-  void show_banner() const;
   void catch_signals();
   void loaded();
   // Applies the directive `replicaof`, unless that would replace existing keys.

@@ -4,6 +4,8 @@
 
 #include "quorate/storage/store/shard_store.h"
 
+#include "storage/store/key_usage.h"
+
 namespace quorate::storage {
 namespace {
 
@@ -29,7 +31,7 @@ CacheBudget::CacheBudget(const ShardStore& store)
     : limit_(store.memory_bytes_max()),
       tombstones_(std::min(store.table().tally().tombstone_bytes, store.table().memory_bytes())),
       keys_(store.table().memory_bytes() - tombstones_ + store.index_bytes() +
-            store.eviction_bytes() + kEmptyTableBytes),
+            store.core().usage().memory_bytes() + kEmptyTableBytes),
       charged_(keys_) {
   if (tombstones_ <= tombstone_allowance()) return;
   if (keys_ < kDisplacedKeyBytesMin * keys_in_all_databases(store)) return;

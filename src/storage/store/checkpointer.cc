@@ -27,8 +27,6 @@ constexpr uint64_t kCheckpointDirtyDivisor = 5;
 constexpr uint64_t kBatchDivisor = 16, kBatchMin = 256u << 10;
 // A journal longer than this would make a restart slow, however large the data is.
 constexpr uint64_t kCheckpointBytesMax = 1ull << 30;
-// The journal also grows during a checkpoint, and has two partly used segments.
-constexpr uint64_t kCheckpointsPerJournal = 3;
 constexpr size_t kEntriesPerSlice = 256;
 // A slice also has a time limit, for the reason given at kDemotionUs in residency.cc.
 constexpr uint64_t kSliceUs = 1000;
@@ -72,22 +70,21 @@ void note_row(SlotCounts& counts, Entry* entry) {
 
 Checkpointer::Checkpointer(ShardStore& store, RowStore& rows, Compressor* compressor,
                            runtime::Executor& thread)
-    : store_(store), core_(store.core()), rows_(rows), compressor_(compressor), thread_(thread) {
-  measure_disk(rows.statistics());
-}
-
+    : store_(store),
+      core_(store.core()),
+      rows_(rows),
+      compressor_(compressor),
+      thread_(thread),
+      disk_(core_, store.journal(), rows.statistics()) {}
 Checkpointer::~Checkpointer() = default;
 
 bool Checkpointer::due() const {
   if (running_) return false;
   const uint64_t written = store_.journal().end_position() - journal_start_;
-  const uint64_t disk_max = core_.settings().disk_bytes_max;
   // Only a checkpoint can show that the rows are below their limit again, or free journal space.
   const bool rested = core_.loop().clock().monotonic_us() >= started_us_ + kRetryUs;
-  const bool is_full =
-      (disk_max != 0 && disk_.used_bytes > disk_max) ||
-      (!store_.journal().accepts_writes() && store_.journal().statistics().segments > 1);
-  if (is_full && written != 0 && rested) return true;
+  if (written != 0 && rested && (disk_.rows_exceed_limit() || disk_.needs_truncation()))
+    return true;
   return std::max(written, compressed_bytes_) >= journal_bytes_between() || has_too_much_dirty() ||
          (is_cache(core_.settings()) &&
           new_tombstone_bytes() > CacheBudget(store_).tombstones_per_checkpoint());
@@ -99,12 +96,7 @@ uint64_t Checkpointer::journal_bytes_between() const {
       core_.table().memory_bytes() / 100 * core_.settings().checkpoint_growth_percent;
   const uint64_t wanted = std::max(core_.settings().checkpoint_bytes_min / core_.shape().shards,
                                    std::min(growth, kCheckpointBytesMax / core_.shape().shards));
-  return std::min(wanted, journal_bytes_max_ / kCheckpointsPerJournal);
-}
-
-void Checkpointer::measure_disk(const RowStore::Statistics& disk) {
-  disk_ = disk;
-  journal_file_bytes_ = store_.journal().file_bytes();
+  return std::min(wanted, disk_.journal_growth_max());
 }
 
 uint64_t Checkpointer::new_tombstone_bytes() const {
@@ -127,10 +119,6 @@ bool Checkpointer::has_too_much_dirty() const {
 }
 
 void Checkpointer::start(std::function<void()> done) {
-  if (!core_.shape().is_persistent) {
-    if (done) core_.loop().post(std::move(done));
-    return;
-  }
   if (running_) {
     again_ = again_ || done != nullptr;
     if (done) done_next_.push_back(std::move(done));
@@ -143,10 +131,7 @@ void Checkpointer::start(std::function<void()> done) {
 }
 
 void Checkpointer::end_turn() {
-  if (!core_.shape().is_persistent) return;
-  const DiskBudget budget = disk_budget();
-  journal_bytes_max_ = budget.journal_bytes();
-  store_.journal().limit_segment_bytes(budget.segment_bytes());
+  disk_.end_turn();
   saved_tombstone_bytes_ = std::min(saved_tombstone_bytes_, core_.table().tally().tombstone_bytes);
   if (due()) return begin();
   if (pause_ != nullptr && !is_ahead_of_schedule()) end_pause();
@@ -165,7 +150,7 @@ bool Checkpointer::is_urgent() const {
   }
   // A full journal needs truncation.
   return hurry_ || has_too_much_dirty() || !store_.journal().accepts_writes() ||
-         journal_bytes_kept() > journal_bytes_max_ / 2;
+         disk_.is_journal_long();
 }
 
 // The time after its beginning by which the checkpoint should have come this far, if the journal
@@ -591,7 +576,7 @@ void Checkpointer::committed(runtime::Status status) {
   if (!batch_->stale.empty()) store_.workers().residency->invalidate_reads();
   sweeps_all_next_ = sweeps_all_next_ || batch_->sweep_failed;
   committed_slot_ = batch_->slots_end;
-  if (batch_->disk) measure_disk(*batch_->disk);
+  if (batch_->disk) disk_.measure(*batch_->disk);
   forget_tombstones();
 }
 
@@ -642,8 +627,7 @@ void Checkpointer::finish() {
   ++statistics.checkpoints_completed;
   statistics.checkpoint_us_last = core_.loop().clock().monotonic_us() - started_us_;
   statistics.checkpoint_completed_ms = store_.now_ms();
-  truncated_at_ = journal_start_;
-  store_.journal().remove_before(truncated_at_);
+  disk_.truncate_journal(journal_start_);
   for (auto& done : std::exchange(done_, std::exchange(done_next_, {}))) done();
   if (std::exchange(again_, false) && !running_) start(nullptr);
 }

@@ -21,9 +21,9 @@
 #include <vector>
 
 #include "quorate/runtime/loop.h"
-#include "quorate/storage/store/disk_budget.h"
 #include "quorate/storage/store/shard_store.h"
 
+#include "storage/store/disk_use.h"
 #include "storage/store/segment_writer.h"
 
 namespace quorate::storage {
@@ -56,13 +56,7 @@ class Checkpointer {
   uint64_t memory_bytes() const { return memory_bytes_; }
   // The number of batches that this shard has committed. Rows read before a commit may be outdated.
   uint64_t commits() const { return commits_; }
-  // The size of the whole node's row store, as of this shard's last commit.
-  uint64_t disk_bytes_used() const { return disk_.used_bytes; }
-  DiskBudget disk_budget() const {
-    return {core_.settings(), core_.shape().shards, disk_, journal_file_bytes_};
-  }
-  // Whether the journal has nearly used up its part of the disk, so that writers must wait.
-  bool is_journal_too_long() const { return journal_bytes_kept() > journal_bytes_max_ / 4 * 3; }
+  const DiskUse& disk() const { return disk_; }
 
  private:
   // The large collection that the walk is copying.
@@ -72,9 +66,7 @@ class Checkpointer {
     std::optional<SegmentWriter> writer = {};  // nothing until its first turn
   };
 
-  uint64_t journal_bytes_kept() const { return store_.journal().end_position() - truncated_at_; }
   uint64_t journal_bytes_between() const;
-  void measure_disk(const RowStore::Statistics& disk);
   uint64_t new_tombstone_bytes() const;
   bool has_too_much_dirty() const;
   void begin();
@@ -115,6 +107,7 @@ class Checkpointer {
   RowStore& rows_;
   Compressor* const compressor_;
   runtime::Executor& thread_;
+  DiskUse disk_;
   std::shared_ptr<CheckpointBatch> batch_;  // shared with the transaction on the other thread
   std::unique_ptr<runtime::Timer> retry_, pause_;
   std::vector<std::function<void()>> done_, done_next_;
@@ -131,10 +124,6 @@ class Checkpointer {
   uint64_t started_us_ = 0;
   uint64_t memory_bytes_ = 0;
   uint64_t commits_ = 0;
-  RowStore::Statistics disk_;
-  uint64_t journal_file_bytes_ = 0;  // when `disk_` was measured
-  uint64_t journal_bytes_max_ = UINT64_MAX;
-  uint64_t truncated_at_ = 0;  // journal_start_ of the last completed checkpoint
   unsigned committed_slot_ = 0;
   uint64_t dirty_bytes_ = 1;    // the dirty bytes when the walk began
   uint64_t copied_bytes_ = 0;   // the dirty bytes that the walk has copied

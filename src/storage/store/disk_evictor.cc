@@ -31,13 +31,14 @@ DiskEvictor::DiskEvictor(ShardStore& store)
 bool DiskEvictor::end_turn() {
   if (!store_.shape().is_persistent) return true;
   const uint64_t written_bytes = take_written_bytes();
-  const DiskBudget budget = store_.workers().checkpointer->disk_budget();
+  const DiskUse& disk = store_.workers().checkpointer->disk();
+  const DiskBudget budget = disk.budget();
   const bool may_evict = evicts(core_.settings()) && !store_.removals().is_eviction_forbidden();
   if (!may_evict || budget.eviction_ratio() == 0) {
     debt_bytes_ = 0;
     none_left_ = false;
     if (excess_ == Excess::evicting) excess_ = Excess::unknown;
-    return may_evict || !is_over_limit();
+    return may_evict || !disk.rows_exceed_limit();
   }
   add_debt(budget, written_bytes);
   if (state_ == State::barren && core_.loop().clock().monotonic_us() >= rest_until_us_) {
@@ -48,11 +49,6 @@ bool DiskEvictor::end_turn() {
   if (state_ == State::idle && is_due && store_.workers().evictor->is_allowed()) scan();
   const bool is_stuck = none_left_ && core_.settings().eviction.volatile_only();
   return !is_stuck || core_.settings().disk_bytes_max == 0 || budget.excess_bytes() == 0;
-}
-
-bool DiskEvictor::is_over_limit() const {
-  const uint64_t limit = core_.settings().disk_bytes_max;
-  return limit != 0 && store_.workers().checkpointer->disk_bytes_used() > limit;
 }
 
 // The count includes the records of evictions in advance, so that they add no debt.

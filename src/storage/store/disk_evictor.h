@@ -47,7 +47,6 @@ class DiskEvictor {
 
   uint64_t take_written_bytes();
   void add_debt(const DiskBudget& budget, uint64_t written_bytes);
-  bool is_over_limit() const;
   void scan();
   void scanned(const std::vector<ColdResult>& rows);
   void add_candidates(const ColdResult& row);

@@ -54,6 +54,13 @@ object::Change simple_change(const WriteTarget& at, const EntryState& state) {
   return change;
 }
 
+ReachedLimit make_room(const ShardStore::Workers& workers) {
+  workers.residency->end_turn();
+  const bool fits_memory = workers.evictor->end_turn() && !workers.residency->is_out_of_memory();
+  if (!workers.disk_evictor->end_turn()) return ReachedLimit::disk;
+  return fits_memory ? ReachedLimit::none : ReachedLimit::memory;
+}
+
 }  // namespace
 
 ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
@@ -114,10 +121,6 @@ void ShardStore::touch(const object::Key& key, Entry* entry) {
   core_.usage().note_hit(before);
   entry->set_access(next_access(core_.settings().eviction, before, core_.now_ms(), core_.random()));
   if (use_observer_ != nullptr) use_observer_->used(key, before, entry->access());
-}
-
-void ShardStore::note_reported_uses(const object::Key& key, uint64_t uses) {
-  core_.usage().note_reported(key, uses);
 }
 
 // ---- changing
@@ -301,26 +304,17 @@ runtime::Status ShardStore::end_turn() {
   publish_memory_use();
   core_.values().forget_expanded();
   if (workers_.compression != nullptr) workers_.compression->end_turn();
-  make_room();
+  core_.usage().end_turn();
+  reached_limit_ = make_room(workers_);  // Evictions are journaled and replicated with the turn.
   elections_->end_turn();
   runtime::Status written = log_.end_turn();
   syncs_.end_turn();
-  workers_.checkpointer->end_turn();
+  if (shape().is_persistent) workers_.checkpointer->end_turn();
   flusher_.end_turn();
   if (auto discarded = core_.table().take_discarded(); !discarded.empty()) {
     background_.post([gone = std::move(discarded)] {});
   }
   return written;
-}
-
-// This precedes the turn's journal batch, so that evictions are journaled and replicated with it.
-void ShardStore::make_room() {
-  core_.usage().end_turn();
-  workers_.residency->end_turn();
-  const bool fits_memory = workers_.evictor->end_turn() && !workers_.residency->is_out_of_memory();
-  const bool fits_disk = workers_.disk_evictor->end_turn();
-  reached_limit_ = fits_memory ? ReachedLimit::none : ReachedLimit::memory;
-  if (!fits_disk) reached_limit_ = ReachedLimit::disk;
 }
 
 void ShardStore::start_background() {
@@ -330,7 +324,8 @@ void ShardStore::start_background() {
 }
 
 void ShardStore::checkpoint(std::function<void()> done) {
-  workers_.checkpointer->start(std::move(done));
+  if (shape().is_persistent) return workers_.checkpointer->start(std::move(done));
+  if (done) core_.loop().post(std::move(done));
 }
 
 bool ShardStore::checkpoint_running() const { return workers_.checkpointer->running(); }
@@ -340,7 +335,7 @@ bool ShardStore::checkpoint_failing() const { return workers_.checkpointer->fail
 bool ShardStore::backlogged() const {
   if (workers_.compression != nullptr && workers_.compression->pauses_writers()) return true;
   if (!shape().is_persistent) return false;
-  if (workers_.checkpointer->is_journal_too_long() || workers_.disk_evictor->is_behind()) {
+  if (workers_.checkpointer->disk().is_journal_too_long() || workers_.disk_evictor->is_behind()) {
     return true;
   }
   const uint64_t limit = memory_bytes_max();
@@ -379,11 +374,9 @@ void ShardStore::reset_statistics() {
 
 uint64_t ShardStore::memory_bytes() const {
   return core_.table().memory_bytes() + index_bytes_ + journal().statistics().memory_bytes +
-         workers_.checkpointer->memory_bytes() + eviction_bytes() +
+         workers_.checkpointer->memory_bytes() + core_.usage().memory_bytes() +
          (workers_.compression != nullptr ? workers_.compression->memory_bytes() : 0);
 }
-
-uint64_t ShardStore::eviction_bytes() const { return core_.usage().memory_bytes(); }
 
 uint64_t ShardStore::memory_bytes_max() const {
   const uint64_t part = core_.settings().memory_bytes_max;

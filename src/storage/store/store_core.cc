@@ -264,6 +264,10 @@ void StoreCore::count_change(const object::Key& key, Entry* before, bool visible
   before->set_reused(false);
 }
 
+void StoreCore::note_reported_uses(const object::Key& key, uint64_t uses) {
+  usage_->note_reported(key, uses);
+}
+
 void StoreCore::note_stored(const object::Key& key, Entry* entry) {
   if (compression_ != nullptr) compression_->note_stored(key, entry);
 }

@@ -172,8 +172,6 @@ class ShardStore {
   runtime::Status load_blocking(const object::Key& key);
   // Records an access for the eviction policy.
   void touch(const object::Key& key, Entry* entry);
-  // Records accesses on another node (reported_access() in eviction.h).
-  void note_reported_uses(const object::Key& key, uint64_t uses);
   // The observer is null, as it is at first, while no other node needs to know of accesses.
   void set_use_observer(UseObserver* observer) { use_observer_ = observer; }
 
@@ -256,8 +254,6 @@ class ShardStore {
   // Resets the counts of keys and segments that were removed, demoted or loaded.
   void reset_statistics();
   uint64_t memory_bytes() const;
-  // The part of that which the eviction policy needs for keys that are not in memory.
-  uint64_t eviction_bytes() const;
   // The memory of search indexes. It counts against the limit, and shrinks only with their keys.
   uint64_t index_bytes() const { return index_bytes_; }
   void set_index_bytes(uint64_t bytes) { index_bytes_ = bytes; }
@@ -273,7 +269,6 @@ class ShardStore {
  private:
   Entry* write_simple(WriteTarget& at, const EntryState& state);
   std::optional<Entry*> remove_leftovers(const WriteTarget& at);
-  void make_room();
   void publish_memory_use();
 
   // The parts are members rather than pointers, so that reads and writes reach them at no cost.

@@ -162,6 +162,8 @@ class StoreCore {
   }
   // Updates the counters for a key that is about to get this visibility and expiry.
   void count_change(const object::Key& key, Entry* before, bool visible, uint64_t expiry_ms);
+  // Records accesses on another node (reported_access() in eviction.h). Any module may call it.
+  void note_reported_uses(const object::Key& key, uint64_t uses);
   // Offers a new or loaded value to the compression queue.
   void note_stored(const object::Key& key, Entry* entry);
 

@@ -1,0 +1,34 @@
+// MemberRemoval announces that another member no longer belongs to the cluster, or must leave it
+// (removed_record() in joining.h). Thread: the control thread.
+#pragma once
+
+#include <functional>
+#include <string_view>
+#include <utility>
+
+#include "quorate/cluster/gossip.h"
+#include "quorate/runtime/error.h"
+
+namespace quorate::server {
+
+class MemberRemoval {
+ public:
+  // `before_removal` is called just before each announcement.
+  MemberRemoval(const object::NodeId& self,
+                std::function<void(const object::NodeId&)> before_removal)
+      : self_(self), before_removal_(std::move(before_removal)) {}
+
+  // Implements CLUSTER FORGET. `text` is the node's id.
+  runtime::Status forget(cluster::Gossip& gossip, std::string_view text);
+  // Removes a member that Vacancies has named, if the ring allows that at present.
+  void vacate(cluster::Gossip& gossip, const object::NodeId& node);
+
+ private:
+  runtime::Status remove(cluster::Gossip& gossip, const cluster::Member& member,
+                         cluster::Liveness dead_from, std::string_view cause);
+
+  const object::NodeId self_;
+  const std::function<void(const object::NodeId&)> before_removal_;
+};
+
+}  // namespace quorate::server

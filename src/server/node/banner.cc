@@ -1,0 +1,34 @@
+#include "server/node/banner.h"
+
+#include <string>
+
+#include "quorate/runtime/log.h"
+
+#include "server/config/access.h"
+#include "server/node/settings_of.h"
+
+namespace quorate::server {
+
+void log_banner(const redis::ServerInfo& info, const Config& config, const StartFacts& facts) {
+  spdlog::info("Quorate {} (answers as Redis {}), pid {}, node {} epoch {}", info.version,
+               info.redis_version, info.process_id, info.node_id.substr(0, 12), facts.epoch);
+  const std::string threads =
+      fmt::format("{} shard thread{}", info.threads, info.threads == 1 ? "" : "s");
+  if (info.is_persistent) {
+    spdlog::info("Data in '{}', {}", info.data_directory, threads);
+    spdlog::info("Recovered {} keys in {} ms ({} journal records)", info.recovered_keys,
+                 info.recovery_ms, facts.replayed_records);
+  } else {
+    spdlog::info("Data in memory only (persistence no), {}", threads);
+  }
+  if (config.port != 0) spdlog::info("Listening on port {}", config.port);
+  if (config.tls_port != 0) spdlog::info("Listening on port {} with TLS", config.tls_port);
+  if (facts.admits_any_node && is_open_to_others(config)) {
+    spdlog::warn(
+        "Any machine that can reach port {} can join as a node and read all keys: set "
+        "requirepass or cluster-secret",
+        peer_port(config));
+  }
+}
+
+}  // namespace quorate::server

@@ -1,0 +1,88 @@
+// The control planes of nodes without persistence replace their failed members.
+#include <gtest/gtest.h>
+#include <string>
+
+#include "server/control_cluster.h"
+
+namespace quorate::server {
+namespace {
+
+class VacanciesTest : public ClusterControlTest {
+ protected:
+  // A node at the place of an earlier one is its successor.
+  void start_at(unsigned number, unsigned place, unsigned seeds = 3) {
+    ControlCluster::Node& node = cluster_.node(number);
+    node.place = place;
+    node.settings.is_persistent = false;
+    for (unsigned seed = 1; seed <= seeds; ++seed) {
+      node.settings.seeds.push_back({sim::SimNetwork::ip(seed), kPeerPort});
+    }
+    start({number});
+  }
+  void form(unsigned count = 3) {
+    for (unsigned node = 1; node <= count; ++node) start_at(node, node, count);
+    run_for_s(count == 3 ? 10 : 60);
+    ASSERT_TRUE(cluster_.agree(count)) << cluster_.log();
+    for (unsigned node = 1; node <= count; ++node) cluster_.node(node).host.data = true;
+  }
+  bool must_start_over(unsigned node) { return cluster_.node(node).host.must_start_over; }
+};
+
+INSTANTIATE_TEST_SUITE_P(Seeds, VacanciesTest, ControlCluster::seeds());
+
+TEST_P(VacanciesTest, ASuccessorReplacesItsPredecessorAtOnce) {
+  form();
+  cluster_.stop(1);
+  start_at(11, 1);
+  run_for_s(8);
+  EXPECT_TRUE(cluster_.agree(3)) << cluster_.log();
+  EXPECT_EQ(cluster_.seen(2, 1), std::nullopt);
+}
+
+TEST_P(VacanciesTest, OnlyTheMajorityRemovesMembersAndTheMinorityStartsOver) {
+  form();
+  cluster_.network.part({1}, {2, 3});
+  run_for_s(50);
+  EXPECT_NE(cluster_.seen(2, 1), std::nullopt);
+  EXPECT_FALSE(must_start_over(1));
+  run_for_s(30);
+  EXPECT_EQ(cluster_.seen(2, 1), std::nullopt);
+  EXPECT_EQ(cluster_.view(1).members().size(), 3U);
+  EXPECT_TRUE(must_start_over(1));
+  EXPECT_FALSE(must_start_over(2) || must_start_over(3));
+}
+
+TEST_P(VacanciesTest, AShortageOfMemoryShortensTheWaitOfAMajorityOnly) {
+  form();
+  for (unsigned node = 1; node <= 3; ++node) cluster_.node(node).host.lacks_memory = true;
+  cluster_.network.part({1}, {2, 3});
+  run_for_s(15);
+  EXPECT_EQ(cluster_.seen(2, 1), std::nullopt);
+  EXPECT_EQ(cluster_.view(1).members().size(), 3U);
+  cluster_.network.heal();
+  run_for_s(30);
+  EXPECT_TRUE(must_start_over(1)) << cluster_.log();
+}
+
+TEST_P(VacanciesTest, AMinorityOfTheSeedsNeverServes) {
+  start_at(1, 1, 5);
+  start_at(2, 2, 5);
+  run_for_s(120);
+  EXPECT_TRUE(cluster_.view(1).yet_to_join() && cluster_.view(2).yet_to_join());
+  start_at(3, 3, 5);
+  run_for_s(10);
+  EXPECT_FALSE(cluster_.view(1).yet_to_join());
+}
+
+TEST_P(VacanciesTest, ASuccessorAndOneSurvivorAreAMajority) {
+  form();
+  cluster_.stop(1);
+  cluster_.stop(2);
+  start_at(11, 1);
+  run_for_s(90);
+  EXPECT_FALSE(must_start_over(3));
+  EXPECT_TRUE(cluster_.agree(2)) << cluster_.log();
+}
+
+}  // namespace
+}  // namespace quorate::server

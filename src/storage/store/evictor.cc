@@ -1,6 +1,7 @@
 #include "storage/store/evictor.h"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "quorate/storage/store/cache_budget.h"
@@ -13,7 +14,8 @@ constexpr size_t kEvictedPerTimeCheck = 16;
 constexpr size_t kCellsPerSearch = 2048;
 // After this many entries one candidate is enough, because few keys may have an expiry.
 constexpr size_t kCellsPerVictim = 512;
-constexpr unsigned kAdaptiveSamplesMin = 8;
+// The best of a common sample are better victims than the best of several small ones.
+constexpr uint64_t kVictimsPerSampleMax = 16, kAdaptiveSamplesMin = 8;
 // A pass over all slots is slow. After one that found nothing, the next waits this many times as
 // long as it took, so that such passes use at most a tenth of the time.
 constexpr uint64_t kPausePerBarrenPass = 9;
@@ -70,8 +72,9 @@ bool Evictor::end_turn() {
   if (updated_share().is_empty() && !CacheBudget(store_).keys_overflow()) return true;
   const PlaceOrder order(core_);
   const uint64_t until_us = core_.loop().turn_us() + kEvictionUs;
-  for (size_t i = 1; has_too_much(); ++i) {
-    const Evicted evicted = evict_one(order);
+  victims_.clear();
+  for (uint64_t i = 1; has_too_much(); ++i) {
+    const Evicted evicted = evict_one(order, i <= created ? created - i + 1 : i);
     if (evicted != Evicted::one) {
       if (evicted == Evicted::later) core_.loop().post([] {});
       if (evicted == Evicted::later && !none_left_) return true;
@@ -94,17 +97,29 @@ uint64_t Evictor::candidates() const {
                                                    : counters.all_keys();
 }
 
-Evictor::Evicted Evictor::evict_one(const PlaceOrder& order) {
+// `expected` is the number of evictions that the turn will probably need.
+Evictor::Evicted Evictor::evict_one(const PlaceOrder& order, uint64_t expected) {
   if (!is_allowed()) return Evicted::none;
+  if (victims_.empty()) {
+    const Evicted searched = search(order, std::min(expected, kVictimsPerSampleMax));
+    if (searched != Evicted::one) return searched;
+  }
+  evict(victims_.back().key, victims_.back().entry, store_.memory_bytes_max());
+  victims_.pop_back();
+  return Evicted::one;
+}
+
+Evictor::Evicted Evictor::search(const PlaceOrder& order, uint64_t count) {
   const uint64_t now_us = core_.loop().clock().monotonic_us();
   if (now_us < barren_until_us_ && candidates() == barren_candidates_) return Evicted::none;
   const uint64_t began_us = core_.loop().turn_us();
-  size_t visited = 0;
-  const Victim victim = choose_victim(order, visited);
-  if (victim.entry != nullptr) {
+  const EvictionSettings& eviction = core_.settings().eviction;
+  const size_t visited = sample(
+      order, std::max(count * eviction.samples, eviction.is_adaptive() ? kAdaptiveSamplesMin : 2));
+  if (!victims_.empty()) {
     barren_ = barren_us_ = 0;
     none_left_ = false;
-    evict(victim.key, victim.entry, store_.memory_bytes_max());
+    keep_best(std::clamp<size_t>(victims_.size() / eviction.samples, 1, count));
     return Evicted::one;
   }
   barren_ += visited;
@@ -117,33 +132,34 @@ Evictor::Evicted Evictor::evict_one(const PlaceOrder& order) {
   return Evicted::none;
 }
 
-// Keys are in the order of their hashes, so the next ones are as good as a random sample, and no
-// key is ever missed.
-Evictor::Victim Evictor::choose_victim(const PlaceOrder& order, size_t& visited) {
-  const EvictionSettings& eviction = core_.settings().eviction;
-  const unsigned samples =
-      eviction.is_adaptive() ? std::max(eviction.samples, kAdaptiveSamplesMin) : eviction.samples;
+// A key that was just written is kept only if there is no other candidate.
+void Evictor::keep_best(size_t count) {
+  const auto end = victims_.begin() + static_cast<ptrdiff_t>(count);
+  std::ranges::partial_sort(victims_, end, std::greater(), &Victim::rank);
+  victims_.erase(end, victims_.end());
+  while (victims_.size() > 1 && !victims_.back().rank.is_eligible) victims_.pop_back();
+  std::ranges::reverse(victims_);
+}
+
+// Adds candidates to `victims_`, and returns the number of entries visited. Keys are in the order
+// of their hashes, so the next ones are as good as a random sample, and no key is ever missed.
+size_t Evictor::sample(const PlaceOrder& order, uint64_t wanted) {
+  const bool volatile_only = core_.settings().eviction.volatile_only();
   const uint64_t now_ms = store_.now_ms();
-  Victim best;
-  unsigned taken = 0;
-  const auto has_enough = [&] {
-    if (visited >= kCellsPerSearch) return true;
-    if (!best.rank.is_eligible) return taken >= std::max(samples, 2u);
-    return taken >= samples || visited >= kCellsPerVictim;
-  };
+  size_t visited = 0;
+  bool has_eligible = false;
   const auto consider = [&](uint64_t hash, Entry* entry) {
-    if (has_enough()) {
+    const bool has_gone_round = !victims_.empty() && victims_.front().entry == entry;
+    if (has_gone_round || victims_.size() == wanted ||
+        visited >= (has_eligible ? kCellsPerVictim : kCellsPerSearch)) {
       hand_.hash = hash;
       return false;
     }
     ++visited;
-    if (entry->form() == Form::tombstone) return true;
-    if (eviction.volatile_only() && entry->expiry_ms() == 0) return true;
-    ++taken;
+    if (entry->form() == Form::tombstone || (volatile_only && entry->expiry_ms() == 0)) return true;
     const EvictionRank rank = core_.usage().rank(*entry, now_ms);
-    if (best.entry == nullptr || rank > best.rank) {
-      best = {entry, {entry->key(), hash, hand_.slot, hand_.db}, rank};
-    }
+    has_eligible = has_eligible || rank.is_eligible;
+    victims_.push_back({entry, {entry->key(), hash, hand_.slot, hand_.db}, rank});
     return true;
   };
   // The first place is visited twice: its keys before the hand come last.
@@ -152,7 +168,7 @@ Evictor::Victim Evictor::choose_victim(const PlaceOrder& order, size_t& visited)
       break;
     hand_ = order.after(hand_);
   }
-  return best;
+  return visited;
 }
 
 }  // namespace quorate::storage

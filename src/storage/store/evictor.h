@@ -1,13 +1,14 @@
 // Evictor keeps a cache within its memory limit (cache_budget.h), by removing the keys that the
 // eviction policy ranks highest.
 //
-// A hand moves through the table in storage order, and each victim is the best of the next few
-// keys. In a cluster only a key's coordinator evicts it. The work per turn is bounded. Thread: the
-// shard's. See docs/internals/eviction.md.
+// A hand moves through the table in storage order, and the victims are the best of the next
+// few keys. In a cluster only a key's coordinator evicts it. The work per turn is bounded. Thread:
+// the shard's. See docs/internals/eviction.md.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <vector>
 
 #include "quorate/storage/store/shard_store.h"
 
@@ -47,8 +48,10 @@ class Evictor {
   };
 
   bool has_too_much() const;
-  Evicted evict_one(const PlaceOrder& order);
-  Victim choose_victim(const PlaceOrder& order, size_t& visited);
+  Evicted evict_one(const PlaceOrder& order, uint64_t expected);
+  Evicted search(const PlaceOrder& order, uint64_t count);
+  void keep_best(size_t count);
+  size_t sample(const PlaceOrder& order, uint64_t wanted);
   uint64_t candidates() const;
 
   ShardStore& store_;
@@ -56,9 +59,10 @@ class Evictor {
   CoordinatorShare share_;
   uint64_t created_keys_ = 0;  // of the store, at the end of the last turn
   RowKey hand_;
-  size_t barren_ = 0;       // the entries visited since the last victim
-  bool none_left_ = false;  // whether the last full round found no victim
-  uint64_t barren_us_ = 0;  // the time spent on those entries
+  std::vector<Victim> victims_;  // chosen in this turn, the best one last
+  size_t barren_ = 0;            // the entries visited since the last victim
+  bool none_left_ = false;       // whether the last full round found no victim
+  uint64_t barren_us_ = 0;       // the time spent on those entries
   // After a round without a victim, the search pauses until this time, or until the number of
   // candidates changes.
   uint64_t barren_until_us_ = 0, barren_candidates_ = 0;

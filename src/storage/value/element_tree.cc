@@ -74,9 +74,7 @@ uint64_t ElementTree::number_of(std::string_view id) const {
 unsigned ElementTree::child_for(const ElementBranch& branch, unsigned height,
                                 const ElementOrder& point) const {
   unsigned end = branch.child_for(point.number) + 1, begin = end;
-  if (end > 1 && branch.low[end - 1] == point.number) {
-    begin = point.number == 0 ? 1 : branch.child_for(point.number - 1) + 1;
-  }
+  while (begin > 1 && branch.low[begin - 1] == point.number) --begin;
   while (begin < end) {
     const unsigned middle = (begin + end) / 2;
     if (first_of(first_leaf(branch.at[middle], height - 1)) > point) {

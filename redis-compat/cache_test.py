@@ -170,7 +170,7 @@ class OnDisk(CacheCase):
                 return next((reply for reply in connection.pipeline(sets) if reply != b"OK"), None)
 
             self.assertRegex(wait_until("a refusal", refusal, 60), "^OOM .*max-disk")
-            self.assertEqual(connection.call("FLUSHALL"), b"OK")
+            self.assertGreater(connection.call("DYN.UNLINK", "MATCH", "k*[0-4]"), 1000)
             wait_until("room", lambda: connection.call("SET", "a", "b") == b"OK")
 
 

@@ -9,16 +9,13 @@ import unittest
 
 import compat_case
 import wire
+from backup_test import Backup
 from cache_test import MIB, existing, store
+from replication_case import call
 from server import Server
 from waiting import wait_until
 
 DISKLESS = [("persistence", "no")]
-
-
-def call(node, *words):
-    with node.connect() as connection:
-        return connection.call(*words)
 
 
 class LoneNode(unittest.TestCase):
@@ -61,6 +58,21 @@ class LoneNode(unittest.TestCase):
         server.start()
         self.assertEqual((call(server, "HGET", "h", "f"), call(server, "DBSIZE")), (b"v", 1))
         self.assertEqual(os.listdir(server.directory), ["dump.rdb"])
+
+    def test_a_backup_restores_its_keys_and_leaves_no_tombstones_behind(self):
+        server = self.start(("value-compression", "no"))
+        backup = Backup(self, server)
+        backup.next_second()
+        with server.connect() as connection:
+            connection.call("SET", "kept", "v")
+            for first in range(0, 200_000, 1000):
+                names = [f"{'long' * 50}{number}" for number in range(first, first + 1000)]
+                connection.pipeline([*(("SET", name, 1) for name in names), *(("DEL", name) for name in names)])
+        wait_until("memory is freed", lambda: int(server.info("memory")["used_memory"]) < 30 * MIB)
+        backup.next_second()
+        target = self.start()
+        code, output = backup.restore(target)
+        self.assertEqual((code, call(target, "KEYS", "*")), (0, [b"kept"]), output)
 
     def test_compressed_values_stay_readable_when_another_database_is_flushed(self):
         server = self.start(("value-compression", "yes"), ("value-compression-delay", 0))

@@ -139,6 +139,18 @@ class LargeValues(SourceCase):
         self.assertGreaterEqual(call(node, "BF.INFO", "seen", "SIZE")[0], 130 << 20)
         self.assertEqual((call(node, "BF.CARD", "seen"), call(node, "DBSIZE")), (7, 5))
 
+    def test_such_a_filter_reaches_all_nodes_of_a_cluster(self):
+        nodes = self.cluster().nodes
+        self.follow(nodes[0], [], rdb(before_keys=full_bloom_filter(b"seen", 130 << 20)))
+        self.assertEqual(self.left_out(nodes[0]), 0)
+        call(nodes[0], "REPLICAOF", "NO", "ONE")
+        for down in nodes:
+            down.stop()
+            other = next(node for node in nodes if node is not down)
+            wait_until("the filter is read", lambda: call(other, "BF.CARD", "seen") == 7, 60)  # noqa: B023
+            self.assertEqual(set(call(other, "BF.MEXISTS", "seen", *range(1000))), {1})
+            down.start()
+
 
 if __name__ == "__main__":
     compat_case.main()

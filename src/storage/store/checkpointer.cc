@@ -81,10 +81,8 @@ Checkpointer::~Checkpointer() = default;
 bool Checkpointer::due() const {
   if (running_) return false;
   const uint64_t written = store_.journal().end_position() - journal_start_;
-  // Only a checkpoint can show that the rows are below their limit again, or free journal space.
   const bool rested = core_.loop().clock().monotonic_us() >= started_us_ + kRetryUs;
-  if (written != 0 && rested && (disk_.rows_exceed_limit() || disk_.needs_truncation()))
-    return true;
+  if (written != 0 && rested && disk_.needs_checkpoint()) return true;
   return std::max(written, compressed_bytes_) >= journal_bytes_between() || has_too_much_dirty() ||
          (is_cache(core_.settings()) &&
           new_tombstone_bytes() > CacheBudget(store_).tombstones_per_checkpoint());

@@ -5,6 +5,7 @@
 #include <cstdint>
 
 #include "quorate/storage/journal/journal.h"
+#include "quorate/storage/store/cache_budget.h"
 #include "quorate/storage/store/disk_budget.h"
 #include "quorate/storage/store/store_core.h"
 
@@ -42,8 +43,11 @@ class DiskUse {
     const uint64_t limit = core_.settings().disk_bytes_max;
     return limit != 0 && rows_.used_bytes > limit;
   }
-  // Whether the journal refuses writes, and a checkpoint could free some of its segments.
-  bool needs_truncation() const {
+  // Whether only a checkpoint can make room: by showing that the rows have shrunk below their
+  // limit, or by freeing segments of a journal that refuses writes.
+  bool needs_checkpoint() const {
+    if (rows_exceed_limit() || (evicts(core_.settings()) && budget().excess_bytes() != 0))
+      return true;
     return !journal_.accepts_writes() && journal_.statistics().segments > 1;
   }
 

@@ -220,6 +220,7 @@ runtime::Status Residency::load_blocking(const object::Key& key) {
 
 void Residency::end_turn() {
   read_wanted();
+  dropper_.end_turn();
   if (must_demote() && !release_segments()) demote_some();
   // Every miss in a slot with cold rows would wait for the disk.
   if (is_cache(core_.settings()) && core_.counters().cold_rows() != 0 &&

@@ -16,6 +16,7 @@
 #include "quorate/storage/store/shard_store.h"
 
 #include "storage/store/row_unpacker.h"
+#include "storage/store/tombstone_dropper.h"
 
 namespace quorate::storage {
 
@@ -73,6 +74,7 @@ class Residency {
 
   ShardStore& store_;
   StoreCore& core_;
+  TombstoneDropper dropper_{store_};
   boost::unordered_flat_map<RowKey, std::vector<Done>, RowKeyHash> loading_;
   std::vector<RowKey> wanted_;
   // Rows that load_blocking() read during a load.

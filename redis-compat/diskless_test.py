@@ -59,16 +59,11 @@ class LoneNode(unittest.TestCase):
         self.assertEqual((call(server, "HGET", "h", "f"), call(server, "DBSIZE")), (b"v", 1))
         self.assertEqual(os.listdir(server.directory), ["dump.rdb"])
 
-    def test_a_backup_restores_its_keys_and_leaves_no_tombstones_behind(self):
-        server = self.start(("value-compression", "no"))
+    def test_can_be_backed_up_and_restored(self):
+        server = self.start()
         backup = Backup(self, server)
         backup.next_second()
-        with server.connect() as connection:
-            connection.call("SET", "kept", "v")
-            for first in range(0, 200_000, 1000):
-                names = [f"{'long' * 50}{number}" for number in range(first, first + 1000)]
-                connection.pipeline([*(("SET", name, 1) for name in names), *(("DEL", name) for name in names)])
-        wait_until("memory is freed", lambda: int(server.info("memory")["used_memory"]) < 30 * MIB)
+        call(server, "SET", "kept", "v")
         backup.next_second()
         target = self.start()
         code, output = backup.restore(target)
@@ -195,6 +190,20 @@ class Restarts(ClusterCase):
         self.wait_until_whole(self.nodes)
         with self.nodes[0].connect() as connection:
             self.assertEqual(existing(connection, range(1000)), 1000)
+
+    def test_the_last_node_of_a_cluster_frees_its_tombstones(self):
+        self.start(2)
+        last, other = self.nodes
+        with last.connect() as connection:
+            for first in range(0, 20_000, 1000):
+                names = [f"{'long' * 500}{number}" for number in range(first, first + 1000)]
+                connection.pipeline([*(("SET", name, 1) for name in names), *(("DEL", name) for name in names)])
+        other_id = call(other, "CLUSTER", "MYID")
+        other.kill()
+        self.assertGreater(int(last.info("memory")["used_memory"]), 40 * MIB)
+        self.assertEqual(call(last, "CLUSTER", "FORGET", other_id), b"OK")
+        wait_until("memory is freed", lambda: int(last.info("memory")["used_memory"]) < 30 * MIB,
+                   details=lambda: last.info("memory"))
 
     def test_a_persistent_node_cannot_join(self):
         self.start(1)

@@ -72,9 +72,9 @@ bool is_about_all(const CommandSpec& spec) {
 bool runs_script(const CommandSpec& spec) { return spec.has(command_flag::kNoMandatoryKeys); }
 
 bool may_be_queued(const CommandSpec& spec) {
-  const bool of_keys = !spec.keys.empty() && spec.group.subject != Subject::transaction &&
-                       !spec.has(command_flag::kNoMulti);
-  return of_keys || is_about_all(spec) || needs_no_data(spec);
+  const bool of_keys = !spec.keys.empty() && spec.group.subject != Subject::transaction;
+  return ((of_keys || is_about_all(spec)) && !spec.has(command_flag::kNoMulti)) ||
+         needs_no_data(spec);
 }
 
 std::optional<uint16_t> selected_database(const ShardEngine& engine, const ClientState& client,

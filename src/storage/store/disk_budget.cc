@@ -9,8 +9,11 @@ namespace {
 
 constexpr uint64_t kJournalDivisor = 10, kJournalBytesMin = 1u << 20;
 constexpr uint64_t kSegmentsPerJournal = 8;
-// This part of the file system is left for other files, and for the pages that LMDB copies.
-constexpr uint64_t kSpareDivisor = 20;
+// This part of the file system stays spare. Small rows take up to three times their size, so one
+// checkpoint can exceed the budget before eviction has caught up.
+constexpr uint64_t kSpareDivisor = 5, kSpareBytesMax = uint64_t{4} << 30;
+// The journal may take this part of the space that the rows do not use yet.
+constexpr uint64_t kUnusedDivisor = 4;
 constexpr uint64_t kUnlimitedBytes = uint64_t{1} << 60;
 
 uint64_t total_of(const StoreSettings& settings, const RowStore::Statistics& rows,
@@ -18,7 +21,7 @@ uint64_t total_of(const StoreSettings& settings, const RowStore::Statistics& row
   uint64_t total = kUnlimitedBytes;
   if (rows.free_bytes) {
     total = rows.file_bytes + journal_bytes + *rows.free_bytes;
-    total -= total / kSpareDivisor;
+    total -= std::min(total / kSpareDivisor, kSpareBytesMax);
   }
   const bool is_limited = evicts(settings) && settings.disk_bytes_max != 0;
   return is_limited ? std::min(total, settings.disk_bytes_max) : total;
@@ -41,7 +44,7 @@ DiskBudget::DiskBudget(const StoreSettings& settings, unsigned shards,
 
 uint64_t DiskBudget::journal_bytes() const {
   const uint64_t unused = total_bytes_ - std::min(total_bytes_, file_bytes_);
-  const uint64_t of_node = std::max(total_bytes_ / kJournalDivisor, unused / 2);
+  const uint64_t of_node = std::max(total_bytes_ / kJournalDivisor, unused / kUnusedDivisor);
   return std::max(of_node / shards_, kJournalBytesMin);
 }
 

@@ -11,7 +11,7 @@ namespace {
 
 // A pass is due when tombstones have grown by this part of the table.
 constexpr uint64_t kDroppedDivisor = 32;
-constexpr size_t kStepsPerTurn = 4096;
+constexpr size_t kDropStepsPerTurn = 4096;
 
 }  // namespace
 
@@ -26,7 +26,7 @@ void TombstoneDropper::end_turn() {
     places_left_ = order.size();
     hand_ = PlaceOrder::first(core_.shape());
   }
-  for (size_t budget = kStepsPerTurn; places_left_ > 0; --places_left_) {
+  for (size_t budget = kDropStepsPerTurn; places_left_ > 0; --places_left_) {
     if (budget == 0 || !drop_in_slot(--budget)) return core_.loop().post([] {});
     hand_ = order.after(hand_);
   }

@@ -1,7 +1,7 @@
 // TombstoneDropper erases the tombstones of a lone node without persistence.
 //
-// A removal leaves a tombstone while a backup or a Redis replica follows the changes. No other node
-// needs it, and with persistence the next checkpoint would erase it. Thread: the shard's.
+// Such a node has tombstones from the time when it was in a cluster. No other node needs them, and
+// with persistence the next checkpoint would erase them. Thread: the shard's.
 #pragma once
 
 #include <cstddef>

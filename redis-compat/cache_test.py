@@ -33,7 +33,8 @@ def look_up(connection, numbers, size):
 def store(connection, numbers, size, *options):
     numbers = list(numbers)
     for first in range(0, len(numbers), DEPTH):
-        sets = [("SET", f"k{number}", random_value(number, size), *options) for number in numbers[first : first + DEPTH]]
+        batch = numbers[first : first + DEPTH]
+        sets = [("SET", f"k{number}", random_value(number, size), *options) for number in batch]
         replies = connection.pipeline(sets)
         assert set(replies) == {b"OK"}, set(replies)
 

@@ -71,8 +71,8 @@ class LoneNode(unittest.TestCase):
 
     def test_compressed_values_stay_readable_when_another_database_is_flushed(self):
         server = self.start(("value-compression", "yes"), ("value-compression-delay", 0))
-        values = {f"user:{n}": b'{"name":"person %d","address":"%d Main Street, Springfield","roles":["a","b"]}' % (n, n)
-                  for n in range(20_000)}
+        document = b'{"name":"person %d","address":"%d Main Street, Springfield","roles":["a","b"]}'
+        values = {f"user:{n}": document % (n, n) for n in range(20_000)}
         with server.connect() as connection:
             for db in (0, 1):
                 connection.call("SELECT", db)

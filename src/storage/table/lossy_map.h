@@ -16,7 +16,7 @@
 
 namespace quorate::storage {
 
-template <class Cell, unsigned kValueBits>
+template <class Cell, unsigned ValueBits>
 class LossyMap {
  public:
   // Gives the map between half as many and twice as many cells. A change forgets all keys.
@@ -31,11 +31,11 @@ class LossyMap {
   size_t memory_bytes() const { return size_ * sizeof(Cell); }
 
   void put(uint64_t hash, uint32_t value) {
-    if (!empty()) cell(hash) = static_cast<Cell>(tag_of(hash) << kValueBits | value);
+    if (!empty()) cell(hash) = static_cast<Cell>(tag_of(hash) << ValueBits | value);
   }
   std::optional<uint32_t> find(uint64_t hash) const {
-    if (empty() || uint32_t{cell(hash)} >> kValueBits != tag_of(hash)) return std::nullopt;
-    return cell(hash) & ((1u << kValueBits) - 1);
+    if (empty() || uint32_t{cell(hash)} >> ValueBits != tag_of(hash)) return std::nullopt;
+    return cell(hash) & ((1u << ValueBits) - 1);
   }
   std::optional<uint32_t> take(uint64_t hash) {
     const std::optional<uint32_t> value = find(hash);
@@ -50,7 +50,7 @@ class LossyMap {
 
   // The tag is never 0, which marks an empty cell.
   static uint32_t tag_of(uint64_t hash) {
-    constexpr unsigned kTagBits = std::numeric_limits<Cell>::digits - kValueBits;
+    constexpr unsigned kTagBits = std::numeric_limits<Cell>::digits - ValueBits;
     return std::max<uint32_t>(static_cast<uint32_t>(hash >> (64 - kTagBits)), 1);
   }
   Cell& cell(uint64_t hash) const { return cells_.get()[hash & (size_ - 1)]; }

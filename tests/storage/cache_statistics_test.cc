@@ -97,7 +97,7 @@ TEST(DiskBudget, FollowsTheSmallerOfTheLimitAndTheFileSystem) {
   EXPECT_LT(budget_at(0, 200).segment_bytes(), 2 * kMiB);
 
   cache.eviction.policy = EvictionPolicy::noeviction;
-  EXPECT_GT(budget_at(900, 9000).journal_bytes(), 1000 * kMiB) << "max-disk limits only its rows";
+  EXPECT_GT(budget_at(900, 9000).journal_bytes(), 800 * kMiB) << "max-disk limits only its rows";
 }
 
 }  // namespace

@@ -62,7 +62,7 @@ class DiskEvictor {
   std::vector<Candidate> candidates_;
   size_t passed_places_ = 0;    // since the last victim was chosen
   size_t loading_ = 0;          // victims that are being loaded
-  uint64_t rest_until_us_ = 0;  // of State::barren
+  uint64_t rest_until_us_ = 0;  // when State::barren ends
   bool none_left_ = false;      // whether the last whole round found no candidate
 
   uint64_t counted_journal_bytes_ = 0;

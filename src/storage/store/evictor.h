@@ -57,7 +57,7 @@ class Evictor {
   ShardStore& store_;
   StoreCore& core_;
   CoordinatorShare share_;
-  uint64_t created_keys_ = 0;  // of the store, at the end of the last turn
+  uint64_t created_keys_ = 0;  // the store's count at the end of the last turn
   RowKey hand_;
   std::vector<Victim> victims_;  // chosen in this turn, the best one last
   size_t barren_ = 0;            // the entries visited since the last victim

@@ -25,7 +25,7 @@ class TombstoneDropper {
   StoreCore& core_;
   RowKey hand_;
   unsigned places_left_ = 0;  // in this pass
-  uint64_t kept_bytes_ = 0;   // of the tombstones that the last pass has left
+  uint64_t kept_bytes_ = 0;   // the size of the tombstones that the last pass has left
 };
 
 }  // namespace quorate::storage

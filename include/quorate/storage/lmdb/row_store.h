@@ -89,7 +89,8 @@ class RowStore {
     uint64_t rows = 0;
     uint64_t used_bytes = 0;  // pages in use, free pages excluded
     uint64_t file_bytes = 0;
-    std::optional<uint64_t> free_bytes = {};  // of the file system, if it reports that
+    // The free space of the file system, if it reports any size.
+    std::optional<uint64_t> free_bytes = {};
   };
   virtual Statistics statistics() const = 0;
 };

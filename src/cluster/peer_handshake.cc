@@ -161,7 +161,7 @@ void PeerHandshake::refuse(Objection objection, const std::string& reason) {
   if (state_ != State::under_way) return;
   state_ = State::refused;
   const std::string text = printable(reason);
-  refusal_ = {objection, false, "refused here: " + text};
+  refusal_ = {objection, false, std::string(kRefusedPrefix) + "here: " + text};
   if (!magic_seen_) return;
   std::string body(1, static_cast<char>(objection));
   body += std::string_view(text).substr(0, kRefusalBytesMax - 1);
@@ -286,7 +286,8 @@ void PeerHandshake::handle_refusal(std::string_view body) {
   const bool known = code <= static_cast<uint8_t>(Objection::deadline);
   state_ = State::refused;
   refusal_ = {known ? static_cast<Objection>(code) : Objection::other, true,
-              "refused by the other side, in its words: " + printable(body.substr(1))};
+              std::string(kRefusedPrefix) +
+                  "by the other side, in its words: " + printable(body.substr(1))};
 }
 
 void PeerHandshake::send(Packet type, std::string_view body) {

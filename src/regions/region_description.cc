@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 #include <utility>
 
+#include "quorate/runtime/assert.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -44,6 +46,7 @@ runtime::Status check_settings(const RegionDescription& one, const RegionDescrip
 
 // Checks `one` against what the other region knows about it. REQUIRES: they have one data set.
 runtime::Status check_history(const RegionDescription& one, const RegionDescription& other) {
+  QUORATE_ASSERT(one.state.identity.data_set == other.state.identity.data_set);
   const cluster::RegionRecord record = other.state.record_of(one.name());
   if (record.incarnation > one.state.identity.incarnation) {
     return refuse_link("region {} was replaced by a newer store: it must return empty", one.name());

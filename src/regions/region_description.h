@@ -33,7 +33,7 @@ struct RegionDescription {
   uint64_t wall_ms = 0;
   ReverseLink reverse = ReverseLink::up;
   std::shared_ptr<const RegionRoutes> routes = {};
-  uint64_t data_format = 0;  // Release 0.10.0 announces none.
+  uint64_t data_format = 0;  // It is 0 if the description ends before this field.
   // Hashes of the users without their passwords, and of the indexes. Release 0.12.1 sends 0.
   uint64_t users_digest = 0, indexes_digest = 0;
 

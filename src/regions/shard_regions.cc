@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/runtime/assert.h"
 
 #include "regions/region_catch_up.h"
 #include "regions/region_registrar.h"
@@ -22,6 +23,7 @@ ShardRegions::ShardRegions(ShardEngine& engine, LinkConnector connector)
       inbox_(std::make_unique<RegionInbox>(*context_)),
       catch_up_(std::make_unique<RegionCatchUp>(*context_, *inbox_, *router_)),
       registrar_(std::make_unique<RegionRegistrar>(*context_, *router_, links_)) {
+  QUORATE_ASSERT(!context_->has_view());
   engine.shard_cluster()->set_regions(*this);
 }
 

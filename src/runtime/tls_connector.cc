@@ -15,10 +15,10 @@ class TlsConnector::Attempt final : public PendingConnection {
         timeout_us_(timeout_us),
         on_done_(std::move(on_done)) {
     deadline_ = connector_.loop_.start_timer(timeout_us_, 0, [this] {
-      finish(
-          fail_errno(ETIMEDOUT, stream_ == nullptr
-                                    ? "connecting"
-                                    : "no answer to the TLS handshake; the port may not use TLS"));
+      const std::string_view what =
+          stream_ == nullptr ? kConnectErrorPrefix
+                             : "no answer to the TLS handshake; the port may not use TLS";
+      finish(fail_errno(ETIMEDOUT, std::string(what)));
     });
     pending_ = connector_.plain_.connect_tcp(host_, port_, timeout_us_, [this](auto stream) {
       if (!stream) return finish(std::move(stream));

@@ -25,7 +25,8 @@ class UvConnect final : public PendingConnection {
       : loop_(loop),
         uv_loop_(uv_loop),
         on_done_(std::move(on_done)),
-        where_(endpoint.host + ":" + std::to_string(endpoint.port)) {}
+        what_(std::string(kConnectErrorPrefix) + " to " + endpoint.host + ":" +
+              std::to_string(endpoint.port)) {}
   UvConnect(const UvConnect&) = delete;
   UvConnect& operator=(const UvConnect&) = delete;
   ~UvConnect() override {
@@ -38,8 +39,7 @@ class UvConnect final : public PendingConnection {
     hints.ai_socktype = SOCK_STREAM;
     hints.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV;
     const std::string port = std::to_string(endpoint.port);
-    deadline_ = loop_.start_timer(
-        timeout_us, 0, [this] { finish(fail_errno(ETIMEDOUT, "connecting to " + where_)); });
+    deadline_ = loop_.start_timer(timeout_us, 0, [this] { finish(fail_errno(ETIMEDOUT, what_)); });
     if (getaddrinfo(endpoint.host.c_str(), port.c_str(), &hints, &addresses_) == 0) {
       to_try_ = {addresses_};
       // Defer the first attempt, because the caller does not have this object yet.
@@ -91,8 +91,7 @@ class UvConnect final : public PendingConnection {
   }
 
   void fail_to_resolve(int code) {
-    finish(std::unexpected(
-        Error{EADDRNOTAVAIL, "connecting to " + where_ + ": " + uv_strerror(code)}));
+    finish(std::unexpected(Error{EADDRNOTAVAIL, what_ + ": " + uv_strerror(code)}));
   }
 
   // Starts a connection to the next usable address, or fails with the last address's error.
@@ -104,7 +103,7 @@ class UvConnect final : public PendingConnection {
       code = try_address(*next);
       if (code == 0) return;
     }
-    finish(fail_errno(code, "connecting to " + where_));
+    finish(fail_errno(code, what_));
   }
 
   int try_address(const addrinfo& address) {
@@ -140,7 +139,7 @@ class UvConnect final : public PendingConnection {
     if (code == 0) return finish(make_uv_stream(uv_loop_, descriptor, 0));
     ::close(descriptor);
     if (!to_try_.empty()) return try_next();
-    finish(fail_errno(code, "connecting to " + where_));
+    finish(fail_errno(code, what_));
   }
 
   // Closes the attempt's poll handle and returns its descriptor, which the caller now owns.
@@ -173,7 +172,7 @@ class UvConnect final : public PendingConnection {
   Loop& loop_;
   uv_loop_t* const uv_loop_;
   ConnectHandler on_done_;
-  const std::string where_;
+  const std::string what_;  // Every error message begins with this.
   std::unique_ptr<Timer> deadline_, step_;
   Resolution* resolution_ = nullptr;
   Attempt* attempt_ = nullptr;

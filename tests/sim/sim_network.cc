@@ -49,9 +49,10 @@ class SimConnector final : public runtime::Connector {
       loop_.post([this, handler, to, port, lost] {
         if (!*handler) return;
         auto told = std::exchange(*handler, nullptr);
-        if (lost) return told(runtime::fail_errno(ETIMEDOUT, "connecting"));
+        const std::string what(runtime::kConnectErrorPrefix);
+        if (lost) return told(runtime::fail_errno(ETIMEDOUT, what));
         auto stream = to ? network_.join(loop_, *to, port) : nullptr;
-        if (!stream) return told(runtime::fail_errno(ECONNREFUSED, "connecting"));
+        if (!stream) return told(runtime::fail_errno(ECONNREFUSED, what));
         told(std::move(stream));
       });
     });

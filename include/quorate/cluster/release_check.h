@@ -1,7 +1,7 @@
 // ReleaseCheck refuses members of release 0.2.0, whose hello is the same as that of this release.
 //
 // It sends an empty request for PeerService::ranges on each new connection of the data lane. Every
-// release since 0.5.0 responds to it. A member that does not know the service is disconnected, and
+// release since 0.12.1 responds to it. A member that does not know the service is disconnected, and
 // is refused until it has another epoch, which an upgraded member takes at its start. Requests that
 // arrive before the response are still served. Thread: the loop's.
 #pragma once

@@ -20,7 +20,7 @@
 //   flushes  The combined effect of any number of flushes, for a replica that may have missed any
 //            of them. It uses no new dot; `dot` is one that the payload covers.
 //   range    The payload is RangeState::encode(). It uses no new dot; `dot` and `hlc` are those of
-//            the key's last change. Releases up to 0.4.0 reject it.
+//            the key's last change. Releases before 0.12.1 reject it.
 // The dots in `superseded` belong to the same key and differ from the change's own dot. A raw,
 // counter or remove change supersedes exactly those dots.
 //

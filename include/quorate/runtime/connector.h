@@ -8,11 +8,15 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <string_view>
 
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/stream.h"
 
 namespace quorate::runtime {
+
+// The prefix of the error of an attempt that has established no TCP connection.
+inline constexpr std::string_view kConnectErrorPrefix = "connecting";
 
 // Whether `text` is an IPv4 or IPv6 address rather than a host name.
 bool is_ip_address(const std::string& text);

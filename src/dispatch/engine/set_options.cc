@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
 namespace {
@@ -63,6 +64,7 @@ std::optional<TimeForm> time_form_named(std::string_view option) {
 }
 
 TimeForm SetOptions::time_form() const {
+  QUORATE_ASSERT(expiry != Expiry::unsaid && expiry != Expiry::keep && expiry != Expiry::persist);
   const bool seconds = expiry == Expiry::ex || expiry == Expiry::exat;
   const bool from_now = expiry == Expiry::ex || expiry == Expiry::px;
   return {seconds ? TimeForm::Unit::seconds : TimeForm::Unit::milliseconds,

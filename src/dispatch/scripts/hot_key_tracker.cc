@@ -9,6 +9,7 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/object/codec.h"
+#include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
 namespace {
@@ -167,6 +168,7 @@ void HotKeyTracker::reset() {
 
 void HotKeyTracker::record(const Request& request, uint64_t us, size_t reply_bytes,
                            bool by_script) {
+  QUORATE_ASSERT(active());
   // An internal command wraps those of a client, and `slots` marks a request of another node.
   if (request.spec->has(command_flag::kInternal) || request.slots != nullptr) return;
   // A script that declares no key may have a placeholder by which it was routed.

@@ -6,6 +6,8 @@
 #include <limits>
 #include <string>
 
+#include "quorate/runtime/assert.h"
+
 #include "dispatch/scripts/lua_libraries.h"
 
 namespace quorate::redis {
@@ -258,6 +260,7 @@ void push_reply(lua_State* lua, std::string_view& bytes) {
 
 // A large reply is measured before it is stored, so that rejecting it takes little memory.
 bool write_result(lua_State* lua, ReplyWriter& reply, bool resp3, size_t limit_bytes) {
+  QUORATE_ASSERT(reply.buffer().empty());
   constexpr size_t kUnmeasuredBytesMax = size_t{16} << 20;
   const auto write = [&](size_t most_bytes, bool keeps) {
     LuaReply out{.reply = reply, .resp3 = resp3, .limit_bytes = most_bytes, .keeps = keeps};

@@ -93,6 +93,7 @@ class RequestRouter::BlockingSink : public ReplySink {
 };
 
 void RequestRouter::run_over_shards(const Request& request, bool any_keys) {
+  QUORATE_ASSERT(!replies_.has_pending());
   if (request.spec->has(command_flag::kWrite)) client_.written.note_everywhere();
   std::shared_ptr<ReplySink> place = std::make_shared<BlockingSink>(session_.shared_from_this());
   if (request.spec->on_connection_shard) {

@@ -4,6 +4,8 @@
 #include <string_view>
 #include <utility>
 
+#include "quorate/runtime/assert.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -34,7 +36,9 @@ std::optional<std::string_view> key_of_temporary(std::string_view name) {
 }
 
 KeyTransfer::KeyTransfer(const TypeOps& type, const KeyRef& key)
-    : temporary_(temporary_name_of(key.key.name)), type_(&type) {}
+    : temporary_(temporary_name_of(key.key.name)), type_(&type) {
+  QUORATE_ASSERT(key.exists && key.entry->collection() != nullptr);
+}
 
 bool KeyTransfer::write_changes(KeyCommands& to, KeySpace& space, const KeyRef& key,
                                 const KeyChanges& changes) const {

@@ -66,7 +66,10 @@ class MasterConnection final : private runtime::StreamHandler, private MasterPro
     return rdb_has_keys_;
   }
   // Returns the download, which removes the file when it is destroyed. REQUIRES: is_downloaded().
-  std::unique_ptr<RdbDownload> take_download() { return std::move(download_); }
+  std::unique_ptr<RdbDownload> take_download() {
+    QUORATE_ASSERT(is_downloaded());
+    return std::move(download_);
+  }
   // Where the stream begins after the RDB file. Its ID is empty until that file begins.
   const StreamPosition& rdb_position() const { return rdb_position_; }
 

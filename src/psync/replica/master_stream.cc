@@ -17,15 +17,25 @@ namespace {
 // Applied commands are dropped from the front of the buffer when they reach this size.
 constexpr size_t kAppliedBytesMin = size_t{4} << 20;
 
+CommandCode code_of(const CommandSpec* spec) {
+  return spec == nullptr ? CommandCode::other : spec->code;
+}
+
 // Returns the kind of the commands that only a master of a Redis Cluster propagates, or that mean
 // something else there. Valkey propagates CLUSTER SETSLOT, which moves no key. The other CLUSTER
 // commands and TRIMSLOTS belong to the atomic slot migration of Valkey 9 and Redis 8.4.
-std::optional<MasterStream::Kind> kind_in_cluster(Args command) {
-  const auto is = [&](std::string_view name) { return same_name(command[0], name); };
-  if (is("CLUSTER") && command.size() > 1 && same_name(command[1], "SETSLOT")) {
+std::optional<MasterStream::Kind> kind_in_cluster(const CommandTable& commands, Args command) {
+  if (code_of(commands.find(command)) == CommandCode::cluster_setslot) {
     return MasterStream::Kind::silent;
   }
-  if (is("CLUSTER") || is("TRIMSLOTS") || is("SFLUSH") || is("FLUSHALL") || is("FLUSHDB")) {
+  // This finds CLUSTER even if the subcommand is unknown.
+  const CommandCode code = code_of(commands.find(command[0]));
+  if (code == CommandCode::cluster || code == CommandCode::flushall ||
+      code == CommandCode::flushdb) {
+    return MasterStream::Kind::by_slots;
+  }
+  // Quorate does not have these two commands, so they have no code.
+  if (same_name(command[0], "TRIMSLOTS") || same_name(command[0], "SFLUSH")) {
     return MasterStream::Kind::by_slots;
   }
   return std::nullopt;
@@ -90,21 +100,20 @@ runtime::Result<MasterStream::Command> MasterStream::classify(Args arguments,
   const bool known = spec != nullptr && spec->arity_fits(arguments.size()) &&
                      (spec->keys.empty() || keys_of(*spec, arguments, keys));
   if (keys.empty()) {
-    const auto is = [&](std::string_view name) { return same_name(arguments[0], name); };
-    if (is("PING") || is("REPLCONF")) {
+    const CommandCode code = code_of(spec);
+    if (code == CommandCode::ping || code == CommandCode::replconf) {
       const bool asks = arguments.size() > 1 && same_name(arguments[1], "GETACK");
       return Command{.kind = Kind::silent, .asks_offset = asks};
     }
-    if (is("MULTI")) return Command{.kind = Kind::multi};
-    if (is("EXEC")) return Command{.kind = Kind::exec};
-    if (is("SELECT") && known) {
+    if (code == CommandCode::multi) return Command{.kind = Kind::multi};
+    if (code == CommandCode::exec) return Command{.kind = Kind::exec};
+    if (code == CommandCode::select && known) {
       const auto db = number_in<uint16_t>(arguments[1]);
       if (db && *db < engine_.settings().databases) return Command{.kind = Kind::select, .db = *db};
       return runtime::fail(std::string(kTooFewDatabases));
     }
-    if (const auto kind = of_cluster_ ? kind_in_cluster(arguments) : std::nullopt) {
-      return Command{.kind = *kind};
-    }
+    const auto kind = of_cluster_ ? kind_in_cluster(engine_.commands(), arguments) : std::nullopt;
+    if (kind) return Command{.kind = *kind};
   }
   if (!known) return Command{.kind = Kind::unknown};
   // In a cluster a large value leaves ahead of the rest of its transaction.
@@ -115,10 +124,10 @@ runtime::Result<MasterStream::Command> MasterStream::classify(Args arguments,
   const bool has_slot = of_cluster_ && !keys.empty();
   return Command{.kind = plain ? Kind::plain : Kind::alone,
                  .slot = has_slot ? object::key_slot(arguments[keys[0]]) : object::kSlots,
-                 .unrepeatable = in_pieces || spec->name == "swapdb",
+                 .unrepeatable = in_pieces || spec->code == CommandCode::swapdb,
                  .rewritten = rewritten.has_value(),
                  .spans_databases = spec->second_database != nullptr || runs_script(*spec),
-                 .imports_key = spec->name == "restore-asking"};
+                 .imports_key = spec->has(command_flag::kAsking)};
 }
 
 uint64_t MasterStream::taken_offset() const {

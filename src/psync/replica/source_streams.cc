@@ -34,6 +34,7 @@ SourceStreams::Master& SourceStreams::add(const SourcePosition::Master& position
 }
 
 void SourceStreams::remove(const Master& master) {
+  QUORATE_ASSERT(master.stream.waiting_bytes() == 0);
   order_->remove(master.stream);
   masters_.remove_if([&](const Master& each) { return &each == &master; });
   changed_ = true;

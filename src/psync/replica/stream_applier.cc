@@ -7,6 +7,7 @@
 #include "quorate/dispatch/session/propagated_command.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
 namespace {
@@ -37,6 +38,7 @@ void group_by_database(std::vector<SourceStreams::Item>& items) {
 }  // namespace
 
 void StreamApplier::begin(SourceStreams& streams) {
+  QUORATE_ASSERT(found_);
   streams_ = &streams;
   go_on();
 }

@@ -19,6 +19,7 @@ void StreamOrder::add(const MasterStream& stream, const object::SlotSet& slots) 
 }
 
 void StreamOrder::remove(const MasterStream& stream) {
+  QUORATE_ASSERT(stream.next() == nullptr);
   masters_.erase(&stream);
   for (Marks& marks : surveys_) marks.erase(&stream);
   boost::unordered::erase_if(importers_, [&](const auto& of) { return of.second == &stream; });

@@ -11,6 +11,7 @@
 #include <memory>
 #include <vector>
 
+#include "quorate/runtime/assert.h"
 #include "quorate/runtime/prefetch.h"
 
 namespace quorate::redis::search {
@@ -27,7 +28,9 @@ class RecordArray {
   // REQUIRES: `record_bytes` is at most a page, and a multiple of the alignment that the records
   // need.
   explicit RecordArray(size_t record_bytes)
-      : record_bytes_(record_bytes), per_page_(static_cast<uint32_t>(kPageBytes / record_bytes)) {}
+      : record_bytes_(record_bytes), per_page_(static_cast<uint32_t>(kPageBytes / record_bytes)) {
+    QUORATE_ASSERT(record_bytes <= kPageBytes);
+  }
 
   size_t record_bytes() const { return record_bytes_; }
   // Allocates the record unless it exists. That may move the records of the first page.

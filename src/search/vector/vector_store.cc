@@ -57,6 +57,7 @@ void VectorStore::quantize(std::span<const double> components, Code& code) const
 }
 
 VectorId VectorStore::add(std::string_view blob) {
+  QUORATE_ASSERT(blob.size() == blobs_.record_bytes());
   const VectorId id = size_++;
   codes_.make(id);
   blobs_.make(id);

@@ -82,7 +82,7 @@ void Meetings::reached(uint64_t id, runtime::Result<NodeId> met) {
     const std::string& reason = met.error().message;
     // A node that accepts the connection and then stays silent counts as responding, because it may
     // be refusing nodes from other machines.
-    meeting.responded = !reason.starts_with("connecting");
+    meeting.responded = !reason.starts_with(runtime::kConnectErrorPrefix);
     if (meeting.kind == Kind::seed && meeting.ends == 0 && reason.ends_with(kOtherClustersData)) {
       seeds_[meeting.address()] = SeedState::foreign;
     }

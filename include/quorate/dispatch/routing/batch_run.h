@@ -93,9 +93,12 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // Makes the batch run in order, even if the node has become a lone one meanwhile.
   void set_id(Batch batch, const BatchId& id) { batches_[batch].id = id; }
   // Makes the batch record its replies (coordinator/election/receipts.h). Its scripts are refused
-  // if they need a distributed transaction, whose outcome no receipt would tell. REQUIRES: it has
-  // an id.
-  void set_receipt(Batch batch, const coordinator::ReceiptId& id) { batches_[batch].receipt = id; }
+  // if they need a distributed transaction, whose outcome no receipt would tell. REQUIRES: the
+  // batch has an id, unless `id` is empty.
+  void set_receipt(Batch batch, const coordinator::ReceiptId& id) {
+    QUORATE_ASSERT(id.sender == 0 || batches_[batch].id.connection != 0);
+    batches_[batch].receipt = id;
+  }
   // REQUIRES: the request has one key, the batch has an id, or the caller locks the keys.
   void add(const Request& request, Batch batch = kSoleBatch) {
     requests_.add(request);

@@ -14,6 +14,7 @@
 
 #include "quorate/protocol/resp/reply_writer.h"
 #include "quorate/protocol/table/command.h"
+#include "quorate/runtime/assert.h"
 #include "quorate/runtime/random.h"
 
 namespace quorate::redis {
@@ -21,7 +22,9 @@ namespace quorate::redis {
 class GatheredReply {
  public:
   // REQUIRES: `how` is neither Gather::none nor Gather::pages, and `random` outlives this object.
-  GatheredReply(Gather how, runtime::Random& random) : how_(how), random_(random) {}
+  GatheredReply(Gather how, runtime::Random& random) : how_(how), random_(random) {
+    QUORATE_ASSERT(how != Gather::none && how != Gather::pages);
+  }
 
   // Returns false, and adds nothing, if the part is malformed.
   [[nodiscard]] bool add(std::string_view part);

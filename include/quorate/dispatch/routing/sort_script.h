@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "quorate/dispatch/engine/request.h"
+#include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
 
@@ -28,7 +29,10 @@ class SortScript {
 
   // The EVAL request. It views this object and the arguments of `sort`. REQUIRES: the object
   // converts to true.
-  const Request& request() const { return request_; }
+  const Request& request() const {
+    QUORATE_ASSERT(!args_.empty());
+    return request_;
+  }
 
  private:
   Request request_;

@@ -5,7 +5,7 @@
 //
 //   head      the last id and the counts; it keeps a stream without entries in existence
 //             Longer names of this kind hold the state of StreamProducers and the number of the
-//             last XNACK. Versions up to 0.9.0 ignore them.
+//             last XNACK. Releases before 0.12.1 ignore them.
 //   entry     the id; the value holds field names and values, each prefixed with its size
 //   group     the size and name of a consumer group, followed by one of:
 //     state     nothing; the value holds the last delivered id and the count of entries read
@@ -186,7 +186,7 @@ class StreamRef : public coordinator::CollectionRef {
 
   static std::string entry_name(StreamId id) { return std::string(1, kEntry) + id_bytes(id); }
   static std::string group_name(std::string_view group, char part, std::string_view rest = {});
-  // A mark extends the name of the state, where releases before 0.8.0 skip it.
+  // A mark extends the name of the state, where releases before 0.12.1 skip it.
   static std::string unread_name(std::string_view group, StreamId id) {
     return group_name(group, kState, id_bytes(id));
   }

@@ -31,6 +31,18 @@ class AsyncTest : public testing::Test {
     co_return result_;
   }
 
+  Async<Status> record_three_from_channel() {
+    const Channel<int> values;
+    callbacks_.emplace_back(values.sender());
+    callbacks_.back()(1);
+    callbacks_.back()(2);
+    for (int i = 0; i < 3; ++i) {
+      const int received = co_await values;
+      values_.push_back(received);
+    }
+    co_return Status();
+  }
+
   sim::SimWorld world_{1};
   const std::unique_ptr<sim::SimLoop> loop_ = world_.make_loop(1);
   std::vector<std::function<void(int)>> callbacks_;
@@ -57,6 +69,23 @@ TEST_F(AsyncTest, ResumesAfterTheTimeoutWithoutACallback) {
   EXPECT_TRUE(running.is_running());
   world_.run_for(sim::kSecond);
   EXPECT_EQ(values_, std::vector{0});
+}
+
+TEST_F(AsyncTest, AChannelQueuesValuesAndResumesWithinTheCallback) {
+  Async<Status> running = record_three_from_channel();
+  running.start();
+  EXPECT_EQ(values_, (std::vector{1, 2}));
+  callbacks_.at(0)(3);
+  EXPECT_EQ(values_, (std::vector{1, 2, 3}));
+  EXPECT_FALSE(running.is_running());
+}
+
+TEST_F(AsyncTest, AChannelIgnoresValuesAfterItsCoroutineIsCancelled) {
+  Async<Status> running = record_three_from_channel();
+  running.start();
+  running = {};
+  callbacks_.at(0)(3);
+  EXPECT_EQ(values_, (std::vector{1, 2}));
 }
 
 TEST_F(AsyncTest, IgnoresCallbacksAfterItIsCancelled) {

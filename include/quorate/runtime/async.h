@@ -1,9 +1,9 @@
 // Async<T> is a coroutine that runs on one event loop, so that a protocol reads from top to bottom.
-// Future<T> connects such a coroutine to an interface with callbacks.
+// Future<T> and Channel<T> connect such a coroutine to an interface with callbacks.
 //
 // A coroutine begins when it is awaited or started. Destroying its Async cancels it at the point
 // where it waits, together with the coroutines that it awaits. A callback that arrives afterwards
-// is ignored. A Future resumes its coroutine in a task of its own, never within the callback.
+// is ignored.
 //
 // GCC 12 mishandles temporaries in co_await expressions, and the captures of a lambda do not
 // outlive it. So coroutines are named functions with parameters by value, and they await named
@@ -18,6 +18,7 @@
 #include <memory>
 #include <optional>
 #include <utility>
+#include <variant>
 #include <vector>
 
 #include "quorate/runtime/error.h"
@@ -83,6 +84,8 @@ class [[nodiscard]] Async {
   Handle handle_;
 };
 
+// Takes the first value of its callbacks or of its timeout. It resumes the coroutine in a task of
+// its own, so a callback may come from code that the coroutine will destroy.
 template <class T>
 class Future {
  public:
@@ -133,6 +136,71 @@ class Future {
   std::unique_ptr<Timer> timer_;
 };
 
+// Takes any number of values, and each co_await returns the next. It resumes a waiting coroutine
+// within the callback. The coroutine can therefore use what is valid only during that call, such as
+// a view of a response or the admission of a key. A value that no coroutine awaits is queued.
+template <class T>
+class Channel {
+  struct State {
+    std::vector<T> values;
+    size_t next = 0;
+    std::coroutine_handle<> waiter;
+    bool is_open = true;
+  };
+
+ public:
+  // A callback whose arguments initialize a T. Any thread may copy and destroy it.
+  class Sender {
+   public:
+    explicit Sender(std::shared_ptr<State> state) : state_(std::move(state)) {}
+
+    // Whether the Channel still exists.
+    bool is_open() const { return state_->is_open; }
+    template <class... Arguments>
+    void operator()(Arguments&&... arguments) const {
+      if (!is_open()) return;
+      state_->values.push_back(T{std::forward<Arguments>(arguments)...});
+      if (state_->waiter) std::exchange(state_->waiter, {}).resume();
+    }
+
+   private:
+    std::shared_ptr<State> state_;
+  };
+
+  Channel() = default;
+  Channel(const Channel&) = delete;
+  Channel& operator=(const Channel&) = delete;
+  ~Channel() {
+    state_->is_open = false;
+    state_->values.clear();
+  }
+
+  Sender sender() const { return Sender(state_); }
+
+  struct Awaiter {
+    State& state;
+
+    bool await_ready() const { return !state.values.empty(); }
+    void await_suspend(std::coroutine_handle<> waiter) const { state.waiter = waiter; }
+    T await_resume() const {
+      T value = std::move(state.values[state.next++]);
+      if (state.next == state.values.size()) {
+        state.values.clear();
+        state.next = 0;
+      }
+      return value;
+    }
+  };
+  // REQUIRES: the Channel is destroyed with a coroutine that is cancelled while it waits here.
+  Awaiter operator co_await() const { return {*state_}; }
+
+ private:
+  const std::shared_ptr<State> state_ = std::make_shared<State>();
+};
+
+// A Channel for callbacks without arguments.
+using Signal = Channel<std::monostate>;
+
 // Owns coroutines that nothing awaits. Each is destroyed when it ends, or cancelled with the set.
 class AsyncSet {
  public:
@@ -143,10 +211,22 @@ class AsyncSet {
     *at = run(std::move(work), at);
     at->start();
   }
+  // The same for the coroutine job->run(). The job is destroyed with it.
+  template <class Job>
+  void start(std::unique_ptr<Job> job) {
+    start(run_job(std::move(job)));
+  }
   void cancel() { running_.clear(); }
 
  private:
   using List = std::list<Async<bool>>;
+
+  template <class Job>
+  static Async<bool> run_job(std::unique_ptr<Job> job) {
+    auto running = job->run();
+    co_await running;
+    co_return true;
+  }
 
   // This coroutine cannot destroy itself, so the next one that ends does that.
   template <class T>
@@ -169,9 +249,23 @@ inline Async<bool> delay(Loop& loop, uint64_t delay_us) {
 
 // Lets the loop serve its connections before the caller continues.
 inline Async<bool> yield(Loop& loop) {
-  Future<bool> is_due(loop);
-  loop.post([set = is_due.setter()] { set(true); });
-  co_return co_await is_due;
+  const Signal is_due;
+  loop.post(is_due.sender());
+  co_await is_due;
+  co_return true;
+}
+
+// Runs the coroutines concurrently, and returns their results in the same order.
+template <class T>
+Async<std::vector<T>> results_of(std::vector<Async<T>> all) {
+  for (Async<T>& each : all) each.start();
+  std::vector<T> results;
+  results.reserve(all.size());
+  for (Async<T>& each : all) {
+    T result = co_await each;
+    results.push_back(std::move(result));
+  }
+  co_return results;
 }
 
 // Runs the coroutines concurrently. The first error in their order cancels the others.

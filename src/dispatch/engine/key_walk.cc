@@ -21,25 +21,45 @@ constexpr size_t kSlotsPerTurn = 4096;
 constexpr size_t kRowsPerRead = 256;
 constexpr size_t kRowBytesPerRead = 256 * 1024;
 
+runtime::Async<bool> walk_and_report(KeyWalk walk, KeyWalk::Done done) {
+  runtime::Async<runtime::Result<Position>> walking = walk.run();
+  runtime::Result<Position> reached = co_await walking;
+  done(std::move(reached));
+  co_return true;
+}
+
 }  // namespace
 
 void KeyWalk::start(ShardEngine& engine, Range range, Visit visit, Done done) {
-  std::make_shared<KeyWalk>(engine, range, std::move(visit), std::move(done))->slice();
+  engine.coroutines().start(
+      walk_and_report(KeyWalk(engine, range, std::move(visit)), std::move(done)));
 }
 
-KeyWalk::KeyWalk(ShardEngine& engine, Range range, Visit visit, Done done)
+KeyWalk::KeyWalk(ShardEngine& engine, Range range, Visit visit)
     : engine_(engine),
       store_(engine.store()),
       range_(range),
       visit_(std::move(visit)),
-      done_(std::move(done)),
       position_(range.from) {}
 
-void KeyWalk::continue_later() {
-  engine_.loop().post([self = shared_from_this()] { self->slice(); });
+runtime::Async<runtime::Result<Position>> KeyWalk::run() {
+  for (SliceEnd end = walk_slice(); end != SliceEnd::walk_ended; end = walk_slice()) {
+    if (end == SliceEnd::budget_spent) {
+      runtime::Async<bool> others = runtime::yield(engine_.loop());
+      co_await others;
+      continue;
+    }
+    Stretch stretch = begin_stretch();
+    runtime::Async<runtime::Status> reading = read_rows(stretch);
+    const runtime::Status status = co_await reading;
+    if (!status) co_return std::unexpected(status.error());
+    visit_stretch(stretch);
+  }
+  co_return std::min(position_, kWalkEnd);
 }
 
-void KeyWalk::slice() {
+// Walks as far as it can in this turn, and without the disk.
+KeyWalk::SliceEnd KeyWalk::walk_slice() {
   const auto& shape = store_.shape();
   size_t cells = kCellsPerTurn;
   size_t slots = kSlotsPerTurn;
@@ -55,18 +75,18 @@ void KeyWalk::slice() {
       position_ = slot_begin(slot + shape.shards);
       continue;
     }
-    if (cells == 0 || slots == 0) return continue_later();
+    if (cells == 0 || slots == 0) return SliceEnd::budget_spent;
     --slots;
     const storage::SlotCounts& counts = store_.table().counts(range_.db, slot);
     if (counts.live == 0) {
       position_ = slot_begin(slot + shape.shards);
     } else if (counts.cold != 0) {
-      return read_stretch(slot);
+      return SliceEnd::cold_keys;
     } else {
       walk_resident(slot, cells);
     }
   }
-  done_(std::min(position_, kWalkEnd));
+  return SliceEnd::walk_ended;
 }
 
 // Walks to the slot's end or until the budget is spent, but never ends within a position.
@@ -101,61 +121,66 @@ size_t KeyWalk::wanted() const {
   return static_cast<size_t>(std::min<uint64_t>(range_.keys_max - visited_, kRowsPerRead - 1)) + 1;
 }
 
-void KeyWalk::read_stretch(uint16_t slot) {
-  stretch_ = {};
+// Copies the entries in memory.
+KeyWalk::Stretch KeyWalk::begin_stretch() {
+  const uint16_t slot = slot_of(position_);
+  Stretch stretch;
   Position at = position_;
   const size_t wanted_cells = wanted();
   const bool whole = store_.table().visit_slot(
       range_.db, slot, hash_of(position_), [&](uint64_t hash, auto* entry) {
         const Position here = position_of(slot, hash);
-        const bool enough = here != at && stretch_.before.size() >= wanted_cells;
+        const bool enough = here != at && stretch.before.size() >= wanted_cells;
         at = here;
         if (enough) return false;
         const bool tombstone = entry->form() == storage::Form::tombstone;
-        stretch_.before.push_back({hash, entry->expiry_ms(), tombstone,
-                                   storage::type_of(entry->state()), std::string(entry->key())});
+        stretch.before.push_back({hash, entry->expiry_ms(), tombstone,
+                                  storage::type_of(entry->state()), std::string(entry->key())});
         return true;
       });
-  stretch_.end = whole ? slot_begin(slot + 1u) : at;
-  read_rows(hash_of(position_));
+  stretch.end = whole ? slot_begin(slot + 1u) : at;
+  return stretch;
 }
 
-void KeyWalk::read_rows(uint64_t from_hash) {
-  store_.cold_reader().scan(
-      {slot_of(position_), range_.db, from_hash}, wanted(), kRowBytesPerRead, engine_.loop(),
-      [self = shared_from_this()](std::vector<storage::ColdResult> results, bool more) {
-        self->rows_read(std::move(results), more);
-      });
+// Reads at least the rows of one position, and shortens the stretch to the positions that it has
+// read completely.
+runtime::Async<runtime::Status> KeyWalk::read_rows(Stretch& stretch) {
+  using Rows = std::pair<std::vector<storage::ColdResult>, bool>;  // and whether more follow
+  const runtime::Channel<Rows> scanned;
+  const uint16_t slot = slot_of(position_);
+  for (uint64_t from_hash = hash_of(position_);;) {
+    store_.cold_reader().scan({slot, range_.db, from_hash}, wanted(), kRowBytesPerRead,
+                              engine_.loop(), scanned.sender());
+    const Rows rows = co_await scanned;
+    runtime::Status status = add_rows(rows.first, stretch);
+    if (!status || !rows.second) co_return status;
+    // Everything below this hash has been read; more may share its position.
+    from_hash = rows.first.back().key.hash + 1;
+    const Position complete = position_of(slot, from_hash);
+    if (complete == position_) continue;
+    stretch.end = std::min(stretch.end, complete);
+    co_return status;
+  }
 }
 
-void KeyWalk::rows_read(std::vector<storage::ColdResult> results, bool more) {
+runtime::Status KeyWalk::add_rows(const std::vector<storage::ColdResult>& results,
+                                  Stretch& stretch) {
   using Kind = storage::ColdResult::Kind;
   for (const storage::ColdResult& result : results) {
-    if (result.kind == Kind::failed) return done_(std::unexpected(result.error));
+    if (result.kind == Kind::failed) return std::unexpected(result.error);
     if (result.kind == Kind::damaged && range_.fails_on_damage &&
         store_.damage().note_if_needed(result.key)) {
-      return done_(
-          runtime::fail("a row of slot " + std::to_string(result.key.slot) + " is damaged"));
+      return runtime::fail("a row of slot " + std::to_string(result.key.slot) + " is damaged");
     }
-    if (result.kind == Kind::found) add_row(result);
+    if (result.kind != Kind::found) continue;
+    storage::visit_row(result.row, [&](const storage::RowEntry& of) {
+      const bool tombstone = of.state.form == storage::Form::tombstone;
+      stretch.rows.push_back({result.key.hash, of.state.expiry_ms, tombstone,
+                              storage::type_of(of.state), std::string(of.key)});
+    });
   }
   seen_ += results.size();
-  if (more) {
-    // Everything below `next` has been read; more may share its position.
-    const uint64_t next = results.back().key.hash + 1;
-    const Position complete = position_of(slot_of(position_), next);
-    if (complete == position_) return read_rows(next);
-    stretch_.end = std::min(stretch_.end, complete);
-  }
-  finish_stretch();
-}
-
-void KeyWalk::add_row(const storage::ColdResult& result) {
-  storage::visit_row(result.row, [&](const storage::RowEntry& of) {
-    const bool tombstone = of.state.form == storage::Form::tombstone;
-    stretch_.rows.push_back({result.key.hash, of.state.expiry_ms, tombstone,
-                             storage::type_of(of.state), std::string(of.key)});
-  });
+  return {};
 }
 
 // Whether what was in memory or on disk when the read began is a key that clients see now.
@@ -168,9 +193,8 @@ bool KeyWalk::visible(uint16_t slot, const Found& found) const {
   return found.expiry_ms == 0 || now_ms < found.expiry_ms;
 }
 
-void KeyWalk::finish_stretch() {
+void KeyWalk::visit_stretch(const Stretch& stretch) {
   const uint16_t slot = slot_of(position_);
-  const Stretch stretch = std::exchange(stretch_, {});
   const auto place = [](const Found& of) {
     return std::pair<uint64_t, std::string_view>(of.hash, of.name);
   };
@@ -189,7 +213,6 @@ void KeyWalk::finish_stretch() {
   }
   seen_ += stretch.before.size();
   position_ = stretch.end;
-  slice();
 }
 
 }  // namespace quorate::redis

@@ -67,6 +67,13 @@ void ShardEngine::run_after(uint64_t delay_us, runtime::Task task) {
 }
 
 // The map is moved out first, because the destructor of a task may call run_after().
+runtime::Async<bool> ShardEngine::await_commit() {
+  const runtime::Signal committed;
+  coordinator_.after_turn(loop_, committed.sender());
+  co_await committed;
+  co_return true;
+}
+
 void ShardEngine::cancel_waiting_work() {
   coroutines_.cancel();
   while (!delayed_.empty()) std::exchange(delayed_, {}).clear();

@@ -1,6 +1,7 @@
 #include "quorate/dispatch/routing/cluster_scan.h"
 
 #include <charconv>
+#include <memory>
 #include <optional>
 #include <utility>
 
@@ -32,7 +33,7 @@ uint64_t scan_option(Args args, std::string_view name, uint64_t value) {
 }  // namespace
 
 void ClusterScan::start(ShardEngine& engine, const Request& request, Finish finish) {
-  std::make_shared<ClusterScan>(engine, request, std::move(finish))->begin();
+  engine.coroutines().start(std::make_unique<ClusterScan>(engine, request, std::move(finish)));
 }
 
 ClusterScan::ClusterScan(ShardEngine& engine, const Request& request, Finish finish)
@@ -44,11 +45,30 @@ ClusterScan::ClusterScan(ShardEngine& engine, const Request& request, Finish fin
   request_.seal();
 }
 
-void ClusterScan::begin() {
+runtime::Async<bool> ClusterScan::run() {
+  const auto cursor = parse_cursor(request_.request(0).args[kCursorArg]);
+  if (!cursor || place_in(*cursor) >= kWalkEnd) {
+    // No scan can have returned this cursor. Running SCAN over no slots gives the error, or the
+    // empty last page, that Redis would return.
+    const runtime::Channel<std::string_view> ran;
+    run_for_slots(engine_, request_.request(0), {}, ran.sender());
+    const std::string_view page = co_await ran;
+    finish_([&](ReplyWriter& reply) { reply.raw(page); });
+    co_return false;
+  }
+  read_options(*cursor);
+  runtime::Async<runtime::Status> scanning = scan();
+  const runtime::Status status = co_await scanning;
+  finish_([&](ReplyWriter& reply) {
+    if (status) return write_page(reply);
+    reply.error(status.error().message);
+  });
+  co_return true;
+}
+
+void ClusterScan::read_options(uint64_t cursor) {
   const Args args = request_.request(0).args;
-  const auto cursor = parse_cursor(args[kCursorArg]);
-  if (!cursor || place_in(*cursor) >= kWalkEnd) return run_invalid_cursor();
-  cursor_ = *cursor;
+  cursor_ = cursor;
   wanted_ = scan_option(args, "COUNT", kScanCountUnlessGiven);
   const uint64_t slot = scan_option(args, "SLOT", object::kSlots);
   is_of_one_slot_ = slot < object::kSlots && request_.request(0).db == 0;
@@ -57,34 +77,45 @@ void ClusterScan::begin() {
     const Position first = slot_begin(static_cast<unsigned>(slot));
     if (place_in(cursor_) < first) cursor_ = cursor_at_beginning(first);
   }
-  request_page();
 }
 
-// No scan can have returned this cursor. Running SCAN over no slots gives the error, or the empty
-// last page, that Redis would return.
-void ClusterScan::run_invalid_cursor() {
-  run_for_slots(engine_, request_.request(0), {},
-                [self = shared_from_this()](std::string_view all) {
-                  self->finish_([&](ReplyWriter& reply) { reply.raw(all); });
-                });
+// An error is the text of the client's reply.
+runtime::Async<runtime::Status> ClusterScan::scan() {
+  const runtime::Channel<cluster::PeerCalls::Response> responses;
+  while (engine_.clustered()) {
+    if (!skip_slots_of_other_nodes()) co_return runtime::Status();
+    if (runtime::Status sent = request_page(responses.sender()); !sent) co_return sent;
+    const cluster::PeerCalls::Response response = co_await responses;
+    const runtime::Result<Next> next = on_response(response);
+    if (!next) co_return std::unexpected(next.error());
+    if (*next == Next::reply) co_return runtime::Status();
+    if (*next == Next::pause) {
+      runtime::Async<bool> pause = runtime::delay(engine_.loop(), kSlotRetryUs);
+      co_await pause;
+    }
+  }
+  co_return runtime::fail("TRYAGAIN this node is no longer a member of the cluster");
 }
 
-void ClusterScan::request_page() {
-  if (!engine_.clustered()) return fail("TRYAGAIN this node is no longer a member of the cluster");
+// Advances the cursor if the scan covers only this node's keys. Returns whether a slot is left.
+bool ClusterScan::skip_slots_of_other_nodes() {
+  if (!is_about_own_keys(engine_, request_.request(0))) return true;
+  const ClusterView& view = *engine_.shard_cluster()->view();
+  const unsigned first = slot_of(place_in(cursor_));
+  unsigned slot = first;
+  while (slot < object::kSlots && !view.self_coordinates(static_cast<uint16_t>(slot))) ++slot;
+  if (slot != first) cursor_ = cursor_at_beginning(slot_begin(slot));
+  return slot < object::kSlots;
+}
+
+runtime::Status ClusterScan::request_page(cluster::PeerCalls::Done done) {
   const ClusterView& view = *engine_.shard_cluster()->view();
   run_begin_ = run_end_ = slot_of(place_in(cursor_));
-  if (is_about_own_keys(engine_, request_.request(0))) {
-    while (run_end_ < object::kSlots && !view.self_coordinates(static_cast<uint16_t>(run_end_)))
-      ++run_end_;
-    if (run_end_ != run_begin_) cursor_ = cursor_at_beginning(slot_begin(run_end_));
-    if (run_end_ == object::kSlots) return reply();
-    run_begin_ = run_end_;
-  }
   const auto place = view.coordinator(static_cast<uint16_t>(run_end_));
   const bool own = place == view.self();
   const bool down =
       place == ClusterView::kNobody || (!own && is_down(view.member(place), is_retry_));
-  if (down) return fail("CLUSTERDOWN Hash slot not served");
+  if (down) return runtime::fail("CLUSTERDOWN Hash slot not served");
   is_retry_ = true;
   object::SlotSet run;
   for (; run_end_ < object::kSlots && run_end_ - run_begin_ < run_max_; ++run_end_) {
@@ -99,68 +130,60 @@ void ClusterScan::request_page() {
   request.args = args;
   const std::optional<object::NodeId> node =
       own ? std::nullopt : std::optional(view.member(place).id);
-  request_for_slots(engine_, node, request, run, kPageTimeoutUs,
-                    [self = shared_from_this()](cluster::PeerCalls::Response response) {
-                      self->on_response(response);
-                    });
+  request_for_slots(engine_, node, request, run, kPageTimeoutUs, std::move(done));
+  return {};
 }
 
-void ClusterScan::on_response(cluster::PeerCalls::Response response) {
-  if (!response) return retry("CLUSTERDOWN the coordinator of the slot cannot be reached");
-  if (response->starts_with(kTryAgain))
-    return retry(response->substr(1, response->find("\r\n") - 1));
+runtime::Result<ClusterScan::Next> ClusterScan::on_response(cluster::PeerCalls::Response response) {
+  if (!response) return on_refusal("CLUSTERDOWN the coordinator of the slot cannot be reached");
   if (response->starts_with(kSplit) && run_max_ > 1) {
     run_max_ = (run_end_ - run_begin_ + 1) / 2;
-    return request_page();
+    return Next::request;
   }
-  if (response->starts_with('-')) return fail(response->substr(1, response->find("\r\n") - 1));
+  if (response->starts_with('-')) {
+    const std::string_view error = response->substr(1, response->find("\r\n") - 1);
+    if (response->starts_with(kTryAgain)) return on_refusal(error);
+    return runtime::fail(std::string(error));
+  }
   const auto page = ScanPage::parse(*response);
   const auto is_in_run = [this](Position position) {
     return position >= slot_begin(run_begin_) && position <= slot_begin(run_end_);
   };
   const bool is_valid =
       page && (page->cursor == 0 || (page->cursor != cursor_ && is_in_run(place_in(page->cursor))));
-  if (!is_valid) return fail("ERR invalid response from another node");
-  add_page(*page);
+  if (!is_valid) return runtime::fail("ERR invalid response from another node");
+  return add_page(*page);
 }
 
-void ClusterScan::add_page(const ScanPage& page) {
+runtime::Result<ClusterScan::Next> ClusterScan::on_refusal(std::string_view why) {
+  if (is_unsettled(why) && now_us() < unsettled_deadline_us_)
+    deadline_us_ = now_us() + kScanTimeoutUs;
+  if (now_us() + kSlotRetryUs <= deadline_us_) return Next::pause;
+  // If some runs have been scanned, return them as a page instead of failing.
+  if (runs_ > 0) return Next::reply;
+  return runtime::fail(std::string(why));
+}
+
+ClusterScan::Next ClusterScan::add_page(const ScanPage& page) {
   const bool run_ended = page.cursor == 0;
   if (is_of_one_slot_) run_end_ = object::kSlots;
   cursor_ = run_ended ? cursor_at_beginning(slot_begin(run_end_)) : page.cursor;
   count_ += page.count;
   pages_.emplace_back(page.keys);
   if (!run_ended || run_end_ == object::kSlots || count_ >= wanted_ || ++runs_ == kRunsMax) {
-    return reply();
+    return Next::reply;
   }
   is_retry_ = false;
   run_max_ = object::kSlots;
   deadline_us_ = now_us() + kScanTimeoutUs;
-  request_page();
+  return Next::request;
 }
 
-void ClusterScan::retry(std::string_view why) {
-  if (is_unsettled(why) && now_us() < unsettled_deadline_us_)
-    deadline_us_ = now_us() + kScanTimeoutUs;
-  if (now_us() + kSlotRetryUs > deadline_us_) {
-    // If some runs have been scanned, return them as a page instead of failing.
-    if (runs_ > 0) return reply();
-    return fail(why);
-  }
-  engine_.run_after(kSlotRetryUs, [self = shared_from_this()] { self->request_page(); });
-}
-
-void ClusterScan::fail(std::string_view text) {
-  finish_([&](ReplyWriter& reply) { reply.error(text); });
-}
-
-void ClusterScan::reply() {
-  finish_([&](ReplyWriter& reply) {
-    reply.array(2);
-    reply.bulk(std::to_string(place_in(cursor_) == kWalkEnd ? 0 : cursor_));
-    reply.array(count_);
-    for (const std::string& keys : pages_) reply.raw(keys);
-  });
+void ClusterScan::write_page(ReplyWriter& reply) const {
+  reply.array(2);
+  reply.bulk(std::to_string(place_in(cursor_) == kWalkEnd ? 0 : cursor_));
+  reply.array(count_);
+  for (const std::string& keys : pages_) reply.raw(keys);
 }
 
 }  // namespace quorate::redis

@@ -164,4 +164,25 @@ void CommandRunner::notify_listeners(const Request& request) {
   keys_.clear_notified();
 }
 
+runtime::Async<bool> CommandRunner::run_to_end(const Request& request, OutputBuffer& out,
+                                               ClientState* client) {
+  const runtime::Signal replied;
+  bool is_deferred = false;
+  run(request, out, client, [&] {
+    is_deferred = true;
+    return finish_into(out, request.protocol, replied.sender());
+  });
+  if (is_deferred) co_await replied;
+  co_return true;
+}
+
+Finish finish_into(OutputBuffer& out, int protocol, runtime::Signal::Sender replied) {
+  return [&out, protocol, replied = std::move(replied)](const auto& write) {
+    if (!replied.is_open()) return;
+    ReplyWriter reply(out, protocol);
+    write(reply);
+    replied();
+  };
+}
+
 }  // namespace quorate::redis

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <memory>
 #include <utility>
 #include <vector>
 
@@ -12,6 +13,7 @@
 #include "quorate/dispatch/routing/flush_log.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/slot_requests.h"
+#include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
 namespace {
@@ -40,7 +42,9 @@ void run_handler(ShardEngine& engine, const Request& request, Finish finish) {
 
 void GatheredRequest::start(ShardEngine& engine, const Request& request, Missing missing, Done done,
                             const object::SlotSet& slots) {
-  std::make_shared<GatheredRequest>(engine, request, missing, std::move(done), slots)->send_parts();
+  QUORATE_ASSERT(engine.shard_cluster() != nullptr);
+  engine.coroutines().start(
+      std::make_unique<GatheredRequest>(engine, request, missing, std::move(done), slots));
 }
 
 GatheredRequest::GatheredRequest(ShardEngine& engine, const Request& request, Missing missing,
@@ -52,9 +56,54 @@ GatheredRequest::GatheredRequest(ShardEngine& engine, const Request& request, Mi
       remaining_(slots) {
   request_.add(request);
   request_.seal();
-  if (writes()) ++engine_.flushes_in_flight();
   deadline_us_ = now_us() + timeout_us();
   unsettled_deadline_us_ = now_us() + kUnsettledTimeoutUs;
+}
+
+runtime::Async<bool> GatheredRequest::run() {
+  if (writes()) ++engine_.flushes_in_flight();
+  runtime::Async<runtime::Status> gathering = gather();
+  runtime::Status status = co_await gathering;
+  if (writes()) --engine_.flushes_in_flight();
+  const bool is_partial =
+      !status && writes() && some_done_ && !status.error().message.starts_with("UNCERTAIN");
+  if (is_partial) {
+    status = runtime::fail("UNCERTAIN the command was applied to only some slots: " +
+                           status.error().message);
+  }
+  done_(status, reply_);
+  co_return true;
+}
+
+runtime::Async<runtime::Status> GatheredRequest::gather() {
+  using Response = std::pair<const Part*, cluster::PeerCalls::Response>;
+  const runtime::Channel<Response> responses;
+  for (bool is_retry = false;; is_retry = true) {
+    const runtime::Result<std::vector<Part>> parts = assign_slots(is_retry);
+    if (!parts) co_return std::unexpected(parts.error());
+    for (const Part& part : *parts) {
+      remaining_.remove(part.slots);
+      request_for_slots(engine_, part.node, request_.request(0), part.slots, part_timeout_us(),
+                        std::bind_front(responses.sender(), &part));
+    }
+    for (size_t pending = parts->size(); pending > 0; --pending) {
+      const Response response = co_await responses;
+      on_response(*response.first, response.second);
+    }
+    if (!status_ || remaining_.empty()) co_return status_;
+    if (refusal_.empty()) continue;  // with the rest of a part that was split
+
+    if (now_us() + kSlotRetryUs > deadline_us_) {
+      if (missing_ == Missing::leave_out) co_return runtime::Status();
+      co_return runtime::fail(refusal_);
+    }
+    refusal_.clear();
+    runtime::Async<bool> pause = runtime::delay(engine_.loop(), kSlotRetryUs);
+    co_await pause;
+    if (!engine_.clustered()) {
+      co_return runtime::fail("CLUSTERDOWN this node is no longer a member of the cluster");
+    }
+  }
 }
 
 uint64_t GatheredRequest::part_timeout_us() const {
@@ -65,21 +114,22 @@ uint64_t GatheredRequest::part_timeout_us() const {
 }
 
 // Groups the remaining slots by their current coordinator. Fails if some slot cannot be served.
-runtime::Status GatheredRequest::assign_slots(std::vector<std::pair<MemberPlace, Part>>& parts) {
+runtime::Result<std::vector<GatheredRequest::Part>> GatheredRequest::assign_slots(bool is_retry) {
   const ClusterView& view = *engine_.shard_cluster()->view();
   if (writes()) {
     if (auto enough = engine_.shard_cluster()->admission().enough_replicas(remaining_); !enough)
-      return enough;
+      return std::unexpected(enough.error());
   }
+  std::vector<Part> parts;
   object::SlotSet unserved = remaining_;
   for (size_t number = 0; number < view.coordinated_slots().size(); ++number) {
     const auto place = static_cast<MemberPlace>(number);
     const bool own = place == view.self();
-    if (!own && is_down(view.member(place), is_retry_)) continue;
+    if (!own && is_down(view.member(place), is_retry)) continue;
     object::SlotSet slots = view.coordinated_slots()[place];
     slots.keep(remaining_);
     unserved.remove(slots);
-    Part part{slots, slots.size()};
+    Part part{own ? std::nullopt : std::optional(view.member(place).id), slots, slots.size()};
     if (!own && part.size > slots_per_part_) {
       part.size = 0;
       slots.for_each([&](uint16_t slot) {
@@ -90,34 +140,13 @@ runtime::Status GatheredRequest::assign_slots(std::vector<std::pair<MemberPlace,
         }
       });
     }
-    if (part.size != 0) parts.emplace_back(place, part);
+    if (part.size != 0) parts.push_back(part);
   }
   if (!unserved.empty() && missing_ == Missing::fail) {
     return runtime::fail("CLUSTERDOWN Hash slot not served");
   }
   remaining_.remove(unserved);
-  return {};
-}
-
-void GatheredRequest::send_parts() {
-  std::vector<std::pair<MemberPlace, Part>> parts;
-  status_ = assign_slots(parts);
-  is_retry_ = true;
-  in_flight_ = 1;
-  if (!status_) parts.clear();
-  const auto view = engine_.shard_cluster()->view();
-  for (const auto& [place, part] : parts) remaining_.remove(part.slots);
-  for (const auto& [place, part] : parts) {
-    const bool own = place == view->self();
-    const std::optional<object::NodeId> node =
-        own ? std::nullopt : std::optional(view->member(place).id);
-    ++in_flight_;
-    request_for_slots(engine_, node, request_.request(0), part.slots, part_timeout_us(),
-                      [self = shared_from_this(), part](cluster::PeerCalls::Response response) {
-                        self->on_response(part, response);
-                      });
-  }
-  one_part_ended();
+  return parts;
 }
 
 void GatheredRequest::on_response(const Part& part, cluster::PeerCalls::Response response) {
@@ -129,7 +158,6 @@ void GatheredRequest::on_response(const Part& part, cluster::PeerCalls::Response
   } else {
     refused(part, "CLUSTERDOWN the coordinator of some slots cannot be reached");
   }
-  one_part_ended();
 }
 
 void GatheredRequest::part_done(std::string_view reply, const Part& part) {
@@ -163,54 +191,26 @@ void GatheredRequest::refused(const Part& part, std::string_view why) {
     deadline_us_ = now_us() + timeout_us();
 }
 
-void GatheredRequest::one_part_ended() {
-  if (--in_flight_ != 0) return;
-  if (!status_ || remaining_.empty()) return finish(status_);
-  if (refusal_.empty()) return send_parts();  // the rest of a part that was split
-  if (now_us() + kSlotRetryUs > deadline_us_) {
-    if (missing_ == Missing::leave_out) return finish({});
-    return finish(runtime::fail(refusal_));
-  }
-  refusal_.clear();
-  engine_.run_after(kSlotRetryUs, [self = shared_from_this()] { self->retry(); });
-}
-
-void GatheredRequest::retry() {
-  if (engine_.clustered()) return send_parts();
-  finish(runtime::fail("CLUSTERDOWN this node is no longer a member of the cluster"));
-}
-
-void GatheredRequest::finish(runtime::Status status) {
-  const bool partial =
-      !status && writes() && some_done_ && !status.error().message.starts_with("UNCERTAIN");
-  if (partial) {
-    status = runtime::fail("UNCERTAIN the command was applied to only some slots: " +
-                           status.error().message);
-  }
-  if (writes()) --engine_.flushes_in_flight();
-  std::exchange(done_, nullptr)(status, reply_);
-}
-
 namespace {
 
 // A node drops its search indexes when it gets its part of a flush. So a node that coordinates no
 // slot gets an empty part. If that fails, gossip tells the node later.
-void finish_flush(ShardEngine& engine, const std::shared_ptr<RequestCopies>& flush, Finish finish) {
+runtime::Async<bool> finish_flush(ShardEngine& engine, std::shared_ptr<RequestCopies> flush,
+                                  Finish finish) {
   constexpr uint64_t kEmptyPartTimeoutUs = 2'000'000;
   const auto view = engine.shard_cluster()->view();
-  const auto open = std::make_shared<size_t>(1);
-  const auto count = [open, flush, finish = std::make_shared<Finish>(std::move(finish))](
-                         cluster::PeerCalls::Response) {
-    if (--*open == 0) (*finish)([](ReplyWriter& to) { to.ok(); });
-  };
+  const runtime::Channel<cluster::PeerCalls::Response> responses;
+  size_t pending = 0;
   for (size_t place = 0; place < view->coordinated_slots().size(); ++place) {
     const ClusterView::Node& member = view->members()[place];
     if (!member.healthy() || !view->coordinated_slots()[place].empty()) continue;
-    ++*open;
+    ++pending;
     const auto node = place == view->self() ? std::nullopt : std::optional(member.id);
-    request_for_slots(engine, node, flush->request(0), {}, kEmptyPartTimeoutUs, count);
+    request_for_slots(engine, node, flush->request(0), {}, kEmptyPartTimeoutUs, responses.sender());
   }
-  count({});
+  for (; pending > 0; --pending) (void)co_await responses;
+  finish([](ReplyWriter& to) { to.ok(); });
+  co_return true;
 }
 
 }  // namespace
@@ -241,7 +241,9 @@ void reply_from_cluster(ShardEngine& engine, const Request& request, const Clien
        finish = std::move(finish)](const runtime::Status& status,
                                    const GatheredReply& reply) mutable {
         if (flushes) engine.tracking_feed().flushed();
-        if (status && flush != nullptr) return finish_flush(engine, flush, std::move(finish));
+        if (status && flush != nullptr) {
+          return engine.coroutines().start(finish_flush(engine, flush, std::move(finish)));
+        }
         finish([&](ReplyWriter& to) {
           if (status) return reply.write(to);
           to.error(status.error().message);

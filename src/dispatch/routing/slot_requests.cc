@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/coordinator/election/terms.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/peer_requests.h"
@@ -22,96 +23,95 @@ constexpr std::string_view kNotCoordinator =
     "-TRYAGAIN this node does not coordinate all of the slots\r\n";
 constexpr std::string_view kTooLarge = "-ERR the keys of one slot exceed the reply size limit\r\n";
 
-class SlotsRun : public std::enable_shared_from_this<SlotsRun> {
- public:
-  using Done = std::move_only_function<void(std::string_view part)>;
+using runtime::Async;
+using PartDone = std::move_only_function<void(std::string_view part)>;
+// For each shard, the number of promises that it has given.
+using Promises = std::vector<uint64_t>;
 
-  SlotsRun(ShardEngine& engine, const Request& request, const object::SlotSet& slots, Done done)
-      : engine_(engine), slots_(slots), done_(std::move(done)) {
-    copies_.add(request);
-    copies_.seal();
+// Fails with the reason unless every shard has all keys of the slots.
+Async<runtime::Result<Promises>> check_settled(ShardEngine& engine, const Request& request,
+                                               const object::SlotSet& slots) {
+  using OfShard = runtime::Result<uint64_t>;
+  const runtime::Channel<std::vector<OfShard>> checked;
+  engine.on_every_shard<OfShard>(
+      [slots, quorums = request.quorums](ShardEngine& shard) {
+        coordinator::ShardCluster& cluster = *shard.shard_cluster();
+        const runtime::Status status = cluster.admission().has_all_keys(slots, quorums);
+        return status ? OfShard(cluster.terms().promises()) : std::unexpected(status.error());
+      },
+      checked.sender());
+  const std::vector<OfShard> all = co_await checked;
+  Promises promises;
+  for (const OfShard& of_shard : all) {
+    if (!of_shard) co_return std::unexpected(of_shard.error());
+    promises.push_back(*of_shard);
   }
+  co_return promises;
+}
 
-  // Runs the request if every shard has all keys of the slots, and otherwise fails with the reason.
-  void start_if_settled() {
-    const Request& request = copies_.request(0);
-    // INFO must respond at once, also while the cluster is in trouble.
-    if (request.spec->gather == Gather::sums) return start();
-    engine_.on_every_shard<runtime::Result<uint64_t>>(
-        [slots = slots_, quorums = request.quorums](ShardEngine& shard) {
-          coordinator::ShardCluster& cluster = *shard.shard_cluster();
-          const runtime::Status status = cluster.admission().has_all_keys(slots, quorums);
-          return status ? runtime::Result<uint64_t>(cluster.terms().promises())
-                        : std::unexpected(status.error());
-        },
-        [self = shared_from_this()](const std::vector<runtime::Result<uint64_t>>& all) {
-          for (const runtime::Result<uint64_t>& promises : all) {
-            if (!promises) return self->fail(promises.error().message);
-          }
-          if (self->needs_confirmation()) {
-            for (const auto& promises : all) self->promises_.push_back(*promises);
-          }
-          self->start();
-        });
-  }
+bool needs_confirmation(ShardEngine& engine, const Request& request) {
+  const cluster::ClusterView& view = *engine.shard_cluster()->view();
+  return view.has_elections() && !request.spec->has(command_flag::kWrite) &&
+         request.quorums.in(view.quorum()).read > 1;
+}
 
-  void start() {
-    Request request = copies_.request(0);
-    request.slots = &slots_;
-    bool deferred = false;
-    engine_.runner().run(request, part_, nullptr, [self = shared_from_this(), &deferred] {
-      deferred = true;
-      return Finish([self](const std::function<void(ReplyWriter&)>& write) {
-        ReplyWriter reply(self->part_, self->copies_.request(0).protocol);
-        write(reply);
-        self->ended();
-      });
-    });
-    if (!deferred) ended();
-  }
+// Returns whether this node has coordinated the slots throughout a read.
+Async<bool> confirm_read(ShardEngine& engine, const object::SlotSet& slots, Promises before) {
+  const runtime::Channel<std::vector<bool>> confirmed;
+  engine.on_every_shard_async<bool>(
+      [slots, before](ShardEngine& shard, ShardEngine::Continuation<bool> done) {
+        shard.shard_cluster()->confirm_read(slots, before[shard.shard()], std::move(done));
+      },
+      confirmed.sender());
+  const std::vector<bool> all = co_await confirmed;
+  co_return std::ranges::find(all, false) == all.end();
+}
 
- private:
-  void fail(std::string_view reason) {
-    ReplyWriter(part_, copies_.request(0).protocol).error(reason);
-    ended();
+Async<bool> run_if_settled(ShardEngine& engine, const Request& request, OutputBuffer& part) {
+  Async<runtime::Result<Promises>> checking = check_settled(engine, request, *request.slots);
+  const runtime::Result<Promises> promises = co_await checking;
+  if (!promises) {
+    ReplyWriter(part, request.protocol).error(promises.error().message);
+    co_return false;
   }
-  bool needs_confirmation() const {
-    const Request& request = copies_.request(0);
-    const cluster::ClusterView& view = *engine_.shard_cluster()->view();
-    return view.has_elections() && !request.spec->has(command_flag::kWrite) &&
-           request.quorums.in(view.quorum()).read > 1;
+  const bool must_confirm = needs_confirmation(engine, request);
+  Async<bool> running = engine.runner().run_to_end(request, part, nullptr);
+  co_await running;
+  if (!must_confirm) co_return true;
+  Async<bool> confirming = confirm_read(engine, *request.slots, *promises);
+  const bool is_confirmed = co_await confirming;
+  if (!is_confirmed) {
+    part.clear();
+    part.append(kNotCoordinator);
   }
-  void ended() {
-    if (promises_.empty()) return respond();
-    engine_.on_every_shard_async<bool>(
-        [slots = slots_, promises = promises_](ShardEngine& shard,
-                                               ShardEngine::Continuation<bool> confirmed) {
-          shard.shard_cluster()->confirm_read(slots, promises[shard.shard()], std::move(confirmed));
-        },
-        [self = shared_from_this()](const std::vector<bool>& all) {
-          if (std::ranges::find(all, false) != all.end()) {
-            self->part_.clear();
-            self->part_.append(kNotCoordinator);
-          }
-          self->respond();
-        });
-  }
-  void respond() {
-    engine_.coordinator().after_turn(
-        engine_.loop(), [self = shared_from_this()] { self->done_(self->part_.view()); });
-  }
+  co_return is_confirmed;
+}
 
-  ShardEngine& engine_;
-  RequestCopies copies_;
-  const object::SlotSet slots_;
-  Done done_;
-  std::vector<uint64_t> promises_;  // by shard, before a read that must be confirmed
-  OutputBuffer part_;
-};
+enum class Slots : uint8_t { any, settled };
+
+// It copies the request before it waits.
+Async<bool> run_part(ShardEngine& engine, Request request, object::SlotSet slots, Slots required,
+                     PartDone done) {
+  RequestCopies copies;
+  copies.add(request);
+  copies.seal();
+  request = copies.request(0);
+  request.slots = &slots;
+  OutputBuffer part;
+  // INFO must respond at once, also while the cluster is in trouble.
+  const bool checks = required == Slots::settled && request.spec->gather != Gather::sums;
+  Async<bool> running = checks ? run_if_settled(engine, request, part)
+                               : engine.runner().run_to_end(request, part, nullptr);
+  co_await running;
+  Async<bool> committing = engine.await_commit();
+  co_await committing;
+  done(part.view());
+  co_return true;
+}
 
 void run_for_settled_slots(ShardEngine& engine, const Request& request,
-                           const object::SlotSet& slots, SlotsRun::Done done) {
-  std::make_shared<SlotsRun>(engine, request, slots, std::move(done))->start_if_settled();
+                           const object::SlotSet& slots, PartDone done) {
+  engine.coroutines().start(run_part(engine, request, slots, Slots::settled, std::move(done)));
 }
 
 void respond(cluster::PeerCalls::Reply reply, size_t slots, std::string_view part) {
@@ -146,7 +146,7 @@ std::unique_ptr<SlotRequest> decode_slot_request(std::string_view body, ShardEng
 
 void run_for_slots(ShardEngine& engine, const Request& request, const object::SlotSet& slots,
                    std::move_only_function<void(std::string_view part)> done) {
-  std::make_shared<SlotsRun>(engine, request, slots, std::move(done))->start();
+  engine.coroutines().start(run_part(engine, request, slots, Slots::any, std::move(done)));
 }
 
 void request_for_slots(ShardEngine& engine, const std::optional<object::NodeId>& node,

@@ -51,7 +51,7 @@ std::optional<uint64_t> timeout_of(const Request& request, uint64_t now_ms) {
 
 }  // namespace
 
-Dispatch BlockingPop::run(Session& session, const Request& request) {
+Dispatch BlockingPop::dispatch(Session& session, const Request& request) {
   ShardEngine& engine = session.engine();
   if (!request.spec->arity_fits(SingleKeyPop(request, 0).request().args.size())) {
     // `numkeys` does not fit the arguments. The command's handler replies with the error.
@@ -76,20 +76,21 @@ Dispatch BlockingPop::run(Session& session, const Request& request) {
     out.truncate(before);
     engine.statistics().uncount_call(*request.spec);
   }
-  const auto pop = std::make_shared<BlockingPop>(session, request);
-  session.set_blocking_pop(pop);
-  pop->start(here);
+  engine.coroutines().start(std::make_unique<BlockingPop>(session, request, here));
   return Dispatch::go_on;
 }
 
-BlockingPop::BlockingPop(Session& session, const Request& request)
+BlockingPop::BlockingPop(Session& session, const Request& request, bool tried)
     : session_(session),
       engine_(session.engine()),
       finish_(session.defer()),
-      invalidations_before_(invalidations_of(session.client())) {
+      invalidations_before_(invalidations_of(session.client())),
+      is_uncounted_(tried) {
+  session.set_blocking_pop(this);
   copies_.add(request);
   copies_.seal();
   keys_.resize(request.spec->pops_first ? request.keys.size() : 1);
+  for (KeyState& each : keys_) each.due = !tried;
   since_ms_ = engine_.loop().clock().wall_ms();
   timeout_ms_ = timeout_of(request, since_ms_);
   may_wait_ = timeout_ms_.has_value();
@@ -97,17 +98,112 @@ BlockingPop::BlockingPop(Session& session, const Request& request)
   const auto options = stream_options(request);
   for (size_t i = 0; options && !request.spec->may_write() && i < keys_.size(); ++i) {
     const bool behind_all = request.args[options->first_key + options->keys + i] == "$";
-    if (behind_all) keys_[i].from = kLastStreamId;
+    if (!behind_all) continue;
+    keys_[i].from = kLastStreamId;
+    keys_[i].due = true;
   }
 }
 
-void BlockingPop::start(bool tried) {
-  is_uncounted_ = tried;
+BlockingPop::~BlockingPop() {
+  if (state_ != State::ended) session_.set_blocking_pop(nullptr);  // The shard is shutting down.
+}
+
+runtime::Async<bool> BlockingPop::run() {
+  runtime::Async<std::string> popping = pop_or_wait();
+  const std::string reply = co_await popping;
+  if (state_ == State::ended) co_return false;
+  end_waits();
+  finish_([&](ReplyWriter& writer) { writer.raw(reply); });
+  engine_.tracking().replied_late(session_.client(), request(), invalidations_before_);
+  co_return true;
+}
+
+// Returns the reply, which is meaningless if the pop was dropped.
+runtime::Async<std::string> BlockingPop::pop_or_wait() {
   for (size_t i = 0; i < keys_.size(); ++i) {
-    keys_[i].due = !tried || !keys_[i].from.empty();
     if (!keys_[i].due) wait_for(i);
   }
-  if (!trying_) try_next();
+  if (reads_streams() && spec().may_write() && keys_.size() > 1) {
+    runtime::Async<std::string> checking = check_groups();
+    std::string error = co_await checking;
+    if (!error.empty()) co_return error;
+  }
+  while (state_ != State::ended && reply_.empty()) {
+    if (!is_paused() && std::ranges::any_of(keys_, &KeyState::due)) {
+      state_ = State::trying;
+      runtime::Async<std::string> trying = try_due_keys();
+      std::string found = co_await trying;
+      if (!found.empty()) co_return found;
+      continue;
+    }
+    has_waited_ = true;
+    if (!timeout_ms_) co_return reply_to_timeout();
+    start_timer();
+    state_ = State::waiting;
+    co_await woken_;
+  }
+  co_return std::move(reply_);
+}
+
+// XREADGROUP must fail before it delivers the entries of any stream. Reading the consumer's history
+// after the last possible ID has the same errors, and delivers nothing. Returns the first error.
+runtime::Async<std::string> BlockingPop::check_groups() {
+  constexpr std::string_view kAfterAll = "18446744073709551615-18446744073709551614";
+  const runtime::Channel<std::vector<std::string>> replied;
+  const auto parts = std::make_shared<ReplyParts>(keys_.size(), replied.sender());
+  for (size_t i = 0; i < keys_.size(); ++i)
+    session_.router().send(SingleKeyPop(request(), i, kAfterAll).request(), parts->sink(i));
+  session_.router().send_batches();
+  const std::vector<std::string> replies = co_await replied;
+  for (const std::string& reply : replies) {
+    if (reply.starts_with('-')) co_return reply;
+  }
+  co_return std::string();
+}
+
+// Tries the first due key, or all at once if that cannot pop twice. Returns an empty string if they
+// have nothing.
+runtime::Async<std::string> BlockingPop::try_due_keys() {
+  const bool is_whole = can_try_all_at_once();
+  KeyIndexList keys;
+  for (size_t i = 0; i < keys_.size() && (keys.empty() || reads_streams() || is_whole); ++i) {
+    if (std::exchange(keys_[i].due, false)) keys.push_back(i);
+  }
+  const runtime::Channel<std::vector<std::string>> replied;
+  const auto parts = std::make_shared<ReplyParts>(is_whole ? 1 : keys.size(), replied.sender());
+  // What a pop or a consumer group has delivered cannot be refused any more.
+  parts->limit(spec().may_write() ? kUnlimitedBytes : reply_bytes_max(engine_),
+               session_.limits().reply_budget());
+  if (is_whole) session_.router().send(request(), parts->sink(0));
+  for (size_t at = 0; !is_whole && at < keys.size(); ++at) {
+    const size_t i = keys[at];
+    if (timeout_ms_ && reads_streams() && !keys_[i].waits_at) wait_for(i);
+    session_.router().send(SingleKeyPop(request(), i, keys_[i].from).request(), parts->sink(at));
+  }
+  session_.router().send_batches();
+
+  const std::vector<std::string> replies = co_await replied;
+  if (state_ == State::ended) co_return std::string();
+  std::string found = join_replies(keys, replies);
+  if (found.starts_with('-')) pass_on(keys[0]);
+  if (!found.empty() || !reply_.empty() || !timeout_ms_) co_return found;
+  for (const size_t i : keys) {
+    if (!keys_[i].waits_at) wait_for(i);
+  }
+  co_return found;
+}
+
+std::string BlockingPop::reply_to_timeout() {
+  if (may_wait_) session_.waited_in_vain();
+  if (is_uncounted_) engine_.statistics().count_call(spec());
+  return std::string(request().protocol == 3 ? reply::kNull3 : reply::kNullArray);
+}
+
+// ---- events
+
+// This may destroy the object, so it is the last statement of its callers.
+void BlockingPop::wake() {
+  if (state_ == State::waiting) woken_.sender()();
 }
 
 void BlockingPop::reroute() {
@@ -119,9 +215,9 @@ void BlockingPop::reroute() {
   }
 }
 
-void BlockingPop::fail(std::string_view reply) {
-  failure_ = reply;
-  if (!trying_) end(failure_);
+void BlockingPop::fail(std::string reply) {
+  reply_ = std::move(reply);
+  wake();
 }
 
 void BlockingPop::swap_databases(const DatabaseMove& move) {
@@ -129,15 +225,12 @@ void BlockingPop::swap_databases(const DatabaseMove& move) {
   for (size_t i = 0; i < keys_.size(); ++i) stop_waiting(i);
   copies_.follow(move);
   for (KeyState& each : keys_) each.due = each.woken = true;
-  if (!trying_) try_next();
+  wake();
 }
 
 void BlockingPop::time_out() {
   timeout_ms_.reset();
-  if (trying_) return;
-  if (may_wait_) session_.waited_in_vain();
-  if (is_uncounted_) engine_.statistics().count_call(spec());
-  end(request().protocol == 3 ? reply::kNull3 : reply::kNullArray);
+  wake();
 }
 
 void BlockingPop::check_permissions() {
@@ -147,12 +240,20 @@ void BlockingPop::check_permissions() {
 }
 
 void BlockingPop::drop() {
+  const bool waits = state_ == State::waiting;
+  end_waits();
+  finish_ = nullptr;
+  if (waits) woken_.sender()();
+}
+
+void BlockingPop::end_waits() {
+  state_ = State::ended;
   for (size_t i = 0; i < keys_.size(); ++i) {
     stop_waiting(i);
-    if (std::exchange(keys_[i].due, false)) pass_on(i);
+    if (keys_[i].due) pass_on(i);
   }
-  finish_ = nullptr;
   timer_ = nullptr;
+  session_.set_blocking_pop(nullptr);
 }
 
 bool BlockingPop::reads_streams() const { return SingleKeyPop::reads_streams(spec()); }
@@ -162,98 +263,19 @@ bool BlockingPop::is_paused() const {
   return has_waited_ && spec().may_write() && engine_.sessions().pause().is_by_command();
 }
 
-void BlockingPop::end_pause() {
-  if (has_waited_ && !trying_ && finish_ != nullptr) try_next();
-}
-
 // The timer starts only when all keys have been tried, so that even a request with a very short
 // timeout gets an element that was already there.
 void BlockingPop::start_timer() {
   if (*timeout_ms_ == 0 || timer_ != nullptr) return;
   const uint64_t end_ms = since_ms_ + *timeout_ms_;
   const uint64_t left_ms = end_ms - std::min(end_ms, engine_.loop().clock().wall_ms());
-  timer_ = engine_.loop().start_timer(left_ms * 1000, 0, [self = weak_from_this()] {
-    const auto pop = self.lock();
-    if (pop == nullptr || pop->finish_ == nullptr) return;
-    pop->time_out();
-  });
+  timer_ = engine_.loop().start_timer(left_ms * 1000, 0, [this] { time_out(); });
 }
 
 bool BlockingPop::can_try_all_at_once() const {
   const auto is_untried = [](const KeyState& of) { return of.due && !of.woken; };
   return keys_.size() > 1 && engine_.clustered() && !reads_streams() &&
          std::ranges::all_of(keys_, is_untried) && fits_into_batch(engine_, request());
-}
-
-// XREADGROUP must fail before it delivers the entries of any stream. Reading the consumer's history
-// after the last possible ID has the same errors, and delivers nothing.
-void BlockingPop::check_groups() {
-  constexpr std::string_view kAfterAll = "18446744073709551615-18446744073709551614";
-  trying_ = true;
-  const auto replies = std::make_shared<ReplyParts>(
-      keys_.size(), [self = shared_from_this()](const std::vector<std::string>& all) {
-        self->trying_ = false;
-        if (self->finish_ == nullptr) return;
-        const auto error =
-            std::ranges::find_if(all, [](const auto& reply) { return reply.starts_with('-'); });
-        if (error != all.end()) return self->end(*error);
-        self->try_next();
-      });
-  for (size_t i = 0; i < keys_.size(); ++i)
-    session_.router().send(SingleKeyPop(request(), i, kAfterAll).request(), replies->sink(i));
-  session_.router().send_batches();
-}
-
-void BlockingPop::try_next() {
-  if (is_paused()) {
-    if (!timeout_ms_) time_out();  // It has timed out during its last attempt.
-    return;
-  }
-  if (reads_streams() && spec().may_write() && keys_.size() > 1 &&
-      !std::exchange(has_checked_groups_, true))
-    return check_groups();
-  const bool tries_all = can_try_all_at_once();
-  KeyIndexList next;
-  for (size_t i = 0; i < keys_.size() && (next.empty() || reads_streams() || tries_all); ++i) {
-    if (std::exchange(keys_[i].due, false)) next.push_back(i);
-  }
-  if (next.empty()) {
-    has_waited_ = true;
-    if (timeout_ms_) {
-      start_timer();
-    } else {
-      time_out();
-    }
-    return;
-  }
-  trying_ = true;
-  const auto replies = std::make_shared<ReplyParts>(
-      tries_all ? 1 : next.size(),
-      [self = shared_from_this(), next](const auto& of) { self->on_replies(next, of); });
-  // What a pop or a consumer group has delivered cannot be refused any more.
-  replies->limit(spec().may_write() ? kUnlimitedBytes : reply_bytes_max(engine_),
-                 session_.limits().reply_budget());
-  if (tries_all) session_.router().send(request(), replies->sink(0));
-  for (size_t at = 0; !tries_all && at < next.size(); ++at) {
-    const size_t i = next[at];
-    if (timeout_ms_ && reads_streams() && !keys_[i].waits_at) wait_for(i);
-    session_.router().send(SingleKeyPop(request(), i, keys_[i].from).request(), replies->sink(at));
-  }
-  session_.router().send_batches();
-}
-
-void BlockingPop::on_replies(const KeyIndexList& keys, const std::vector<std::string>& replies) {
-  trying_ = false;
-  if (finish_ == nullptr) return;
-  if (const std::string found = join_replies(keys, replies); !found.empty()) {
-    if (found.starts_with('-')) pass_on(keys[0]);
-    return end(found);
-  }
-  if (!failure_.empty()) return end(failure_);
-  for (const size_t i : keys) {
-    if (timeout_ms_ && !keys_[i].waits_at) wait_for(i);
-  }
-  if (!trying_) try_next();
 }
 
 // Returns one reply with everything that was found, or an empty string if there was nothing.
@@ -282,7 +304,7 @@ bool BlockingPop::has_nothing(size_t i, std::string_view reply) {
 void BlockingPop::on_filled(size_t i) {
   keys_[i].waits_at.reset();
   keys_[i].due = keys_[i].woken = true;
-  if (!trying_) try_next();
+  wake();
 }
 
 // BLMPOP and BZMPOP may take many elements.
@@ -293,11 +315,12 @@ KeyWaits::WakeResult BlockingPop::deferred_result() const {
 
 KeyWaits::WakeResult BlockingPop::pop_here(size_t i) {
   const SingleKeyPop part(request(), i, keys_[i].from);
-  const bool now = !trying_ && !is_paused() && !engine_.clustered() &&
+  const bool now = state_ == State::waiting && !is_paused() && !engine_.clustered() &&
                    engine_.coordinator().ready(part.request().keys);
   if (!now) {
+    const KeyWaits::WakeResult result = deferred_result();
     on_filled(i);
-    return deferred_result();
+    return result;
   }
   OutputBuffer reply;
   session_.run_here(part.request(), reply);
@@ -305,7 +328,8 @@ KeyWaits::WakeResult BlockingPop::pop_here(size_t i) {
     engine_.statistics().uncount_call(spec());
     return KeyWaits::WakeResult::nothing;
   }
-  end(reply.view());
+  reply_ = reply.view();
+  wake();
   return KeyWaits::WakeResult::elements;
 }
 
@@ -330,16 +354,15 @@ void BlockingPop::wait_for(size_t i) {
   wait_elsewhere(i, at);
 }
 
-// Waits on another shard, or through that shard on another node. What is stored there must not own
-// the pop, which has to be destroyed on its own shard.
+// Waits on another shard, or through that shard on another node. The pop may have ended by the time
+// that the key is filled.
 void BlockingPop::wait_elsewhere(size_t i, const Destination& at) {
   const ShardHandle shard = engine_.engine(at.shard);
-  auto notify_origin = [self = weak_from_this(), &origin = engine_, i, at, key = key(i),
+  auto notify_origin = [this, pop = woken_.sender(), &origin = engine_, i, at, key = key(i),
                         name = std::string(key(i).name)](bool filled) {
-    origin.loop().post([self, &origin, i, at, key, name, filled]() mutable {
-      const auto pop = self.lock();
+    origin.loop().post([this, pop, &origin, i, at, key, name, filled]() mutable {
       key.name = name;
-      if (pop != nullptr && pop->finish_ != nullptr) return pop->on_remote_wait_ended(i, filled);
+      if (pop.is_open() && state_ != State::ended) return on_remote_wait_ended(i, filled);
       if (filled) wake_next(origin, at, key);
     });
   };
@@ -396,16 +419,6 @@ void BlockingPop::stop_waiting(size_t i) {
         key.name = name;
         there.key_waits().remove(key, id);
       });
-}
-
-void BlockingPop::end(std::string_view reply) {
-  const auto self = shared_from_this();  // The session may have the last reference.
-  const std::string text(reply);         // `reply` may view a member.
-  Finish finish = std::move(finish_);
-  drop();
-  session_.set_blocking_pop(nullptr);
-  finish([&](ReplyWriter& writer) { writer.raw(text); });
-  engine_.tracking().replied_late(session_.client(), request(), invalidations_before_);
 }
 
 }  // namespace quorate::redis

@@ -9,7 +9,8 @@
 // Reading does not empty a stream, so all streams are tried together. The wait for a stream is
 // registered before the stream is read. For the id `$`, the id of the last entry is fetched first.
 //
-// Ownership: the pop and its session own each other until the pop ends or is dropped.
+// The pop keeps its session alive until it ends or is dropped. The methods through which the
+// session informs it may end it, which destroys the object.
 // Thread: the session's shard.
 #pragma once
 
@@ -25,22 +26,28 @@
 #include "quorate/dispatch/routing/destination.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/dispatch/session/session.h"
+#include "quorate/runtime/async.h"
 
 namespace quorate::redis {
 
-class BlockingPop : public std::enable_shared_from_this<BlockingPop> {
+class BlockingPop {
  public:
   // Runs the request at once if it can, and otherwise blocks the session with a BlockingPop.
-  static Dispatch run(Session& session, const Request& request);
+  static Dispatch dispatch(Session& session, const Request& request);
 
-  BlockingPop(Session& session, const Request& request);
+  // `tried` says that all keys have just been found empty.
+  BlockingPop(Session& session, const Request& request, bool tried);
+  ~BlockingPop();
+  BlockingPop(const BlockingPop&) = delete;
+  BlockingPop& operator=(const BlockingPop&) = delete;
+  runtime::Async<bool> run();
 
   // Whether all keys were found empty at least once.
   bool has_waited() const { return has_waited_; }
   // Whether an attempt to pop is in flight.
-  bool is_trying() const { return trying_; }
+  bool is_trying() const { return state_ == State::trying; }
   // Tries the keys that were filled during a CLIENT PAUSE.
-  void end_pause();
+  void end_pause() { wake(); }
   // Moves the waits on this node to the current owners of the keys. Other nodes end a wait by
   // themselves when they lose the key.
   void reroute();
@@ -49,13 +56,14 @@ class BlockingPop : public std::enable_shared_from_this<BlockingPop> {
   // Fails the command if its user may no longer run it.
   void check_permissions();
   // Ends the command with that error reply, as soon as it is certain that it has popped nothing.
-  void fail(std::string_view reply);
+  void fail(std::string reply);
   // Stops waiting. An attempt that is in flight may still return an element.
   void time_out();
   // Ends the pop without a reply, and releases the session.
   void drop();
 
  private:
+  enum class State : uint8_t { trying, waiting, ended };
   struct KeyState {
     bool due = false;    // the key is to be tried
     bool woken = false;  // it has waited before
@@ -71,13 +79,13 @@ class BlockingPop : public std::enable_shared_from_this<BlockingPop> {
   bool reads_streams() const;
   bool is_paused() const;
 
-  // `tried` says that all keys have just been found empty.
-  void start(bool tried);
-  void start_timer();
+  runtime::Async<std::string> pop_or_wait();
+  runtime::Async<std::string> check_groups();
+  runtime::Async<std::string> try_due_keys();
   bool can_try_all_at_once() const;
-  void check_groups();
-  void try_next();
-  void on_replies(const KeyIndexList& keys, const std::vector<std::string>& replies);
+  void start_timer();
+  std::string reply_to_timeout();
+  void wake();
   std::string join_replies(const KeyIndexList& keys, const std::vector<std::string>& replies);
   bool has_nothing(size_t i, std::string_view reply);
   void on_filled(size_t i);
@@ -90,22 +98,23 @@ class BlockingPop : public std::enable_shared_from_this<BlockingPop> {
   static void wake_next(ShardEngine& origin, const Destination& at, const object::Key& key);
   void pass_on(size_t i);
   void stop_waiting(size_t i);
-  void end(std::string_view reply);
+  void end_waits();
 
   Session& session_;  // kept alive by finish_
   ShardEngine& engine_;
   RequestCopies copies_;
   Finish finish_;  // null when the pop has ended
+  State state_ = State::trying;
+  runtime::Signal woken_;  // resumes pop_or_wait() in State::waiting
   uint64_t since_ms_ = 0;
   const uint64_t invalidations_before_;
   std::optional<uint64_t> timeout_ms_;  // nothing: it does not wait; 0: it waits for ever
   bool may_wait_ = false;               // timeout_ms_ had a value at the start
+  const bool is_uncounted_;             // Its first attempt was taken out of the statistics.
   std::vector<KeyState> keys_;
-  bool has_checked_groups_ = false;
   bool has_waited_ = false;
-  bool is_uncounted_ = false;  // Its first attempt was taken out of the statistics.
-  bool trying_ = false;        // an attempt is in flight
-  std::string failure_;        // the reply of fail(), in case that attempt finds nothing
+  // The reply of fail() or pop_here(). An attempt in flight that finds an element takes precedence.
+  std::string reply_;
   std::unique_ptr<runtime::Timer> timer_;
 };
 

@@ -26,11 +26,7 @@ void ClientPause::end() {
   until_ms_ = 0;
   extends_ = false;
   update();
-  std::vector<std::shared_ptr<BlockingPop>> pops;
-  for (const auto& [id, session] : engine_.sessions()) {
-    if (session->blocking_pop() != nullptr) pops.push_back(session->blocking_pop());
-  }
-  for (const auto& pop : pops) pop->end_pause();
+  engine_.sessions().resume_blocking_pops();
 }
 
 uint64_t ClientPause::remaining_ms() const {

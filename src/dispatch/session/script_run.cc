@@ -18,7 +18,7 @@
 
 #include "dispatch/scripts/lua_values.h"
 #include "dispatch/scripts/script_boundary.h"
-#include "dispatch/transactions/distributed_transaction.h"
+#include "dispatch/transactions/locked_commands.h"
 
 namespace quorate::redis {
 namespace {
@@ -234,9 +234,8 @@ Async<std::string> ScriptRun::run_and_commit() {
     if (locked_by_caller_ || transaction_ == nullptr) co_return std::string(reply_.view());
     if (script_->reach == Script::Reach::unknown) script_->reach = Script::Reach::declared;
 
-    runtime::Future<Outcome> committed(engine_.loop());
-    transaction_->end(committed.setter());
-    const Outcome outcome = co_await committed;
+    Async<Outcome> committing = transaction_->end();
+    const Outcome outcome = co_await committing;
     if (outcome != Outcome::refused) {
       for (runtime::Task& publish : std::exchange(messages_, {})) publish();
       engine_.subscriptions().deliver();
@@ -289,9 +288,8 @@ Async<runtime::Status> ScriptRun::lock_in_cluster() {
   has_script_lock_ = needs_script_lock();
   const auto transaction =
       std::make_shared<TransactionCoordinator>(engine_, request_.keys, has_script_lock_);
-  runtime::Future<runtime::Status> locked(engine_.loop());
-  transaction->take([set = locked.setter()](const auto& status, const auto&) { set(status); });
-  runtime::Status status = co_await locked;
+  Async<runtime::Status> locking = transaction->lock();
+  runtime::Status status = co_await locking;
   if (!status) co_return status;
   transaction_ = transaction;
   if (is_irrevocable()) transaction_->note_change();
@@ -327,9 +325,9 @@ Async<bool> ScriptRun::start_over() {
   state_ = State::awaits_keys;
   effects_ = Effects::none;
   messages_.clear();
-  runtime::Future<TransactionCoordinator::Outcome> aborted(engine_.loop());
-  std::exchange(transaction_, nullptr)->abort(aborted.setter());
-  co_await aborted;
+  const auto transaction = std::exchange(transaction_, nullptr);
+  Async<TransactionCoordinator::Outcome> aborting = transaction->abort();
+  co_await aborting;
   co_return true;
 }
 
@@ -341,21 +339,18 @@ Async<std::string> ScriptRun::call_elsewhere() {
     co_return co_await calling;
   }
   if (call.spec->may_write()) note(Effects::irrevocable);
-  runtime::Future<std::string> reply(engine_.loop());
-  const auto parts = std::make_shared<ReplyParts>(
-      1, [set = reply.setter()](const auto& replies) { set(replies[0]); });
-  DistributedTransaction::start_locked(engine_, call, parts->sink(0), transaction_);
-  co_return co_await reply;
+  LockedCommands commands(engine_, {.transaction = transaction_, .any_keys = true}, nullptr);
+  Async<std::string> calling = commands.run(call);
+  co_return co_await calling;
 }
 
 // Every node replies from its own data, so the script's changes so far are committed first.
 Async<std::string> ScriptRun::call_all_nodes() {
   if (transaction_->has_changes()) {
     note(Effects::irrevocable);  // A restart would repeat them.
-    runtime::Future<bool> committed(engine_.loop());
-    transaction_->commit_so_far([set = committed.setter()] { set(true); });
-    co_await committed;
-    if (transaction_->was_refused()) co_return std::string(kNothingDone);
+    Async<bool> committing = transaction_->commit_so_far();
+    const bool has_committed = co_await committing;
+    if (!has_committed) co_return std::string(kNothingDone);
   }
   const Request& call = call_.request(0);
   if (call.spec->may_write()) {

@@ -98,14 +98,14 @@ void Session::refresh_user(bool reauthenticate) {
   users.follow(client_, user);
   update_limits();
   if (client_.topics != nullptr && !may_keep_topics(*user, *client_.topics)) return close();
-  if (const auto pop = blocking_pop_) pop->check_permissions();
+  if (blocking_pop_ != nullptr) blocking_pop_->check_permissions();
 }
 
 void Session::swap_databases(const DatabaseMove& move) {
   if (client_.sees_stored) return;
   client_.db = move(client_.db);
   MultiExec(*this).swap_databases(move);
-  if (const auto pop = blocking_pop_) pop->swap_databases(move);
+  if (blocking_pop_ != nullptr) blocking_pop_->swap_databases(move);
 }
 
 bool Session::is_reported_blocked() const {
@@ -119,11 +119,10 @@ bool Session::unblock_client(bool as_error) {
     unblock(as_error);
     return true;
   }
-  const std::shared_ptr<BlockingPop> pop = blocking_pop_;
   if (as_error) {
-    pop->fail("-" + std::string(kUnblocked) + "\r\n");
+    blocking_pop_->fail("-" + std::string(kUnblocked) + "\r\n");
   } else {
-    pop->time_out();
+    blocking_pop_->time_out();
   }
   return true;
 }
@@ -395,7 +394,7 @@ Dispatch Session::run_admitted(const Request& request) {
   }
   if (request.spec->pops_first ||
       request.spec->has(command_flag::kBlocking | command_flag::kMigrates)) [[unlikely]] {
-    if (!request.spec->has(command_flag::kMigrates)) return BlockingPop::run(*this, request);
+    if (!request.spec->has(command_flag::kMigrates)) return BlockingPop::dispatch(*this, request);
     Request without_keys = request;
     without_keys.keys = {};
     return run_keyless(*this, without_keys);
@@ -605,7 +604,7 @@ void Session::on_closed() {
   closed_ = true;
   const auto self = shared_from_this();
   table_.pause().remove(*this);
-  if (const auto pop = std::exchange(blocking_pop_, nullptr)) pop->drop();
+  if (blocking_pop_ != nullptr) blocking_pop_->drop();
   restores_.abort();
   engine_.subscriptions().remove_all(client_);
   engine_.tracking().stop(client_);

@@ -33,10 +33,7 @@ SessionTable::SessionTable(ShardEngine& engine,
       turn_batches_(std::make_unique<TurnBatches>()),
       pause_(engine) {}
 
-// A session and its blocking pop own each other, so the cycle must be broken.
-SessionTable::~SessionTable() {
-  for (const auto& [id, session] : sessions_) session->set_blocking_pop(nullptr);
-}
+SessionTable::~SessionTable() = default;
 
 template <class Predicate>
 std::vector<std::shared_ptr<Session>> SessionTable::sessions_where(Predicate matches) const {
@@ -177,9 +174,15 @@ void SessionTable::fail_blocking_pops() {
   for (const auto& session : sessions_where(has_blocking_pop)) session->unblock_client(true);
 }
 
+void SessionTable::resume_blocking_pops() {
+  for (const auto& session : sessions_where(has_blocking_pop)) {
+    if (BlockingPop* const pop = session->blocking_pop()) pop->end_pause();
+  }
+}
+
 void SessionTable::reroute_blocking_pops() {
   for (const auto& session : sessions_where(has_blocking_pop)) {
-    if (const auto pop = session->blocking_pop()) pop->reroute();
+    if (BlockingPop* const pop = session->blocking_pop()) pop->reroute();
   }
 }
 

@@ -1,8 +1,11 @@
 #include "quorate/dispatch/session/wait_request.h"
 
 #include <algorithm>
+#include <functional>
+#include <memory>
 #include <utility>
 
+#include "quorate/coordinator/replication/copy_waits.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/session_table.h"
 
@@ -26,12 +29,37 @@ unsigned WaitRequest::healthy_replicas(ShardEngine& engine) {
 
 void WaitRequest::start(ShardEngine& engine, ClientState& client, int64_t wanted,
                         uint64_t timeout_ms, Ended ended) {
-  const auto request = std::make_shared<WaitRequest>(engine, client.id, wanted, std::move(ended));
-  client.unblock = [of = std::weak_ptr(request)](bool as_error) {
-    if (const auto waiting = of.lock()) waiting->unblock(as_error);
-  };
-  if (engine.clustered()) request->collect(client.written);
-  request->begin(timeout_ms);
+  engine.coroutines().start(
+      std::make_unique<WaitRequest>(engine, client, wanted, timeout_ms, std::move(ended)));
+}
+
+WaitRequest::WaitRequest(ShardEngine& engine, ClientState& client, int64_t wanted,
+                         uint64_t timeout_ms, Ended ended)
+    : engine_(engine),
+      client_id_(client.id),
+      wanted_(wanted),
+      ended_(std::move(ended)),
+      ending_(engine.loop()) {
+  client.unblock = unblocks_.sender();
+  if (engine.clustered()) collect(client.written);
+  if (timeout_ms == 0) return;
+  const uint64_t timeout_us = std::min(timeout_ms, kTimeoutMsMax) * kUsPerMs;
+  deadline_us_ = engine_.loop().clock().monotonic_us() + timeout_us;
+  ending_.set_after(timeout_us, Ending::with_count);
+}
+
+runtime::Async<bool> WaitRequest::run() {
+  runtime::AsyncSet concurrent;
+  concurrent.start(serve_client_unblock());
+  if (parts_.empty()) concurrent.start(poll_healthy_replicas());
+  for (Part& part : parts_) concurrent.start(count_copies(part));
+  const Ending ending = co_await ending_;
+  if (!is_connected()) co_return false;
+  Session& session = *engine_.sessions().find(client_id_);
+  session.client().unblock = nullptr;
+  if (!are_enough(copies())) session.waited_in_vain();
+  ended_(ending == Ending::with_count ? std::optional(copies()) : std::nullopt);
+  co_return true;
 }
 
 void WaitRequest::collect(const WrittenSlots& written) {
@@ -58,102 +86,73 @@ void WaitRequest::collect(const WrittenSlots& written) {
   }
 }
 
-void WaitRequest::begin(uint64_t timeout_ms) {
-  if (timeout_ms != 0) {
-    const uint64_t timeout_us = std::min(timeout_ms, kTimeoutMsMax) * kUsPerMs;
-    deadline_us_ = engine_.loop().clock().monotonic_us() + timeout_us;
-    deadline_ = engine_.loop().start_timer(timeout_us, 0, [this] {
-      const auto self = shared_from_this();
-      const auto timer = std::move(deadline_);
-      finish();
-    });
+// Ends the request, unless this part has enough copies before the others.
+runtime::Async<bool> WaitRequest::count_copies(Part& part) {
+  const Counts counts;
+  for (;;) {
+    send_request(part, counts.sender());
+    const std::optional<unsigned> count = co_await counts;
+    part.responded = true;
+    part.copies = std::max(part.copies, count.value_or(0));
+    if (!is_connected() || (all_responded() && (are_enough(copies()) || is_unblocked_))) break;
+    if (are_enough(part.copies)) co_return true;
+    if (count) continue;
+    runtime::Async<bool> pause = runtime::delay(engine_.loop(), kUnreachableUs);
+    co_await pause;
+    if (is_unblocked_) break;
   }
-  if (parts_.empty()) return poll_healthy_replicas();
-  for (size_t i = 0; i < parts_.size(); ++i) send_request(i);
+  end(Ending::with_count);
+  co_return true;
 }
 
-// If nothing was written, WAIT waits until enough replicas are healthy.
-void WaitRequest::poll_healthy_replicas() {
-  if (has_ended()) return;
-  if (static_cast<int64_t>(copies()) >= wanted_ || timed_out_) return finish();
-  engine_.run_after(CopyWaits::kRequestTimeoutUs / 10,
-                    [self = shared_from_this()] { self->poll_healthy_replicas(); });
-}
-
-uint64_t WaitRequest::request_timeout_us() const {
-  const uint64_t now = engine_.loop().clock().monotonic_us();
-  return std::min(CopyWaits::kRequestTimeoutUs, deadline_us_ - std::min(now, deadline_us_));
-}
-
-void WaitRequest::send_request(size_t i) {
-  const Part& part = parts_[i];
+void WaitRequest::send_request(const Part& part, Counts::Sender respond) {
   CopyWaits::CountRequest request{part.slots, 0, 0};
   if (part.responded) {
+    const uint64_t now_us = std::min(engine_.loop().clock().monotonic_us(), deadline_us_);
     request.wanted = part.copies + 1;
-    request.timeout_us = request_timeout_us();
+    request.timeout_us = std::min(CopyWaits::kRequestTimeoutUs, deadline_us_ - now_us);
   }
-  const auto work = [self = shared_from_this(), i, request, node = part.node](ShardEngine& engine) {
-    const auto respond = [self, i](std::optional<unsigned> copies) {
-      self->engine_.loop().post([self, i, copies] { self->on_response(i, copies); });
-    };
+  const auto post_back = [&origin = engine_.loop(),
+                          respond = std::move(respond)](std::optional<unsigned> copies) {
+    origin.post(std::bind_front(respond, copies));
+  };
+  const auto work = [request, node = part.node, post_back](ShardEngine& engine) {
     CopyWaits& waits = engine.shard_cluster()->copy_waits();
     if (node) {
-      waits.count_at(*node, request, respond);
+      waits.count_at(*node, request, post_back);
     } else {
-      waits.count(request, respond);
+      waits.count(request, post_back);
     }
   };
   if (part.shard == engine_.shard()) return work(engine_);
   engine_.engine(part.shard).post(work);
 }
 
-void WaitRequest::on_response(size_t i, std::optional<unsigned> copies) {
-  if (has_ended()) return;
-  Part& part = parts_[i];
-  part.responded = true;
-  part.copies = std::max(part.copies, copies.value_or(0));
-  const bool enough = static_cast<int64_t>(this->copies()) >= wanted_;
-  if (all_responded() && (enough || timed_out_)) return finish();
-  if (static_cast<int64_t>(part.copies) >= wanted_) return;
-  if (copies) return send_request(i);
-  engine_.run_after(kUnreachableUs, [self = shared_from_this(), i] {
-    if (self->has_ended()) return;
-    if (self->timed_out_) {
-      self->finish();
-    } else {
-      self->send_request(i);
-    }
-  });
-}
-
-// Also ends the request if the client has disconnected.
-bool WaitRequest::has_ended() {
-  if (ended_ != nullptr && !engine_.sessions().contains(client_id_)) {
-    ended_ = nullptr;
-    deadline_.reset();
+// If nothing was written, WAIT waits until enough replicas are healthy.
+runtime::Async<bool> WaitRequest::poll_healthy_replicas() {
+  while (is_connected() && !are_enough(copies())) {
+    runtime::Async<bool> pause = runtime::delay(engine_.loop(), CopyWaits::kRequestTimeoutUs / 10);
+    co_await pause;
   }
-  return ended_ == nullptr;
+  end(Ending::with_count);
+  co_return true;
 }
 
-void WaitRequest::unblock(bool as_error) {
-  if (as_error) return finish(std::nullopt);
-  timed_out_ = true;
-  if (all_responded()) finish();
+runtime::Async<bool> WaitRequest::serve_client_unblock() {
+  for (;;) {
+    const bool as_error = co_await unblocks_;
+    is_unblocked_ = true;
+    if (!as_error && !all_responded()) continue;
+    end(as_error ? Ending::with_error : Ending::with_count);
+    co_return true;
+  }
 }
+
+bool WaitRequest::is_connected() const { return engine_.sessions().contains(client_id_); }
 
 unsigned WaitRequest::copies() const {
   if (parts_.empty()) return healthy_replicas(engine_);
   return std::ranges::min(parts_, {}, &Part::copies).copies;
-}
-
-void WaitRequest::finish(std::optional<unsigned> result) {
-  if (has_ended()) return;
-  const auto self = shared_from_this();
-  deadline_.reset();
-  Session& session = *engine_.sessions().find(client_id_);
-  session.client().unblock = nullptr;
-  if (static_cast<int64_t>(copies()) < wanted_) session.waited_in_vain();
-  std::exchange(ended_, nullptr)(result);
 }
 
 }  // namespace quorate::redis

@@ -1,10 +1,12 @@
 #include "dispatch/snapshot/shard_snapshot.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "quorate/dispatch/engine/own_key.h"
 #include "quorate/dispatch/transactions/key_lock.h"
 #include "quorate/rdb/rdb_file.h"
+#include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 
 namespace quorate::redis {
@@ -36,8 +38,7 @@ ShardSnapshot::ShardSnapshot(ShardEngine& engine, const SnapshotRequest& plan,
                              SnapshotParticipant::DetailsOmitted details_omitted)
     : engine_(engine),
       store_(engine.store()),
-      slots_(std::make_shared<object::SlotSet>(plan.is_for_restore_point() ? object::SlotSet()
-                                                                           : plan.read)),
+      slots_(plan.is_for_restore_point() ? object::SlotSet() : plan.read),
       watched_(plan.coordinated),
       for_replica_(plan.for_replica),
       details_omitted_(std::move(details_omitted)) {
@@ -59,7 +60,7 @@ void ShardSnapshot::will_write(storage::RecordType type, const object::Key& key,
   const bool of_slot = type == RecordType::flush || type == RecordType::dropped;
   if (!watched_.contains(key.slot) || !(of_slot || storage::writes_key(type))) return;
   ++writes_;
-  if (failure_ || !slots_->contains(key.slot)) return;
+  if (failure_ || !slots_.contains(key.slot)) return;
   if (runtime::mutant(runtime::Mutant::snapshot_without_copies)) return;
   if (type == RecordType::dropped) return fail(Kind::unavailable, "slots have moved");
   try {
@@ -85,7 +86,7 @@ void ShardSnapshot::will_lose(const object::Key& key, storage::Loss loss) {
   if (store_.preparer().is_preparing() || !watched_.contains(key.slot)) return;
   if (loss != storage::Loss::fields) {
     ++losses_;
-  } else if (!failure_ && slots_->contains(key.slot)) {
+  } else if (!failure_ && slots_.contains(key.slot)) {
     capture(key);  // When will_write() is called, the hash no longer knows that fields are due.
   }
 }
@@ -158,58 +159,35 @@ void ShardSnapshot::fail(Kind kind, std::string reason) {
 
 // ---- reading
 
-void ShardSnapshot::read(SnapshotParticipant::Respond respond) {
-  respond_ = std::move(respond);
+runtime::Async<SnapshotResponse> ShardSnapshot::read() {
+  if (std::exchange(is_read_in_progress_, true)) {
+    co_return SnapshotResponse{Kind::failed, "an earlier read of the snapshot has not ended"};
+  }
   flushed_keys_ = 0;
-  advance();
+  runtime::Async<SnapshotResponse> reading = next_part();
+  SnapshotResponse response = co_await reading;
+  is_read_in_progress_ = false;
+  co_return response;
 }
 
-void ShardSnapshot::abandon() {
-  if (respond_) std::exchange(respond_, nullptr)({Kind::unavailable, "its lease has expired"});
-}
-
-// Responds if there is enough to send, and otherwise starts a load or a scan that calls it again.
 // Large keys come before the scan, because their copies grow with every write.
-void ShardSnapshot::advance() {
-  while (respond_ && waits_ == 0) {
-    const bool full = page_bytes_ >= piece_bytes(engine_);
-    if (failure_) return std::exchange(respond_, nullptr)(*failure_);
-    if (reading_ == large_.end() && !full) reading_ = large_.begin();
+runtime::Async<SnapshotResponse> ShardSnapshot::next_part() {
+  while (!failure_) {
+    const bool is_full = page_bytes_ >= piece_bytes(engine_);
+    if (reading_ == large_.end() && !is_full) reading_ = large_.begin();
     if (reading_ != large_.end()) {
-      LargeKeyDump& dump = *reading_->second;
-      if (dump.elements().needs_load()) {
-        load(dump.key(), [this] { respond_with_piece(); });
-      } else {
-        respond_with_piece();
-      }
-    } else if (full || passed_.first == engine_.settings().databases) {
-      respond_with_keys();
-    } else if (found_.empty()) {
-      scan();
-    } else {
-      capture_found();
+      runtime::Async<SnapshotResponse> piece = next_piece();
+      co_return co_await piece;
     }
+    if (is_full || passed_.first == engine_.settings().databases) co_return next_page();
+    runtime::Async<bool> advancing = found_.empty() ? scan() : capture_found();
+    co_await advancing;
   }
+  co_return *failure_;
 }
 
-void ShardSnapshot::capture_found() {
-  const auto key_of = [this](std::string_view name) {
-    return object::Key::of(name, static_cast<uint16_t>(passed_.first), engine_.hash_seed());
-  };
-  while (!found_.empty() && page_bytes_ < piece_bytes(engine_) && waits_ < kLoadsInFlightMax) {
-    const std::string name = std::move(found_.back());
-    found_.pop_back();
-    const object::Key key = key_of(name);
-    if (store_.needs_load(key)) {
-      load(key, [this, name, key_of] { capture(key_of(name)); });
-    } else {
-      capture(key);
-    }
-  }
-}
-
-// REQUIRES: all keys that the last scan has found are captured.
-void ShardSnapshot::scan() {
+runtime::Async<bool> ShardSnapshot::scan() {
+  QUORATE_ASSERT(found_.empty());
   const unsigned databases = engine_.settings().databases;
   passed_ = scanned_;
   while (passed_.first < databases &&
@@ -217,47 +195,48 @@ void ShardSnapshot::scan() {
     passed_ = {passed_.first + 1, 0};
   }
   captured_.erase(captured_.begin(), captured_.lower_bound({passed_, {}}));
-  if (passed_.first == databases) return;
-  ++waits_;
-  const auto found = std::make_shared<std::vector<std::string>>();
-  auto scanned = [weak = weak_from_this(), found](const runtime::Result<Position>& reached) {
-    const auto self = weak.lock();
-    if (self == nullptr) return;
-    if (!reached) self->fail(Kind::failed, reached.error().message);
-    self->scanned_ = {self->passed_.first, reached.value_or(0)};
-    self->found_ = std::move(*found);
-    --self->waits_;
-    self->advance();
-  };
-  KeyWalk::start(
+  if (passed_.first == databases) co_return false;
+  KeyWalk walk(
       engine_,
       {.db = static_cast<uint16_t>(passed_.first),
        .from = passed_.second,
        .keys_max = kKeysPerScan,
-       .slots = slots_.get(),
+       .slots = &slots_,
        .fails_on_damage = true},
-      [found, slots = slots_](Position, std::string_view name, storage::ElementType) {
-        found->emplace_back(name);
-      },
-      // Posting lets clients run between two scans.
-      [&loop = engine_.loop(), scanned](const runtime::Result<Position>& reached) {
-        loop.post([scanned, reached] { scanned(reached); });
-      });
+      [this](Position, std::string_view name, storage::ElementType) { found_.emplace_back(name); });
+  runtime::Async<runtime::Result<Position>> walking = walk.run();
+  const runtime::Result<Position> reached = co_await walking;
+  if (!reached) fail(Kind::failed, reached.error().message);
+  scanned_ = {passed_.first, reached.value_or(0)};
+  runtime::Async<bool> clients = runtime::yield(engine_.loop());
+  co_return co_await clients;
 }
 
-void ShardSnapshot::load(const object::Key& key, std::function<void()> loaded) {
-  ++waits_;
-  store_.load(key, [weak = weak_from_this(), loaded = std::move(loaded)](const auto& status) {
-    const auto self = weak.lock();
-    if (self == nullptr) return;
-    if (!status) self->fail(Kind::failed, status.error().message);
-    if (!self->failure_) loaded();
-    --self->waits_;
-    self->advance();
-  });
+// A loaded key may leave memory again after its callback, so it is captured within that call.
+runtime::Async<bool> ShardSnapshot::capture_found() {
+  using Loaded = std::pair<std::string, runtime::Status>;
+  const auto db = static_cast<uint16_t>(passed_.first);
+  const runtime::Channel<Loaded> loads;
+  size_t loading = 0;
+  while (!found_.empty() && page_bytes_ < piece_bytes(engine_) && loading < kLoadsInFlightMax) {
+    const object::Key key = object::Key::of(found_.back(), db, engine_.hash_seed());
+    if (store_.needs_load(key)) {
+      ++loading;
+      store_.load(key, std::bind_front(loads.sender(), found_.back()));
+    } else {
+      capture(key);
+    }
+    found_.pop_back();
+  }
+  for (; loading > 0; --loading) {
+    const Loaded loaded = co_await loads;
+    if (!loaded.second) fail(Kind::failed, loaded.second.error().message);
+    if (!failure_) capture(object::Key::of(loaded.first, db, engine_.hash_seed()));
+  }
+  co_return true;
 }
 
-void ShardSnapshot::respond_with_keys() {
+SnapshotResponse ShardSnapshot::next_page() {
   SnapshotResponse response;
   if (!pages_.empty()) {
     const auto fullest = std::ranges::max_element(pages_, {}, [](const auto& of) {
@@ -268,17 +247,26 @@ void ShardSnapshot::respond_with_keys() {
     fullest->second.pop_front();
     if (fullest->second.empty()) pages_.erase(fullest);
   }
-  std::exchange(respond_, nullptr)(std::move(response));
+  return response;
 }
 
-void ShardSnapshot::respond_with_piece() {
+runtime::Async<SnapshotResponse> ShardSnapshot::next_piece() {
+  LargeKeyDump& dump = *reading_->second;
+  if (dump.elements().needs_load()) {
+    const runtime::Channel<runtime::Status> loaded;
+    store_.load(dump.key(), loaded.sender());
+    const runtime::Status status = co_await loaded;
+    if (!status) fail(Kind::failed, status.error().message);
+    if (failure_) co_return *failure_;
+  }
   try {
-    SnapshotResponse response = reading_->second->next();
-    if (reading_->second->elements().at_end()) large_.erase(std::exchange(reading_, large_.end()));
-    std::exchange(respond_, nullptr)(std::move(response));
+    SnapshotResponse response = dump.next();
+    if (dump.elements().at_end()) large_.erase(std::exchange(reading_, large_.end()));
+    co_return response;
   } catch (const storage::UnreadableSegment& error) {
     fail(Kind::failed, error.what());
   }
+  co_return *failure_;
 }
 
 }  // namespace quorate::redis

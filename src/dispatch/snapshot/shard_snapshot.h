@@ -12,7 +12,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -24,14 +23,14 @@
 
 #include "quorate/dispatch/engine/key_walk.h"
 #include "quorate/dispatch/snapshot/snapshot_participant.h"
+#include "quorate/runtime/async.h"
 #include "quorate/storage/store/store_feed.h"
 
 #include "dispatch/snapshot/large_key_dump.h"
 
 namespace quorate::redis {
 
-class ShardSnapshot final : public std::enable_shared_from_this<ShardSnapshot>,
-                            private storage::StoreSubscriber {
+class ShardSnapshot final : private storage::StoreSubscriber {
  public:
   // `plan` is the request of the step `prepare`. For a restore point, it copies no key and only
   // provides has_changed().
@@ -43,10 +42,10 @@ class ShardSnapshot final : public std::enable_shared_from_this<ShardSnapshot>,
 
   // Whether the slots of the plan were written since, other than by expiry or eviction of keys.
   bool has_changed() const { return writes_ > losses_; }
-  // Responds with the next part, at once or later.
-  void read(SnapshotParticipant::Respond respond);
+  // Returns the next part.
+  runtime::Async<SnapshotResponse> read();
   // Makes a read() that waits fail.
-  void abandon();
+  void abandon() { fail(Kind::unavailable, "its lease has expired"); }
 
  private:
   using Kind = SnapshotResponse::Kind;
@@ -67,17 +66,16 @@ class ShardSnapshot final : public std::enable_shared_from_this<ShardSnapshot>,
   void capture(const object::Key& key);
   void fail(Kind kind, std::string reason);
 
-  void advance();
-  void capture_found();
-  void scan();
-  void load(const object::Key& key, std::function<void()> loaded);
-  void respond_with_keys();
-  void respond_with_piece();
+  runtime::Async<SnapshotResponse> next_part();
+  runtime::Async<bool> scan();
+  runtime::Async<bool> capture_found();
+  SnapshotResponse next_page();
+  runtime::Async<SnapshotResponse> next_piece();
 
   ShardEngine& engine_;
   storage::ShardStore& store_;
-  const std::shared_ptr<const object::SlotSet> slots_;  // shared with a running KeyWalk
-  object::SlotSet watched_;                             // for has_changed()
+  const object::SlotSet slots_;
+  object::SlotSet watched_;  // for has_changed()
   const bool for_replica_;
   const SnapshotParticipant::DetailsOmitted details_omitted_;
   uint64_t writes_ = 0, losses_ = 0;
@@ -87,7 +85,6 @@ class ShardSnapshot final : public std::enable_shared_from_this<ShardSnapshot>,
   Place passed_, scanned_;
   std::vector<std::string> found_;
   std::set<KeyId> captured_;  // the keys from passed_ on that are captured or did not exist
-  size_t waits_ = 0;          // the loads and scans in flight
   size_t flushed_keys_ = 0;   // captured for flushes since the last read()
 
   // The captured keys that were not read yet. Small ones are encoded, in pages by database.
@@ -95,7 +92,7 @@ class ShardSnapshot final : public std::enable_shared_from_this<ShardSnapshot>,
   size_t page_bytes_ = 0;
   LargeKeys large_;
   LargeKeys::iterator reading_ = large_.end();
-  SnapshotParticipant::Respond respond_;  // null unless a read() waits
+  bool is_read_in_progress_ = false;
 };
 
 }  // namespace quorate::redis

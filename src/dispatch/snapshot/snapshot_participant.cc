@@ -16,6 +16,15 @@ constexpr uint64_t kSnapshotStepTimeoutUs = 2'000'000;
 // A read may have to load a collection of many gigabytes first.
 constexpr uint64_t kSnapshotReadTimeoutUs = 600'000'000;
 
+// The coroutine shares the snapshot, which may be ended during the read.
+runtime::Async<bool> respond_with_part(std::shared_ptr<ShardSnapshot> snapshot,
+                                       SnapshotParticipant::Respond respond) {
+  runtime::Async<SnapshotResponse> reading = snapshot->read();
+  SnapshotResponse response = co_await reading;
+  respond(std::move(response));
+  co_return true;
+}
+
 }  // namespace
 
 // ---- transport
@@ -87,7 +96,7 @@ void SnapshotParticipant::handle(const std::optional<object::NodeId>& from,
       return respond({});
     case Step::read:
       if (part.snapshot == nullptr) return respond({Kind::failed, "the snapshot has not begun"});
-      return part.snapshot->read(std::move(respond));
+      return engine_.coroutines().start(respond_with_part(part.snapshot, std::move(respond)));
     case Step::end:
       end(request.id);
       return respond({});

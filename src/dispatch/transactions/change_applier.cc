@@ -22,22 +22,23 @@ object::Key key_of(const object::Change& change, const storage::ShardStore::Shap
 
 }  // namespace
 
-void ChangeApplier::decode(std::move_only_function<void(runtime::Status)> decoded) {
+runtime::Async<runtime::Status> ChangeApplier::decode() {
   std::vector<object::Actor> actors;  // without duplicates
   for (const coordinator::SlotChanges& of : slots_) {
     const auto reader = object::ChangeReader::open(of.batch);
-    if (!reader) return decoded(std::unexpected(reader.error()));
+    if (!reader) co_return std::unexpected(reader.error());
     for (const object::Actor& actor : reader->actors()) {
       const auto known = std::ranges::find(actors, actor);
       actors_.push_back(static_cast<size_t>(known - actors.begin()));
       if (known == actors.end()) actors.push_back(actor);
     }
   }
-  engine_.shard_cluster()->replicator().intern(
-      std::move(actors),
-      [self = shared_from_this(), decoded = std::move(decoded)](const auto& handles) mutable {
-        decoded(handles ? self->decode_batches(*handles) : std::unexpected(handles.error()));
-      });
+  using Handles = runtime::Result<std::vector<object::ActorId>>;
+  const runtime::Channel<Handles> interned;
+  engine_.shard_cluster()->replicator().intern(std::move(actors), interned.sender());
+  const Handles handles = co_await interned;
+  if (!handles) co_return std::unexpected(handles.error());
+  co_return decode_batches(*handles);
 }
 
 runtime::Status ChangeApplier::decode_batches(std::span<const object::ActorId> handles) {

@@ -7,13 +7,13 @@
 
 #include <deque>
 #include <functional>
-#include <memory>
 #include <span>
 #include <vector>
 
 #include "quorate/dispatch/transactions/commit_plan.h"
 #include "quorate/object/change.h"
 #include "quorate/object/key.h"
+#include "quorate/runtime/async.h"
 #include "quorate/runtime/error.h"
 
 namespace quorate::redis {
@@ -27,13 +27,13 @@ runtime::Status commit_changes(ShardEngine& engine, const std::deque<object::Own
                                uint64_t origin,
                                const std::function<bool(uint16_t slot)>& is_selected);
 
-class ChangeApplier : public std::enable_shared_from_this<ChangeApplier> {
+class ChangeApplier {
  public:
   ChangeApplier(ShardEngine& engine, TransactionChanges changes)
       : engine_(engine), slots_(std::move(changes)) {}
 
-  // Interns the actors that the changes name, decodes the changes, and calls `decoded`.
-  void decode(std::move_only_function<void(runtime::Status)> decoded);
+  // Interns the actors that the changes name, and decodes the changes.
+  runtime::Async<runtime::Status> decode();
   // The keys that are changed, without duplicates.
   std::span<const object::Key> keys() const { return keys_; }
   std::vector<uint16_t> slots() const;

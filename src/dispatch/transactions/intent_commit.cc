@@ -72,12 +72,10 @@ Async<bool> prepare_branches(ShardEngine& origin, const CommitPlan& plan, const 
 // If the deciding participant fails, its successor says whether the decision was adopted.
 Async<CommitVerdict> decide(ShardEngine& origin, Destination decider, CommitRequest request) {
   const uint64_t began_us = commit_clock_us(origin);
-  std::vector<StepRequest> requests;
-  requests.push_back(request_to(decider, request));
-  auto deciding = send_steps(origin, std::move(requests));
-  const CommitResponses responses = co_await deciding;
-  if (responses[0].call_failed && !responses[0].lost) co_return CommitVerdict::aborted;
-  CommitVerdict verdict = verdict_in(responses[0]);
+  auto deciding = call_step(origin, request_to(decider, request));
+  const TransactionParticipant::Response response = co_await deciding;
+  if (response.call_failed && !response.lost) co_return CommitVerdict::aborted;
+  CommitVerdict verdict = verdict_in(response);
   const uint64_t deadline_us = commit_clock_us(origin) + kCommitTimeoutUs;
   while (verdict == CommitVerdict::unknown && commit_clock_us(origin) < deadline_us) {
     Async<bool> pause = runtime::delay(origin.loop(), kCommitRetryUs);
@@ -173,11 +171,9 @@ Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
 Async<CommitVerdict> inquire_outcome(ShardEngine& origin, storage::CommitId commit,
                                      uint16_t deciding_slot) {
   const CommitRequest request{CommitKind::inquire, commit, deciding_slot};
-  std::vector<StepRequest> requests;
-  requests.push_back(request_to(coordinator_of_slot(origin, deciding_slot), request));
-  auto inquiry = send_steps(origin, std::move(requests));
-  const CommitResponses responses = co_await inquiry;
-  co_return verdict_in(responses[0]);
+  auto inquiry = call_step(origin, request_to(coordinator_of_slot(origin, deciding_slot), request));
+  const TransactionParticipant::Response response = co_await inquiry;
+  co_return verdict_in(response);
 }
 
 Async<std::vector<uint16_t>> apply_intents(ShardEngine& origin, CommitRequest request) {

@@ -297,18 +297,17 @@ Async<runtime::Status> IntentParticipant::apply_orphans(CommitRequest request) {
     if (intent && !intent->batch.empty()) changes.push_back({slot, std::string(intent->batch)});
   }
   if (changes.empty()) co_return runtime::Status();
-  const auto applier = std::make_shared<ChangeApplier>(engine_, std::move(changes));
-  runtime::Future<runtime::Status> decoded(engine_.loop());
-  applier->decode(decoded.setter());
-  runtime::Status status = co_await decoded;
-  for (const object::Key& key : applier->keys()) {
+  ChangeApplier applier(engine_, std::move(changes));
+  Async<runtime::Status> decoding = applier.decode();
+  runtime::Status status = co_await decoding;
+  for (const object::Key& key : applier.keys()) {
     if (status) status = engine_.store().load_blocking(key);
   }
   if (!status) co_return status;
   if (!terms_of(request.slots)) co_return runtime::fail("the term has ended");
   coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
   replicator.set_changes_loose(true);
-  status = applier->commit(0);
+  status = applier.commit(0);
   replicator.set_changes_loose(false);
   co_return status;
 }

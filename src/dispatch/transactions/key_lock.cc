@@ -38,9 +38,8 @@ KeyLock::Reply KeyLock::take() {
 
 KeyLock::Reply KeyLock::take_in_cluster() {
   const auto transaction = std::make_shared<TransactionCoordinator>(origin_, options_.keys, false);
-  runtime::Future<runtime::Status> locked(origin_.loop());
-  transaction->take([set = locked.setter()](const auto& status, const auto&) { set(status); });
-  const runtime::Status status = co_await locked;
+  runtime::Async<runtime::Status> locking = transaction->lock();
+  const runtime::Status status = co_await locking;
   if (!status) co_return "-" + status.error().message + "\r\n";
   transaction_ = transaction;
   transaction_->set_prepares(false);
@@ -77,37 +76,42 @@ KeyLock::Reply KeyLock::run(Args args) {
   const ShardHandle shard = transaction_ != nullptr ? origin_.engine(origin_.shard()) : owner();
   const auto batch = std::make_shared<BatchRun>(shard);
   batch->add(request_of(args));
-  runtime::Future<bool> has_run(origin_.loop());
-  runtime::Task ran = [set = has_run.setter()] { set(true); };
-  if (transaction_ != nullptr) {
-    transaction_->run(transaction_->participant_of(key_.slot), batch, nullptr, std::move(ran));
-  } else {
-    shard.post([batch, &origin = origin_.loop(), ran = std::move(ran),
-                lock = crash_ == Crash::all_or_nothing ? slot_lock_
-                                                       : nullptr](ShardEngine& there) mutable {
-      const auto start = [&] { batch->start_locked(origin, std::move(ran)); };
-      if (lock == nullptr) return start();
-      lock->work_on(there.coordinator(), start);
-    });
-  }
-  co_await has_run;
+  runtime::Async<bool> running =
+      transaction_ != nullptr
+          ? transaction_->run(transaction_->participant_of(key_.slot), batch, nullptr)
+          : run_on_lone_node(batch);
+  co_await running;
   co_return std::string(batch->reply(0));
+}
+
+runtime::Async<bool> KeyLock::run_on_lone_node(std::shared_ptr<BatchRun> batch) {
+  const runtime::Signal ran;
+  owner().post([batch, &origin = origin_.loop(), notify = ran.sender(),
+                lock = crash_ == Crash::all_or_nothing ? slot_lock_ : nullptr](ShardEngine& there) {
+    const auto start = [&] { batch->start_locked(origin, notify); };
+    if (lock == nullptr) return start();
+    lock->work_on(there.coordinator(), start);
+  });
+  co_await ran;
+  co_return true;
 }
 
 KeyLock::Reply KeyLock::release() {
   QUORATE_ASSERT(is_held());
   using Outcome = TransactionCoordinator::Outcome;
-  runtime::Future<Outcome> ended(origin_.loop());
-  if (transaction_ != nullptr) {
-    std::exchange(transaction_, nullptr)->end(ended.setter());
-  } else {
-    release_on_lone_node([set = ended.setter()] { set(Outcome::done); });
+  if (transaction_ == nullptr) {
+    release_on_lone_node();
+    runtime::Async<bool> committing = origin_.await_commit();
+    co_await committing;
+    co_return std::string();
   }
-  const Outcome outcome = co_await ended;
+  const auto transaction = std::exchange(transaction_, nullptr);
+  runtime::Async<Outcome> ending = transaction->end();
+  const Outcome outcome = co_await ending;
   co_return std::string(outcome == Outcome::uncertain ? kUncertainTransaction : "");
 }
 
-void KeyLock::release_on_lone_node(runtime::Task released) {
+void KeyLock::release_on_lone_node() {
   if (crash_ == Crash::any_prefix) {
     const auto pin_again = [slot = key_.slot](ShardEngine& there) {
       there.store().pins().pin(slot);
@@ -120,7 +124,6 @@ void KeyLock::release_on_lone_node(runtime::Task released) {
     }
   }
   std::exchange(slot_lock_, nullptr)->end();
-  origin_.coordinator().after_turn(origin_.loop(), std::move(released));
 }
 
 KeyLock::Reply KeyLock::run_unlocked(Args args) {

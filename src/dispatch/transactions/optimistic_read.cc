@@ -1,6 +1,7 @@
 #include "dispatch/transactions/optimistic_read.h"
 
 #include <algorithm>
+#include <functional>
 #include <string>
 #include <utility>
 
@@ -17,77 +18,116 @@ namespace {
 constexpr uint64_t kOptimisticTimeoutUs = 5'000'000;
 constexpr uint64_t kOptimisticRetryUs = 20'000;
 
+// Runs on the shard of the keys, and posts the result to the origin.
+runtime::Async<bool> read_for_origin(ShardEngine& shard, VersionedReads reads,
+                                     runtime::Loop& origin,
+                                     runtime::Channel<ReadResult>::Sender send) {
+  runtime::Async<ReadResult> reading = read_versioned(shard, std::move(reads));
+  const ReadResult result = co_await reading;
+  origin.post(std::bind_front(std::move(send), result));
+  co_return true;
+}
+
 }  // namespace
+
+using runtime::Async;
 
 void OptimisticRead::start(ShardEngine& origin, const Request& request,
                            std::shared_ptr<ReplySink> sink, RunPerKey run_per_key) {
-  QUORATE_ASSERT(!request.spec->may_write());
-  std::make_shared<OptimisticRead>(origin, request, std::move(sink), std::move(run_per_key))
-      ->begin(Round::read);
+  QUORATE_ASSERT(!request.spec->may_write() && SplitRequest::divides(request));
+  origin.coroutines().start(
+      std::make_unique<OptimisticRead>(origin, request, std::move(sink), std::move(run_per_key)));
 }
 
 OptimisticRead::OptimisticRead(ShardEngine& origin, const Request& request,
                                std::shared_ptr<ReplySink> sink, RunPerKey run_per_key)
-    : origin_(origin),
-      sink_(std::move(sink)),
-      run_per_key_(std::move(run_per_key)),
-      deadline_us_(origin.loop().clock().monotonic_us() + kOptimisticTimeoutUs) {
+    : origin_(origin), sink_(std::move(sink)), run_per_key_(std::move(run_per_key)) {
   request_.add(request);
   request_.seal();
   keys_.reserve(request.keys.size());
   for (const object::Key& key : request_.request(0).keys) keys_.push_back({key});
 }
 
-void OptimisticRead::begin(Round round, const KeyRead* except) {
-  round_ = round;
-  std::vector<VersionedReads> shards(origin_.shards(), {request(), round != Round::read});
+Async<bool> OptimisticRead::run() {
+  const runtime::Clock& clock = origin_.loop().clock();
+  const uint64_t deadline_us = clock.monotonic_us() + kOptimisticTimeoutUs;
+  for (;;) {
+    Async<ReadResult> reading = read_and_validate();
+    const ReadResult result = co_await reading;
+    const bool is_late = clock.monotonic_us() + kOptimisticRetryUs > deadline_us;
+    if (result.has_replies()) {
+      reply();
+    } else if (result.outcome == ReadResult::Outcome::needs_locks) {
+      lock();
+    } else if (SplitRequest::must_run_per_key(origin_, request())) {
+      run_per_key_(request(), sink_);
+    } else if (is_late || !SplitRequest::may_retry(origin_, request(), result.error)) {
+      sink_->replied("-" + result.error + "\r\n");
+    } else {
+      Async<bool> pause = runtime::delay(origin_.loop(), kOptimisticRetryUs);
+      co_await pause;
+      continue;
+    }
+    co_return true;
+  }
+}
+
+Async<ReadResult> OptimisticRead::read_and_validate() {
+  using Outcome = ReadResult::Outcome;
+  Async<ReadResult> round = run_round(Round::read);
+  ReadResult result = co_await round;
+  if (result.outcome != Outcome::read || runtime::mutant(runtime::Mutant::reads_unvalidated)) {
+    co_return result;
+  }
+
+  round = run_round(Round::validate);
+  result = co_await round;
+  const auto changed = std::ranges::count_if(keys_, &KeyRead::changed);
+  if (result.outcome != Outcome::read || changed == 0) co_return result;
+
+  if (changed == 1) {
+    round = run_round(Round::validate, &*std::ranges::find_if(keys_, &KeyRead::changed));
+    result = co_await round;
+  }
+  if (result.has_replies() && std::ranges::any_of(keys_, &KeyRead::changed)) {
+    result.outcome = Outcome::needs_locks;
+  }
+  co_return result;
+}
+
+Async<ReadResult> OptimisticRead::run_round(Round round, const KeyRead* except) {
+  std::vector<VersionedReads> shards(origin_.shards(), {request(), round == Round::validate});
   for (KeyRead& key : keys_) {
     key.changed = false;
     if (&key != except) shards[origin_.coordinator().shard_of(key.key.slot)].keys.push_back(&key);
   }
-  pending_ = static_cast<size_t>(
-      std::ranges::count_if(shards, [](const auto& reads) { return !reads.keys.empty(); }));
-  result_ = {pending_ == 1 ? ReadResult::Outcome::snapshot : ReadResult::Outcome::read};
+  const runtime::Channel<ReadResult> results;
+  size_t pending = 0;
   for (unsigned shard = 0; shard < shards.size(); ++shard) {
-    if (!shards[shard].keys.empty()) read_on(origin_.engine(shard), std::move(shards[shard]));
+    if (shards[shard].keys.empty()) continue;
+    ++pending;
+    read_on(origin_.engine(shard), std::move(shards[shard]), results.sender());
   }
+  ReadResult all;
+  if (pending > 1) all.outcome = ReadResult::Outcome::read;
+  for (; pending > 0; --pending) {
+    ReadResult result = co_await results;
+    all.add(std::move(result));
+  }
+  co_return all;
 }
 
-// The other shard hands its reference back, so that this object and the session are destroyed at
-// the origin.
-void OptimisticRead::read_on(ShardHandle shard, VersionedReads reads) {
-  auto done = [self = shared_from_this(), &origin = origin_.loop()](ReadResult result) mutable {
-    origin.post([self = std::move(self), result = std::move(result)]() mutable {
-      self->result_.add(std::move(result));
-      if (--self->pending_ == 0) self->end_round();
-    });
+void OptimisticRead::read_on(ShardHandle shard, VersionedReads reads,
+                             runtime::Channel<ReadResult>::Sender send) {
+  auto read = [reads = std::move(reads), &origin = origin_.loop(),
+               send = std::move(send)](ShardEngine& there) mutable {
+    there.coroutines().start(read_for_origin(there, std::move(reads), origin, std::move(send)));
   };
-  if (shard.is_own()) return read_versioned(origin_, std::move(reads), std::move(done));
-  shard.post([reads = std::move(reads), done = std::move(done)](ShardEngine& there) mutable {
-    read_versioned(there, std::move(reads), std::move(done));
-  });
-}
-
-void OptimisticRead::end_round() {
-  using Outcome = ReadResult::Outcome;
-  if (result_.outcome == Outcome::failed) return retry_or_fail();
-  if (result_.outcome == Outcome::needs_locks) return lock();
-  const bool is_snapshot = result_.outcome == Outcome::snapshot && round_ != Round::validate_others;
-  if (is_snapshot || runtime::mutant(runtime::Mutant::reads_unvalidated)) return reply();
-  if (round_ == Round::read) return begin(Round::validate);
-  const auto changed = std::ranges::count_if(keys_, &KeyRead::changed);
-  if (changed == 0) return reply();
-  if (changed > 1 || round_ == Round::validate_others) return lock();
-  begin(Round::validate_others, &*std::ranges::find_if(keys_, &KeyRead::changed));
-}
-
-void OptimisticRead::retry_or_fail() {
-  if (SplitRequest::must_run_per_key(origin_, request())) return run_per_key_(request(), sink_);
-  const bool late = origin_.loop().clock().monotonic_us() + kOptimisticRetryUs > deadline_us_;
-  if (late || !SplitRequest::may_retry(origin_, request(), result_.error)) {
-    return sink_->replied("-" + result_.error + "\r\n");
+  if (shard.is_own()) {
+    read(origin_);
+  } else {
+    shard.post(std::move(read));
   }
-  origin_.run_after(kOptimisticRetryUs, [self = shared_from_this()] { self->begin(Round::read); });
 }
 
 // Locks need a write quorum. Keys that lack one cannot change, and must still be readable.

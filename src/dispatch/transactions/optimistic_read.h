@@ -7,12 +7,10 @@
 // locking. In all other cases the command runs as a DistributedTransaction. Keys that one shard has
 // read in one turn need no validation.
 //
-// A read that is refused with -TRYAGAIN is retried, for five seconds at most. The object owns
-// itself. Thread: the origin, which is the connection's shard. During a round each KeyRead belongs
-// to the shard of its key.
+// A read that is refused with -TRYAGAIN is retried, for five seconds at most. Thread: the origin,
+// which is the connection's shard. During a round each KeyRead belongs to the shard of its key.
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <vector>
@@ -21,6 +19,7 @@
 #include "quorate/dispatch/engine/shard_handle.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/protocol/resp/reply_sink.h"
+#include "quorate/runtime/async.h"
 
 #include "dispatch/routing/split_request.h"
 #include "dispatch/transactions/versioned_reads.h"
@@ -29,7 +28,7 @@ namespace quorate::redis {
 
 class ShardEngine;
 
-class OptimisticRead : public std::enable_shared_from_this<OptimisticRead> {
+class OptimisticRead {
  public:
   // REQUIRES: the command does not write, and SplitRequest::divides(request).
   static void start(ShardEngine& origin, const Request& request, std::shared_ptr<ReplySink> sink,
@@ -37,15 +36,15 @@ class OptimisticRead : public std::enable_shared_from_this<OptimisticRead> {
 
   OptimisticRead(ShardEngine& origin, const Request& request, std::shared_ptr<ReplySink> sink,
                  RunPerKey run_per_key);
+  runtime::Async<bool> run();
 
  private:
-  enum class Round : uint8_t { read, validate, validate_others };
+  enum class Round : uint8_t { read, validate };
 
+  runtime::Async<ReadResult> read_and_validate();
   // `except` is a key that is left out, or null.
-  void begin(Round round, const KeyRead* except = nullptr);
-  void read_on(ShardHandle shard, VersionedReads reads);
-  void end_round();
-  void retry_or_fail();
+  runtime::Async<ReadResult> run_round(Round round, const KeyRead* except = nullptr);
+  void read_on(ShardHandle shard, VersionedReads reads, runtime::Channel<ReadResult>::Sender send);
   void lock();
   void reply();
   const Request& request() const { return request_.request(0); }
@@ -54,11 +53,7 @@ class OptimisticRead : public std::enable_shared_from_this<OptimisticRead> {
   RequestCopies request_;
   const std::shared_ptr<ReplySink> sink_;
   const RunPerKey run_per_key_;
-  const uint64_t deadline_us_;
   std::vector<KeyRead> keys_;
-  Round round_ = Round::read;
-  size_t pending_ = 0;  // shards that have not finished the round
-  ReadResult result_;   // the combined result of the round
 };
 
 }  // namespace quorate::redis

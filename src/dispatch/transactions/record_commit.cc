@@ -50,12 +50,11 @@ bool has_slot_moved(ShardEngine& origin, const CommitPlan& plan) {
 Async<StepOutcome> commit_one_phase(ShardEngine& origin, const CommitPlan& plan) {
   const uint8_t flags = TransactionParticipant::kEndBranch | TransactionParticipant::kOnePhase;
   const Parcel& branch = plan.branches.front();
-  std::vector<StepRequest> steps;
-  steps.push_back({branch.to, commit_step(plan.commit.transaction, branch.changes, flags)});
-  auto committing = send_steps(origin, std::move(steps));
-  const std::vector<StepResponse> responses = co_await committing;
-  if (responses.front().lost) end_branches(origin, plan);
-  co_return responses.front().lost ? StepOutcome::uncertain : responses.front().outcome;
+  StepRequest step{branch.to, commit_step(plan.commit.transaction, branch.changes, flags)};
+  Async<StepResponse> committing = call_step(origin, std::move(step));
+  const StepResponse response = co_await committing;
+  if (response.lost) end_branches(origin, plan);
+  co_return response.lost ? StepOutcome::uncertain : response.outcome;
 }
 
 void write_record(ShardEngine& origin, const CommitPlan& plan,

@@ -1,6 +1,5 @@
 #include "dispatch/transactions/step_requests.h"
 
-#include <memory>
 #include <string_view>
 #include <utility>
 
@@ -13,25 +12,6 @@ namespace {
 constexpr uint64_t kStepTimeoutUs = 5'000'000;
 constexpr const char* kNodeUnreachable =
     "TRYAGAIN a node that coordinates some of the keys cannot be reached";
-
-using Responses = std::vector<TransactionParticipant::Response>;
-
-void send_each(ShardEngine& origin, std::vector<StepRequest> requests,
-               const runtime::Future<Responses>& all) {
-  struct Pending {
-    size_t missing = 0;
-    Responses responses;
-  };
-  const auto pending =
-      std::make_shared<Pending>(Pending{requests.size(), Responses(requests.size())});
-  for (size_t i = 0; i < requests.size(); ++i) {
-    send_step(origin, std::move(requests[i]),
-              [pending, i, set = all.setter()](const auto& response) {
-                pending->responses[i] = response;
-                if (--pending->missing == 0) set(std::move(pending->responses));
-              });
-  }
-}
 
 }  // namespace
 
@@ -70,7 +50,7 @@ void send_step(ShardEngine& origin, StepRequest request,
   auto respond_at_origin = [&origin = origin.loop(),
                             responded = std::move(responded)](Response response) mutable {
     origin.post([responded = std::move(responded), response = std::move(response)]() mutable {
-      responded(response);
+      responded(std::move(response));
     });
   };
   const auto decode = [](std::string_view bytes) {
@@ -108,11 +88,19 @@ void send_step(ShardEngine& origin, StepRequest request,
   }
 }
 
-runtime::Async<Responses> send_steps(ShardEngine& origin, std::vector<StepRequest> requests) {
-  if (requests.empty()) co_return Responses();
-  runtime::Future<Responses> all(origin.loop());
-  send_each(origin, std::move(requests), all);
-  co_return co_await all;
+runtime::Async<TransactionParticipant::Response> call_step(ShardEngine& origin,
+                                                           StepRequest request) {
+  const runtime::Channel<TransactionParticipant::Response> response;
+  send_step(origin, std::move(request), response.sender());
+  co_return co_await response;
+}
+
+runtime::Async<std::vector<TransactionParticipant::Response>> send_steps(
+    ShardEngine& origin, std::vector<StepRequest> requests) {
+  std::vector<runtime::Async<TransactionParticipant::Response>> calls;
+  calls.reserve(requests.size());
+  for (StepRequest& request : requests) calls.push_back(call_step(origin, std::move(request)));
+  return runtime::results_of(std::move(calls));
 }
 
 }  // namespace quorate::redis

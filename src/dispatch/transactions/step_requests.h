@@ -22,6 +22,9 @@ struct StepRequest {
 // delivered counts as refused.
 void send_step(ShardEngine& origin, StepRequest request,
                TransactionParticipant::Responded responded);
+// The same for a coroutine.
+runtime::Async<TransactionParticipant::Response> call_step(ShardEngine& origin,
+                                                           StepRequest request);
 // Sends the requests in parallel, and returns their responses in the same order.
 runtime::Async<std::vector<TransactionParticipant::Response>> send_steps(
     ShardEngine& origin, std::vector<StepRequest> requests);

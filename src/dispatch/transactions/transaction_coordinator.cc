@@ -97,38 +97,34 @@ StepRequest TransactionCoordinator::step(size_t participant, uint8_t flags,
 }
 
 // This is a single write, which needs no intent and no record.
-void TransactionCoordinator::run_in_one_step(const Request& request, Ran ran) {
-  QUORATE_ASSERT(state_ == State::idle);
+Async<TransactionCoordinator::Ran> TransactionCoordinator::run_in_one_step(const Request& request) {
+  QUORATE_ASSERT(state_ == State::idle && participants_.size() == 1);
   state_ = State::ended;
   id_.transaction = origin_.participant().next_transaction_id();
   StepRequest only = step(0, TransactionParticipant::kEndBranch);
   encode_request(request, only.body);
-  send_step(origin_, std::move(only),
-            [self = shared_from_this(), ran = std::move(ran)](const Response& response) mutable {
-              if (response.outcome == Outcome::refused) {
-                self->release_branches();
-                return ran(response.lost ? Outcome::uncertain : Outcome::refused, {});
-              }
-              object::ByteReader in(response.body);
-              const std::string_view reply = in.sized();
-              ran(reply.empty() ? Outcome::uncertain : response.outcome, reply);
-            });
+  Async<Response> running = call_step(origin_, std::move(only));
+  const Response response = co_await running;
+  Ran ran;
+  if (response.outcome == Outcome::refused) {
+    release_branches();
+    if (response.lost) ran.outcome = Outcome::uncertain;
+  } else {
+    ran.reply = object::ByteReader(response.body).sized();
+    ran.outcome = ran.reply.empty() ? Outcome::uncertain : response.outcome;
+  }
+  co_return ran;
 }
 
 // ---- locking
 
-void TransactionCoordinator::take(Locked locked) {
+Async<runtime::Status> TransactionCoordinator::lock() {
   QUORATE_ASSERT(state_ == State::idle);
   state_ = State::locking;
-  origin_.coroutines().start(run_locking(shared_from_this(), std::move(locked)));
-}
-
-Async<bool> TransactionCoordinator::run_locking(Self self, Locked locked) {
   Async<runtime::Status> locking = lock_all();
-  const runtime::Status status = co_await locking;
+  runtime::Status status = co_await locking;
   state_ = status ? State::running : State::ended;
-  locked(status, self);
-  co_return true;
+  co_return status;
 }
 
 // A failed attempt releases all locks, so that other transactions can proceed.
@@ -209,11 +205,10 @@ Async<runtime::Status> TransactionCoordinator::lock_in_order(bool is_contended) 
     uint8_t flags = is_contended ? Flags::kNoWait | Flags::kLongWait : 0;
     if (script_lock_)
       flags = participant == order.front() ? Flags::kTakeScriptLock : Flags::kLongWait;
-    std::vector<StepRequest> steps;
-    steps.push_back(step(participant, flags | Flags::kPrepare, participants_[participant].keys));
-    auto locking = send_steps(origin_, std::move(steps));
-    const std::vector<Response> responses = co_await locking;
-    if (responses[0].outcome != Outcome::done) co_return runtime::fail(responses[0].body);
+    Async<Response> locking = call_step(
+        origin_, step(participant, flags | Flags::kPrepare, participants_[participant].keys));
+    const Response response = co_await locking;
+    if (response.outcome != Outcome::done) co_return runtime::fail(response.body);
   }
   co_return runtime::Status();
 }
@@ -237,8 +232,8 @@ void TransactionCoordinator::release_branches() {
 
 // ---- running commands
 
-void TransactionCoordinator::run(size_t participant, std::shared_ptr<BatchRun> run,
-                                 RemoteKeys* remote_keys, runtime::Task ran) {
+Async<bool> TransactionCoordinator::run(size_t participant, std::shared_ptr<BatchRun> run,
+                                        RemoteKeys* remote_keys) {
   QUORATE_ASSERT(state_ == State::running);
   run->seal();
   const bool prepares = prepares_ && !runtime::mutant(runtime::Mutant::transaction_not_prepared);
@@ -251,26 +246,25 @@ void TransactionCoordinator::run(size_t participant, std::shared_ptr<BatchRun> r
   out.raw(run->encoded());
   bool writes = false;
   for (size_t i = 0; i < run->size(); ++i) writes = writes || run->request(i).spec->may_write();
-  auto responded = [self = shared_from_this(), run = std::move(run), remote_keys, participant,
-                    writes, prepares, ran = std::move(ran)](const Response& response) mutable {
-    if (response.outcome == Outcome::done) {
-      object::ByteReader in(response.body);
-      run->read_replies(in);
-      if (response.prepared) {
-        std::ranges::move(coordinator::decode_changes(in),
-                          std::back_inserter(self->participants_[participant].changes));
-      } else if (writes) {
-        self->note(Effects::irrevocable);
-      }
-      if (remote_keys != nullptr) remote_keys->decode_requests(in);
-    } else {
-      self->refused_ = true;
-      run->fail_all(response.body);
-    }
-    if (response.lost && writes && !prepares) self->note(Effects::unknown);
-    ran();
-  };
-  send_step(origin_, std::move(request), std::move(responded));
+
+  Async<Response> running = call_step(origin_, std::move(request));
+  const Response response = co_await running;
+  if (response.outcome != Outcome::done) {
+    refused_ = true;
+    run->fail_all(response.body);
+    if (response.lost && writes && !prepares) note(Effects::unknown);
+    co_return false;
+  }
+  object::ByteReader in(response.body);
+  run->read_replies(in);
+  if (response.prepared) {
+    std::ranges::move(coordinator::decode_changes(in),
+                      std::back_inserter(participants_[participant].changes));
+  } else if (writes) {
+    note(Effects::irrevocable);
+  }
+  if (remote_keys != nullptr) remote_keys->decode_requests(in);
+  co_return true;
 }
 
 void TransactionCoordinator::end_prepare() {
@@ -285,32 +279,27 @@ bool TransactionCoordinator::has_changes() const {
   return std::ranges::any_of(participants_, &Participant::has_changes);
 }
 
-void TransactionCoordinator::commit_so_far(runtime::Task applied) {
+Async<bool> TransactionCoordinator::commit_so_far() {
   QUORATE_ASSERT(state_ == State::running);
-  Ended ended = [applied = std::move(applied)](Outcome) mutable { applied(); };
-  origin_.coroutines().start(run_commit(shared_from_this(), Locks::keep, std::move(ended)));
+  Async<Outcome> committing = commit(Locks::keep);
+  co_await committing;
+  co_return !refused_;
 }
 
-void TransactionCoordinator::end(Ended ended) {
+Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit(Locks locks) {
   QUORATE_ASSERT(state_ == State::running || (state_ == State::ended && refused_));
-  origin_.coroutines().start(run_commit(shared_from_this(), Locks::release, std::move(ended)));
-}
-
-Async<bool> TransactionCoordinator::run_commit(Self self, Locks locks, Ended ended) {
   state_ = State::committing;
-  Async<Outcome> committing = commit(locks);
+  Async<Outcome> committing = commit_branches(locks);
   Outcome outcome = co_await committing;
   if (outcome == Outcome::uncertain) note(Effects::unknown);
   if (locks == Locks::keep && outcome == Outcome::done) note(Effects::irrevocable);
   const bool is_partial = outcome == Outcome::refused && effects_ != Effects::none;
   if (is_partial || effects_ == Effects::unknown) outcome = Outcome::uncertain;
   state_ = locks == Locks::keep ? State::running : State::ended;
-  // The caller's stack may still be below this, and its callback may start the next attempt.
-  origin_.loop().post([self, outcome, ended = std::move(ended)]() mutable { ended(outcome); });
-  co_return true;
+  co_return outcome;
 }
 
-Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit(Locks locks) {
+Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(Locks locks) {
   const bool has_other_changes =
       std::ranges::count_if(participants_, &Participant::has_changes) > 1;
   if (!refused_ && !unannounced_.empty() && (locks == Locks::keep || has_other_changes)) {
@@ -352,11 +341,10 @@ Async<bool> TransactionCoordinator::announce_keys() {
   std::vector<object::Key> keys;
   keys.reserve(names.size());
   for (const auto& [db, name] : names) keys.push_back({name, 0, 0, db});
-  std::vector<StepRequest> steps;
-  steps.push_back(step(own_participant(), TransactionParticipant::kPrepare, keys));
-  auto announcing = send_steps(origin_, std::move(steps));
-  const std::vector<Response> responses = co_await announcing;
-  co_return responses[0].outcome == Outcome::done;
+  Async<Response> announcing =
+      call_step(origin_, step(own_participant(), TransactionParticipant::kPrepare, keys));
+  const Response response = co_await announcing;
+  co_return response.outcome == Outcome::done;
 }
 
 std::string_view TransactionCoordinator::reply_after(Outcome outcome, std::string_view reply) {

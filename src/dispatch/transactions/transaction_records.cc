@@ -25,49 +25,29 @@ constexpr uint64_t kRecordTimeoutUs = 1'000'000;
 constexpr std::string_view kHasRecordResponse = "\1";
 
 // Sends the record to as many nodes as are needed, and to a further node for each one that fails.
-class RecordReplication : public std::enable_shared_from_this<RecordReplication> {
- public:
-  using Recorded = TransactionRecords::Recorded;
-
-  RecordReplication(ShardEngine& origin, std::string request, std::vector<object::NodeId> nodes,
-                    Recorded recorded)
-      : origin_(origin),
-        request_(std::move(request)),
-        nodes_(std::move(nodes)),
-        recorded_(std::move(recorded)) {}
-
-  void start(size_t needed) {
-    needed_ = needed;
-    for (size_t i = 0; i < needed && next_ < nodes_.size(); ++i) send_to_next();
-    end_if_enough();
+runtime::Async<bool> replicate_record(ShardEngine& origin, std::string request,
+                                      std::vector<object::NodeId> nodes, size_t needed,
+                                      TransactionRecords::Recorded recorded) {
+  const runtime::Channel<std::pair<object::NodeId, bool>> responses;
+  std::vector<object::NodeId> acknowledged;
+  size_t sent = 0, in_flight = 0;
+  while (acknowledged.size() < needed) {
+    for (; sent < nodes.size() && acknowledged.size() + in_flight < needed; ++sent, ++in_flight) {
+      origin.shard_cluster()->calls().call(
+          nodes[sent], cluster::PeerService::transaction_record, request,
+          cluster::CallTimeout::while_healthy(kRecordTimeoutUs),
+          [send = responses.sender(), node = nodes[sent]](cluster::PeerCalls::Response response) {
+            send(node, response.has_value());
+          });
+    }
+    if (in_flight == 0) break;
+    const std::pair<object::NodeId, bool> response = co_await responses;
+    --in_flight;
+    if (response.second) acknowledged.push_back(response.first);
   }
-
- private:
-  void send_to_next() {
-    const object::NodeId node = nodes_[next_++];
-    ++in_flight_;
-    origin_.shard_cluster()->calls().call(
-        node, cluster::PeerService::transaction_record, request_,
-        cluster::CallTimeout::while_healthy(kRecordTimeoutUs),
-        [self = shared_from_this(), node](cluster::PeerCalls::Response response) {
-          --self->in_flight_;
-          if (response) self->acknowledged_.push_back(node);
-          if (!response && self->next_ < self->nodes_.size()) self->send_to_next();
-          self->end_if_enough();
-        });
-  }
-  void end_if_enough() {
-    if (!recorded_ || (acknowledged_.size() < needed_ && in_flight_ > 0)) return;
-    std::exchange(recorded_, nullptr)(acknowledged_);
-  }
-
-  ShardEngine& origin_;
-  const std::string request_;
-  const std::vector<object::NodeId> nodes_;
-  Recorded recorded_;
-  size_t needed_ = 0, next_ = 0, in_flight_ = 0;
-  std::vector<object::NodeId> acknowledged_;
-};
+  recorded(std::move(acknowledged));
+  co_return true;
+}
 
 std::string record_request(uint8_t kind, uint64_t transaction_id) {
   std::string request;
@@ -106,9 +86,8 @@ void TransactionRecords::replicate(Kind kind, uint64_t transaction_id,
     const bool known = std::ranges::find(first, member.id) != first.end();
     if (!known && member.healthy() && member.id != view.self_id()) first.push_back(member.id);
   }
-  std::make_shared<RecordReplication>(engine_, std::move(request), std::move(first),
-                                      std::move(recorded))
-      ->start(view.quorum().write - 1);
+  engine_.coroutines().start(replicate_record(engine_, std::move(request), std::move(first),
+                                              view.quorum().write - 1, std::move(recorded)));
 }
 
 void TransactionRecords::forget(uint64_t transaction_id,

@@ -1,6 +1,7 @@
 #include "dispatch/transactions/transaction_step.h"
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 #include <memory>
 #include <span>
@@ -30,9 +31,11 @@ constexpr std::string_view kCoordinatorChanged =
 
 }  // namespace
 
-// Handles one step, from its arrival to its response. A step with commands passes through arrive(),
-// await_admission(), lock_slots(), load() and run(). A commit step goes to commit().
-class TransactionStep : public std::enable_shared_from_this<TransactionStep> {
+using runtime::Async;
+
+// Handles one step, from its arrival to its response. A step that waits for locks may be refused
+// early, by its timeout or by another step. It then still takes what it was waiting for, and ends.
+class TransactionStep {
   using Participant = TransactionParticipant;
   using Branch = TransactionBranch;
   using Done = Participant::Done;
@@ -48,6 +51,8 @@ class TransactionStep : public std::enable_shared_from_this<TransactionStep> {
         run_(std::make_shared<BatchRun>(engine_)),
         done_(std::move(done)) {}
 
+  ShardEngine& engine() { return engine_; }
+
   bool decode(std::string_view bytes) {
     object::ByteReader in(run_->store_encoded(bytes));
     transaction_id_ = in.fixed64();
@@ -59,7 +64,7 @@ class TransactionStep : public std::enable_shared_from_this<TransactionStep> {
       keys_.push_back(object::Key::of(name, static_cast<uint16_t>(db), engine_.hash_seed()));
     }
     if (has(Participant::kCommit)) {
-      applier_ = std::make_shared<ChangeApplier>(engine_, coordinator::decode_changes(in));
+      applier_ = std::make_unique<ChangeApplier>(engine_, coordinator::decode_changes(in));
       return in.finished() && keys_.empty();
     }
     if (has(Participant::kRemoteKeys)) remote_keys_ = RemoteKeys::decode(in);
@@ -84,38 +89,11 @@ class TransactionStep : public std::enable_shared_from_this<TransactionStep> {
            std::ranges::all_of(keys_, [&](const auto& key) { return is_here(key); });
   }
 
-  void start() {
-    if (has(Participant::kCommit)) return commit();
-    if (has(Participant::kBeginBranch) && has(Participant::kPrepare))
-      participant_.abort_earlier_incarnations(from_, transaction_id_);
-    const auto known = participant_.branches_.find(transaction_id_);
-    if (known != participant_.branches_.end()) {
-      branch_ = known->second;
-    } else if (has(Participant::kBeginBranch) &&
-               !(participant_.closed_ && from_ != engine_.shard_cluster()->view()->self_id())) {
-      branch_ = std::make_shared<Branch>(engine_, from_, protocol_);
-      participant_.branches_[transaction_id_] = branch_;
-      participant_.schedule_check();
-    } else {
-      return refuse(kLocksLost);
-    }
-    branch_->last_step_us = engine_.loop().clock().monotonic_us();
-    std::ranges::copy_if(keys_, std::back_inserter(keys_to_lock_),
-                         [&](const object::Key& key) { return !branch_->has_locked(key); });
-    const bool takes_script_lock = has(Participant::kTakeScriptLock) && !branch_->has_script_lock;
-    if (keys_to_lock_.empty() && !takes_script_lock) return run();
-    if (branch_->locking || (is_no_wait() && is_contended()))
-      return refuse(Participant::kLockedByOthers);
-    branch_->locking = waits_ = true;
-    std::ranges::sort(keys_to_lock_, {}, &object::Key::slot);
-    arrive(takes_script_lock);
-    if (!waits_) return;
-    registered_ = is_no_wait();
-    for (size_t i = 0; registered_ && i < keys_to_lock_.size(); ++i) {
-      participant_.no_wait_steps_[coordinator::SlotLockTable::id_of(keys_to_lock_[i])] =
-          weak_from_this();
-    }
-    start_lock_timeout();
+  Async<bool> run() {
+    Async<runtime::Status> running = has(Participant::kCommit) ? commit() : lock_and_run();
+    const runtime::Status status = co_await running;
+    if (!status) refuse(status.error().message);
+    co_return true;
   }
 
   void refuse(std::string_view text) {
@@ -128,6 +106,61 @@ class TransactionStep : public std::enable_shared_from_this<TransactionStep> {
 
  private:
   using Need = coordinator::Admission::Need;
+  enum class Waiting : uint8_t {
+    no,
+    for_locks,   // or for the admission of the keys
+    registered,  // the same, and its keys are in no_wait_steps_
+  };
+
+  Async<runtime::Status> lock_and_run() {
+    if (!open_branch()) co_return runtime::fail(std::string(kLocksLost));
+    std::ranges::copy_if(keys_, std::back_inserter(keys_to_lock_),
+                         [&](const object::Key& key) { return !branch_->has_locked(key); });
+    if (!keys_to_lock_.empty() || takes_script_lock()) {
+      if (branch_->locking || (is_no_wait() && is_contended())) {
+        co_return runtime::fail(std::string(Participant::kLockedByOthers));
+      }
+      Async<bool> locking = lock_and_load();
+      locking.start();
+      Async<bool> timeout;
+      if (waiting_ != Waiting::no) {
+        if (is_no_wait()) register_keys();
+        timeout = refuse_at_timeout();
+        timeout.start();
+      }
+      const bool has_keys = co_await locking;
+      if (!has_keys) co_return runtime::Status();  // It has been refused.
+    }
+
+    if (runtime::Status ran = run_commands(); !ran) co_return ran;
+    if (has(Participant::kEndBranch)) {
+      participant_.end(transaction_id_);
+      Async<runtime::Status> responding = respond_when_replicated(branch_->begin);
+      co_return co_await responding;
+    }
+    Async<bool> announcing = announce_keys();
+    co_await announcing;
+    Async<bool> writing = await_journal_or_replicas();
+    co_await writing;
+    respond(Outcome::done);
+    co_return runtime::Status();
+  }
+
+  bool open_branch() {
+    if (has(Participant::kBeginBranch) && has(Participant::kPrepare))
+      participant_.abort_earlier_incarnations(from_, transaction_id_);
+    branch_ = participant_.find_branch(transaction_id_);
+    if (branch_ == nullptr) {
+      const bool is_closed =
+          participant_.closed_ && from_ != engine_.shard_cluster()->view()->self_id();
+      if (!has(Participant::kBeginBranch) || is_closed) return false;
+      branch_ = std::make_shared<Branch>(engine_, from_, protocol_);
+      participant_.branches_[transaction_id_] = branch_;
+      participant_.schedule_check();
+    }
+    branch_->last_step_us = engine_.loop().clock().monotonic_us();
+    return true;
+  }
 
   coordinator::Admission& admission() { return engine_.shard_cluster()->admission(); }
   bool has(uint8_t flag) const { return (flags_ & flag) != 0; }
@@ -136,6 +169,9 @@ class TransactionStep : public std::enable_shared_from_this<TransactionStep> {
 
   bool is_no_wait() const {
     return has(Participant::kPrepare) && has(Participant::kNoWait) && !has(Participant::kLongWait);
+  }
+  bool takes_script_lock() const {
+    return has(Participant::kTakeScriptLock) && !branch_->has_script_lock;
   }
   bool restores_piece() const {
     return run_->size() == 1 && run_->request(0).spec->code == CommandCode::dyn_restore;
@@ -147,70 +183,96 @@ class TransactionStep : public std::enable_shared_from_this<TransactionStep> {
                  participant_.no_wait_steps_.contains(coordinator::SlotLockTable::id_of(key));
         });
   }
+
+  // ---- locking
+
+  // Returns false if the step was refused meanwhile.
+  Async<bool> lock_and_load() {
+    branch_->locking = true;
+    waiting_ = Waiting::for_locks;
+    std::ranges::sort(keys_to_lock_, {}, &object::Key::slot);
+    const runtime::Signal granted;
+    if (!branch_->arrived) {
+      lock_table().arrive(granted.sender());
+      co_await granted;
+      branch_->arrived = true;
+    }
+    if (takes_script_lock()) {
+      lock_table().acquire(kScriptLockSlot, {}, granted.sender());
+      co_await granted;
+      branch_->has_script_lock = true;
+    }
+    if (is_over()) co_return false;
+
+    // The keys are admitted before they are locked, because changes that are on their way to a key
+    // may need its lock.
+    const runtime::Channel<runtime::Status> key_is_ready;
+    for (unadmitted_ = admit_keys(key_is_ready.sender()); unadmitted_ > 0; --unadmitted_) {
+      const runtime::Status status = co_await key_is_ready;
+      if (status) continue;
+      const runtime::Error& error = status.error();
+      refuse(error.code != 0 ? load_error_text(error) : error.message);
+    }
+
+    for (;;) {
+      if (is_over()) co_return false;
+      const std::span<const object::Key> keys = next_slot_to_lock();
+      if (keys.empty()) break;
+      const bool is_free = engine_.coordinator().ready(keys);
+      if (!is_free) {
+        lock_table().acquire(keys[0].slot, keys, granted.sender());
+        co_await granted;
+      }
+      lock(keys);
+      if (!is_free) lock_table().release(keys[0].slot);
+    }
+    stop_waiting();
+
+    for (size_t loading = load_keys(key_is_ready.sender()); loading > 0; --loading) {
+      const runtime::Status status = co_await key_is_ready;
+      if (!status) refuse("ERR " + status.error().message);
+    }
+    if (is_over()) co_return false;
+    branch_->locking = false;
+    co_return true;
+  }
+
   // The timeout ends deadlocks. It is extended for a step that makes progress loading cold keys.
-  void start_lock_timeout() {
+  Async<bool> refuse_at_timeout() {
     uint64_t timeout_us = has(Participant::kTakeScriptLock) || has(Participant::kLongWait)
                               ? kLongLockWaitUs
                               : Participant::kLockWaitUs;
     if (has(Participant::kPrepare) && has(Participant::kNoWait) && has(Participant::kLongWait))
       timeout_us /= 2;
-    engine_.run_after(timeout_us, [self = weak_from_this(), waiting = waiting_keys_] {
-      const auto step = self.lock();
-      if (step == nullptr || !step->waits_) return;
-      const bool advances = step->waiting_keys_ != 0 && step->waiting_keys_ < waiting;
-      if (advances) {
-        step->start_lock_timeout();
-      } else {
-        step->refuse(Participant::kLockedByOthers);
-      }
-    });
+    for (bool advances = true; advances;) {
+      const size_t before = unadmitted_;
+      Async<bool> pause = runtime::delay(engine_.loop(), timeout_us);
+      co_await pause;
+      advances = unadmitted_ != 0 && unadmitted_ < before;
+    }
+    if (waiting_ != Waiting::no) refuse(Participant::kLockedByOthers);
+    co_return true;
+  }
+  void register_keys() {
+    waiting_ = Waiting::registered;
+    for (const object::Key& key : keys_to_lock_)
+      participant_.no_wait_steps_[coordinator::SlotLockTable::id_of(key)] = this;
   }
   void stop_waiting() {
-    waits_ = false;
-    if (!std::exchange(registered_, false)) return;
+    if (std::exchange(waiting_, Waiting::no) != Waiting::registered) return;
     for (const object::Key& key : keys_to_lock_)
       participant_.no_wait_steps_.erase(coordinator::SlotLockTable::id_of(key));
   }
 
-  void arrive(bool takes_script_lock) {
-    auto arrived = [self = shared_from_this(), takes_script_lock] {
-      self->branch_->arrived = true;
-      if (takes_script_lock) {
-        self->acquire_script_lock();
-      } else {
-        self->await_admission();
-      }
-    };
-    if (branch_->arrived) {
-      arrived();
-    } else {
-      lock_table().arrive(std::move(arrived));
-    }
-  }
-  void acquire_script_lock() {
-    lock_table().acquire(kScriptLockSlot, {}, [self = shared_from_this()] {
-      self->branch_->has_script_lock = true;
-      self->await_admission();
-    });
-  }
-  // Admits the keys before they are locked, because changes that are on their way to a key may need
-  // its lock. Each key is admitted separately, because there may never be a moment at which all are
-  // free.
-  void await_admission() {
-    if (is_over()) return;
-    waiting_keys_ = 1;
-    const auto admitted = [self = shared_from_this()](const runtime::Status& status) {
-      if (!status) {
-        const runtime::Error& error = status.error();
-        self->refuse(error.code != 0 ? load_error_text(error) : error.message);
-      }
-      if (--self->waiting_keys_ == 0) self->lock_slots();
-    };
+  // Returns how often `admitted` is called. Each key is admitted separately, because there may
+  // never be a moment at which all are free.
+  size_t admit_keys(const runtime::Channel<runtime::Status>::Sender& admitted) {
     // An MSET in one step is a blind write. It needs no quorum read, and its replication proves
     // that the slot promises were still valid.
     const bool blind = !has(Participant::kPrepare) && has(Participant::kEndBranch) &&
                        run_->size() == 1 && run_->request(0).spec->code == CommandCode::mset;
     admission().on_requests_arrived();
+    size_t count = 0;
     for (size_t i = 0; i < keys_to_lock_.size(); ++i) {
       const object::Key& key = keys_to_lock_[i];
       engine_.store().prefetch_ahead(
@@ -220,58 +282,36 @@ class TransactionStep : public std::enable_shared_from_this<TransactionStep> {
           admission().pass(key, Need::change, {}) &&
           (blind || admission().is_current(key, coordinator::Admission::Certainty::to_read));
       if (passes) continue;
-      ++waiting_keys_;
+      ++count;
       admission().admit({&key, 1}, blind ? Need::change : Need::read_and_change, {}, admitted);
     }
-    admitted({});
+    return count;
   }
-  // Locks the keys in the order of their slots. There may be thousands, so a lock that is granted
-  // at once continues this loop instead of recursing.
-  void lock_slots() {
-    while (!is_over()) {
-      const auto rest = std::span(keys_to_lock_).subspan(locked_);
-      if (rest.empty()) return load();
-      const uint16_t slot = rest.front().slot;
-      const std::span keys(rest.begin(),
-                           std::ranges::upper_bound(rest, slot, {}, &object::Key::slot));
-      if (engine_.coordinator().ready(keys)) {
-        lock(keys);
-        continue;
-      }
-      in_loop_ = true;
-      lock_table().acquire(slot, keys, [self = shared_from_this(), keys, slot] {
-        self->lock(keys);
-        self->lock_table().release(slot);
-        if (!std::exchange(self->in_loop_, false)) self->lock_slots();
-      });
-      if (std::exchange(in_loop_, false)) return;
-    }
+  // Returns the keys of the lowest slot that is not locked yet.
+  std::span<const object::Key> next_slot_to_lock() const {
+    const auto rest = std::span(keys_to_lock_).subspan(locked_);
+    if (rest.empty()) return {};
+    return {rest.begin(), std::ranges::upper_bound(rest, rest[0].slot, {}, &object::Key::slot)};
   }
   // REQUIRES: the keys are of one slot, and no other command uses them.
   void lock(std::span<const object::Key> keys) {
     locked_ += keys.size();
     for (const object::Key& key : keys) {
       const auto other = participant_.no_wait_steps_.find(coordinator::SlotLockTable::id_of(key));
-      const auto step = other == participant_.no_wait_steps_.end() ? nullptr : other->second.lock();
-      if (step != nullptr && step.get() != this) step->refuse(Participant::kLockedByOthers);
+      if (other == participant_.no_wait_steps_.end() || other->second == this) continue;
+      other->second->refuse(Participant::kLockedByOthers);
     }
     participant_.lock(*branch_, keys);
   }
-  void load() {
-    stop_waiting();
-    waiting_keys_ = 1;
-    const auto loaded = [self = shared_from_this()](const runtime::Status& status) {
-      if (!status) self->refuse("ERR " + status.error().message);
-      if (--self->waiting_keys_ != 0 || self->is_over()) return;
-      self->branch_->locking = false;
-      self->run();
-    };
+  // Returns how often `loaded` is called.
+  size_t load_keys(const runtime::Channel<runtime::Status>::Sender& loaded) {
+    size_t count = 0;
     for (const object::Key& key : keys_) {
       if (!engine_.store().needs_load(key)) continue;
-      ++waiting_keys_;
+      ++count;
       engine_.store().load(key, loaded);
     }
-    loaded({});
+    return count;
   }
 
   // Returns whether the step has responded or its branch has ended, and cleans up in that case.
@@ -283,18 +323,22 @@ class TransactionStep : public std::enable_shared_from_this<TransactionStep> {
     return true;
   }
 
-  void run() {
+  // ---- running commands
+
+  runtime::Status run_commands() {
     coordinator::ShardCluster& cluster = *engine_.shard_cluster();
     // A branch without changes must still coordinate its slots when it ends, or its reads may be
     // stale. For a branch with changes, their replication proves that.
     const bool must_lead = !keys_.empty() || (has(Participant::kEndBranch) && !branch_->changed);
     if (must_lead && (!admission().rely_on(branch_->slots) || !join_terms())) {
       if (has(Participant::kEndBranch)) participant_.end(transaction_id_);
-      return refuse(kCoordinatorChanged);
+      return runtime::fail(std::string(kCoordinatorChanged));
     }
     // The previous holder of a lock may have left an intent behind.
     const auto has_intent = [this](const object::Key& key) { return admission().has_intent(key); };
-    if (std::ranges::any_of(keys_to_lock_, has_intent)) return refuse(Participant::kLockedByOthers);
+    if (std::ranges::any_of(keys_to_lock_, has_intent)) {
+      return runtime::fail(std::string(Participant::kLockedByOthers));
+    }
     if (has(Participant::kPrepare) && run_->size() != 0) {
       branch_->origin = run_->request(0).origin;
       branch_->prepared.begin();
@@ -309,9 +353,7 @@ class TransactionStep : public std::enable_shared_from_this<TransactionStep> {
       branch_->partial.emplace(keys_[0].db, keys_[0].name);
       if (same_name(run_->request(0).args[4], "LAST")) branch_->partial.reset();
     }
-    if (!has(Participant::kEndBranch)) return announce_and_respond();
-    participant_.end(transaction_id_);
-    respond_when_replicated(branch_->begin);
+    return {};
   }
 
   bool join_terms() {
@@ -323,8 +365,8 @@ class TransactionStep : public std::enable_shared_from_this<TransactionStep> {
   // Holders of read leases do not see the locks, so they must know of the keys before any other
   // branch of the transaction can commit. Intents tell them, or else an announcement. A script
   // locks its keys by steps without requests.
-  void announce_and_respond() {
-    if (branch_->protocol == Branch::Protocol::intents) return respond_and_keep_locks();
+  Async<bool> announce_keys() {
+    if (branch_->protocol == Branch::Protocol::intents) co_return true;
     bool may_write = run_->size() == 0;
     for (size_t i = 0; i < run_->size(); ++i) {
       may_write = may_write || run_->request(i).spec->may_write();
@@ -333,74 +375,81 @@ class TransactionStep : public std::enable_shared_from_this<TransactionStep> {
     std::ranges::copy_if(keys_, std::back_inserter(keys), [&](const object::Key& key) {
       return may_write && branch_->announced.insert(coordinator::SlotLockTable::id_of(key)).second;
     });
-    if (keys.empty()) return respond_and_keep_locks();
-    branch_->announcements.push_back(engine_.shard_cluster()->replica_reads().grants().announce(
-        keys, [self = shared_from_this()] { self->respond_and_keep_locks(); }));
+    if (keys.empty()) co_return true;
+    const runtime::Signal announced;
+    branch_->announcements.push_back(
+        engine_.shard_cluster()->replica_reads().grants().announce(keys, announced.sender()));
+    co_await announced;
+    co_return true;
   }
 
-  void respond_and_keep_locks() {
-    auto done = [self = shared_from_this()] { self->respond(Outcome::done); };
+  // Only one piece of a large value is in flight to the replicas at a time, because the writes of
+  // other clients queue behind it.
+  Async<bool> await_journal_or_replicas() {
+    const runtime::Signal done;
+    if (restores_piece() || (remote_keys_ != nullptr && remote_keys_->wants_more())) {
+      engine_.coordinator().after_turn(engine_.loop(), done.sender());
+    } else {
+      engine_.coordinator().after_journal(done.sender());
+    }
+    co_await done;
     if (restores_piece()) {
       // The next piece also waits for the replicas that are not needed for the write quorum.
-      return engine_.coordinator().after_turn(engine_.loop(), [self = shared_from_this(), done] {
-        self->admission().when_send_window_opens(self->keys_[0].slot, done);
-      });
+      admission().when_send_window_opens(keys_[0].slot, done.sender());
+      co_await done;
     }
-    // Only one piece of a large value is in flight to the replicas at a time, because the writes of
-    // other clients queue behind it.
-    const bool in_pieces = remote_keys_ != nullptr && remote_keys_->wants_more();
-    if (in_pieces) {
-      engine_.coordinator().after_turn(engine_.loop(), std::move(done));
-    } else {
-      engine_.coordinator().after_journal(std::move(done));
-    }
+    co_return true;
   }
+
+  // ---- committing without elections
 
   // Applies prepared changes: at once if the keys are still locked and coordinated here, and
   // otherwise after admission, like any other write. A one-phase commit is refused in that case.
-  void commit() {
-    const auto known = participant_.branches_.find(transaction_id_);
-    if (known != participant_.branches_.end()) branch_ = known->second;
-    applier_->decode([self = shared_from_this()](const runtime::Status& status) {
-      if (!status) return self->refuse("ERR " + status.error().message);
-      const bool active =
-          self->branch_ != nullptr && !self->branch_->ended && !self->branch_->locking;
-      const auto is_locked = [&](const object::Key& key) { return self->branch_->has_locked(key); };
-      const bool known = active && std::ranges::all_of(self->applier_->keys(), is_locked);
-      if (known && self->admission().rely_on(self->applier_->slots())) {
-        return self->apply_changes();
-      }
+  Async<runtime::Status> commit() {
+    branch_ = participant_.find_branch(transaction_id_);
+    Async<runtime::Status> decoding = applier_->decode();
+    runtime::Status status = co_await decoding;
+    if (!status) co_return runtime::fail("ERR " + status.error().message);
+
+    const bool is_active = branch_ != nullptr && !branch_->ended && !branch_->locking;
+    const std::function<bool(const object::Key&)> is_locked = [this](const object::Key& key) {
+      return branch_->has_locked(key);
+    };
+    const bool has_locks = is_active && std::ranges::all_of(applier_->keys(), is_locked);
+    if (!has_locks || !admission().rely_on(applier_->slots())) {
       // Other commands get the locked keys before the changes are admitted, and must see them.
       // After a failover the step also has the changes of keys that the failed node had locked.
-      if (active && !self->has(Participant::kOnePhase)) self->applier_->apply_as_replica(is_locked);
-      if (active) self->participant_.end(self->transaction_id_);
-      if (self->has(Participant::kOnePhase)) return self->refuse(kCoordinatorChanged);
-      self->admission().admit(self->applier_->keys(), Need::change, {},
-                              [self](const runtime::Status& admitted) {
-                                if (admitted) return self->apply_changes();
-                                self->refuse(admitted.error().message);
-                              });
-    });
-  }
-  void apply_changes() {
+      if (is_active && !has(Participant::kOnePhase)) applier_->apply_as_replica(is_locked);
+      if (is_active) participant_.end(transaction_id_);
+      if (has(Participant::kOnePhase)) co_return runtime::fail(std::string(kCoordinatorChanged));
+      const runtime::Channel<runtime::Status> admitted;
+      admission().admit(applier_->keys(), Need::change, {}, admitted.sender());
+      status = co_await admitted;
+      if (!status) co_return status;
+    }
+
     const uint64_t begin = engine_.store().journal().end_position();
     // A commit record has decided the outcome, so no election may discard these changes.
     coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
     replicator.set_changes_loose(!has(Participant::kOnePhase));
-    const auto status = applier_->commit(branch_ == nullptr ? 0 : branch_->origin);
+    status = applier_->commit(branch_ == nullptr ? 0 : branch_->origin);
     replicator.set_changes_loose(false);
-    if (!status) return refuse("ERR " + status.error().message);
+    if (!status) co_return runtime::fail("ERR " + status.error().message);
     if (branch_ != nullptr) branch_->prepared.clear();
     if (has(Participant::kEndBranch)) participant_.end(transaction_id_);
-    respond_when_replicated(begin);
+    Async<runtime::Status> responding = respond_when_replicated(begin);
+    co_return co_await responding;
   }
 
-  void respond_when_replicated(uint64_t begin) {
+  // ---- responding
+
+  Async<runtime::Status> respond_when_replicated(uint64_t begin) {
     const uint64_t end = engine_.store().journal().end_position();
-    engine_.coordinator().after_turn(engine_.loop(), [self = shared_from_this(), begin, end] {
-      const auto& write_quorum = self->engine_.shard_cluster()->replicator().write_quorum();
-      self->respond(write_quorum.timed_out(begin, end) ? Outcome::uncertain : Outcome::done);
-    });
+    Async<bool> committing = engine_.await_commit();
+    co_await committing;
+    const auto& write_quorum = engine_.shard_cluster()->replicator().write_quorum();
+    respond(write_quorum.timed_out(begin, end) ? Outcome::uncertain : Outcome::done);
+    co_return runtime::Status();
   }
 
   void respond(Outcome outcome) {
@@ -424,22 +473,20 @@ class TransactionStep : public std::enable_shared_from_this<TransactionStep> {
   uint8_t flags_ = 0;
   std::vector<object::Key> keys_, keys_to_lock_;  // all keys; those not locked yet, sorted by slot
   std::unique_ptr<RemoteKeys> remote_keys_;
-  std::shared_ptr<ChangeApplier> applier_;
+  std::unique_ptr<ChangeApplier> applier_;
   std::shared_ptr<Branch> branch_;
-  size_t waiting_keys_ = 0;
-  size_t locked_ = 0;        // how many of keys_to_lock_ are locked
-  bool waits_ = false;       // it waits for admission or for locks
-  bool registered_ = false;  // its keys are in no_wait_steps_
-  bool in_loop_ = false;     // lock_slots() is inside its call that acquires a slot
+  Waiting waiting_ = Waiting::no;
+  size_t unadmitted_ = 0;  // how many keys wait for their admission
+  size_t locked_ = 0;      // how many of keys_to_lock_ are locked
 };
 
 void handle_step(TransactionParticipant& participant, const object::NodeId& from,
                  TransactionBranch::Protocol protocol, std::string_view step,
                  TransactionParticipant::Done done) {
-  const auto handler =
-      std::make_shared<TransactionStep>(participant, from, protocol, std::move(done));
+  auto handler = std::make_unique<TransactionStep>(participant, from, protocol, std::move(done));
   if (!handler->decode(step)) return handler->refuse(kMalformed);
-  handler->start();
+  ShardEngine& engine = handler->engine();
+  engine.coroutines().start(std::move(handler));
 }
 
 }  // namespace quorate::redis

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <boost/container/small_vector.hpp>
 #include <fmt/format.h>
-#include <memory>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -26,7 +25,7 @@ auto arguments_for_key(const Request& command, const object::Key& key) {
 }
 
 using ReadOutcome = ReadResult::Outcome;
-using ReadDone = std::move_only_function<void(ReadResult)>;
+using runtime::Async;
 using ReadCertainty = coordinator::Admission::Certainty;
 
 // Larger replies are left to a transaction, which applies the limits on replies and reads once.
@@ -65,26 +64,37 @@ uint64_t current_version(ShardEngine& engine, const object::Key& key) {
 
 // Reads keys on this shard, each as soon as it is admitted. Waiting for a moment at which none of
 // them is locked could take for ever.
-class LocalReads : public std::enable_shared_from_this<LocalReads> {
+class LocalReads {
  public:
-  LocalReads(ShardEngine& engine, VersionedReads reads, ReadDone done)
-      : engine_(engine),
-        cluster_(*engine.shard_cluster()),
-        reads_(std::move(reads)),
-        done_(std::move(done)),
-        committed_(std::min(engine.store().journal().written_position(),
-                            cluster_.replicator().pending_from())) {}
+  LocalReads(ShardEngine& engine, const VersionedReads& reads)
+      : engine_(engine), cluster_(*engine.shard_cluster()), reads_(reads) {}
 
-  void start() {
+  Async<ReadResult> run() {
+    const uint64_t committed = std::min(engine_.store().journal().written_position(),
+                                        cluster_.replicator().pending_from());
+    std::vector<Async<bool>> admissions;
     for (KeyRead* const key : reads_.keys) {
       if (is_readable_now(engine_, key->key)) {
         read(*key);
       } else {
-        admit(*key);
+        admissions.emplace_back(admit_and_read(*key)).start();
       }
     }
-    if (pending_ > 1) result_.add({ReadOutcome::read});
-    one_done();
+    const bool is_snapshot = std::ranges::none_of(admissions, &Async<bool>::is_running);
+    if (!is_snapshot) result_.add({ReadOutcome::read});
+    for (Async<bool>& admission : admissions) co_await admission;
+
+    // A key that had to be admitted may have writes that have not committed.
+    const bool awaits_commit = !admissions.empty();
+    if (result_.has_replies() && (awaits_commit || engine_.coordinator().syncs_always())) {
+      const uint64_t end = engine_.store().journal().end_position();
+      Async<bool> committing = engine_.await_commit();
+      co_await committing;
+      if (awaits_commit && cluster_.replicator().write_quorum().timed_out(committed, end)) {
+        fail(kReadUncommitted);
+      }
+    }
+    co_return result_;
   }
 
  private:
@@ -93,36 +103,37 @@ class LocalReads : public std::enable_shared_from_this<LocalReads> {
   // A new coordinator finds the changes of committed transactions only at the replicas that have
   // promised it the slot, so a slot that is not settled is admitted as for a write. That is not
   // needed without a write quorum, because then no transaction can commit either.
-  void admit(KeyRead& key) {
+  Async<bool> admit_and_read(KeyRead& key) {
     const cluster::ClusterView& view = *cluster_.view();
     const uint16_t slot = key.key.slot;
-    if (!view.self_coordinates(slot)) return result_.add(read_failure(kReadMoved));
+    if (!view.self_coordinates(slot)) co_return fail(kReadMoved);
     const auto reachable = static_cast<unsigned>(std::ranges::count_if(
         view.preference_list(slot), [&](auto place) { return view.member(place).responds(); }));
     if (reachable < view.quorum().read) {
-      return result_.add(read_failure(
+      co_return fail(
           fmt::format("NOQUORUM not enough replicas of the key answer: {} are needed to read it",
-                      view.quorum().read)));
+                      view.quorum().read));
     }
     const bool settled = is_settled(key.key);
     const bool writable = view.healthy_replicas(slot) >= view.quorum().write &&
                           engine_.store().write_refusal().empty();
-    ++pending_;
-    awaits_commit_ = true;
-    cluster_.admission().admit(
-        {&key.key, 1}, !settled && writable ? Need::read_and_change : Need::read, {},
-        [self = shared_from_this(), &key, settled](const runtime::Status& status) {
-          if (!status) {
-            const runtime::Error& error = status.error();
-            self->result_.add(
-                read_failure(error.code != 0 ? load_error_text(error) : error.message));
-          } else if (settled && !self->is_settled(key.key)) {
-            self->result_.add(read_failure(kReadMoved));
-          } else {
-            self->read(key);
-          }
-          self->one_done();
-        });
+    const runtime::Channel<runtime::Status> admitted;
+    cluster_.admission().admit({&key.key, 1},
+                               !settled && writable ? Need::read_and_change : Need::read, {},
+                               admitted.sender());
+    const runtime::Status status = co_await admitted;
+    if (!status) {
+      const runtime::Error& error = status.error();
+      co_return fail(error.code != 0 ? load_error_text(error) : error.message);
+    }
+    if (settled && !is_settled(key.key)) co_return fail(kReadMoved);
+    read(key);
+    co_return true;
+  }
+
+  bool fail(std::string error) {
+    result_.add(read_failure(std::move(error)));
+    return false;
   }
 
   bool is_settled(const object::Key& key) const {
@@ -130,7 +141,7 @@ class LocalReads : public std::enable_shared_from_this<LocalReads> {
   }
 
   void read(KeyRead& key) {
-    if (result_.outcome > ReadOutcome::read) return;
+    if (!result_.has_replies()) return;
     key.changed = !reads_.validates || key.version != current_version(engine_, key.key);
     if (!key.changed) return;
     const auto args = arguments_for_key(reads_.command, key.key);
@@ -145,30 +156,12 @@ class LocalReads : public std::enable_shared_from_this<LocalReads> {
     key.reply = buffer_.view();
   }
 
-  void one_done() {
-    if (--pending_ != 0) return;
-    const bool waits = awaits_commit_ || engine_.coordinator().syncs_always();
-    if (!waits || result_.outcome > ReadOutcome::read) return finish();
-    const uint64_t end = engine_.store().journal().end_position();
-    engine_.coordinator().after_turn(engine_.loop(), [self = shared_from_this(), end] {
-      if (self->awaits_commit_ &&
-          self->cluster_.replicator().write_quorum().timed_out(self->committed_, end)) {
-        self->result_.add(read_failure(kReadUncommitted));
-      }
-      self->finish();
-    });
-  }
-  void finish() { std::exchange(done_, nullptr)(std::move(result_)); }
-
   ShardEngine& engine_;
   coordinator::ShardCluster& cluster_;
-  const VersionedReads reads_;
-  ReadDone done_;
-  const uint64_t committed_;  // the journal position that had committed at the start
+  const VersionedReads& reads_;
   ReadResult result_;
   OutputBuffer buffer_;
-  size_t pending_ = 1, reply_bytes_ = 0;
-  bool awaits_commit_ = false;  // it may have read writes that have not committed
+  size_t reply_bytes_ = 0;
 };
 
 // ---- messages
@@ -216,7 +209,7 @@ struct PeerReads {
     std::string bytes;
     object::ByteWriter out(bytes);
     out.byte(static_cast<uint8_t>(result.outcome));
-    if (result.outcome > ReadOutcome::read) return bytes + result.error;
+    if (!result.has_replies()) return bytes + result.error;
     for (const KeyRead& key : keys) {
       out.byte(key.changed ? 1 : 0);
       if (!key.changed) continue;
@@ -242,22 +235,65 @@ ReadResult decode_read_response(std::string_view response, const VersionedReads&
   return in.finished() ? ReadResult{outcome} : read_failure(kReadMalformed);
 }
 
-void read_at(ShardEngine& engine, const std::optional<object::NodeId>& node, VersionedReads reads,
-             ReadDone done) {
+// `node` has no value for this node.
+Async<ReadResult> read_at(ShardEngine& engine, std::optional<object::NodeId> node,
+                          VersionedReads reads) {
   if (!node) {
-    return std::make_shared<LocalReads>(engine, std::move(reads), std::move(done))->start();
+    LocalReads local(engine, reads);
+    Async<ReadResult> reading = local.run();
+    co_return co_await reading;
   }
-  if (!engine.shard_cluster()->seems_reachable(*node)) return done(read_failure(kReadUnreachable));
+  if (!engine.shard_cluster()->seems_reachable(*node)) co_return read_failure(kReadUnreachable);
   if (!reads.validates) engine.statistics().forwarded_commands += reads.keys.size();
-  const std::string request = encode_read_request(reads);
-  engine.shard_cluster()->calls().call(*node, cluster::PeerService::versioned_read, request,
-                                       cluster::CallTimeout::while_healthy(kVersionedReadTimeoutUs),
-                                       [reads = std::move(reads), done = std::move(done)](
-                                           cluster::PeerCalls::Response response) mutable {
-                                         if (response)
-                                           return done(decode_read_response(*response, reads));
-                                         done(read_failure(kReadUnreachable));
-                                       });
+  const runtime::Channel<cluster::PeerCalls::Response> responded;
+  engine.shard_cluster()->calls().call(
+      *node, cluster::PeerService::versioned_read, encode_read_request(reads),
+      cluster::CallTimeout::while_healthy(kVersionedReadTimeoutUs), responded.sender());
+  const cluster::PeerCalls::Response response = co_await responded;
+  if (!response) co_return read_failure(kReadUnreachable);
+  co_return decode_read_response(*response, reads);
+}
+
+// Groups the keys: those that can be read here, and the others by their coordinators.
+std::vector<Async<ReadResult>> reads_by_node(ShardEngine& engine, const VersionedReads& reads) {
+  struct AtNode {
+    std::optional<object::NodeId> node;
+    VersionedReads reads;
+  };
+  std::vector<AtNode> nodes;
+  for (KeyRead* const key : reads.keys) {
+    std::optional<object::NodeId> node;
+    if (!is_readable_now(engine, key->key)) {
+      node = engine.shard_cluster()->route(key->key.slot, coordinator::Access::change);
+    }
+    auto at = std::ranges::find(nodes, node, &AtNode::node);
+    if (at == nodes.end()) at = nodes.insert(at, {node, {reads.command, reads.validates}});
+    at->reads.keys.push_back(key);
+  }
+  std::vector<Async<ReadResult>> all;
+  all.reserve(nodes.size());
+  for (AtNode& at : nodes) all.push_back(read_at(engine, at.node, std::move(at.reads)));
+  return all;
+}
+
+Async<bool> serve_reads(ShardEngine& engine, object::NodeId from, std::string request,
+                        cluster::PeerCalls::Reply reply) {
+  PeerReads peer;
+  peer.request = std::move(request);
+  std::optional<VersionedReads> reads = peer.decode(engine);
+  ReadResult result;
+  if (!reads) {
+    result = read_failure(kReadMalformed);
+  } else if (engine.shard_cluster()->calls().links().queued_bytes(from) > kVersionedQueueBytesMax) {
+    result = read_failure(kReadCongested);
+  } else {
+    if (!reads->validates) engine.statistics().peer_commands += reads->keys.size();
+    engine.shard_cluster()->admission().on_requests_arrived();
+    Async<ReadResult> reading = read_at(engine, std::nullopt, *std::move(reads));
+    result = co_await reading;
+  }
+  reply(peer.response(result));
+  co_return true;
 }
 
 }  // namespace
@@ -266,55 +302,22 @@ void ReadResult::add(ReadResult other) {
   if (other.outcome > outcome) *this = std::move(other);
 }
 
-void read_versioned(ShardEngine& engine, VersionedReads reads, ReadDone done) {
+Async<ReadResult> read_versioned(ShardEngine& engine, VersionedReads reads) {
   QUORATE_ASSERT(!reads.keys.empty());
-  struct AtNode {
-    std::optional<object::NodeId> node;
-    VersionedReads reads;
-  };
-  struct Results {
-    size_t pending = 0;
-    ReadResult all;
-    ReadDone done;
-  };
-  coordinator::ShardCluster& cluster = *engine.shard_cluster();
-  cluster.admission().on_requests_arrived();
-  std::vector<AtNode> nodes;
-  for (KeyRead* const key : reads.keys) {
-    std::optional<object::NodeId> node;
-    if (!is_readable_now(engine, key->key)) {
-      node = cluster.route(key->key.slot, coordinator::Access::change);
-    }
-    auto at = std::ranges::find(nodes, node, &AtNode::node);
-    if (at == nodes.end()) at = nodes.insert(at, {node, {reads.command, reads.validates}});
-    at->reads.keys.push_back(key);
-  }
-  if (nodes.size() == 1) return read_at(engine, nodes[0].node, std::move(reads), std::move(done));
-  const auto results =
-      std::make_shared<Results>(Results{nodes.size(), {ReadOutcome::read}, std::move(done)});
-  for (AtNode& at : nodes) {
-    read_at(engine, at.node, std::move(at.reads), [results](ReadResult result) {
-      results->all.add(std::move(result));
-      if (--results->pending == 0) results->done(std::move(results->all));
-    });
-  }
+  engine.shard_cluster()->admission().on_requests_arrived();
+  Async<std::vector<ReadResult>> reading = runtime::results_of(reads_by_node(engine, reads));
+  std::vector<ReadResult> results = co_await reading;
+  ReadResult all;
+  if (results.size() > 1) all.outcome = ReadOutcome::read;
+  for (ReadResult& result : results) all.add(std::move(result));
+  co_return all;
 }
 
 void serve_versioned_reads(ShardEngine& engine, cluster::PeerCalls& calls) {
   calls.serve(cluster::PeerService::versioned_read,
-              [&engine, &calls](const object::NodeId& from, std::string_view request,
-                                cluster::PeerCalls::Reply reply) {
-                const auto peer = std::make_shared<PeerReads>();
-                peer->request = request;
-                auto reads = peer->decode(engine);
-                if (!reads) return reply(peer->response(read_failure(kReadMalformed)));
-                if (calls.links().queued_bytes(from) > kVersionedQueueBytesMax) {
-                  return reply(peer->response(read_failure(kReadCongested)));
-                }
-                if (!reads->validates) engine.statistics().peer_commands += reads->keys.size();
-                engine.shard_cluster()->admission().on_requests_arrived();
-                read_at(engine, std::nullopt, std::move(*reads),
-                        [peer, reply](const ReadResult& result) { reply(peer->response(result)); });
+              [&engine](const object::NodeId& from, std::string_view request,
+                        cluster::PeerCalls::Reply reply) {
+                engine.coroutines().start(serve_reads(engine, from, std::string(request), reply));
               });
 }
 

@@ -14,13 +14,13 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <string>
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/dispatch/engine/request.h"
 #include "quorate/object/key.h"
+#include "quorate/runtime/async.h"
 
 namespace quorate::redis {
 
@@ -50,14 +50,14 @@ struct ReadResult {
   Outcome outcome = Outcome::snapshot;
   std::string error = {};  // for Outcome::failed, the text of the error reply
 
+  bool has_replies() const { return outcome <= Outcome::read; }
   // Combines the result for other keys with this one.
   void add(ReadResult other);
 };
 
-// Reads the keys, here or at their coordinators. `done` may be called before this returns.
-// REQUIRES: there are keys, all of this shard, and they stay valid as long as `done` exists.
-void read_versioned(ShardEngine& engine, VersionedReads reads,
-                    std::move_only_function<void(ReadResult)> done);
+// Reads the keys, here or at their coordinators.
+// REQUIRES: there are keys, all of this shard, and they stay valid until it ends.
+runtime::Async<ReadResult> read_versioned(ShardEngine& engine, VersionedReads reads);
 
 // Serves the requests of other nodes.
 void serve_versioned_reads(ShardEngine& engine, cluster::PeerCalls& calls);

@@ -10,7 +10,7 @@ namespace quorate::storage {
 namespace {
 
 // LMDB copies each page it changes into memory until the commit, and keeps that memory: small
-// transactions keep the process small (docs/reference/performance.md has the measurement).
+// transactions keep the process small (docs/internals/storage.md has the measurement).
 constexpr uint64_t kTransactionBytesMin = 1ull << 20, kTransactionBytesMax = 8ull << 20;
 // A buffer up to this size is kept for the next batch.
 constexpr uint64_t kCapacityBytesMax = 16ull << 20;

@@ -11,19 +11,19 @@
 // (key_walk.cc explains how). A key that was removed during the walk may be visited, but none that
 // was removed before it. A damaged row has no readable name.
 //
-// Thread: the shard's. The engine must outlive the walk, which ends with the loop at the latest.
+// Thread: the shard's. The engine must outlive the walk.
 // See docs/internals/storage.md. Source: Redis 7.2 SCAN.
 #pragma once
 
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "quorate/dispatch/engine/scan_cursor.h"
 #include "quorate/object/slot_set.h"
+#include "quorate/runtime/async.h"
 #include "quorate/runtime/error.h"
 #include "quorate/storage/store/cold_reader.h"
 #include "quorate/storage/store/shard_store.h"
@@ -50,14 +50,12 @@ constexpr uint16_t slot_of(Position position) {
 // The lowest hash at `position`.
 constexpr uint64_t hash_of(Position position) { return position << kDroppedBits; }
 
-class KeyWalk : public std::enable_shared_from_this<KeyWalk> {
+class KeyWalk {
  public:
   // Is called for each key, and must not change the store. The keys of one disk read come in no
   // particular order.
   using Visit = std::move_only_function<void(Position position, std::string_view name,
                                              storage::ElementType type)>;
-  // Receives the position below which all keys have been visited, or an error that says what could
-  // not be read.
   using Done = std::move_only_function<void(runtime::Result<Position> reached)>;
 
   struct Range {
@@ -72,10 +70,13 @@ class KeyWalk : public std::enable_shared_from_this<KeyWalk> {
     bool fails_on_damage = false;            // otherwise a damaged row is skipped
   };
 
-  // Starts the walk. `done` may be called before this returns.
-  static void start(ShardEngine& engine, Range range, Visit visit, Done done);
+  KeyWalk(ShardEngine& engine, Range range, Visit visit);
 
-  KeyWalk(ShardEngine& engine, Range range, Visit visit, Done done);
+  // Returns the position below which all keys have been visited, or an error that says what could
+  // not be read.
+  runtime::Async<runtime::Result<Position>> run();
+  // Runs a walk for a caller that is no coroutine. `done` may be called before this returns.
+  static void start(ShardEngine& engine, Range range, Visit visit, Done done);
 
  private:
   struct Found {
@@ -92,14 +93,14 @@ class KeyWalk : public std::enable_shared_from_this<KeyWalk> {
     Position end = 0;
   };
 
-  void slice();
-  void continue_later();
+  enum class SliceEnd : uint8_t { walk_ended, budget_spent, cold_keys };
+
+  SliceEnd walk_slice();
   void walk_resident(uint16_t slot, size_t& budget);
-  void read_stretch(uint16_t slot);
-  void read_rows(uint64_t from_hash);
-  void rows_read(std::vector<storage::ColdResult> results, bool more);
-  void add_row(const storage::ColdResult& result);
-  void finish_stretch();
+  Stretch begin_stretch();
+  runtime::Async<runtime::Status> read_rows(Stretch& stretch);
+  runtime::Status add_rows(const std::vector<storage::ColdResult>& results, Stretch& stretch);
+  void visit_stretch(const Stretch& stretch);
   bool visible(uint16_t slot, const Found& found) const;
   void visit_key(Position position, std::string_view name, storage::ElementType type);
   bool satisfied() const { return visited_ >= range_.keys_max || seen_ >= range_.places_max; }
@@ -109,11 +110,9 @@ class KeyWalk : public std::enable_shared_from_this<KeyWalk> {
   storage::ShardStore& store_;
   Range range_;
   Visit visit_;
-  Done done_;
   Position position_;
   uint64_t visited_ = 0;  // keys
   uint64_t seen_ = 0;     // cells and rows
-  Stretch stretch_;
 };
 
 }  // namespace quorate::redis

@@ -12,7 +12,6 @@
 #pragma once
 
 #include <cstdint>
-#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -23,13 +22,15 @@
 #include "quorate/dispatch/routing/gathered_reply.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/object/slot_set.h"
+#include "quorate/runtime/async.h"
+#include "quorate/runtime/error.h"
 
 namespace quorate::redis {
 
 inline constexpr uint64_t kScanCountUnlessGiven = 10;
 inline constexpr size_t kScanOptionsBegin = 2;  // the index of SCAN's first option
 
-class ClusterScan : public std::enable_shared_from_this<ClusterScan> {
+class ClusterScan {
  public:
   static constexpr unsigned kRunsMax = 512;  // large, so that a small key space fits into one page
 
@@ -37,16 +38,20 @@ class ClusterScan : public std::enable_shared_from_this<ClusterScan> {
   static void start(ShardEngine& engine, const Request& request, Finish finish);
 
   ClusterScan(ShardEngine& engine, const Request& request, Finish finish);
+  runtime::Async<bool> run();
 
  private:
-  void begin();
-  void run_invalid_cursor();
-  void request_page();
-  void on_response(cluster::PeerCalls::Response response);
-  void add_page(const ScanPage& page);
-  void retry(std::string_view why);
-  void fail(std::string_view text);
-  void reply();
+  // What follows a response.
+  enum class Next : uint8_t { request, pause, reply };
+
+  void read_options(uint64_t cursor);
+  runtime::Async<runtime::Status> scan();
+  bool skip_slots_of_other_nodes();
+  runtime::Status request_page(cluster::PeerCalls::Done done);
+  runtime::Result<Next> on_response(cluster::PeerCalls::Response response);
+  runtime::Result<Next> on_refusal(std::string_view why);
+  Next add_page(const ScanPage& page);
+  void write_page(ReplyWriter& reply) const;
   uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
 
   ShardEngine& engine_;

@@ -15,6 +15,7 @@
 #include "quorate/dispatch/engine/request.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/protocol/resp/output_buffer.h"
+#include "quorate/runtime/async.h"
 
 namespace quorate::redis {
 
@@ -44,6 +45,8 @@ class CommandRunner {
   // REQUIRES: the command has no keys, or ShardCoordinator::ready(request.keys).
   void run(const Request& request, OutputBuffer& out, ClientState* client,
            std::function<Finish()> make_deferred);
+  // Like run(), but also awaits a deferred reply. The arguments must stay valid until then.
+  runtime::Async<bool> run_to_end(const Request& request, OutputBuffer& out, ClientState* client);
   // These two enclose several calls of run() that are atomic together, as in a script. Blocked
   // clients, subscribers and tracking clients are then notified only at the end.
   void begin_running() { ++depth_; }
@@ -73,5 +76,8 @@ class CommandRunner {
   bool observed_ = false;
   unsigned depth_ = 0;  // of commands that run within each other
 };
+
+// Returns a Finish that appends the reply to `out` and then calls `replied`.
+Finish finish_into(OutputBuffer& out, int protocol, runtime::Signal::Sender replied);
 
 }  // namespace quorate::redis

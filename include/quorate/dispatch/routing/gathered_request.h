@@ -15,10 +15,9 @@
 
 #include <cstdint>
 #include <functional>
-#include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
@@ -26,11 +25,12 @@
 #include "quorate/dispatch/routing/gathered_reply.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/object/slot_set.h"
+#include "quorate/runtime/async.h"
 #include "quorate/runtime/error.h"
 
 namespace quorate::redis {
 
-class GatheredRequest : public std::enable_shared_from_this<GatheredRequest> {
+class GatheredRequest {
  public:
   // What happens if no node responds for some slots.
   enum class Missing : uint8_t { fail, leave_out };
@@ -45,21 +45,20 @@ class GatheredRequest : public std::enable_shared_from_this<GatheredRequest> {
 
   GatheredRequest(ShardEngine& engine, const Request& request, Missing missing, Done done,
                   const object::SlotSet& slots);
+  runtime::Async<bool> run();
 
  private:
   struct Part {
+    std::optional<object::NodeId> node;  // none: this node
     object::SlotSet slots;
     size_t size = 0;
   };
 
-  void send_parts();
-  void retry();
-  runtime::Status assign_slots(std::vector<std::pair<cluster::ClusterView::Place, Part>>& parts);
+  runtime::Async<runtime::Status> gather();
+  runtime::Result<std::vector<Part>> assign_slots(bool is_retry);
   void on_response(const Part& part, cluster::PeerCalls::Response response);
   void part_done(std::string_view reply, const Part& part);
   void refused(const Part& part, std::string_view why);
-  void one_part_ended();
-  void finish(runtime::Status status);
   bool writes() const { return request_.request(0).spec->has(command_flag::kWrite); }
   uint64_t part_timeout_us() const;
   // Leaves time for one node to time out and for another to be tried.
@@ -72,9 +71,7 @@ class GatheredRequest : public std::enable_shared_from_this<GatheredRequest> {
   Done done_;
   GatheredReply reply_;
   object::SlotSet remaining_;               // slots that have yet to be requested
-  size_t in_flight_ = 0;                    // parts without a response
   size_t slots_per_part_ = object::kSlots;  // the limit for another node; lowered after -SPLIT
-  bool is_retry_ = false;
   bool some_done_ = false;
   uint64_t deadline_us_ = 0;
   uint64_t unsettled_deadline_us_ = 0;  // until then unsettled slots do not use up the timeout

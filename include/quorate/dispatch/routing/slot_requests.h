@@ -63,7 +63,7 @@ void run_for_slots(ShardEngine& engine, const Request& request, const object::Sl
                    std::move_only_function<void(std::string_view part)> done);
 
 // Runs the request for these slots on `node`, or on this node if that is empty, provided that they
-// are settled there.
+// are settled there. Only a failure may be reported before this returns.
 void request_for_slots(ShardEngine& engine, const std::optional<object::NodeId>& node,
                        const Request& request, const object::SlotSet& slots, uint64_t timeout_us,
                        cluster::PeerCalls::Done done);

@@ -6,7 +6,7 @@
 // or all keys, or if it runs for long. It then starts again as a distributed transaction.
 //
 // On a lone node that transaction locks all slots of the process (SlotLock), and its commands run
-// on the owners of their keys (DistributedTransaction). In a cluster it locks the declared keys on
+// on the owners of their keys (LockedCommands). In a cluster it locks the declared keys on
 // their nodes (TransactionCoordinator), and each other key when it is first used. Two scripts with
 // undeclared keys could deadlock, so they run one at a time, under a cluster-wide script lock.
 // Later runs of a script that has left its shard lock from the start.

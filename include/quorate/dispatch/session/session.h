@@ -115,9 +115,9 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   ConnectionLimits& limits() { return limits_; }
   RequestRouter& router() { return router_; }
   RestoreRequests& restores() { return restores_; }
-  // Returns null if there is none. A caller copies the pointer before a call that may end the pop.
-  const std::shared_ptr<BlockingPop>& blocking_pop() const { return blocking_pop_; }
-  void set_blocking_pop(std::shared_ptr<BlockingPop> pop) { blocking_pop_ = std::move(pop); }
+  // Returns null if there is none.
+  BlockingPop* blocking_pop() const { return blocking_pop_; }
+  void set_blocking_pop(BlockingPop* pop) { blocking_pop_ = pop; }
   bool is_closed() const { return closed_; }
   bool is_blocked() const { return blocked_; }
   // Whether run_requests() is on the stack.
@@ -187,7 +187,7 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   ConnectionLimits limits_{*this, engine_, client_};
   RequestRouter router_{*this, engine_, client_, replies_};
   RestoreRequests restores_{*this};
-  std::shared_ptr<BlockingPop> blocking_pop_;
+  BlockingPop* blocking_pop_ = nullptr;
   std::move_only_function<bool(OutputBuffer&)> more_;  // see send_from()
 };
 

@@ -84,6 +84,8 @@ class SessionTable final : public ConnectedClients {
   void refresh_users(bool reauthenticate);
   // Ends all blocking pops with -UNBLOCKED.
   void fail_blocking_pops();
+  // Lets blocked commands try the keys that were filled during a CLIENT PAUSE.
+  void resume_blocking_pops();
   // Moves the waits of all blocking pops to the current owners of their keys.
   void reroute_blocking_pops();
 

@@ -13,21 +13,19 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <vector>
 
-#include "quorate/coordinator/replication/copy_waits.h"
 #include "quorate/dispatch/engine/client_state.h"
 #include "quorate/dispatch/engine/written_slots.h"
 #include "quorate/object/slot_set.h"
-#include "quorate/runtime/loop.h"
+#include "quorate/runtime/async.h"
 
 namespace quorate::redis {
 
 class ShardEngine;
 
-class WaitRequest : public std::enable_shared_from_this<WaitRequest> {
+class WaitRequest {
  public:
   // Returns the reply for a connection that has written nothing: the number of healthy replicas.
   static unsigned healthy_replicas(ShardEngine& engine);
@@ -39,8 +37,9 @@ class WaitRequest : public std::enable_shared_from_this<WaitRequest> {
   static void start(ShardEngine& engine, ClientState& client, int64_t wanted, uint64_t timeout_ms,
                     Ended ended);
 
-  WaitRequest(ShardEngine& engine, uint64_t client_id, int64_t wanted, Ended ended)
-      : engine_(engine), client_id_(client_id), wanted_(wanted), ended_(std::move(ended)) {}
+  WaitRequest(ShardEngine& engine, ClientState& client, int64_t wanted, uint64_t timeout_ms,
+              Ended ended);
+  runtime::Async<bool> run();
 
  private:
   struct Part {
@@ -51,27 +50,29 @@ class WaitRequest : public std::enable_shared_from_this<WaitRequest> {
     bool responded = false;
   };
 
+  enum class Ending : uint8_t { with_count, with_error };
+  using Counts = runtime::Channel<std::optional<unsigned>>;
+
   void collect(const WrittenSlots& written);
-  void begin(uint64_t timeout_ms);
-  void send_request(size_t i);
-  void on_response(size_t i, std::optional<unsigned> copies);
-  void poll_healthy_replicas();
-  bool has_ended();
-  void unblock(bool as_error);
+  runtime::Async<bool> count_copies(Part& part);
+  void send_request(const Part& part, Counts::Sender respond);
+  runtime::Async<bool> poll_healthy_replicas();
+  runtime::Async<bool> serve_client_unblock();
+  void end(Ending ending) { ending_.setter()(ending); }
+  bool is_connected() const;
   bool all_responded() const { return std::ranges::all_of(parts_, &Part::responded); }
-  void finish() { finish(copies()); }
-  void finish(std::optional<unsigned> result);
   unsigned copies() const;
-  uint64_t request_timeout_us() const;
+  bool are_enough(unsigned copies) const { return static_cast<int64_t>(copies) >= wanted_; }
 
   ShardEngine& engine_;
   const uint64_t client_id_;
   const int64_t wanted_;
-  Ended ended_;  // null when it has ended
+  Ended ended_;
   std::vector<Part> parts_;
-  bool timed_out_ = false;  // It ends as soon as all parts have responded once.
   uint64_t deadline_us_ = UINT64_MAX;
-  std::unique_ptr<runtime::Timer> deadline_;
+  runtime::Future<Ending> ending_;
+  runtime::Channel<bool> unblocks_;  // whether CLIENT UNBLOCK has the option ERROR
+  bool is_unblocked_ = false;        // It ends as soon as all parts have responded once.
 };
 
 }  // namespace quorate::redis

@@ -2,24 +2,23 @@
 // changes to the nodes that coordinate their slots, and retries until all changes are applied. If a
 // slot gets a new coordinator meanwhile, its changes go to that node.
 //
-// The object owns itself. Thread: the shard that started it.
+// Thread: the shard that started it.
 #pragma once
 
 #include <cstdint>
 #include <functional>
-#include <memory>
-#include <string>
-#include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/destination.h"
 #include "quorate/dispatch/transactions/commit_plan.h"
 #include "quorate/dispatch/transactions/transaction_records.h"
+#include "quorate/runtime/async.h"
 
 namespace quorate::redis {
 
-class ChangeDelivery : public std::enable_shared_from_this<ChangeDelivery> {
+class ChangeDelivery {
  public:
   // Called once: when all changes are applied, or when a step is refused after kTimeoutUs, in which
   // case the delivery continues. `uncertain` means that the changes may not be on enough nodes yet.
@@ -33,24 +32,27 @@ class ChangeDelivery : public std::enable_shared_from_this<ChangeDelivery> {
   // Groups the changes by the shards and nodes that coordinate their slots now.
   static std::vector<Parcel> route(ShardEngine& origin, TransactionChanges changes);
 
-  ChangeDelivery(ShardEngine& origin, uint64_t transaction_id, Locks locks, Applied applied)
+  ChangeDelivery(ShardEngine& origin, uint64_t transaction_id, std::vector<Parcel> parcels,
+                 Locks locks, Applied applied)
       : origin_(origin),
         transaction_id_(transaction_id),
+        parcels_(std::move(parcels)),
         locks_(locks),
         applied_(std::move(applied)),
         deadline_us_(origin.loop().clock().monotonic_us() + kTimeoutUs) {}
+  runtime::Async<bool> run();
 
  private:
-  void send(std::vector<Parcel> parcels);
-  void retry(Parcel parcel, bool call_failed);
+  runtime::Async<runtime::Status> deliver_all(std::vector<Parcel> parcels);
+  runtime::Async<runtime::Status> deliver(Parcel parcel);
   void report(bool uncertain);
 
   ShardEngine& origin_;
   const uint64_t transaction_id_;
+  std::vector<Parcel> parcels_;
   const Locks locks_;
   Applied applied_;  // null once it has been called
   const uint64_t deadline_us_;
-  size_t pending_ = 0;
   unsigned retries_ = 0;
   bool uncertain_ = false;
 };

@@ -6,7 +6,7 @@
 //   idle ──> locking ──> running ──> committing ──> ended
 //                           ^────────────┘ commit_so_far()
 //
-// - take() first sends lock requests to all participants at once, and none of them waits. After a
+// - lock() first sends lock requests to all participants at once, and none of them waits. After a
 //   conflict it locks them one by one, in an order that is the same on all nodes, which prevents
 //   deadlocks. A participant refuses if a key stays locked for long, or if it is not certain that
 //   it coordinates the slot. Then all locks are released and locking starts again, for five seconds
@@ -17,8 +17,8 @@
 //   (record_commit.h). If a step was refused, it aborts instead.
 //
 // The locks are leases: the coordinator renews them every second, or the participants would release
-// them. The object owns itself while a step is in flight. Thread: the origin, which is the shard
-// where the transaction began.
+// them. The object must outlive its coroutines. Thread: the origin, which is the shard where the
+// transaction began.
 #pragma once
 
 #include <algorithm>
@@ -53,12 +53,13 @@ inline constexpr std::string_view kUncertainTransaction =
 inline constexpr std::string_view kNothingDone =
     "-TRYAGAIN the coordinator of the keys has changed: nothing was done\r\n";
 
-class TransactionCoordinator : public std::enable_shared_from_this<TransactionCoordinator> {
+class TransactionCoordinator {
  public:
   using Outcome = TransactionParticipant::Outcome;
-  using Ended = std::move_only_function<void(Outcome)>;
-  using Locked = std::move_only_function<void(const runtime::Status& status,
-                                              const std::shared_ptr<TransactionCoordinator>& lock)>;
+  struct Ran {
+    Outcome outcome = Outcome::refused;
+    std::string reply = {};
+  };
 
   // `script_lock` is for a script that may use other keys than `keys`. The transaction then takes
   // the cluster's script lock first (TransactionParticipant::kTakeScriptLock).
@@ -69,8 +70,7 @@ class TransactionCoordinator : public std::enable_shared_from_this<TransactionCo
   // Runs the whole transaction in one round trip, instead of the methods below: the participant
   // locks the keys, runs the request and unlocks them. Outcome::refused means that nothing was
   // changed. REQUIRES: has_one_participant().
-  using Ran = std::move_only_function<void(Outcome outcome, std::string_view reply)>;
-  void run_in_one_step(const Request& request, Ran ran);
+  runtime::Async<Ran> run_in_one_step(const Request& request);
 
   // Makes locking wait longer for keys that others have locked, 30 s in all. It then fails as soon
   // as `is_final` returns true for a refusal. REQUIRES: locking has not begun.
@@ -81,8 +81,8 @@ class TransactionCoordinator : public std::enable_shared_from_this<TransactionCo
   // is always so.
   void require_record() { requires_record_ = true; }
   // Locks the keys. On failure nothing is locked, and the error is the text of the client's reply.
-  // REQUIRES: the keys and their names stay valid until `locked` is called.
-  void take(Locked locked);
+  // REQUIRES: the keys and their names stay valid until it ends.
+  runtime::Async<runtime::Status> lock();
   // Returns the index of the participant for the slot, and adds that participant if it is new.
   size_t participant_of(uint16_t slot);
   // Whether the transaction has locked the key on the origin shard itself.
@@ -99,28 +99,27 @@ class TransactionCoordinator : public std::enable_shared_from_this<TransactionCo
   // Whether there are prepared changes that are not committed yet.
   bool has_changes() const;
   // Commits the changes prepared so far, and keeps the locks. This precedes a command that is about
-  // all keys, or whose changes are too large to be prepared. If it aborts instead, was_refused() is
-  // true afterwards. REQUIRES: no run() is in flight.
-  void commit_so_far(runtime::Task applied);
+  // all keys, or whose changes are too large to be prepared. Returns false if it aborts instead.
+  // REQUIRES: no run() is in flight.
+  runtime::Async<bool> commit_so_far();
   // While this is off, run() skips the prepare phase, and changes take effect at once. That is for
   // values that are too large to be prepared.
   void set_prepares(bool on) { prepares_ = on; }
 
-  // Runs the requests of `run` at the participant, and then calls `ran`. Their replies are in
-  // `run`, and are errors if the step was refused. `remote_keys` is null, or belongs to the only
-  // request.
-  void run(size_t participant, std::shared_ptr<BatchRun> run, RemoteKeys* remote_keys,
-           runtime::Task ran);
-  // Commits or aborts, releases the locks, and calls `ended` when the client may get its reply.
+  // Runs the requests of `run` at the participant. Their replies are in `run` afterwards, and are
+  // errors if the step was refused. `remote_keys` is null, or belongs to the only request.
+  runtime::Async<bool> run(size_t participant, std::shared_ptr<BatchRun> run,
+                           RemoteKeys* remote_keys);
+  // Commits or aborts, releases the locks, and returns when the client may get its reply.
   // Outcome::refused means that the transaction was aborted and changed nothing. Outcome::uncertain
   // means that it may have taken effect, wholly or in part.
-  void end(Ended ended);
+  runtime::Async<Outcome> end() { return commit(Locks::release); }
   // Returns the client's reply for this outcome. `reply` is the one that the commands produced.
   static std::string_view reply_after(Outcome outcome, std::string_view reply);
   // Aborts: like end(), but the prepared changes are dropped.
-  void abort(Ended ended) {
+  runtime::Async<Outcome> abort() {
     refused_ = true;
-    end(std::move(ended));
+    return end();
   }
   // Whether a participant has refused a step, or has not responded.
   bool was_refused() const { return refused_; }
@@ -129,7 +128,6 @@ class TransactionCoordinator : public std::enable_shared_from_this<TransactionCo
 
  private:
   using Response = TransactionParticipant::Response;
-  using Self = std::shared_ptr<TransactionCoordinator>;
   enum class State : uint8_t { idle, locking, running, committing, ended };
   // What the transaction has done that an abort cannot undo.
   enum class Effects : uint8_t { none, irrevocable, unknown };
@@ -145,9 +143,6 @@ class TransactionCoordinator : public std::enable_shared_from_this<TransactionCo
   void note(Effects effects) { effects_ = std::max(effects_, effects); }
   void find_participants();
   void begin_attempt();
-  // In these two coroutines, `self` keeps this object alive.
-  runtime::Async<bool> run_locking(Self self, Locked locked);
-  runtime::Async<bool> run_commit(Self self, Locks locks, Ended ended);
   runtime::Async<runtime::Status> lock_all();
   runtime::Async<bool> lock_in_parallel();
   runtime::Async<runtime::Status> lock_in_order(bool is_contended);
@@ -158,6 +153,7 @@ class TransactionCoordinator : public std::enable_shared_from_this<TransactionCo
   size_t own_participant() const;
   runtime::Async<bool> announce_keys();
   runtime::Async<Outcome> commit(Locks locks);
+  runtime::Async<Outcome> commit_branches(Locks locks);
   void release_branches();
 
   ShardEngine& origin_;

@@ -97,7 +97,7 @@ class TransactionParticipant {
     // The node has not responded, whether or not the step has reached it.
     bool call_failed = false;
   };
-  using Responded = std::move_only_function<void(const Response&)>;
+  using Responded = std::move_only_function<void(Response)>;
 
   explicit TransactionParticipant(ShardEngine& engine);
   ~TransactionParticipant();
@@ -164,7 +164,7 @@ class TransactionParticipant {
   std::unique_ptr<runtime::Timer> timer_;  // runs while there are branches
   // The kNoWait steps that are still being admitted, by SlotLockTable::id_of() of their keys. Such
   // a step is refused when another one locks one of its keys.
-  boost::unordered_flat_map<uint64_t, std::weak_ptr<TransactionStep>> no_wait_steps_;
+  boost::unordered_flat_map<uint64_t, TransactionStep*> no_wait_steps_;
   // For each node, the incarnation that last began a transaction here.
   boost::unordered_flat_map<object::NodeId, uint64_t, cluster::NodeIdHash> incarnations_;
   std::vector<uint64_t> new_ids_;  // scratch

@@ -1,0 +1,390 @@
+#include "dispatch/transactions/locked_commands.h"
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <span>
+#include <string_view>
+
+#include "quorate/dispatch/engine/reply_limit.h"
+#include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/runtime/assert.h"
+
+#include "dispatch/routing/single_key_pop.h"
+#include "dispatch/routing/split_request.h"
+
+namespace quorate::redis {
+namespace {
+
+using runtime::Async;
+
+constexpr std::string_view kRepeatedKeysTooLarge =
+    "-ERR the keys that the command repeats are larger than proto-max-bulk-len\r\n";
+
+// Groups the positions of the command's remote keys, so that each key is fetched once.
+std::vector<std::vector<size_t>> remote_positions(const Request& command,
+                                                  const RemoteKeys& remote_keys) {
+  std::vector<std::vector<size_t>> groups;
+  std::map<std::pair<uint16_t, std::vector<std::string_view>>, size_t> group_of_request;
+  for (size_t i = 0; i < command.keys.size(); ++i) {
+    if (!remote_keys.away(i)) continue;
+    const object::Key& key = command.keys[i];
+    const auto [at, fresh] =
+        group_of_request.try_emplace({key.db, remote_keys.fetch_args(i, key.name)}, groups.size());
+    if (fresh) groups.emplace_back();
+    groups[at->second].push_back(i);
+  }
+  return groups;
+}
+
+// Returns a request with the options of `parent` and these arguments and keys, which it views.
+Request derived_request(const ShardEngine& engine, const Request& parent, Args args,
+                        std::span<const object::Key> keys) {
+  Request request = parent;
+  request.spec = engine.commands().find(args);
+  request.args = args;
+  request.keys = keys;
+  request.db = keys[0].db;
+  return request;
+}
+
+bool is_well_formed_pop(const Request& command) {
+  const SingleKeyPop pop(command, 0);
+  return pop.request().spec->arity_fits(pop.request().args.size());
+}
+
+}  // namespace
+
+Async<std::string> LockedCommands::run(const Request& request) {
+  QUORATE_ASSERT(commands_.empty());
+  is_exec_ = request.spec->code == CommandCode::dyn_exec && plan_.parse(request, origin_);
+  if (is_exec_) {
+    Async<bool> comparing = are_watched_keys_unchanged(request);
+    const bool may_run = co_await comparing;
+    if (!may_run) co_return std::string(request.protocol == 3 ? reply::kNull3 : reply::kNullArray);
+    commands_ = plan_.commands;
+  } else {
+    commands_.push_back(request);
+  }
+  PendingReplies replies(commands_.size());
+  Async<bool> running = run_in_order(replies);
+  co_await running;
+  if (!is_exec_) co_return std::move(replies.all()[0]);
+  std::string array = "*" + std::to_string(commands_.size()) + "\r\n";
+  for (const std::string& one : replies.all()) array += one;
+  co_return array;
+}
+
+Async<bool> LockedCommands::are_watched_keys_unchanged(const Request& exec) {
+  PendingReplies versions(plan_.watched.size());
+  for (size_t i = 0; i < plan_.watched.size(); ++i) {
+    const object::Key& key = plan_.watched[i].key;
+    const std::string_view args[] = {"dyn.version", key.name};
+    add(derived_request(origin_, exec, args, {&key, 1}), versions.sink(i));
+  }
+  Async<bool> receiving = send_and_receive(versions);
+  co_await receiving;
+  for (size_t i = 0; i < plan_.watched.size(); ++i) {
+    if (!is_unchanged(versions.all()[i], plan_.watched[i].version)) co_return false;
+  }
+  co_return true;
+}
+
+// Each shard runs its batches in the order in which it receives them, so commands are pipelined.
+// Only a command that needs keys of several shards, or runs at the origin, waits for replies.
+Async<bool> LockedCommands::run_in_order(PendingReplies& replies) {
+  for (size_t i = 0; i < commands_.size(); ++i) {
+    Request& command = commands_[i];
+    const CommandSpec& spec = *command.spec;
+    if (is_about_all(spec) || (any_keys_ && runs_script(spec))) {
+      Async<bool> earlier = send_and_receive(replies);
+      co_await earlier;
+      Reply running = run_at_origin(command);
+      replies.all()[i] = co_await running;
+      continue;
+    }
+    const bool has_remote_keys = spec.transfers_value || !has_one_target(command);
+    if (!has_remote_keys || SplitRequest::divides(command)) {
+      add(command, replies.sink(i));
+      continue;
+    }
+    send_batches();
+    if (!spec.pops_first) {
+      Async<bool> running = run_with_remote_keys(i, replies);
+      co_await running;
+      set_prepares(true);
+    } else if (is_well_formed_pop(command)) {
+      Reply popping = pop_from_first_key(command);
+      replies.all()[i] = co_await popping;
+    } else {
+      command.keys = {};  // Its handler reports the error.
+      add(command, replies.sink(i));
+    }
+  }
+  Async<bool> rest = send_and_receive(replies);
+  co_return co_await rest;
+}
+
+// Runs a command about all keys, or a script, which contacts the other shards and nodes itself.
+LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
+  command.transaction = &transaction_;
+  // Every node replies from its committed data, so the prepared changes must commit first.
+  if (transaction_ != nullptr && transaction_->has_changes() && is_gathered(*command.spec)) {
+    Async<bool> committing = transaction_->commit_so_far();
+    const bool has_committed = co_await committing;
+    if (!has_committed) co_return std::string(kNothingDone);
+  }
+  const cluster::DatabaseMap databases = origin_.databases();
+  OutputBuffer reply;
+  if (origin_.clustered() && is_gathered(*command.spec)) {
+    if (transaction_ != nullptr && command.spec->may_write()) transaction_->note_change();
+    const runtime::Signal replied;
+    reply_from_cluster(origin_, command, command.client,
+                       finish_into(reply, command.protocol, replied.sender()));
+    co_await replied;
+  } else {
+    Async<bool> running = origin_.runner().run_to_end(command, reply, command.client);
+    co_await running;
+  }
+  // The next command must not begin within the handler of this one.
+  Async<bool> handler_returns = runtime::yield(origin_.loop());
+  co_await handler_returns;
+  if (databases != origin_.databases()) {
+    apply_swapdb({databases, origin_.databases(), origin_.hash_seed()});
+  }
+  co_return std::string(reply.view());
+}
+
+// After a SWAPDB inside the transaction, the later commands use the new mapping of databases.
+void LockedCommands::apply_swapdb(const DatabaseMove& move) {
+  for (object::Key& key : plan_.keys) key = move(key);
+  for (Request& command : commands_) command.db = move(command.db);
+}
+
+// Runs a pop over several keys, such as BLPOP a b, on one key after the other until one has an
+// element. A read of streams visits all keys.
+LockedCommands::Reply LockedCommands::pop_from_first_key(const Request& command) {
+  StreamReplies streams;
+  PendingReplies popped(1);
+  const std::string& reply = popped.all()[0];
+  for (size_t key = 0; key < command.keys.size(); ++key) {
+    add(SingleKeyPop(command, key).request(), popped.sink(0));
+    Async<bool> receiving = send_and_receive(popped);
+    co_await receiving;
+    if (SingleKeyPop::reads_streams(*command.spec)) {
+      streams.add(reply);
+    } else if (!is_null_reply(reply)) {
+      break;
+    }
+  }
+  const std::string found = streams.joined(command);
+  co_return found.empty() ? reply : found;
+}
+
+// Runs a command on one shard, with copies of the keys that are elsewhere. A large value takes one
+// pass of the loop for each piece. It has no prepare phase and cannot be undone, so the earlier
+// commands commit before it.
+Async<bool> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& replies) {
+  Request command = commands_[index];
+  std::string& reply = replies.all()[index];
+  for (std::string from;;) {
+    RemoteKeys remote_keys(commands_[index], std::bind_front(&LockedCommands::target_of, this),
+                           from);
+    Async<bool> fetching = fetch(commands_[index], remote_keys);
+    co_await fetching;
+    reply = remote_keys.error_reply();
+    if (!reply.empty()) co_return false;
+
+    const bool is_whole = !remote_keys.is_continuation() && remote_keys.next_part().empty();
+    if (!is_whole && transaction_ != nullptr) {
+      Async<bool> earlier = replies.receive();
+      co_await earlier;
+    }
+    if (!is_whole && transaction_ != nullptr && transaction_->has_changes()) {
+      Async<bool> committing = transaction_->commit_so_far();
+      const bool has_committed = co_await committing;
+      if (!has_committed) {
+        reply = kNothingDone;
+        co_return false;
+      }
+    }
+    set_prepares(is_whole);
+    if (is_whole && has_one_target(command)) {
+      add(commands_[index], replies.sink(index));
+      co_return true;
+    }
+
+    PendingReplies ran(1);
+    command.remote_keys = &remote_keys;
+    add_to(remote_keys.host(), command, ran.sink(0));
+    Async<bool> receiving = send_and_receive(ran);
+    co_await receiving;
+    if (!remote_keys.wants_more() || remote_keys.next_part().empty()) {
+      Reply following = run_follow_ups(commands_[index], remote_keys, std::move(ran.all()[0]));
+      reply = co_await following;
+      co_return true;
+    }
+    // Other clients may use the other keys of the slots. An EXEC keeps them for its later commands.
+    if (!remote_keys.is_continuation() && !is_exec_ && slot_lock_ != nullptr)
+      slot_lock_->keep_keys();
+    from = remote_keys.next_part();
+  }
+}
+
+// Each position of a repeated key gets a copy of its own, so without a limit a short command could
+// multiply a large value.
+Async<bool> LockedCommands::fetch(const Request& command, RemoteKeys& remote_keys) {
+  const std::vector<std::vector<size_t>> groups = remote_positions(command, remote_keys);
+  PendingReplies copies(groups.size());
+  for (size_t i = 0; i < groups.size(); ++i) {
+    const object::Key& key = command.keys[groups[i][0]];
+    const std::vector<std::string_view> args = remote_keys.fetch_args(groups[i][0], key.name);
+    add_to(target_of(key), derived_request(origin_, command, args, {&key, 1}), copies.sink(i));
+  }
+  Async<bool> receiving = send_and_receive(copies);
+  co_await receiving;
+  size_t repeated_bytes = 0;
+  for (size_t i = 0; i < groups.size(); ++i) {
+    const std::string copy = std::move(copies.all()[i]);
+    repeated_bytes += (groups[i].size() - 1) * copy.size();
+    if (repeated_bytes > reply_bytes_max(origin_)) {
+      remote_keys.accept(groups[i][0], kRepeatedKeysTooLarge);
+    } else {
+      for (const size_t position : groups[i]) remote_keys.accept(position, copy);
+    }
+  }
+  co_return true;
+}
+
+// Runs the requests that the command has left for its remote keys. Returns the command's `reply`
+// if all succeed.
+LockedCommands::Reply LockedCommands::run_follow_ups(const Request& command,
+                                                     const RemoteKeys& remote_keys,
+                                                     std::string reply) {
+  // The source of a large value must not be removed before its last piece has committed.
+  set_prepares(true);
+  const std::vector<RemoteKeys::Words>& requests = remote_keys.requests();
+  PendingReplies done(requests.size());
+  for (size_t i = 0; i < requests.size(); ++i) {
+    const std::vector<std::string_view> args(requests[i].begin(), requests[i].end());
+    const object::Key key = object::Key::of(args[1], command.db, origin_.hash_seed());
+    KeyIndexes indexes;
+    (void)keys_of(*origin_.commands().find(args), args, indexes);
+    const std::vector<object::Key> keys(indexes.size(), key);  // JSON.MSET may repeat its key.
+    Request request = derived_request(origin_, command, args, keys);
+    request.may_exceed_memory = true;  // the rest of the command has already run
+    add_to(target_of(key), request, done.sink(i));
+  }
+  Async<bool> receiving = send_and_receive(done);
+  co_await receiving;
+  for (const std::string& one : done.all()) {
+    if (one.starts_with('-')) co_return std::string(kUncertainTransaction);
+  }
+  co_return reply;
+}
+
+void LockedCommands::set_prepares(bool on) {
+  if (transaction_ != nullptr) transaction_->set_prepares(on);
+}
+
+// ---- batches
+
+bool LockedCommands::has_one_target(const Request& request) const {
+  return std::ranges::all_of(request.keys, [&](const object::Key& key) {
+    return target_of(key) == target_of(request.keys[0]);
+  });
+}
+
+size_t LockedCommands::target_of(const object::Key& key) const {
+  if (transaction_ != nullptr) return transaction_->participant_of(key.slot) + 1;
+  return origin_.coordinator().shard_of(key.slot);
+}
+
+void LockedCommands::add(const Request& request, const std::shared_ptr<ReplySink>& sink) {
+  // An abort cannot undo a published message.
+  const bool publishes = request.spec->has(command_flag::kPubsub);
+  if (publishes && transaction_ != nullptr) transaction_->note_change();
+  const size_t here = transaction_ != nullptr ? 0 : origin_.shard();
+  const size_t target = request.keys.empty() ? here : target_of(request.keys[0]);
+  if ((has_one_target(request) && !request.spec->on_connection_shard) ||
+      !SplitRequest::divides(request)) {
+    return add_to(target, request, sink);
+  }
+  SplitRequest split(origin_, request, sink);
+  for (size_t i = 0; i < split.size(); ++i) {
+    add_to(target_of(request.keys[i]), split.part(i), split.sink(i));
+  }
+}
+
+void LockedCommands::add_to(size_t target, const Request& request,
+                            std::shared_ptr<ReplySink> sink) {
+  if (target >= batches_.size()) batches_.resize(target + 1);
+  Batch& batch = batches_[target];
+  if (batch.run == nullptr) {
+    batch.run = std::make_shared<BatchRun>(shard_of_target(target));
+    batch.run->set_budget(budget_);
+  }
+  batch.run->add(request);
+  batch.sinks.push_back(std::move(sink));
+  batch.remote_keys = request.remote_keys;
+  if (transaction_ != nullptr && target != 0 && runs_script(*request.spec)) has_sent_script_ = true;
+}
+
+// On a lone node the targets are the shards. In a cluster all runs belong to the origin.
+ShardHandle LockedCommands::shard_of_target(size_t target) const {
+  return origin_.engine(transaction_ == nullptr ? static_cast<unsigned>(target) : origin_.shard());
+}
+
+Async<bool> LockedCommands::send_and_receive(PendingReplies& replies) {
+  send_batches();
+  return replies.receive();
+}
+
+// Sends every target its batch, all in parallel.
+void LockedCommands::send_batches() {
+  for (size_t target = 0; target < batches_.size(); ++target) {
+    Batch batch = std::exchange(batches_[target], {});
+    if (batch.run == nullptr) continue;
+    if (transaction_ == nullptr || target == 0) {
+      run_on_shard(shard_of_target(target), std::move(batch));
+    } else {
+      origin_.coroutines().start(run_at_participant(transaction_, target - 1, std::move(batch)));
+    }
+  }
+}
+
+void LockedCommands::run_on_shard(ShardHandle shard, Batch batch) {
+  auto work = [batch = std::move(batch), &origin = origin_.loop(),
+               lock = slot_lock_](ShardEngine& engine) mutable {
+    BatchRun* const run = batch.run.get();
+    const auto start = [&] {
+      run->start_locked(origin, [batch = std::move(batch)] {
+        for (size_t i = 0; i < batch.sinks.size(); ++i)
+          batch.sinks[i]->replied(batch.run->reply(i));
+      });
+    };
+    if (lock == nullptr) {
+      start();
+    } else {
+      lock->work_on(engine.coordinator(), start);
+    }
+  };
+  if (shard.is_own()) {
+    work(origin_);
+  } else {
+    shard.post(std::move(work));
+  }
+}
+
+// The last reply may end the transaction, so this coroutine does not belong to the object.
+Async<bool> LockedCommands::run_at_participant(std::shared_ptr<TransactionCoordinator> transaction,
+                                               size_t participant, Batch batch) {
+  Async<bool> running = transaction->run(participant, batch.run, batch.remote_keys);
+  co_await running;
+  for (size_t i = 0; i < batch.sinks.size(); ++i) batch.sinks[i]->replied(batch.run->reply(i));
+  co_return true;
+}
+
+}  // namespace quorate::redis

@@ -253,6 +253,16 @@ class Replicas(ReplicationCase):
             wait_until("closed", lambda: "reads too slowly" in master.log())
             self.assertEqual(info(connection)["connected_slaves"], "0")
 
+    def test_a_second_psync_of_a_replica_is_ignored(self):
+        master = self.node()
+        with master.connect() as connection, master.connect() as replica:
+            replica.send("PSYNC", "?", -1)
+            self.assertIn(b"FULLRESYNC", replica.read())
+            replica.send("PSYNC", "?", -1)
+            replica.send("SET", "after", "1")
+            wait_until("the next command has run", lambda: connection.call("GET", "after") == b"1")
+            self.assertEqual(info(connection, "stats")["sync_full"], "1")
+
     def test_the_password_counts(self):
         master = self.node(password="it's a secret")
         with master.connect() as connection:

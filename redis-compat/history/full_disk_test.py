@@ -80,16 +80,11 @@ def write_again(connection, numbers, seconds=30):
     return False
 
 
-def refused_together(connection, key, seconds=10):
-    """Whether DEL and INCR are refused when SET is. What waits may become less in between, so they
-    are asked for at one moment. The key is absent afterwards."""
-    deadline = time.monotonic() + seconds
-    while time.monotonic() < deadline:
-        words = [("SET", key, value_of(0)), ("DEL", key), ("INCR", key), ("DEL", key)]
-        errors = [isinstance(reply, wire.ReplyError) for reply in connection.pipeline(words)]
-        if errors[0]:
-            return all(errors)
-    return False
+def refused_together(connection, key):
+    """Whether SET, DEL and INCR are all refused, on another key of the same slot."""
+    key = f"{{{key}}}"
+    replies = connection.pipeline([("SET", key, "0"), ("DEL", key), ("INCR", key)])
+    return all(isinstance(reply, wire.ReplyError) and reply.startswith("MISCONF ") for reply in replies)
 
 
 def run(server, ballast):
@@ -97,12 +92,14 @@ def run(server, ballast):
         acknowledged, refused, refusal = fill(connection, 0)
         check(refusal.startswith("MISCONF "), f"a write is refused: {refusal}")
         check("No space left on device" in refusal, "the refusal gives the reason")
-        # Each shard has a journal of its own, and is full when that is.
-        key = f"k{refused[0]}"
-        check(
-            refused_together(connection, key),
-            "DEL and INCR are refused too",
-        )
+        # Each shard has a journal of its own. A checkpoint may make room in it again.
+        for _ in range(30):
+            if together := refused_together(connection, f"k{refused[-1]}"):
+                break
+            further = fill(connection, len(acknowledged) + len(refused))
+            acknowledged += further[0]
+            refused += further[1]
+        check(together, "DEL and INCR are refused too")
         check(connection.call("PING") == b"PONG", "PING is answered")
         check_values(connection, acknowledged, value_of, "acknowledged values while it is full")
         check_values(connection, refused, lambda n: None, "refused writes were not applied")

@@ -94,6 +94,17 @@ TEST_P(ClientLimits, OneReplyStopsGrowingAtTheOutputLimit) {
   EXPECT_EQ(harness_.run({"GET", other_key(1)}), bulk("done")) << "a transaction runs to its end";
 }
 
+TEST_P(ClientLimits, ABlockedMoveEndsWhenItsReplyExceedsTheOutputLimit) {
+  settings_.output.hard_bytes = kValueBytes / 2;
+  apply();
+  const std::string list = other_key(1);
+  const auto client = stalled_after(encode_request(Words{"BRPOPLPUSH", list, list, "0"}));
+  EXPECT_EQ(harness_.run({"LPUSH", list, value_}), integer(1));
+  harness_.advance_ms(50);
+  EXPECT_TRUE(client->ended());
+  EXPECT_EQ(harness_.run({"LLEN", list}), integer(1));
+}
+
 TEST_P(ClientLimits, AClientThatReadsMayGetAnyAmountOverTime) {
   settings_.output.hard_bytes = kLimitBytes;
   settings_.client_memory_bytes_max = 2 * kLimitBytes;

@@ -133,6 +133,8 @@ void send_rdb_only(CommandContext& context, const std::string& head) {
 void join_stream(CommandContext& context, std::string_view replication_id, uint64_t offset,
                  bool failover) {
   ClientState& client = *context.client;  // `finish` keeps its session alive
+  // A replica gets no replies, so the command is ignored, as in Redis.
+  if (client.replicates) return context.reply.error("ERR this connection is a replica already");
   ShardEngine& origin = context.engine;
   const auto finish = shared_finish(context);
   const std::string_view address = client.peer_address;

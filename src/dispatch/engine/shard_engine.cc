@@ -66,7 +66,6 @@ void ShardEngine::run_after(uint64_t delay_us, runtime::Task task) {
   });
 }
 
-// The map is moved out first, because the destructor of a task may call run_after().
 runtime::Async<bool> ShardEngine::await_commit() {
   const runtime::Signal committed;
   coordinator_.after_turn(loop_, committed.sender());
@@ -74,6 +73,7 @@ runtime::Async<bool> ShardEngine::await_commit() {
   co_return true;
 }
 
+// The map is moved out first, because the destructor of a task may call run_after().
 void ShardEngine::cancel_waiting_work() {
   coroutines_.cancel();
   while (!delayed_.empty()) std::exchange(delayed_, {}).clear();

@@ -128,7 +128,7 @@ runtime::Async<std::string> BlockingPop::pop_or_wait() {
     std::string error = co_await checking;
     if (!error.empty()) co_return error;
   }
-  while (state_ != State::ended && reply_.empty()) {
+  while (state_ != State::ended && !reply_) {
     if (!is_paused() && std::ranges::any_of(keys_, &KeyState::due)) {
       state_ = State::trying;
       runtime::Async<std::string> trying = try_due_keys();
@@ -142,7 +142,7 @@ runtime::Async<std::string> BlockingPop::pop_or_wait() {
     state_ = State::waiting;
     co_await woken_;
   }
-  co_return std::move(reply_);
+  co_return std::move(reply_).value_or("");
 }
 
 // XREADGROUP must fail before it delivers the entries of any stream. Reading the consumer's history
@@ -186,7 +186,7 @@ runtime::Async<std::string> BlockingPop::try_due_keys() {
   if (state_ == State::ended) co_return std::string();
   std::string found = join_replies(keys, replies);
   if (found.starts_with('-')) pass_on(keys[0]);
-  if (!found.empty() || !reply_.empty() || !timeout_ms_) co_return found;
+  if (!found.empty() || reply_ || !timeout_ms_) co_return found;
   for (const size_t i : keys) {
     if (!keys_[i].waits_at) wait_for(i);
   }

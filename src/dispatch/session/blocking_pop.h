@@ -114,7 +114,8 @@ class BlockingPop {
   std::vector<KeyState> keys_;
   bool has_waited_ = false;
   // The reply of fail() or pop_here(). An attempt in flight that finds an element takes precedence.
-  std::string reply_;
+  // The reply is empty if it exceeds the client's output limit.
+  std::optional<std::string> reply_;
   std::unique_ptr<runtime::Timer> timer_;
 };
 

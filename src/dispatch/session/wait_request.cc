@@ -148,6 +148,12 @@ runtime::Async<bool> WaitRequest::serve_client_unblock() {
   }
 }
 
+// run() replies in a later task, but CLIENT UNBLOCK must see at once that the client does not wait.
+void WaitRequest::end(Ending ending) {
+  if (is_connected()) engine_.sessions().find(client_id_)->client().unblock = nullptr;
+  ending_.setter()(ending);
+}
+
 bool WaitRequest::is_connected() const { return engine_.sessions().contains(client_id_); }
 
 unsigned WaitRequest::copies() const {

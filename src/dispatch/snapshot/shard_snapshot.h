@@ -44,7 +44,7 @@ class ShardSnapshot final : private storage::StoreSubscriber {
   bool has_changed() const { return writes_ > losses_; }
   // Returns the next part.
   runtime::Async<SnapshotResponse> read();
-  // Makes a read() that waits fail.
+  // Makes a read() fail once its load or scan has ended.
   void abandon() { fail(Kind::unavailable, "its lease has expired"); }
 
  private:

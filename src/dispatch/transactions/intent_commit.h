@@ -26,8 +26,8 @@ inline constexpr uint64_t kOutcomeKeptUs = 30'000'000;
 struct CommitRequest {
   enum class Kind : uint8_t {
     validate,  // The transaction has only read. Confirm that the branch's locks are valid.
-    prepare,   // Commit the locks and the changes of the branch as intents.
-    decide,    // Prepare the other groups of the branch, and commit the deciding one.
+    prepare,   // Replicate the locks and the changes of the branch as intents.
+    decide,    // Prepare the other groups, and commit the deciding one: the commit point.
     apply,     // The transaction has committed, so apply the intents of the slots.
     inquire,   // Report the outcome. A transaction that has not committed is aborted.
     forget,    // All intents are applied, so erase the outcome.

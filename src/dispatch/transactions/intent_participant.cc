@@ -59,7 +59,7 @@ bool IntentParticipant::holds_locks(const BranchRef& branch) const {
 
 // Changes without the prepare phase get no further turn that could reach the write quorum.
 bool IntentParticipant::suffices(Copies copies, const TransactionBranch& branch) {
-  return copies >= (branch.changed ? Copies::write_quorum : Copies::majority);
+  return copies >= (branch.has_unprepared_changes ? Copies::write_quorum : Copies::majority);
 }
 
 // The transaction has committed, so the intents that only lock keys are needless. One with changes
@@ -314,6 +314,7 @@ Async<runtime::Status> IntentParticipant::apply_orphans(CommitRequest request) {
 
 // ---- inquire
 
+// This aborts a transaction that has not committed yet.
 Async<CommitVerdict> IntentParticipant::inquire(CommitRequest request) {
   const std::vector<uint16_t> slots(1, request.deciding_slot);
   const std::optional<std::vector<TermId>> served = terms_of(slots);

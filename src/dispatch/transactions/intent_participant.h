@@ -4,7 +4,8 @@
 //
 // Invariants:
 // - An intent or an outcome is written only in the term in which the branch has locked its keys.
-// - The changes of the deciding group and the outcome are in one turn.
+// - The changes of the deciding group and the outcome are in one turn, whose changes a replica
+//   applies all or not at all.
 // - An intent is erased only when its changes have committed, or the transaction is aborted.
 // - No verdict rests on the absence of a record before a turn has confirmed this node's term.
 //

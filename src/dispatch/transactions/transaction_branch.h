@@ -66,7 +66,7 @@ struct TransactionBranch {
   // A step is acquiring locks; if the branch ends meanwhile, that step releases the rest.
   bool locking = false;
   bool ended = false;
-  bool changed = false;  // it has made changes without the prepare phase
+  bool has_unprepared_changes = false;  // They have taken effect without a commit.
   uint64_t last_step_us = 0;
   uint64_t lost_us = 0;  // since when the transaction coordinator has seemed gone, or 0
   uint64_t origin = 0;   // Request::origin of the prepared commands

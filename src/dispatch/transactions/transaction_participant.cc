@@ -89,7 +89,8 @@ void TransactionParticipant::lock(Branch& branch, std::span<const object::Key> k
 }
 
 bool TransactionParticipant::has_unprepared_changes() const {
-  return std::ranges::any_of(branches_, [](const auto& of) { return of.second->changed; });
+  return std::ranges::any_of(branches_,
+                             [](const auto& of) { return of.second->has_unprepared_changes; });
 }
 
 bool TransactionParticipant::is_recovering() const {
@@ -135,7 +136,7 @@ void TransactionParticipant::end(uint64_t transaction_id) {
 
 // Ends a branch whose transaction coordinator is gone. That node can no longer remove a key that it
 // has restored in part, so the participant does.
-void TransactionParticipant::abort_orphaned(uint64_t transaction_id) {
+void TransactionParticipant::end_abandoned_branch(uint64_t transaction_id) {
   const auto at = branches_.find(transaction_id);
   if (at == branches_.end()) return;
   const Branch& branch = *at->second;
@@ -188,7 +189,7 @@ void TransactionParticipant::abort_earlier_incarnations(const object::NodeId& no
     if (branch->from == node && is_earlier) earlier.push_back(of);
   }
   for (const uint64_t of : earlier) {
-    if (!records_.has(of)) abort_orphaned(of);
+    if (!records_.has(of)) end_abandoned_branch(of);
   }
 }
 
@@ -216,12 +217,12 @@ std::vector<uint16_t> TransactionParticipant::before_promises() {
 void TransactionParticipant::end_branches_of_moved_slots() {
   std::vector<uint64_t> moved;
   for (const auto& [transaction_id, branch] : branches_) {
-    const bool only_reads = !branch->changed && branch->prepared.empty();
+    const bool only_reads = !branch->has_unprepared_changes && branch->prepared.empty();
     if ((only_reads && has_slot_moved(*branch)) ||
         branch->has_lost_term(engine_.shard_cluster()->terms()))
       moved.push_back(transaction_id);
   }
-  for (const uint64_t transaction_id : moved) abort_orphaned(transaction_id);
+  for (const uint64_t transaction_id : moved) end_abandoned_branch(transaction_id);
 }
 
 // A healthy node that sends nothing at all is busy with a long command, perhaps of this
@@ -234,8 +235,9 @@ bool TransactionParticipant::is_abandoned(const Branch& branch, uint64_t now_us)
   return now_us > branch.last_step_us + (is_busy ? cluster::CallTimeout::kBusyUsMax : kLockLeaseUs);
 }
 
-// A transaction whose coordinator is gone has no effect unless it has committed. Another node may
-// have its commit record and deliver the changes, so the locks are kept for kTakeoverGraceUs.
+// A transaction whose coordinator is gone has no effect unless it has committed. Without elections,
+// another node may have its commit record and deliver the changes, so the locks are kept for
+// kTakeoverGraceUs. With elections, the intents of a branch outlast it (IntentRecovery).
 void TransactionParticipant::check_branches() {
   end_branches_of_moved_slots();
   records_.complete_late_transactions();
@@ -253,7 +255,7 @@ void TransactionParticipant::check_branches() {
   }
   for (const uint64_t transaction_id : lost) {
     spdlog::warn("A transaction's locks are released because its coordinator does not respond");
-    abort_orphaned(transaction_id);
+    end_abandoned_branch(transaction_id);
   }
 }
 

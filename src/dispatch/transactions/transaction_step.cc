@@ -329,7 +329,8 @@ class TransactionStep {
     coordinator::ShardCluster& cluster = *engine_.shard_cluster();
     // A branch without changes must still coordinate its slots when it ends, or its reads may be
     // stale. For a branch with changes, their replication proves that.
-    const bool must_lead = !keys_.empty() || (has(Participant::kEndBranch) && !branch_->changed);
+    const bool must_lead =
+        !keys_.empty() || (has(Participant::kEndBranch) && !branch_->has_unprepared_changes);
     if (must_lead && (!admission().rely_on(branch_->slots) || !join_terms())) {
       if (has(Participant::kEndBranch)) participant_.end(transaction_id_);
       return runtime::fail(std::string(kCoordinatorChanged));
@@ -347,7 +348,8 @@ class TransactionStep {
     } else {
       const uint64_t changes = cluster.replicator().changes_made();
       run_->run_locked();
-      branch_->changed = branch_->changed || cluster.replicator().changes_made() != changes;
+      branch_->has_unprepared_changes =
+          branch_->has_unprepared_changes || cluster.replicator().changes_made() != changes;
     }
     if (restores_piece() && run_->reply(0) == reply::kOk) {
       branch_->partial.emplace(keys_[0].db, keys_[0].name);

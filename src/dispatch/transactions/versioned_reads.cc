@@ -245,6 +245,7 @@ Async<ReadResult> read_at(ShardEngine& engine, std::optional<object::NodeId> nod
   }
   if (!engine.shard_cluster()->seems_reachable(*node)) co_return read_failure(kReadUnreachable);
   if (!reads.validates) engine.statistics().forwarded_commands += reads.keys.size();
+  // Only a failure arrives before the coroutine waits, so the view of a response is never queued.
   const runtime::Channel<cluster::PeerCalls::Response> responded;
   engine.shard_cluster()->calls().call(
       *node, cluster::PeerService::versioned_read, encode_read_request(reads),

@@ -58,7 +58,7 @@ class WaitRequest {
   void send_request(const Part& part, Counts::Sender respond);
   runtime::Async<bool> poll_healthy_replicas();
   runtime::Async<bool> serve_client_unblock();
-  void end(Ending ending) { ending_.setter()(ending); }
+  void end(Ending ending);
   bool is_connected() const;
   bool all_responded() const { return std::ranges::all_of(parts_, &Part::responded); }
   unsigned copies() const;

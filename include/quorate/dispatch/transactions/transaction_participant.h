@@ -79,7 +79,8 @@ class TransactionParticipant {
   // With kPrepare: do not wait for a lock. If kLongWait is set too, wait half as long as a script,
   // so that this step is the victim of a deadlock with one.
   static constexpr uint8_t kNoWait = 32;
-  // Prepare the commands; otherwise they take effect at once.
+  // Run the commands, keep their changes and roll them back; otherwise they take effect at once.
+  // This makes nothing durable. The vote of two-phase commit is CommitRequest::Kind::prepare.
   static constexpr uint8_t kPrepare = 64;
   static constexpr uint8_t kCommit = 128;  // the step carries prepared changes to apply
   // For a step that commits or ends the branch, `uncertain` means that too few replicas may have
@@ -148,7 +149,7 @@ class TransactionParticipant {
   // REQUIRES: the keys are of one slot, and no other command uses them.
   void lock(Branch& branch, std::span<const object::Key> keys);
   bool is_abandoned(const Branch& branch, uint64_t now_us);
-  void abort_orphaned(uint64_t transaction_id);
+  void end_abandoned_branch(uint64_t transaction_id);
   bool has_slot_moved(const Branch& branch) const;
   void end_branches_of_moved_slots();
   void abort_earlier_incarnations(const object::NodeId& node, uint64_t transaction_id);

@@ -1,6 +1,6 @@
 """The group `applications` of peers_bench: scripts, transactions and job queues on a cluster.
 
-docs/reference/performance.md describes each row. The limits are those for three nodes with
+redis-compat/README.md describes each row. The limits are those for three nodes with
 `coordinators single` beside Valkey.
 """
 

@@ -1,6 +1,6 @@
 """The group `churn` of peers_bench: a long run at maxmemory, with SETs of new keys at a fixed rate.
 
-docs/reference/performance.md describes each row. The servers run one after the other, once each.
+redis-compat/README.md describes each row. The servers run one after the other, once each.
 """
 
 import argparse

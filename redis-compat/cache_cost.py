@@ -1,6 +1,6 @@
 """The group `cache` of peers_bench: CPU per request, throughput, hit rate and memory of a cache.
 
-docs/reference/performance.md describes each row. The limits are those for three nodes beside Valkey.
+redis-compat/README.md describes each row. The limits are those for three nodes beside Valkey.
 """
 
 import argparse
@@ -15,7 +15,7 @@ import measure
 import peer_table
 from deployment import Deployment
 from measure import Case, Limit, Sample
-from peer_table import PeerTable
+from peer_table import PeerTable, field
 
 # A row's request, and its limits on CPU and on throughput.
 STRING_ROWS = {
@@ -46,10 +46,6 @@ def fill_hashes(target: Deployment, keys: int, value_bytes: int) -> None:
             replies = connection.pipeline([("HSET", load.key_name(number), "field", value) for number in numbers])
             if replies != [1] * len(numbers):
                 raise RuntimeError(f"HSET answered {set(replies)}")
-
-
-def field(samples: Mapping[str, Sequence[object]], name: str) -> dict[str, list[float]]:
-    return {side: [getattr(sample, name) for sample in of] for side, of in samples.items()}
 
 
 class CostTable:

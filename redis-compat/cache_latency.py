@@ -1,6 +1,6 @@
 """The group `latency` of peers_bench: three nodes with a delay between them.
 
-docs/reference/performance.md describes each row.
+redis-compat/README.md describes each row.
 """
 
 import argparse

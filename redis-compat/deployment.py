@@ -72,17 +72,32 @@ def start(
     return deployment
 
 
-def starters(arguments: argparse.Namespace, options: Options = ()) -> dict[str, Callable[..., Deployment]]:
-    """start() for each peer and for the server under test, with binary and options filled in. The keys are
-    the names that measure.py expects: the first peer is the yardstick, and the subject comes last."""
-
-    def starter(binary: str, own: list[str]) -> Callable[..., Deployment]:
-        merged = [*options, *server_module.parse_options(own)]
-        return lambda stack, nodes, links=None: start(stack, binary, nodes, merged, links)
-
+def sides(arguments: argparse.Namespace) -> dict[str, tuple[str, Options]]:
+    """The binary and the options of each peer and of the server under test. The keys are the names that
+    measure.py expects: the first peer is the yardstick, and the subject comes last."""
     names = [measure.YARDSTICK, *(f"peer {number}" for number in range(1, len(arguments.peer)))]
-    peers = {name: starter(binary, arguments.peer_option) for name, (_, binary) in zip(names, arguments.peer)}
-    return {**peers, measure.SUBJECT: starter(arguments.server, arguments.option)}
+    peer_options = server_module.parse_options(arguments.peer_option)
+    peers = {name: (binary, peer_options) for name, (_, binary) in zip(names, arguments.peer)}
+    return {**peers, measure.SUBJECT: (arguments.server, server_module.parse_options(arguments.option))}
+
+
+def starters(arguments: argparse.Namespace, options: Options = ()) -> dict[str, Callable[..., Deployment]]:
+    """start() for each of sides(), with binary and options filled in."""
+
+    def starter(binary: str, own: Options) -> Callable[..., Deployment]:
+        return lambda stack, nodes, links=None: start(stack, binary, nodes, [*options, *own], links)
+
+    return {name: starter(*side) for name, side in sides(arguments).items()}
+
+
+def lone_servers(
+    stack: contextlib.ExitStack, arguments: argparse.Namespace, options: Options = (), core: int | None = None
+) -> dict[str, Server]:
+    """Starts one process of each peer and of the server under test, with the keys of starters()."""
+    return {
+        name: stack.enter_context(Server(binary, options=[*options, *own], core=core))
+        for name, (binary, own) in sides(arguments).items()
+    }
 
 
 def cache_options(arguments: argparse.Namespace) -> Options:

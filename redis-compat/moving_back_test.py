@@ -208,6 +208,8 @@ class Failures(MovingBackCase):
         follower = self.follow(nodes[0], target)
         for node in nodes[1:]:
             node.kill()
+        # A coordinator may confirm the stop while it has its lease, since no other node can take writes.
+        wait_until("the lease has ended", lambda: isinstance(call(nodes[0], "DBSIZE"), wire.ReplyError), 60)
         self.assertEqual(follower.stop(), 1, follower.log())
         self.assertIn("has not confirmed", follower.log())
 

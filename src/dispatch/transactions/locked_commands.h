@@ -1,10 +1,10 @@
 // LockedCommands runs a command, or the commands of a MULTI/EXEC, for a transaction or a script
 // that has locked their keys. The caller commits and unlocks.
 //
-// The commands run in order, each where its keys are. A command runs on the one shard that has all
-// its keys, or is split into one request per key (SplitRequest), or runs on one shard with copies
-// of the other keys (RemoteKeys). A large value that moves to another key is sent in pieces, and
-// clients of other keys do not wait for it.
+// The commands run in order, each on the shard that owns its keys. If several shards own them, the
+// command is split into one request per key (SplitRequest), or one shard runs it with copies of the
+// other keys (RemoteKeys). RENAME, MOVE and COPY transfer a large value in chunks, and do not block
+// the clients of other keys meanwhile.
 //
 // Thread: the origin, which is the shard where the transaction began.
 #pragma once
@@ -57,7 +57,8 @@ class LockedCommands {
   struct Batch {
     std::shared_ptr<BatchRun> run;
     std::vector<std::shared_ptr<ReplySink>> sinks;
-    RemoteKeys* remote_keys = nullptr;  // of its only request
+    // The copies of other shards' keys that the request uses. Such a batch has one request.
+    RemoteKeys* remote_keys = nullptr;
   };
   using Reply = runtime::Async<std::string>;
 

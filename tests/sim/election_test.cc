@@ -233,6 +233,28 @@ TEST_F(Election, LeavesADiscardedWriteOutOfADump) {
   EXPECT_THAT(dump.keys(), testing::ElementsAre(testing::Key("0:committed")));
 }
 
+// The others may have elected a successor, and acknowledged writes, before the node suspects them.
+TEST_F(Election, RefusesADumpAtACoordinatorThatHasNotNoticedItsPartition) {
+  cluster_.set_up({MembershipKind::oracle, 2, cluster::Coordinators::single});
+  cluster_.set_weights({3, 2, 1});
+  cluster_.start();
+  cluster_.world().run_for(4 * kSecond);
+  write(0, {{"SET", "key", "old"}});
+  cluster_.world().run_for(kSecond);
+  for (const unsigned other : {1U, 2U}) {
+    cluster_.block(0, other);
+    cluster_.block(other, 0);
+  }
+  SimDump dump(*cluster_.node(0).shards()[0].engine);
+  dump.resume();
+  cluster_.world().run_for(5 * kSecond);
+  EXPECT_FALSE(dump.ended());
+  cluster_.part({0}, {1, 2});  // The failure detectors notice only now.
+  cluster_.world().run_for(10 * kSecond);
+  EXPECT_TRUE(dump.ended());
+  EXPECT_THAT(dump.keys(), testing::ElementsAre(testing::Key("error")));
+}
+
 TEST_F(Election, LetsStrictWritesGenerateTheStreamIdsOfRedis) {
   start();
   EXPECT_THAT(cluster_.run(1, {"XADD", "strict", "*", "a", "1"}), testing::EndsWith("-0\r\n"));

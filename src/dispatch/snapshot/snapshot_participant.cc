@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "quorate/coordinator/election/terms.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
@@ -23,6 +24,31 @@ runtime::Async<bool> respond_with_part(std::shared_ptr<ShardSnapshot> snapshot,
   SnapshotResponse response = co_await reading;
   respond(std::move(response));
   co_return true;
+}
+
+// A node without a quorum may still feed its replicas, but it may lack acknowledged writes.
+coordinator::QuorumChoice quorums_of(const SnapshotRequest& plan) {
+  const bool needs_quorum = !plan.for_replica || plan.is_for_restore_point();
+  return {.read = static_cast<uint8_t>(needs_quorum ? 0 : 1)};
+}
+
+// Slots stay settled until this node notices a failure, and a successor may acknowledge writes
+// before that. So a capture that has succeeded needs the same confirmation as a read.
+void confirm_capture(ShardEngine& engine, const SnapshotRequest& plan,
+                     SnapshotParticipant::Respond respond) {
+  if (!engine.clustered()) return respond({});
+  coordinator::ShardCluster& cluster = *engine.shard_cluster();
+  const cluster::ClusterView& view = *cluster.view();
+  if (!view.has_elections() || quorums_of(plan).in(view.quorum()).read == 1) return respond({});
+  object::SlotSet own;  // A shard has leases only on its own slots.
+  plan.coordinated.for_each([&](uint16_t slot) {
+    if (engine.store().shape().owns(slot)) own.add(slot);
+  });
+  cluster.confirm_read(
+      own, cluster.terms().promises(), [respond = std::move(respond)](bool is_confirmed) mutable {
+        if (is_confirmed) return respond({});
+        respond({SnapshotResponse::Kind::unavailable, "a coordinator has lost its majority"});
+      });
 }
 
 }  // namespace
@@ -90,7 +116,8 @@ void SnapshotParticipant::handle(const std::optional<object::NodeId>& from,
       part.from = from;
       return respond(check_ready(part));
     case Step::capture:
-      return respond(capture(part));
+      if (SnapshotResponse result = capture(part); result.is_refusal()) return respond(result);
+      return confirm_capture(engine_, part.plan, std::move(respond));
     case Step::resume:
       set_paused(part, false);
       return respond({});
@@ -121,10 +148,7 @@ SnapshotResponse SnapshotParticipant::check_ready(const Part& part) {
   }
   if (!engine_.clustered()) return {};
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-  // A node without a quorum may still feed its replicas, but it may lack acknowledged writes.
-  const bool needs_quorum = !plan.for_replica || plan.is_for_restore_point();
-  const coordinator::QuorumChoice quorums{.read = static_cast<uint8_t>(needs_quorum ? 0 : 1)};
-  if (const auto all = cluster.admission().has_all_keys(plan.coordinated, quorums); !all) {
+  if (const auto all = cluster.admission().has_all_keys(plan.coordinated, quorums_of(plan)); !all) {
     const std::string& reason = all.error().message;
     return {is_unsettled(reason) ? Kind::busy : Kind::unavailable, reason};
   }

@@ -171,6 +171,7 @@ void ShardCluster::request_leases(const NodeId& replica, const CoordinatorLeaseR
 void ShardCluster::serve_promises() {
   calls_.serve(cluster::PeerService::doubt_promises,
                [this](const NodeId& from, std::string_view, cluster::PeerCalls::Reply reply) {
+                 elections_->confirm_terms_with(from);
                  settled_.doubt(from);
                  reply({});
                });
@@ -537,7 +538,7 @@ void ShardCluster::on_up(const NodeId& node) {
   const ClusterView::Place place = view_->find(node);
   if (place != ClusterView::kNobody) releases_.on_connected(node, view_->member(place).epoch);
   replicator_.on_up(node);
-  elections_->on_connected(node);
+  elections_->confirm_terms_with(node);
   settled_.doubt(node);
 }
 

@@ -255,6 +255,14 @@ TEST_F(Election, RefusesADumpAtACoordinatorThatHasNotNoticedItsPartition) {
   EXPECT_THAT(dump.keys(), testing::ElementsAre(testing::Key("error")));
 }
 
+// The node's connections survive the pause, and no write tells it that it has been replaced.
+TEST_F(Election, ElectsAPausedCoordinatorOfIdleGroupsAgainBeforeTheirNextWrite) {
+  start({1, 1, 1}, cluster::Coordinators::spread);
+  cluster_.pause(0, 1600 * kMs);
+  cluster_.world().run_for(8 * kSecond);
+  for (int i = 0; i < 30; ++i) EXPECT_EQ(cluster_.run(1, {"INCR", key_of(i)}), integer(1)) << i;
+}
+
 TEST_F(Election, LetsStrictWritesGenerateTheStreamIdsOfRedis) {
   start();
   EXPECT_THAT(cluster_.run(1, {"XADD", "strict", "*", "a", "1"}), testing::EndsWith("-0\r\n"));

@@ -257,8 +257,8 @@ Voter::Acceptance Elections::accept(std::span<const TurnHeader> headers) {
   return accepted;
 }
 
-void Elections::on_connected(const NodeId& node) {
-  for (Group* const group : groups_.working()) group->on_connected(node);
+void Elections::confirm_terms_with(const NodeId& node) {
+  for (Group* const group : groups_.working()) group->confirm_term_with(node);
 }
 
 void Elections::note_caught_up(const TermId& term, uint16_t slot) {

@@ -97,7 +97,9 @@ class Elections final : public Terms {
   Voter::Acceptance accept(std::span<const TurnHeader> headers);
 
   // ---- for ShardCluster
-  void on_connected(const object::NodeId& node);
+  // Asks the node whether it still follows the terms of this one. Without writes, nothing else
+  // tells a coordinator that it has been replaced.
+  void confirm_terms_with(const object::NodeId& node);
   // This node has pulled the slot from a majority since it began to serve that term.
   void note_caught_up(const TermId& term, uint16_t slot);
 

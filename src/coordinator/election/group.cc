@@ -334,7 +334,7 @@ void Group::on_turns_resolved() {
 
 // ---- other replicas
 
-void Group::on_connected(const NodeId& node) {
+void Group::confirm_term_with(const NodeId& node) {
   if (followers_ != nullptr) followers_->doubt(node);
 }
 

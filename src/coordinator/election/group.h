@@ -91,7 +91,7 @@ class Group {
   void on_turns_resolved();
 
   // ---- other replicas
-  void on_connected(const object::NodeId& node);
+  void confirm_term_with(const object::NodeId& node);
   // This node has pulled the slot from a majority since it began to serve its term.
   void note_caught_up(uint16_t slot) { caught_up_.add(slot); }
   void share(const object::NodeId& with, ShareRequest request, cluster::PeerCalls::Reply reply);

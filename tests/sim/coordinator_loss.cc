@@ -194,6 +194,26 @@ std::string delay_a_batch_into_the_next_term(uint64_t seed) {
   return "the coordinator was not elected again";
 }
 
+std::string lose_the_first_response_of_a_coordinator(uint64_t seed) {
+  SimCluster cluster(seed, 5, {}, {.delay = {100, 500}});
+  cluster.start();
+  cluster.world().run_for(3 * kSecond);
+  const auto is_replica = [&](unsigned node) {
+    const cluster::ClusterView& view = *cluster.node(node).view();
+    return std::ranges::count(view.preference_list(cluster.slot_of("counter")), view.self()) != 0;
+  };
+  unsigned sender = 0;
+  while (is_replica(sender)) ++sender;
+  const unsigned coordinator = cluster.coordinator_of(sender, "counter");
+  cluster.block(coordinator, sender);
+  SimClient client(cluster, sender);
+  client.send({{"INCR", "counter"}});
+  cluster.world().run_for(50 * kMs);
+  cluster.cut(sender, coordinator);
+  cluster.unblock(coordinator, sender);
+  return client.replies().at(0);
+}
+
 std::string list_keys_at_a_deposed_coordinator(uint64_t seed) {
   SimCluster cluster(seed, 3, {}, {.delay = {100, 500}});
   cluster.set_up(

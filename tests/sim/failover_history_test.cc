@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 #include <string>
 
+#include "redis/reply_text.h"
 #include "sim/cluster_setup_fixture.h"
 #include "sim/coordinator_loss.h"
 #include "sim/seeds.h"
@@ -107,6 +108,10 @@ TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverOnThreeNodes) { expect_exact_repli
 
 TEST_F(ClientsOfHealthyNodes, HaveADelayedWriteRunOnce) {
   EXPECT_EQ(delay_a_batch_into_the_next_term(1), "");
+}
+
+TEST_F(ClientsOfHealthyNodes, HaveTheirFirstWriteRunOnceThroughANodeThatIsNoReplica) {
+  EXPECT_EQ(lose_the_first_response_of_a_coordinator(1), redis::integer(1));
 }
 
 TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverWithTwoShards) {

@@ -16,6 +16,9 @@ constexpr uint64_t kReceiptCallUs = 1'000'000;
 constexpr uint64_t kReceiptRetryUs = 20'000;
 // The position advances, and an old one may lie before a gap in the receipts of some voter.
 constexpr uint64_t kTermRefreshUs = 1'000'000;
+// If the term stays unknown for this long, batches are sent without receipts, so that clients get
+// the coordinator's own replies.
+constexpr uint64_t kTermWaitUs = 2'000'000;
 
 }  // namespace
 
@@ -25,13 +28,7 @@ std::optional<ReceiptClient::Claim> ReceiptClient::open(uint64_t group,
   const cluster::Quorum& quorum = parts_.view->quorum();
   if (group == 0 || quorum.write != quorum.replicas / 2 + 1) return std::nullopt;
   Sender& sender = senders_[group];
-  if (Group* const own = parts_.groups.find(group); own != nullptr && own->is_current()) {
-    sender.term = own->standing().promised;
-    sender.position = own->voter().position();
-  } else {
-    ask_for_term(group, coordinator, sender);
-  }
-  if (sender.term.node != coordinator || sender.term == sender.distrusted) return std::nullopt;
+  if (!update_term(group, coordinator, sender)) return std::nullopt;
   while (sender.id == 0) sender.id = parts_.repair.random.next();
   const ReceiptId id{sender.id, sender.first_open + sender.is_open.size(), sender.first_open,
                      sender.term.round, group};
@@ -39,20 +36,58 @@ std::optional<ReceiptClient::Claim> ReceiptClient::open(uint64_t group,
   return Claim{id, sender.term, sender.position};
 }
 
-void ReceiptClient::ask_for_term(uint64_t group, const object::NodeId& coordinator,
-                                 Sender& sender) {
+bool ReceiptClient::update_term(uint64_t group, const object::NodeId& coordinator, Sender& sender) {
+  Group* const own = parts_.groups.find(group);
+  const bool has_promised =
+      own != nullptr && own->is_current() && own->standing().promised >= sender.term;
+  if (has_promised) {
+    sender.term = own->standing().promised;
+    sender.position = own->voter().position();
+  }
   const bool is_known = sender.term.node == coordinator && sender.term != sender.distrusted;
+  if (is_known) sender.unknown_since_us.reset();
+  if (is_known && has_promised) [[likely]]
+    return true;
   const uint64_t now_us = parts_.now_us();
-  if (now_us < sender.asked_us + (is_known ? kTermRefreshUs : kReceiptRetryUs)) return;
-  sender.asked_us = now_us;
-  parts_.repair.calls.call(
-      coordinator, cluster::PeerService::election, encode_election_request({group, TermRequest()}),
-      kReceiptCallUs, [&sender](cluster::PeerCalls::Response bytes) {
-        const auto served = bytes ? decode_term_response(*bytes) : std::nullopt;
-        if (!served || served->term == Ballot()) return;
-        sender.term = served->term;
-        sender.position = served->committed;
-      });
+  const bool was_idle = now_us > sender.asked_us + kTermWaitUs;
+  if (!is_known && (!sender.unknown_since_us || was_idle)) sender.unknown_since_us = now_us;
+  if (now_us >= sender.asked_us + (is_known ? kTermRefreshUs : kReceiptRetryUs)) {
+    ask_for_term(group, coordinator, [] {});
+  }
+  return is_known;
+}
+
+bool ReceiptClient::expects_term(uint64_t group) const {
+  const auto sender = senders_.find(group);
+  if (sender == senders_.end()) return false;
+  const std::optional<uint64_t> since_us = sender->second.unknown_since_us;
+  return since_us && parts_.now_us() < *since_us + kTermWaitUs && has_majority(group);
+}
+
+void ReceiptClient::ask_for_term(uint64_t group, const object::NodeId& coordinator,
+                                 std::move_only_function<void()> done) {
+  Sender& sender = senders_[group];
+  sender.asked_us = parts_.now_us();
+  auto learn = [&sender, done = std::move(done)](cluster::PeerCalls::Response bytes) mutable {
+    const auto served = bytes ? decode_term_response(*bytes) : std::nullopt;
+    if (served && served->term != Ballot()) {
+      sender.term = served->term;
+      sender.position = served->committed;
+      // The coordinator refuses its own ballot while its view lacks the group.
+      if (sender.distrusted == served->term) sender.distrusted = {};
+    }
+    done();
+  };
+  parts_.repair.calls.call(coordinator, cluster::PeerService::election,
+                           encode_election_request({group, TermRequest()}),
+                           cluster::CallTimeout::while_healthy(kReceiptCallUs), std::move(learn));
+}
+
+bool ReceiptClient::has_majority(uint64_t group) const {
+  const cluster::ClusterView& view = *parts_.view;
+  const cluster::SlotGroups::Group* const found = view.groups().find(group);
+  return view.has_elections() && found != nullptr &&
+         2 * view.healthy_replicas(found->first_slot) > view.quorum().replicas;
 }
 
 void ReceiptClient::close(const Claim& claim) {
@@ -88,12 +123,9 @@ runtime::Async<bool> ReceiptClient::run_recovery(Claim claim, Recovered done) {
 bool ReceiptClient::ask_for_receipt(const Claim& claim,
                                     const runtime::Future<ReceiptResponse>& response) {
   using cluster::PeerService;
+  if (!has_majority(claim.id.group)) return false;
   const cluster::ClusterView& view = *parts_.view;
   const cluster::SlotGroups::Group* const group = view.groups().find(claim.id.group);
-  if (!view.has_elections() || group == nullptr ||
-      2 * view.healthy_replicas(group->first_slot) <= view.quorum().replicas) {
-    return false;
-  }
   const std::string body = encode_election_request(
       {group->id, ReceiptRequest{claim.term, claim.id.sender, claim.id.number, claim.since}});
   auto done = [set = response.setter()](cluster::PeerCalls::Response bytes) {

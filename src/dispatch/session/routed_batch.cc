@@ -161,13 +161,20 @@ void RoutedBatch::call_peer(coordinator::ShardCluster& cluster,
   if (!only_reads && !cluster.seems_reachable(node)) {
     return return_to_origin(std::move(batch), std::unexpected(cluster::CallFailure::not_sent));
   }
-  auto service = PeerService::forward_commands;
-  if (batch->id_.connection != 0) {
-    service = PeerService::forward_batch;
-    if (batch->may_have_receipt) {
-      batch->claim_ = cluster.terms().receipt_client().open(batch->to_.group, node);
+  const bool has_scripts = std::ranges::any_of(batch->items_, &Item::runs_scripts);
+  const bool is_ordered = batch->id_.connection != 0;
+  if (is_ordered && batch->may_have_receipt) {
+    coordinator::ReceiptClient& receipts = cluster.terms().receipt_client();
+    const uint64_t group = batch->to_.group;
+    batch->claim_ = receipts.open(group, node);
+    // Without a receipt, a lost response would make the batch uncertain. So it is retried instead.
+    if (!batch->claim_ && (!only_reads || has_scripts) && receipts.expects_term(group)) {
+      return receipts.ask_for_term(group, node, [self = std::move(batch)]() mutable {
+        return_to_origin(std::move(self), std::unexpected(cluster::CallFailure::not_sent));
+      });
     }
   }
+  auto service = is_ordered ? PeerService::forward_batch : PeerService::forward_commands;
   auto& bytes = batch->message_;
   if (const auto& claim = batch->claim_) {
     service = PeerService::forward_with_receipt;
@@ -178,8 +185,7 @@ void RoutedBatch::call_peer(coordinator::ShardCluster& cluster,
   }
   const std::string_view message(bytes.data(), bytes.size());
   // A batch also waits for those before it, which may have scripts.
-  const bool may_wait_for_script =
-      batch->id_.previous != 0 || std::ranges::any_of(batch->items_, &Item::runs_scripts);
+  const bool may_wait_for_script = batch->id_.previous != 0 || has_scripts;
   const auto timeout =
       only_reads && !cluster.seems_healthy(node)
           ? cluster::CallTimeout::while_healthy(kUnhealthyTimeoutUs)

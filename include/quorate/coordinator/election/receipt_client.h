@@ -2,7 +2,7 @@
 // that the shard forwards to the elected coordinator of a group. If a batch gets no response, it
 // asks that coordinator, or its successor, which of the requests have taken effect.
 //
-// A voter knows the group's term from its promise. Any other node asks the coordinator.
+// A voter usually knows the group's term from its promise. Otherwise the node asks the coordinator.
 //
 // Thread: the shard's.
 #pragma once
@@ -38,10 +38,14 @@ class ReceiptClient {
   // Returns nothing unless the node is known to have the group's latest ballot. Otherwise close()
   // or recover() must follow.
   std::optional<Claim> open(uint64_t group, const object::NodeId& coordinator);
+  // Whether open() has returned nothing only because it lacks a ballot that should be known soon.
+  bool expects_term(uint64_t group) const;
+  // Calls `done` when the coordinator has responded, or has failed to.
+  void ask_for_term(uint64_t group, const object::NodeId& coordinator,
+                    std::move_only_function<void()> done);
   // The batch has its response, or was not sent.
   void close(const Claim& claim);
-  // The coordinator has another ballot than the claim's. Batches go without receipts until this
-  // node knows it.
+  // The coordinator has another ballot than the claim's.
   void distrust(const Claim& claim) { senders_.at(claim.id.group).distrusted = claim.term; }
   // The requests that `done` gets no reply for have had no effect, and never will.
   void recover(const Claim& claim, Recovered done);
@@ -55,9 +59,12 @@ class ReceiptClient {
     storage::Ballot term = {}, distrusted = {};
     uint64_t position = 0;  // All turns of the term up to this one have been opened.
     uint64_t asked_us = 0;  // when this node has last asked for the term
+    std::optional<uint64_t> unknown_since_us = {};  // since when batches have lacked the term
   };
 
-  void ask_for_term(uint64_t group, const object::NodeId& coordinator, Sender& sender);
+  // Returns whether the sender has a term of the coordinator.
+  bool update_term(uint64_t group, const object::NodeId& coordinator, Sender& sender);
+  bool has_majority(uint64_t group) const;
   runtime::Async<bool> run_recovery(Claim claim, Recovered done);
   // Returns false if the group has no coordinator that could respond.
   bool ask_for_receipt(const Claim& claim, const runtime::Future<ReceiptResponse>& response);

@@ -514,6 +514,47 @@ TEST_F(SessionTest, AFullDiskRefusesWritesAndAnswersReads) {
   EXPECT_EQ(run({"SET", "k", "w"}), kOk);
 }
 
+// The journal's segments have 1 MiB, and it stops between turns when an eighth of that is left.
+TEST_F(SessionTest, AFullDiskRefusesTheRestOfALargeTurn) {
+  for (const unsigned shard : {0U, 1U}) {
+    make({.shards = 2});
+    harness_->rig().files.fail_randomly(sim::FileOperation::allocate, ENOSPC, 1);
+    const std::string key = name_on(shard), value(1000, 'x');
+    ASSERT_EQ(run({"SET", key, std::string(900'000, 'x')}), kOk);
+    std::vector<std::unique_ptr<Connection>> writers;
+    for (int i = 0; i < 200; ++i) writers.push_back(harness_->connect());
+    for (const auto& writer : writers) writer->send(Words{"SET", key, value});
+    std::string reply;
+    for (const auto& writer : writers) reply = writer->reply();
+    EXPECT_THAT(reply, testing::StartsWith("-MISCONF "));
+    EXPECT_EQ(run({"GET", key}), bulk(value));
+  }
+}
+
+TEST_F(SessionTest, AFullDiskRefusesALargeValueAndAllOfItsTransaction) {
+  make({});
+  harness_->rig().files.fail_randomly(sim::FileOperation::allocate, ENOSPC, 1);
+  const std::string large(2'000'000, 'x');
+  EXPECT_THAT(run({"SET", "large", large}), testing::StartsWith("-MISCONF "));
+  harness_->advance_ms(2'000);
+  EXPECT_EQ(run({"SET", "small", "before"}), kOk);
+  EXPECT_THAT(pipeline({{"MULTI"}, {"SET", "small", "after"}, {"SET", "large", large}, {"EXEC"}}),
+              HasSubstr("MISCONF "));
+  EXPECT_EQ(run({"GET", "small"}), bulk("before"));
+  EXPECT_EQ(run({"EXISTS", "large"}), integer(0));
+  harness_->rig().files.heal();
+  harness_->advance_ms(2'000);
+  EXPECT_EQ(run({"SET", "large", large}), kOk);
+}
+
+TEST_F(SessionTest, AFullDiskRefusesAllOfALargeMsetOverTwoShards) {
+  make({.shards = 2});
+  harness_->rig().files.fail_randomly(sim::FileOperation::allocate, ENOSPC, 1);
+  EXPECT_THAT(run({"MSET", name_on(0), "small", name_on(1), std::string(2'000'000, 'x')}),
+              testing::StartsWith("-MISCONF "));
+  EXPECT_EQ(run({"EXISTS", name_on(0), name_on(1)}), integer(0));
+}
+
 // Many connections on every shard move amounts between cold and warm accounts; readers never see
 // one missing.
 TEST_F(SessionTest, MsetIsAtomicForEveryReader) {

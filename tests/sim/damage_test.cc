@@ -148,6 +148,32 @@ TEST_F(Damage, AFullDiskRefusesWritesAndSaysWhy) {
   EXPECT_EQ(run({"SET", "key", "new"}), redis::kOk);
 }
 
+// The backlog of the failing checkpoints reaches its limit in the middle of a transaction. With a
+// hash tag that runs on one shard, and without one it locks both.
+TEST_F(Damage, AFullDiskRefusesNoPartOfATransaction) {
+  options_.store.memory_bytes_max = 1 << 20;
+  options_.shards = 2;
+  start();
+  for (const std::string tag : {"{tag}", ""}) {
+    node_.rows().faults() = {.commit_percent = 100, .commit_code = ENOSPC};
+    bool is_refused = false;
+    for (int round = 0; round < 100 && !is_refused; ++round) {
+      redis::Words exists{"EXISTS"};
+      run({"MULTI"});
+      for (int i = 0; i < 20; ++i) {
+        exists.push_back(tag + std::to_string(round * 20 + i));
+        run({"SET", exists.back(), std::string(2'000, 'x')});
+      }
+      is_refused = run({"EXEC"}).contains("-");
+      ASSERT_EQ(run(exists), redis::integer(is_refused ? 0 : 20)) << tag;
+      world_.run_for(100'000);
+    }
+    EXPECT_TRUE(is_refused) << tag;
+    node_.rows().faults() = {};
+    world_.run_for(3 * kSecond);
+  }
+}
+
 // Whether the damaged node coordinates the slot or not.
 TEST(DamageInACluster, IsMendedByTheOtherReplicas) {
   SimCluster cluster(1, 3);

@@ -30,5 +30,15 @@ TEST(FullDiskOfACoordinator, RefusesNoWriteThatComesBeforeTheNewsHasSpread) {
   for (const std::string& reply : filler.replies()) EXPECT_EQ(reply, redis::kOk);
 }
 
+TEST(FullDiskOfACoordinator, LeavesAWriteThatItHasNoRoomForToItsSuccessor) {
+  SimCluster cluster(5, 3);
+  ASSERT_NO_FATAL_FAILURE(cluster.start());
+  cluster.world().run_for(5 * kSecond);
+  const unsigned full = cluster.coordinator_of(0, "key"), other = (full + 1) % 3;
+  cluster.node(full).disk().fail_randomly(FileOperation::allocate, ENOSPC, 1);
+  EXPECT_EQ(cluster.run(other, {"APPEND", "key", std::string(100'000, 'v')}),
+            redis::integer(100'000));
+}
+
 }  // namespace
 }  // namespace quorate::sim

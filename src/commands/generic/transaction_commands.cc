@@ -73,6 +73,7 @@ void dyn_exec_command(CommandContext& context) {
   for (const ExecPlan::Watched& of : plan.watched) {
     if (!is_unchanged(version_of(context, of.key), of.version)) return context.reply.null_array();
   }
+  CommandRunner& runner = context.engine.runner();
   OutputBuffer& out = context.reply.buffer();
   const size_t begin = out.size();
   context.reply.array(plan.commands.size());
@@ -80,7 +81,7 @@ void dyn_exec_command(CommandContext& context) {
     if (out.size() - begin > reply_bytes_max(context.engine) && is_refusable_read(*command.spec)) {
       context.reply.error(kReplyTooLarge);
     } else {
-      context.engine.runner().run(command, out, context.client, {});
+      runner.run_accepted([&] { runner.run(command, out, context.client, {}); });
     }
   }
 }

@@ -38,8 +38,9 @@ void SlotLock::assign_transaction_id() {
   if (origin_.may_undo_transactions()) transaction_id_ = origin_.next_transaction_id();
 }
 
-void SlotLock::take(bool writes, Taken taken) {
+void SlotLock::take(bool writes, Taken taken, size_t bytes) {
   writes_ = writes;
+  written_bytes_ = bytes;
   taken_ = std::move(taken);
   visit_next(origin_);
 }
@@ -75,6 +76,7 @@ void SlotLock::acquire_next(Visit& visit) {
 
 void SlotLock::load_all(Visit& visit) {
   storage::ShardStore& store = visit.shard->store();
+  if (writes_) store.journal().make_room(written_bytes_);
   if (writes_ && !store.write_refusal().empty()) {
     visit.status = std::unexpected(runtime::Error{EROFS, store.write_refusal()});
   }

@@ -217,6 +217,8 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
     const bool full = (i < parts_ && part_bytes_ > reply_bytes_max(engine_)) ||
                       (charge_.budget() != nullptr && charge_.budget()->is_exceeded());
     if (full && is_refusable_read(*request(i).spec)) return reply.error(kReplyTooLarge);
+    // In a cluster this precedes admission, so that another coordinator gets the request.
+    if (!in_cluster_ && request(i).spec->may_write()) engine_.runner().prepare_journal(request(i));
     if (in_cluster_ && (request(i).has_scripts || (has_receipt(i) && is_script(i)))) {
       Speculation speculation(engine_, request(i));
       engine_.runner().run(request(i), replies_, nullptr, {});
@@ -300,6 +302,7 @@ void BatchRun::try_request(size_t i) {
     return run_admitted(i, Need::read_and_change);
   }
   const Need need = need_of(i);
+  if (request(i).spec->may_write()) engine_.runner().prepare_journal(request(i));
   if (passes(i, need)) [[likely]]
     return run_admitted(i, need);
   await_admission(i, need);

@@ -10,6 +10,7 @@
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/routing/speculation.h"
 #include "quorate/dispatch/scripts/command_times.h"
 
@@ -35,6 +36,13 @@ CommandRunner::CommandRunner(ShardEngine& engine, Notifier& notifier)
       subscriptions_(engine.subscriptions()),
       notifier_(notifier) {}
 
+void CommandRunner::prepare_journal(const Request& request) {
+  // The parts of a transaction got their room when it took its locks.
+  if (request.transaction != nullptr || store_.log().in_part()) return;
+  if (!request.keys.empty() && store_.pins().is_pinned(request.keys[0].slot)) return;
+  store_.journal().make_room(request_bytes_max(request));
+}
+
 bool CommandRunner::refuses_write(const Request& request, ReplyWriter& reply) {
   const CommandSpec& spec = *request.spec;
   // A command that has begun to write must be completed.
@@ -46,7 +54,7 @@ bool CommandRunner::refuses_write(const Request& request, ReplyWriter& reply) {
   std::string error;
   if (std::ranges::any_of(request.keys, too_long)) {
     error = "ERR the key is too long";
-  } else if (!reason.empty()) {
+  } else if (!reason.empty() && !is_accepted_) {
     error = misconf_text(reason);
   } else if (spec.has(command_flag::kDenyOom) && !request.may_exceed_memory &&
              store_.reached_limit() != storage::ReachedLimit::none) {

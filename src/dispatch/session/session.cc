@@ -448,12 +448,13 @@ void Session::run_here(const Request& request, OutputBuffer& out) {
       return counting_errors(defer(reads ? Messages::behind_reply : Messages::at_once));
     };
   }
+  const bool writes = request.spec->may_write();
+  if (writes) runner_.prepare_journal(request);
   if (limits_.enabled()) [[unlikely]] {
     limits_.run_within_limits(request, out, std::move(deferred));
   } else {
     runner_.run(request, out, &client_, std::move(deferred));
   }
-  const bool writes = request.spec->may_write();
   if (writes) client_.written.note_everywhere();  // This matters once the node has peers.
   if (writes || engine_.coordinator().syncs_always()) {
     reply_position_ = engine_.store().journal().end_position();

@@ -7,6 +7,7 @@
 #include "quorate/coordinator/locks/slot_lock.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/runtime/assert.h"
 
 #include "dispatch/transactions/locked_commands.h"
@@ -74,8 +75,10 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_on_lone_node(
   locks.slots = any_keys_ ? std::make_shared<SlotLock>(origin_.coordinator())
                           : std::make_shared<SlotLock>(origin_.coordinator(), request().keys, stay);
   const runtime::Channel<runtime::Status> locked;
-  locks.slots->take(spec.has(command_flag::kWrite),
-                    [send = locked.sender()](const auto& status, const auto&) { send(status); });
+  locks.slots->take(
+      spec.has(command_flag::kWrite),
+      [send = locked.sender()](const auto& status, const auto&) { send(status); },
+      request_bytes_max(request()));
   const runtime::Status status = co_await locked;
   if (status && follow_swapdb()) {
     locks.slots->end();

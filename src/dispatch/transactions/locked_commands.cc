@@ -367,6 +367,8 @@ void LockedCommands::run_on_shard(ShardHandle shard, Batch batch) {
     };
     if (lock == nullptr) {
       start();
+    } else if (lock->is_for_writes()) {
+      engine.runner().run_accepted([&] { lock->work_on(engine.coordinator(), start); });
     } else {
       lock->work_on(engine.coordinator(), start);
     }

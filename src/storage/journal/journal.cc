@@ -55,6 +55,7 @@ class SegmentedJournal final : public Journal {
   uint64_t written_position() const override { return written_; }
   uint64_t synced_position() const override { return synced_; }
 
+  void make_room(uint64_t bytes) override;
   Status write_batch() override;
   void on_synced(std::function<void()> callback) override { on_synced_ = std::move(callback); }
   void on_failed(std::function<void()> callback) override { on_failed_ = std::move(callback); }
@@ -89,22 +90,27 @@ class SegmentedJournal final : public Journal {
 
   Segment& current() { return segments_.back(); }
   uint64_t room() const { return current_write_failed_ ? 0 : segments_.back().room(); }
+  uint64_t low_space_bytes() const {
+    return std::min(segments_.back().capacity / 8, kLowSpaceBytesMax);
+  }
   bool space_is_low() const;
   void update_blocked();
 
   Status write_pending();
   Status roll(uint64_t batch_bytes);
+  Status allocate_now(uint64_t batch_bytes);
   void adopt(Segment segment);
   void retire(Segment segment);
   void abandon(const SegmentName& name);
 
   SegmentHeader next_header();
-  uint64_t segment_file_bytes() const {
+  uint64_t segment_file_bytes(uint64_t batch_bytes) const {
     return std::max(std::min(options_.segment_bytes, options_.segment_bytes_max),
-                    kSegmentHeaderBytes + wanted_bytes_);
+                    kSegmentHeaderBytes + batch_bytes);
   }
   void request_allocation();
   void finish_allocation(Result<Segment> made, bool fresh_start);
+  void note_allocation_error(const Error& error);
   void finish_restart(Segment segment);
 
   void maybe_start_sync();
@@ -146,6 +152,7 @@ class SegmentedJournal final : public Journal {
   uint64_t wanted_bytes_ = 0;  // the size of the pending batch; may exceed a segment
   bool allocating_ = false;
   std::optional<Error> allocation_error_;  // from the last attempt
+  bool lacks_room_ = false;                // make_room() has failed since that attempt
 
   uint64_t written_ = 0;
   uint64_t synced_ = 0;
@@ -191,6 +198,18 @@ void SegmentedJournal::shrink_buffer() {
 }
 
 // ---- writing
+
+// The margin is for records that are longer than their requests. It is less than low_space_bytes(),
+// so that a journal without room for a small request remains blocked after its turn.
+void SegmentedJournal::make_room(uint64_t bytes) {
+  const uint64_t batch_bytes = kBatchHeaderBytes + pending_bytes() + bytes + low_space_bytes() / 2;
+  if (batch_bytes <= room() || (next_ && batch_bytes <= next_->capacity)) [[likely]]
+    return;
+  // The segment allows the batch to double, so a large turn allocates only a few times.
+  if (!accepts_writes() || allocate_now(batch_bytes + pending_bytes())) return;
+  lacks_room_ = true;
+  update_blocked();
+}
 
 Status SegmentedJournal::write_batch() {
   if (pending_bytes() == 0) return {};
@@ -252,18 +271,25 @@ Status SegmentedJournal::roll(uint64_t batch_bytes) {
     next_.reset();
   }
   if (!next_) {
-    // After a failure, only the background timer retries, so a full disk does not slow every turn.
-    if (allocation_error_) return std::unexpected(*allocation_error_);
-    const SegmentHeader header = next_header();
-    auto made = create_segment(files_, options_.directory, header, segment_file_bytes());
-    if (!made) {
-      abandon(header.name);
-      allocation_error_ = made.error();
-      return std::unexpected(std::move(made.error()));
-    }
-    next_ = *std::move(made);
+    if (auto allocated = allocate_now(batch_bytes); !allocated) return allocated;
   }
   adopt(*std::exchange(next_, std::nullopt));
+  return {};
+}
+
+// Replaces the next segment, on the shard's thread.
+Status SegmentedJournal::allocate_now(uint64_t batch_bytes) {
+  // After a failure, only the background timer retries, so a full disk does not slow every turn.
+  if (allocation_error_) return std::unexpected(*allocation_error_);
+  const SegmentHeader header = next_header();
+  auto made = create_segment(files_, options_.directory, header, segment_file_bytes(batch_bytes));
+  if (!made) {
+    abandon(header.name);
+    note_allocation_error(made.error());
+    return std::unexpected(std::move(made.error()));
+  }
+  if (next_) retire(*std::move(next_));
+  next_ = *std::move(made);
   return {};
 }
 
@@ -290,8 +316,7 @@ void SegmentedJournal::abandon(const SegmentName& name) {
 }
 
 bool SegmentedJournal::space_is_low() const {
-  return !next_ && allocation_error_ &&
-         room() < std::min(segments_.back().capacity / 8, kLowSpaceBytesMax);
+  return allocation_error_ && (lacks_room_ || (!next_ && room() < low_space_bytes()));
 }
 
 void SegmentedJournal::update_blocked() {
@@ -327,7 +352,8 @@ void SegmentedJournal::request_allocation() {
   SegmentHeader header = next_header();
   if (restarting_) header.needed = header.name.start;
   run_on_sync_thread(
-      [&files = files_, directory = options_.directory, header, bytes = segment_file_bytes()] {
+      [&files = files_, directory = options_.directory, header,
+       bytes = segment_file_bytes(wanted_bytes_)] {
         return create_segment(files, directory, header, bytes);
       },
       [this, name = header.name, fresh_start = restarting_](Result<Segment> made) {
@@ -337,12 +363,9 @@ void SegmentedJournal::request_allocation() {
 }
 
 void SegmentedJournal::finish_allocation(Result<Segment> made, bool fresh_start) {
-  allocating_ = false;
+  allocating_ = lacks_room_ = false;
   if (!made) {
-    // Log only the first of consecutive failures.
-    if (!allocation_error_)
-      spdlog::warn("journal: cannot allocate the next segment: {}", made.error().message);
-    allocation_error_ = std::move(made.error());
+    note_allocation_error(made.error());
   } else {
     allocation_error_.reset();
     if (fresh_start) {
@@ -355,6 +378,13 @@ void SegmentedJournal::finish_allocation(Result<Segment> made, bool fresh_start)
     if (restarting_) request_allocation();
   }
   update_blocked();
+}
+
+// Logs only the first of consecutive failures.
+void SegmentedJournal::note_allocation_error(const Error& error) {
+  if (!allocation_error_)
+    spdlog::warn("journal: cannot allocate the next segment: {}", error.message);
+  allocation_error_ = error;
 }
 
 // ---- syncing

@@ -39,7 +39,9 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   // itself alive until then, so `taken` need not own it. An error means that a key could not be
   // loaded or, with EROFS if `writes` is set, that a shard refuses writes. The caller must then
   // call end() without changing anything.
-  void take(bool writes, Taken taken);
+  // `bytes` is an estimate of what the writes add to the journals.
+  void take(bool writes, Taken taken, size_t bytes = 0);
+  bool is_for_writes() const { return writes_; }
   // Calls `work`, which may change locked keys. REQUIRES: called on the thread of `shard`.
   template <class Work>
   void work_on(ShardCoordinator& shard, Work&& work) {
@@ -82,6 +84,7 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   uint64_t transaction_id_ = 0;  // 0 in a cluster, where other nodes have the changes, too
   bool all_slots_ = false;       // all slots are locked
   bool writes_ = false;
+  size_t written_bytes_ = 0;
   Taken taken_;
   std::vector<Visit> visits_;
   size_t next_ = 0;

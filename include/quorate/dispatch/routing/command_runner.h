@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/dispatch/engine/command_context.h"
@@ -51,10 +52,22 @@ class CommandRunner {
   // clients, subscribers and tracking clients are then notified only at the end.
   void begin_running() { ++depth_; }
   void end_running(const Request& request);
+  // Calls `work`, which runs commands of a transaction that the store has accepted as a whole. A
+  // disk that has filled up since does not refuse them, which would leave the transaction half
+  // done.
+  template <class Work>
+  void run_accepted(const Work& work) {
+    const bool was_accepted = std::exchange(is_accepted_, true);
+    work();
+    is_accepted_ = was_accepted;
+  }
   // The speculation within which commands run now, or null.
   Speculation* speculation() const { return speculation_; }
   void set_speculation(Speculation* speculation) { speculation_ = speculation; }
 
+  // Call it before a client's request that may write. If the disk has no room for the request, the
+  // store refuses writes from then on. Otherwise the replies of the turn would wait for space.
+  void prepare_journal(const Request& request);
   // Returns true, and writes and counts the error, if the write command must not run: a key is too
   // long, the disk fails, or the memory is full.
   bool refuses_write(const Request& request, ReplyWriter& reply);
@@ -74,7 +87,8 @@ class CommandRunner {
   Notifier& notifier_;
   Speculation* speculation_ = nullptr;
   bool observed_ = false;
-  unsigned depth_ = 0;  // of commands that run within each other
+  bool is_accepted_ = false;  // within run_accepted()
+  unsigned depth_ = 0;        // of commands that run within each other
 };
 
 // Returns a Finish that appends the reply to `out` and then calls `replied`.

@@ -23,7 +23,7 @@
 // Space is reserved in advance: the sync thread allocates the next segment while the current one
 // fills. If that fails (disk full), accepts_writes() becomes false while the current segment still
 // has room for writes in flight. blocked_reason() gives the cause, and allocation is retried every
-// second.
+// second. One turn may need more than that room, so writers call make_room() before each request.
 //
 // After a failed write (EIO), the same disk location is never used again: the batch goes to a new
 // segment. After a failed fdatasync, the kernel has dropped the pages that it could not write, so
@@ -79,6 +79,9 @@ class Journal {
   Journal& operator=(const Journal&) = delete;
   virtual ~Journal() = default;
 
+  // Makes sure that a segment can take the pending records and about this many more bytes. If none
+  // can be allocated, accepts_writes() is false until the next attempt.
+  virtual void make_room(uint64_t bytes) = 0;
   // Returns space for a record of at most `bytes_max` bytes, valid until the next call. The caller
   // writes the record and passes its size to commit(). The journal does not interpret records.
   char* reserve(size_t bytes_max) {

@@ -175,6 +175,38 @@ TEST(Journal, AHugeBatchOnAFullDiskWaitsForSpace) {
   EXPECT_EQ(recover(rig.files).numbers, numbers_below(2));
 }
 
+TEST(Journal, DoesNotContinueInASegmentThatOverlapsTheCurrentOne) {
+  JournalRig rig(15);
+  rig.start(small_segments());
+  ASSERT_TRUE(rig.write(3000));
+  rig.world.run_for(100'000);
+  rig.files.fail_next(FileOperation::allocate, ENOSPC);
+  rig.journal->make_room(100'000);
+  EXPECT_FALSE(rig.journal->accepts_writes());
+  // The allocation is retried after a second, and the journal rolls over before that ends.
+  rig.sync_thread->set_duration({500'000, 500'000});
+  rig.world.run_for(1'100'000);
+  ASSERT_TRUE(rig.write(3000));
+  rig.world.run_for(2'000'000);
+  const uint64_t written = rig.journal->written_position();
+  ASSERT_TRUE(rig.write(2000));
+  EXPECT_GT(rig.journal->written_position(), written);
+  rig.stop();
+  EXPECT_EQ(recover(rig.files).numbers, numbers_below(3));
+}
+
+TEST(Journal, AllocatesForRepeatedLargeValuesInTheBackground) {
+  JournalRig rig(16);
+  rig.start(small_segments());
+  for (int i = 0; i < 5; ++i) {
+    const uint64_t opens = rig.files.operations(FileOperation::open);
+    rig.journal->make_room(100'000);
+    ASSERT_TRUE(rig.write(100'000));
+    EXPECT_EQ(rig.files.operations(FileOperation::open) - opens, i == 0 ? 1U : 0U);
+    rig.world.run_for(100'000);
+  }
+}
+
 TEST(Journal, AFailedWriteGoesToANewSegment) {
   JournalRig rig(9);
   rig.start(small_segments());

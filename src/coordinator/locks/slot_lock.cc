@@ -76,7 +76,9 @@ void SlotLock::acquire_next(Visit& visit) {
 
 void SlotLock::load_all(Visit& visit) {
   storage::ShardStore& store = visit.shard->store();
-  if (writes_) store.journal().make_room(written_bytes_);
+  // Each shard makes room for twice its even share of the writes.
+  if (writes_)
+    store.journal().make_room(std::min(written_bytes_, 2 * written_bytes_ / visits_.size()));
   if (writes_ && !store.write_refusal().empty()) {
     visit.status = std::unexpected(runtime::Error{EROFS, store.write_refusal()});
   }

@@ -351,15 +351,14 @@ void SegmentedJournal::request_allocation() {
   allocating_ = true;
   SegmentHeader header = next_header();
   if (restarting_) header.needed = header.name.start;
-  run_on_sync_thread(
-      [&files = files_, directory = options_.directory, header,
-       bytes = segment_file_bytes(wanted_bytes_)] {
-        return create_segment(files, directory, header, bytes);
-      },
-      [this, name = header.name, fresh_start = restarting_](Result<Segment> made) {
-        if (!made) abandon(name);
-        finish_allocation(std::move(made), fresh_start);
-      });
+  // Another batch of this size must fit with the margin of make_room().
+  const uint64_t bytes = segment_file_bytes(wanted_bytes_ + wanted_bytes_ / 8);
+  run_on_sync_thread([&files = files_, directory = options_.directory, header,
+                      bytes] { return create_segment(files, directory, header, bytes); },
+                     [this, name = header.name, fresh_start = restarting_](Result<Segment> made) {
+                       if (!made) abandon(name);
+                       finish_allocation(std::move(made), fresh_start);
+                     });
 }
 
 void SegmentedJournal::finish_allocation(Result<Segment> made, bool fresh_start) {
@@ -370,8 +369,8 @@ void SegmentedJournal::finish_allocation(Result<Segment> made, bool fresh_start)
     allocation_error_.reset();
     if (fresh_start) {
       finish_restart(*std::move(made));
-    } else if (restarting_ || next_ || made->start < current().start) {
-      retire(*std::move(made));  // a later segment was created meanwhile
+    } else if (restarting_ || next_ || made->start < current().start + current().capacity) {
+      retire(*std::move(made));  // another segment has taken its positions meanwhile
     } else {
       next_ = *std::move(made);
     }

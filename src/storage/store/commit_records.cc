@@ -88,7 +88,7 @@ void CommitRecords::erase(uint64_t transaction) {
 }
 
 void CommitRecords::log(uint64_t transaction, const CommitRecord* record) {
-  if (!journal_.accepts_writes()) return;
+  if (!journal_.accepts_writes() && journal_.end_position() == journal_.written_position()) return;
   const std::string bytes = encode_commit_record(transaction, record);
   Record entry;
   entry.type = RecordType::commit;

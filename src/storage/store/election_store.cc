@@ -44,10 +44,12 @@ void ElectionStore::encode_update(Kind kind, uint64_t group, uint64_t turn, std:
   writer.raw(body);
 }
 
-// While the journal accepts no writes, only the next checkpoint makes an update durable.
+// While the journal accepts no writes, only the next checkpoint makes an update durable. But a
+// batch that has begun gets the update, because its changes must not be recovered without their
+// tail.
 void ElectionStore::log(Kind kind, uint64_t group, uint64_t turn, std::string_view body) {
   ++sequence_;
-  if (!journal_.accepts_writes()) return;
+  if (!journal_.accepts_writes() && journal_.end_position() == journal_.written_position()) return;
   record_.clear();
   object::ByteWriter out(record_);
   out.varint(shape_.shards);

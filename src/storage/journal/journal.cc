@@ -336,7 +336,10 @@ void SegmentedJournal::update_blocked() {
 SegmentHeader SegmentedJournal::next_header() {
   // Each attempt gets its own start position, and thus its own file name, so an attempt that
   // finishes late on the sync thread cannot collide with another.
-  next_start_ = std::max(next_start_, current().start + current().capacity);
+  // It lies beyond the segments that may be written, or recovery could take the file of a failed
+  // attempt for their successor.
+  const Segment& last = next_ ? *next_ : current();
+  next_start_ = std::max(next_start_, last.start + last.capacity);
   SegmentHeader header;
   header.version = options_.version;
   header.name = {options_.generation, options_.shard, next_start_++};

@@ -198,6 +198,23 @@ class Follow(ReplicationCase):
                 connection.call("COPY", "all", f"copy{number % 3}", "REPLACE")
         self.assert_follows(master, nodes)
 
+    def test_a_short_sort_by_other_keys(self):
+        """It runs as a script, which a replica must not refuse, however fast it ends."""
+        for options in ([], [("cluster-enabled", "yes")]):
+            master, nodes = self.master(), self.cluster(options=options)
+            self.follow(nodes, master.port)
+            self.wait_for_stream(master)
+            with master.connect() as connection:
+                connection.call("SADD", "all", "a", "b", "c")
+                for number in range(20):
+                    connection.call("SET", f"weight_{'abc'[number % 3]}", number)
+                    connection.call("SORT", "all", "BY", "weight_*", "STORE", f"sorted{number}")
+                    self.assertEqual(connection.call("WAIT", 1, EQUAL_WITHIN_S * 1000), 1)
+            for node in nodes.nodes:
+                self.assertNotIn("left out", node.log())
+            if not options:
+                self.assert_follows(master, nodes)
+
     def test_a_password_and_what_is_wrong_with_it(self):
         master = self.master(password=PASSWORD)
         with master.connect() as connection:

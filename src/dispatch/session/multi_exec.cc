@@ -95,14 +95,17 @@ Dispatch MultiExec::exec(const Request& request) {
   const ExecRequest whole(client_, request, engine_);
   if (!session_.passes_pause(whole.may_write())) return Dispatch::stop;
   // Scripts may use any keys. But in a cluster the keys of every database but the first are stored
-  // together, and a script for Redis Cluster must keep to one slot.
-  const bool colocated = engine_.clustered() && (client_.db != 0 || engine_.settings().redirects);
+  // together, and a script for Redis Cluster must keep to one slot. A master's scripts need not.
+  const bool colocated = engine_.clustered() && !client_.is_internal &&
+                         (client_.db != 0 || engine_.settings().redirects);
   const bool uses_any_keys = whole.request().has_scripts && !colocated;
   // The coordinator of the named keys runs the scripts as a Speculation.
   const bool is_routed = engine_.clustered() && !whole.request().keys.empty();
-  // A WATCH of a missing key would notice the key that an undone speculation has created.
-  const bool cannot_speculate = engine_.clustered() && whole.request().has_scripts &&
-                                std::ranges::any_of(client_.watched, was_absent);
+  // A WATCH of a missing key would notice the key that an undone speculation has created. And a
+  // routed script has no client, so a replica would refuse the writes of its master's script.
+  const bool cannot_speculate =
+      engine_.clustered() && whole.request().has_scripts &&
+      (client_.is_internal || std::ranges::any_of(client_.watched, was_absent));
   if (whole.is_about_all() || cannot_speculate || (uses_any_keys && !is_routed)) {
     if (session_.replies().has_pending()) return Dispatch::stop;
     session_.router().run_over_shards(whole.request(), uses_any_keys || !engine_.clustered());

@@ -88,7 +88,7 @@ class CommandRunner {
   Speculation* speculation_ = nullptr;
   bool observed_ = false;
   bool is_accepted_ = false;  // within run_accepted()
-  unsigned depth_ = 0;        // of commands that run within each other
+  unsigned depth_ = 0;        // the number of nested commands that are running
 };
 
 // Returns a Finish that appends the reply to `out` and then calls `replied`.

@@ -52,6 +52,15 @@ class Bystander(threading.Thread):
             self.problem = f"port {self._node.port}: {problem!r}"
 
 
+def wait_for_progress(bystanders):
+    """Waits until each bystander has sent another GET and received its reply, or has a problem to report."""
+    targets = [(bystander, bystander.commands + 2) for bystander in bystanders]
+    wait_until(
+        "a command of each bystander",
+        lambda: all(bystander.problem or bystander.commands >= target for bystander, target in targets),
+    )
+
+
 def make_nodes(arguments, count):
     """With their ports for each other."""
     peer_ports = [server_module.free_port() for _ in range(count)]
@@ -107,7 +116,7 @@ def attempt(arguments):
         bystanders = [Bystander(node, stop) for node in nodes]
         for bystander in bystanders:
             bystander.start()
-        time.sleep(0.05)
+        wait_for_progress(bystanders)
         for node, port in list(zip(nodes, peer_ports))[1:]:
             try:
                 reply = cluster.meet(nodes[0], node, port)
@@ -122,12 +131,11 @@ def attempt(arguments):
                 problems.append("they do not know each other")
                 break
             time.sleep(0.02)
+        wait_for_progress(bystanders)
         stop.set()
         for bystander in bystanders:
             bystander.join()
         problems += [bystander.problem for bystander in bystanders if bystander.problem]
-        if not all(bystander.commands > 1 for bystander in bystanders):
-            problems.append("a bystander did nothing")
         if problems:
             problems += [node.log_tail() for node in nodes]
         return problems

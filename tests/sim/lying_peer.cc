@@ -3,9 +3,11 @@
 #include <cstdlib>
 #include <map>
 #include <utility>
+#include <vector>
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/token_choice.h"
+#include "quorate/repair/slot_messages.h"
 
 #include "redis/reply_text.h"
 
@@ -43,6 +45,14 @@ const cluster::MemberList& members_of(const object::NodeId& node, cluster::Quoru
   members.merge(member_of(peer_id(), kPeer, members, quorum.replicas));
   for (const auto& setting : cluster::quorum_settings(quorum, node)) members.merge(setting);
   return members;
+}
+
+// Lets the node's first catch-up succeed. It would otherwise be retried for all slots throughout a
+// run, which takes most of a fuzzer's time.
+void answer_as_empty_replica(std::string_view request, cluster::PeerCalls::Reply& reply) {
+  const auto compare = repair::decode_compare(request);
+  if (!compare || compare->who != repair::Lacking::requester) return;
+  reply(repair::encode_compared(std::vector(compare->slots.size(), repair::Compared::covered)));
 }
 
 }  // namespace
@@ -95,11 +105,15 @@ std::unique_ptr<cluster::PeerCalls> LyingPeer::make_calls(cluster::PeerLane lane
   auto calls = std::make_unique<cluster::PeerCalls>(
       cluster::PeerCalls::Parts{*loop_, *connector_, *random_, *this}, links(lane));
   for (uint8_t service = 1; service < kServices; ++service) {  // PeerCalls serves 0 itself
-    calls->serve(
-        cluster::PeerService{service},
-        [this, service](const object::NodeId&, std::string_view, cluster::PeerCalls::Reply reply) {
-          if (answers_[service]) reply(*answers_[service]);
-        });
+    calls->serve(cluster::PeerService{service},
+                 [this, service](const object::NodeId&, std::string_view request,
+                                 cluster::PeerCalls::Reply reply) {
+                   if (answers_[service]) {
+                     reply(*answers_[service]);
+                   } else if (cluster::PeerService{service} == cluster::PeerService::pull_slot) {
+                     answer_as_empty_replica(request, reply);
+                   }
+                 });
   }
   return calls;
 }

@@ -32,7 +32,8 @@ class LyingPeer final : private cluster::PeerDirectory {
 
   // On all lanes.
   void ask(uint8_t service, std::string_view body);
-  // From now on; services that were never told what to answer are silent.
+  // Sets the response to all later requests of `service`. Without one, a service is silent, except
+  // that pull_slot reports that the peer has no changes.
   void will_answer(uint8_t service, std::string_view body);
   // The reply that a client of the node gets; empty: none in kPatienceUs.
   std::string run(const redis::Words& words);

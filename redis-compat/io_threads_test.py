@@ -204,8 +204,15 @@ class Relayed(IoThreadsCase):
             self.assertIn(b"FULLRESYNC", next(line for line in iter(replica.read_line, b"") if line.strip()))
             self.assertEqual(reader.pipeline([("GET", "key"), ("SET", "key", 1)]), [None, b"OK"])
             self.assertEqual(target.read(), [b"invalidate", [b"key"]])
-            wait_until("only the client of INFO is relayed", lambda: relayed_clients(node) == 1)
-            self.assertEqual(sum(clients_by_thread(node).values()), 4)
+
+            def shard_and_io_clients():
+                clients = clients_by_thread(node)
+                on_shards = clients["shard-0"] + clients["shard-1"]
+                return on_shards, sum(clients.values()) - on_shards
+
+            # The server may still count the closed connection of an earlier INFO.
+            wait_until("only the client of INFO is relayed", lambda: shard_and_io_clients() == (3, 1),
+                       details=shard_and_io_clients)
 
     def test_a_shutdown_sends_the_reply_of_every_write_that_it_keeps(self):
         node = self.start(*RELAYED)

@@ -92,6 +92,26 @@ class Resp3(compat_case.ServerCase):
             self.assertIsNone(other.call("GET", "none"))
             self.assertEqual(self.raw("GET", "none"), b"$-1\r\n")
 
+    def test_hello_and_info_report_the_availability_zone(self):
+        if self.server.redis:
+            self.skipTest("Redis has no zones")
+        with server_module.Server(compat_case.binary(), options=[("zone", "rack-1")]) as server:
+            with server.connect(protocol=3) as connection:
+                self.assertEqual(connection.call("HELLO")[b"availability_zone"], b"rack-1")
+                self.assertEqual(connection.call("CONFIG", "SET", "availability-zone", "eu"), b"OK")
+                for refused in ("two\r\nlines", "z" * 256):
+                    reply = connection.call("CONFIG", "SET", "availability-zone", refused)
+                    self.assertIn("must be one line of at most 255 bytes", reply)
+                self.assertEqual(connection.call("HELLO")[b"availability_zone"], b"eu")
+                self.assertEqual(server.info("server")["availability_zone"], "eu")
+
+
+class Invalidations(compat_case.ServerCase):
+    def setUp(self):
+        """Sends no FLUSHALL, whose invalidation a slow replica may deliver later. The tests use different keys."""
+        self.connection = self.server.connect()
+        self.addCleanup(self.connection.close)
+
     def test_an_invalidation_follows_the_reply_to_exec(self):
         self.connection.call("HELLO", "3")
         self.connection.call("CLIENT", "TRACKING", "ON")
@@ -117,19 +137,6 @@ class Resp3(compat_case.ServerCase):
             self.connection.call("XADD", "s", "2-0", "f", "v")
             self.assertEqual(reader.read(), {b"s": [[b"2-0", [b"f", b"v"]]]})
             self.assertEqual(reader.read(), invalidation)
-
-    def test_hello_and_info_report_the_availability_zone(self):
-        if self.server.redis:
-            self.skipTest("Redis has no zones")
-        with server_module.Server(compat_case.binary(), options=[("zone", "rack-1")]) as server:
-            with server.connect(protocol=3) as connection:
-                self.assertEqual(connection.call("HELLO")[b"availability_zone"], b"rack-1")
-                self.assertEqual(connection.call("CONFIG", "SET", "availability-zone", "eu"), b"OK")
-                for refused in ("two\r\nlines", "z" * 256):
-                    reply = connection.call("CONFIG", "SET", "availability-zone", refused)
-                    self.assertIn("must be one line of at most 255 bytes", reply)
-                self.assertEqual(connection.call("HELLO")[b"availability_zone"], b"eu")
-                self.assertEqual(server.info("server")["availability_zone"], "eu")
 
 
 if __name__ == "__main__":

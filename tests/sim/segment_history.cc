@@ -160,7 +160,9 @@ class SegmentHistory {
   }
 
   void cut_power() {
-    node_.pass(below(10'000));
+    // Most checkpoints end within the longer delay, so half of the cuts come sooner.
+    const uint64_t delay_us = below(10'000);
+    node_.pass(delay_us % 2 == 0 ? delay_us : delay_us / 10);
     events_.cuts_amid_checkpoint += node_.store().checkpoint_running() ? 1 : 0;
     events_.segments_loaded += node_.store().statistics().segments_loaded;
     node_.lose_power();

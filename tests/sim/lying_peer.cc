@@ -48,7 +48,7 @@ const cluster::MemberList& members_of(const object::NodeId& node, cluster::Quoru
 }
 
 // Lets the node's first catch-up succeed. It would otherwise be retried for all slots throughout a
-// run, which takes most of a fuzzer's time.
+// run, which brings some inputs of the fuzzer close to its timeout.
 void answer_as_empty_replica(std::string_view request, cluster::PeerCalls::Reply& reply) {
   const auto compare = repair::decode_compare(request);
   if (!compare || compare->who != repair::Lacking::requester) return;

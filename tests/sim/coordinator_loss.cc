@@ -150,6 +150,14 @@ void CoordinatorLoss::check_replies(Client& client) {
 
 namespace {
 
+unsigned node_without_replica(SimCluster& cluster, std::string_view key) {
+  for (unsigned node = 0;; ++node) {
+    const cluster::ClusterView& view = *cluster.node(node).view();
+    if (std::ranges::count(view.preference_list(cluster.slot_of(key)), view.self()) == 0)
+      return node;
+  }
+}
+
 // Returns nothing if the coordinator has not reconnected in time to be elected again.
 std::optional<std::string> try_to_delay_a_batch(uint64_t seed) {
   SimCluster cluster(seed, 3, {}, {.delay = {100, 500}});
@@ -198,12 +206,7 @@ std::string lose_the_first_response_of_a_coordinator(uint64_t seed) {
   SimCluster cluster(seed, 5, {}, {.delay = {100, 500}});
   cluster.start();
   cluster.world().run_for(3 * kSecond);
-  const auto is_replica = [&](unsigned node) {
-    const cluster::ClusterView& view = *cluster.node(node).view();
-    return std::ranges::count(view.preference_list(cluster.slot_of("counter")), view.self()) != 0;
-  };
-  unsigned sender = 0;
-  while (is_replica(sender)) ++sender;
+  const unsigned sender = node_without_replica(cluster, "counter");
   const unsigned coordinator = cluster.coordinator_of(sender, "counter");
   cluster.block(coordinator, sender);
   SimClient client(cluster, sender);
@@ -212,6 +215,28 @@ std::string lose_the_first_response_of_a_coordinator(uint64_t seed) {
   cluster.cut(sender, coordinator);
   cluster.unblock(coordinator, sender);
   return client.replies().at(0);
+}
+
+std::string read_behind_a_write_that_times_out(uint64_t seed) {
+  SimCluster cluster(seed, 5, {}, {.delay = {100, 500}});
+  cluster.start();
+  cluster.world().run_for(3 * kSecond);
+  const unsigned sender = node_without_replica(cluster, "list");
+  const unsigned coordinator = cluster.coordinator_of(sender, "list");
+  cluster.run(coordinator, {"RPUSH", "list", "first"});
+  cluster.run(coordinator, {"LINDEX", "list", "0"});  // The coordinator takes its lease.
+  std::vector<unsigned> others;
+  for (unsigned node = 0; node < cluster.size(); ++node) {
+    if (node != sender && node != coordinator) others.push_back(node);
+  }
+  for (const unsigned other : others) cluster.block(coordinator, other);
+  SimClient(cluster, coordinator).send({{"RPUSH", "list", "second"}});
+  cluster.world().run_for(5 * kMs);
+  SimClient reader(cluster, sender);
+  reader.send({{"LINDEX", "list", "0"}});
+  cluster.world().run_for(2100 * kMs);
+  for (const unsigned other : others) cluster.unblock(coordinator, other);
+  return reader.replies().at(0);
 }
 
 std::string list_keys_at_a_deposed_coordinator(uint64_t seed) {

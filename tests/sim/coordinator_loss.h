@@ -56,6 +56,9 @@ std::string delay_a_batch_into_the_next_term(uint64_t seed);
 // The first write of a node that is no replica of the key loses its connection to the coordinator.
 // Returns the reply to that INCR.
 std::string lose_the_first_response_of_a_coordinator(uint64_t seed);
+// The first read of a node that is no replica of the key sees a write whose commit times out.
+// Returns its reply, which is the element "first" whether or not that write is kept.
+std::string read_behind_a_write_that_times_out(uint64_t seed);
 // Commands over all keys run at a coordinator that is cut off, and has an uncommitted write.
 std::string list_keys_at_a_deposed_coordinator(uint64_t seed);
 // A script reads one key before its node is deposed, and another one after both have changed.

@@ -114,6 +114,10 @@ TEST_F(ClientsOfHealthyNodes, HaveTheirFirstWriteRunOnceThroughANodeThatIsNoRepl
   EXPECT_EQ(lose_the_first_response_of_a_coordinator(1), redis::integer(1));
 }
 
+TEST_F(ClientsOfHealthyNodes, GetNoErrorForAReadBeforeTheirNodeKnowsTheTerm) {
+  EXPECT_EQ(read_behind_a_write_that_times_out(1), redis::bulk("first"));
+}
+
 TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverWithTwoShards) {
   expect_exact_replies({.shards = 2}, 8);
 }

@@ -167,8 +167,9 @@ void RoutedBatch::call_peer(coordinator::ShardCluster& cluster,
     coordinator::ReceiptClient& receipts = cluster.terms().receipt_client();
     const uint64_t group = batch->to_.group;
     batch->claim_ = receipts.open(group, node);
-    // Without a receipt, a lost response would make the batch uncertain. So it is retried instead.
-    if (!batch->claim_ && (!only_reads || has_scripts) && receipts.expects_term(group)) {
+    // Without a receipt, a lost response or a commit that times out would make the batch uncertain,
+    // even if it only reads. So it is retried instead.
+    if (!batch->claim_ && receipts.expects_term(group)) {
       return receipts.ask_for_term(group, node, [self = std::move(batch)]() mutable {
         return_to_origin(std::move(self), std::unexpected(cluster::CallFailure::not_sent));
       });

@@ -58,10 +58,21 @@ TEST_P(VacanciesTest, AShortageOfMemoryShortensTheWaitOfAMajorityOnly) {
   cluster_.network.part({1}, {2, 3});
   run_for_s(15);
   EXPECT_EQ(cluster_.seen(2, 1), std::nullopt);
-  EXPECT_EQ(cluster_.view(1).members().size(), 3U);
+  EXPECT_EQ(cluster_.view(1).members().size(), 3U) << cluster_.log();
   cluster_.network.heal();
   run_for_s(30);
   EXPECT_TRUE(must_start_over(1)) << cluster_.log();
+}
+
+// A round of probes over four members takes longer than a shortage of memory waits.
+TEST_P(VacanciesTest, AMinorityDoesNotCountTheMembersThatItHasYetToProbe) {
+  form(5);
+  cluster_.node(1).host.lacks_memory = true;
+  cluster_.network.part({1}, {2, 3, 4, 5});
+  run_for_s(30);
+  for (unsigned node = 2; node <= 5; ++node) {
+    EXPECT_EQ(record(node, 1).status, cluster::MemberStatus::normal) << cluster_.log();
+  }
 }
 
 TEST_P(VacanciesTest, AMinorityOfTheSeedsNeverServes) {

@@ -31,7 +31,7 @@ bool Vacancies::has_most_seeds(const cluster::Gossip& gossip) const {
   return 2 * static_cast<size_t>(responding) > seeds_;
 }
 
-std::optional<object::NodeId> Vacancies::check(const cluster::Gossip& gossip) {
+std::optional<object::NodeId> Vacancies::check(cluster::Gossip& gossip) {
   const uint64_t now_us = loop_.clock().monotonic_us();
   note_failures(gossip, now_us);
   const MemberList& members = gossip.members();
@@ -39,6 +39,9 @@ std::optional<object::NodeId> Vacancies::check(const cluster::Gossip& gossip) {
   watch_majority(*members.find(self_), census, now_us);
   if (failed_since_us_.empty() || census.remover->id != self_) return std::nullopt;
 
+  // A round of ordinary probes takes many seconds, during which a node that is cut off would still
+  // count a majority.
+  for (const auto& [id, member] : members.members()) gossip.doubt(id);
   const bool may_decide =
       (census.has_majority() || !census.has_responding_owner) && has_most_seeds(gossip);
   if (!may_decide) return std::nullopt;

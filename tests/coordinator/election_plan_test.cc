@@ -64,6 +64,23 @@ TEST_F(ElectionPlanTest, DiscardsAnOldTailAlthoughTheLatestTermWasOnlyProposed) 
   EXPECT_TRUE(plan(votes).is_forced);
 }
 
+TEST_F(ElectionPlanTest, ReplacesTornTailsFromAVoterThatIsCompleteAfterTheLastEstablishedTerm) {
+  electorate_ = {.majority = 3, .voters = 5};
+  std::vector<Vote> votes{vote_of(c_, first_, "keys"), vote_of(a_, first_, "keys"),
+                          vote_of({4}, first_, "keys")};
+  for (Vote& vote : votes) {
+    vote.standing.torn = true;
+    vote.reach = {1, 1};
+  }
+  votes[0].standing.tail_term = {3, c_};  // The candidate was copying a tail under this ballot.
+  votes.push_back(vote_of(b_, second_));
+  votes.push_back(vote_of({5}, first_));
+  const ElectionPlan planned = plan(votes);
+  EXPECT_FALSE(planned.is_forced);
+  EXPECT_EQ(planned.adopted, "");
+  EXPECT_EQ(planned.discards_from, b_);
+}
+
 TEST_F(ElectionPlanTest, LeavesOutATailThatCannotBeReplacedIfTheOtherVotersAreAMajority) {
   Vote proposer = vote_of(c_, {3, c_}), torn = vote_of(b_, second_, "new");
   proposer.standing.complete = second_;

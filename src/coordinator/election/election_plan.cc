@@ -14,13 +14,6 @@ using runtime::Mutant;
 using Predecessors = Electorate::Predecessors;
 using Votes = std::vector<const Vote*>;
 
-// Whether the complete voter has every committed change that the other one's tail hides.
-bool can_replace(const Vote& complete, const Vote& polluted) {
-  const Ballot& term = polluted.standing.tail_term;
-  return complete.standing.complete > term ||
-         (complete.standing.complete == term && term.node == complete.voter);
-}
-
 class Planner {
  public:
   Planner(std::span<const Vote> votes, const Electorate& electorate)
@@ -65,6 +58,8 @@ class Planner {
     oldest_adopted_ = latest_term_of_a_majority();
     // A torn tail that no established term has discarded may be a partial copy of a whole one.
     if (!check(all_)) torn_tails_adopted_until_ = longest_whole_tail();
+    // A voter that is complete in a later term than the last established one can replace any tail.
+    if (!check(all_)) no_commit_after_ = std::max(oldest_adopted_, floor_);
     is_forced_ = !check(all_);
     return plan_with(all_);
   }
@@ -119,6 +114,14 @@ class Planner {
     return *std::ranges::max_element(votes, {}, [](const Vote* vote) {
       return std::pair(vote->standing.complete, vote->standing.complete.node == vote->voter);
     });
+  }
+
+  // Whether the complete voter has every committed change that the other one's tail hides.
+  bool can_replace(const Vote& complete, const Vote& polluted) const {
+    const Ballot& term = polluted.standing.tail_term;
+    if (no_commit_after_ && complete.standing.complete > *no_commit_after_) return true;
+    return complete.standing.complete > term ||
+           (complete.standing.complete == term && term.node == complete.voter);
   }
 
   // Whether the voter has nothing to discard, or one of these voters can replace its keys.
@@ -235,6 +238,7 @@ class Planner {
   Ballot latest_;          // the latest term that a voter has installed or has a tail of
   Ballot oldest_adopted_;  // The tails of earlier terms are discarded.
   std::optional<Reach> torn_tails_adopted_until_;
+  std::optional<Ballot> no_commit_after_;  // No later term has been established.
   bool is_forced_ = false;
   bool discards_forgotten_tails_ = false;  // The other voters are enough.
 };

@@ -30,7 +30,8 @@ class Vacancies {
       : loop_(loop), host_(host), self_(settings.node), seeds_(settings.seeds.size()) {}
 
   // Returns a member that this node should remove now, and tells the host if it must start over.
-  // Call it in each turn; a timer makes sure that there are turns while a member has failed.
+  // While this node has a member to remove, it also probes all others. Call it in each turn; a
+  // timer makes sure that there are turns while a member has failed.
   std::optional<object::NodeId> check(cluster::Gossip& gossip);
   // Whether so many members respond that no other nodes with the same seeds can form a cluster.
   bool has_most_seeds(const cluster::Gossip& gossip) const;

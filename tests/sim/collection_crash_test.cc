@@ -103,7 +103,10 @@ class HashHistory {
   // the same slot, too.
   void crash_amid_rename(const std::string& key, const std::string& to) {
     node_.send(0, {"RENAME", key, to});
-    for (uint64_t left = random_->below(8); left > 0; --left) {
+    // Most renames complete before another write does, so half of them are interrupted earlier.
+    const uint64_t other_writes = random_->below(2) == 0 ? 0 : 1 + random_->below(7);
+    if (other_writes == 0) node_.pass(random_->below(1 + random_->below(150)));
+    for (uint64_t left = other_writes; left > 0; --left) {
       ASSERT_EQ(node_.run(1, {"INCR", tag_ + "beside"}), redis::integer(++beside_));
       node_.pass(random_->below(300));
     }

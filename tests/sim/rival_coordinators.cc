@@ -9,9 +9,27 @@
 namespace quorate::sim {
 namespace {
 
-constexpr unsigned kOne = 0, kOther = 1, kThird = 2;
+constexpr unsigned kKeys = 20;
+constexpr int kCandidateKeysMax = 1000;
 
 bool ok(const redis::Wire& wire) { return wire.to_client == "+OK\r\n"; }
+
+struct Roles {
+  unsigned one, other, third;
+};
+
+// The rivals are the coordinator of a group and its successor. All slots of a group have the same
+// successor, so two arbitrary nodes may have no key that both would coordinate.
+Roles choose_roles(SimCluster& cluster) {
+  const cluster::ClusterView& view = *cluster.node(0).view();
+  const auto order = view.preference_list(view.groups().of(0).first_slot);
+  const auto node_at = [&](size_t rank) {
+    unsigned node = 0;
+    while (cluster.node(node).identity().node != view.member(order[rank]).id) ++node;
+    return node;
+  };
+  return {node_at(0), node_at(1), node_at(2)};
+}
 
 }  // namespace
 
@@ -19,32 +37,33 @@ RivalChanges let_rivals_change(uint64_t seed, RivalAskedBy by) {
   SimCluster cluster(seed, 3, {}, {.delay = {50, 3000}});
   cluster.start();
   cluster.world().run_for(3 * kSecond);
-  cluster.part({kOne}, {kOther});
+  const Roles nodes = choose_roles(cluster);
+  cluster.part({nodes.one}, {nodes.other});
   cluster.world().run_for(4 * kSecond);  // nobody waits for promises any more
   RivalChanges changes;
-  for (unsigned i = 0; i < 60; ++i) {
-    const std::string key = "key-" + std::to_string(i);
-    const bool rivals =
-        cluster.coordinator_of(kOne, key) == kOne && cluster.coordinator_of(kOther, key) == kOther;
+  for (int i = 0; i < kCandidateKeysMax && changes.keys < kKeys; ++i) {
+    const std::string key = key_of(i);
+    const bool rivals = cluster.coordinator_of(nodes.one, key) == nodes.one &&
+                        cluster.coordinator_of(nodes.other, key) == nodes.other;
     if (!rivals) continue;
     const auto connect = [&](unsigned rival) {
       const bool forwarded =
-          by == RivalAskedBy::the_third && cluster.coordinator_of(kThird, key) == rival;
-      return cluster.connect(forwarded ? kThird : rival);
+          by == RivalAskedBy::the_third && cluster.coordinator_of(nodes.third, key) == rival;
+      return cluster.connect(forwarded ? nodes.third : rival);
     };
-    const auto one = connect(kOne), other = connect(kOther);
+    const auto one = connect(nodes.one), other = connect(nodes.other);
     SimNode::send(*one, redis::encode_request({"SET", key, "one", "NX"}));
     // What one of them has sent may come to the third one long after the other's change.
-    const bool late = i % 2 == 0;
+    const bool late = changes.keys % 2 == 0;
     if (late) {
-      cluster.world().run_for(100 * (i % 60 + 1));
-      cluster.part({kOne}, {kThird});
+      cluster.world().run_for(100 + 300 * changes.keys);
+      cluster.part({nodes.one}, {nodes.third});
     }
     SimNode::send(*other, redis::encode_request({"SET", key, "other", "NX"}));
     if (late) {
       cluster.world().run_for(coordinator::SlotPromises::kLeaseUs * 3 / 2);
       cluster.heal();
-      cluster.part({kOne}, {kOther});
+      cluster.part({nodes.one}, {nodes.other});
     }
     cluster.world().run_for(3 * kSecond);
     ++changes.keys;

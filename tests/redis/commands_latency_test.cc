@@ -116,11 +116,15 @@ TEST_P(LatencyCommands, EventsAreNotedFromTheThresholdOn) {
   EXPECT_EQ(run({"LATENCY", "LATEST"}), "*0\r\n");
   EXPECT_EQ(run({"LATENCY", "HISTORY", "command"}), "*0\r\n");
   EXPECT_THAT(run({"LATENCY", "DOCTOR"}), HasSubstr("latency-monitor-threshold"));
-  EngineSettings settings = all_slow();
-  settings.latency_threshold_ms = 1;
-  for (unsigned i = 0; i < GetParam(); ++i) harness_.assembly(i).apply(settings);
+  const auto set_threshold_ms = [this](uint64_t threshold_ms) {
+    EngineSettings settings = all_slow();
+    settings.latency_threshold_ms = threshold_ms;
+    for (unsigned i = 0; i < GetParam(); ++i) harness_.assembly(i).apply(settings);
+  };
+  set_threshold_ms(1);
   const std::string busy = "local sum = 0; for i = 1, 2000000 do sum = sum + i % 7 end return 1";
   EXPECT_EQ(run({"EVAL", busy, "1", "key"}), integer(1));
+  set_threshold_ms(3'600'000);  // On a slow machine, the following commands would be recorded too.
   EXPECT_THAT(run({"LATENCY", "LATEST"}),
               MatchesRegex("\\*1\r\n\\*4\r\n\\$7\r\ncommand\r\n:[0-9]+\r\n:[0-9]+\r\n:[0-9]+\r\n"));
   EXPECT_THAT(run({"LATENCY", "HISTORY", "command"}),

@@ -55,6 +55,10 @@ endfunction()
 # This target builds the programs of the tests with the label `unit`.
 add_custom_target(unit_tests)
 
+# GoogleTest exits with 0 after GTEST_SKIP(). Its output ends with the list of the skipped cases only if none has failed
+# and no sanitizer has reported anything. The anchor matters, because ctest lets a match outweigh the exit status.
+set(QUORATE_GTEST_SKIPPED "listed below:\n(.  SKIPPED . [^\n]*\n)+$")
+
 # quorate_unit_tests(<directory>): builds the GoogleTest program <directory>_tests from tests/<directory>/*_test.cc.
 # Each suite is one ctest test, because starting a process for each case would take as long as the cases.
 function(quorate_unit_tests name)
@@ -97,7 +101,8 @@ function(quorate_unit_tests name)
     endif()
     quorate_test(${name}.${suite} LABELS ${labels}
       COMMAND ${name}_tests --gtest_filter=${suite}.*:*/${suite}.*:${suite}/*)
-    set_tests_properties(${QUORATE_TEST_PREFIX}${name}.${suite} PROPERTIES FAIL_REGULAR_EXPRESSION "Running 0 tests")
+    set_tests_properties(${QUORATE_TEST_PREFIX}${name}.${suite} PROPERTIES
+      FAIL_REGULAR_EXPRESSION "Running 0 tests" SKIP_REGULAR_EXPRESSION "${QUORATE_GTEST_SKIPPED}")
   endforeach()
 endfunction()
 

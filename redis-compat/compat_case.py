@@ -11,6 +11,7 @@ import unittest
 
 import cluster
 import server as server_module
+import skips
 
 EMPTY_WITHIN_S = 10
 
@@ -56,9 +57,10 @@ def new_server(directory):
 
 def main():
     """The main function of a test program: parses the server's arguments and runs the cases of
-    __main__."""
+    __main__. The exit status also tells whether cases were skipped (skips.py)."""
     global _arguments
     parser = argparse.ArgumentParser(add_help=False)
     cluster.add_cluster_arguments(parser)
     _arguments, rest = parser.parse_known_args()
-    unittest.main(module="__main__", argv=[sys.argv[0], *rest])
+    program = unittest.main(module="__main__", argv=[sys.argv[0], *rest], exit=False)
+    sys.exit(skips.exit_status(program.result))

@@ -25,7 +25,7 @@ def run(*command, **arguments):
     ).stdout
 
 
-class Package(unittest.TestCase):
+class PackageCase(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
@@ -36,6 +36,8 @@ class Package(unittest.TestCase):
         cls.root = cls.folder / "root"
         run("dpkg-deb", "-x", cls.package, cls.root)
 
+
+class Package(PackageCase):
     def test_what_is_installed_runs(self):
         config = self.root / "etc/quorate/quorate.conf"
         self.assertIn("\ndir /var/lib/quorate\n", config.read_text())
@@ -80,7 +82,9 @@ class Package(unittest.TestCase):
             done = subprocess.run(command, capture_output=True, text=True)
             self.assertEqual(done.returncode, 0, done.stderr)
 
-    @unittest.skipUnless(shutil.which("lintian"), "lintian is missing")
+
+@unittest.skipUnless(shutil.which("lintian"), "lintian is missing")
+class Lintian(PackageCase):
     def test_lintian_finds_no_error(self):
         address = "bogus-mail-host,bogus-mail-host-in-debian-changelog"  # The project has no mail address.
         command = ["lintian", "--fail-on", "error", "--suppress-tags", address, self.package]

@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
-"""Tests the starvation probe and the verdict of the fault tests. It needs no server, and no check
-depends on the speed of the machine."""
+"""Tests the starvation probe, the verdict of the fault tests, and the exit status of a program with
+skipped cases. It needs no server, and no check depends on the speed of the machine."""
 
 import contextlib
 import io
 import os
+import pathlib
 import signal
+import subprocess
+import sys
 import time
 import unittest
 
@@ -76,6 +79,39 @@ class VerdictTest(unittest.TestCase):
         starved, not_starved = ([], ["timeout"], LONG), ([], ["timeout"], SHORT)
         self.assertEqual(self.exit_code(starved, not_starved), 1)
         self.assertEqual(self.exit_code(not_starved, starved), 1)
+
+
+class ExitStatusTest(unittest.TestCase):
+    PROGRAM = """
+import unittest
+import compat_case, skips
+
+class Cases(unittest.TestCase):
+    def test_passes(self): pass
+    def test_fails(self): self.fail()
+    def test_lacks_a_tool(self): self.skipTest("the tool is missing")
+    def test_does_not_apply(self): self.skipTest(skips.by_design("only in a cluster"))
+
+compat_case.main()
+"""
+
+    def run_cases(self, *names):
+        command = [sys.executable, "-c", self.PROGRAM, "--server", "unused", *(f"Cases.test_{of}" for of in names)]
+        done = subprocess.run(command, cwd=pathlib.Path(__file__).parent, capture_output=True, text=True, check=False)
+        self.assertIn(f"Ran {len(names)} test", done.stderr)
+        self.output = done.stdout
+        return done.returncode
+
+    def test_one_skipped_case_makes_the_program_skipped(self):
+        self.assertEqual(self.run_cases("passes", "lacks_a_tool"), 77)
+        self.assertRegex(self.output, "SKIPPED: test_lacks_a_tool.*the tool is missing")
+
+    def test_a_failure_outweighs_a_skip(self):
+        self.assertEqual(self.run_cases("lacks_a_tool", "fails"), 1)
+
+    def test_a_case_that_does_not_apply_counts_only_if_no_other_has_run(self):
+        self.assertEqual(self.run_cases("passes", "does_not_apply"), 0)
+        self.assertEqual(self.run_cases("does_not_apply"), 77)
 
 
 if __name__ == "__main__":

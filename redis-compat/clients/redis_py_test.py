@@ -15,6 +15,7 @@ import redis
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import compat_case
+import skips
 
 
 class RedisPy(compat_case.ServerCase):
@@ -230,7 +231,7 @@ class RedisPy(compat_case.ServerCase):
 
 
 @unittest.skipIf(
-    int(redis.__version__.split(".", maxsplit=1)[0]) < 5, "this redis-py speaks RESP2 only"
+    int(redis.__version__.split(".", maxsplit=1)[0]) < 5, skips.by_design("this redis-py speaks RESP2 only")
 )
 class RedisPyResp3(RedisPy):
     protocol_options = {"protocol": 3}

@@ -13,6 +13,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import compat_case
 import server as server_module
+import skips
 import wire
 
 
@@ -94,7 +95,7 @@ class Resp3(compat_case.ServerCase):
 
     def test_hello_and_info_report_the_availability_zone(self):
         if self.server.redis:
-            self.skipTest("Redis has no zones")
+            self.skipTest(skips.by_design("Redis has no zones"))
         with server_module.Server(compat_case.binary(), options=[("zone", "rack-1")]) as server:
             with server.connect(protocol=3) as connection:
                 self.assertEqual(connection.call("HELLO")[b"availability_zone"], b"rack-1")
@@ -122,7 +123,7 @@ class Invalidations(compat_case.ServerCase):
 
     def test_an_invalidation_during_xread_is_repeated_after_the_reply(self):
         if self.server.redis:
-            self.skipTest("Redis reads and replies at once, so it has nothing to repeat")
+            self.skipTest(skips.by_design("Redis reads and replies at once, so it has nothing to repeat"))
         invalidation = [b"invalidate", [b"s"]]
         self.connection.call("XADD", "s", "1-0", "f", "v")
         with self.server.connect(protocol=3) as reader:

@@ -18,6 +18,7 @@ import authority
 import compat_case
 import replication_case
 import server as server_module
+import skips
 import wire
 from waiting import wait_until
 
@@ -90,8 +91,10 @@ class Tls(compat_case.ServerCase):
             self.assertEqual(connection.call("GET", "k"), b"v")
 
     def test_a_certificate_names_its_user(self) -> None:
-        if self.config_set("tls-auth-clients-user", "CN") != b"OK":
-            self.skipTest("Redis has it from 8.6 on")
+        reply = self.config_set("tls-auth-clients-user", "CN")
+        if self.node.redis and reply != b"OK":
+            self.skipTest(skips.by_design("Redis has it from 8.6 on"))
+        self.assertEqual(reply, b"OK")
         self.addCleanup(self.config_set, "tls-auth-clients-user", "off")
         with self.node.connect() as admin:
             admin.call("ACL", "SETUSER", "client", "on", "~*", "+get", "+acl|whoami")
@@ -141,7 +144,7 @@ class Tls(compat_case.ServerCase):
     def test_other_nodes_are_named_with_their_ports_for_tls(self) -> None:
         nodes = getattr(self.server, "nodes", [self.server])
         if self.node.redis or len(nodes) == 1:
-            self.skipTest("there are no other nodes")
+            self.skipTest(skips.by_design("there are no other nodes"))
         for node in nodes:
             self.node = node
             port = self.ports.setdefault(node.port, server_module.free_port())
@@ -234,7 +237,7 @@ class Tls(compat_case.ServerCase):
 
     def test_files_that_are_replaced_in_place(self) -> None:
         if self.node.redis:
-            self.skipTest("Redis has to be told")
+            self.skipTest(skips.by_design("Redis has to be told"))
         certificate, key = self.authority.sign("in-place")
         self.configure(certificate, key, self.authority.certificate, peers="yes", port=self.port)
         other_certificate, other_key = self.authority.sign("later")

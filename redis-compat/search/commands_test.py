@@ -9,6 +9,7 @@ import time
 
 from search_case import blob, keys_of, pairs, run, send
 import compat_case
+import skips
 import wire
 
 VECTOR = "VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2"
@@ -381,7 +382,7 @@ class Indexes(SearchCase):
 
     def test_no_write_comes_between_the_searches_of_a_transaction_or_script(self):
         if hasattr(self.server, "nodes"):
-            self.skipTest("A cluster locks only the keys that a transaction names.")
+            self.skipTest(skips.by_design("A cluster locks only the keys that a transaction names."))
         self.run_all("FT.CREATE i SCHEMA n NUMERIC", *(f"HSET old{n} n 1" for n in range(2000)))
         count = "FT.SEARCH i '%s' LIMIT 0 0" % "|".join(["*"] * 300)
         script = "local function n() return redis.call('ft.search', 'i', ARGV[1], 'limit', 0, 0) end return {n(), n()}"

@@ -52,10 +52,6 @@ class ClusterCase(unittest.TestCase):
     def start(self, nodes=3, options=()):
         return self.enterContext(cluster_module.Cluster(compat_case.binary(), nodes, options))
 
-    def skip_if_starved(self, probe):
-        if (stall := probe.longest_stall()).is_starvation():
-            self.skipTest(f"a failover is correct on a starved machine: {stall}")
-
 
 class Choice(ClusterCase):
     def test_config_set_changes_all_nodes_and_survives_a_restart(self):
@@ -94,8 +90,11 @@ class Choice(ClusterCase):
 
 
 class Elections(ClusterCase):
-    def depose_after(self, cluster, deposed, *writes):
-        """The node runs writes that no other one receives. The others then elect one of them."""
+    def depose_after(self, cluster, deposed, verdict, *writes):
+        """The node runs writes that no other one receives. The others then elect one of them.
+
+        Returns whether the node has run all writes. On a starved machine it may refuse them instead.
+        """
         others = [node for node in cluster.nodes if node is not deposed]
         with deposed.connect() as connection, starvation.Probe() as probe:
             wait_until("all slots are settled", lambda: deposed.info("quorum")["settled_slots"] == "16384", WITHIN_S)
@@ -103,19 +102,21 @@ class Elections(ClusterCase):
                 node.process.send_signal(signal.SIGSTOP)
                 # The other threads of a process run on until one of them has taken the signal.
                 os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
-            errors = {reply.split()[0] for reply in connection.pipeline(writes)}
+            replies = connection.pipeline(writes)
+        errors = [reply for reply in replies if isinstance(reply, wire.ReplyError)]
+        refusals = [f"a write got {error}" for error in errors if not error.startswith("UNCERTAIN")]
+        acknowledged = [f"a write without a quorum got {reply!r}" for reply in replies if reply not in errors]
+        verdict.record(wrong_data=acknowledged, errors_and_delays=refusals, stall=probe.longest_stall())
         deposed.process.send_signal(signal.SIGSTOP)
         try:
             for node in others:
                 node.kill()
-            if errors != {"UNCERTAIN"}:
-                self.skip_if_starved(probe)
-            self.assertEqual(errors, {"UNCERTAIN"})
             for node in others:
                 node.start()
             wait_until("a write", lambda: call(others[0], "SET", "later", 1) == b"OK", WITHIN_S)
         finally:
             deposed.process.send_signal(signal.SIGCONT)
+        return not refusals
 
     def test_a_discarded_write_is_gone_from_all_nodes_and_from_a_redis_replica(self):
         cluster = self.start()
@@ -127,12 +128,16 @@ class Elections(ClusterCase):
         call(coordinator, "RPUSH", "waiting", "job")
         wait_until("the replica follows", lambda: call(replica, "LLEN", "waiting") == 1, WITHIN_S)
 
-        self.depose_after(cluster, coordinator, ("LMOVE", "waiting", "active", "LEFT", "LEFT"), ("INCR", "runs"))
+        verdict = starvation.Verdict()
+        writes = ("LMOVE", "waiting", "active", "LEFT", "LEFT"), ("INCR", "runs")
+        has_run_all = self.depose_after(cluster, coordinator, verdict, *writes)
         for node in (*cluster.nodes, replica):
             wait_until("the later write", lambda node=node: call(node, "GET", "later") == b"1", WITHIN_S)
             wait_until("the discard", lambda node=node: call(node, "EXISTS", "active", "runs") == 0, WITHIN_S)
             self.assertEqual(call(node, "LRANGE", "waiting", 0, -1), [b"job"])
-        self.assertEqual(coordinator.info("quorum")["election_discarded_keys"], "3")
+        if has_run_all:
+            self.assertEqual(coordinator.info("quorum")["election_discarded_keys"], "3")
+        verdict.end_case()
 
 
 class Clocks(ClusterCase):
@@ -198,6 +203,7 @@ class LongCommands(ClusterCase):
 class RollingRestart(ClusterCase):
     def test_bullmq_on_the_other_nodes_gets_no_error_and_loses_no_job(self):
         cluster = self.start()
+        verdict = starvation.Verdict()
         for node in cluster.nodes:
             others = [f"{other.host}:{other.port}" for other in cluster.nodes if other is not node]
             command = [*application_loads.BULLMQ, "steady", *others]
@@ -210,9 +216,13 @@ class RollingRestart(ClusterCase):
                     wait_until("one node coordinates", lambda: len(coordinators(cluster.nodes)) == 1, WITHIN_S)
                     result = json.loads(load.communicate(timeout=2 * WITHIN_S)[0])
             print(result, flush=True)
-            if result["errors"]:
-                self.skip_if_starved(probe)
-            self.assertEqual((result["errors"], result["lost"], result["repeated"]), ([], 0, 0), cluster.log_tail())
+            verdict.record(
+                wrong_data=[f"{result[what]} jobs were {what}" for what in ("lost", "repeated") if result[what]],
+                errors_and_delays=result["errors"],
+                stall=probe.longest_stall(),
+                details=cluster.log_tail,
+            )
+        verdict.end_case()
 
 
 class Transfers(threading.Thread):

@@ -8,7 +8,10 @@ runs processes of its own, and measures how long the machine keeps them waiting:
     with starvation.Probe() as probe:
         ...  # the measured period
     verdict.record(wrong_data=[...], errors_and_delays=[...], stall=probe.longest_stall())
-    sys.exit(verdict.report())
+    sys.exit(verdict.report())  # A unittest case ends with verdict.end_case() instead.
+
+Starvation may excuse errors and delays, but never a wrong result. A test therefore makes all of its
+checks, and is skipped only at its end.
 
 One process is pinned to each CPU that the test may use. Another one writes to a file in the
 temporary directory without syncing it, as a shard writes its journal, because a congested disk
@@ -22,11 +25,10 @@ import subprocess
 import sys
 import tempfile
 import time
+import unittest
 from collections.abc import Callable, Sequence
 
-PASSED = 0
-FAILED = 1
-SKIPPED = 77
+import skips
 
 # The shortest timeout of the failure detector: GossipSettings::doubt_timeout_us and
 # PeerCalls::kSilenceUs. A lease lasts equally long.
@@ -36,6 +38,7 @@ DETECTOR_TIMEOUT_S = 0.4
 STARVED_S = DETECTOR_TIMEOUT_S / 2
 INTERVAL_S = 0.01
 DISK = "disk"
+REASON_TO_SKIP = "checks on errors or time failed while the machine was starved"
 
 
 @dataclasses.dataclass(frozen=True, order=True)
@@ -66,7 +69,7 @@ class Probe:
         targets = {f"CPU {cpu}": str(cpu) for cpu in os.sched_getaffinity(0)} | {DISK: DISK}
         for resource, target in targets.items():
             self.processes[resource] = subprocess.Popen(
-                [sys.executable, "-I", __file__, target], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+                [sys.executable, __file__, target], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
             )
         for process in self.processes.values():
             assert process.stdout is not None
@@ -90,7 +93,7 @@ class Verdict:
     """Collects the failed checks of a test's scenarios, and turns them into its exit code."""
 
     def __init__(self) -> None:
-        self._failed = False
+        self._failures: list[str] = []
         self._starved = False
 
     def record(
@@ -114,19 +117,27 @@ class Verdict:
         print(f"the machine was {'starved' if starved else 'not starved'}: {stall}", flush=True)
         if details and (wrong_data or errors_and_delays):
             print(details(), flush=True)
-        if wrong_data or (errors_and_delays and not starved):
-            self._failed = True
+        self._failures += wrong_data
+        if not starved:
+            self._failures += errors_and_delays
         elif errors_and_delays:
             self._starved = True
 
     def report(self) -> int:
         """Returns the exit code, and prints the reason if the test is skipped."""
-        if self._failed:
-            return FAILED
+        if self._failures:
+            return skips.FAILED
         if self._starved:
-            print("SKIPPED: checks on errors or time failed while the machine was starved")
-            return SKIPPED
-        return PASSED
+            print("SKIPPED:", REASON_TO_SKIP)
+            return skips.SKIPPED
+        return skips.PASSED
+
+    def end_case(self) -> None:
+        """Fails or skips the running unittest case, or returns if it has passed. Call it last."""
+        if self._failures:
+            raise AssertionError("\n".join(self._failures))
+        if self._starved:
+            raise unittest.SkipTest(REASON_TO_SKIP)
 
 
 def _measure(work: Callable[[], object]) -> None:

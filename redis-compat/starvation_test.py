@@ -56,6 +56,10 @@ class VerdictTest(unittest.TestCase):
                 verdict.record(wrong_data=wrong_data, errors_and_delays=errors_and_delays, stall=stall)
             code = verdict.report()
         self.output = output.getvalue()
+        # Every scenario must have the same outcome in a unittest case.
+        result = unittest.TestResult()
+        unittest.FunctionTestCase(verdict.end_case).run(result)
+        self.assertEqual((len(result.failures), len(result.skipped), result.errors), (code == 1, code == 77, []))
         return code
 
     def test_starvation_alone_passes(self):
@@ -74,6 +78,11 @@ class VerdictTest(unittest.TestCase):
         for stall in (SHORT, LONG):
             for errors in ([], ["timeout"]):
                 self.assertEqual(self.exit_code((["lost"], errors, stall)), 1)
+
+    def test_wrong_data_fails_before_and_after_an_excused_scenario(self):
+        excused, lost = ([], ["timeout"], LONG), (["lost"], [], LONG)
+        self.assertEqual(self.exit_code(excused, lost), 1)
+        self.assertEqual(self.exit_code(lost, excused), 1)
 
     def test_starvation_does_not_excuse_another_scenario(self):
         starved, not_starved = ([], ["timeout"], LONG), ([], ["timeout"], SHORT)

@@ -29,9 +29,17 @@ PAGE = ROOT / "docs" / "using" / "tutorial.md"
 TIMEOUT_S = 120
 END_OF_COMMAND = "end-of-command"
 JOB_NOTICE = re.compile(r"^bash: line \d+: +\d+ Killed .*\n", re.MULTILINE)
-# A starved node can be suspected for a moment. A command is then repeated if it only reads, or has changed nothing.
-READS = re.compile(r"quorate-server --status |redis-cli -p \S+ (get|lrange|dyn\.get) ")
+# A starved node can be suspected for a moment. A command is then repeated if it got an error and has changed nothing.
+READS = re.compile(r"redis-cli -p \S+ (get|lrange|dyn\.get) ")
+ERROR = re.compile(r"^\(error\) ", re.MULTILINE)
 REFUSAL = re.compile(r"^\(error\) (NOQUORUM|LOADING) ", re.MULTILINE)
+# Only these outputs may take time to become right: the status, and a GET of the key that is written with W = 1.
+EVENTUALLY_RIGHT = re.compile(r"quorate-server --status |redis-cli -p \S+ get cart$")
+
+
+def may_be_repeated(command, output):
+    is_failed_read = READS.match(command) and ERROR.search(output)
+    return bool(is_failed_read or REFUSAL.search(output) or EVENTUALLY_RIGHT.match(command))
 
 
 def steps_of(text):
@@ -113,7 +121,7 @@ class Tutorial(Case):
             outputs.append(shell.run(command))
             if re.fullmatch(pattern_of(lines), outputs[-1]):
                 return True
-            if not READS.match(command) and not REFUSAL.search(outputs[-1]):
+            if not may_be_repeated(command, outputs[-1]):
                 self.fail(details())
             print(f"Repeating `{command}` after:\n{outputs[-1]}", file=sys.stderr)
             return False

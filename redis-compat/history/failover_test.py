@@ -91,9 +91,16 @@ class Client(threading.Thread):
                 self.known[key] = value
             else:
                 self.uncertain.setdefault(key, set()).add(value)
-            got = self._call("GET", key)
-            if got is not None and not self.may_be(key, got):
-                self.wrong.append(f"{key} was {got!r}, acknowledged {self.known.get(key)}")
+            self._check(key)
+
+    def _check(self, key):
+        failures = len(self.failures)
+        got = self._call("GET", key)
+        if len(self.failures) > failures:
+            return
+        is_right = key not in self.known if got is None else self.may_be(key, got)
+        if not is_right:
+            self.wrong.append(f"{key} was {got!r}, acknowledged {self.known.get(key)}")
 
     def may_be(self, key, got):
         return int(got) == self.known.get(key) or int(got) in self.uncertain.get(key, ())

@@ -336,21 +336,35 @@ def no_siblings(arguments, network, verdict):
                 thread.join()
         errors = [f"{len(failures)} SETs failed: {failures[:3]}"] if failures else []
         wrong = []
+        holds_elections = ("coordinators", "spread") not in server_module.parse_options(arguments.option)
+        most_values = 1 if holds_elections else NODES
         for node in servers.nodes:
             for number in range(1000):
                 _, values = values_of(node, f"plain:{number}")
                 text = f"plain:{number} has {values} at {node.host}"
-                if not 1 <= len(values) <= NODES:
+                if not 1 <= len(values) <= most_values:
                     wrong.append(text)
                 elif len(values) > 1:
-                    # One sibling per node is the correct result of a failover. Like an error, it
-                    # shows that a failover took place in a cluster that should have been healthy.
+                    # Without elections, one sibling per node is the correct result of a failover. Like
+                    # an error, it shows a failover in a cluster that should have been healthy.
                     errors.append(text)
         verdict.record(
             wrong_data=wrong[:20], errors_and_delays=errors[:20], stall=probe.longest_stall(), details=servers.log_tail
         )
     if not wrong and not errors:
         print(f"ok: {share * NODES} plain SETs left no siblings", flush=True)
+
+
+def miscounts(replies):
+    """Yields each reply to the INCRs of one key that shows a lost or repeated INCR. An INCR that got
+    an error may take effect, also later."""
+    count = 0
+    for sent, reply in enumerate(replies, start=1):
+        if isinstance(reply, wire.ReplyError):
+            continue
+        if not count < reply <= sent:
+            yield f"came to {reply} after {count}, with INCR number {sent}"
+        count = reply
 
 
 def broken_link(arguments, network, verdict):
@@ -361,10 +375,12 @@ def broken_link(arguments, network, verdict):
             network.cut(0, 1)
             began = time.monotonic()
             failed, slowest, last, made = 0, 0, 0, 0
+            replies = [[] for _ in range(KEYS)]
             while time.monotonic() < began + BROKEN_S:
                 asked = time.monotonic()
                 reply = connection.call("INCR", f"broken:{made % KEYS}")
                 now = time.monotonic()
+                replies[made % KEYS].append(reply)
                 made += 1
                 if not isinstance(reply, int) or now > asked + 1:
                     failed, last = failed + 1, now - began
@@ -372,10 +388,11 @@ def broken_link(arguments, network, verdict):
                     slowest = max(slowest, now - asked)
             print(f"    {made} INCRs, {failed} failed or slow, the last after {last:.1f} s; then {slowest:.2f} s at most")
         late = [] if last < BROKEN_S / 2 else [f"a command failed {last:.1f} s after a link broke"]
-        verdict.record(wrong_data=[], errors_and_delays=late, stall=probe.longest_stall(), details=servers.log_tail)
+        wrong = [f"broken:{i} {text}" for i in range(KEYS) for text in miscounts(replies[i])]
+        verdict.record(wrong_data=wrong[:20], errors_and_delays=late, stall=probe.longest_stall(), details=servers.log_tail)
         network.cut(0, 1, works=True)
         eventually(lambda: "responds again" in servers.nodes[0].log_tail(), "the link is used again")
-    if not late:
+    if not wrong and not late:
         print("ok: a broken link is gone around", flush=True)
 
 

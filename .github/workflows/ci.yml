@@ -27,7 +27,6 @@ jobs:
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0 # scripts/lint reads the history
           persist-credentials: false
       - uses: actions/cache@v4
         with:

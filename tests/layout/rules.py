@@ -457,6 +457,53 @@ def header_shape(tree):
             yield Violation(path, 1, "no #pragma once")
 
 
+# --- what the tests must cover --------------------------------------------------
+
+MUTANTS_HEADER = "include/quorate/runtime/mutants.h"
+_NO_FAULTS = ("none", "hashes_collide")
+# ctest gives the label `mutants` to the suites whose names end in Mutants.
+_MUTANT_TEST = re.compile(r"^TEST(?:_[FP])?\(\s*(?!DISABLED_)\w*Mutants,\s*(?!DISABLED_)\w+\s*\)\s*\{", re.MULTILINE)
+_NAMED_MUTANT = re.compile(r"(?P<harmless>\bexpect_nothing\(\s*)?\b(?:\w+::)*Mutant::(?P<name>\w+)")
+
+
+def _block_at(code, start):
+    """Returns the code from `start`, which follows an opening brace, up to the closing one."""
+    depth = 1
+    for brace in re.finditer(r"[{}]", code[start:]):
+        depth += 1 if brace.group() == "{" else -1
+        if depth == 0:
+            return code[start : start + brace.start()]
+    return code[start:]
+
+
+def _mutants_expected_to_be_caught(tree):
+    for path, text in tree.cpp():
+        if not (path.startswith("tests/") and path.endswith("_test.cc") and "Mutant::" in text):
+            continue
+        code = cpp_source.code_of(text)
+        for test in _MUTANT_TEST.finditer(code):
+            named = _NAMED_MUTANT.finditer(_block_at(code, test.end()))
+            yield from (mutant["name"] for mutant in named if not mutant["harmless"])
+
+
+def mutants(tree):
+    if MUTANTS_HEADER not in tree.files:
+        return
+    code = cpp_source.code_of(tree.files[MUTANTS_HEADER])
+    enumeration = re.search(r"\benum class Mutant\b[^{]*\{([^}]*)\}", code)
+    if enumeration is None:
+        yield Violation(MUTANTS_HEADER, 1, "the enumeration Mutant was not found")
+        return
+    covered = {*_NO_FAULTS, *_mutants_expected_to_be_caught(tree)}
+    for enumerator in re.finditer(r"(\w+)[^,]*", enumeration[1]):
+        if enumerator[1] not in covered:
+            yield Violation(
+                MUTANTS_HEADER,
+                _line_of(code, enumeration.start(1) + enumerator.start()),
+                f"no test in a suite named *Mutants expects the mutant {enumerator[1]} to be caught",
+            )
+
+
 ALL = (
     places,
     names,
@@ -468,6 +515,7 @@ ALL = (
     class_size,
     unfinished,
     header_shape,
+    mutants,
 )
 
 

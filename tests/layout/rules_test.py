@@ -396,6 +396,45 @@ class Texts(RuleTest):
         self.assert_breaks(rules.header_shape, "src/dispatch/a.h", "// Fine.\nint x;\n")
 
 
+class Mutants(RuleTest):
+    ENUMERATION = "enum class Mutant : uint8_t {\n  none,  // a, b\n  gap,\n  hashes_collide,\n};\n"
+
+    def found_with(self, test, path="tests/sim/a_test.cc"):
+        return self.found(rules.mutants, {rules.MUTANTS_HEADER: self.ENUMERATION, path: test})
+
+    def test_a_mutant_that_no_test_expects_to_be_caught(self):
+        for test in (
+            "",
+            "TEST(Mutants, A) {\n  // expect_caught(Mutant::gap, run, 1);\n}\n",
+            'TEST(Mutants, A) { print("Mutant::gap"); }\n',
+            "TEST(Mutants, A) { expect_caught(Mutant::gap_accepted, run, 1); }\n",
+            "TEST(Mutants, A) {\n  expect_nothing(\n      runtime::Mutant::gap, run, 1);\n}\n",
+            "TEST(Mutants, DISABLED_A) { expect_caught(Mutant::gap, run, 1); }\n",
+            "TEST(Other, A) { expect_caught(Mutant::gap, run, 1); }\n",
+            "TEST(Mutants, A) {}\nvoid unused() { expect_caught(Mutant::gap, run, 1); }\n",
+        ):
+            with self.subTest(test):
+                self.assertEqual(self.found_with(test), [(rules.MUTANTS_HEADER, 3)])
+
+    def test_only_tests_count(self):
+        test = "TEST(Mutants, A) { expect_caught(Mutant::gap, run, 1); }\n"
+        self.assertEqual(self.found_with(test, "src/object/a.cc"), [(rules.MUTANTS_HEADER, 3)])
+
+    def test_a_mutant_with_a_test(self):
+        for test in (
+            "TEST(Mutants, A) { expect_caught(Mutant::gap, run, 1); }\n",
+            "TEST_F(PullMutants, A) {\n  { prepare(); }\n  selected_mutant = runtime::Mutant::gap;\n}\n",
+        ):
+            with self.subTest(test):
+                self.assertEqual(self.found_with(test), [])
+
+    def test_a_header_without_the_enumeration(self):
+        self.assert_breaks(rules.mutants, rules.MUTANTS_HEADER, "enum class Bug { gap };\n")
+
+    def test_the_repository_has_the_header(self):
+        self.assertTrue(os.path.isfile(os.path.join(os.path.dirname(__file__), "../..", rules.MUTANTS_HEADER)))
+
+
 class WholeTree(unittest.TestCase):
     def read(self, files):
         with tempfile.TemporaryDirectory() as root:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Data that earlier releases left behind opens whole, on a lone node and in a cluster, and still does
+"""Data that earlier releases left behind opens whole, on a lone node and in clusters, and still does
 after another restart; and their configuration is accepted. tests/released/ has both, and what must be
 read."""
 
@@ -20,8 +20,9 @@ from waiting import wait_until
 
 RELEASED = pathlib.Path(__file__).resolve().parents[1] / "tests" / "released"
 FORMATS = RELEASED.parents[1] / "docs" / "internals" / "storage.md"
-LAST_RELEASE = "836cd7a"
-NODES = 3
+LAST_RELEASE = "8eabed52"
+# The number of nodes, by the cluster's folder in an archive. Only 8eabed52 and later releases have "five".
+CLUSTERS = {"nodes": 3, "five": 5}
 HIDDEN = {"rename-command", "user"}  # from CONFIG GET
 # The command that reads each type, and its arguments after the key.
 READERS = {
@@ -55,6 +56,8 @@ OTHERS_BY_COMMIT = {
         ),
     },
 }
+READERS_BY_COMMIT["8eabed52"] = READERS_BY_COMMIT["836cd7a"]
+OTHERS_BY_COMMIT["8eabed52"] = OTHERS_BY_COMMIT["836cd7a"]
 
 
 def pairs(items):
@@ -94,9 +97,17 @@ def wait_until_reconnected(cluster):
 
     def is_reconnected(node):
         info = node.info("all")
-        return info["readiness"] == "ready" and int(info["members_healthy"]) == NODES
+        return info["readiness"] == "ready" and int(info["members_healthy"]) == len(cluster.nodes)
 
     wait_until("the nodes reconnect", lambda: all(map(is_reconnected, cluster.nodes)), details=cluster.log_tail)
+
+
+def server_of(folder):
+    """Returns the lone node or the cluster whose data is in a folder of an archive. It is not started yet."""
+    if folder.name == "one":
+        return server_module.Server(compat_case.binary(), directory=str(folder))
+    nodes = [str(folder / str(number + 1)) for number in range(CLUSTERS[folder.name])]
+    return cluster_module.Cluster(compat_case.binary(), len(nodes), directories=nodes)
 
 
 class Released(unittest.TestCase):
@@ -121,24 +132,24 @@ class Released(unittest.TestCase):
         return directory, json.loads((directory / "expected.json").read_text("utf-8"))
 
     def open(self, commit):
+        """Checks each folder of the release's archive, and returns their names."""
         directory, expected = self.unpack(commit)
-        lone = server_module.Server(compat_case.binary(), directory=str(directory / "one"))
-        nodes = [str(directory / "nodes" / str(number + 1)) for number in range(NODES)]
-        cluster = cluster_module.Cluster(compat_case.binary(), NODES, directories=nodes)
-        for server, name in ((lone, "one"), (cluster, "nodes")):
-            with self.subTest(commit=commit, data=name), server:
+        self.assertLessEqual({"one", "nodes"}, set(expected))
+        for name in expected:
+            with self.subTest(commit=commit, data=name), server_of(directory / name) as server:
                 self.check(server, commit, expected[name])
                 server.stop()
                 server.start()
                 self.check(server, commit, expected[name])
                 server.stop()
+        return list(expected)
 
     def test_data_of_the_last_release_opens(self):
-        self.open(LAST_RELEASE)
+        self.assertCountEqual(self.open(LAST_RELEASE), ["one", *CLUSTERS])
 
     def test_data_of_earlier_commits_opens(self):
         commits = [path.name for path in RELEASED.iterdir()]
-        documented = re.findall(r"^\| \d+ \| ([0-9a-f]{7})\b", FORMATS.read_text("utf-8"), re.MULTILINE)
+        documented = re.findall(r"^\| \d+ \| ([0-9a-f]{7,8})\b", FORMATS.read_text("utf-8"), re.MULTILINE)
         self.assertTrue(commits)
         self.assertCountEqual(commits, documented)
         for commit in sorted(set(commits) - {LAST_RELEASE}):

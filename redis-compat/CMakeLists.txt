@@ -281,10 +281,12 @@ set_compat_property(RESOURCE_LOCK redis8 redis8 cluster_redis8)
 set(part upgrade)
 compat_test(cluster_released 2 released_test.py -k earlier_commits -k first_start -k options)
 # Each of these first builds a released server.
-compat_test(cluster_upgrade 8 history/upgrade_test.py --commit 836cd7a --take-back)
+compat_test(cluster_upgrade 8 history/upgrade_test.py --commit 8eabed52)
+compat_test(cluster_upgrade_from_0_12 8 history/upgrade_test.py --commit 836cd7a --take-back)
 compat_test(cluster_upgrade_from_0_2 8 history/upgrade_test.py --commit 83ab77b --full-stop)
 compat_test(cluster_upgrade_from_0_1 8 history/upgrade_test.py --commit 8effdbe --full-stop)
-set_compat_property(TIMEOUT 3600 cluster_upgrade cluster_upgrade_from_0_2 cluster_upgrade_from_0_1)
+set_compat_property(TIMEOUT 3600 cluster_upgrade cluster_upgrade_from_0_12 cluster_upgrade_from_0_2
+  cluster_upgrade_from_0_1)
 
 set(part package)
 compat_test(cluster_stateful_set 8 containers/stateful_set_test.py)

@@ -7,7 +7,8 @@ is refused must work within moments. A command whose connection ends, or that is
 -UNCERTAIN, may have taken effect or not; its keys are then left alone until the end.
 
 The released server is built from the history of this repository (--commit), unless --old names one.
-With --take-back the nodes first upgrade under `hold-data-format`, and return to the released server.
+With --take-back the nodes first upgrade under `hold-data-format`, and return to the released server,
+which must be 0.12.1 (--commit 836cd7a).
 With --full-stop all nodes stop before the first one upgrades, as releases before 0.12.1 require. Clients
 then work before the stop, and others after the start.
 """
@@ -237,7 +238,7 @@ def terms(nodes):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
     cluster.add_cluster_arguments(parser)
-    parser.add_argument("--commit", default="836cd7a", help="of the released server")
+    parser.add_argument("--commit", default="8eabed52", help="of the released server")
     parser.add_argument("--old", help="the binary of that commit, if it is built already")
     parser.add_argument("--seconds", type=float, default=3, help="between two restarts")
     parser.add_argument("--new-option", action="append", default=[], metavar="NAME=VALUE", help="of upgraded nodes")

@@ -33,6 +33,9 @@ GUARDED = ("/", "/page.mjs", "/metrics", "/api/history", "/api/status", "/api/sl
 SOMETIMES_SERVED = {"quorate_progress_left_seconds", "redis_master_link_up", "quorate_master_lag_bytes",
                     "quorate_master_shards", "quorate_master_shards_up"}
 SOMETIMES_SERVED |= {"quorate_region_link_up", "quorate_region_lag_seconds", "quorate_region_clock_skew_seconds"}
+# These exist only with TLS, or under a memory limit.
+SOMETIMES_SERVED |= {"quorate_tls_certificate_expiry_timestamp_seconds", "quorate_container_memory_limit_bytes",
+                     "quorate_container_memory_needed_bytes"}
 
 
 def with_http(node):
@@ -205,6 +208,33 @@ class MetricsInPrometheus(unittest.TestCase):
             "promql_expr_test": [{"expr": firing, "eval_time": when, "exp_samples": [{"labels": "{}", "value": count}]}
                                  for when, count in (("0m", 0), ("15m", len(names)))],
         }
+        self.check_alerts(test)
+
+    def test_raise_the_alerts_about_certificates_and_memory(self):
+        expiry, resident = "quorate_tls_certificate_expiry_timestamp_seconds", "redis_memory_used_rss_bytes"
+        limit, needed = "quorate_container_memory_limit_bytes", "quorate_container_memory_needed_bytes"
+        now_s, fortnight_s = 600, 14 * 86400
+        # Each case is one instance, with its metrics and the only alert that it may raise.
+        cases = (
+            ({expiry: now_s + fortnight_s + 1}, None),
+            ({expiry: now_s + fortnight_s}, "CertificateExpiresSoon"),
+            ({expiry: now_s + 1}, "CertificateExpiresSoon"),
+            ({expiry: now_s}, "CertificateExpired"),
+            ({resident: 5000}, None),
+            ({resident: 890, limit: 1000, needed: 1000, "quorate_maxmemory_reached": 0}, None),
+            ({resident: 910, limit: 1000}, "MemoryNearContainerLimit"),
+            ({resident: 100, limit: 1000, needed: 1001}, "MaxmemoryDoesNotFit"),
+            ({"quorate_maxmemory_reached": 1}, "WritesRefused"),
+        )
+        series = [{"series": f'{name}{{job="quorate", instance="{i}"}}', "values": f"{value}+0x10"}
+                  for i, (values, _) in enumerate(cases) for name, value in values.items()]
+        expected = [{"labels": f'{{alertname="Quorate{alert}", instance="{i}"}}', "value": 1}
+                    for i, (_, alert) in enumerate(cases) if alert]
+        firing = 'count by (alertname, instance) (ALERTS{alertstate="firing"})'
+        query = {"expr": firing, "eval_time": f"{now_s}s", "exp_samples": expected}
+        self.check_alerts({"interval": "1m", "input_series": series, "promql_expr_test": [query]})
+
+    def check_alerts(self, test):
         with tempfile.NamedTemporaryFile("w") as file:
             json.dump({"rule_files": [str(MONITORING / "alerts.yml")], "tests": [test]}, file)
             file.flush()

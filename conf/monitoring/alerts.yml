@@ -47,6 +47,25 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free, and will soon refuse writes."}
+      # The resident memory is anonymous memory only. It excludes the page cache, which the kernel can reclaim.
+      - alert: QuorateMemoryNearContainerLimit
+        expr: redis_memory_used_rss_bytes / quorate_container_memory_limit_bytes > 0.9
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its container's memory limit, at which the kernel kills it."}
+      - alert: QuorateMaxmemoryDoesNotFit
+        expr: quorate_container_memory_needed_bytes > quorate_container_memory_limit_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The maxmemory of {{ $labels.instance }} needs a container with a memory limit of at least {{ $value | humanize1024 }}B."}
+      - alert: QuorateCertificateExpiresSoon
+        expr: (quorate_tls_certificate_expiry_timestamp_seconds > 0) - time() > 0 <= 14 * 86400
+        labels: {severity: warning}
+        annotations: {summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."}
+      - alert: QuorateCertificateExpired
+        expr: time() - (quorate_tls_certificate_expiry_timestamp_seconds > 0) >= 0
+        labels: {severity: critical}
+        annotations: {summary: "The certificate of {{ $labels.instance }} expired {{ $value | humanizeDuration }} ago."}
       # A node forgets the time when it restarts, so the rule looks back for a day.
       - alert: QuorateBackupStale
         expr: time() - (max by (job) (max_over_time(quorate_backup_last_timestamp_seconds[1d])) > 0) > 600

@@ -14,6 +14,7 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 1m
 
+# A node whose volume is lost takes its former place in the cluster by its hostname, so each service has a fixed one.
 services:
   one:
     <<: *node

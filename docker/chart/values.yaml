@@ -6,6 +6,7 @@ image:
   pullSecrets: []
 
 # Nodes. Change it with `helm upgrade`, never with `kubectl scale`: nodes must hand over their keys before they go.
+# Every pod is a seed, so a change also restarts the pods, one at a time.
 replicas: 3
 
 # A Secret with the clients' password under that key. It also guards who may join as a node.

@@ -74,17 +74,20 @@ class Chart(unittest.TestCase):
     def assert_succeeds(self, result: tuple[int, str]) -> None:
         self.assertEqual(result[0], 0, result[1])
 
-    def test_scaling_and_a_rollback_restart_no_pod(self) -> None:
+    def pod_template(self) -> Any:
+        return self.objects("statefulsets")["quorate"]["spec"]["template"]
+
+    def test_scaling_and_a_rollback_change_the_seeds(self) -> None:
         self.assertNotIn("WARNING", self.install())
-        before = self.wait_for("pods", NODES)
+        self.wait_for("pods", NODES)
+        before = self.pod_template()
+        self.assertNotIn("quorate-3.", json.dumps(before))
         self.assert_succeeds(self.upgrade("replicas=4"))
         self.wait_for("pods", [*NODES, "quorate-3"])
+        self.assertIn("quorate-3.", json.dumps(self.pod_template()))
         self.assert_succeeds(self.with_hook("rollback", "quorate", "1"))
-        after = self.wait_for("pods", NODES)
-        for name in NODES:
-            self.assertEqual(after[name]["metadata"]["uid"], before[name]["metadata"]["uid"])
-        status = self.objects("statefulsets")["quorate"]["status"]
-        self.assertEqual(status["updateRevision"], status["currentRevision"])
+        self.wait_for("pods", NODES)
+        self.assertEqual(self.pod_template(), before)
 
     def test_an_upgrade_works_under_a_quota(self) -> None:
         hard = "--hard=requests.cpu=8,requests.memory=16Gi,limits.cpu=8,limits.memory=16Gi"

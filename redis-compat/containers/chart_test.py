@@ -2,6 +2,7 @@
 """The Helm chart: helm finds nothing, and its objects fit each other. stateful_set_test.py runs them."""
 
 import base64
+import itertools
 import os
 import pathlib
 import re
@@ -63,10 +64,16 @@ class Chart(unittest.TestCase):
         selected = [key for key, of in objects.items() if monitored <= of["metadata"]["labels"].items()]
         self.assertEqual(selected, [("Service", "shop-quorate-nodes")])
 
-    def test_more_replicas_restart_no_pod(self):
-        three, five = (helm.render({**FULL, "replicas": count})[NODES]["spec"] for count in (3, 5))
-        self.assertEqual((three["replicas"], five["replicas"]), (3, 5))
-        self.assertEqual(three["template"], five["template"])
+    def test_the_seeds_are_exactly_the_pods(self):
+        for replicas, has_storage in itertools.product((1, 2, 5), (True, False)):
+            with self.subTest(replicas=replicas, has_storage=has_storage):
+                objects = helm.render({**PLAIN, "replicas": replicas, "storage": {"enabled": has_storage}})
+                self.assertEqual(objects[NODES]["spec"]["replicas"], replicas)
+                arguments = pod_of(objects, NODES)["containers"][0]["args"]
+                following = arguments[arguments.index("--cluster-seeds") + 1 :]
+                seeds = list(itertools.takewhile(lambda word: not word.startswith("--"), following))
+                domain = "shop-quorate-nodes.default.svc.cluster.local"
+                self.assertEqual(seeds, [f"shop-quorate-{number}.{domain}:6379" for number in range(replicas)])
 
     def test_a_cache_without_storage_claims_no_volume(self):
         objects = helm.render({**PLAIN, "storage": {"enabled": False}})

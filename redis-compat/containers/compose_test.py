@@ -28,6 +28,7 @@ class Project:
         for name in names:
             self._addresses[name] = self._runtime.connect(name)
             service = self.services[name]
+            assert service["hostname"] == name
             variables = {"REDIS_PASSWORD_FILE": secret} if name == "one" else {"REDIS_PASSWORD": PASSWORD}
             volume = self._runtime.volume(service["volumes"][0].removesuffix(":/data"))
             command = ["quorate-entrypoint", *service["command"]]

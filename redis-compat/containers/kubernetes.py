@@ -7,6 +7,7 @@ import http.client
 import itertools
 import random
 import re
+import shutil
 import subprocess
 import threading
 import time
@@ -27,7 +28,7 @@ class Pod:
     _made = itertools.count()
 
     def __init__(self, containers, name, spec, secrets, zone=""):
-        self._runtime, self._name, self._spec = containers, f"{name}.{DOMAIN}", spec
+        self._runtime, self._name, self.spec = containers, f"{name}.{DOMAIN}", spec
         self._container = spec["containers"][0]
         self.address = containers.connect(self._name)
         fields = {"status.podIP": self.address, "metadata.labels['topology.kubernetes.io/zone']": zone}
@@ -87,7 +88,7 @@ class Pod:
     def delete(self, gracefully=True):
         self._ending.set()
         if gracefully and self._kubelet.ident is not None:
-            deadline = time.monotonic() + self._spec["terminationGracePeriodSeconds"]
+            deadline = time.monotonic() + self.spec["terminationGracePeriodSeconds"]
             self._run(self._container["lifecycle"]["preStop"]["exec"]["command"]).wait()
             self.process.terminate()
             code = self.process.wait(deadline - time.monotonic())
@@ -124,7 +125,7 @@ class Release:
         return Pod(self._runtime, f"{NAME}-{number}", self._spec, self._secrets, zone=f"zone-{number % 3}")
 
     def upgrade(self, replicas):
-        """Installs it, or runs the hook and scales it."""
+        """Installs it, or runs the hook, scales it, and restarts the outdated pods from the highest one down."""
         objects = helm.render({**self._values, "replicas": replicas})
         if self.pods:
             job = objects["Job", f"{NAME}-shrink"]["spec"]["template"]["spec"]
@@ -136,6 +137,9 @@ class Release:
         while len(self.pods) > replicas:
             self.pods.pop().delete()
         self.wait_until_ready()
+        for number in reversed(range(replicas)):
+            if self.pods[number].spec != self._spec:
+                self.replace([number], gracefully=True)
 
     def replace(self, numbers, gracefully):
         """New pods get the names and volumes of these."""
@@ -143,6 +147,13 @@ class Release:
             self.pods[number].delete(gracefully)
         for number in numbers:
             self.pods[number] = self._pod(number)
+        self.wait_until_ready()
+
+    def lose_volume(self, number):
+        """The pod dies, and a new one gets its name and an empty volume."""
+        self.pods[number].delete(gracefully=False)
+        shutil.rmtree(self._runtime.volume(f"data-{NAME}-{number}"))
+        self.pods[number] = self._pod(number)
         self.wait_until_ready()
 
     def wait_until_ready(self):

@@ -85,12 +85,15 @@ class Runtime:
             file.write("".join(lines).ljust(4096))  # never empty for a reader
 
     def run(self, name, command, environment, directory="/", mounts=()):
-        """Starts a process in the network of that name. `mounts`: pairs of a folder and a path below /run."""
-        script = "".join(f"mkdir -p {path} && mount --bind {folder} {path} && " for folder, path in mounts)
+        """Starts a process in the network of that name, whose first label is its host name.
+        `mounts`: pairs of a folder and a path below /run."""
+        hostname = name.partition(".")[0]
+        script = f"hostname {hostname} && "
+        script += "".join(f"mkdir -p {path} && mount --bind {folder} {path} && " for folder, path in mounts)
         script += f'exec setpriv --reuid={USER} --regid={USER} --clear-groups "$@"'
-        with open(self.folder / f"{name.partition('.')[0]}.log", "a") as log:
+        with open(self.folder / f"{hostname}.log", "a") as log:
             process = subprocess.Popen(
-                [*self._network.wrapper(self._hosts[name]), "sh", "-c", script, "sh", *command],
+                [*self._network.wrapper(self._hosts[name]), "unshare", "--uts", "sh", "-c", script, "sh", *command],
                 env={**self._environment, **environment},
                 cwd=directory,
                 stdin=subprocess.DEVNULL,

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The chart's StatefulSet, acted out (kubernetes.py), under redis-py, ioredis and Sidekiq, which know only the
-Service: pods are killed and restarted, three grow to five and shrink again, and all die at once. No command may
-fail but around a kill, and no acknowledged one is lost.
+Service: pods are killed and restarted, three grow to five and shrink again, one loses its volume, and all die at once.
+No command may fail but around a kill, and no acknowledged one is lost.
 
 --tls installs it with certificates, and only grows and shrinks it.
 """
@@ -22,6 +22,7 @@ import authority
 import helm
 import kubernetes
 import runtime
+from waiting import wait_until
 
 HERE = pathlib.Path(__file__).resolve().parent
 CLIENTS = {
@@ -81,6 +82,11 @@ def scale(release, connection, *counts):
         assert [b"normal" in of for of in members] == [True] * replicas, members
 
 
+def has_three_members(connection):
+    members = connection.execute_command("DYN.MEMBERS")
+    return [b"normal" in of and b"alive" in of for of in members] == [True] * 3
+
+
 def disturb(release, connection):
     """Returns when pods were killed."""
     kills = []
@@ -129,6 +135,9 @@ def main():
             with contextlib.closing(Clients(release.port)) as clients:
                 time.sleep(3)
                 wrong = clients.end(connection, disturb(release, connection))
+            with step("pod 0 lost its volume"):
+                release.lose_volume(0)
+                wait_until("the pod replaces its dead member", lambda: has_three_members(connection), runtime.WITHIN_S)
         with step("all died"):
             release.replace(range(3), gracefully=False)
         assert connection.mget(keys) == [key.encode() for key in keys], "keys are lost"

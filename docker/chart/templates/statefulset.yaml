@@ -61,13 +61,15 @@ spec:
         - name: quorate
           {{- include "quorate.container" . | nindent 10 }}
           command: {{ include "quorate.script" (.Files.Get "files/start") }}
-          # Nothing here depends on `replicas`, so that changing it restarts no pod.
           args:
             - --cluster-name
             - {{ $name }}.{{ .Release.Namespace }}
             - --cluster-seeds
-            {{- /* An empty node with links or without a disk waits until it has met another seed, if it has any. */}}
-            {{- range until (ternary 1 3 (and (eq (int .Values.replicas) 1) (or $diskless (not (empty .Values.region.links))))) }}
+            {{- /*
+            Empty nodes found a cluster once they have met their seeds, so the seeds must be exactly the pods. With fewer
+            seeds, a minority could found a second cluster. With more, the pods would wait for one that does not exist.
+            */}}
+            {{- range until (int .Values.replicas) }}
             - {{ $name }}-{{ . }}.{{ include "quorate.domain" $ }}:6379
             {{- end }}
             - --cluster-announce-ip

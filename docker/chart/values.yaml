@@ -33,7 +33,8 @@ storage:
   size: 8Gi
   className: ""
 
-# With a memory limit, set maxmemory to about three quarters of it.
+# Give a container a memory limit of at least twice `maxmemory`, plus 64 MiB. Without `maxmemory`, a node with storage
+# derives a limit from the container's by itself, and only moves idle keys to disk (docs/operating/sizing.md#memory).
 resources:
   requests: {cpu: 250m, memory: 256Mi}
 nodeSelector: {}

@@ -9,12 +9,27 @@ image:
 # Every pod is a seed, so a change also restarts the pods, one at a time.
 replicas: 3
 
-# A Secret with the clients' password under that key. It also guards who may join as a node.
+# A Secret with the clients' password under that key. Without a cluster-secret, it also guards who may join as a node.
 password:
   secret: ""
   key: password
   # Without a Secret the chart installs only if this is true: every pod that reaches a node may then read all keys.
   none: false
+
+# The cluster-secret, which a node must know to join. By default, the first installation generates a random one in the
+# Secret NAME-cluster-secret. Upgrades and `helm uninstall` keep that Secret. An upgrade never creates it, because nodes
+# with and without a secret refuse each other. The chart generates none if `secret` or config.cluster-secret is set.
+#
+# `helm template`, and GitOps tools that use it such as Argo CD, have no `lookup`, and would generate a new value each
+# time. With them, name a Secret of your own here, or set config.cluster-secret to "" for a cluster that has no secret.
+#
+# To change or introduce the secret, follow docs/operating/credentials.md#change-the-cluster-secret.
+clusterSecret:
+  # The name of an existing Secret.
+  secret: ""
+  # The keys in that Secret that hold cluster-secret and cluster-secret-alternate. An empty key leaves its directive unset.
+  key: cluster-secret
+  alternateKey: ""
 
 # A Secret with tls.crt, tls.key and ca.crt, as cert-manager makes them. Then clients and nodes use TLS only.
 # Renewed certificates are taken without a restart.

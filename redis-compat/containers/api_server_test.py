@@ -89,6 +89,30 @@ class Chart(unittest.TestCase):
         self.wait_for("pods", NODES)
         self.assertEqual(self.pod_template(), before)
 
+    def generated_secret(self) -> Any:
+        return self.objects("secrets")["quorate-cluster-secret"]["data"]
+
+    def test_the_generated_secret_outlives_upgrades_and_the_release(self) -> None:
+        self.install()
+        secret, template = self.generated_secret(), self.pod_template()
+        self.assert_succeeds(self.upgrade("leaveSeconds=600"))
+        self.assertEqual((self.generated_secret(), self.pod_template()), (secret, template))
+        self.plane.run("helm", "-n", self.namespace, "uninstall", "quorate")
+        self.install()
+        self.assertEqual((self.generated_secret(), self.pod_template()), (secret, template))
+
+    def test_an_upgrade_neither_introduces_nor_drops_a_secret(self) -> None:
+        self.install()
+        self.kubectl("delete", "secret", "quorate-cluster-secret")
+        status, output = self.upgrade("leaveSeconds=600")
+        self.assertNotEqual(status, 0, output)
+        self.assertIn("quorate-cluster-secret, which is missing", output)
+        self.assert_succeeds(self.upgrade("config.cluster-secret="))
+        without_config = ("--reset-values", "--set", "password.secret=password")
+        self.assert_succeeds(self.with_hook("upgrade", "quorate", str(helm.CHART), *without_config))
+        self.assertNotIn("quorate-cluster-secret", self.objects("secrets"))
+        self.assertNotIn("quorate-cluster-secret", json.dumps(self.pod_template()))
+
     def test_an_upgrade_works_under_a_quota(self) -> None:
         hard = "--hard=requests.cpu=8,requests.memory=16Gi,limits.cpu=8,limits.memory=16Gi"
         self.kubectl("create", "quota", "all", hard)

@@ -35,6 +35,7 @@ FULL = {
 }
 NODES = ("StatefulSet", "shop-quorate")
 BACKUP = ("StatefulSet", "shop-quorate-backup")
+GENERATED = ("Secret", "shop-quorate-cluster-secret")
 HOOK = ("Job", "shop-quorate-shrink")
 
 
@@ -156,8 +157,9 @@ class Chart(unittest.TestCase):
 
     def test_renders_without_the_values_that_older_charts_lack(self):
         """`helm upgrade --reuse-values` does not add the new chart's defaults. Null removes one."""
-        newer = ("affinity", "backup", "hookResources", "podAnnotations", "priorityClassName", "service")
-        self.assertEqual(helm.render({**PLAIN, **dict.fromkeys(newer)}), helm.render(PLAIN))
+        newer = "affinity backup clusterSecret hookResources podAnnotations priorityClassName service".split()
+        without = helm.render({**PLAIN, **dict.fromkeys(newer)}, "--is-upgrade")
+        self.assertEqual(without, helm.render(PLAIN, "--is-upgrade"))
 
     def test_the_backup_is_optional_and_gets_no_clients(self):
         self.assertNotIn(BACKUP, helm.render(PLAIN))
@@ -179,6 +181,85 @@ class Chart(unittest.TestCase):
         version = re.search(r"project\(quorate VERSION (\S+)", (root / "CMakeLists.txt").read_text())[1]
         self.assertEqual(yaml.safe_load((helm.CHART / "Chart.yaml").read_text())["appVersion"], version)
         self.assertIn(f'image.version="{version}"', (root / "docker" / "Dockerfile").read_text())
+
+
+class ClusterSecret(unittest.TestCase):
+    """`helm template` has no `lookup`, so api_server_test.py checks that the generated Secret is kept."""
+
+    def sources(self, objects):
+        """Returns the Secret and the key of each variable of the nodes that holds a cluster secret."""
+        variables = [of for of in pod_of(objects, NODES)["containers"][0]["env"] if "CLUSTER_SECRET" in of["name"]]
+        references = {of["name"]: of["valueFrom"]["secretKeyRef"] for of in variables}
+        return {name: (of["name"], of["key"]) for name, of in references.items()}
+
+    def start(self, **variables):
+        """Runs files/start and the image's entrypoint, with a server that prints its included files."""
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        programs = {"id": "echo 999", "quorate-server": 'echo "$@"; cat "$2" "$4"'}
+        for name, text in programs.items():
+            (folder / name).write_text(f"#!/bin/sh\n{text}\n")
+            (folder / name).chmod(0o755)
+        (folder / "quorate-entrypoint").symlink_to(helm.CHART.parent / "entrypoint")
+        environment = {"PATH": f"{folder}:/usr/bin:/bin", "POD_STATE": str(folder), **variables}
+        command = ["sh", helm.CHART / "files/start", "--port", "1"]
+        return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True)
+
+    def test_an_installation_generates_one_that_changes_nothing_else(self):
+        first, second = helm.render(PLAIN), helm.render(PLAIN)
+        secret = first.pop(GENERATED)
+        self.assertGreaterEqual(len(base64.b64decode(secret["data"]["cluster-secret"])), 32)
+        self.assertNotEqual(secret["data"], second.pop(GENERATED)["data"])
+        self.assertEqual(first, second)
+        self.assertEqual(secret["metadata"]["annotations"], {"helm.sh/resource-policy": "keep"})
+        self.assertTrue(secret["immutable"])
+        self.assertEqual(self.sources(first), {"CLUSTER_SECRET": (GENERATED[1], "cluster-secret")})
+
+    def test_an_upgrade_or_a_directive_generates_none(self):
+        upgraded = helm.render(PLAIN, "--is-upgrade")
+        configs = ({"cluster-secret": "s3cret"}, {"Cluster-Secret": ""})
+        for objects in (upgraded, *(helm.render({**PLAIN, "config": config}) for config in configs)):
+            self.assertNotIn(GENERATED, objects)
+            self.assertEqual(self.sources(objects), {})
+
+    def test_an_existing_secret_may_hold_both_directives(self):
+        secret, alternate = "CLUSTER_SECRET", "CLUSTER_SECRET_ALTERNATE"
+        for keys, expected in (
+            ({}, {secret: ("own", "cluster-secret")}),
+            ({"key": "new", "alternateKey": "old"}, {secret: ("own", "new"), alternate: ("own", "old")}),
+            ({"key": "", "alternateKey": "new"}, {alternate: ("own", "new")}),
+        ):
+            objects = helm.render({**PLAIN, "clusterSecret": {"secret": "own", **keys}})
+            self.assertNotIn(GENERATED, objects)
+            self.assertEqual(self.sources(objects), expected)
+
+    def test_the_alternate_directive_is_secret_and_keeps_the_generated_one(self):
+        objects = helm.render({**PLAIN, "config": {"cluster-secret-alternate": "s3cret"}})
+        self.assertNotIn("s3cret", str(objects))
+        self.assertIn(GENERATED, objects)
+
+    def test_refuses_contradicting_values(self):
+        both = {**PLAIN, "clusterSecret": {"secret": "own"}, "config": {"cluster-secret": "s3cret"}}
+        self.assertIn("not both", helm.run("template", "shop", values=both).stderr)
+        nameless = {**PLAIN, "clusterSecret": {"alternateKey": "new"}}
+        self.assertIn("needs the name of a Secret", helm.run("template", "shop", values=nameless).stderr)
+
+    def test_the_variables_reach_the_server_but_not_its_arguments(self):
+        secret = "s3cret \"é\" \\ $a'\nport 1"
+        arguments, *directives = self.start(CLUSTER_SECRET=secret, CLUSTER_SECRET_ALTERNATE="none").stdout.splitlines()
+        self.assertEqual(arguments, "--include /dev/fd/3 --include /dev/fd/4 --port 1")
+        self.assertEqual(directives[-1], r'cluster-secret-alternate "\x6e\x6f\x6e\x65"')
+        file = self.enterContext(tempfile.NamedTemporaryFile(buffering=0))
+        file.write(directives[-2].encode())
+        with server_module.Server(compat_case.binary(), options=[("include", file.name)]) as server:
+            with server.connect() as connection:
+                self.assertEqual(connection.call("CONFIG", "GET", "cluster-secret")[1], secret.encode())
+
+    def test_no_variable_means_no_secret_and_an_empty_one_is_refused(self):
+        done = self.start()
+        self.assertEqual((done.returncode, "cluster-secret" in done.stdout), (0, False))
+        done = self.start(CLUSTER_SECRET="", CLUSTER_SECRET_ALTERNATE="new")
+        self.assertEqual((done.returncode, done.stdout), (1, ""))
+        self.assertIn("empty value for cluster-secret", done.stderr)
 
 
 class BackupPod(unittest.TestCase):

@@ -40,8 +40,8 @@ def run(*command, values):
     )
 
 
-def render(values):
+def render(values, *options):
     """The objects of the release "shop", by kind and name."""
-    done = run("template", "shop", values=values)
+    done = run("template", *options, "shop", values=values)
     assert done.returncode == 0, done.stderr
     return {(of["kind"], of["metadata"]["name"]): of for of in yaml.safe_load_all(done.stdout) if of}

@@ -2,6 +2,7 @@
 and volumes, a kubelet that probes and restarts containers, a Service, and Helm's hook."""
 
 import asyncio
+import base64
 import contextlib
 import http.client
 import itertools
@@ -102,7 +103,7 @@ class Release:
     """`secrets`: by name, a folder with a file for each key."""
 
     def __init__(self, containers, values, secrets):
-        self._runtime, self._values, self._secrets = containers, values, secrets
+        self._runtime, self._values, self._secrets = containers, values, dict(secrets)
         self.pods = []
         containers.alias("kubernetes.default.svc.cluster.local", "127.0.0.1")
         self.port = server_module.free_port()  # the Service's, on loopback
@@ -124,9 +125,18 @@ class Release:
     def _pod(self, number):
         return Pod(self._runtime, f"{NAME}-{number}", self._spec, self._secrets, zone=f"zone-{number % 3}")
 
+    def _create_secrets(self, objects):
+        """A Secret that exists keeps its value, as the chart's `lookup` ensures on a real API server."""
+        for (kind, name), secret in objects.items():
+            if kind == "Secret" and name not in self._secrets:
+                self._secrets[name] = self._runtime.volume(name)
+                for key, value in secret["data"].items():
+                    (self._secrets[name] / key).write_bytes(base64.b64decode(value))
+
     def upgrade(self, replicas):
         """Installs it, or runs the hook, scales it, and restarts the outdated pods from the highest one down."""
         objects = helm.render({**self._values, "replicas": replicas})
+        self._create_secrets(objects)
         if self.pods:
             job = objects["Job", f"{NAME}-shrink"]["spec"]["template"]["spec"]
             hook = Pod(self._runtime, "hook", job, self._secrets)

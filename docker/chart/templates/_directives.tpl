@@ -8,7 +8,7 @@ Takes a directive and its value, and is not empty if they must not be a pod's ar
 such as $(REDIS_PASSWORD), reveals nothing, and Kubernetes expands it only in arguments.
 */}}
 {{- define "quorate.isSecret" -}}
-{{- $sensitive := list "cluster-secret" "masterauth" "masteruser" "primaryauth" "primaryuser" "region-link" "requirepass" "tls-client-key-file-pass" "tls-key-file-pass" "user" }}
+{{- $sensitive := list "cluster-secret" "cluster-secret-alternate" "masterauth" "masteruser" "primaryauth" "primaryuser" "region-link" "requirepass" "tls-client-key-file-pass" "tls-key-file-pass" "user" }}
 {{- if and (has (lower (first .)) $sensitive) (not (regexMatch "^\\$\\([A-Z_]+\\)$" (toString (last .)))) }}yes{{ end }}
 {{- end -}}
 

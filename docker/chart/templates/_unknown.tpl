@@ -4,9 +4,10 @@ keys are repeated here. Maps that are not listed, such as `config` and `resource
 */}}
 {{- define "quorate.unknownValues" -}}
 {{- $known := dict
-  "" "affinity backup clusterDomain config global hookResources image leaveSeconds nodeSelector password podAnnotations priorityClassName region replicas resources service serviceMonitor storage tls tolerations"
+  "" "affinity backup clusterDomain clusterSecret config global hookResources image leaveSeconds nodeSelector password podAnnotations priorityClassName region replicas resources service serviceMonitor storage tls tolerations"
   "backup." "baseEvery enabled keep resources restoreSize storage"
   "backup.storage." "className size"
+  "clusterSecret." "alternateKey key secret"
   "image." "pullPolicy pullSecrets repository tag"
   "password." "key none secret"
   "region." "links name service"

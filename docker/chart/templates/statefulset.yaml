@@ -112,6 +112,9 @@ spec:
             {{- if .Values.password.secret }}
             - {name: REDIS_PASSWORD, valueFrom: {secretKeyRef: {{ include "quorate.password" . }}}}
             {{- end }}
+            {{- with include "quorate.clusterSecretVariables" . | trim }}
+            {{- . | nindent 12 }}
+            {{- end }}
           ports:
             - {name: redis, containerPort: 6379}
             - {name: nodes, containerPort: 16379}

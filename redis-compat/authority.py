@@ -1,6 +1,7 @@
 """Certificates for tests, made by openssl."""
 
 import pathlib
+import ssl
 import subprocess
 
 DAYS = 90  # --status warns of a certificate that expires within 14 days.
@@ -39,6 +40,16 @@ class Authority:
             *("-out", str(certificate)),
         )
         return str(certificate), str(key)
+
+    def anonymous_client(self) -> ssl.SSLContext:
+        """The context of a client that trusts this authority, and has no certificate."""
+        return ssl.create_default_context(cafile=self.certificate)
+
+    def client(self, name: str, trusted: pathlib.Path | None = None) -> ssl.SSLContext:
+        """The context of a client that has a new certificate. It trusts the file `trusted`, or else this authority."""
+        context = ssl.create_default_context(cafile=trusted or self.certificate)
+        context.load_cert_chain(*self.sign(name))
+        return context
 
     def directives(self, name: str, days: int = DAYS) -> list[tuple[str, str]]:
         """The directives of a server or tool that has a new certificate, and trusts this authority."""

@@ -32,10 +32,11 @@ def meet(node, other, peer_port):
 class Cluster:
     """Nodes that have met each other and agree on who holds what. Arguments are Server's;
     `links` is a SlowLinks that all messages between nodes go through, `network` the Network that
-    they are hosts of; `directories` are those of the first nodes, if not their own."""
+    they are hosts of; `directories` are those of the first nodes, if not their own. `seeded`
+    nodes have each other as cluster-seeds, and are sent no CLUSTER MEET."""
 
     def __init__(
-        self, binary, nodes=3, options=(), links=None, network=None, directories=(), **arguments
+        self, binary, nodes=3, options=(), links=None, network=None, directories=(), seeded=False, **arguments
     ):
         name = f"test-{os.getpid()}-{time.monotonic_ns()}"
         self.nodes = []
@@ -55,11 +56,13 @@ class Cluster:
             self.nodes.append(
                 server_module.Server(binary, options=[*own, *options], **arguments)
             )
+        for node in self.nodes if seeded else ():
+            node.options += [("cluster-seeds", seed) for seed in self.seeds]
         self._options = options
         self._binary = binary
         self._arguments = arguments
         self._turns = itertools.cycle(range(nodes))
-        self._joined = False
+        self._joined = seeded
         self.redis = False
 
     def __enter__(self):
@@ -79,6 +82,10 @@ class Cluster:
     @property
     def addresses(self):
         return [f"{node.host}:{node.port}" for node in self.nodes]
+
+    @property
+    def seeds(self):
+        return [f"{address}@{port}" for address, port in zip(self.addresses, self._peer_ports)]
 
     def start(self):
         """Starts all nodes and returns when they agree, have joined and reach each other."""

@@ -95,6 +95,9 @@ class Server:
     options        further (name, value) pairs, given to either kind as they are
     config_file    what these options and all others come on top of
     password       of clients; connect() gives it
+
+    A test may set two attributes for connect(): `login` has the arguments of AUTH if they are not
+    the password, and `tls` is the ssl.SSLContext for a server whose tls-port is `port`.
     """
 
     def __init__(
@@ -124,6 +127,8 @@ class Server:
         self.host = host
         self.options = list(options)
         self.password = password
+        self.login = None
+        self.tls = None
         self.port = free_port()
         self.process = None
         self._own = tempfile.mkdtemp(prefix="quorate-compat-")
@@ -215,9 +220,11 @@ class Server:
 
     def connect(self, protocol=2, timeout_s=30):
         connection = wire.Connection(
-            self.port, host=self.host, protocol=protocol, timeout_s=timeout_s
+            self.port, host=self.host, protocol=protocol, timeout_s=timeout_s, tls=self.tls
         )
-        if self.password is not None:
+        if self.login is not None:
+            connection.call("AUTH", *self.login)
+        elif self.password is not None:
             connection.call("AUTH", self.password)
         return connection
 
@@ -238,6 +245,18 @@ class Server:
         """SIGKILL, no farewell."""
         self.process.kill()
         self.process.wait()
+
+    def wipe(self):
+        """Kills the process and empties its directory, as the loss of a disk does."""
+        self.kill()
+        shutil.rmtree(self.directory)
+        os.makedirs(self.directory)
+
+    def configure(self, name, value):
+        """Replaces an option from the next start on. The value None removes it."""
+        self.options = [option for option in self.options if option[0] != name]
+        if value is not None:
+            self.options.append((name, value))
 
     def running(self):
         return self.process is not None and self.process.poll() is None

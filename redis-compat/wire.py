@@ -106,11 +106,13 @@ def with_17_decimals(reply):
 
 class Connection:
     """A blocking connection. `protocol` 3 says HELLO 3 at once; `timeout_s` bounds every read and
-    write."""
+    write; `tls` is the ssl.SSLContext of a connection over TLS."""
 
-    def __init__(self, port, host="127.0.0.1", protocol=2, timeout_s=30):
+    def __init__(self, port, host="127.0.0.1", protocol=2, timeout_s=30, tls=None):
         self.socket = socket.create_connection((host, port), timeout=timeout_s)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if tls is not None:
+            self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self._buffer = bytearray()
         if protocol == 3:
             greeting = self.call("HELLO", "3")

@@ -61,7 +61,7 @@ void LinkOutbox::flush() {
 
 size_t LinkOutbox::queued_bytes_max() const {
   constexpr uint64_t kBytesMin = 4 << 20, kBytesMax = 32 << 20, kMemoryDivisor = 8;
-  const uint64_t memory = context_.store().settings().memory_bytes_max;
+  const uint64_t memory = context_.store().settings().resident_bytes_max();
   return memory == 0 ? kBytesMax : std::clamp(memory / kMemoryDivisor, kBytesMin, kBytesMax);
 }
 

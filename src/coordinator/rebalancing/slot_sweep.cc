@@ -104,7 +104,7 @@ void SlotSweep::tick_cache() {
   const uint64_t slots = store_.shape().slots();
   const uint64_t changes =
       store_.log().changes() - std::exchange(cache_changes_, store_.log().changes());
-  const uint64_t limit = store_.memory_bytes_max() != 0
+  const uint64_t limit = store_.settings().memory_bytes_max != 0
                              ? store_.memory_bytes_max()
                              : store_.settings().disk_bytes_max / store_.shape().shards;
   const uint64_t changes_per_pass = limit / kCacheBytesPerChange + 1;

@@ -12,6 +12,7 @@
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
 #include "quorate/storage/store/element_prefetch.h"
+#include "quorate/storage/store/memory_waiters.h"
 #include "quorate/storage/store/portion_load.h"
 
 #include "coordinator/locks/slot_queues.h"
@@ -92,16 +93,11 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     auto reader = object::ChangeReader::open(body_);
     if (!reader) return refuse(reader.error().message);
     reader_.emplace(std::move(*reader));
-    intake_.directory_.intern(
-        reader_->actors(),
-        [self = shared_from_this()](runtime::Result<std::vector<object::ActorId>> handles) {
-          if (!handles) return self->end(Applied::later);
-          if (!self->accept_) return self->apply_all(*handles);
-          self->handles_ = *std::move(handles);
-          self->state_ = State::ready;
-          if (self->intake_.whole_batches_.front() != self) self->load_keys();
-          self->intake_.advance_whole_batches();
-        });
+    if (waits_for_memory()) {
+      keep_body();
+      return memory_waiters().add([self = shared_from_this()] { self->intern(); });
+    }
+    intern();
     if (state_ < State::applying) keep_body();
   }
 
@@ -119,6 +115,31 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   using SlotParts = std::map<uint16_t, std::list<object::OwnedChange>>;
   // Only a whole batch is ever loading or ready.
   enum class State : uint8_t { interning, loading, ready, applying, applied };
+
+  storage::MemoryWaiters& memory_waiters() const {
+    return *intake_.store().workers().memory_waiters;
+  }
+
+  // Under `maxmemory`, new changes do not wait, so that one slow disk delays no writer. A derived
+  // limit is all that keeps the kernel from killing the process.
+  bool waits_for_memory() const {
+    if (!memory_waiters().empty()) return true;
+    const bool may_wait = from_.repairs || intake_.store().settings().memory_bytes_max == 0;
+    return may_wait && memory_waiters().is_memory_short();
+  }
+
+  void intern() {
+    intake_.directory_.intern(
+        reader_->actors(),
+        [self = shared_from_this()](runtime::Result<std::vector<object::ActorId>> handles) {
+          if (!handles) return self->end(Applied::later);
+          if (!self->accept_) return self->apply_all(*handles);
+          self->handles_ = *std::move(handles);
+          self->state_ = State::ready;
+          if (self->intake_.whole_batches_.front() != self) self->load_keys();
+          self->intake_.advance_whole_batches();
+        });
+  }
 
   // Copies the body in the rare case that it is decoded later.
   void keep_body() {

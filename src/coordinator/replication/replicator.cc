@@ -326,7 +326,7 @@ void Replicator::acknowledged(PeerIndex index, Message& message) {
 // Limits one replica's queue to a fraction of the shard's memory limit.
 size_t Replicator::memory_share() const {
   constexpr uint64_t kMemoryDivisor = 8;
-  const uint64_t memory = parts_.coordinator.store().settings().memory_bytes_max;
+  const uint64_t memory = parts_.coordinator.store().settings().resident_bytes_max();
   const size_t bytes_max = settings_.unacknowledged_bytes_max;
   return memory == 0 ? bytes_max : std::min<size_t>(bytes_max, memory / kMemoryDivisor);
 }

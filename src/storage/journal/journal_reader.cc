@@ -468,17 +468,4 @@ std::optional<uint32_t> last_shard_count(runtime::FileSystem& files, const std::
   return names->back().shard + 1;
 }
 
-Status remove_journals(runtime::FileSystem& files, const std::string& directory, uint64_t first,
-                       uint64_t end) {
-  auto names = list_segments(files, directory);
-  if (!names) return std::unexpected(std::move(names.error()));
-  for (const SegmentName& name : *names) {
-    if (name.generation < first) continue;
-    if (name.generation >= end) break;
-    if (auto done = files.remove(directory + "/" + format_segment_name(name)); !done) return done;
-    if (auto done = files.sync_directory(directory); !done) return done;
-  }
-  return {};
-}
-
 }  // namespace quorate::storage

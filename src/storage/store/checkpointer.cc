@@ -15,6 +15,7 @@
 
 #include "storage/store/checkpoint_batch.h"
 #include "storage/store/residency.h"
+#include "storage/store/row_counts.h"
 #include "storage/store/segment_pager.h"
 #include "storage/store/segment_rows.h"
 #include "storage/value/terse_collection.h"
@@ -43,28 +44,6 @@ constexpr unsigned kPinChecksMax = 100;
 // no more than this time.
 constexpr uint64_t kSpreadPercent = 75;
 constexpr uint64_t kSpreadUs = 10'000'000;
-
-void note_row_expiry(SlotCounts& counts, Entry* entry, bool expires) {
-  if (entry->row_expires() == expires) return;
-  counts.volatile_on_disk += expires ? 1 : UINT32_MAX;  // one more or, modulo 2^32, one less
-  entry->set_row_expires(expires);
-}
-
-void note_row_tombstone(SlotCounts& counts, Entry* entry, bool tombstone) {
-  if (entry->row_tombstone() == tombstone) return;
-  counts.tombstones_on_disk += tombstone ? 1 : UINT32_MAX;  // as above
-  entry->set_row_tombstone(tombstone);
-}
-
-// Counts the row that the batch has for the entry.
-void note_row(SlotCounts& counts, Entry* entry) {
-  if (!entry->stored()) {
-    ++counts.on_disk;
-    entry->set_stored(true);
-  }
-  note_row_expiry(counts, entry, entry->expiry_ms() != 0);
-  note_row_tombstone(counts, entry, entry->form() == Form::tombstone);
-}
 
 }  // namespace
 
@@ -128,6 +107,12 @@ void Checkpointer::start(std::function<void()> done) {
   end_pause();
 }
 
+void Checkpointer::start_in_recovery(std::function<void()> done) {
+  QUORATE_ASSERT(!running_);
+  is_in_recovery_ = true;
+  start(std::move(done));
+}
+
 void Checkpointer::end_turn() {
   disk_.end_turn();
   saved_tombstone_bytes_ = std::min(saved_tombstone_bytes_, core_.table().tally().tombstone_bytes);
@@ -189,13 +174,14 @@ void Checkpointer::begin() {
   abandonments_ = 0;
   sweeps_all_ = std::exchange(sweeps_all_next_, false);
   batch_ = std::make_shared<CheckpointBatch>(batch_bytes());
+  core_.loop().post([this] { slice(); });
+  if (is_in_recovery_) return;
   for (auto& [name, value] : store_.commit_records().take_for_checkpoint()) {
     batch_->meta.push_back({std::move(name), std::move(value), 0});
   }
   if (auto saved = store_.elections().take_for_checkpoint()) {
     batch_->meta.push_back({std::move(saved->first), std::move(saved->second), 0});
   }
-  core_.loop().post([this] { slice(); });
 }
 
 // The keys of a cache take all of its limit. A batch, and LMDB's copy of it, come on top.
@@ -325,7 +311,8 @@ bool Checkpointer::walk_slot(uint16_t slot, size_t& budget) {
       return false;
     }
   }
-  set_rows_ahead(slot, in_parts_);
+  // Rows that were ahead of their clock stay so until the whole journal has been replayed.
+  if (in_parts_ || !is_in_recovery_) set_rows_ahead(slot, in_parts_);
   if (slot_touched_) save_counts(slot);
   if (slot_touched_ || sweeps_all_) batch_->swept.push_back(slot);
   if (!clock_.empty()) {
@@ -617,7 +604,7 @@ void Checkpointer::forget_tombstones() {
 
 void Checkpointer::finish() {
   QUORATE_ASSERT(running_ && batch_->last);
-  running_ = false;
+  running_ = is_in_recovery_ = false;
   batch_.reset();
   memory_bytes_ = 0;
   saved_tombstone_bytes_ = core_.table().tally().tombstone_bytes;

@@ -39,6 +39,9 @@ class Checkpointer {
   // Calls `done` when all that is dirty now has been committed. Neither this checkpoint nor one
   // that is already running pauses.
   void start(std::function<void()> done);
+  // Does the same in the middle of recovery. The journal that is being replayed stays authoritative
+  // for all but the keys, so this checkpoint saves nothing else. REQUIRES: !running().
+  void start_in_recovery(std::function<void()> done);
   // Begins a checkpoint if one is due, and ends a pause that is no longer justified.
   void end_turn();
   // Notes that a clean value of this size was compressed. It counts towards the next checkpoint
@@ -115,6 +118,7 @@ class Checkpointer {
   bool running_ = false;
   bool again_ = false;
   bool hurry_ = false;
+  bool is_in_recovery_ = false;  // The running checkpoint is one of start_in_recovery().
   bool failing_ = false;
   std::string refusal_;
   unsigned generation_ = 0;

@@ -6,6 +6,7 @@
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/value/stored_object.h"
 
+#include "storage/store/checkpointer.h"
 #include "storage/store/range_merge.h"
 #include "storage/store/residency.h"
 
@@ -165,6 +166,16 @@ runtime::Status JournalReplayer::replay_merged(const Record& record) {
   core_.clocks().join(record.slot, *dots);
   store_replayed(key, before, record);
   return {};
+}
+
+bool JournalReplayer::exceeds_memory() const { return store_.workers().residency->must_demote(); }
+
+// If the checkpoint fails, as on a full disk, recovery goes on in memory.
+void JournalReplayer::move_keys_to_disk(const std::function<void()>& run_loops) {
+  Checkpointer& checkpointer = *store_.workers().checkpointer;
+  if (!checkpointer.running()) checkpointer.start_in_recovery(nullptr);
+  while (checkpointer.running() && !checkpointer.failing()) run_loops();
+  store_.workers().residency->demote_excess();
 }
 
 runtime::Status JournalReplayer::load_contexts(RowStore& rows) {

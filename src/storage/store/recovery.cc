@@ -27,6 +27,7 @@ class Replay {
   runtime::Status add(const RecoveredBatch& batch) {
     if (!bytes_.empty() && bytes_.size() + batch.payload.size() > task_.window_bytes) {
       if (auto status = apply(); !status) return status;
+      if (auto status = keep_to_memory_limit(); !status) return status;
     }
     bytes_.append(batch.payload);
     batches_.push_back({batch.generation, batch.shard, batch.position, bytes_.size()});
@@ -62,6 +63,20 @@ class Replay {
     batches_.clear();
     bytes_.clear();
     replayed_parts_.clear();
+    return {};
+  }
+
+  // A saved clock would cover the records of an open part, which the next recovery would then skip.
+  runtime::Status keep_to_memory_limit() {
+    if (!task_.run_loops || !open_parts_.empty()) return {};
+    for (JournalReplayer& shard : shards_) {
+      if (!shard.exceeds_memory()) continue;
+      if (!std::exchange(has_synced_journals_, true)) {
+        if (auto synced = sync_journals(task_.files, task_.directory); !synced) return synced;
+      }
+      if (auto loaded = shard.load_contexts(task_.rows); !loaded) return loaded;
+      shard.move_keys_to_disk(task_.run_loops);
+    }
     return {};
   }
 
@@ -221,6 +236,7 @@ class Replay {
   Parts open_parts_;
   boost::unordered_flat_set<uint64_t> done_;  // the generation's finished transactions
   std::deque<std::string> replayed_parts_;    // which records_ view
+  bool has_synced_journals_ = false;
   size_t rows_max_ = 64;  // per fetch; it starts low, because the rows may be large
 };
 

@@ -142,7 +142,7 @@ void Residency::admit(const RowKey& at, std::vector<OwnedEntry> entries) {
 }
 
 ColdReader::Prepare Residency::unpacking() {
-  const uint64_t limit = core_.settings().memory_bytes_max;
+  const uint64_t limit = core_.settings().resident_bytes_max();
   const RowUnpacker::Limits limits{core_.settings().large_collection_bytes,
                                    limit == 0 ? UINT64_MAX : limit / kResidentBacklogDivisor};
   if (unpacker_ == nullptr || !unpacker_->is_current(core_.actors(), limits)) {
@@ -292,6 +292,18 @@ void Residency::demote_some() {
   }
   // Continue in another turn, unless all remaining entries must wait for a checkpoint.
   if (core_.statistics().demoted_keys != before && must_demote()) core_.loop().post([] {});
+}
+
+// The first pass over the table may only clear the entries' reference bits.
+void Residency::demote_excess() {
+  const uint64_t steps_in_two_passes = 2 * (core_.table().size() / kCellsPerTimeCheck + 1);
+  nothing_until_us_ = 0;
+  for (uint64_t idle = 0; idle < steps_in_two_passes && must_demote(); ++idle) {
+    const uint64_t before = core_.statistics().demoted_keys;
+    const bool has_released = release_segments();
+    if (!has_released) demote_some();
+    if (has_released || core_.statistics().demoted_keys != before) idle = 0;
+  }
 }
 
 // Returns false when the budget ended within the slot.

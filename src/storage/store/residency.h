@@ -38,6 +38,10 @@ class Residency {
   runtime::Status load_ahead(const RowStore::Row& row);
   // Starts the turn's reads, and demotes keys if memory is short.
   void end_turn();
+  // Whether memory is so short that keys are demoted.
+  bool must_demote() const;
+  // Demotes keys until memory is not short, or none can be demoted. It blocks the shard meanwhile.
+  void demote_excess();
   void start_warming();
   // Makes the reads in flight start over, because a flush or the erasure of its rows outdates them.
   void invalidate_reads() { ++flushes_; }
@@ -59,7 +63,6 @@ class Residency {
   void admit(const RowKey& at, std::vector<OwnedEntry> entries);
   void admit(const object::Key& key, OwnedEntry entry);
   ColdReader::Prepare unpacking();
-  bool must_demote() const;
   uint64_t memory_limit() const;
   bool release_segments();
   void demote_some();

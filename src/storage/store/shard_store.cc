@@ -6,6 +6,7 @@
 #include "quorate/storage/store/cache_budget.h"
 #include "quorate/storage/store/commit_records.h"
 #include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/memory_waiters.h"
 #include "quorate/storage/value/stored_object.h"
 
 #include "storage/store/checkpointer.h"
@@ -92,6 +93,7 @@ ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
   workers_.evictor = std::make_unique<Evictor>(*this);
   workers_.disk_evictor = std::make_unique<DiskEvictor>(*this);
   workers_.expiry_cycle = std::make_unique<ExpiryCycle>(*this);
+  workers_.memory_waiters = std::make_unique<MemoryWaiters>(*this);
   core_.attach(*workers_.pager, workers_.compression.get());
 }
 
@@ -311,6 +313,7 @@ runtime::Status ShardStore::end_turn() {
   syncs_.end_turn();
   if (shape().is_persistent) workers_.checkpointer->end_turn();
   flusher_.end_turn();
+  workers_.memory_waiters->end_turn();
   if (auto discarded = core_.table().take_discarded(); !discarded.empty()) {
     background_.post([gone = std::move(discarded)] {});
   }
@@ -338,10 +341,7 @@ bool ShardStore::backlogged() const {
   if (workers_.checkpointer->disk().is_journal_too_long() || workers_.disk_evictor->is_behind()) {
     return true;
   }
-  const uint64_t limit = memory_bytes_max();
-  if (limit == 0 || core_.counters().dirty_bytes() <= limit / kBacklogDivisor) return false;
-  // A cache can evict a dirty key as well as a clean one.
-  return !is_cache(core_.settings()) || CacheBudget(*this).is_exhausted();
+  return has_more_dirty_than(*this, kBacklogDivisor);
 }
 
 const std::string& ShardStore::write_refusal() const {
@@ -379,7 +379,7 @@ uint64_t ShardStore::memory_bytes() const {
 }
 
 uint64_t ShardStore::memory_bytes_max() const {
-  const uint64_t part = core_.settings().memory_bytes_max;
+  const uint64_t part = core_.settings().resident_bytes_max();
   if (node_bytes_ == nullptr) return part;
   const uint64_t others = node_bytes_->load(std::memory_order_relaxed) - published_bytes_;
   return std::max(part,

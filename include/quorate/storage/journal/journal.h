@@ -194,6 +194,12 @@ runtime::Result<bool> has_journal_of(runtime::FileSystem& files, const std::stri
 // Returns the number of shards of the newest generation, or nothing if no segment can be listed.
 std::optional<uint32_t> last_shard_count(runtime::FileSystem& files, const std::string& directory);
 
+// Makes all segments durable. Blocks on the disk.
+runtime::Status sync_journals(runtime::FileSystem& files, const std::string& directory);
+// Gives the space back to the file system that segments have preallocated and never used, and
+// removes old generations without any batch. REQUIRES: no Journal is open in the directory.
+runtime::Status trim_journals(runtime::FileSystem& files, const std::string& directory);
+
 // Removes the segments of the generations in [first, end), oldest first. Each removal is durable
 // before the next starts, so a crash leaves no gap that looks like damage. Blocks on the disk.
 runtime::Status remove_journals(runtime::FileSystem& files, const std::string& directory,

@@ -6,6 +6,7 @@
 // first turn. Thread: that of recovery.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <vector>
 
@@ -32,9 +33,15 @@ class JournalReplayer {
   // Applies the record, unless the store has() it and it is not late. REQUIRES: the result of
   // reading row_to_replay() has been passed to load_to_replay().
   runtime::Status replay(const Record& record);
-  // After the last record, loads the keys whose context is ahead of their slot clock. They must be
+  // Loads the keys whose context is ahead of their slot clock. They must be
   // in memory, so that a flush can preserve their contexts (slot_contexts.h).
   runtime::Status load_contexts(RowStore& rows);
+  // Whether the keys that were replayed exceed the shard's memory limit.
+  bool exceeds_memory() const;
+  // Saves the keys with a checkpoint, and demotes them. It calls `run_loops` until the checkpoint
+  // has ended or failed. REQUIRES: load_contexts() was called, the journal is durable, and no
+  // record that was read is held back.
+  void move_keys_to_disk(const std::function<void()>& run_loops);
 
  private:
   object::Key key_of(const Record& record) const;

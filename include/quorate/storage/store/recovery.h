@@ -5,6 +5,7 @@
 // Then it replays every record of the journal (the write-ahead log) that those clocks do not cover.
 // Records are routed by slot, because the number of shards may have changed. The journal is read in
 // windows, and the cold rows that a window's records change are fetched together, in sorted order.
+// If the keys exceed the memory limit after a window, they are saved and demoted.
 //
 // Thread: one, before the shards' threads start; nothing else may use the shards meanwhile. Errors:
 // those of read_journals(), an unreadable row store, and a malformed record in an intact batch. See
@@ -47,6 +48,8 @@ struct RecoveryTask {
   std::function<void(uint64_t done, uint64_t all)> progress = {};  // bytes of the journal
   // The window is large so that many of the rows that are fetched together share a page.
   size_t window_bytes = 16ull << 20;
+  // Runs the shards' loops for a moment. Without it, recovery ignores their memory limit.
+  std::function<void()> run_loops = {};
 };
 
 runtime::Result<RecoveryReport> recover(const RecoveryTask& task);

@@ -68,6 +68,7 @@ class DiskEvictor;
 class ElectionStore;
 class Evictor;
 class ExpiryCycle;
+class MemoryWaiters;
 class Residency;
 
 class ShardStore {
@@ -94,6 +95,7 @@ class ShardStore {
     std::unique_ptr<Evictor> evictor;
     std::unique_ptr<DiskEvictor> disk_evictor;
     std::unique_ptr<ExpiryCycle> expiry_cycle;
+    std::unique_ptr<MemoryWaiters> memory_waiters;
   };
   using Shape = StoreShape;
 

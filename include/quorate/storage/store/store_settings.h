@@ -38,6 +38,9 @@ struct CompressionSettings {
 struct StoreSettings {
   uint64_t memory_bytes_max = 0;  // the shard's part; 0: unlimited
   uint64_t disk_bytes_max = 0;    // 0: unlimited; the whole node's
+  // The shard's part of the limit that applies without memory_bytes_max, or 0. It is derived from
+  // the container's limit, and only moves keys to disk: it neither evicts nor refuses writes.
+  uint64_t derived_bytes_max = 0;
   EvictionSettings eviction;
   // A Redis master decides which keys exist, so keys are demoted whatever the eviction policy is.
   bool replicates_master = false;
@@ -53,6 +56,11 @@ struct StoreSettings {
   uint64_t large_collection_bytes = 512ull << 10;
   // A checkpoint gathers this many bytes of rows before it commits them.
   uint64_t checkpoint_batch_bytes = 4ull << 20;
+
+  // Returns the limit, of either kind, to which the shard keeps its memory, or 0 if there is none.
+  uint64_t resident_bytes_max() const {
+    return memory_bytes_max != 0 ? memory_bytes_max : derived_bytes_max;
+  }
 };
 
 enum class ReachedLimit : uint8_t { none, memory, disk };

@@ -97,11 +97,9 @@ struct ElectionParts {
       return place != cluster::ClusterView::kNobody && !view().member(place).removed();
     }));
   }
-  // A group that only drains its tails does not wait for voters that were removed.
-  size_t majority() const {
-    const size_t of_all = voters().size() / 2 + 1;
-    return is_current ? of_all : std::min(of_all, count_remaining(voters()));
-  }
+  // A group does not wait for voters that are being removed. If they are most of its voters, the
+  // others decide with what they have, so that their slots can move to new replicas.
+  size_t majority() const { return std::min(voters().size() / 2 + 1, count_remaining(voters())); }
   // Whether this replica may promise ballots, install terms and accept turns.
   bool takes_part() const { return is_current || (standing().is_active && view().has_elections()); }
 };

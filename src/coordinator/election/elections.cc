@@ -78,13 +78,10 @@ bool Elections::hides_intent(const NodeId& reader, const object::Key& key) const
          group->standing().installed.ballot != group->standing().promised;
 }
 
-// A group that has lost most of its voters for good will never be elected.
 bool Elections::has_handed_over() const {
   return std::ranges::all_of(groups_.live(), [](const Group* group) {
-    const ElectionParts& parts = group->parts();
     if (!group->is_current()) return !group->standing().is_active || group->tail().empty();
-    return group->standing().installed.ballot != Ballot() ||
-           parts.count_remaining(parts.voters()) < parts.majority();
+    return group->standing().installed.ballot != Ballot();
   });
 }
 

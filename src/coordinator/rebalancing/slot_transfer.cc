@@ -147,11 +147,19 @@ std::vector<NodeId> SlotTransfer::sources_of(uint16_t slot) const {
   std::vector<NodeId> sources;
   for (const ClusterView::Place place : holders(slot)) {
     const ClusterView::Node& node = view_->member(place);
-    if (node.responds()) sources.push_back(node.id);
+    if (node.responds() && !node.removed()) sources.push_back(node.id);
   }
   if (sources.empty()) return sources;
   std::ranges::rotate(sources, sources.begin() + slot % std::ssize(sources));
   return sources;
+}
+
+// Any N - W + 1 replicas have all writes that have W copies. What only removed replicas had is
+// given up with them.
+size_t SlotTransfer::sources_needed(uint16_t slot) const {
+  const auto remains = [this](ClusterView::Place place) { return !view_->member(place).removed(); };
+  const auto remaining = static_cast<size_t>(std::ranges::count_if(holders(slot), remains));
+  return std::min<size_t>(view_->quorum().replicas - view_->quorum().write + 1, remaining);
 }
 
 void SlotTransfer::start_slots() {
@@ -161,13 +169,17 @@ void SlotTransfer::start_slots() {
     waiting_.pop_front();
     ++pulls_in_flight_;
     std::vector<NodeId> sources = sources_of(slot);
-    const cluster::Quorum& quorum = view_->quorum();
-    if (sources.size() + quorum.write <= quorum.replicas) {
+    const size_t needed = sources_needed(slot);
+    if (sources.size() < needed) {
       pulled(slot, runtime::fail("too few of the nodes that hold it can be reached"));
       continue;
     }
+    if (sources.empty()) {
+      pulled(slot, {});  // All its replicas were removed, so the slot begins empty.
+      continue;
+    }
     // A previous replica sends nothing of a slot in which its tail was not adopted.
-    const bool has_spare_source = sources.size() + quorum.write > quorum.replicas + 1;
+    const bool has_spare_source = sources.size() > needed;
     if (retries_ != 0 && has_spare_source && view_->handing_over() && view_->has_elections()) {
       sources.erase(sources.begin() + static_cast<ptrdiff_t>(retries_ % sources.size()));
     }

@@ -3,8 +3,9 @@
 //
 // In each stage, the node in charge polls every member that stores slots until all have confirmed
 // the new ring. A joining node then pulls its slots from all their previous replicas that respond,
-// and from at least N - W + 1 of them, so it misses no write that has W copies. Parts::done is
-// called at the end of the stage.
+// and from at least N - W + 1 of them, so it misses no write that has W copies. If fewer remain
+// because the others are being removed, those are enough. Parts::done is called at the end of the
+// stage.
 //
 // With elections, writes go only to the replicas of one ring. So each node that gains slots pulls
 // them in the handover, after the groups of the new ring have taken over.
@@ -78,6 +79,7 @@ class SlotTransfer {
   void start_slots();
   void pulled(uint16_t slot, const runtime::Status& status);
   std::vector<object::NodeId> sources_of(uint16_t slot) const;
+  size_t sources_needed(uint16_t slot) const;
   void finish();
   void retry_later();
 

@@ -99,7 +99,11 @@ function(quorate_unit_tests name)
     else()
       set(labels unit)
     endif()
-    quorate_test(${name}.${suite} LABELS ${labels}
+    set(timeout 1200)
+    if(suite MATCHES "^(Five|Seven)NodesWith(out)?Disks$")
+      set(timeout 3600)  # At full size, these run 167 histories of whole clusters each.
+    endif()
+    quorate_test(${name}.${suite} LABELS ${labels} TIMEOUT ${timeout}
       COMMAND ${name}_tests --gtest_filter=${suite}.*:*/${suite}.*:${suite}/*)
     set_tests_properties(${QUORATE_TEST_PREFIX}${name}.${suite} PROPERTIES
       FAIL_REGULAR_EXPRESSION "Running 0 tests" SKIP_REGULAR_EXPRESSION "${QUORATE_GTEST_SKIPPED}")

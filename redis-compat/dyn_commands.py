@@ -46,6 +46,13 @@ class Description(NamedTuple):
 
 
 DESCRIPTIONS = {
+    "dyn.bootstrap": Description(
+        "Founds a cluster without the seeds for which this empty node waits.",
+        """Send it only if none of those seeds has data, or the result is a [second
+        cluster](../operating/running-a-cluster.md#two-clusters-of-one-name). The empty nodes that this one has met
+        found the cluster with it. The command fails on a node that does not wait.""",
+        "`OK`.",
+    ),
     "dyn.del": Description(
         "Removes the values of a string key that a context covers.",
         """Values that were written concurrently, and that the context therefore does not cover, stay. Under the

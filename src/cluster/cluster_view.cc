@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "quorate/cluster/data_format.h"
-#include "quorate/cluster/tls_port.h"
 
 namespace quorate::cluster {
 namespace {
@@ -89,6 +88,7 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   view->yet_to_join_ = source.yet_to_join;
   view->seed_conflict_ = source.seed_conflict;
   view->clock_ = source.clock;
+  view->notes_ = source.notes;
   view->configured_ = quorum_of(source.members);
   view->conflict_policies_ =
       std::make_shared<const ConflictPolicies>(ConflictPolicies::of(source.members));
@@ -213,7 +213,9 @@ void ClusterView::set_members(const Source& source) {
   members_.insert(members_.end(), others.begin(), others.end());
   self_ = find(self_id_);
   for (Node& node : members_) {
-    node.tls_port = tls_port_of(source.members, node.id);
+    ClientEndpoint endpoint = client_endpoint_of(source.members, node.id);
+    node.tls_port = endpoint.tls_port;
+    node.hostname = std::move(endpoint.hostname);
     node.candidacy = candidacy_of(source.members, node.id);
     node.is_on_probation = is_on_probation(source.members, node.id);
   }

@@ -477,8 +477,10 @@ void GossipOfMembers::handle_message(const NodeId& from, const GossipMessage& me
     if (list_.find(from) != nullptr) send_list(from, Kind::exchange_reply);
     return;
   }
-  if (lists && !beliefs_.watches(from) && !parts_.observer.admits(from, message.news.members))
+  if (lists && !beliefs_.watches(from) &&
+      !parts_.observer.admits(from, message.news.members, message.news.settings)) {
     return;
+  }
   const uint64_t own_digest = list_.digest();
   merge_news(message.news, lists);
   switch (message.kind) {

@@ -15,10 +15,15 @@ constexpr std::string_view kHandshakeMagic = "\xf1Quorate";
 constexpr size_t kPacketHeaderBytes = 3;
 constexpr size_t kHelloBytesMax = 1024;
 constexpr size_t kRefusalBytesMax = 512;
+constexpr size_t kProofBytes = sizeof(runtime::Sha256);
 
 constexpr const char* kOtherSecret =
     "the cluster's secret differs between the two sides; if none is set, a node that joins "
     "needs the requirepass of the cluster";
+constexpr const char* kNoCommonCredential =
+    "this side admits new nodes only with a cluster-secret, because its clients need certificates "
+    "and tls-cluster is off, it knows its passwords only as hashes, or the other side has an older "
+    "release than all members";
 
 std::string printable(std::string_view text) {
   std::string shown(text);
@@ -77,6 +82,7 @@ void PeerHello::encode(object::ByteWriter& out) const {
   out.varint(peer_port);
   out.fixed64(cluster_key_digest);
   out.fixed64(known_key_digest);
+  if (has_password_keys) out.byte(1);
 }
 
 runtime::Result<PeerHello> PeerHello::decode(std::string_view body) {
@@ -98,6 +104,7 @@ runtime::Result<PeerHello> PeerHello::decode(std::string_view body) {
   hello.peer_port = read_u16(in);
   hello.cluster_key_digest = in.fixed64();
   if (in.remaining() != 0) hello.known_key_digest = in.fixed64();
+  hello.has_password_keys = in.remaining() != 0 && in.byte() != 0;
   if (!in.ok()) return runtime::fail("a hello that is truncated or has a number out of range");
   if (hello.version_min > hello.version_max || epoch > UINT32_MAX ||
       lane > static_cast<uint8_t>(PeerLane::bulk) ||
@@ -196,7 +203,7 @@ bool PeerHandshake::collect_packet(std::string_view& bytes) {
       limit = kHelloBytesMax;
       break;
     case Packet::proof:
-      limit = sizeof(runtime::Sha256);
+      limit = (PeerProof::kPasswordKeysMax + 1) * kProofBytes;
       break;
     case Packet::refusal:
       limit = kRefusalBytesMax;
@@ -239,13 +246,18 @@ void PeerHandshake::handle_hello(std::string_view body) {
   peer_hello_ = packet_;
   version_ = *version;
   if (objects_to_hello()) return;
+  const bool has_keys = own_.has_password_keys && peer_.has_password_keys;
+  secrets_ = proof_.shared_with({peer_.known_key_digest, has_keys, role_ == Role::connects});
+  if (secrets_.empty()) return refuse(Objection::secret, kNoCommonCredential);
+  // An older release accepts only one proof.
+  if (!has_keys && role_ == Role::connects) secrets_.resize(1);
   expected_ = Expected::proof;
   if (role_ == Role::accepts) {
     own_.lane = peer_.lane;
     own_.lane_index = peer_.lane_index;
     send_hello();
   } else if (!judge_objects()) {
-    send_proof();
+    send_proofs();
   }
 }
 
@@ -271,12 +283,20 @@ bool PeerHandshake::judge_objects() {
 }
 
 void PeerHandshake::handle_proof(std::string_view body) {
-  if (!runtime::equal_in_constant_time(body, view_of(proof_of(other(role_))))) {
-    return refuse(Objection::secret, kOtherSecret);
-  }
+  const auto is_proved = [&](const std::string& secret) {
+    const std::string expected = proof_of(other(role_), secret);
+    bool is_found = false;
+    for (size_t at = 0; at < body.size(); at += kProofBytes) {
+      is_found =
+          runtime::equal_in_constant_time(body.substr(at, kProofBytes), expected) || is_found;
+    }
+    return is_found;
+  };
+  const auto common = std::ranges::find_if(secrets_, is_proved);
+  if (common == secrets_.end()) return refuse(Objection::secret, kOtherSecret);
   if (role_ == Role::accepts) {
     if (judge_objects()) return;
-    send_proof();
+    send(Packet::proof, proof_of(role_, *common));
   }
   state_ = State::done;
 }
@@ -306,15 +326,18 @@ void PeerHandshake::send_hello() {
   own_hello_ = output_.substr(output_.size() - kPacketHeaderBytes - body.size());
 }
 
-void PeerHandshake::send_proof() { send(Packet::proof, view_of(proof_of(role_))); }
+void PeerHandshake::send_proofs() {
+  std::string proofs;
+  for (const std::string& secret : secrets_) proofs += proof_of(role_, secret);
+  send(Packet::proof, proofs);
+}
 
-runtime::Sha256 PeerHandshake::proof_of(Role role) const {
+std::string PeerHandshake::proof_of(Role role, std::string_view secret) const {
   std::string proved(1, static_cast<char>(role));
   const bool own_first = role_ == Role::connects;
   proved += own_first ? own_hello_ : peer_hello_;
   proved += own_first ? peer_hello_ : own_hello_;
-  const std::string shared = proof_.shared_with(own_.known_key_digest, peer_.known_key_digest);
-  return runtime::hmac_sha256(shared, proved);
+  return std::string(view_of(runtime::hmac_sha256(secret, proved)));
 }
 
 }  // namespace quorate::cluster

@@ -10,6 +10,15 @@ using Role = PeerHandshake::Role;
 
 constexpr size_t kReadBufferBytes = size_t{256} << 10;
 constexpr unsigned kDoublingsMax = 16;
+constexpr const char* kAddressReused = "another node has this address now";
+
+// The text tells the last case, because the peer's objection does not.
+bool is_incompatibility(const Refusal& refusal) {
+  using enum Objection;
+  const Objection objection = refusal.objection;
+  return objection != malformed && objection != itself && objection != deadline &&
+         !refusal.text.ends_with(kAddressReused);
+}
 
 }  // namespace
 
@@ -206,7 +215,7 @@ void PeerLinks::finish_meeting(uint64_t id, runtime::Result<NodeId> result) {
 runtime::Status PeerLinks::judge(PeerLink& link, const PeerHello& peer) {
   const auto at = entry_of(link);
   if (at != links_.end() && at->routed && at->expected != peer.node) {
-    return runtime::fail("another node has this address now");
+    return runtime::fail(kAddressReused);
   }
   return parts_.owner.judge(peer);
 }
@@ -276,6 +285,10 @@ void PeerLinks::on_closed(PeerLink& link, const std::string& reason) {
   if (entry.unauthenticated) --unauthenticated_;
   const auto& refusal = entry.link->refusal();
   const bool itself = refusal && refusal->objection == Objection::itself;
+  if (refusal && is_incompatibility(*refusal) && entry.meeting == 0) {
+    parts_.owner.on_incompatible(entry.routed ? &entry.expected : nullptr, link.peer_address(),
+                                 reason);
+  }
   if (entry.meeting != 0 && itself) {
     finish_meeting(entry.meeting, settings_.hello.node);
   } else if (entry.meeting != 0) {

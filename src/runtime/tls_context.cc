@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <array>
+#include <ctime>
 #include <memory>
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -11,8 +12,10 @@
 #include <sys/stat.h>
 #include <utility>
 
+#include "quorate/runtime/certificate_expiry.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/tls.h"
+#include "quorate/runtime/utc_time.h"
 
 #include "runtime/tls_errors.h"
 
@@ -217,6 +220,15 @@ Result<TlsContext> make_tls_context(const TlsSettings& settings) {
   return std::make_shared<const TlsContextsBySide>(std::move(contexts));
 }
 
+Status check_expiry(const TlsSettings& settings) {
+  for (const std::string* const path : {&settings.cert_file, &settings.client_cert_file}) {
+    const auto expiry_s = certificate_expiry_s(*path);
+    if (!expiry_s || std::cmp_greater(*expiry_s, std::time(nullptr))) continue;
+    return fail("the certificate in '" + *path + "' expired at " + format_utc_time(*expiry_s));
+  }
+  return {};
+}
+
 // ---- files that change
 
 namespace {
@@ -253,7 +265,9 @@ const TlsContext& TlsFiles::context(const std::function<void(const Error&)>& on_
   std::string now = fingerprint_files(settings_);
   if (now == fingerprint_) return context_;
   fingerprint_ = std::move(now);
-  if (auto fresh = make_tls_context(settings_)) {
+  if (const Status valid = check_expiry(settings_); !valid) {
+    on_error(valid.error());
+  } else if (auto fresh = make_tls_context(settings_)) {
     context_ = std::move(*fresh);
   } else {
     on_error(fresh.error());

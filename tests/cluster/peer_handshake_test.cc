@@ -100,11 +100,14 @@ TEST(PeerHandshake, HellosComeBack) {
   ASSERT_TRUE(decoded);
   EXPECT_EQ(*decoded, hello);
   EXPECT_EQ(*PeerHello::decode(body + "fields of a later release"), hello);
-  const size_t released = body.size() - sizeof(hello.known_key_digest);  // 0.1.0 says no more
+  const size_t of_0_13 = body.size() - 1;
+  const size_t of_0_1 = of_0_13 - sizeof(hello.known_key_digest);
   for (size_t size = 0; size < body.size(); ++size) {
     const auto decoded = PeerHello::decode(std::string_view(body).substr(0, size));
-    EXPECT_EQ(decoded.has_value(), size == released) << size;
-    if (decoded) EXPECT_EQ(decoded->known_key_digest, 0u);
+    EXPECT_EQ(decoded.has_value(), size == of_0_1 || size == of_0_13) << size;
+    if (!decoded) continue;
+    EXPECT_EQ(decoded->known_key_digest, size == of_0_1 ? 0 : hello.known_key_digest);
+    EXPECT_FALSE(decoded->has_password_keys);
   }
 }
 
@@ -177,8 +180,8 @@ TEST(PeerHandshake, WithoutASecretWhoJoinsProvesThePassword) {
   for (const auto& [joining, other] :
        {std::pair("5e88", "5e88"), {"", ""}, {"", "5e88"}, {"5e88", ""}, {"5e88", "9f86"}}) {
     Pair pair;
-    pair.connecting_proof = {.password = joining, .cluster_key = 1};
-    pair.accepting_proof = {.password = other, .cluster_key = 2};
+    pair.connecting_proof = {.password_keys = {joining}, .cluster_key = 1};
+    pair.accepting_proof = {.password_keys = {other}, .cluster_key = 2};
     pair.run();
     if (std::string_view(joining) == other) {
       pair.expect_done();
@@ -188,10 +191,57 @@ TEST(PeerHandshake, WithoutASecretWhoJoinsProvesThePassword) {
   }
 }
 
+bool admits(const PeerProof& connecting, const PeerProof& accepting, bool is_older = false) {
+  Pair pair;
+  pair.connecting_proof = connecting;
+  pair.accepting_proof = accepting;
+  pair.connecting.has_password_keys = !is_older;
+  pair.run();
+  return pair.connects->state() == PeerHandshake::State::done &&
+         pair.accepts->state() == PeerHandshake::State::done;
+}
+
+TEST(PeerHandshake, OneCommonPasswordIsEnough) {
+  const PeerProof member{.password_keys = {"new", "old"}, .cluster_key = 1};
+  EXPECT_TRUE(admits({.password_keys = {"old"}, .cluster_key = 2}, member));
+  EXPECT_TRUE(admits(member, {.password_keys = {"other", "old"}, .cluster_key = 2}));
+  EXPECT_FALSE(admits({.password_keys = {"other", ""}, .cluster_key = 2}, member));
+  EXPECT_FALSE(
+      admits({.password_keys = {}, .cluster_key = 2}, {.password_keys = {}, .cluster_key = 1}));
+}
+
+TEST(PeerHandshake, ThePasswordsDigestAdmitsANodeOnlyWhileAMemberIsOlder) {
+  using enum PeerProof::DigestUse;
+  const PeerProof thief{
+      .password_keys = {"5e88"}, .password_digest = "5e88", .digest_use = all, .cluster_key = 2};
+  PeerProof member{
+      .password_keys = {password_key("p")}, .password_digest = "5e88", .cluster_key = 1};
+  for (const auto use : {none, outgoing, all}) {
+    member.digest_use = use;
+    EXPECT_FALSE(admits(thief, member));
+    EXPECT_EQ(admits(thief, member, true), use == all);
+  }
+}
+
+TEST(PeerHandshake, NeighboringStepsOfARotationAdmitEachOther) {
+  for (const char* const old : {"old", ""}) {
+    const std::vector<PeerProof> steps{{.secret = old, .cluster_key = 1},
+                                       {.secret = old, .alternate_secret = "new", .cluster_key = 1},
+                                       {.secret = "new", .alternate_secret = old, .cluster_key = 1},
+                                       {.secret = "new", .cluster_key = 1}};
+    for (size_t i = 1; i < steps.size(); ++i) {
+      EXPECT_TRUE(admits(steps[i - 1], steps[i]) && admits(steps[i], steps[i - 1])) << old << i;
+      EXPECT_TRUE(steps[i].is_own_key(steps[i - 1].key_digest())) << old << i;
+      EXPECT_TRUE(steps[i - 1].is_own_key(steps[i].key_digest())) << old << i;
+    }
+    EXPECT_FALSE(admits(steps.front(), steps.back()));
+  }
+}
+
 TEST(PeerHandshake, MembersProveTheClusterKeyWhateverTheirPasswords) {
   Pair pair;
-  pair.connecting_proof = {.password = "5e88", .cluster_key = 7};
-  pair.accepting_proof = {.password = "9f86", .cluster_key = 7};
+  pair.connecting_proof = {.password_keys = {"5e88"}, .cluster_key = 7};
+  pair.accepting_proof = {.password_keys = {"9f86"}, .cluster_key = 7};
   pair.run();
   pair.expect_done();
   // Who only says that it knows the key does not get in.
@@ -297,7 +347,7 @@ TEST(PeerHandshake, RefusesTheShorterHelloOfTheFirstRelease) {
   std::string body;
   object::ByteWriter out(body);
   full_hello_of(1).encode(out);
-  body.resize(body.size() - sizeof(PeerHello::known_key_digest));
+  body.resize(body.size() - sizeof(PeerHello::known_key_digest) - 1);
   const std::string packet = std::string{'\1', static_cast<char>(body.size()), '\0'} + body;
   for (const Role role : {Role::accepts, Role::connects}) {
     PeerHandshake side(role, full_hello_of(2), {.secret = "secret"}, welcome);
@@ -392,7 +442,7 @@ TEST(PeerHandshake, RefusesPacketsAsSoonAsTheirHeaderIsWrong) {
   };
   EXPECT_EQ(text_after({"\x01\x01\x04", 3}), "refused here: a packet of type 1 with 1025 bytes");
   EXPECT_EQ(text_after({"\x01\0\x04", 3}), "under way");
-  EXPECT_EQ(text_after({"\x02\x21\0", 3}), "refused here: a packet of type 2 with 33 bytes");
+  EXPECT_EQ(text_after({"\x02\x01\x02", 3}), "refused here: a packet of type 2 with 513 bytes");
   EXPECT_EQ(text_after({"\x03\0\0", 3}), "refused here: a packet of type 3 with 0 bytes");
   EXPECT_EQ(text_after({"\xff\x01\0", 3}), "refused here: a packet of type 255 with 1 bytes");
   EXPECT_EQ(text_after({"\x02\x01\0x", 4}), "refused here: an unexpected packet");

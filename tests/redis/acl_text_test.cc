@@ -6,22 +6,31 @@ namespace quorate::redis {
 namespace {
 
 TEST(AclText, APasswordForEverythingIsThatOfWhoMayDoEverything) {
-  const std::string own = password_digest("own");
-  EXPECT_EQ(full_password({}, ""), "");
-  EXPECT_EQ(full_password({}, "own"), own);
+  using Digests = std::vector<std::string>;
+  EXPECT_EQ(full_passwords({}, ""), Digests{""});
+  EXPECT_EQ(full_passwords({}, "own"), Digests{password_digest("own")});
   const std::string all = " ~* &* +@all";
-  EXPECT_EQ(full_password({{"default", "on nopass" + all}, {"a", "on #1" + all}}, "own"), "");
-  EXPECT_EQ(full_password({{"default", "on #1 #2" + all}}, "own"), "2") << "the newest";
+  EXPECT_EQ(full_passwords({{"default", "on nopass" + all}, {"a", "on #1" + all}}, "own"),
+            Digests{""});
+  EXPECT_EQ(full_passwords({{"a", "on #3" + all}, {"default", "on #1 #2" + all}}, "own"),
+            (Digests{"2", "1", "3"}))
+      << "the default user's newest comes first";
   // Who is off, or may do less, does not count, however others log in.
-  EXPECT_EQ(full_password({{"default", "off #1" + all},
-                           {"a", "on #2 ~a* &* +@all"},
-                           {"b", "on #3" + all + " -debug"},
-                           {"c", "on nopass ~* &* -@all +get"},
-                           {"d", "on #4" + all}},
-                          ""),
-            "4");
-  EXPECT_EQ(full_password({{"default", "on nopass ~public* &* -@all +get"}, {"a", "on" + all}}, ""),
-            std::nullopt);
+  EXPECT_EQ(full_passwords({{"default", "off #1" + all},
+                            {"a", "on #2 ~a* &* +@all"},
+                            {"b", "on #3" + all + " -debug"},
+                            {"c", "on nopass ~* &* -@all +get"},
+                            {"d", "on #4" + all}},
+                           ""),
+            Digests{"4"});
+  EXPECT_EQ(
+      full_passwords({{"default", "on nopass ~public* &* -@all +get"}, {"a", "on" + all}}, ""),
+      Digests{});
+}
+
+TEST(AclText, FindsThePasswordsThatAFileHasInPlainText) {
+  EXPECT_EQ(plain_passwords("user a on >one #1f >two\r\n\nuser b <three >four"),
+            (std::vector<std::string>{"one", "two", "four"}));
 }
 
 }  // namespace

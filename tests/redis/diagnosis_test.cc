@@ -95,6 +95,32 @@ TEST(Diagnosis, TheNewestRestorePointOfAnyMemberCounts) {
             DiagnosisLines{"warning: The backup's last restore point is 100 s old."});
 }
 
+TEST(Diagnosis, FewerMembersThanReplicasAreAWarning) {
+  ClusterStatus status = status_with_info({"slots_under_replicated:16384", ""});
+  status.replicas = 3;
+  EXPECT_EQ(diagnosis_lines(status), DiagnosisLines{"warning: Keys have 2 copies instead of 3."});
+}
+
+TEST(Diagnosis, ARefusedMemberIsNotCalledDown) {
+  const std::string id = object::node_id_text({});
+  ClusterStatus status = status_with_info({"refused_member_" + id + ":secret", ""});
+  status.members[1].node.liveness = cluster::Liveness::dead;
+  EXPECT_EQ(diagnosis_lines(status),
+            DiagnosisLines{"critical: Node 10.0.0.1:2 runs, but its connections are refused."});
+}
+
+TEST(Diagnosis, AContainerNeedsALimitThatFits) {
+  const std::string limit = "container_memory_limit:100 ";
+  EXPECT_EQ(
+      diagnosis_lines(status_with_info({limit + "container_memory_needed:100",
+                                        limit + "derived_memory_limit:25 used_memory:90",
+                                        limit + "container_memory_needed:101",
+                                        limit + "used_memory:10", limit + "used_memory:90"})),
+      (DiagnosisLines{"warning: The maxmemory of 10.0.0.1:3 does not fit its container.",
+                      "warning: Nothing keeps 10.0.0.1:5 within its container's memory limit.",
+                      "notice: Nothing keeps 10.0.0.1:4 within its container's memory limit."}));
+}
+
 TEST(Diagnosis, SilenceIsAWarning) {
   ClusterStatus status = status_with_info({"", "", ""});
   status.members[2].report = {};

@@ -60,6 +60,11 @@ class FakeClusterAdmin final : public ClusterAdmin {
     asked = "forget " + std::string(node);
     return answer;
   }
+  runtime::Status bootstrap() override {
+    asked = "bootstrap";
+    return answer;
+  }
+  void note_password(std::string_view /*password*/) override {}
   runtime::Status leave() override {
     asked = "leave";
     return answer;

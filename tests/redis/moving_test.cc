@@ -25,7 +25,7 @@ class MovingTarget : public testing::Test {
     ClientState client;
     client.library_name = library;
     return moving_target(*cluster::ClusterView::make({list_, object::NodeId{1}, alive}, nullptr),
-                         client);
+                         client, cluster::EndpointType::ip);
   }
 
   cluster::MemberList list_;

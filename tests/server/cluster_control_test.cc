@@ -143,7 +143,7 @@ TEST_P(ClusterControlTest, NodesThatStartTogetherServeWhenAllHaveMet) {
   for (unsigned node = 1; node <= 3; ++node) EXPECT_FALSE(cluster_.view(node).yet_to_join());
 }
 
-TEST_P(ClusterControlTest, TheFirstNodeOfAClusterDoesNotWaitForEver) {
+TEST_P(ClusterControlTest, TheFirstNodeOfAClusterWaitsForItsSeedsOrTheOperator) {
   cluster_.node(1).settings.seeds = {{"10.0.0.1", kPeerPort}};
   cluster_.node(2).settings.seeds = {{"10.0.0.2", kPeerPort}, {"10.0.0.3", kPeerPort}};
   start({1, 2});
@@ -151,6 +151,9 @@ TEST_P(ClusterControlTest, TheFirstNodeOfAClusterDoesNotWaitForEver) {
   EXPECT_FALSE(cluster_.view(1).yet_to_join()) << "nobody else can be meant";
   EXPECT_TRUE(cluster_.view(2).yet_to_join());
   run_for_s(40);
+  EXPECT_TRUE(cluster_.view(2).yet_to_join());
+  cluster_.bootstrap(2);
+  run_for_s(1);
   EXPECT_FALSE(cluster_.view(2).yet_to_join());
   cluster_.node(2).host.data = true;
   start({3});
@@ -321,6 +324,23 @@ TEST(JoiningStep, GivesWayToADeadMemberThatIsRemoved) {
   const auto changed = joining_step(members, control_id(1), Leaves::no);
   ASSERT_TRUE(changed);
   EXPECT_TRUE(changed->tokens.empty());
+}
+
+// Node 2 has learned of the two removals in another order than their driver, node 1.
+TEST(JoiningStep, AdmitsTheRemovalThatItsDriverHasAdmitted) {
+  cluster::MemberList members;
+  for (const auto& [number, admitted] : {std::pair(1U, 4U), {2U, 3U}, {3U, 1U}, {4U, 1U}}) {
+    cluster::Member member;
+    member.id = control_id(number);
+    member.status = number <= 2 ? cluster::MemberStatus::normal : cluster::MemberStatus::leaving;
+    member.tokens = {static_cast<cluster::TokenIndex>(number)};
+    member.admitted = control_id(admitted);
+    members.merge(member);
+  }
+  EXPECT_FALSE(joining_step(members, control_id(1), Leaves::no));
+  const auto changed = joining_step(members, control_id(2), Leaves::no);
+  ASSERT_TRUE(changed);
+  EXPECT_EQ(changed->admitted, control_id(4));
 }
 
 TEST_P(ClusterControlTest, AllNodesMoveOneAfterTheOther) {

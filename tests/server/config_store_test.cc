@@ -68,7 +68,7 @@ TEST_F(ConfigStoreTest, GetAnswersWhatClientLibrariesAskFor) {
 }
 
 TEST_F(ConfigStoreTest, WhatIsOfNoUseIsNotPublished) {
-  store_.set_check([](const Config& next, std::span<const Change> changes) -> runtime::Status {
+  store_.add_check([](const Config& next, std::span<const Change> changes) -> runtime::Status {
     EXPECT_EQ(changes.size(), 2U);
     if (next.tls_port == 6380 && next.tls.peers == runtime::TlsPeers::optional) return {};
     return runtime::fail("no such certificate");

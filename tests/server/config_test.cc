@@ -500,6 +500,11 @@ TEST(ConfigOfTheCluster, BecomesSettingsOfTheControlPlane) {
   const ClusterControlSettings given =
       settings("cluster-seeds one:7000 [::1]:7000@9\nzone z\nweight 2\nreplicas 4\n");
   EXPECT_THAT(given.seeds, ElementsAre(ClusterSeed{"one", 17000}, ClusterSeed{"::1", 9}));
+  EXPECT_THAT(
+      settings("cluster-seeds a:1,b:2, [::1]:3\n").seeds,
+      ElementsAre(ClusterSeed{"a", 10001}, ClusterSeed{"b", 10002}, ClusterSeed{"::1", 10003}));
+  EXPECT_EQ(reason_of("cluster-seeds a:1;b:2"),
+            "argument(s) must be host:port or host:port@bus-port");
   EXPECT_EQ(given.zone, "z");
   EXPECT_EQ(given.weight, 2U);
   EXPECT_EQ(given.quorum, (cluster::Quorum{4, 2, 2}));

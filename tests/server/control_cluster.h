@@ -152,6 +152,10 @@ class ControlCluster {
     node(number).loop->post(
         [&control, other] { EXPECT_TRUE(control.meet(sim::SimNetwork::ip(other), kPeerPort)); });
   }
+  void bootstrap(unsigned number) {
+    ClusterControl& control = *node(number).control;
+    node(number).loop->post([&control] { EXPECT_TRUE(control.bootstrap()); });
+  }
   void forget(unsigned number, unsigned other) {
     ClusterControl& control = *node(number).control;
     node(number).loop->post([&control, other] {

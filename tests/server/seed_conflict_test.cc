@@ -30,9 +30,14 @@ class SeedConflictTest : public ClusterControlTest {
     start_at(4, 1);
     start_at(5, 2);
   }
-  void write_to_the_new_cluster_and_start_the_survivor() {
+  void found_a_cluster_without_the_survivor() {
     lose_two_disks();
-    run_for_s(35);
+    run_for_s(5);
+    cluster_.bootstrap(4);
+    run_for_s(5);
+  }
+  void write_to_the_new_cluster_and_start_the_survivor() {
+    found_a_cluster_without_the_survivor();
     cluster_.node(4).host.data = cluster_.node(5).host.data = true;
     start({3});
     run_for_s(15);
@@ -64,13 +69,13 @@ TEST_P(SeedConflictTest, AFirstStartServesAsSoonAsTheLastSeedIsUp) {
 
 TEST_P(SeedConflictTest, TwoEmptyNodesWaitForTheSurvivorAndJoinIt) {
   lose_two_disks();
-  run_for_s(25);
+  run_for_s(300);
   for (const unsigned node : {4U, 5U}) {
     EXPECT_EQ(cluster_.view(node).members().size(), 2U);
     EXPECT_TRUE(cluster_.view(node).yet_to_join());
   }
   start({3});
-  run_for_s(4);
+  run_for_s(6);
   ASSERT_EQ(cluster_.view(3).members().size(), 5U) << cluster_.log();
   for (const unsigned node : {4U, 5U}) {
     EXPECT_EQ(record(node, 3).status, cluster::MemberStatus::joining) << "two members are away";
@@ -79,9 +84,8 @@ TEST_P(SeedConflictTest, TwoEmptyNodesWaitForTheSurvivorAndJoinIt) {
 }
 
 TEST_P(SeedConflictTest, ANewClusterThatIsStillEmptyJoinsALateSurvivor) {
-  lose_two_disks();
-  run_for_s(60);
-  EXPECT_FALSE(cluster_.view(4).yet_to_join());
+  found_a_cluster_without_the_survivor();
+  EXPECT_FALSE(cluster_.view(4).yet_to_join() || cluster_.view(5).yet_to_join());
   start({3});
   run_for_s(10);
   expect_the_survivors_cluster({4, 5});
@@ -135,8 +139,7 @@ TEST_P(SeedConflictTest, AStrayNodeAtASeedsAddressLeavesAHealthyClusterReady) {
 }
 
 TEST_P(SeedConflictTest, AStrayNodeThatIsNoSeedLeavesANewClusterReady) {
-  lose_two_disks();
-  run_for_s(35);
+  found_a_cluster_without_the_survivor();
   cluster_.node(4).host.data = cluster_.node(5).host.data = cluster_.node(9).host.data = true;
   start_at(9, 9);
   run_for_s(20);

@@ -18,7 +18,8 @@ namespace {
 class GossipControlPlane final : public SimNode::ControlPlane, private server::ClusterHost {
  public:
   GossipControlPlane(SimNode& node, const Membership::Parts& parts, std::function<void()> on_left)
-      : node_(node),
+      : world_(parts.world),
+        node_(node),
         loop_(node.control_loop()),
         connector_(parts.network.connector(loop_)),
         random_(runtime::make_seeded_random(parts.world.random().next())),
@@ -82,7 +83,10 @@ class GossipControlPlane final : public SimNode::ControlPlane, private server::C
   }
   std::string requirepass() const override { return {}; }
   void left() override { on_left_(); }
-  void start_over() override { QUORATE_ASSERT(false); }  // Simulated nodes are persistent.
+  // The test starts the node again. It is in a turn now, so only a later event can destroy it.
+  void start_over() override {
+    world_.schedule(node_.number(), 0, [&node = node_] { node.crash_process(); });
+  }
   bool is_short_of_memory() const override { return false; }
 
   void check_shards_from(size_t index, runtime::Task done) {
@@ -97,6 +101,7 @@ class GossipControlPlane final : public SimNode::ControlPlane, private server::C
     });
   }
 
+  SimWorld& world_;
   SimNode& node_;
   SimLoop& loop_;
   const std::unique_ptr<runtime::Connector> connector_;
@@ -139,6 +144,7 @@ server::ClusterControlSettings GossipMembership::settings_of(unsigned node) cons
   if (node < config.weights.size()) settings.weight = config.weights[node];
   settings.candidacy = cluster::Candidacy{settings.weight};
   settings.coordinators = config.coordinators;
+  settings.is_persistent = config.is_persistent;
   if (config.holds_data_format) settings.data_format = cluster::kHeldDataFormat;
   for (unsigned seed = 0; seed < config.founders; ++seed) {
     settings.seeds.push_back({SimNetwork::ip(parts_.nodes[seed]->number()), SimNode::kPeerPort});

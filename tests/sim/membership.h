@@ -26,6 +26,7 @@ struct ClusterConfig {
   std::vector<cluster::ConflictRule> conflict_rules = {};
   cluster::Coordinators coordinators = cluster::Coordinators::spread;
   bool holds_data_format = false;
+  bool is_persistent = true;
   std::vector<uint32_t> weights = {};  // by node; the nodes without one have the default weight
 };
 

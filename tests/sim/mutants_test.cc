@@ -24,6 +24,7 @@
 #include "sim/interrupted_commit.h"
 #include "sim/key_group_history.h"
 #include "sim/lease_histories.h"
+#include "sim/missed_turn.h"
 #include "sim/power_loss_history.h"
 #include "sim/restored_member.h"
 #include "sim/rival_coordinators.h"
@@ -380,6 +381,10 @@ TEST(ElectionMutants, WinnerWithoutAMajorityIsCaught) {
 }
 TEST(ElectionMutants, TurnOfAnOldBallotIsCaught) {
   expect_caught(Mutant::old_ballot_accepted, run_each<fail_over>, 8);
+}
+TEST(ElectionMutants, NoneLeavesAGap) { expect_nothing(Mutant::none, run_each<miss_a_turn>, 16); }
+TEST(ElectionMutants, AcceptedGapIsCaught) {
+  expect_caught(Mutant::gap_accepted, run_each<miss_a_turn>, 1);
 }
 TEST(ElectionMutants, UnrecordedTailIsCaught) {
   expect_caught(Mutant::tail_not_recorded, run_each<fail_over>, 2);

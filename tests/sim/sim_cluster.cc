@@ -42,6 +42,7 @@ void SimCluster::set_up(ClusterSetup setup) {
   options_.shards = setup.shards;
   config_.coordinators = setup.coordinators;
   config_.holds_data_format = setup.holds_data_format || rules_out_elections;
+  config_.is_persistent = setup.is_persistent;
   const Membership::Parts parts{world_, network_, nodes_, config_};
   if (setup.membership == MembershipKind::gossip) {
     membership_ = std::make_unique<GossipMembership>(parts);
@@ -64,6 +65,7 @@ void SimCluster::start() {
 
 void SimCluster::start(unsigned i) {
   started_.insert(i);
+  if (!config_.is_persistent) wipe(i);
   const auto started = nodes_[i]->start(options_, [](unsigned, size_t) {});
   ASSERT_TRUE(started) << started.error().message;
   wires_[i] = connect(i);

@@ -35,6 +35,8 @@ struct ClusterSetup {
   unsigned shards = 1;  // per node
   cluster::Coordinators coordinators = cluster::Coordinators::spread;
   bool holds_data_format = false;  // This rules out elections.
+  // If not, a node starts empty each time, and crashes when it drops its data. This needs gossip.
+  bool is_persistent = true;
 };
 
 class SimCluster {
@@ -77,6 +79,8 @@ class SimCluster {
   void crash(unsigned i);
   // Crashes the node for good, as if its disk had failed. It then counts as having left.
   void lose(unsigned i);
+  // Empties the node's data directory. REQUIRES: it is down.
+  void wipe(unsigned i) { nodes_[i]->restore({}); }
   // Stops the node's process for so long. The node is not told, and the others take it for dead.
   void pause(unsigned i, uint64_t us);
   // Starts a spare node, which then joins in stages. REQUIRES: the previous node has joined.

@@ -22,6 +22,7 @@
 #include <string>
 #include <vector>
 
+#include "quorate/cluster/client_endpoint.h"
 #include "quorate/cluster/conflict_policies.h"
 #include "quorate/cluster/coordinator_choice.h"
 #include "quorate/cluster/database_map.h"
@@ -30,6 +31,7 @@
 #include "quorate/cluster/left_out.h"
 #include "quorate/cluster/load_state.h"
 #include "quorate/cluster/member_list.h"
+#include "quorate/cluster/membership_notes.h"
 #include "quorate/cluster/region_state.h"
 #include "quorate/cluster/ring.h"
 #include "quorate/cluster/shared_texts.h"
@@ -76,6 +78,7 @@ class ClusterView {
     uint16_t tls_port = 0;
     std::optional<Candidacy> candidacy = {};  // A member of an older release has none.
     bool is_on_probation = false;
+    std::string hostname = {};  // from `cluster-announce-hostname`
 
     uint32_t priority() const { return candidacy.value_or(Candidacy()).priority; }
     // Whether the member's replicas count towards quorums.
@@ -85,6 +88,10 @@ class ClusterView {
     bool removed() const { return status > MemberStatus::normal && move_driver != id; }
     // Returns the port to give to a client, depending on whether the client uses TLS.
     uint16_t port_for(bool tls) const { return tls && tls_port != 0 ? tls_port : address.port; }
+    // Returns the host to give to a client. It is empty while the node does not know its address.
+    const std::string& host_for(EndpointType type) const {
+      return type == EndpointType::hostname && !hostname.empty() ? hostname : address.ip;
+    }
   };
   struct Source {
     const MemberList& members;
@@ -93,6 +100,7 @@ class ClusterView {
     bool yet_to_join = false;
     bool seed_conflict = false;
     runtime::ClockCheck clock = {};
+    MembershipNotes notes = {};
   };
 
   // Builds a view. `previous` is the preceding view, or null.
@@ -121,6 +129,7 @@ class ClusterView {
   bool yet_to_join() const { return yet_to_join_; }
   // Whether a seed has the data of another cluster with the same name, which may be the right one.
   bool seed_conflict() const { return seed_conflict_; }
+  const MembershipNotes& notes() const { return notes_; }
   size_t healthy_members() const { return healthy_; }
   const runtime::ClockCheck& clock() const { return clock_; }
   // Whether this node may decide by its own wall clock which keys have expired.
@@ -248,6 +257,7 @@ class ClusterView {
   bool yet_to_join_ = false;
   bool seed_conflict_ = false;
   runtime::ClockCheck clock_;
+  MembershipNotes notes_;
   std::vector<Node> members_;
   size_t healthy_ = 0;
   std::shared_ptr<const Ring> ring_;

@@ -51,8 +51,9 @@ class GossipObserver {
   virtual void liveness_changed(const object::NodeId& member, Liveness liveness) = 0;
   // Called when another node has marked this node as `left`.
   virtual void removed() = 0;
-  // Decides whether to merge `theirs`, the member list of a node that is not a member, into ours.
-  virtual bool admits(const object::NodeId& /*stranger*/, std::span<const Member> /*theirs*/) {
+  // Decides whether to merge the member list of a node that is not a member into ours.
+  virtual bool admits(const object::NodeId& /*stranger*/, std::span<const Member> /*theirs*/,
+                      std::span<const Setting> /*their_settings*/) {
     return true;
   }
 };

@@ -11,10 +11,11 @@
 //
 // A proof is HMAC-SHA256(secret, role of the proving side | both hellos as sent). The role prevents
 // reflection of a proof, and the nonces in the hellos prevent replay. The hellos determine which
-// secret is used; it may be empty. The accepting side reveals only its hello to an unauthenticated
-// peer. A side that refuses the connection sends the reason as text before it closes, so that both
-// sides can log it; only a peer that has not sent the magic gets no response. Later versions may
-// append fields to the hello, but must keep the existing ones.
+// secrets are acceptable; one may be empty. The connecting side sends a proof for each of them, and
+// the accepting side responds with one for the secret that both know. The accepting side reveals
+// only its hello to an unauthenticated peer. A side that refuses the connection sends the reason as
+// text before it closes, so that both sides can log it; only a peer that has not sent the magic
+// gets no response. Later versions may append fields to the hello, but must keep the existing ones.
 //
 // The class is a state machine without I/O. Every length is limited, and it buffers at most one
 // incoming packet. Errors are reported as a Refusal. Thread: plain values without shared state.
@@ -26,6 +27,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "quorate/cluster/peer_proof.h"
 #include "quorate/object/codec.h"
@@ -69,6 +71,9 @@ struct PeerHello {
   // A digest of the sender's current cluster key, even if it may still adopt another one. 0 means
   // release 0.1.0, whose hello ends before this field. The handshake refuses it.
   uint64_t known_key_digest = 0;
+  // Whether the sender proves passwords by their keys (peer_proof.h), and accepts several proofs.
+  // The hellos of releases up to 0.13.0 end before this field.
+  bool has_password_keys = true;
 
   friend bool operator==(const PeerHello&, const PeerHello&) = default;
 
@@ -159,8 +164,8 @@ class PeerHandshake {
   bool judge_objects();
   void send(Packet type, std::string_view body);
   void send_hello();
-  void send_proof();
-  [[nodiscard]] runtime::Sha256 proof_of(Role role) const;
+  void send_proofs();
+  [[nodiscard]] std::string proof_of(Role role, std::string_view secret) const;
   void malformed(const std::string& what) { refuse(Objection::malformed, what); }
 
   const Role role_;
@@ -175,6 +180,7 @@ class PeerHandshake {
   std::string output_;
   std::string own_hello_, peer_hello_;  // complete packets, as sent
   PeerHello peer_;
+  std::vector<std::string> secrets_;  // The peer must know one of them.
   uint16_t version_ = 0;
   Refusal refusal_;
 };

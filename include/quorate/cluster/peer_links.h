@@ -49,6 +49,11 @@ class PeerLinksOwner {
   virtual void on_proved(const PeerHello& /*peer*/, const std::string& /*local_address*/) {}
   // Called when either side has refused the handshake of an incoming connection.
   virtual void on_refused(const std::string& /*peer_address*/, const std::string& /*reason*/) {}
+  // Called, before on_down() or on_refused(), when a handshake has failed because the two nodes'
+  // settings, credentials or data do not fit together. `node` is the member to which this node has
+  // connected, or null for an incoming connection.
+  virtual void on_incompatible(const object::NodeId* /*node*/, const std::string& /*peer_address*/,
+                               const std::string& /*reason*/) {}
 };
 
 struct PeerLinksSettings {

@@ -53,6 +53,9 @@ using TlsContext = std::shared_ptr<const TlsContextsBySide>;
 // Errors name the file or value at fault.
 Result<TlsContext> make_tls_context(const TlsSettings& settings);
 
+// Returns an error if one of the certificates that the settings name has expired.
+Status check_expiry(const TlsSettings& settings);
+
 struct FreeTlsSession {
   void operator()(ssl_st* session) const;
 };
@@ -63,8 +66,8 @@ class TlsFiles {
  public:
   static Result<TlsFiles> open(TlsSettings settings);
 
-  // Returns the context, after reloading the files if they have changed. If they are invalid, the
-  // old context is kept and `on_error` is called once with the reason.
+  // Returns the context, after reloading the files if they have changed. If they are invalid or
+  // have expired, the old context is kept and `on_error` is called once with the reason.
   const TlsContext& context(const std::function<void(const Error&)>& on_error);
 
  private:

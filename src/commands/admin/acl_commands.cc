@@ -131,6 +131,9 @@ void acl_setuser_command(CommandContext& context) {
     if (now == nullptr && name == kDefaultUser) now = &normally;
     auto changed = with_rules(name, now, rules, engine, all_channels);
     if (!changed) return std::unexpected(changed.error());
+    for (const std::string& rule : rules) {
+      if (rule.starts_with('>')) engine.control().cluster().note_password(rule.substr(1));
+    }
     return cluster::SharedTexts{{name, *std::move(changed)}};
   };
   change_user(context, name, std::move(change));

@@ -98,7 +98,7 @@ void set_of_cluster(CommandContext& context, bool& flag, bool value) {
 
 ClusterReplies::Requester requester_of(const CommandContext& context) {
   return {context.reply.resp3(), context.client->encrypted, ip_part(context.client->local_address),
-          context.engine.settings().redirects};
+          context.engine.settings().redirects, context.engine.settings().endpoint_type};
 }
 
 void reply_shared(CommandContext& context, Make make) {
@@ -322,6 +322,11 @@ void dyn_leave_command(CommandContext& context) {
       });
 }
 
+void dyn_bootstrap_command(CommandContext& context) {
+  ask_control(
+      context, [](ServerControl& control) { return control.cluster().bootstrap(); }, reply_status);
+}
+
 void cluster_replicas_command(CommandContext& context) {
   const auto node = object::parse_node_id(context.args[2]);
   const ClusterView& view = context.engine.cluster().view();
@@ -486,6 +491,9 @@ constexpr CommandSpec kClusterClusterCommands[] = {
 };
 
 constexpr CommandSpec kClusterDynamoCommands[] = {
+    CommandSpec("dyn.bootstrap", 1, kAdmin | kStale | command_flag::kLoading, {},
+                &dyn_bootstrap_command, "", "0.14.0", "O(1)",
+                "Founds a cluster without the seeds for which this empty node waits."),
     CommandSpec("dyn.leave", 1, kAdmin | kStale, {}, &dyn_leave_command, "", "0.1.0",
                 "O(N) for N keys of the node",
                 "Hands all slots of this node to others, then ends it."),

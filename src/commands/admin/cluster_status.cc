@@ -38,9 +38,9 @@ std::string slots_summary(const ClusterStatus& status) {
   }
   const uint64_t lacking = status.largest("slots_under_replicated");
   const uint64_t unwritable = status.largest("slots_without_quorum");
-  const size_t copies = std::min<size_t>(status.replicas, status.members.size());
+  const size_t copies = status.copies();
   const std::string all = runtime::readable_count(object::kSlots);
-  if (lacking == 0) {
+  if (lacking == 0 || (unwritable == 0 && status.has_only_healthy_members())) {
     return fmt::format("all {} have {} {}", all, copies, copies == 1 ? "copy" : "copies");
   }
   std::string text = fmt::format("{} of {} lack copies", runtime::readable_count(lacking), all);
@@ -89,6 +89,17 @@ std::string MemberReport::address() const {
   const auto& [ip, port, peer_port] = node.address;
   if (ip.empty()) return fmt::format("port {}", port);
   return ip.contains(':') ? fmt::format("[{}]:{}", ip, port) : fmt::format("{}:{}", ip, port);
+}
+
+size_t ClusterStatus::copies() const {
+  const auto has_slots = [](const MemberReport& of) {
+    return of.node.status != cluster::MemberStatus::joining;
+  };
+  return std::min<size_t>(replicas, static_cast<size_t>(std::ranges::count_if(members, has_slots)));
+}
+
+bool ClusterStatus::has_only_healthy_members() const {
+  return std::ranges::all_of(members, [](const MemberReport& of) { return of.node.healthy(); });
 }
 
 uint64_t ClusterStatus::largest(std::string_view field) const {

@@ -48,6 +48,9 @@ struct ClusterStatus {
   unsigned replicas = 0;  // the configured N
 
   const MemberReport& own() const { return members.at(self); }
+  // Returns how many replicas a slot has, healthy or not.
+  size_t copies() const;
+  bool has_only_healthy_members() const;
   // Returns the largest value that a member reports for the field.
   uint64_t largest(std::string_view field) const;
   std::optional<Source> source() const;

@@ -35,6 +35,7 @@ constexpr uint64_t kSourceLagBytesMax = uint64_t{16} << 20;
 // A backup that is connected may be receiving a new base.
 constexpr uint64_t kAbsentBackupAgeMaxS = 60, kRunningBackupAgeMaxS = 600;
 constexpr uint64_t kPeerLagMsMax = 5000, kSyncLagMsMax = 2000;
+constexpr double kContainerShareMax = 0.75;
 constexpr double kSlowWriteS = 0.02;
 constexpr double kSlowCommandS = 0.001, kSlowCommandThreadShare = 0.1;
 constexpr double kSaturatedThreadShare = 0.9;
@@ -104,6 +105,8 @@ class Diagnosis {
     check_lost_data();
     for (const MemberReport& member : status_.members) check_membership(member);
     check_copies();
+    check_refused_nodes();
+    for (const MemberReport& member : status_.members) check_container(member);
     check_source();
     std::ranges::move(diagnose_regions(status_, redis_cli(status_.own(), "")),
                       std::back_inserter(problems_));
@@ -128,6 +131,8 @@ class Diagnosis {
   void check_lost_data();
   void check_membership(const MemberReport& member);
   void check_copies();
+  void check_refused_nodes();
+  void check_container(const MemberReport& member);
   void check_source();
   void check_backup();
   void check_clients();
@@ -149,6 +154,14 @@ class Diagnosis {
   ReportedMembers unreachable_members() const {
     return members_where(
         [](const MemberReport& of) { return !of.node.responds() && !of.node.removed(); });
+  }
+  // Returns why the handshakes with an unreachable member fail, or nothing if none has reached it.
+  std::string_view refusal_of(const MemberReport& member) const {
+    if (member.node.responds()) return {};
+    const std::string field = "refused_member_" + object::node_id_text(member.node.id);
+    const ReportedMembers refusing =
+        members_where([&](const MemberReport& of) { return of.report.has(field); });
+    return refusing.empty() ? std::string_view() : refusing.front()->report.text(field);
   }
   // Returns the healthy members that lag behind `sender` by more than that.
   ReportedMembers lagging_behind(const MemberReport& sender, double seconds) const {
@@ -182,7 +195,8 @@ void Diagnosis::check_quorum() {
   }
   std::string headline = fmt::format("{} of {} slots cannot be written.", readable_count(slots),
                                      readable_count(object::kSlots));
-  if (down.empty())
+  const auto is_refused = [this](const MemberReport* of) { return !refusal_of(*of).empty(); };
+  if (std::ranges::all_of(down, is_refused))
     return add(critical, std::move(headline), "Too few of their replicas are healthy.");
   add(critical, std::move(headline),
       fmt::format("Too few of their replicas are healthy. Start {} again, or repair the network. "
@@ -271,6 +285,11 @@ void Diagnosis::check_liveness(const MemberReport& member) {
         "It coordinates its slots again once it has the writes that it missed, and has built any "
         "search indexes. Stop no other node until then." +
             progress_sentence(member.report));
+  } else if (const std::string_view refusal = refusal_of(member); !refusal.empty()) {
+    add(critical, fmt::format("Node {} runs, but its connections are refused.", address),
+        fmt::format("The handshake ends with \"{}\". Correct the settings, and restart the node "
+                    "that differs from the others.",
+                    refusal));
   } else if (member.node.liveness == Liveness::suspected) {
     add(critical, fmt::format("Node {} is not responding.", address),
         "It will be declared dead unless it responds soon. Check its process and the network.");
@@ -281,7 +300,7 @@ void Diagnosis::check_liveness(const MemberReport& member) {
     });
     add(critical, fmt::format("Node {} is down.", address),
         "Start it again, and it catches up. Only if its disk is lost for good, start an empty node "
-        "and remove this one:",
+        "and, unless that takes its place by itself, remove this one:",
         redis_cli(able.empty() ? status_.own() : *able.front(),
                   "CLUSTER FORGET " + object::node_id_text(member.node.id)));
   }
@@ -325,8 +344,19 @@ void Diagnosis::check_membership(const MemberReport& member) {
                                 : stage > MemberStatus::normal ? "leaving"
                                                                : "joining";
   const ReportedMembers down = unreachable_members();
-  std::string advice =
-      "Slots are moving, and clients keep working." + progress_sentence(member.report);
+  std::string advice = status_.largest("slots_without_quorum") == 0
+                           ? "Slots are moving, and clients keep working."
+                           : "Slots are moving. Those without a quorum work again afterwards.";
+  advice += progress_sentence(member.report);
+  if (const auto seeds = member.report.fields("awaited_seed_"); !seeds.empty()) {
+    return add(
+        warning, fmt::format("Node {} waits for its seeds.", member.address()),
+        fmt::format("It is empty, and they may have the cluster's data. It has not met {}{}. "
+                    "Only if none of them has data, found a cluster without them:",
+                    member.report.text(seeds.front()),
+                    seeds.size() == 1 ? "" : fmt::format(" and {} more", seeds.size() - 1)),
+        redis_cli(member, "DYN.BOOTSTRAP"));
+  }
   if (!down.empty()) {
     advice = fmt::format("This is blocked until {} {} back or removed.", addresses_of(down),
                          down.size() == 1 ? "is" : "are");
@@ -338,7 +368,14 @@ void Diagnosis::check_membership(const MemberReport& member) {
 
 void Diagnosis::check_copies() {
   const uint64_t slots = status_.largest("slots_under_replicated");
-  if (slots > status_.largest("slots_without_quorum")) {
+  const size_t copies = status_.copies();
+  if (slots != 0 && copies != 0 && copies < status_.replicas) {
+    add(warning,
+        fmt::format("Keys have {} {} instead of {}.", copies, copies == 1 ? "copy" : "copies",
+                    status_.replicas),
+        "Fewer members than `replicas` store slots, so the cluster tolerates fewer failures. Start "
+        "another node with its seeds.");
+  } else if (slots > status_.largest("slots_without_quorum")) {
     add(warning,
         fmt::format("{} of {} slots lack copies.", readable_count(slots),
                     readable_count(object::kSlots)),
@@ -355,10 +392,38 @@ void Diagnosis::check_copies() {
   };
   add_for(members_where(is_behind), warning, "Recent writes are missing on",
           "Replication is behind. If that lasts, check the disk, the CPU and the network there.");
-  const size_t members = status_.members.size();
-  if (members > 1 && members < status_.replicas) {
-    add(notice, fmt::format("Keys have {} copies instead of {}.", members, status_.replicas),
-        "The cluster has fewer members than `replicas`. Start another node with its seeds.");
+}
+
+// Any machine can cause such a refusal, so it does not make the cluster unhealthy.
+void Diagnosis::check_refused_nodes() {
+  const auto is_refused = [this](const MemberReport& of) { return !refusal_of(of).empty(); };
+  if (std::ranges::any_of(status_.members, is_refused)) return;
+  for (const MemberReport& member : status_.members) {
+    const auto refusals = member.report.fields("refused_address_");
+    if (refusals.empty()) continue;
+    return add(notice, "A node tries to join, and is refused.",
+               fmt::format("It has connected to {} from {}.", member.address(),
+                           member.report.text(refusals.front())));
+  }
+}
+
+void Diagnosis::check_container(const MemberReport& member) {
+  const NodeReport& report = member.report;
+  const uint64_t limit = report.number("container_memory_limit");
+  const uint64_t needed = report.number("container_memory_needed");
+  if (limit == 0) return;
+  if (needed > limit) {
+    add(warning, fmt::format("The maxmemory of {} does not fit its container.", member.address()),
+        fmt::format("The kernel may kill the node. Its limit is {}, and it needs {}: twice "
+                    "maxmemory plus 64 MiB. Raise the limit, or lower maxmemory.",
+                    readable_bytes(limit), readable_bytes(needed)));
+  } else if (needed == 0 && report.number("derived_memory_limit") == 0) {
+    const bool is_nearly_full = quotient(report.number("used_memory"), limit) > kContainerShareMax;
+    add(is_nearly_full ? warning : notice,
+        fmt::format("Nothing keeps {} within its container's memory limit.", member.address()),
+        fmt::format("It uses {} of {}, and has no disk to move keys to. Set a limit:",
+                    readable_bytes(report.number("used_memory")), readable_bytes(limit)),
+        redis_cli(member, "CONFIG SET maxmemory SIZE NODES ALL"));
   }
 }
 

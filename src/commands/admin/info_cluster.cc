@@ -16,6 +16,15 @@ std::string percentiles(const coordinator::LatencyHistogram& of) {
                      of.percentile_us(0.999));
 }
 
+void write_numbered_notes(std::string_view prefix,
+                          const std::vector<cluster::MembershipNotes::Note>& notes,
+                          InfoSection& out) {
+  for (size_t i = 0; i < notes.size(); ++i) {
+    out.field(fmt::format("{}{}", prefix, i),
+              fmt::format("{} ({})", notes[i].node, notes[i].reason));
+  }
+}
+
 }  // namespace
 
 void write_cluster(const NodeStats& stats, InfoSection& out) {
@@ -24,10 +33,13 @@ void write_cluster(const NodeStats& stats, InfoSection& out) {
 
 void write_quorum(const NodeStats& stats, InfoSection& out) {
   const coordinator::ClusterStats& cluster = stats.shards.cluster;
+  // A node that was never meant to be in a cluster lacks no copies.
+  const bool is_lone = stats.view.alone() && stats.view.notes().seeds <= 1;
+  const unsigned copies = is_lone ? 1 : stats.view.configured().replicas;
   uint64_t without_quorum = 0, under_replicated = 0;
   for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
     without_quorum += stats.view.healthy_replicas(slot) < stats.view.quorum().write ? 1 : 0;
-    under_replicated += stats.view.healthy_replicas(slot) < stats.view.quorum().replicas ? 1 : 0;
+    under_replicated += stats.view.healthy_replicas(slot) < copies ? 1 : 0;
   }
   out.field("members", stats.view.members().size());
   out.field("members_healthy", stats.view.healthy_members());
@@ -97,6 +109,10 @@ void write_peers(const NodeStats& stats, InfoSection& out) {
                           peer.healthy ? 1 : 0, peer.behind ? 1 : 0, peer.unacknowledged_bytes,
                           peer.lag_us / 1000, address.ip, address.port));
   }
+  const cluster::MembershipNotes& notes = stats.view.notes();
+  write_numbered_notes("awaited_seed_", notes.awaited_seeds, out);
+  write_numbered_notes("refused_address_", notes.refused_addresses, out);
+  for (const auto& [id, reason] : notes.refused_members) out.field("refused_member_" + id, reason);
 }
 
 void write_regions(const NodeStats& stats, InfoSection& out) {

@@ -109,6 +109,11 @@ void write_memory(const NodeStats& stats, InfoSection& out) {
   out.field("number_of_libraries", stats.shards.libraries);
   out.size("maxmemory", memory.limit);
   out.field("maxmemory_policy", memory.policy);
+  if (memory.container_limit != 0) {
+    out.field("container_memory_limit", memory.container_limit);
+    if (memory.container_needed != 0) out.field("container_memory_needed", memory.container_needed);
+    out.field("derived_memory_limit", memory.derived_limit);
+  }
   out.ratio("allocator_frag_ratio", quotient(memory.active, used));
   out.field("allocator_frag_bytes", over(memory.active, used));
   out.ratio("allocator_rss_ratio", quotient(memory.mapped, memory.active));

@@ -45,6 +45,7 @@ bool is_about_master(CommandContext& context) {
 cluster::NodeAddress address_of(const CommandContext& context, ClusterView::Place place) {
   const ClusterView::Node& node = context.engine.cluster().view().member(place);
   cluster::NodeAddress address = node.address;
+  address.ip = node.host_for(context.engine.settings().endpoint_type);
   address.port = node.port_for(context.client->encrypted);
   if (address.ip.empty()) address.ip = ip_part(context.client->local_address);
   return address;
@@ -190,8 +191,8 @@ void publish_master_switch(ShardEngine& engine, const ClusterView& before) {
                           &is = view.member(master_of(view));
   if (was.id == is.id) return;
   const std::string message =
-      fmt::format("{} {} {} {} {}", settings.sentinel_master, was.address.ip, was.address.port,
-                  is.address.ip, is.address.port);
+      fmt::format("{} {} {} {} {}", settings.sentinel_master, was.host_for(settings.endpoint_type),
+                  was.address.port, is.host_for(settings.endpoint_type), is.address.port);
   engine.subscriptions().publish(Topic::channel, "+switch-master", message);
   engine.subscriptions().deliver();
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <fmt/format.h>
+#include <ranges>
 #include <tuple>
 #include <vector>
 
@@ -61,12 +62,15 @@ std::string default_rules(std::string_view password) {
   return (password.empty() ? "on nopass" : "on #" + password_digest(password)) + " ~* &* +@all";
 }
 
-std::optional<std::string> full_password(const cluster::SharedTexts& users,
-                                         std::string_view requirepass) {
+std::vector<std::string> full_passwords(const cluster::SharedTexts& users,
+                                        std::string_view requirepass) {
   std::vector<std::string> rules;  // The default user's rules come first.
   const auto user = users.find(kDefaultUser);
   rules.push_back(user == users.end() ? default_rules(requirepass) : user->second);
-  for (const auto& [name, of] : users) rules.push_back(of);
+  for (const auto& [name, of] : users) {
+    if (name != kDefaultUser) rules.push_back(of);
+  }
+  std::vector<std::string> digests;
   for (const std::string& of : rules) {
     const auto words = rules_in(of);
     const auto has = [&](std::string_view word) {
@@ -75,12 +79,22 @@ std::optional<std::string> full_password(const cluster::SharedTexts& users,
     const bool may_do_less =
         std::ranges::any_of(words, [](std::string_view word) { return word.starts_with('-'); });
     if (!has("on") || !has("~*") || !has("+@all") || may_do_less) continue;
-    if (has("nopass") && &of == &rules.front()) return std::string();
-    const auto newest = std::ranges::find_if(
-        words.rbegin(), words.rend(), [](std::string_view word) { return word.starts_with('#'); });
-    if (newest != words.rend()) return std::string(newest->substr(1));
+    if (has("nopass") && &of == &rules.front()) return {std::string()};
+    for (const std::string_view word : words | std::views::reverse) {
+      if (word.starts_with('#')) digests.emplace_back(word.substr(1));
+    }
   }
-  return std::nullopt;
+  return digests;
+}
+
+std::vector<std::string> plain_passwords(std::string_view lines) {
+  std::vector<std::string> passwords;
+  for (const auto line : lines | std::views::split('\n')) {
+    for (const std::string_view word : rules_in(std::string_view(line))) {
+      if (word.starts_with('>')) passwords.emplace_back(word.substr(1));
+    }
+  }
+  return passwords;
 }
 
 std::string rules_with_password(const std::string& rules, std::string_view password,

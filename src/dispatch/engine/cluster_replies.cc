@@ -11,6 +11,7 @@ namespace quorate::redis {
 namespace {
 
 using cluster::ClusterView;
+using cluster::EndpointType;
 using cluster::Liveness;
 using MemberPlace = ClusterView::Place;
 
@@ -19,8 +20,31 @@ std::string_view ip_of(const ClusterView& view, MemberPlace place, const std::st
   return known.empty() && place == view.self() ? own_ip : known;
 }
 
+void write_endpoint(ReplyWriter& reply, const ClusterView::Node& node, std::string_view ip,
+                    EndpointType type) {
+  if (type == EndpointType::unknown) return reply.null();
+  const std::string& host = node.host_for(type);
+  reply.bulk(host.empty() ? ip : host);
+}
+
+// Writes the names of the node that are not its endpoint.
+void write_other_names(ReplyWriter& reply, const ClusterView::Node& node, std::string_view ip,
+                       EndpointType type) {
+  const bool has_ip = type != EndpointType::ip;
+  const bool has_hostname = type != EndpointType::hostname && !node.hostname.empty();
+  reply.map((has_ip ? 1 : 0) + (has_hostname ? 1 : 0));
+  if (has_ip) {
+    reply.bulk("ip");
+    reply.bulk(ip);
+  }
+  if (has_hostname) {
+    reply.bulk("hostname");
+    reply.bulk(node.hostname);
+  }
+}
+
 void write_slots(ReplyWriter& reply, const ClusterView& view, Listed listed,
-                 const std::string& own_ip, bool tls) {
+                 const std::string& own_ip, bool tls, EndpointType type) {
   const auto ranges = slot_ranges(view, listed);
   reply.array(ranges.size());
   for (const SlotRange& range : ranges) {
@@ -28,21 +52,23 @@ void write_slots(ReplyWriter& reply, const ClusterView& view, Listed listed,
     reply.integer(range.first);
     reply.integer(range.last);
     for (const MemberPlace place : range.members) {
+      const ClusterView::Node& node = view.member(place);
+      const std::string_view ip = ip_of(view, place, own_ip);
       reply.array(4);
-      reply.bulk(ip_of(view, place, own_ip));
-      reply.integer(view.member(place).port_for(tls));
-      reply.bulk(object::node_id_text(view.member(place).id));
-      reply.map(0);  // no other names of the node
+      write_endpoint(reply, node, ip, type);
+      reply.integer(node.port_for(tls));
+      reply.bulk(object::node_id_text(node.id));
+      write_other_names(reply, node, ip, type);
     }
   }
 }
 
 void write_shard_node(ReplyWriter& reply, const ClusterView& view, MemberPlace place, bool first,
-                      const std::string& own_ip) {
+                      const std::string& own_ip, EndpointType type) {
   const ClusterView::Node& node = view.member(place);
   const std::string_view ip = ip_of(view, place, own_ip);
   const bool beside = node.tls_port != 0 && node.tls_port != node.address.port;
-  reply.map(beside ? 8 : 7);
+  reply.map(7 + (beside ? 1 : 0) + (node.hostname.empty() ? 0 : 1));
   reply.bulk("id");
   reply.bulk(object::node_id_text(node.id));
   reply.bulk(node.tls_port == node.address.port ? "tls-port" : "port");
@@ -54,7 +80,15 @@ void write_shard_node(ReplyWriter& reply, const ClusterView& view, MemberPlace p
   reply.bulk("ip");
   reply.bulk(ip);
   reply.bulk("endpoint");
-  reply.bulk(ip);
+  if (type == EndpointType::unknown) {
+    reply.bulk("");  // Unlike CLUSTER SLOTS, this reply has no null.
+  } else {
+    write_endpoint(reply, node, ip, type);
+  }
+  if (!node.hostname.empty()) {
+    reply.bulk("hostname");
+    reply.bulk(node.hostname);
+  }
   reply.bulk("role");
   reply.bulk(first ? "master" : "replica");
   reply.bulk("replication-offset");
@@ -65,7 +99,7 @@ void write_shard_node(ReplyWriter& reply, const ClusterView& view, MemberPlace p
 
 // In CLUSTER SHARDS, a shard consists of the slots that have the same members in the same order.
 void write_shards(ReplyWriter& reply, const ClusterView& view, Listed listed,
-                  const std::string& own_ip) {
+                  const std::string& own_ip, EndpointType type) {
   std::map<Places, std::vector<SlotRange>> shards;
   for (SlotRange& range : slot_ranges(view, listed)) {
     shards[range.members].push_back(std::move(range));
@@ -82,7 +116,7 @@ void write_shards(ReplyWriter& reply, const ClusterView& view, Listed listed,
     reply.bulk("nodes");
     reply.array(members.size());
     for (const MemberPlace place : members) {
-      write_shard_node(reply, view, place, place == members.front(), own_ip);
+      write_shard_node(reply, view, place, place == members.front(), own_ip, type);
     }
   }
 }
@@ -127,9 +161,11 @@ std::string node_line(const ClusterView& view, MemberPlace place, const std::str
   address.port = node.port_for(tls);
   const MemberPlace master = master_of(view, place);
   const bool is_master = master == ClusterView::kNobody;
-  return fmt::format("{} {} {}{}{} {} 0 0 {} {}{}", object::node_id_text(node.id),
-                     node_address_text(address), place == view.self() ? "myself," : "",
-                     is_master ? "master" : "slave", failure_flag(node.liveness, is_cut_off(view)),
+  std::string names = node_address_text(address);
+  if (!node.hostname.empty()) names += "," + node.hostname;
+  return fmt::format("{} {} {}{}{} {} 0 0 {} {}{}", object::node_id_text(node.id), names,
+                     place == view.self() ? "myself," : "", is_master ? "master" : "slave",
+                     failure_flag(node.liveness, is_cut_off(view)),
                      is_master ? "-" : object::node_id_text(view.member(master).id), node.epoch,
                      node.healthy() ? "connected" : "disconnected", slots_text(view, place));
 }
@@ -171,7 +207,8 @@ ClusterReplies::Text ClusterReplies::cached(Kind kind, const Requester& requeste
   const bool ip_unknown = self != ClusterView::kNobody && view_->member(self).address.ip.empty();
   const std::string ip(ip_unknown ? requester.own_ip : std::string_view());
   const std::scoped_lock lock(mutex_);
-  Text& text = texts_[{kind, requester.resp3, requester.tls, ip, requester.redirects}];
+  Text& text = texts_[{kind, requester.resp3, requester.tls, ip, requester.redirects,
+                       requester.endpoint_type}];
   if (text) return text;
   OutputBuffer buffer;
   ReplyWriter reply(buffer, requester.resp3 ? 3 : 2);
@@ -179,10 +216,11 @@ ClusterReplies::Text ClusterReplies::cached(Kind kind, const Requester& requeste
   switch (kind) {
     case Kind::slots:
       write_slots(reply, *view_, has_replicas ? Listed::reachable : Listed::coordinator, ip,
-                  requester.tls);
+                  requester.tls, requester.endpoint_type);
       break;
     case Kind::shards:
-      write_shards(reply, *view_, has_replicas ? Listed::everyone : Listed::coordinator, ip);
+      write_shards(reply, *view_, has_replicas ? Listed::everyone : Listed::coordinator, ip,
+                   requester.endpoint_type);
       break;
     case Kind::nodes:
       reply.verbatim("txt", nodes_text(*view_, ip, requester.tls));

@@ -238,7 +238,8 @@ Request CommandContext::request() const {
   Request request{&spec,    args,    keys,   db,           reply.resp3() ? 3 : 2,
                   no_touch, quorums, origin, restricted_as};
   request.transaction = transaction;
-  request.may_exceed_memory = request.by_internal_client = client != nullptr && client->is_internal;
+  request.by_internal_client = client != nullptr && client->is_internal;
+  request.may_exceed_memory = may_exceed_memory || request.by_internal_client;
   return request;
 }
 

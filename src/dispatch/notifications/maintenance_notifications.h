@@ -15,7 +15,8 @@ namespace quorate::redis {
 
 // Returns the address of another healthy node that the client's library can connect to, or an empty
 // string if there is none.
-std::string moving_target(const cluster::ClusterView& view, const ClientState& client);
+std::string moving_target(const cluster::ClusterView& view, const ClientState& client,
+                          cluster::EndpointType type);
 
 // Returns the encoded message. `seconds` is the time until the connection is closed.
 std::string moving_message(uint64_t seconds, const std::string& target);

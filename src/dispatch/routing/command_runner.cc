@@ -115,7 +115,8 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
                          request.origin,
                          request.restricted_as,
                          request.transaction,
-                         request.quorums};
+                         request.quorums,
+                         request.may_exceed_memory};
   const unsigned weight = request.by_internal_client ? 0 : times_.weight(spec, request.args.size());
   const uint64_t began_us = weight == 0 ? 0 : times_.now_us();
   ++depth_;

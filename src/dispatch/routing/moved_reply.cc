@@ -8,7 +8,8 @@
 namespace quorate::redis {
 
 std::optional<std::string> moved_reply(const coordinator::ShardCluster& cluster,
-                                       const ClientState& client, const Request& request) {
+                                       const ClientState& client, const Request& request,
+                                       cluster::EndpointType type) {
   const uint16_t slot = request.keys[0].slot;
   const auto elsewhere = [slot](const object::Key& key) { return key.slot != slot; };
   if (std::ranges::any_of(request.keys, elsewhere)) return {};
@@ -17,7 +18,9 @@ std::optional<std::string> moved_reply(const coordinator::ShardCluster& cluster,
   if (!to) return {};
   const auto& node = cluster.view()->member(cluster.view()->find(*to));
   if (!node.healthy()) return {};
-  return fmt::format("MOVED {} {}:{}", slot, node.address.ip, node.port_for(client.encrypted));
+  // An empty host stands for the one to which the client has connected.
+  const std::string host = type == cluster::EndpointType::unknown ? "" : node.host_for(type);
+  return fmt::format("MOVED {} {}:{}", slot, host, node.port_for(client.encrypted));
 }
 
 }  // namespace quorate::redis

@@ -14,6 +14,7 @@ namespace quorate::redis {
 // Returns the text of the error, or nothing if this node serves the request: it is the right node,
 // the right node is not healthy, or the keys are in several slots.
 std::optional<std::string> moved_reply(const coordinator::ShardCluster& cluster,
-                                       const ClientState& client, const Request& request);
+                                       const ClientState& client, const Request& request,
+                                       cluster::EndpointType type);
 
 }  // namespace quorate::redis

@@ -57,10 +57,16 @@ bool is_secret(const CommandSpec& spec, Args args, size_t i) {
                      same_name(args[i - 2], "AUTH2"));
   }
   if (spec.code != CommandCode::config_set || i < 3 || i % 2 == 0) return false;
-  constexpr std::array<std::string_view, 9> kSecrets{
-      "region-link",       "requirepass",    "masterauth",
-      "masteruser",        "primaryauth",    "primaryuser",
-      "tls-key-file-pass", "cluster-secret", "tls-client-key-file-pass"};
+  constexpr std::array<std::string_view, 10> kSecrets{"cluster-secret-alternate",
+                                                      "region-link",
+                                                      "requirepass",
+                                                      "masterauth",
+                                                      "masteruser",
+                                                      "primaryauth",
+                                                      "primaryuser",
+                                                      "tls-key-file-pass",
+                                                      "cluster-secret",
+                                                      "tls-client-key-file-pass"};
   return std::ranges::any_of(kSecrets, [&](auto name) { return same_name(args[i - 1], name); });
 }
 

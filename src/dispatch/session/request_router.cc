@@ -191,7 +191,8 @@ Dispatch RequestRouter::run_in_cluster(const Request& request) {
   if (pipeline_ != nullptr && pipeline_->is_stalled()) return Dispatch::stop;
   if (engine_.settings().redirects && !client_.is_internal) [[unlikely]] {
     const bool asking = std::exchange(client_.asking, false);
-    if (const auto moved = moved_reply(*engine_.shard_cluster(), client_, request);
+    if (const auto moved = moved_reply(*engine_.shard_cluster(), client_, request,
+                                       engine_.settings().endpoint_type);
         moved && !asking) {
       ReplyWriter(replies_.tail(), client_.protocol).error(*moved);
       return Dispatch::go_on;

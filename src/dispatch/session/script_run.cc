@@ -571,7 +571,8 @@ Request ScriptRun::request_for(const CommandSpec& spec) const {
                   request_.quorums,
                   request_.origin,
                   request_.restricted_as};
-  request.may_exceed_memory = effects_ != Effects::none || script_->has(script_flag::kAllowOom);
+  request.may_exceed_memory = request_.may_exceed_memory || effects_ != Effects::none ||
+                              script_->has(script_flag::kAllowOom);
   return request;
 }
 

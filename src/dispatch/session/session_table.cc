@@ -99,7 +99,8 @@ size_t SessionTable::send_clients_away(uint64_t seconds) {
   size_t notified = 0;
   for (const auto& [id, session] : sessions_) {
     if (!session->client().follows) continue;
-    const std::string target = moving_target(engine_.cluster().view(), session->client());
+    const std::string target = moving_target(engine_.cluster().view(), session->client(),
+                                             engine_.settings().endpoint_type);
     if (target.empty()) continue;
     session->push(moving_message(seconds, target));
     ++notified;

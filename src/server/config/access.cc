@@ -71,6 +71,13 @@ bool may_connect_node(const Config& config, int descriptor, bool open) {
   return !open || !config.protected_mode || runtime::is_local_socket(descriptor);
 }
 
+bool serves_only_tls(const Config& config) { return config.port == 0 && config.tls_port != 0; }
+
+bool admits_only_certificates(const Config& config) {
+  return serves_only_tls(config) && config.tls.peers == runtime::TlsPeers::yes &&
+         config.tls_cluster != TlsCluster::yes;
+}
+
 bool is_open_to_others(const Config& config) {
   const bool here_only = std::ranges::all_of(config.bind, [](std::string_view address) {
     if (address.starts_with('-')) address.remove_prefix(1);

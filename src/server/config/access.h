@@ -24,6 +24,10 @@ uint64_t clients_possible(uint64_t open_files);
 std::optional<std::string> limit_clients(Config& config, uint64_t open_files);
 // Whether to accept a peer connection. `open` means that nodes need no credentials to join.
 bool may_connect_node(const Config& config, int descriptor, bool open);
+// Whether all TCP connections of clients must use TLS.
+bool serves_only_tls(const Config& config);
+// Whether clients need a certificate to connect, although nodes need none.
+bool admits_only_certificates(const Config& config);
 // Whether nodes on other machines can connect even if no credentials are required.
 bool is_open_to_others(const Config& config);
 

@@ -2,6 +2,9 @@
 
 #include <algorithm>
 
+#include "quorate/cluster/client_endpoint.h"
+#include "quorate/runtime/connector.h"
+
 #include "server/config/config_values.h"
 
 namespace quorate::server {
@@ -13,6 +16,10 @@ std::optional<ClusterSeed> parse_seed(std::string_view text) {
   if (colon == std::string_view::npos) return std::nullopt;
   std::string_view host = address.substr(0, colon);
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
+  const std::string_view without_zone = host.substr(0, host.find('%'));
+  if (!cluster::is_host_name(host) && !runtime::is_ip_address(std::string(without_zone))) {
+    return std::nullopt;
+  }
   const auto port = parse_integer(address.substr(colon + 1), 1, kPortMax);
   if (host.empty() || !port) return std::nullopt;
   if (at == text.size()) {

@@ -1,6 +1,7 @@
 // This file defines the cluster directives.
 #include <array>
 #include <fmt/format.h>
+#include <ranges>
 
 #include "quorate/cluster/member.h"
 #include "quorate/cluster/peer_handshake.h"
@@ -30,11 +31,26 @@ runtime::Status set_announce_ip(Config& config, Words words) {
 runtime::Status set_seeds(Config& config, Words words) {
   if (words.empty()) config.cluster_seeds.clear();
   for (const std::string_view word : words) {
-    if (!parse_seed(word)) {
-      return runtime::fail("argument(s) must be host:port or host:port@bus-port");
+    for (const auto part : word | std::views::split(',')) {
+      const std::string_view seed(part);
+      if (seed.empty()) continue;
+      if (!parse_seed(seed)) {
+        return runtime::fail("argument(s) must be host:port or host:port@bus-port");
+      }
+      config.cluster_seeds.emplace_back(seed);
     }
-    config.cluster_seeds.emplace_back(word);
   }
+  return {};
+}
+
+runtime::Status set_announce_hostname(Config& config, Words words) {
+  if (!cluster::is_host_name(words[0])) {
+    return runtime::fail(
+        fmt::format("argument must be a host name of at most {} letters, digits, "
+                    "hyphens, underscores and dots",
+                    cluster::Member::kNameBytesMax));
+  }
+  config.cluster_announce_hostname = std::string(words[0]);
   return {};
 }
 
@@ -145,12 +161,21 @@ void add_cluster_directives(std::vector<Directive>& table) {
                           0, "The announced TLS port; 0 for tls-port"));
   table.push_back(integer("cluster-announce-bus-port", &C::cluster_announce_bus_port, 0, kPortMax,
                           0, "The announced cluster port; 0 for cluster-port"));
+  table.push_back({"cluster-announce-hostname", "", "host name", kMutable,
+                   "The name that clients are given for this node; empty for none",
+                   set_announce_hostname,
+                   [](const Config& config) { return config.cluster_announce_hostname; }});
+  table.push_back(choice("cluster-preferred-endpoint-type", &C::cluster_preferred_endpoint_type,
+                         {"ip", "hostname", "unknown-endpoint"}, kMutable,
+                         "Whether clients are sent to addresses or to host names"));
   table.push_back({"cluster-seeds", "", "host:port …", kWords | kAccumulates,
                    "Seed nodes to contact at startup", set_seeds, get_seeds});
   table.push_back(name("cluster-name", &C::cluster_name, cluster::kClusterNameBytesMax,
                        "Only nodes with the same name join"));
   table.push_back(text("cluster-secret", &C::cluster_secret, kSensitive | kHidden,
                        "The shared secret that nodes need to join"));
+  table.push_back(text("cluster-secret-alternate", &C::cluster_secret_alternate,
+                       kSensitive | kHidden, "A second secret that is accepted during a rotation"));
   table.push_back(name("zone", &C::zone, cluster::Member::kNameBytesMax,
                        "The failure domain; replicas are placed in different zones"));
   table.push_back({"availability-zone", "", "text", kMutable,

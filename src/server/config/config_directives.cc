@@ -268,6 +268,7 @@ runtime::Status add_rename(Config& config, Words words) {
 runtime::Status add_user(Config& config, Words words) {
   if (words.empty()) {
     config.users.clear();
+    config.user_passwords.clear();
     return {};
   }
   const std::string name = "user " + std::string(words[0]) + " ";
@@ -282,6 +283,7 @@ runtime::Status add_user(Config& config, Words words) {
     const bool password = rule.starts_with('>');
     config.users += password ? "#" + redis::password_digest(rule.substr(1)) : std::string(rule);
     config.users += ' ';
+    if (password) config.user_passwords.emplace_back(rule.substr(1));
   }
   config.users.back() = '\n';
   return {};

@@ -143,8 +143,8 @@ runtime::Status ConfigStore::change(std::span<const Change> changes, Origin orig
       return refused(wrong->directives.front(), wrong->reason);
     }
   }
-  if (check_) {
-    if (auto status = check_(*next, changes); !status) {
+  for (const Check& check : checks_) {
+    if (auto status = check(*next, changes); !status) {
       return refused(changes.front().first, status.error().message);
     }
   }
@@ -194,24 +194,32 @@ runtime::Status ConfigStore::rewrite() {
   const auto text = runtime::read_file(files_, path_);
   runtime::Status written = text ? runtime::Status() : std::unexpected(text.error());
   if (text) written = runtime::replace_file(files_, path_, rewritten(*text, *current_));
-  if (written) return {};
-  return runtime::fail("Rewriting config file: " + written.error().message);
+  if (!written) return runtime::fail("Rewriting config file: " + written.error().message);
+  if (current_->aclfile.empty()) on_users_file_(current_->users);
+  return {};
 }
 
 runtime::Result<std::string> ConfigStore::read_users() const {
   const std::string path = acl_path(*current_);
   if (path.empty()) return runtime::fail(kNoAclFile);
   auto text = runtime::read_file(files_, path);
-  if (text) return text;
-  return runtime::fail("Error loading ACLs, opening file '" + path + "': " + text.error().message);
+  if (!text) {
+    return runtime::fail("Error loading ACLs, opening file '" + path +
+                         "': " + text.error().message);
+  }
+  on_users_file_(*text);
+  return text;
 }
 
 runtime::Status ConfigStore::write_users(const std::string& lines) {
   const std::string path = acl_path(*current_);
   if (path.empty()) return runtime::fail(kNoAclFile);
   const auto written = runtime::replace_file(files_, path, lines);
-  if (written) return {};
-  return runtime::fail("There was an error trying to save the ACLs. " + written.error().message);
+  if (!written) {
+    return runtime::fail("There was an error trying to save the ACLs. " + written.error().message);
+  }
+  on_users_file_(lines);
+  return {};
 }
 
 void ConfigStore::update_users(const cluster::SharedTexts& users) {

@@ -1,6 +1,7 @@
 #include "quorate/server/membership/cluster_control.h"
 
 #include <algorithm>
+#include <cerrno>
 #include <fmt/format.h>
 #include <set>
 #include <utility>
@@ -10,6 +11,7 @@
 #include "server/membership/clock_watch.h"
 #include "server/membership/gossip_lane.h"
 #include "server/membership/incumbency.h"
+#include "server/membership/introductions.h"
 #include "server/membership/joining.h"
 #include "server/membership/link_stats.h"
 #include "server/membership/meetings.h"
@@ -20,6 +22,7 @@
 #include "server/membership/peer_credentials.h"
 #include "server/membership/refusal_log.h"
 #include "server/membership/seed_conflict.h"
+#include "server/membership/seed_wait.h"
 #include "server/membership/vacancies.h"
 
 namespace quorate::server {
@@ -48,12 +51,12 @@ class ClusterControlImpl final : public ClusterControl,
         key_(settings_.cluster_key),
         links_({parts.loop, parts.connector, parts.random, *this},
                {.hello = {}, .proof = {}, .retry_max_us = kReconnectMaxUs}),
-        meetings_({parts.loop, parts.host, settings_.node,
+        meetings_({parts.loop, parts.host, settings_.node, settings_.address,
                    [this]() -> cluster::PeerLinks& {
                      update_link_credentials();
                      return links_;
                    },
-                   [this](const NodeId& node) { introduce(node); },
+                   [this](const NodeId& node) { introductions_.introduce(node); },
                    [this](const NodeId& node) { return belongs(node); }}) {}
 
   runtime::Status open();
@@ -72,10 +75,10 @@ class ClusterControlImpl final : public ClusterControl,
   const MemberList& members() const override { return gossip_->members(); }
   const std::shared_ptr<const cluster::ClusterView>& view() const override { return view_; }
   void update_peer_credentials() override {
-    if (auto due = proof_setting(members(), settings_.node, proof())) gossip_->announce(*due);
+    announce_all(credentials_.missing_settings(members()));
   }
   cluster::PeerProof proof() const override {
-    return proof_of(settings_, members(), key_, parts_.host.requirepass());
+    return credentials_.proof(members(), key_, !holds_data());
   }
 
   // redis::ClusterAdmin
@@ -84,6 +87,8 @@ class ClusterControlImpl final : public ClusterControl,
     return {};
   }
   runtime::Status forget(std::string_view node) override { return removal_.forget(*gossip_, node); }
+  runtime::Status bootstrap() override;
+  void note_password(std::string_view password) override { credentials_.note_password(password); }
   runtime::Status leave() override;
   void change_settings(const redis::SettingsChange& change, redis::SettingsChanged done) override;
   std::vector<redis::ClusterLinkStats> links() const override {
@@ -98,14 +103,18 @@ class ClusterControlImpl final : public ClusterControl,
   std::optional<cluster::NodeAddress> address_of(const NodeId& node) override;
   runtime::Status judge(const PeerHello& peer) override;
   void on_message(const NodeId& from, uint8_t type, std::string_view body) override;
-  void handle_message(const NodeId& from, uint8_t type, std::string_view body);
   void on_up(const NodeId& node) override {
-    if (to_reach_ == node) introduce(std::exchange(to_reach_, {}));
+    refusals_.link_established(node);
+    introductions_.on_connected(node);
     clocks_.on_connected(node);
   }
   void on_down(const NodeId& node, const std::string& reason) override {
     gossip_->doubt(node);
-    refusals_.link_ended(name_of(node), reason);
+    refusals_.link_ended(node, name_of(node), reason);
+  }
+  void on_incompatible(const NodeId* node, const std::string& peer_address,
+                       const std::string& reason) override {
+    refusals_.note_incompatible(node, peer_address, reason);
   }
   void on_proved(const PeerHello& peer, const std::string& local_address) override;
   void on_refused(const std::string& peer_address, const std::string& reason) override {
@@ -121,7 +130,10 @@ class ClusterControlImpl final : public ClusterControl,
   void members_changed() override;
   void liveness_changed(const NodeId& member, Liveness liveness) override;
   void removed() override;
-  bool admits(const NodeId& stranger, std::span<const Member> theirs) override;
+  bool admits(const NodeId& stranger, std::span<const Member> theirs,
+              std::span<const cluster::Setting> their_settings) override {
+    return introductions_.admits(stranger, theirs, their_settings);
+  }
 
   PeerHello hello();
   // Sets the hello and the credentials for new peer connections.
@@ -134,8 +146,9 @@ class ClusterControlImpl final : public ClusterControl,
     const Member* const member = members().find(node);
     return member != nullptr && member->belongs();
   }
-  runtime::Status make_joining(std::span<const NodeId> nodes);
-  void refuse(const NodeId& stranger, std::span<const Member> theirs, const std::string& reason);
+  void announce_all(const std::vector<cluster::Setting>& settings) {
+    for (const cluster::Setting& setting : settings) gossip_->announce(setting);
+  }
   bool wants_to_move() {
     return started_ && (needs_ring_move(settings_, own()) || all_are_joining(members()));
   }
@@ -145,18 +158,25 @@ class ClusterControlImpl final : public ClusterControl,
   std::function<Liveness(const NodeId&)> liveness() const {
     return [this](const NodeId& node) { return gossip_->liveness(node); };
   }
+  // A node that is cut off uses no other member (Vacancies::is_cut_off()).
+  std::function<Liveness(const NodeId&)> liveness_for_shards() const {
+    const Liveness best = vacancies_.is_cut_off() ? Liveness::suspected : Liveness::alive;
+    return [this, best](const NodeId& node) {
+      return node == settings_.node ? gossip_->liveness(node)
+                                    : std::max(gossip_->liveness(node), best);
+    };
+  }
   Liveness own_liveness() const {
     return std::max(std::ranges::max(own_), clocks_.best_liveness());
   }
 
   void make_gossip(MemberList list);
-  bool holds_data() { return parts_.host.holds_data() || has_data_settings(members()); }
+  bool holds_data() const { return parts_.host.holds_data() || has_data_settings(members()); }
   // Whether the cluster key can no longer change, because this node or another member has data. A
   // key that empty nodes have agreed on can still change when they meet other nodes.
   bool key_is_fixed() { return has_fixed_key(members()) || holds_data(); }
-  void fix_key();
+  bool fix_key();
   void agree_on_key();
-  void introduce(const NodeId& node);
   void expect_data();
   void join();
   void abandon_cluster(const std::string& reason);
@@ -166,8 +186,9 @@ class ClusterControlImpl final : public ClusterControl,
     (void)parts_.host.adopt_cluster_key(key_ = parts_.random.next(), true);
   }
   void become_lone_node();
-  bool may_serve() const;
+  void begin_to_serve();
   void watch_seeds();
+  void watch_members();
 
   Parts parts_;
   const Settings settings_;
@@ -177,16 +198,16 @@ class ClusterControlImpl final : public ClusterControl,
   Meetings meetings_;
   ClockWatch clocks_{parts_.loop, links_, settings_.node};
   Incumbency incumbency_{parts_.loop, settings_.node};
-  Vacancies vacancies_{parts_.loop, parts_.host, settings_};
+  SeedWait seed_wait_{parts_.loop, meetings_, settings_.is_persistent};
+  Vacancies vacancies_{parts_.loop, parts_.host, seed_wait_, settings_};
+  PeerCredentials credentials_{settings_, parts_.host};
   RefusalLog refusals_{parts_.loop};
   SeedConflict conflict_;
-  std::set<NodeId> empty_peers_;  // peers whose cluster had no data when they last connected
-  std::set<NodeId> met_;          // non-members whose gossip is accepted
-  MemberRemoval removal_{settings_.node, [this](const NodeId& node) { met_.erase(node); }};
-  // The last non-member that was turned away. Its address is kept in order to send it the response.
-  std::pair<NodeId, cluster::NodeAddress> refused_;
-  // A non-member that is introduced again once the outgoing connection to it is up.
-  NodeId to_reach_{};
+  Introductions introductions_{{settings_.node, links_, meetings_, refusals_,
+                                [this]() -> cluster::Gossip& { return *gossip_; },
+                                [this] { return holds_data(); }, [this] { return fix_key(); }}};
+  MemberRemoval removal_{settings_.node,
+                         [this](const NodeId& node) { introductions_.forget(node); }};
   std::unique_ptr<cluster::Gossip> gossip_;
   uint64_t restarts_ = 0;  // how often gossip_ was created
   OwnAddress address_;
@@ -195,6 +216,11 @@ class ClusterControlImpl final : public ClusterControl,
   // Whether this node was removed from its cluster. It must not serve its data then, because its
   // clients expect the cluster.
   bool expelled_ = false;
+  bool has_founded_ = false;       // It was the first member to serve.
+  bool awaited_founding_ = false;  // It has waited in a cluster that was not founded yet.
+  // The host has yet to be told that this node has caught up, and how it has become a member.
+  enum class Arrival : uint8_t { join, restart, upgrade };
+  std::optional<Arrival> arrival_ = Arrival::join;
   std::unique_ptr<runtime::Timer> drain_, join_timeout_;
   MoveWait move_{parts_.loop, [this] { advance_move(); }};
   // These tasks run once a view of the current member list has been published.
@@ -220,8 +246,13 @@ runtime::Status ClusterControlImpl::open() {
   const bool removed = own != nullptr && !own->belongs();
   if (removed) replace_cluster_key();
   expelled_ = removed && !settings_.seeds.empty();
+  if (own != nullptr && !removed && (*loaded)->size() > 1) {
+    arrival_ = has_password_keys(**loaded, settings_.node) ? Arrival::restart : Arrival::upgrade;
+  }
   MemberList list = list_at_start(settings_, std::move(*loaded));
-  if (auto saved = expelled_ ? runtime::Status() : file_.save_now(list); !saved) return saved;
+  // On a full disk the node starts all the same, and the save is retried in the background.
+  auto saved = expelled_ ? runtime::Status() : file_.save_now(list);
+  if (!saved && saved.error().code != ENOSPC && saved.error().code != EDQUOT) return saved;
   own_.assign(settings_.shards, list.size() > 1 ? Liveness::returning : Liveness::alive);
   make_gossip(std::move(list));
   view_ = cluster::ClusterView::make({members(), settings_.node, liveness()}, nullptr);
@@ -246,6 +277,7 @@ void ClusterControlImpl::start() {
     meetings_.attempt(meetings_.add(Meetings::Kind::seed, seed));
   }
   yet_to_join_ = expelled_ || !holds_data();
+  if (!yet_to_join_) begin_to_serve();
   end_turn();
   gossip_->start();
   agree_on_key();
@@ -256,9 +288,11 @@ void ClusterControlImpl::start() {
 // ---- the cluster key
 
 // Announces the key as fixed once this node has data, so that nodes that meet it learn the key.
-void ClusterControlImpl::fix_key() {
+// Returns whether it is fixed.
+bool ClusterControlImpl::fix_key() {
   if (!has_fixed_key(members()) && holds_data())
     gossip_->announce(fixed_key_setting(key_, settings_.node));
+  return key_is_fixed();
 }
 
 // Adopts the cluster's key. If all members are empty, the one with the lowest id chooses it.
@@ -280,79 +314,6 @@ void ClusterControlImpl::agree_on_key() {
 
 // ---- meeting
 
-void ClusterControlImpl::introduce(const NodeId& node) {
-  met_.insert(node);
-  fix_key();
-  links_.send(node, kMeetMessage, {});
-  gossip_->exchange_with(node);
-}
-
-// Decides whether to merge the list of a non-member. If the merged cluster would have more than N
-// members, one side must first become `joining`, and then joins in stages.
-bool ClusterControlImpl::admits(const NodeId& stranger, std::span<const Member> theirs) {
-  const auto record = std::ranges::find(theirs, stranger, &Member::id);
-  if (record == theirs.end()) return false;  // a valid list contains its sender
-  // A lone node with data first verifies that it can reach the other node. An unreachable member
-  // would leave it without a quorum.
-  if (members().size() == 1 && holds_data() && !links_.up(stranger)) {
-    refused_ = {to_reach_ = stranger, record->address};
-    links_.send(stranger, kMeetMessage, {});
-    return false;
-  }
-  const OwnerDiff owners = compare_owners(members(), theirs);
-  const auto& [only_theirs, only_ours, here] = owners;
-  // If no member here owns slots, this node is already `joining` and now learns of the cluster.
-  if (here == 0 || only_theirs.empty() ||
-      here + only_theirs.size() <= quorum_of(members()).replicas)
-    return true;
-  const Joiner joiner =
-      who_joins(owners, settings_.node, stranger, key_is_fixed(), !empty_peers_.contains(stranger));
-  if (joiner == Joiner::none) {
-    refuse(stranger, theirs,
-           "both are clusters, and would have more members than there are copies of a key: only "
-           "single nodes can join then");
-    return false;
-  }
-  if (joiner == Joiner::they) {
-    refused_ = {stranger, record->address};
-    links_.send(stranger, kJoinFirst, encode_nodes(only_theirs));
-    return false;
-  }
-  const auto joining = make_joining(only_ours);
-  if (!joining) refuse(stranger, theirs, joining.error().message);
-  return joining && joiner == Joiner::this_node;  // otherwise they have to meet again
-}
-
-// Makes these members of this node's cluster `joining`, because they are to join another cluster
-// that already has enough members. Fails if this node is one of them and has data.
-runtime::Status ClusterControlImpl::make_joining(std::span<const NodeId> nodes) {
-  const bool includes_self = own().status != MemberStatus::joining &&
-                             std::ranges::find(nodes, settings_.node) != nodes.end();
-  if (includes_self && holds_data()) {
-    return runtime::fail(
-        "a node that holds data cannot join a cluster that has as many members as there are copies "
-        "of a key");
-  }
-  for (const NodeId& node : nodes) {
-    if (node != settings_.node && belongs(node)) {
-      links_.send(node, kJoinFirst, encode_nodes({{node}}));
-    }
-  }
-  if (includes_self) gossip_->announce(joining_record(own()));
-  return {};
-}
-
-void ClusterControlImpl::refuse(const NodeId& stranger, std::span<const Member> theirs,
-                                const std::string& reason) {
-  refusals_.cannot_join(stranger, name_of(stranger), reason);
-  met_.erase(stranger);
-  const auto record = std::ranges::find(theirs, stranger, &Member::id);
-  if (record == theirs.end()) return;
-  refused_ = {stranger, record->address};
-  links_.send(stranger, kRefusal, reason);
-  meetings_.refused(stranger, reason);
-}
-
 void ClusterControlImpl::accept(std::unique_ptr<runtime::Stream> stream) {
   parts_.host.check_for_data([this, stream = std::move(stream)]() mutable {
     update_link_credentials();
@@ -362,12 +323,11 @@ void ClusterControlImpl::accept(std::unique_ptr<runtime::Stream> stream) {
 
 runtime::Status ClusterControlImpl::judge(const PeerHello& peer) {
   fix_key();
-  return check_compatible(peer, hello());
+  return check_compatible(peer, hello(), proof());
 }
 
 void ClusterControlImpl::on_proved(const PeerHello& peer, const std::string& local_address) {
-  empty_peers_.erase(peer.node);
-  if (peer.cluster_key_digest == 0) empty_peers_.insert(peer.node);
+  credentials_.note_peer(peer);
   if (peer.cluster_key_digest != 0 && members().size() == 1 && !holds_data()) expect_data();
   update_peer_credentials();
   if (!settings_.address.ip.empty()) return;
@@ -390,9 +350,7 @@ void ClusterControlImpl::expect_data() {
 }
 
 void ClusterControlImpl::join() {
-  for (const auto& setting : lasting_settings(members(), settings_.node)) {
-    gossip_->announce(setting);
-  }
+  announce_all(lasting_settings(members(), settings_.node));
   auto changed = record_among_others(members(), settings_.node);
   if (changed) gossip_->announce(*std::move(changed));
 }
@@ -401,15 +359,13 @@ void ClusterControlImpl::join() {
 
 void ClusterControlImpl::advance_move() {
   if (members().size() == 1) leave_requested_ = false;  // the others have left first
-  if (leaving_ || members().size() == 1) return;
+  if (leaving_ || (members().size() == 1 && !all_are_joining(members()))) return;
   const bool moves = own().returns || (move_.is_over() && may_move(members(), liveness()));
   Leaves leaves = moves ? Leaves::to_return : Leaves::no;
   if (leave_requested_) leaves = Leaves::for_good;
   auto changed = joining_step(members(), settings_.node, leaves);
   // A seed that is no member may belong to the cluster that all members are waiting to join.
-  const bool knows_seeds = !meetings_.has_unmet_seed() ||
-                           (!settings_.is_persistent && vacancies_.has_most_seeds(*gossip_));
-  if (!changed && move_.is_over() && knows_seeds) {
+  if (!changed && move_.is_over() && seed_wait_.may_found(*gossip_)) {
     changed = founding_record(members(), settings_.node, liveness());
   }
   if (changed) gossip_->announce(*std::move(changed));
@@ -427,6 +383,15 @@ void ClusterControlImpl::transferred(unsigned shard, uint64_t ring_digest) {
   if (changed->returns && !changed->belongs()) changed = rejoining_record(settings_, own());
   spdlog::info("Node {} is {} now", name_of(changed->id), member_status_text(changed->status));
   gossip_->announce(*std::move(changed));
+}
+
+runtime::Status ClusterControlImpl::bootstrap() {
+  if (!yet_to_join_) return runtime::fail("This node waits for no seeds");
+  if (expelled_) return runtime::fail("This node was removed from its cluster, and has its data");
+  spdlog::warn("DYN.BOOTSTRAP: this node no longer waits for the seeds that it has not met");
+  seed_wait_.waive_unmet_seeds();
+  advance_move();
+  return {};
 }
 
 // ---- leaving
@@ -470,7 +435,7 @@ void ClusterControlImpl::become_lone_node() {
   // Keep the users, because clients are still logged in as them.
   copy_texts(before, alone, cluster::TextKind::user);
   make_gossip(std::move(alone));
-  met_.clear();
+  introductions_.forget_all();
   for (const auto& [id, member] : before.members()) links_.drop(id, "this node is alone now");
   leaving_ = leave_requested_ = false;
   yet_to_join_ = expelled_;
@@ -482,37 +447,20 @@ void ClusterControlImpl::become_lone_node() {
 
 std::optional<cluster::NodeAddress> ClusterControlImpl::address_of(const NodeId& node) {
   const Member* const member = members().find(node);
-  const cluster::NodeAddress& address = member == nullptr ? refused_.second : member->address;
-  if ((member == nullptr && refused_.first != node) || address.ip.empty()) return std::nullopt;
+  auto address = member == nullptr ? introductions_.address_of(node) : member->address;
+  if (address && address->ip.empty()) return std::nullopt;
   return address;
 }
 
 void ClusterControlImpl::on_message(const NodeId& from, uint8_t type, std::string_view body) {
   if (type == kGossipMessage && belongs(from)) return gossip_->receive(from, body);
-  if (belongs(from) && clocks_.receive(from, type, body)) return;
+  if (belongs(from) && clocks_.receive(from, type, body)) {
+    // A node compares its clock only with those of its members.
+    return introductions_.note_mutual(from);
+  }
   // The message may make this node join, which only an empty node can do.
   parts_.host.check_for_data(
-      [this, from, type, body = std::string(body)] { handle_message(from, type, body); });
-}
-
-void ClusterControlImpl::handle_message(const NodeId& from, uint8_t type, std::string_view body) {
-  if (type == kMeetMessage) {
-    met_.insert(from);
-  } else if (type == kRefusal) {
-    met_.erase(from);
-    meetings_.refused(from, std::string(body.substr(0, kRefusalBytesMax)));
-  } else if (type == kJoinFirst && (met_.contains(from) || belongs(from))) {
-    const bool before = own().status == MemberStatus::joining;
-    const auto joining = make_joining(decode_nodes(body));
-    const bool now = !before && own().status == MemberStatus::joining;
-    if (now) gossip_->exchange_with(from);
-    if (joining || belongs(from)) return;
-    met_.erase(from);
-    meetings_.refused(from, joining.error().message);
-    links_.send(from, kRefusal, joining.error().message);
-  } else if (type == kGossipMessage && (met_.contains(from) || members().find(from) != nullptr)) {
-    gossip_->receive(from, body);
-  }
+      [this, from, type, body = std::string(body)] { introductions_.receive(from, type, body); });
 }
 
 // ---- changes
@@ -529,7 +477,7 @@ void ClusterControlImpl::change_settings(const redis::SettingsChange& change,
     file_.save(std::move(changed), [this, settings = std::move(settings),
                                     done = std::move(done)](runtime::Status saved) mutable {
       if (!saved) return done(std::move(saved));
-      for (const auto& setting : settings) gossip_->announce(setting);
+      announce_all(settings);
       when_published_.emplace_back([done = std::move(done)]() mutable { done({}); });
     });
   });
@@ -560,39 +508,56 @@ void ClusterControlImpl::liveness_changed(const NodeId& member, Liveness livenes
   if (liveness == Liveness::dead) links_.drop(member, "it is dead");
 }
 
-// Whether an empty node may begin to serve clients. Their first write fixes its cluster key.
-bool ClusterControlImpl::may_serve() const {
-  const bool joined = members().size() > 1;
-  const bool agreed = !joined || members().setting(kClusterKeySetting) != nullptr;
-  using Joined = Meetings::Joined;
-  const Joined others = has_fixed_key(members()) ? Joined::nodes_with_data : Joined::empty_nodes;
-  const bool needs_seeds = settings_.has_region_links || !settings_.is_persistent;
-  if (!joined && needs_seeds && meetings_.has_unmet_seed()) return false;
-  if (!settings_.is_persistent && meetings_.has_unmet_seed() &&
-      !vacancies_.has_most_seeds(*gossip_)) {
-    return false;
+void ClusterControlImpl::begin_to_serve() {
+  has_founded_ = !key_is_fixed() && !is_founded(members());
+  const bool is_new =
+      has_founded_ || (!key_is_fixed() && (awaited_founding_ || members().size() == 1));
+  yet_to_join_ = false;
+  list_changed_ = true;
+  if (has_founded_ && !settings_.seeds.empty()) {
+    gossip_->announce(founded_key_setting(key_, settings_.node));
   }
-  return agreed && (joined || !expelled_) &&
-         !meetings_.may_lead_to_a_cluster(joined ? others : Joined::none);
+  announce_all(parts_.host.settings_on_serving(members(), is_new));
 }
 
 void ClusterControlImpl::watch_seeds() {
   if (!started_ || yet_to_join_ || leaving_ || settings_.seeds.empty()) return;
-  const SeedConflict::Situation now{members(), meetings_.seed_states(),  settings_.node,
-                                    key_,      view_->healthy_members(), !key_is_fixed()};
-  for (const auto& mark : SeedConflict::new_marks(now)) gossip_->announce(mark);
+  const SeedConflict::Situation now{
+      members(), meetings_.seed_states(),  settings_.node,
+      key_,      view_->healthy_members(), has_founded_ && !key_is_fixed()};
+  announce_all(SeedConflict::new_marks(now));
   if (conflict_.update(now)) list_changed_ = true;
 }
 
+void ClusterControlImpl::watch_members() {
+  if (yet_to_join_ && (members().size() > 1 || !expelled_)) {
+    awaited_founding_ = awaited_founding_ || (members().size() > 1 && !is_founded(members()));
+    if (seed_wait_.may_serve(*gossip_)) begin_to_serve();
+    if (move_.is_over()) advance_move();  // Its seeds may now allow it to take all slots.
+  }
+  if (arrival_ && !yet_to_join_ && members().size() > 1 && own_liveness() == Liveness::alive) {
+    const bool is_managed = !settings_.seeds.empty() && !has_older_member(members());
+    const bool may_override =
+        arrival_ == Arrival::restart || (arrival_ == Arrival::join && is_managed);
+    arrival_.reset();
+    announce_all(parts_.host.settings_on_catching_up(members(), may_override));
+  }
+  const bool was_cut_off = vacancies_.is_cut_off();
+  // A removal with persistence depends on the ring, which the view does not have yet after a
+  // change.
+  if (!settings_.is_persistent || !list_changed_) {
+    if (const auto failed = vacancies_.check(*gossip_, *view_)) removal_.vacate(*gossip_, *failed);
+  }
+  if (vacancies_.is_cut_off() != was_cut_off) liveness_changed_ = true;
+}
+
 void ClusterControlImpl::end_turn() {
-  if (yet_to_join_ && may_serve()) {
-    yet_to_join_ = false;
-    list_changed_ = true;
-  }
+  if (started_ && !leaving_ && belongs(settings_.node)) watch_members();
   watch_seeds();
-  if (!settings_.is_persistent && started_ && !leaving_ && belongs(settings_.node)) {
-    if (const auto failed = vacancies_.check(*gossip_)) removal_.vacate(*gossip_, *failed);
-  }
+  cluster::MembershipNotes notes{.seeds = settings_.seeds.size()};
+  if (yet_to_join_ && !expelled_) notes.awaited_seeds = seed_wait_.awaited_seeds();
+  refusals_.add_to(notes);
+  if (started_ && notes != view_->notes()) list_changed_ = true;
   if (started_ && clocks_.update(*gossip_, list_changed_ || liveness_changed_)) {
     list_changed_ = true;
     gossip_->set_own_liveness(own_liveness());
@@ -607,12 +572,13 @@ void ClusterControlImpl::end_turn() {
     if (should_save && (view_->alone())) file_.keep(members(), true);
     list_changed_ = liveness_changed_ = false;
     update_link_credentials();
-    view_ = cluster::ClusterView::make(
-        {members(), settings_.node, liveness(), yet_to_join_, conflict_.active(), clocks_.check()},
-        view_.get());
+    view_ =
+        cluster::ClusterView::make({members(), settings_.node, liveness_for_shards(), yet_to_join_,
+                                    conflict_.active(), clocks_.check(), std::move(notes)},
+                                   view_.get());
     parts_.host.view_changed(view_);
   } else if (started_ && std::exchange(liveness_changed_, false)) {
-    view_ = cluster::ClusterView::make(liveness(), *view_);
+    view_ = cluster::ClusterView::make(liveness_for_shards(), *view_);
     parts_.host.view_changed(view_);
   }
   if (started_ && !leaving_) incumbency_.check(*gossip_, *view_);

@@ -11,7 +11,7 @@ inline constexpr uint8_t kGossipMessage = 1;  // cluster/gossip_message.h
 inline constexpr uint8_t kMeetMessage = 2;
 // The sender refuses to merge the receiver's member list. The body is the reason.
 inline constexpr uint8_t kRefusal = 3;
-// The body lists nodes that must become `joining` and then meet again.
+// The body lists nodes that must become `joining` and then meet again (JoinFirst).
 inline constexpr uint8_t kJoinFirst = 4;
 // These two compare wall clocks (clock_watch.h).
 inline constexpr uint8_t kClockRequest = 5, kClockResponse = 6;

@@ -43,9 +43,8 @@ bool admitted_by_all(const MemberList& members, const NodeId& node) {
 // removed always has priority, because it cannot back off itself.
 bool must_back_off(const MemberList& members, const Member& own) {
   return !admitted_by_all(members, own.id) && any_member(members, [&](const Member& member) {
-    const bool is_removed = member.status > MemberStatus::normal && member.admitted != member.id;
     return member.id != own.id && is_moving(member) &&
-           (member.id < own.id || is_removed || admitted_by_all(members, member.id));
+           (member.id < own.id || is_being_removed(member) || admitted_by_all(members, member.id));
   });
 }
 
@@ -88,9 +87,26 @@ void leave_or_wait(const MemberList& members, Member& own, Leaves leaves) {
   own.returns = false;
 }
 
+bool awaits_removal(const Member& member) {
+  return member.status == MemberStatus::leaving && is_being_removed(member);
+}
+
+// Members that are being removed cannot back off. So if owners have admitted different ones, they
+// all change to the first that its driver has admitted. No other removal can have been confirmed by
+// all.
+void follow_the_driver(const MemberList& members, Member& own) {
+  const auto first = std::ranges::find_if(members.members(), [&](const auto& entry) {
+    const Member* const driver = members.find(entry.second.admitted);
+    return awaits_removal(entry.second) && driver != nullptr && driver->admitted == entry.first &&
+           driver->status == MemberStatus::normal;
+  });
+  if (first != members.members().end()) own.admitted = first->first;
+}
+
 // Updates which moving member this slot owner admits.
 void admit(const MemberList& members, Member& own) {
   const Member* const before = members.find(own.admitted);
+  if (before != nullptr && awaits_removal(*before)) return follow_the_driver(members, own);
   if (before != nullptr && is_moving(*before)) return;
   own.admitted = {};
   // A member in `handover` or `parting` was admitted by all, and must finish first.
@@ -105,6 +121,10 @@ void admit(const MemberList& members, Member& own) {
 }
 
 }  // namespace
+
+bool is_being_removed(const Member& member) {
+  return member.status > MemberStatus::normal && member.admitted != member.id;
+}
 
 OwnerDiff compare_owners(const MemberList& ours, std::span<const Member> theirs) {
   OwnerDiff of;
@@ -256,19 +276,21 @@ runtime::Result<Member> removed_record(const MemberList& members, const Member& 
   return removed;
 }
 
-std::string encode_nodes(std::span<const NodeId> nodes) {
+std::string JoinFirst::encode() const {
   std::string body;
   for (const NodeId& node : nodes) body.append(node.begin(), node.end());
+  if (for_data) body += '\1';
   return body;
 }
 
-std::vector<NodeId> decode_nodes(std::string_view body) {
-  std::vector<NodeId> nodes(body.size() / sizeof(NodeId));
-  for (NodeId& node : nodes) {
+JoinFirst JoinFirst::decode(std::string_view body) {
+  JoinFirst message{std::vector<NodeId>(body.size() / sizeof(NodeId))};
+  for (NodeId& node : message.nodes) {
     std::ranges::copy(body.substr(0, node.size()), node.begin());
     body.remove_prefix(node.size());
   }
-  return nodes;
+  message.for_data = !body.empty();
+  return message;
 }
 
 }  // namespace quorate::server

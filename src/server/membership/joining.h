@@ -27,6 +27,8 @@
 
 namespace quorate::server {
 
+// Whether another node drives the departure of this member, which was dead.
+bool is_being_removed(const cluster::Member& member);
 // Returns the next version of the record, with the status `joining` and no tokens.
 cluster::Member joining_record(cluster::Member own);
 // Whether no member owns slots. Empty nodes that start together can reach this state, because two
@@ -76,8 +78,14 @@ const cluster::Member& stages_coordinated_by(const cluster::MemberList& members,
 runtime::Result<cluster::Member> removed_record(
     const cluster::MemberList& members, const cluster::Member& member, const object::NodeId& self,
     const std::function<bool(const object::NodeId&)>& is_dead);
-// These encode and decode the body of kJoinFirst, a list of node ids.
-std::string encode_nodes(std::span<const object::NodeId> nodes);
-std::vector<object::NodeId> decode_nodes(std::string_view body);
+
+// The body of kJoinFirst. Older releases send only the nodes, and ignore what follows them.
+struct JoinFirst {
+  std::vector<object::NodeId> nodes;  // They must become `joining`.
+  bool for_data = false;              // The cluster that they are to join has data.
+
+  std::string encode() const;
+  static JoinFirst decode(std::string_view body);
+};
 
 }  // namespace quorate::server

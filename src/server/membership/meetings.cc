@@ -16,6 +16,8 @@ using object::NodeId;
 
 // For CLUSTER MEET. This equals Redis's default node timeout.
 constexpr uint64_t kMeetTimeoutUs = 15'000'000;
+// For this long a seed is retried every second, because clients may be waiting for it.
+constexpr uint64_t kEagerSeedUs = 30'000'000;
 constexpr uint64_t kRetryUs = 1'000'000;
 constexpr unsigned kRetryDoublingsMax = 2;  // seeds are retried at least every 4 s
 // A seed that is a DNS name is contacted until this many attempts have succeeded.
@@ -37,26 +39,45 @@ uint64_t Meetings::add(Kind kind, const ClusterSeed& target) {
   Meeting& meeting = meetings_[id];
   meeting.kind = kind;
   meeting.target = target;
-  meeting.deadline_us = now_us() + (kind == Kind::seed ? kSeedTimeoutUs : kMeetTimeoutUs);
+  meeting.deadline_us = now_us() + (kind == Kind::seed ? kEagerSeedUs : kMeetTimeoutUs);
   if (kind == Kind::seed) seeds_.emplace(meeting.address(), SeedState::unmet);
   return id;
 }
 
-bool Meetings::may_lead_to_a_cluster(Joined joined) const {
-  return std::ranges::any_of(meetings_, [&](const auto& entry) {
+bool Meetings::is_trying_a_seed() const {
+  return std::ranges::any_of(meetings_, [this](const auto& entry) {
     const Meeting& meeting = entry.second;
-    if (meeting.kind != Kind::seed || has_met(meeting)) return false;
-    const bool in_time = now_us() < meeting.deadline_us;
-    if (joined == Joined::none) return meeting.responded || in_time;
-    const bool waits = joined == Joined::empty_nodes && in_time;
-    return meeting.ends == 0 && (meeting.failures == 0 || waits);
+    return meeting.kind == Kind::seed && !has_met(meeting) && meeting.ends + meeting.failures == 0;
   });
 }
 
-bool Meetings::has_unmet_seed() const {
+bool Meetings::has_pending_seed() const {
   return std::ranges::any_of(meetings_, [this](const auto& entry) {
     return entry.second.kind == Kind::seed && !has_met(entry.second);
   });
+}
+
+std::vector<cluster::MembershipNotes::Note> Meetings::unmet_seeds() const {
+  std::map<std::string, std::string> failures;
+  for (const auto& [id, meeting] : meetings_) {
+    if (meeting.kind != Kind::seed || meeting.ends != 0 || has_met(meeting)) continue;
+    failures[meeting.address()] = meeting.failure.empty() ? "no response yet" : meeting.failure;
+  }
+  std::vector<cluster::MembershipNotes::Note> unmet;
+  unmet.reserve(failures.size());
+  for (const auto& [address, failure] : failures) unmet.push_back({address, failure});
+  return unmet;
+}
+
+std::set<NodeId> Meetings::seed_nodes() const {
+  std::map<std::string, NodeId> by_seed = seed_nodes_;
+  for (const auto& [id, meeting] : meetings_) {
+    if (meeting.kind != Kind::seed || !meeting.reached || !has_met(meeting)) continue;
+    by_seed.emplace(meeting.address(), *meeting.reached);
+  }
+  std::set<NodeId> nodes;
+  for (const auto& [seed, node] : by_seed) nodes.insert(node);
+  return nodes;
 }
 
 Meetings::SeedStates Meetings::seed_states() const {
@@ -67,8 +88,12 @@ Meetings::SeedStates Meetings::seed_states() const {
   return states;
 }
 
+// Behind a NAT, a node may be unable to connect to its own address.
 void Meetings::attempt(uint64_t id) {
-  parts_.host.check_for_data([this, id, target = meetings_.at(id).target] {
+  const ClusterSeed target = meetings_.at(id).target;
+  const cluster::NodeAddress& own = parts_.own_address;
+  if (target.host == own.ip && target.peer_port == own.peer_port) return reached(id, parts_.self);
+  parts_.host.check_for_data([this, id, target] {
     parts_.links().meet(target.host, target.peer_port,
                         [this, id](runtime::Result<NodeId> met) { reached(id, std::move(met)); });
   });
@@ -80,9 +105,6 @@ void Meetings::reached(uint64_t id, runtime::Result<NodeId> met) {
   Meeting& meeting = at->second;
   if (!met) {
     const std::string& reason = met.error().message;
-    // A node that accepts the connection and then stays silent counts as responding, because it may
-    // be refusing nodes from other machines.
-    meeting.responded = !reason.starts_with(runtime::kConnectErrorPrefix);
     if (meeting.kind == Kind::seed && meeting.ends == 0 && reason.ends_with(kOtherClustersData)) {
       seeds_[meeting.address()] = SeedState::foreign;
     }
@@ -90,7 +112,7 @@ void Meetings::reached(uint64_t id, runtime::Result<NodeId> met) {
   }
   if (*met == parts_.self) {
     if (meeting.kind == Kind::command) spdlog::warn("{}: that is this node itself", meeting.name());
-    return ended(id);
+    return ended(id, parts_.self);
   }
   meeting.reached = *met;
   members_changed();  // The node may be a member already.
@@ -111,14 +133,17 @@ void Meetings::check(uint64_t id, const NodeId& node) {
     return failed(id, "it did not send its member list", false);
   }
   spdlog::info("{}: met node {}", at->second.name(), object::node_id_text(node));
-  ended(id);
+  ended(id, node);
 }
 
 // Handles a successful attempt. A DNS name may resolve to all nodes of a cluster, of which each
 // attempt reaches only one, so such a seed is contacted several times.
-void Meetings::ended(uint64_t id) {
+void Meetings::ended(uint64_t id, const NodeId& node) {
   Meeting& meeting = meetings_.at(id);
-  if (meeting.kind == Kind::seed) seeds_[meeting.address()] = SeedState::met;
+  if (meeting.kind == Kind::seed) {
+    seeds_[meeting.address()] = SeedState::met;
+    seed_nodes_.emplace(meeting.address(), node);
+  }
   const bool others = meeting.kind == Kind::seed && !runtime::is_ip_address(meeting.target.host);
   if (!others || ++meeting.ends == kContactsPerName) {
     meetings_.erase(id);
@@ -144,10 +169,9 @@ void Meetings::failed(uint64_t id, const std::string& reason, bool permanent) {
     meetings_.erase(id);
     return;
   }
-  meeting.responded = meeting.responded || permanent || meeting.reached.has_value();
+  meeting.failure = reason;
   meeting.reached.reset();
   if (meeting.failures == 0) spdlog::warn("{} has not worked yet: {}", meeting.name(), reason);
-  // Retry every second while clients may be waiting for the seed, and back off afterwards.
   const bool late = now_us() >= meeting.deadline_us;
   const unsigned doublings = late ? std::min(meeting.failures, kRetryDoublingsMax) : 0;
   ++meeting.failures;

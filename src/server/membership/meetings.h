@@ -11,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -23,7 +24,6 @@ namespace quorate::server {
 class Meetings {
  public:
   enum class Kind : uint8_t { command, seed };
-  static constexpr uint64_t kSeedTimeoutUs = 30'000'000;
   enum class SeedState : uint8_t {
     unmet,
     foreign,  // when it last responded, it had the data of another cluster
@@ -34,6 +34,7 @@ class Meetings {
     runtime::Loop& loop;
     ClusterHost& host;
     object::NodeId self;
+    cluster::NodeAddress own_address;  // as configured; the IP address may be empty
     std::function<cluster::PeerLinks&()> links;
     // Begins to merge member lists with a node that was reached.
     std::function<void(const object::NodeId&)> introduce;
@@ -49,14 +50,15 @@ class Meetings {
   void members_changed();
   // Reports that the node has refused to merge with this one.
   void refused(const object::NodeId& node, const std::string& reason);
-  // Whether a seed may still lead this node to a cluster, in which case an empty node must not
-  // serve clients yet. That is true of a seed that responds but is not a member, and for
-  // kSeedTimeoutUs of one that does not respond. A node that has already joined others waits at
-  // most kSeedTimeoutUs while they are all empty, and only for the first attempt at each seed once
-  // they have data.
-  enum class Joined : uint8_t { none, empty_nodes, nodes_with_data };
-  bool may_lead_to_a_cluster(Joined joined) const;
-  bool has_unmet_seed() const;
+  // Whether the first attempt at some seed has yet to succeed or fail.
+  bool is_trying_a_seed() const;
+  // Whether some seed is still being contacted. A name that may resolve to several nodes is, even
+  // after one of them was met.
+  bool has_pending_seed() const;
+  // Returns the seeds that were not met, each with the reason of its last failure.
+  std::vector<cluster::MembershipNotes::Note> unmet_seeds() const;
+  // Returns the distinct nodes behind the seeds that were met.
+  std::set<object::NodeId> seed_nodes() const;
   SeedStates seed_states() const;
 
  private:
@@ -65,7 +67,7 @@ class Meetings {
     ClusterSeed target;
     std::optional<object::NodeId> reached;
     unsigned failures = 0, ends = 0;
-    bool responded = false;  // in the last attempt
+    std::string failure;  // the reason of the last one
     // The node of a CLUSTER MEET has been a member. A retry would undo a CLUSTER FORGET.
     bool succeeded = false;
     uint64_t deadline_us = 0;
@@ -81,12 +83,13 @@ class Meetings {
   }
   void reached(uint64_t id, runtime::Result<object::NodeId> met);
   void check(uint64_t id, const object::NodeId& node);
-  void ended(uint64_t id);
+  void ended(uint64_t id, const object::NodeId& node);
   void failed(uint64_t id, const std::string& reason, bool permanent);
 
   Parts parts_;
   std::map<uint64_t, Meeting> meetings_;
   SeedStates seeds_;
+  std::map<std::string, object::NodeId> seed_nodes_;  // the first one that was met at each seed
   uint64_t begun_ = 0;
 };
 

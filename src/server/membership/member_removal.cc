@@ -17,6 +17,8 @@ constexpr uint64_t kRemovalVersionStep = 1 << 20;
 
 }  // namespace
 
+bool was_removed(const cluster::Member& member) { return member.version >= kRemovalVersionStep; }
+
 runtime::Status MemberRemoval::forget(cluster::Gossip& gossip, std::string_view text) {
   const auto node = object::parse_node_id(text);
   const cluster::Member* const known = node ? gossip.members().find(*node) : nullptr;
@@ -28,7 +30,7 @@ runtime::Status MemberRemoval::forget(cluster::Gossip& gossip, std::string_view 
 
 void MemberRemoval::vacate(cluster::Gossip& gossip, const object::NodeId& node) {
   std::ignore = remove(gossip, *gossip.members().find(node), cluster::Liveness::suspected,
-                       "Without persistence");
+                       "Automatic replacement");
 }
 
 // A member counts as dead if its liveness is `dead_from` or worse.

@@ -11,6 +11,9 @@
 
 namespace quorate::server {
 
+// Whether another node has removed the member, which otherwise leaves by DYN.LEAVE.
+bool was_removed(const cluster::Member& member);
+
 class MemberRemoval {
  public:
   // `before_removal` is called just before each announcement.

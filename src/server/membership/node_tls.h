@@ -19,6 +19,11 @@ class NodeTls {
   NodeTls(runtime::TlsFiles files, bool or_plain) : or_plain_(or_plain), files_(std::move(files)) {}
 
   bool or_plain() const { return or_plain_; }
+  // Uses other files for new connections.
+  void replace(runtime::TlsFiles files) {
+    const std::lock_guard lock(mutex_);
+    files_ = std::move(files);
+  }
   // Returns the current context. The lock is cheap, because this is called once per peer
   // connection.
   runtime::TlsContext context() {

@@ -11,6 +11,7 @@
 #include "quorate/runtime/log.h"
 
 #include "server/membership/joining.h"
+#include "server/membership/peer_credentials.h"
 #include "server/membership/seed_conflict.h"
 
 namespace quorate::server {
@@ -21,7 +22,7 @@ using cluster::MemberList;
 using cluster::MemberStatus;
 
 constexpr int kKeyBase = 16;
-constexpr uint64_t kFixedKeyVersion = 1 << 20;
+constexpr uint64_t kFoundedKeyVersion = 1 << 10, kFixedKeyVersion = 1 << 20;
 
 // Applies the configuration to the record. Its tokens, stage and version stay unchanged.
 Member record_of(const ClusterControlSettings& settings, const Member& before) {
@@ -55,6 +56,7 @@ void resign(const object::NodeId& self, MemberList& list) {
 // Adds the settings that a node announces at each start.
 void announce(const ClusterControlSettings& settings, MemberList& list) {
   list.merge(cluster::data_format_setting(settings.node, settings.data_format));
+  list.merge(password_keys_setting(settings.node));
   if (settings.candidacy) {
     for (const auto& setting : candidacy_settings(list, settings.node, *settings.candidacy)) {
       list.merge(setting);
@@ -78,9 +80,24 @@ cluster::Setting fixed_key_setting(uint64_t key, const object::NodeId& writer) {
   return fixed;
 }
 
+bool is_fixed_key(const cluster::Setting& setting) {
+  return setting.name == kClusterKeySetting && setting.version >= kFixedKeyVersion;
+}
+
 bool has_fixed_key(const MemberList& members) {
   const cluster::Setting* const setting = members.setting(kClusterKeySetting);
-  return setting != nullptr && setting->version >= kFixedKeyVersion;
+  return setting != nullptr && is_fixed_key(*setting);
+}
+
+cluster::Setting founded_key_setting(uint64_t key, const object::NodeId& writer) {
+  cluster::Setting founded = cluster_key_setting(key, writer);
+  founded.version = kFoundedKeyVersion;
+  return founded;
+}
+
+bool is_founded(const MemberList& members) {
+  const cluster::Setting* const setting = members.setting(kClusterKeySetting);
+  return setting != nullptr && setting->version >= kFoundedKeyVersion;
 }
 
 std::optional<uint64_t> cluster_key_of(const cluster::Setting& setting) {
@@ -111,6 +128,9 @@ MemberList list_alone(const ClusterControlSettings& settings, const MemberList* 
     const bool was_alone = before != nullptr && before->belongs() && list_before->size() == 1;
     if (was_alone) {
       cluster::copy_region_state(*list_before, list);
+      if (is_founded(*list_before) && !has_fixed_key(*list_before)) {
+        list.merge(*list_before->setting(kClusterKeySetting));
+      }
     } else {
       cluster::detach_from_region(*list_before, list);
     }
@@ -241,7 +261,8 @@ cluster::PeerHello hello_of(const ClusterControlSettings& settings,
   return hello;
 }
 
-runtime::Status check_compatible(const cluster::PeerHello& peer, const cluster::PeerHello& own) {
+runtime::Status check_compatible(const cluster::PeerHello& peer, const cluster::PeerHello& own,
+                                 const cluster::PeerProof& proof) {
   if (peer.lane != cluster::PeerLane::gossip) return runtime::fail("this is the lane of gossip");
   if (peer.shards != own.shards) {
     return runtime::fail(fmt::format(
@@ -249,7 +270,7 @@ runtime::Status check_compatible(const cluster::PeerHello& peer, const cluster::
         peer.shards, own.shards));
   }
   const bool both_fixed = peer.cluster_key_digest != 0 && own.cluster_key_digest != 0;
-  if (both_fixed && peer.cluster_key_digest != own.cluster_key_digest) {
+  if (both_fixed && !proof.is_own_key(peer.cluster_key_digest)) {
     return runtime::fail(kOtherClustersData);
   }
   return {};

@@ -21,7 +21,13 @@ cluster::Setting cluster_key_setting(uint64_t key, const object::NodeId& writer)
 // Returns the cluster key setting of a node that has data. It supersedes every key that empty nodes
 // agree on.
 cluster::Setting fixed_key_setting(uint64_t key, const object::NodeId& writer);
+bool is_fixed_key(const cluster::Setting& setting);
 bool has_fixed_key(const cluster::MemberList& members);
+// Returns the cluster key setting of an empty node that has stopped waiting for its seeds. It
+// supersedes the keys of nodes that still wait, and is superseded by a fixed one.
+cluster::Setting founded_key_setting(uint64_t key, const object::NodeId& writer);
+// Whether some member has served clients.
+bool is_founded(const cluster::MemberList& members);
 // Returns nullopt if the setting is malformed.
 std::optional<uint64_t> cluster_key_of(const cluster::Setting& setting);
 
@@ -73,7 +79,8 @@ inline constexpr const char* kOtherClustersData =
     "both sides hold data or are clusters already, each of its own: only a node that never held "
     "data can join";
 // Returns an error if the two hellos show that the nodes cannot be in one cluster.
-runtime::Status check_compatible(const cluster::PeerHello& peer, const cluster::PeerHello& own);
+runtime::Status check_compatible(const cluster::PeerHello& peer, const cluster::PeerHello& own,
+                                 const cluster::PeerProof& proof);
 
 // Returns "10.0.0.1" for "10.0.0.1:6379" and "::1" for "[::1]:6379". The result is empty if the
 // host is not an IP address.

@@ -1,39 +1,49 @@
 // RefusalLog reports why this node and another one refuse each other. Both keep trying, so each
-// reason is logged only now and then. Thread: the control thread.
+// reason is logged only now and then. It also keeps the recent refusals for `--status`.
+//
+// Thread: the control thread.
 #pragma once
 
+#include <cstdint>
+#include <map>
 #include <string>
 
-#include "quorate/cluster/peer_links.h"
-#include "quorate/runtime/log.h"
-#include "quorate/runtime/tls.h"
+#include "quorate/cluster/membership_notes.h"
+#include "quorate/object/dot.h"
+#include "quorate/runtime/loop.h"
 
-#include "server/membership/own_record.h"
 #include "server/process/log_limiter.h"
 
 namespace quorate::server {
 
 class RefusalLog {
  public:
-  explicit RefusalLog(runtime::Loop& loop) : limiter_(loop) {}
+  explicit RefusalLog(runtime::Loop& loop) : loop_(loop), limiter_(loop) {}
 
-  void cannot_join(const object::NodeId& node, const std::string& name, const std::string& reason) {
-    if (!limiter_.should_log(object::node_id_text(node))) return;
-    spdlog::warn("Node {} cannot join: {}", name, reason);
-  }
-  void link_ended(const std::string& name, const std::string& reason) {
-    const bool is_refusal =
-        reason.starts_with(cluster::kRefusedPrefix) || reason.starts_with(runtime::kTlsErrorPrefix);
-    if (!is_refusal) return spdlog::debug("No connection to node {}: {}", name, reason);
-    if (limiter_.should_log(name + reason)) spdlog::warn("Node {}: {}", name, reason);
-  }
-  void connection_refused(const std::string& peer_address, const std::string& reason) {
-    if (!limiter_.should_log(ip_of(peer_address) + reason)) return;
-    spdlog::warn("Connection from {}: {}", peer_address, reason);
-  }
+  void cannot_join(const object::NodeId& node, const std::string& ip, const std::string& reason);
+  // These report the state of the outgoing connection to a member.
+  void link_ended(const object::NodeId& node, const std::string& name, const std::string& reason);
+  void link_established(const object::NodeId& node) { members_.erase(object::node_id_text(node)); }
+  void connection_refused(const std::string& peer_address, const std::string& reason);
+  // The arguments are those of PeerLinksOwner::on_incompatible().
+  void note_incompatible(const object::NodeId* node, const std::string& peer_address,
+                         const std::string& reason);
+
+  // Adds the recent refusals to the notes.
+  void add_to(cluster::MembershipNotes& notes);
 
  private:
+  struct Refusal {
+    std::string reason;
+    uint64_t last_us = 0;
+  };
+  using Refusals = std::map<std::string, Refusal>;
+
+  void note(Refusals& refusals, const std::string& peer, const std::string& reason);
+
+  runtime::Loop& loop_;
   LogLimiter limiter_;
+  Refusals members_, addresses_;
 };
 
 }  // namespace quorate::server

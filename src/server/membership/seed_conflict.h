@@ -1,9 +1,9 @@
 // SeedConflict detects that the seeds of a node belong to two clusters which both have data (a
 // split brain).
 //
-// Empty nodes form a new cluster when a seed does not respond in time. That seed may have the only
-// surviving disk. The new cluster therefore marks the seed in its settings, so the mark is on the
-// disk of every member. A node is in conflict, and not ready, in two cases:
+// An operator can found a cluster without a seed that does not respond (DYN.BOOTSTRAP). That seed
+// may have the only surviving disk. The new cluster therefore marks the seed in its settings, so
+// the mark is on the disk of every member. A node is in conflict, and not ready, in two cases:
 //
 // - The cluster was formed without a seed that later responded with the data of another cluster.
 // - More of its seeds have the data of another cluster than its own cluster has healthy members.
@@ -32,7 +32,7 @@ class SeedConflict {
     object::NodeId self{};
     uint64_t cluster_key = 0;
     size_t healthy_members = 0;
-    bool forming = false;  // this node serves clients, and its cluster holds no data yet
+    bool forming = false;  // this node has founded its cluster, which holds no data yet
   };
 
   // Returns the marks that this node has to announce.

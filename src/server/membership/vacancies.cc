@@ -1,8 +1,11 @@
 #include "server/membership/vacancies.h"
 
 #include <algorithm>
+#include <vector>
 
 #include "quorate/runtime/log.h"
+
+#include "server/membership/joining.h"
 
 namespace quorate::server {
 namespace {
@@ -22,39 +25,85 @@ bool is_owner(const Member& member) {
   return member.has_tokens() && member.status != cluster::MemberStatus::joining;
 }
 
-}  // namespace
-
-bool Vacancies::has_most_seeds(const cluster::Gossip& gossip) const {
-  const auto responding = std::ranges::count_if(gossip.members().members(), [&](const auto& of) {
-    return of.second.belongs() && !has_failed(gossip, of.first);
-  });
-  return 2 * static_cast<size_t>(responding) > seeds_;
+bool has_live_driver(const cluster::Gossip& gossip, const Member& removed) {
+  const Member* const driver = gossip.members().find(removed.admitted);
+  return driver != nullptr && driver->belongs() && !has_failed(gossip, driver->id);
 }
 
-std::optional<object::NodeId> Vacancies::check(cluster::Gossip& gossip) {
+}  // namespace
+
+std::optional<object::NodeId> Vacancies::check(cluster::Gossip& gossip,
+                                               const cluster::ClusterView& view) {
   const uint64_t now_us = loop_.clock().monotonic_us();
   note_failures(gossip, now_us);
+  if (failed_since_us_.empty()) {
+    minority_since_us_.reset();
+    return std::nullopt;
+  }
   const MemberList& members = gossip.members();
   const Census census = take_census(members);
-  watch_majority(*members.find(self_), census, now_us);
-  if (failed_since_us_.empty() || census.remover->id != self_) return std::nullopt;
+  const bool is_remover = census.remover->id == self_;
+  if (is_persistent_) return is_remover ? replaced_member(gossip, view) : std::nullopt;
 
+  const bool has_most_seeds = seeds_.has_most_seeds(gossip);
+  const bool is_minority = !census.has_majority() || (!has_most_seeds && !view.yet_to_join());
+  watch_majority(is_minority && is_owner(*members.find(self_)), now_us);
+  if (!is_remover) return std::nullopt;
   // A round of ordinary probes takes many seconds, during which a node that is cut off would still
   // count a majority.
   for (const auto& [id, member] : members.members()) gossip.doubt(id);
-  const bool may_decide =
-      (census.has_majority() || !census.has_responding_owner) && has_most_seeds(gossip);
-  if (!may_decide) return std::nullopt;
+  const bool may_decide = (census.has_majority() || !census.has_responding_owner) && has_most_seeds;
+  return may_decide ? overdue_member(gossip, view, census, now_us) : std::nullopt;
+}
+
+// A removal whose driver has failed needs a new one, even if an operator has begun it.
+std::optional<object::NodeId> Vacancies::replaced_member(const cluster::Gossip& gossip,
+                                                         const cluster::ClusterView& view) const {
+  const MemberList& members = gossip.members();
+  for (const auto& [id, since_us] : failed_since_us_) {
+    const Member& member = *members.find(id);
+    if (gossip.liveness(id) != cluster::Liveness::dead) continue;
+    if (!is_being_removed(member)) {
+      if (has_successor(members, member) && keeps_majorities(view, id)) return id;
+    } else if (!has_live_driver(gossip, member)) {
+      return id;
+    }
+  }
+  return std::nullopt;
+}
+
+// The others need time to notice that they are cut off, so haste gives up no group's majority.
+std::optional<object::NodeId> Vacancies::overdue_member(const cluster::Gossip& gossip,
+                                                        const cluster::ClusterView& view,
+                                                        const Census& census,
+                                                        uint64_t now_us) const {
+  const MemberList& members = gossip.members();
   const bool is_urgent = census.has_majority() && host_.is_short_of_memory();
   for (const auto& [id, since_us] : failed_since_us_) {
     const Member& member = *members.find(id);
-    const bool is_being_removed =
-        member.status > cluster::MemberStatus::normal && member.admitted == self_;
-    if (is_being_removed) continue;
-    const bool is_overdue = now_us - since_us >= (is_urgent ? kUrgentTimeoutUs : kTimeoutUs);
-    if (is_overdue || has_successor(members, member)) return id;
+    if (is_being_removed(member) && has_live_driver(gossip, member)) continue;
+    const uint64_t failed_us = now_us - since_us;
+    if (failed_us >= kTimeoutUs || is_being_removed(member) || has_successor(members, member))
+      return id;
+    if (is_urgent && failed_us >= kUrgentTimeoutUs && keeps_majorities(view, id)) return id;
   }
   return std::nullopt;
+}
+
+// Whether a majority of the replicas responds in each slot of the failed member.
+bool Vacancies::keeps_majorities(const cluster::ClusterView& view,
+                                 const object::NodeId& failed) const {
+  std::vector<bool> responds;
+  for (const auto& node : view.members()) responds.push_back(!failed_since_us_.contains(node.id));
+  const cluster::ClusterView::Place place = view.find(failed);
+  for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
+    for (const auto list : {view.preference_list(slot), view.other_list(slot)}) {
+      if (std::ranges::find(list, place) == list.end()) continue;
+      const auto responding = std::ranges::count_if(list, [&](auto of) { return responds[of]; });
+      if (2 * responding <= std::ssize(list)) return false;
+    }
+  }
+  return true;
 }
 
 void Vacancies::note_failures(const cluster::Gossip& gossip, uint64_t now_us) {
@@ -65,7 +114,7 @@ void Vacancies::note_failures(const cluster::Gossip& gossip, uint64_t now_us) {
     failed[id] = known == failed_since_us_.end() ? now_us : known->second;
   }
   failed_since_us_ = std::move(failed);
-  if (failed_since_us_.empty()) {
+  if (failed_since_us_.empty() || is_persistent_) {
     wake_.reset();
   } else if (wake_ == nullptr) {
     wake_ = loop_.start_timer(kCheckEveryUs, kCheckEveryUs, [] {});
@@ -95,24 +144,40 @@ Vacancies::Census Vacancies::take_census(const MemberList& members) const {
   return census;
 }
 
-// A container may return with another IP address, but under its old host name.
+// A container may return with another IP address, but under its old host name. A removal cannot be
+// undone, and the address of a member with a disk may have gone to another node meanwhile. So that
+// member is known only by its name.
 bool Vacancies::is_successor(const Member& member, const Member& of) const {
   const bool is_gone = !of.belongs() || failed_since_us_.contains(of.id);
   if (!is_gone || !member.belongs() || failed_since_us_.contains(member.id)) return false;
   if (member.address.peer_port != of.address.peer_port) return false;
-  return member.address.ip == of.address.ip || (member.host == of.host && !is_owner(member));
+  const bool has_name = member.host == of.host;
+  if (member.address.ip == of.address.ip) return has_name || !is_persistent_;
+  return has_name && !is_owner(member);
 }
 
+// A name that several running members have, such as "localhost", identifies none of them.
 bool Vacancies::has_successor(const MemberList& members, const Member& failed) const {
-  return std::ranges::any_of(members.members(),
-                             [&](const auto& of) { return is_successor(of.second, failed); });
+  const auto is_namesake = [&](const auto& entry) {
+    const Member& member = entry.second;
+    return member.belongs() && !failed_since_us_.contains(member.id) &&
+           member.host == failed.host && member.address.peer_port == failed.address.peer_port;
+  };
+  const bool is_name_unique = std::ranges::count_if(members.members(), is_namesake) <= 1;
+  return std::ranges::any_of(members.members(), [&](const auto& entry) {
+    return is_successor(entry.second, failed) &&
+           (is_name_unique || entry.second.address.ip == failed.address.ip);
+  });
 }
 
-void Vacancies::watch_majority(const Member& own, const Census& census, uint64_t now_us) {
-  if (census.has_majority() || !is_owner(own)) return minority_since_us_.reset();
-  if (!minority_since_us_) minority_since_us_ = now_us;
+void Vacancies::watch_majority(bool is_minority, uint64_t now_us) {
+  if (!is_minority) return minority_since_us_.reset();
+  if (!minority_since_us_) {
+    spdlog::warn("This node reaches no majority of the members or seeds, and counts as cut off");
+    minority_since_us_ = now_us;
+  }
   if (now_us - *minority_since_us_ < kTimeoutUs) return;
-  minority_since_us_.reset();
+  minority_since_us_ = now_us;
   spdlog::warn("This node has been without a majority for a minute, and drops its data");
   host_.start_over();
 }

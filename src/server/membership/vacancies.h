@@ -1,11 +1,16 @@
-// Vacancies removes the failed members of a cluster without persistence, as an operator would with
-// CLUSTER FORGET (docs/internals/membership.md, "Without persistence").
+// Vacancies removes the failed members that will not return, as an operator would with CLUSTER
+// FORGET (docs/internals/membership.md, "Replacing members").
 //
-// Such a node restarts as a new, empty member: the *successor* of the one that had its address. A
-// failed member is removed once it has a successor, after kTimeoutUs, or when the tombstones that
-// wait for it exhaust the memory. Only a majority removes a member that may still be running. A
-// node that has been in a minority for kTimeoutUs drops its data, which the others may have changed
-// since. Thread: the control thread.
+// A node that has lost its data starts as a new, empty member: the *successor* of the one that had
+// its name. With persistence, a dead member is removed if it has a successor and each of its groups
+// keeps a majority, so that no committed write is given up.
+//
+// Without persistence every restart is such a loss. A failed member is removed once it has a
+// successor, after kTimeoutUs, or when the tombstones that wait for it exhaust the memory. Only a
+// majority removes a member that may still be running. A node in a minority therefore counts as cut
+// off, and after kTimeoutUs drops its data, which the others may have changed since.
+//
+// Thread: the control thread.
 #pragma once
 
 #include <cstddef>
@@ -19,6 +24,8 @@
 #include "quorate/runtime/loop.h"
 #include "quorate/server/membership/cluster_control.h"
 
+#include "server/membership/seed_wait.h"
+
 namespace quorate::server {
 
 class Vacancies {
@@ -26,15 +33,20 @@ class Vacancies {
   static constexpr uint64_t kTimeoutUs = 60'000'000;
 
   // REQUIRES: the references outlive it.
-  Vacancies(runtime::Loop& loop, ClusterHost& host, const ClusterControlSettings& settings)
-      : loop_(loop), host_(host), self_(settings.node), seeds_(settings.seeds.size()) {}
+  Vacancies(runtime::Loop& loop, ClusterHost& host, const SeedWait& seeds,
+            const ClusterControlSettings& settings)
+      : loop_(loop),
+        host_(host),
+        seeds_(seeds),
+        self_(settings.node),
+        is_persistent_(settings.is_persistent) {}
 
   // Returns a member that this node should remove now, and tells the host if it must start over.
-  // While this node has a member to remove, it also probes all others. Call it in each turn; a
-  // timer makes sure that there are turns while a member has failed.
-  std::optional<object::NodeId> check(cluster::Gossip& gossip);
-  // Whether so many members respond that no other nodes with the same seeds can form a cluster.
-  bool has_most_seeds(const cluster::Gossip& gossip) const;
+  // Call it in each turn; a timer makes sure that there are turns while a timeout runs.
+  std::optional<object::NodeId> check(cluster::Gossip& gossip, const cluster::ClusterView& view);
+  // Whether other nodes may replace this one and the members that it reaches. It must then
+  // acknowledge no write, even in a group of which these members are a majority.
+  bool is_cut_off() const { return minority_since_us_.has_value(); }
 
  private:
   // A successor counts in the place of its predecessor, and other joining members do not count.
@@ -51,12 +63,19 @@ class Vacancies {
   Census take_census(const cluster::MemberList& members) const;
   bool is_successor(const cluster::Member& member, const cluster::Member& of) const;
   bool has_successor(const cluster::MemberList& members, const cluster::Member& failed) const;
-  void watch_majority(const cluster::Member& own, const Census& census, uint64_t now_us);
+  bool keeps_majorities(const cluster::ClusterView& view, const object::NodeId& failed) const;
+  std::optional<object::NodeId> replaced_member(const cluster::Gossip& gossip,
+                                                const cluster::ClusterView& view) const;
+  std::optional<object::NodeId> overdue_member(const cluster::Gossip& gossip,
+                                               const cluster::ClusterView& view,
+                                               const Census& census, uint64_t now_us) const;
+  void watch_majority(bool is_minority, uint64_t now_us);
 
   runtime::Loop& loop_;
   ClusterHost& host_;
+  const SeedWait& seeds_;
   const object::NodeId self_;
-  const size_t seeds_;
+  const bool is_persistent_;
   std::map<object::NodeId, uint64_t> failed_since_us_;
   std::optional<uint64_t> minority_since_us_;
   std::unique_ptr<runtime::Timer> wake_;

@@ -23,6 +23,10 @@ void log_banner(const redis::ServerInfo& info, const Config& config, const Start
   }
   if (config.port != 0) spdlog::info("Listening on port {}", config.port);
   if (config.tls_port != 0) spdlog::info("Listening on port {} with TLS", config.tls_port);
+  const bool uses_tls = config.tls_port != 0 || config.tls_cluster != TlsCluster::no;
+  if (const auto valid = runtime::check_expiry(config.tls); uses_tls && !valid) {
+    spdlog::warn("TLS connections will fail: {}", valid.error().message);
+  }
   if (facts.admits_any_node && is_open_to_others(config)) {
     spdlog::warn(
         "Any machine that can reach port {} can join as a node and read all keys: set "

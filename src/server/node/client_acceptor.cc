@@ -1,6 +1,5 @@
 #include "server/node/client_acceptor.h"
 
-#include <algorithm>
 #include <span>
 #include <string_view>
 #include <utility>
@@ -9,7 +8,7 @@
 #include "quorate/runtime/log.h"
 
 #include "server/config/access.h"
-#include "server/config/config_values.h"
+#include "server/node/tls_changes.h"
 
 namespace quorate::server {
 
@@ -17,21 +16,17 @@ runtime::Status ClientAcceptor::listen(const Config& config) {
   if (auto ready = prepare_tls(config); !ready) {
     return runtime::fail("Failed to configure TLS: " + ready.error().message);
   }
-  config_.set_check([this](const Config& next, std::span<const redis::Settings::Change> changes) {
-    const auto of_tls = [](const auto& change) {
-      return change.first.size() > 4 && lower_case(change.first.substr(0, 4)) == "tls-";
-    };
-    if (std::ranges::none_of(changes, of_tls)) return runtime::Status();
-    auto ready = prepare_tls(next);
-    if (ready) return ready;
-    spdlog::warn("Keeping the previous TLS settings: {}", ready.error().message);
-    return runtime::Status(runtime::fail("Unable to update TLS configuration. Check server logs."));
+  config_.add_check([this](const Config& next, std::span<const redis::Settings::Change> changes) {
+    if (!changes_tls(changes)) return runtime::Status();
+    auto ready = next.tls_port == 0 ? runtime::Status() : runtime::check_expiry(next.tls);
+    if (ready) ready = prepare_tls(next);
+    return ready ? ready : refuse_tls_change(ready.error());
   });
   auto open = listeners_.open_for_clients(
       config, [this](int socket) { accept(socket); },
       [this](int socket) {
         if (tls_files_) {
-          accept_tls(socket, true);
+          accept_tls(socket, !serves_only_tls(*config_.current()));
         } else {
           accept(socket);
         }

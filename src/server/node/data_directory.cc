@@ -7,6 +7,7 @@
 
 #include "quorate/cluster/member_list.h"
 #include "quorate/cluster/region_state.h"
+#include "quorate/runtime/disk_space.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/storage/journal/journal.h"
@@ -19,6 +20,10 @@ constexpr std::string_view kStoreIdRecord = "store-id";
 // This file marks the directory of a node that has ended by DYN.LEAVE. Other nodes have all its
 // data.
 constexpr const char* kLeftFile = "left";
+constexpr const char* kReserveFile = "reserve";
+constexpr uint64_t kReserveBytes = 256 << 10, kReserveStepBytes = 4 << 10;
+// A disk with less free space counts as full.
+constexpr uint64_t kFullDiskBytes = 4 * kReserveBytes;
 constexpr const char* kWithoutDisk = " (a cache with 'persistence no' needs none)";
 
 }  // namespace
@@ -31,6 +36,7 @@ DataDirectory::DataDirectory(runtime::FileSystem& files, const Config& config)
 
 runtime::Status DataDirectory::open(const Config& config, runtime::Random& random) {
   if (auto locked = lock(); !locked) return locked;
+  if (config.persistence) release_space();
   if (!config.pidfile.empty()) write_pidfile(config.pidfile);
   if (!config.persistence && real_files_.exists(path("node.identity"))) {
     spdlog::warn("The data in '{}' is neither read nor changed: 'persistence no'", directory_);
@@ -71,6 +77,30 @@ runtime::Status DataDirectory::lock() {
     if (auto synced = files_.sync_directory(directory_); !synced) return synced;
   }
   return {};
+}
+
+// The journals may be all that can give space, because earlier releases have no reserve.
+void DataDirectory::release_space() {
+  const auto space = runtime::disk_space(directory_);
+  is_full_ = space && space->free < kFullDiskBytes;
+  if (!is_full_) return;
+  spdlog::warn("The disk of '{}' is full: starting with the space in reserve", directory_);
+  runtime::Status released = storage::trim_journals(files_, directory_);
+  if (!released) spdlog::warn("{}", released.error().message);
+  if (files_.exists(path(kReserveFile))) released = files_.remove(path(kReserveFile));
+  if (released) released = files_.sync_directory(directory_);
+  if (!released) spdlog::warn("{}", released.error().message);
+}
+
+// An allocation that fails may take none of the space that is left, so the file grows in steps.
+void DataDirectory::reserve_space() {
+  if (null_files_ != nullptr) return;
+  const auto file = files_.open(path(kReserveFile), runtime::OpenMode::create);
+  if (!file) return spdlog::warn("No space is reserved: {}", file.error().message);
+  if ((*file)->allocate(kReserveBytes)) return;
+  for (uint64_t bytes = kReserveStepBytes; bytes < kReserveBytes; bytes += kReserveStepBytes) {
+    if (!(*file)->allocate(bytes)) break;
+  }
 }
 
 void DataDirectory::write_pidfile(const std::string& file) {

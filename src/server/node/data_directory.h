@@ -42,12 +42,18 @@ class DataDirectory {
   // Returns the number of shard threads. Under `threads 0` a member of a cluster keeps the number
   // that it had, because all members need the same.
   unsigned shard_threads(const Config& config, unsigned cores) const;
+  // Whether the disk was so full at the start that the journals must begin as small as possible.
+  bool is_full() const { return is_full_; }
+  // Sets some space aside for the next start, which must be able to write the identity and begin a
+  // journal even if the node has filled its disk. Call it once the journals are open.
+  void reserve_space();
   // Records that the node has left its cluster (DYN.LEAVE). The next start removes the mark.
   runtime::Status mark_left();
 
  private:
   runtime::Status lock();
   void write_pidfile(const std::string& file);
+  void release_space();
   runtime::Status open_rows();
   runtime::Status open_identity(const Config& config, runtime::Random& random);
   // Converts the data of earlier releases (spread_databases.h).
@@ -61,6 +67,7 @@ class DataDirectory {
   std::unique_ptr<storage::RowStore> rows_;
   cluster::NodeIdentity identity_;
   uint64_t stopped_ms_ = 0;
+  bool is_full_ = false;
 };
 
 }  // namespace quorate::server

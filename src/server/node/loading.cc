@@ -39,6 +39,18 @@ void Loading::serve_clients() {
   served_us_ = clock_->monotonic_us();
 }
 
+void Loading::run_shards() {
+  constexpr uint64_t kRunUs = 2'000;
+  for (const auto& shard : shards_) {
+    auto& loop = shard->loop();
+    loop.run_ready();
+    if (!shard->store().checkpoint_running()) continue;
+    const auto timer = loop.start_timer(kRunUs, 0, [&loop] { loop.stop(); });
+    loop.run();
+  }
+  serve_clients();
+}
+
 void Loading::end() {
   for (const auto& shard : shards_) {
     shard->loop().post([&engine = shard->engine()] { engine.availability().set_loader(0); });

@@ -29,6 +29,8 @@ class Loading {
   // Recovery occupies this thread and all shards. It calls this from time to time so that clients
   // get replies, as they do from Redis. REQUIRES: the shards' threads do not run.
   void serve_clients();
+  // Lets the shards do their background work for a moment, and then serves clients.
+  void run_shards();
   void end();
   void loaded_from_rdb(uint64_t keys) { rdb_keys_ = keys; }
   redis::LoadingStats stats() const;

@@ -3,26 +3,25 @@
 #include <cstdlib>
 #include <utility>
 
+#include "quorate/dispatch/acl/acl_text.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/session_table.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/runtime/resource_limits.h"
 #include "quorate/server/process/log.h"
-#include "quorate/storage/store/cache_budget.h"
 
 #include "server/config/access.h"
 #include "server/node/banner.h"
 #include "server/node/dump_upload.h"
 #include "server/node/node_impl.h"
 #include "server/node/settings_of.h"
+#include "server/node/tls_changes.h"
 
 namespace quorate::server {
 namespace {
 
-// Fresh pages are expensive, so freed ones are kept as long as in Redis. A cache must stay close to
-// `maxmemory`, and in ten seconds the buffers of a busy node leave 20 MiB behind.
-constexpr int64_t kFreedPagesMs = 10'000, kFreedPagesOfCacheMs = 1'000;
+constexpr uint64_t kSegmentBytesOnFullDisk = 4096;
 constexpr unsigned kPeerKeepAliveS = 60;
 constexpr const char* kRedisVersion = "8.8.0";
 
@@ -51,19 +50,10 @@ runtime::Status NodeImpl::open() {
 runtime::Status NodeImpl::open_directory() { return data_.open(start_.config, *random_); }
 
 runtime::Status NodeImpl::prepare_node_tls() {
-  const Config& config = start_.config;
-  if (config.tls_cluster == TlsCluster::no) return {};
-  if (config.tls.cert_file.empty()) {
-    spdlog::warn("Nodes talk to each other in plain text: there is no tls-cert-file");
-    return {};
-  }
-  runtime::TlsSettings settings = config.tls;
-  settings.peers = runtime::TlsPeers::yes;
-  auto files = runtime::TlsFiles::open(std::move(settings));
-  if (!files) return runtime::fail("Failed to configure TLS: " + files.error().message);
-  const bool or_plain = config.tls_cluster == TlsCluster::prefer;
-  node_tls_ = std::make_shared<NodeTls>(std::move(*files), or_plain);
-  tls_connector_ = connector_over(node_tls_, *loop_);
+  auto tls = open_node_tls(config_, *loop_);
+  if (!tls) return std::unexpected(tls.error());
+  node_tls_ = *std::move(tls);
+  if (node_tls_ != nullptr) tls_connector_ = connector_over(node_tls_, *loop_);
   return {};
 }
 
@@ -101,7 +91,7 @@ runtime::Status NodeImpl::open_shards() {
                              commands_,
                              *this};
   shared.peers = data_links_settings(config, data_.identity());
-  store_bytes_ = shared.node_bytes;
+  memory_.watch(shared.node_bytes);
   shared.node_tls = node_tls_;
   shared.heartbeat = &heartbeat_;
   shared.transferred = [this](unsigned shard, uint64_t ring) {
@@ -123,6 +113,7 @@ runtime::Status NodeImpl::open_shards() {
   storage::Journal::Options journal = journal_options(config, threads, data_.rows());
   journal.directory = data_.path();
   journal.generation = data_.identity().starts;
+  if (data_.is_full()) journal.segment_bytes_max = kSegmentBytesOnFullDisk;
   for (unsigned i = 0; i < threads; ++i) {
     journal.shard = i;
     const storage::ShardStore::Shape shape{
@@ -131,6 +122,7 @@ runtime::Status NodeImpl::open_shards() {
     if (!shard) return std::unexpected(shard.error());
     shards_.push_back(std::move(*shard));
   }
+  data_.reserve_space();
   connect_shards(shards_, data_.identity().cluster_key);
   apply(config);
   return {};
@@ -146,9 +138,7 @@ runtime::Status NodeImpl::open_cluster() {
   settings.file = data_.path("members");
   settings.machine = runtime::host_name();
   settings.shards = static_cast<uint16_t>(shards_.size());
-  auto users = first_users(config_, commands_);
-  if (!users) return std::unexpected(users.error());
-  settings.users = *std::move(users);
+  if (auto read = read_configured_users(settings); !read) return read;
   runtime::Connector& connector = tls_connector_ != nullptr ? *tls_connector_ : *loop_;
   auto control = ClusterControl::make(
       {*loop_, connector, *random_, data_.state_files(), workers_.sync_thread(), *this},
@@ -170,6 +160,35 @@ runtime::Status NodeImpl::open_cluster() {
                                                               kPeerKeepAliveS);
           }});
   return {};
+}
+
+runtime::Status NodeImpl::read_configured_users(ClusterControlSettings& settings) {
+  const Config& config = *config_.current();
+  const auto lines = config.aclfile.empty() ? config.users : config_.read_users();
+  if (!lines) return std::unexpected(lines.error());
+  if (auto read = configured_users_.read(*lines, config); !read) return read;
+  settings.users = configured_users_.users();
+  std::ranges::move(redis::plain_passwords(*lines), std::back_inserter(settings.passwords));
+  config_.on_users_file([this](const std::string& changed) {
+    if (!configured_users_.read(changed, *config_.current())) return;
+    for (const std::string& password : redis::plain_passwords(changed)) {
+      cluster_->note_password(password);
+    }
+    loop_->post([this] { record_configured_users(); });
+  });
+  return {};
+}
+
+// Otherwise the next start would take a file that ACL SAVE has written for a new one, and undo all
+// later changes of the users.
+void NodeImpl::record_configured_users() {
+  const auto records = [this](const cluster::MemberList& members) {
+    return configured_users_.records(members, requirepass());
+  };
+  if (!has_reconciled_users_ || records(cluster_->members()).empty()) return;
+  cluster_->change_settings(records, [](const runtime::Status& status) {
+    if (!status) spdlog::warn("{}", status.error().message);
+  });
 }
 
 void NodeImpl::catch_signals() {
@@ -215,8 +234,17 @@ runtime::Status NodeImpl::recover() {
     });
     return rows;
   };
-  auto report = storage::recover({data_.state_files(), data_.path(), data_.rows(), fetch, stores,
-                                  data_.identity().starts, start_.config.repair_journal, progress});
+  storage::RecoveryTask task{data_.state_files(),
+                             data_.path(),
+                             data_.rows(),
+                             fetch,
+                             stores,
+                             data_.identity().starts,
+                             start_.config.repair_journal,
+                             progress};
+  task.run_loops = [this] { loading_.run_shards(); };
+  task.window_bytes = memory_.recovery_window_bytes(task.window_bytes);
+  auto report = storage::recover(task);
   if (!report) return std::unexpected(std::move(report.error()));
   recovery_ = std::move(*report);
   for (const std::string& line : recovery_.torn) spdlog::warn("{}", line);
@@ -441,7 +469,6 @@ bool NodeImpl::adopt_cluster_key(uint64_t key, bool force) {
 void NodeImpl::loaded() {
   dumps_.forget_changes();
   loading_.end();
-  apply_replicaof();
   spdlog::info("Ready to accept connections");
   runtime::notify_systemd("READY=1");
 }
@@ -454,29 +481,6 @@ void NodeImpl::publish_master_link(bool linked) {
         return cluster::ReplicatedMaster::link_setting(members, linked);
       },
       [](const runtime::Status&) {});
-}
-
-void NodeImpl::apply_replicaof() {
-  const std::string& wanted = start_.config.replicaof;
-  const size_t space = wanted.find(' ');
-  if (space == std::string::npos) return;
-  const std::string host = wanted.substr(0, space);
-  const auto port = static_cast<uint16_t>(std::stoul(wanted.substr(space + 1)));
-  const auto& followed = cluster_->view()->followed();
-  if (followed && followed->host == host && followed->port == port) return;
-  if (holds_data_ || dump_load_ != nullptr || cluster_->members().size() > 1) {
-    return spdlog::warn(
-        "'replicaof {}' is not followed: there are keys that did not come from there. To have them "
-        "replaced: redis-cli REPLICAOF {}",
-        wanted, wanted);
-  }
-  cluster_->change_settings(
-      [host, port](const cluster::MemberList& members) {
-        return std::vector{cluster::ReplicatedMaster::setting(members, host, port)};
-      },
-      [](const runtime::Status& status) {
-        if (!status) spdlog::warn("'replicaof' is not followed: {}", status.error().message);
-      });
 }
 
 bool NodeImpl::run() {
@@ -523,10 +527,7 @@ void NodeImpl::accept_node(int descriptor) {
 void NodeImpl::apply(const Config& config) {
   set_log_level(config.loglevel);
   clients_.set_max_clients(config.maxclients);
-  memory_limit_ = config.maxmemory_bytes;
-  policy_ = config.maxmemory_policy;
-  const bool is_cache = storage::evicts(store_settings(config, 1));
-  runtime::keep_freed_pages_for(is_cache ? kFreedPagesOfCacheMs : kFreedPagesMs);
+  memory_.apply(config);
   dumps_.apply(config);
   const unsigned io_count = io_threads(config, info_.threads, info_.usable_cores);
   for (const auto workers = io_threads_.workers(io_count); auto& shard : shards_) {
@@ -536,16 +537,8 @@ void NodeImpl::apply(const Config& config) {
     cluster_->update_peer_credentials();
     publish_proof();
     publish_own_settings();
+    record_configured_users();
   });
-}
-
-redis::MemoryStats NodeImpl::memory() const {
-  const auto memory = runtime::process_memory();
-  uint64_t peak = memory_peak_.load();
-  while (peak < memory.allocated && !memory_peak_.compare_exchange_weak(peak, memory.allocated)) {
-  }
-  return {memory.allocated, memory.resident,      std::max(peak, memory.allocated), memory.active,
-          memory.mapped,    memory_limit_.load(), policy_name(policy_.load())};
 }
 
 // ---- stopping
@@ -564,12 +557,6 @@ void NodeImpl::start_over() {
     next_start_->config.cluster_seeds = seeds_of(cluster_->members());
   }
   stop_now();
-}
-
-// A cache exceeds its limit by so much only if tombstones pile up (cache_budget.h).
-bool NodeImpl::is_short_of_memory() const {
-  const uint64_t limit = memory_limit_.load();
-  return limit != 0 && store_bytes_->load(std::memory_order_relaxed) > limit + limit / 6;
 }
 
 void NodeImpl::shutdown() {

@@ -3,7 +3,6 @@
 // reach the process. Thread: the control thread, except where ServerControl allows any thread.
 #pragma once
 
-#include <atomic>
 #include <map>
 #include <memory>
 #include <string>
@@ -16,9 +15,11 @@
 #include "quorate/server/node/node.h"
 #include "quorate/storage/store/recovery.h"
 
+#include "server/config/access.h"
 #include "server/membership/load_fence.h"
 #include "server/membership/peer_acceptor.h"
 #include "server/node/client_acceptor.h"
+#include "server/node/configured_users.h"
 #include "server/node/data_directory.h"
 #include "server/node/drain.h"
 #include "server/node/dump_load.h"
@@ -26,6 +27,8 @@
 #include "server/node/io_threads.h"
 #include "server/node/listeners.h"
 #include "server/node/loading.h"
+#include "server/node/node_memory.h"
+#include "server/node/settings_of.h"
 #include "server/node/shard_thread.h"
 #include "server/node/storage_threads.h"
 #include "server/process/log_limiter.h"
@@ -73,7 +76,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   redis::Settings& settings() override { return config_; }
   redis::ClusterAdmin& cluster() override { return *cluster_; }
   const redis::ServerInfo& info() const override { return info_; }
-  redis::MemoryStats memory() const override;
+  redis::MemoryStats memory() const override { return memory_.stats(); }
   redis::CpuStats cpu() const override {
     const auto cpu = runtime::process_cpu();
     return {cpu.system_s, cpu.user_s};
@@ -105,13 +108,25 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   void view_changed(std::shared_ptr<const cluster::ClusterView> view) override;
   void left() override;
   void start_over() override;
-  bool is_short_of_memory() const override;
+  bool is_short_of_memory() const override { return memory_.is_short(); }
   std::string requirepass() const override { return config_.current()->requirepass; }
+  bool admits_only_certificates() const override {
+    return server::admits_only_certificates(*config_.current());
+  }
+  std::vector<cluster::Setting> settings_on_serving(const cluster::MemberList& members,
+                                                    bool is_new) override {
+    return replicaof_settings(start_.config, members, is_new && dump_load_ == nullptr);
+  }
+  std::vector<cluster::Setting> settings_on_catching_up(const cluster::MemberList& members,
+                                                        bool may_override) override {
+    has_reconciled_users_ = true;
+    return configured_users_.reconcile(members, requirepass(), may_override);
+  }
 
  private:
   // Passes the credentials for peer connections to the shards, if they have changed.
   void publish_proof();
-  // Announces this node's TLS port and its candidacy to all nodes, if they have changed.
+  // Announces this node's TLS port, host name and candidacy to all nodes, if they have changed.
   void publish_own_settings();
   // Runs the heartbeat while the node has peers.
   void update_heartbeat();
@@ -130,8 +145,9 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   void watch_first_checkpoints();
   void catch_signals();
   void loaded();
-  // Applies the directive `replicaof`, unless that would replace existing keys.
-  void apply_replicaof();
+  runtime::Status read_configured_users(ClusterControlSettings& settings);
+  // Lets the cluster remember the users and the password that this node would start with now.
+  void record_configured_users();
   // Announces to all nodes whether the link to the master is up.
   void publish_master_link(bool linked);
   runtime::Status prepare_node_tls();
@@ -152,6 +168,8 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   std::unique_ptr<runtime::UvLoop> loop_;
   redis::CommandTable commands_;
   ConfigStore config_;
+  ConfiguredUsers configured_users_{commands_};
+  bool has_reconciled_users_ = false;
   LogLimiter log_limiter_;
   std::shared_ptr<NodeTls> node_tls_;                  // null if peers use plain text
   std::unique_ptr<runtime::Connector> tls_connector_;  // to peers; null without TLS
@@ -186,10 +204,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   size_t shards_running_ = 0, first_checkpoints_missing_ = 0;
   bool running_ = false, signalled_ = false, leaving_ = false, stopping_ = false, clean_ = true;
   Drain drain_{*loop_, clients_.connected()};
-  std::atomic<uint64_t> memory_limit_{0};
-  std::shared_ptr<const std::atomic<uint64_t>> store_bytes_;  // the memory of all shards
-  mutable std::atomic<uint64_t> memory_peak_{0};
-  std::atomic<MaxmemoryPolicy> policy_{MaxmemoryPolicy::noeviction};
+  NodeMemory memory_;
 };
 
 }  // namespace quorate::server

@@ -3,16 +3,17 @@
 #include <algorithm>
 #include <array>
 
+#include "quorate/cluster/client_endpoint.h"
 #include "quorate/cluster/data_format.h"
 #include "quorate/cluster/peer_handshake.h"
-#include "quorate/cluster/tls_port.h"
-#include "quorate/dispatch/acl/acl_text.h"
 #include "quorate/runtime/connector.h"
+#include "quorate/runtime/log.h"
 #include "quorate/runtime/resource_limits.h"
 #include "quorate/storage/store/cache_budget.h"
 #include "quorate/storage/store/disk_budget.h"
 
 #include "server/config/config_values.h"
+#include "server/config/memory_limits.h"
 #include "server/membership/own_record.h"
 
 namespace quorate::server {
@@ -82,6 +83,7 @@ redis::EngineSettings engine_settings(const Config& config) {
   settings.region = config.region;
   settings.sentinel_port = config.sentinel_port;
   settings.sentinel_master = config.sentinel_master;
+  settings.endpoint_type = config.cluster_preferred_endpoint_type;
   settings.availability_zone =
       config.availability_zone.empty() ? config.zone : config.availability_zone;
   settings.idle_timeout_s = config.timeout_s;
@@ -134,6 +136,7 @@ storage::StoreSettings store_settings(const Config& config, unsigned shards) {
   storage::StoreSettings settings;
   settings.memory_bytes_max = config.maxmemory_bytes / shards;
   settings.disk_bytes_max = config.max_disk_bytes;
+  settings.derived_bytes_max = MemoryLimits::of(config).derived / shards;
   settings.eviction.policy = *storage::eviction_policy_of(policy_name(config.maxmemory_policy));
   settings.eviction.samples = config.maxmemory_samples;
   settings.eviction.lfu_log_factor = config.lfu_log_factor;
@@ -178,19 +181,40 @@ std::optional<cluster::Candidacy> candidacy(const Config& config) {
 redis::SettingsChange own_settings_change(const Config& config, const cluster::ClusterView& view,
                                           cluster::SharedTexts inherited) {
   const cluster::ClusterView::Node& known = view.member(view.self());
-  const uint16_t port = announced_tls_port(config);
+  const cluster::ClientEndpoint endpoint{announced_tls_port(config),
+                                         config.cluster_announce_hostname};
   const std::optional<cluster::Candidacy> own = candidacy(config);
-  const bool is_known = known.tls_port == port && (view.alone() || !own || known.candidacy == own);
+  const bool is_known = cluster::ClientEndpoint{known.tls_port, known.hostname} == endpoint &&
+                        (view.alone() || !own || known.candidacy == own);
   if (is_known && inherited.empty()) return nullptr;
-  return [self = known.id, port, own,
+  return [self = known.id, endpoint, own,
           inherited = std::move(inherited)](const cluster::MemberList& members) {
-    auto settings = cluster::tls_port_settings(members, self, port);
+    auto settings = cluster::client_endpoint_settings(members, self, endpoint);
     std::ranges::move(text_settings(members, cluster::TextKind::directive, inherited),
                       std::back_inserter(settings));
     if (own)
       std::ranges::move(candidacy_settings(members, self, *own), std::back_inserter(settings));
     return settings;
   };
+}
+
+std::vector<cluster::Setting> replicaof_settings(const Config& config,
+                                                 const cluster::MemberList& members,
+                                                 bool is_empty) {
+  const std::string& wanted = config.replicaof;
+  const size_t space = wanted.find(' ');
+  if (space == std::string::npos) return {};
+  const std::string host = wanted.substr(0, space);
+  const auto port = static_cast<uint16_t>(std::stoul(wanted.substr(space + 1)));
+  const auto followed = cluster::ReplicatedMaster::of(members);
+  if (followed && followed->host == host && followed->port == port) return {};
+  if (is_empty) return {cluster::ReplicatedMaster::setting(members, host, port)};
+  spdlog::warn(
+      "'replicaof {}' is not followed: there may be keys that did not come from there. To have "
+      "them "
+      "replaced: redis-cli REPLICAOF {}",
+      wanted, wanted);
+  return {};
 }
 
 uint64_t data_format(const Config& config) {
@@ -274,23 +298,16 @@ ClusterControlSettings cluster_settings(const Config& config) {
   settings.cluster_name = peer_cluster_name(config);
   settings.is_persistent = config.persistence;
   settings.secret = config.cluster_secret;
+  if (const std::string& alternate = config.cluster_secret_alternate; !alternate.empty()) {
+    settings.alternate_secret = alternate == "none" ? "" : alternate;
+  }
+  settings.passwords = config.user_passwords;
   settings.quorum = {config.replicas, config.read_quorum, config.write_quorum};
   settings.conflict_policies = cluster::ConflictPolicies(config.conflict_rules);
-  settings.has_region_links = !config.region.links.empty();
   for (const std::string& seed : config.cluster_seeds) {
     settings.seeds.push_back(*parse_seed(seed));
   }
   return settings;
-}
-
-runtime::Result<cluster::SharedTexts> first_users(const ConfigStore& config,
-                                                  const redis::CommandTable& commands) {
-  const Config& current = *config.current();
-  const bool in_file = !current.aclfile.empty();
-  const auto lines = in_file ? config.read_users() : current.users;
-  if (!lines) return std::unexpected(lines.error());
-  return redis::read_users(*lines, in_file ? current.aclfile : "users of the configuration",
-                           current.acl_all_channels, commands);
 }
 
 cluster::PeerLinksSettings data_links_settings(const Config& config,

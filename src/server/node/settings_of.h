@@ -8,7 +8,6 @@
 #include "quorate/cluster/peer_links.h"
 #include "quorate/dispatch/engine/cluster_admin.h"
 #include "quorate/dispatch/engine/engine_settings.h"
-#include "quorate/protocol/table/command_table.h"
 #include "quorate/psync/replica/master_link.h"
 #include "quorate/runtime/error.h"
 #include "quorate/server/config/config.h"
@@ -28,10 +27,15 @@ storage::StoreSettings within_limits_of_replicas(storage::StoreSettings own,
                                                  const cluster::ClusterView& view, unsigned shards);
 // Returns nothing under `hold-data-format`, so that the cluster keeps the last release's protocol.
 std::optional<cluster::Candidacy> candidacy(const Config& config);
-// Returns the change that announces this node's TLS port, its candidacy and the `inherited`
-// directives to the other members, or null if they know all that. REQUIRES: the node is a member.
+// Returns the change that announces this node's TLS port and host name, its candidacy and the
+// `inherited` directives to the other members, or null if they know all that. REQUIRES: the node is
+// a member.
 redis::SettingsChange own_settings_change(const Config& config, const cluster::ClusterView& view,
                                           cluster::SharedTexts inherited);
+// Returns the setting that applies the directive `replicaof`. That replaces all keys, so it only
+// logs a warning unless the cluster `is_empty`.
+std::vector<cluster::Setting> replicaof_settings(const Config& config,
+                                                 const cluster::MemberList& members, bool is_empty);
 uint64_t data_format(const Config& config);
 // Returns the addresses of the members, as values of `cluster-seeds`.
 std::vector<std::string> seeds_of(const cluster::MemberList& members);
@@ -49,10 +53,6 @@ uint16_t announced_tls_port(const Config& config);
 uint16_t client_port(const Config& config);
 // The caller adds the fields that come from the node's identity and its machine.
 ClusterControlSettings cluster_settings(const Config& config);
-// Returns the ACL users with which a new cluster begins: those of the configuration or of
-// `aclfile`.
-runtime::Result<cluster::SharedTexts> first_users(const ConfigStore& config,
-                                                  const redis::CommandTable& commands);
 // Returns the settings for the shards' links to other nodes. Each shard sets its own lane and
 // index.
 cluster::PeerLinksSettings data_links_settings(const Config& config,

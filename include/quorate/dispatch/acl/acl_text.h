@@ -6,9 +6,9 @@
 // Thread: any; the functions are pure. Source: Redis 7.0 acl.c.
 #pragma once
 
-#include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "quorate/cluster/shared_texts.h"
 #include "quorate/protocol/table/command_table.h"
@@ -29,10 +29,12 @@ std::string default_rules(std::string_view password);
 std::string rules_with_password(const std::string& rules, std::string_view password,
                                 const CommandTable& commands);
 
-// Returns the digest of a password that grants all commands and keys: the default user's, or else
-// that of the first user with such rights. The string is empty if the default user has those rights
-// without a password. Returns nullopt if there is no such password.
-std::optional<std::string> full_password(const cluster::SharedTexts& users,
-                                         std::string_view requirepass);
+// Returns the digests of the passwords that grant all commands and keys: first the default user's,
+// and of each user the newest first. If the default user has those rights without a password, the
+// result is one empty string.
+std::vector<std::string> full_passwords(const cluster::SharedTexts& users,
+                                        std::string_view requirepass);
+// Returns the passwords that the content of an aclfile has in plain text.
+std::vector<std::string> plain_passwords(std::string_view lines);
 
 }  // namespace quorate::redis

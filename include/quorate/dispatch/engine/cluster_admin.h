@@ -38,6 +38,11 @@ class ClusterAdmin {
   virtual runtime::Status meet(const std::string& host, uint16_t peer_port) = 0;
   // `node` is a node id of 40 hexadecimal digits.
   virtual runtime::Status forget(std::string_view node) = 0;
+  // Lets this empty node serve without the seeds that it has not met (DYN.BOOTSTRAP).
+  virtual runtime::Status bootstrap() = 0;
+  // Reports a password that a user may be about to get. Only its digest is stored with the user,
+  // which is not enough to authenticate nodes (cluster/peer_proof.h).
+  virtual void note_password(std::string_view password) = 0;
   // Begins to move all slots of this node to others. The node stops when that is done.
   virtual runtime::Status leave() = 0;
   // Applies the cluster settings that `change` returns. Calls `done` when they are on disk and

@@ -41,6 +41,7 @@ class ClusterReplies {
     // The address at which the client reached this node. It is used until the node knows its own.
     std::string_view own_ip = {};
     bool redirects = false;  // EngineSettings::redirects
+    cluster::EndpointType endpoint_type = cluster::EndpointType::ip;
   };
   // These return complete replies in RESP.
   Text slots(const Requester& requester) const;
@@ -52,7 +53,8 @@ class ClusterReplies {
 
  private:
   enum class Kind : uint8_t { slots, shards, nodes };
-  using Key = std::tuple<Kind, bool, bool, std::string, bool>;  // with the fields of Requester
+  // A key has the fields of Requester.
+  using Key = std::tuple<Kind, bool, bool, std::string, bool, cluster::EndpointType>;
 
   Text cached(Kind kind, const Requester& requester) const;
 

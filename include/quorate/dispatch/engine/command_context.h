@@ -54,6 +54,7 @@ class CommandContext {
   uint64_t restricted_as;                 // Request::restricted_as
   const std::shared_ptr<TransactionCoordinator>* transaction;  // Request::transaction
   coordinator::QuorumChoice quorums = {};                      // Request::quorums
+  bool may_exceed_memory = false;                              // Request::may_exceed_memory
 
   // Looks up the i-th declared key. REQUIRES: if is_away(i), the key is only read.
   coordinator::KeyRef open(size_t i) {

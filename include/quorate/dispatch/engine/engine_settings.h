@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "quorate/cluster/client_endpoint.h"
 #include "quorate/cluster/region_settings.h"
 
 namespace quorate::redis {
@@ -27,6 +28,7 @@ struct EngineSettings {
   cluster::RegionSettings region;
   uint16_t sentinel_port = 0;  // 0: none
   std::string sentinel_master;
+  cluster::EndpointType endpoint_type = cluster::EndpointType::ip;
   std::string availability_zone;  // for INFO and HELLO; empty: none
   uint64_t idle_timeout_s = 0;
   uint64_t query_buffer_bytes_max = 1ull << 30;

@@ -23,6 +23,7 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/cluster/client_endpoint.h"
 #include "quorate/cluster/conflict_policies.h"
 #include "quorate/cluster/coordinator_choice.h"
 #include "quorate/cluster/region_settings.h"
@@ -108,6 +109,8 @@ struct Config {
   std::string requirepass;
   std::string aclfile;  // empty: none
   std::string users;    // in the format of an aclfile (dispatch/acl/acl_text.h)
+  // The passwords that the directives `user` have in plain text. `users` has only their digests.
+  std::vector<std::string> user_passwords;
   // Pairs of a command and its new name. An empty new name disables the command.
   std::vector<std::pair<std::string, std::string>> renamed_commands;
   bool acl_all_channels = false;
@@ -195,7 +198,10 @@ struct Config {
   // 0 announces the port that the node listens on.
   uint16_t cluster_announce_port = 0, cluster_announce_tls_port = 0, cluster_announce_bus_port = 0;
   std::vector<std::string> cluster_seeds;  // "host:port" or "host:port@bus-port"
+  std::string cluster_announce_hostname;
+  cluster::EndpointType cluster_preferred_endpoint_type = cluster::EndpointType::ip;
   std::string cluster_name, cluster_secret;
+  std::string cluster_secret_alternate;  // "none" stands for having no secret
   std::string zone;
   std::string availability_zone;  // empty: the same as `zone`
   uint32_t weight = 1;
@@ -277,7 +283,13 @@ class ConfigStore final : public redis::Settings {
 
   // A Check can veto a configuration before set() publishes it. The client receives its error.
   using Check = std::function<runtime::Status(const Config& next, std::span<const Change> changes)>;
-  void set_check(Check check) { check_ = std::move(check); }
+  // The checks run in the order in which they were added.
+  void add_check(Check check) { checks_.push_back(std::move(check)); }
+  // `callback` gets the lines of the users whenever a command has read or written the file that has
+  // them.
+  void on_users_file(std::function<void(const std::string&)> callback) {
+    on_users_file_ = std::move(callback);
+  }
 
   [[nodiscard]] const Snapshot& current() const { return current_; }
 
@@ -309,7 +321,8 @@ class ConfigStore final : public redis::Settings {
   runtime::FileSystem& files_;
   const std::string path_;
   std::function<void(const Snapshot&)> on_change_;
-  Check check_;
+  std::vector<Check> checks_;
+  std::function<void(const std::string&)> on_users_file_ = [](const std::string&) {};
   Records adopted_;  // by the directive's name
 };
 

@@ -10,9 +10,8 @@
 // restarted.
 //
 // Seeds. An empty node with seeds serves no data (ClusterView::yet_to_join()) until it has joined
-// them or knows that there is no cluster to join: every seed is this node itself, or none was
-// reachable within Meetings::kSeedTimeoutUs. Empty nodes that have met each other wait just as long
-// for the remaining seeds. SeedConflict reports such a seed if it appears later with data.
+// their cluster, or knows that they have none (seed_wait.h). SeedConflict reports a seed that
+// appears with data after a cluster was founded without it.
 //
 // Joining and leaving. While there are at most N members, each has all data, and a joining node is
 // `normal` at once. Any further node must be empty, and joins in stages (joining.h). It begins
@@ -70,6 +69,20 @@ class ClusterHost {
   virtual void view_changed(std::shared_ptr<const cluster::ClusterView> view) = 0;
   // Returns the clients' password, which applies unless ACL rules define another one.
   virtual std::string requirepass() const = 0;
+  // Whether every client needs a certificate, although nodes can connect without one.
+  virtual bool admits_only_certificates() const { return false; }
+  // These two return the settings that the configuration calls for. The first is called once when
+  // the node begins to serve, and `is_new` says that it has helped to found a cluster without data.
+  virtual std::vector<cluster::Setting> settings_on_serving(const cluster::MemberList& /*members*/,
+                                                            bool /*is_new*/) {
+    return {};
+  }
+  // The second is called once when the node has caught up with other members. `may_override` is
+  // false at the first start after an upgrade, and after CLUSTER MEET.
+  virtual std::vector<cluster::Setting> settings_on_catching_up(
+      const cluster::MemberList& /*members*/, bool /*may_override*/) {
+    return {};
+  }
   // Called when this node has left the cluster on request and other members have all its data.
   virtual void left() = 0;
   // These concern only nodes without persistence (vacancies.h). start_over() replaces this node by
@@ -93,15 +106,14 @@ struct ClusterControlSettings {
   uint64_t data_format = cluster::kNewestDataFormat;
   uint16_t shards = 1;
   std::string cluster_name, secret;
+  std::optional<std::string> alternate_secret;  // PeerProof::alternate_secret
+  std::vector<std::string> passwords;           // those of `users` that are known in plain text
   // The initial settings of a cluster that is founded by this node.
   cluster::Quorum quorum;
   cluster::Coordinators coordinators = cluster::kDefaultCoordinators;
   cluster::ConflictPolicies conflict_policies;
   cluster::SharedTexts users;
   std::vector<ClusterSeed> seeds;
-  // An empty node with links to other regions waits for its seeds without a timeout. On its own, it
-  // would take the place of its whole region.
-  bool has_region_links = false;
   bool is_persistent = true;
   cluster::GossipSettings gossip;
 };

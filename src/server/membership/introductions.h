@@ -1,0 +1,73 @@
+// Introductions decides whose gossip a node accepts besides that of its members, and how its member
+// list merges with that of a node which it has met (docs/internals/membership.md, "Founding").
+//
+// Thread: the control thread.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "quorate/cluster/gossip.h"
+#include "quorate/cluster/peer_links.h"
+#include "quorate/runtime/error.h"
+
+#include "server/membership/joining.h"
+#include "server/membership/meetings.h"
+#include "server/membership/refusal_log.h"
+
+namespace quorate::server {
+
+class Introductions {
+ public:
+  struct Parts {  // all must outlive it
+    object::NodeId self;
+    cluster::PeerLinks& links;
+    Meetings& meetings;
+    RefusalLog& refusals;
+    std::function<cluster::Gossip&()> gossip;
+    std::function<bool()> holds_data;
+    // Announces the cluster key as fixed if this node has data. Returns whether it is fixed.
+    std::function<bool()> fix_key;
+  };
+
+  explicit Introductions(Parts parts) : parts_(std::move(parts)) {}
+
+  // Begins to merge member lists with a node that was reached.
+  void introduce(const object::NodeId& node);
+  // Reports that the outgoing connection to the node is ready.
+  void on_connected(const object::NodeId& node);
+  // Reports that the member has shown that this node is in its list.
+  void note_mutual(const object::NodeId& member) { mutual_.insert(member); }
+  // Handles a message that may make this node join. REQUIRES: `holds_data` is up to date.
+  void receive(const object::NodeId& from, uint8_t type, std::string_view body);
+  // Implements GossipObserver::admits().
+  bool admits(const object::NodeId& stranger, std::span<const cluster::Member> theirs,
+              std::span<const cluster::Setting> their_settings);
+  // Returns the address of the last non-member that has sent its list, so that it gets the
+  // response.
+  std::optional<cluster::NodeAddress> address_of(const object::NodeId& stranger) const;
+
+  void forget(const object::NodeId& node) { met_.erase(node); }
+  void forget_all();
+
+ private:
+  const cluster::MemberList& members() const { return parts_.gossip().members(); }
+  const cluster::Member& own() const { return *members().find(parts_.self); }
+  bool belongs(const object::NodeId& node) const;
+  runtime::Status make_joining(const JoinFirst& request);
+  void refuse(const cluster::Member& stranger, const std::string& reason);
+
+  Parts parts_;
+  std::set<object::NodeId> met_;  // non-members whose gossip is accepted
+  std::set<object::NodeId> mutual_;
+  std::pair<object::NodeId, cluster::NodeAddress> stranger_;
+  bool awaits_data_ = false;  // This node has become `joining` for a cluster with data.
+};
+
+}  // namespace quorate::server

@@ -1,0 +1,88 @@
+#include "server/membership/seed_wait.h"
+
+#include <algorithm>
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <string>
+
+#include "quorate/runtime/log.h"
+
+#include "server/membership/joining.h"
+#include "server/membership/member_removal.h"
+#include "server/membership/own_record.h"
+
+namespace quorate::server {
+namespace {
+
+// A majority of the seeds waits this long after its start for the others, which may have keys.
+constexpr uint64_t kLateSeedUs = 30'000'000;
+// It must also have lasted so long that the others have noticed that they are no majority.
+constexpr uint64_t kStableMajorityUs = 8'000'000;
+constexpr uint64_t kFirstLogUs = 5'000'000, kLogEveryUs = 60'000'000;
+
+}  // namespace
+
+bool SeedWait::may_serve(const cluster::Gossip& gossip) {
+  if (is_over(gossip)) return true;
+  log_wait();
+  return false;
+}
+
+bool SeedWait::is_over(const cluster::Gossip& gossip) {
+  const cluster::MemberList& members = gossip.members();
+  const bool may_found_now = may_found(gossip);
+  const bool is_alone = members.size() == 1;
+  if (all_are_joining(members)) return false;
+  if (!is_alone && members.setting(kClusterKeySetting) == nullptr) return false;
+  if (is_waived_) return true;
+  if (!is_founded(members)) return may_found_now && !(is_alone && meetings_.has_pending_seed());
+  if (meetings_.is_trying_a_seed()) return false;
+  return is_persistent_ || awaited_seeds().empty() || has_most_seeds(gossip);
+}
+
+bool SeedWait::may_found(const cluster::Gossip& gossip) {
+  if (awaited_seeds().empty()) return true;
+  if (is_persistent_ || !has_most_seeds(gossip)) {
+    majority_since_us_.reset();
+    return false;
+  }
+  const uint64_t since_us = majority_since_us_.value_or(now_us());
+  majority_since_us_ = since_us;
+  return now_us() >= std::max(started_us_ + kLateSeedUs, since_us + kStableMajorityUs);
+}
+
+// Several seeds may name one node, and a node that was sent DYN.LEAVE is not expected back.
+bool SeedWait::has_most_seeds(const cluster::Gossip& gossip) const {
+  const cluster::MemberList& members = gossip.members();
+  const auto is_expected = [&](const object::NodeId& node) {
+    const cluster::Member* const member = members.find(node);
+    return member == nullptr || member->belongs() || was_removed(*member);
+  };
+  const auto responding = std::ranges::count_if(members.members(), [&](const auto& of) {
+    return of.second.belongs() && gossip.liveness(of.first) < cluster::Liveness::suspected;
+  });
+  const auto met = std::ranges::count_if(meetings_.seed_nodes(), is_expected);
+  return 2 * responding > met + std::ssize(awaited_seeds());
+}
+
+std::vector<cluster::MembershipNotes::Note> SeedWait::awaited_seeds() const {
+  if (is_waived_) return {};
+  return meetings_.unmet_seeds();
+}
+
+void SeedWait::log_wait() {
+  if (now_us() < (logged_us_ ? *logged_us_ + kLogEveryUs : started_us_ + kFirstLogUs)) return;
+  std::vector<std::string> seeds;
+  for (const auto& [seed, failure] : awaited_seeds()) {
+    seeds.push_back(fmt::format("{} ({})", seed, failure));
+  }
+  if (seeds.empty()) return;
+  logged_us_ = now_us();
+  spdlog::warn(
+      "This node is empty, and waits for {} seeds, which may have the cluster's data. It has not "
+      "met "
+      "{}. If none of them has data, DYN.BOOTSTRAP founds a cluster without them",
+      is_persistent_ ? "all its" : "a majority of its", fmt::join(seeds, ", "));
+}
+
+}  // namespace quorate::server

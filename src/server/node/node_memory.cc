@@ -1,0 +1,72 @@
+#include "server/node/node_memory.h"
+
+#include <algorithm>
+
+#include "quorate/runtime/log.h"
+#include "quorate/runtime/process.h"
+#include "quorate/runtime/readable_numbers.h"
+#include "quorate/storage/store/cache_budget.h"
+
+#include "server/config/memory_limits.h"
+#include "server/node/settings_of.h"
+
+namespace quorate::server {
+namespace {
+
+// Fresh pages are expensive, so freed ones are kept as long as in Redis. A cache must stay close to
+// `maxmemory` and a container within its limit, and in ten seconds the buffers of a busy node leave
+// 20 MiB behind.
+constexpr int64_t kFreedPagesMs = 10'000, kFreedPagesAtLimitMs = 1'000;
+
+}  // namespace
+
+void NodeMemory::apply(const Config& config) {
+  const MemoryLimits limits = MemoryLimits::of(config);
+  if (limits != MemoryLimits{container_limit_, container_needed_, derived_limit_}) {
+    if (const auto warning = limits.warning()) spdlog::warn("{}", *warning);
+    if (limits.derived != 0) {
+      spdlog::info("The container's memory limit is {}: keys beyond {} move to disk",
+                   runtime::readable_bytes(limits.container),
+                   runtime::readable_bytes(limits.derived));
+    }
+  }
+  container_limit_ = limits.container;
+  container_needed_ = limits.needed;
+  derived_limit_ = limits.derived;
+  memory_limit_ = config.maxmemory_bytes;
+  policy_ = config.maxmemory_policy;
+  const bool is_tight = storage::evicts(store_settings(config, 1)) || limits.container != 0;
+  runtime::keep_freed_pages_for(is_tight ? kFreedPagesAtLimitMs : kFreedPagesMs);
+}
+
+redis::MemoryStats NodeMemory::stats() const {
+  const auto memory = runtime::process_memory();
+  uint64_t peak = memory_peak_.load();
+  while (peak < memory.allocated && !memory_peak_.compare_exchange_weak(peak, memory.allocated)) {
+  }
+  return {memory.allocated,
+          memory.resident,
+          std::max(peak, memory.allocated),
+          memory.active,
+          memory.mapped,
+          memory_limit_.load(),
+          policy_name(policy_.load()),
+          container_limit_.load(),
+          container_needed_.load(),
+          derived_limit_.load()};
+}
+
+// A cache exceeds its limit by so much only if tombstones pile up (cache_budget.h).
+bool NodeMemory::is_short() const {
+  const uint64_t limit = memory_limit_.load();
+  return limit != 0 && store_bytes_->load(std::memory_order_relaxed) > limit + limit / 6;
+}
+
+// The records take several times the size of their window when they are decoded.
+size_t NodeMemory::recovery_window_bytes(size_t wanted) const {
+  constexpr uint64_t kWindowDivisor = 16, kWindowBytesMin = 1 << 20;
+  const uint64_t limit = std::max(memory_limit_.load(), derived_limit_.load());
+  return limit == 0 ? wanted : std::min(wanted, std::max(limit / kWindowDivisor, kWindowBytesMin));
+}
+
+}  // namespace quorate::server

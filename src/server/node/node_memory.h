@@ -1,0 +1,39 @@
+// NodeMemory applies the memory limits that concern the whole process, and reports its memory.
+// Thread: apply() on the control thread, the others on any. Units: bytes.
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <utility>
+
+#include "quorate/dispatch/engine/server_control.h"
+#include "quorate/server/config/config.h"
+
+namespace quorate::server {
+
+class NodeMemory {
+ public:
+  // `store_bytes` is the memory of all shards. REQUIRES: the shards' threads do not run yet.
+  void watch(std::shared_ptr<const std::atomic<uint64_t>> store_bytes) {
+    store_bytes_ = std::move(store_bytes);
+  }
+  // Also logs how the configuration relates to the container's limit, if that has changed.
+  void apply(const Config& config);
+
+  redis::MemoryStats stats() const;
+  // Implements ClusterHost::is_short_of_memory().
+  bool is_short() const;
+  // Returns how much of the journal recovery may decode at once, given that it prefers `wanted`.
+  size_t recovery_window_bytes(size_t wanted) const;
+
+ private:
+  std::atomic<uint64_t> memory_limit_{0};
+  std::atomic<uint64_t> container_limit_{0}, container_needed_{0}, derived_limit_{0};
+  std::atomic<MaxmemoryPolicy> policy_{MaxmemoryPolicy::noeviction};
+  std::shared_ptr<const std::atomic<uint64_t>> store_bytes_;
+  mutable std::atomic<uint64_t> memory_peak_{0};
+};
+
+}  // namespace quorate::server

@@ -196,7 +196,8 @@ class ThreeNodes(ReplicationCase):
         problem(first, "Keys have 2 copies instead of 3")
         nodes.remove(third)
         self.addCleanup(third.close)
-        wait_until_healthy(first)
+        wait_until("one problem is left", lambda: len(status(first)["problems"]) == 1, 30)
+        self.assertEqual(status(first)["healthy"], 0)
 
 
 if __name__ == "__main__":

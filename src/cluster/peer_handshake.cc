@@ -104,7 +104,7 @@ runtime::Result<PeerHello> PeerHello::decode(std::string_view body) {
   hello.peer_port = read_u16(in);
   hello.cluster_key_digest = in.fixed64();
   if (in.remaining() != 0) hello.known_key_digest = in.fixed64();
-  hello.has_password_keys = in.remaining() != 0 && in.byte() != 0;
+  hello.has_password_keys = in.remaining() != 0 && in.byte() == 1;
   if (!in.ok()) return runtime::fail("a hello that is truncated or has a number out of range");
   if (hello.version_min > hello.version_max || epoch > UINT32_MAX ||
       lane > static_cast<uint8_t>(PeerLane::bulk) ||

@@ -491,7 +491,7 @@ constexpr CommandSpec kClusterClusterCommands[] = {
 };
 
 constexpr CommandSpec kClusterDynamoCommands[] = {
-    CommandSpec("dyn.bootstrap", 1, kAdmin | kStale | command_flag::kLoading, {},
+    CommandSpec("dyn.bootstrap", 1, kAdmin | kStale | kConstantTime | command_flag::kLoading, {},
                 &dyn_bootstrap_command, "", "0.14.0", "O(1)",
                 "Founds a cluster without the seeds for which this empty node waits."),
     CommandSpec("dyn.leave", 1, kAdmin | kStale, {}, &dyn_leave_command, "", "0.1.0",

@@ -170,7 +170,7 @@ void SlotTransfer::start_slots() {
     ++pulls_in_flight_;
     std::vector<NodeId> sources = sources_of(slot);
     const size_t needed = sources_needed(slot);
-    if (sources.size() < needed) {
+    if (sources.size() < needed || holders(slot).empty()) {
       pulled(slot, runtime::fail("too few of the nodes that hold it can be reached"));
       continue;
     }

@@ -17,6 +17,7 @@ import namespaces
 import skips
 from operating_case import OperatingCase
 from replication_case import call
+from server import ServerFailed
 from waiting import wait_until
 
 INSIDE = "QUORATE_FULL_DISK_INSIDE"
@@ -78,9 +79,13 @@ class FullDisk(OperatingCase):
             self.start_and_read()
         self.assert_writes_resume()
 
-    def test_starts_if_the_file_reserve_is_missing_each_time(self):
-        for _ in range(3):
-            self.lose_the_reserve_and_start()
+    def test_without_any_space_or_reserve_the_start_fails_and_loses_nothing(self):
+        self.lose_the_reserve_and_start()
+        with self.assertRaisesRegex(ServerFailed, "No space left on device"):
+            for _ in range(3):
+                self.lose_the_reserve_and_start()
+        os.truncate(self.disk / "ballast", 0)
+        self.start_and_read()
         self.assert_writes_resume()
 
 

@@ -57,7 +57,7 @@ class ClusterControlImpl final : public ClusterControl,
                      return links_;
                    },
                    [this](const NodeId& node) { introductions_.introduce(node); },
-                   [this](const NodeId& node) { return belongs(node); }}) {}
+                   [this](const NodeId& node) { return has_met(node); }}) {}
 
   runtime::Status open();
 
@@ -106,6 +106,7 @@ class ClusterControlImpl final : public ClusterControl,
   void on_up(const NodeId& node) override {
     refusals_.link_established(node);
     introductions_.on_connected(node);
+    if (belongs(node) && !has_met(node)) gossip_->exchange_with(node);
     clocks_.on_connected(node);
   }
   void on_down(const NodeId& node, const std::string& reason) override {
@@ -146,6 +147,11 @@ class ClusterControlImpl final : public ClusterControl,
     const Member* const member = members().find(node);
     return member != nullptr && member->belongs();
   }
+  // A third member's rumors can bring a node's record before the cluster key under which it has
+  // data.
+  bool has_met(const NodeId& node) {
+    return belongs(node) && (key_is_fixed() || !peers_with_data_.contains(node));
+  }
   void announce_all(const std::vector<cluster::Setting>& settings) {
     for (const cluster::Setting& setting : settings) gossip_->announce(setting);
   }
@@ -174,7 +180,10 @@ class ClusterControlImpl final : public ClusterControl,
   bool holds_data() const { return parts_.host.holds_data() || has_data_settings(members()); }
   // Whether the cluster key can no longer change, because this node or another member has data. A
   // key that empty nodes have agreed on can still change when they meet other nodes.
-  bool key_is_fixed() { return has_fixed_key(members()) || holds_data(); }
+  bool key_is_fixed() { return has_fixed_key(members()) || (holds_data() && !is_new_member()); }
+  // Whether this node has not served yet. Whatever it stores then is a copy of its members' data,
+  // which may have arrived before their key.
+  bool is_new_member() const { return yet_to_join_ && !expelled_; }
   bool fix_key();
   void agree_on_key();
   void expect_data();
@@ -211,6 +220,7 @@ class ClusterControlImpl final : public ClusterControl,
   std::unique_ptr<cluster::Gossip> gossip_;
   uint64_t restarts_ = 0;  // how often gossip_ was created
   OwnAddress address_;
+  std::set<NodeId> peers_with_data_;  // those that connected while the cluster key was not fixed
   bool started_ = false, was_alone_ = true, leaving_ = false, leave_requested_ = false;
   bool yet_to_join_ = false, list_changed_ = false, liveness_changed_ = false;
   // Whether this node was removed from its cluster. It must not serve its data then, because its
@@ -290,7 +300,7 @@ void ClusterControlImpl::start() {
 // Announces the key as fixed once this node has data, so that nodes that meet it learn the key.
 // Returns whether it is fixed.
 bool ClusterControlImpl::fix_key() {
-  if (!has_fixed_key(members()) && holds_data())
+  if (!has_fixed_key(members()) && key_is_fixed())
     gossip_->announce(fixed_key_setting(key_, settings_.node));
   return key_is_fixed();
 }
@@ -307,7 +317,7 @@ void ClusterControlImpl::agree_on_key() {
   }
   const auto key = cluster_key_of(*setting);
   if (!key || *key == key_) return;
-  if (!parts_.host.adopt_cluster_key(*key, false))
+  if (!parts_.host.adopt_cluster_key(*key, is_new_member()))
     return abandon_cluster("it holds data of another cluster");
   key_ = *key;
 }
@@ -328,7 +338,10 @@ runtime::Status ClusterControlImpl::judge(const PeerHello& peer) {
 
 void ClusterControlImpl::on_proved(const PeerHello& peer, const std::string& local_address) {
   credentials_.note_peer(peer);
-  if (peer.cluster_key_digest != 0 && members().size() == 1 && !holds_data()) expect_data();
+  if (peer.cluster_key_digest != 0 && !key_is_fixed()) {
+    peers_with_data_.insert(peer.node);
+    if (members().size() == 1) expect_data();
+  }
   update_peer_credentials();
   if (!settings_.address.ip.empty()) return;
   if (const auto changed = address_.learn(own(), local_address)) gossip_->announce(*changed);

@@ -126,18 +126,24 @@ bool is_being_removed(const Member& member) {
   return member.status > MemberStatus::normal && member.admitted != member.id;
 }
 
+// A list that was cut off may still name owners that the other list has removed since.
 OwnerDiff compare_owners(const MemberList& ours, std::span<const Member> theirs) {
+  const auto has_left = [](const Member& owner, const Member* other_record) {
+    return other_record != nullptr && !other_record->belongs() &&
+           other_record->version > owner.version;
+  };
   OwnerDiff of;
   for (const Member& member : theirs) {
     const Member* const known = ours.find(member.id);
-    const bool should_log = known == nullptr || !owns_slots(*known);
-    if (owns_slots(member) && should_log) of.only_theirs.push_back(member.id);
+    if (!owns_slots(member) || has_left(member, known)) continue;
+    if (known == nullptr || !owns_slots(*known)) of.only_theirs.push_back(member.id);
   }
   for (const auto& [id, member] : ours.members()) {
-    if (!owns_slots(member)) continue;
-    ++of.here;
     const auto at = std::ranges::find(theirs, id, &Member::id);
-    if (at == theirs.end() || !owns_slots(*at)) of.only_ours.push_back(id);
+    const Member* const known = at == theirs.end() ? nullptr : &*at;
+    if (!owns_slots(member) || has_left(member, known)) continue;
+    ++of.here;
+    if (known == nullptr || !owns_slots(*known)) of.only_ours.push_back(id);
   }
   return of;
 }

@@ -10,11 +10,16 @@
 namespace quorate::sim {
 namespace {
 
-// The six kinds make 1,002 histories at full size.
-constexpr uint64_t kFoundingSeeds = 167;
+// The six kinds make 1,000 histories at full size. A history of seven nodes takes as long as seven
+// of three nodes.
+uint64_t founding_seeds(unsigned nodes) {
+  if (!Seeds::is_full_size()) return 8;
+  if (nodes == 3) return 280;
+  return nodes == 5 ? 150 : 70;
+}
 
 void run_founding_histories(FoundingHistory::Options options) {
-  const Seeds seeds = Seeds::from_environment(Seeds::is_full_size() ? kFoundingSeeds : 8);
+  const Seeds seeds = Seeds::from_environment(founding_seeds(options.nodes));
   unsigned wipes = 0;
   for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
     FoundingHistory history(seed, options);

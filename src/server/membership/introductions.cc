@@ -77,14 +77,14 @@ bool Introductions::admits(const NodeId& stranger, std::span<const Member> their
                       JoinFirst{only_theirs, we_hold_data || awaits_data_}.encode());
     return false;
   }
-  const auto joining = make_joining({only_ours, they_hold_data});
+  const auto joining = make_joining({only_ours, they_hold_data}, stranger);
   if (!joining) refuse(*record, joining.error().message);
   return joining && joiner == Joiner::this_node;  // otherwise they have to meet again
 }
 
 // Makes these members of this node's cluster `joining`, because they are to join another cluster
 // that already has enough members. Fails if this node is one of them and has data.
-runtime::Status Introductions::make_joining(const JoinFirst& request) {
+runtime::Status Introductions::make_joining(const JoinFirst& request, const NodeId& stranger) {
   const bool includes_self = own().status != MemberStatus::joining &&
                              std::ranges::find(request.nodes, parts_.self) != request.nodes.end();
   if (includes_self && parts_.holds_data()) {
@@ -93,13 +93,26 @@ runtime::Status Introductions::make_joining(const JoinFirst& request) {
         "of a key");
   }
   awaits_data_ = awaits_data_ || request.for_data;
+  const auto cause = belongs(stranger) ? std::nullopt : std::optional(stranger);
   for (const NodeId& node : request.nodes) {
     if (node != parts_.self && belongs(node)) {
-      parts_.links.send(node, kJoinFirst, JoinFirst{{node}, request.for_data}.encode());
+      parts_.links.send(node, kJoinFirst, JoinFirst{{node}, request.for_data, cause}.encode());
     }
   }
   if (includes_self) parts_.gossip().announce(joining_record(own()));
   return {};
+}
+
+void Introductions::join_first(const NodeId& from, const JoinFirst& request) {
+  // Once the two lists have merged, the request is obsolete, and this may be the last owner.
+  if (request.stranger && belongs(*request.stranger)) return;
+  const bool was_joining = own().status == MemberStatus::joining;
+  const auto joining = make_joining(request, from);
+  if (!was_joining && own().status == MemberStatus::joining) parts_.gossip().exchange_with(from);
+  if (joining || belongs(from)) return;
+  met_.erase(from);
+  parts_.meetings.refused(from, joining.error().message);
+  parts_.links.send(from, kRefusal, joining.error().message);
 }
 
 void Introductions::refuse(const Member& stranger, const std::string& reason) {
@@ -116,14 +129,7 @@ void Introductions::receive(const NodeId& from, uint8_t type, std::string_view b
     met_.erase(from);
     parts_.meetings.refused(from, std::string(body.substr(0, kRefusalBytesMax)));
   } else if (type == kJoinFirst && (met_.contains(from) || belongs(from))) {
-    const bool before = own().status == MemberStatus::joining;
-    const auto joining = make_joining(JoinFirst::decode(body));
-    const bool now = !before && own().status == MemberStatus::joining;
-    if (now) parts_.gossip().exchange_with(from);
-    if (joining || belongs(from)) return;
-    met_.erase(from);
-    parts_.meetings.refused(from, joining.error().message);
-    parts_.links.send(from, kRefusal, joining.error().message);
+    join_first(from, JoinFirst::decode(body));
   } else if (type == kGossipMessage && (met_.contains(from) || members().find(from) != nullptr)) {
     parts_.gossip().receive(from, body);
   }

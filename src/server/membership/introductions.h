@@ -60,7 +60,8 @@ class Introductions {
   const cluster::MemberList& members() const { return parts_.gossip().members(); }
   const cluster::Member& own() const { return *members().find(parts_.self); }
   bool belongs(const object::NodeId& node) const;
-  runtime::Status make_joining(const JoinFirst& request);
+  runtime::Status make_joining(const JoinFirst& request, const object::NodeId& stranger);
+  void join_first(const object::NodeId& from, const JoinFirst& request);
   void refuse(const cluster::Member& stranger, const std::string& reason);
 
   Parts parts_;

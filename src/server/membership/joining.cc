@@ -14,6 +14,8 @@ using cluster::MemberList;
 using cluster::MemberStatus;
 using object::NodeId;
 
+constexpr unsigned kForData = 1, kNamesStranger = 2;  // the flags of JoinFirst
+
 bool owns_slots(const Member& member) {
   return member.has_tokens() && member.status != MemberStatus::joining;
 }
@@ -208,6 +210,11 @@ bool may_move(const MemberList& members,
 
 std::optional<Member> joining_step(const MemberList& members, const NodeId& self, Leaves leaves) {
   const Member& before = *members.find(self);
+  // The empty owners that admitted this node may have become `joining` for another cluster since.
+  const auto is_other_owner = [&](const Member& of) { return of.id != self && owns_slots(of); };
+  if (before.status == MemberStatus::handover && !any_member(members, is_other_owner)) {
+    return next_stage(before);
+  }
   Member own = before;
   if (own.status == MemberStatus::joining) {
     update_joining_tokens(members, own);
@@ -285,7 +292,8 @@ runtime::Result<Member> removed_record(const MemberList& members, const Member& 
 std::string JoinFirst::encode() const {
   std::string body;
   for (const NodeId& node : nodes) body.append(node.begin(), node.end());
-  if (for_data) body += '\1';
+  if (stranger) body.append(stranger->begin(), stranger->end());
+  body += static_cast<char>((for_data ? kForData : 0) | (stranger ? kNamesStranger : 0));
   return body;
 }
 
@@ -295,7 +303,12 @@ JoinFirst JoinFirst::decode(std::string_view body) {
     std::ranges::copy(body.substr(0, node.size()), node.begin());
     body.remove_prefix(node.size());
   }
-  message.for_data = !body.empty();
+  const unsigned flags = body.empty() ? 0 : static_cast<uint8_t>(body.front());
+  message.for_data = (flags & kForData) != 0;
+  if ((flags & kNamesStranger) != 0 && !message.nodes.empty()) {
+    message.stranger = message.nodes.back();
+    message.nodes.pop_back();
+  }
   return message;
 }
 

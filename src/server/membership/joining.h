@@ -79,10 +79,12 @@ runtime::Result<cluster::Member> removed_record(
     const cluster::MemberList& members, const cluster::Member& member, const object::NodeId& self,
     const std::function<bool(const object::NodeId&)>& is_dead);
 
-// The body of kJoinFirst. Older releases send only the nodes, and ignore what follows them.
+// The body of kJoinFirst: the ids, and then a byte of flags, which older releases omit and ignore.
 struct JoinFirst {
   std::vector<object::NodeId> nodes;  // They must become `joining`.
   bool for_data = false;              // The cluster that they are to join has data.
+  // If a member passes the request on, this is the node of the other cluster that it has met.
+  std::optional<object::NodeId> stranger = std::nullopt;
 
   std::string encode() const;
   static JoinFirst decode(std::string_view body);

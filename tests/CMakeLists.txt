@@ -37,9 +37,10 @@ if(benchmark_FOUND AND QUORATE_TESTS STREQUAL all AND NOT QUORATE_SANITIZE)
   endforeach()
 endif()
 
-# The layout checks only read the sources, so sanitized builds do not repeat them.
+# The layout checks and the model run none of the product, so sanitized builds do not repeat them.
 if(NOT QUORATE_SANITIZE)
   quorate_test(layout.tree LABELS layout COMMAND ${QUORATE_PYTHON} tests/layout/check.py .)
+  quorate_test(model.consensus LABELS layout COMMAND ${QUORATE_PYTHON} tests/model/model_test.py)
   file(GLOB checks CONFIGURE_DEPENDS layout/*_test.py)
   foreach(check ${checks})
     get_filename_component(name ${check} NAME_WE)

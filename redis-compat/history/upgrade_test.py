@@ -8,7 +8,7 @@ is refused must work within moments. A command whose connection ends, or that is
 
 The released server is built from the history of this repository (--commit), unless --old names one.
 With --take-back the nodes first upgrade under `hold-data-format`, and return to the released server,
-which must be 0.12.1 (--commit 836cd7a).
+which must be 0.13.0. They then upgrade under that directive again, and CONFIG SET lifts it.
 With --full-stop all nodes stop before the first one upgrades, as releases before 0.12.1 require. Clients
 then work before the stop, and others after the start.
 """
@@ -221,7 +221,7 @@ def take_back(nodes, binary, options, clients, seconds):
     """Upgrades all nodes under `hold-data-format`, and then returns them to their former server."""
     before = [(node.binary, list(node.options)) for node in nodes.nodes]
     upgrade(nodes, binary, [*options, ("hold-data-format", "yes")], clients, seconds)
-    assert terms(nodes) == {0}
+    assert 0 not in terms(nodes)
     for node, (released, its_options) in zip(nodes.nodes, before):
         node.stop()
         node.binary, node.options = released, its_options
@@ -229,6 +229,20 @@ def take_back(nodes, binary, options, clients, seconds):
         nodes.wait_until_agreed()
         print(f"the node at {node.port} runs the released server again", flush=True)
         time.sleep(seconds)
+
+
+def lift_hold(nodes):
+    """Each node begins to write the new format while it runs, and keeps to it although its options still hold."""
+    for node in nodes.nodes:
+        with node.connect() as connection:
+            assert connection.call("CONFIG", "SET", "hold-data-format", "no") == b"OK"
+            assert isinstance(connection.call("CONFIG", "SET", "hold-data-format", "yes"), wire.ReplyError)
+    for node in nodes.nodes:
+        wait_until("the new format", lambda: node.info("quorum")["data_format"] == "12", PATIENCE_S)
+    node.stop()
+    node.start()
+    nodes.wait_until_agreed()
+    assert "hold-data-format has no effect" in node.log()
 
 
 def terms(nodes):
@@ -259,11 +273,14 @@ def main():
         with working(nodes, clients):
             if arguments.take_back:
                 take_back(nodes, binary, options, clients, arguments.seconds)
+                options.append(("hold-data-format", "yes"))
             if arguments.full_stop:
                 time.sleep(arguments.seconds)
             else:
                 upgrade(nodes, binary, options, clients, arguments.seconds)
-            if ("coordinators", "spread") not in options:
+            if arguments.take_back:
+                lift_hold(nodes)
+            if ("coordinators", "spread") not in options and "write-quorum=1" not in arguments.option:
                 wait_until("an election", lambda: 0 not in terms(nodes), PATIENCE_S, details=nodes.log_tail)
         failures = [failure for client in clients for failure in client.failures]
         for node in nodes.nodes:

@@ -1,5 +1,7 @@
 #include "quorate/cluster/member_list.h"
 
+#include <algorithm>
+#include <cerrno>
 #include <tuple>
 
 #include "quorate/object/key.h"
@@ -130,14 +132,13 @@ runtime::Result<std::optional<MemberList>> load_members(runtime::FileSystem& fil
   const auto file = runtime::read_file(files, path);
   if (!file) return std::unexpected(file.error());
   const std::string_view bytes = *file;
-  if (!bytes.starts_with(kMagic) || bytes.size() < kMagic.size() + kChecksumBytes) {
-    return runtime::fail(path + ": it is not a member list");
-  }
-  const std::string_view body = bytes.substr(0, bytes.size() - kChecksumBytes);
+  const std::string_view body =
+      bytes.substr(0, bytes.size() - std::min(bytes.size(), kChecksumBytes));
   object::ByteReader check(bytes.substr(body.size()));
   if (check.fixed64() != object::key_hash(body, 0)) {
-    return runtime::fail(path + ": it is damaged (checksum)");
+    return std::unexpected(runtime::Error{EBADMSG, path + ": it is damaged (checksum)"});
   }
+  if (!body.starts_with(kMagic)) return runtime::fail(path + ": it is not a member list");
   auto list = MemberList::decode(body.substr(kMagic.size()));
   if (!list) return runtime::fail(path + ": " + list.error().message);
   return std::optional(*std::move(list));

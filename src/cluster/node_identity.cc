@@ -1,5 +1,6 @@
 #include "quorate/cluster/node_identity.h"
 
+#include <cerrno>
 #include <charconv>
 #include <fmt/format.h>
 #include <map>
@@ -82,6 +83,17 @@ NodeIdentity NodeIdentity::make(runtime::Random& random) {
   return identity;
 }
 
+// An identity of an earlier release has no boot ID. That release took every stop for a crash.
+void NodeIdentity::note_boot(const std::string& id, bool will_sync_always) {
+  const bool has_rebooted = !boot_id.empty() && boot_id != id;
+  if (has_rebooted && !clean && !syncs_always &&
+      !runtime::mutant(runtime::Mutant::power_loss_unnoticed)) {
+    power_loss_start = starts + 1;
+  }
+  boot_id = id;
+  syncs_always = will_sync_always && (syncs_always || clean || has_rebooted);
+}
+
 bool NodeIdentity::begin_incarnation(bool store_known) {
   const bool unclean = !clean && !runtime::mutant(runtime::Mutant::epoch_reused);
   const bool fresh = unclean || !store_known;
@@ -111,24 +123,31 @@ std::string NodeIdentity::encode() const {
       "{}\nactors {}\n",
       kFirstLine, object::node_id_text(node), epoch, starts, hash_seed, cluster_key, store_id,
       clean ? "yes" : "no", to_hex(actor_bytes));
+  text += fmt::format("boot {}\nsyncs-always {}\npower-loss {}\n", boot_id,
+                      syncs_always ? "yes" : "no", power_loss_start);
   return text + fmt::format("check {:016x}\n", checksum(text));
 }
 
 runtime::Result<NodeIdentity> NodeIdentity::decode(std::string_view text) {
-  if (!text.starts_with("quorate-node ")) return runtime::fail("it is not a node identity");
-  if (!text.starts_with(std::string(kFirstLine) + "\n")) {
+  // If the checksum fits this release's first line, another one is damage.
+  const std::string first_line = std::string(kFirstLine) + "\n";
+  const std::string_view rest = text.substr(std::min(text.size(), first_line.size()));
+  if (text.starts_with("quorate-node ") && !text.starts_with(first_line) &&
+      !read_lines(first_line + std::string(rest))) {
     return runtime::fail("its format is newer than this release reads");
   }
   auto lines = read_lines(text);
-  if (!lines) return runtime::fail("it is damaged (checksum)");
+  if (!lines) return std::unexpected(runtime::Error{EBADMSG, "it is damaged (checksum)"});
   auto& of = *lines;
   // Earlier releases used one number for both.
   of.emplace("cluster-key", of["hash-seed"]);
+  of.emplace("power-loss", "0");
   NodeIdentity identity;
   const auto node = object::parse_node_id(of["node"]);
   const auto actor_bytes = from_hex(of["actors"]);
   if (!node || !actor_bytes || !read_number(of["epoch"], identity.epoch) ||
       !read_number(of["starts"], identity.starts) ||
+      !read_number(of["power-loss"], identity.power_loss_start) ||
       !read_number(of["hash-seed"], identity.hash_seed, 16) ||
       !read_number(of["cluster-key"], identity.cluster_key, 16) || of["store"].size() != 32) {
     return runtime::fail("it is damaged (a line is missing or malformed)");
@@ -138,6 +157,8 @@ runtime::Result<NodeIdentity> NodeIdentity::decode(std::string_view text) {
   identity.node = *node;
   identity.store_id = of["store"];
   identity.clean = of["clean"] == "yes";
+  identity.boot_id = of["boot"];
+  identity.syncs_always = of["syncs-always"] == "yes";
   identity.actors = std::move(*actors);
   return identity;
 }
@@ -148,7 +169,10 @@ runtime::Result<std::optional<NodeIdentity>> load_identity(runtime::FileSystem& 
   const auto text = runtime::read_file(files, path);
   if (!text) return std::unexpected(text.error());
   auto identity = NodeIdentity::decode(*text);
-  if (!identity) return runtime::fail(path + ": " + identity.error().message);
+  if (!identity) {
+    identity.error().message.insert(0, path + ": ");
+    return std::unexpected(identity.error());
+  }
   return std::optional(std::move(*identity));
 }
 

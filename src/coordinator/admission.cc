@@ -14,10 +14,15 @@
 namespace quorate::coordinator {
 namespace {
 
-constexpr uint64_t kSendWindowCheckUs = 500'000;
 // A gap between turns of this length counts as a pause. A shard runs a turn at least every 100 ms,
 // and no node takes over sooner than this.
 constexpr uint64_t kPauseUs = cluster::PeerCalls::kSilenceUs;
+constexpr std::string_view kAwaitsElection =
+    "TRYAGAIN the last write of the key is waiting for an election";
+
+Durability durability_of(const cluster::Quorum& quorum) {
+  return 2 * quorum.write <= quorum.replicas ? Durability::loose : Durability::strict;
+}
 
 bool is_blind() { return runtime::mutant(runtime::Mutant::all_slots_assumed_settled); }
 
@@ -35,8 +40,9 @@ struct Admission::Progress {
   uint32_t generation = 0;  // the slot's generation at the last check
   bool loaded = false;      // if set, a key that is not in memory does not exist
   bool read = false;        // the local copy is as new as that of a read quorum
-  bool lease_awaited = false;
-  bool reads_all = true;  // the quorum read includes every replica that has promised the slot
+  bool lease_awaited = false, commit_awaited = false;
+  bool is_spreading = false;  // The quorum read also brings loose changes to a majority.
+  bool reads_all = true;      // the quorum read includes every replica that has promised the slot
 };
 
 // A command that waits to be admitted.
@@ -46,7 +52,6 @@ struct Admission::Ticket {
   QuorumChoice own;
   ShardCoordinator::Run run;       // null from look_ahead() until admit()
   std::vector<std::string> names;  // copies of the key names, for look_ahead() only
-  bool only_send_window = false;   // the ticket comes from when_send_window_opens()
   runtime::Status status;
   size_t waits = 0;
 
@@ -64,9 +69,8 @@ struct Admission::LargeRead {
 Admission::Admission(Parts parts)
     : parts_(parts),
       clock_(parts.coordinator.loop().clock()),
-      intents_(parts.coordinator.store().elections().intents()) {
-  parts_.replicator.on_send_window_open([this] { admit_send_window_waiters(); });
-}
+      intents_(parts.coordinator.store().elections().intents()),
+      send_window_(parts.coordinator.loop(), parts.replicator) {}
 
 // If this process was stopped or got no CPU time, other nodes may have coordinated its slots since
 // the last turn. The view does not show that yet, and old requests in the sockets are read first.
@@ -161,10 +165,13 @@ bool Admission::pass(const object::Key& key, Need need, QuorumChoice own) {
     return need == Need::read && own.empty() && is_current(key, Certainty::to_read_after_commit);
   }
   check_for_pause();
+  const cluster::Quorum quorum = own.in(view_->quorum());
+  Group* const mixed = parts_.elections.group_of_mixed_write(key, quorum.write);
   const bool passes = !is_blind() && is_current(key, Certainty::to_change) &&
-                      view_->healthy_replicas(key.slot) >= own.in(view_->quorum()).write &&
-                      can_store(parts_.coordinator.store()) && send_window_waiters_.empty() &&
-                      parts_.replicator.send_window_open(key.slot);
+                      view_->healthy_replicas(key.slot) >= quorum.write &&
+                      can_store(parts_.coordinator.store()) && send_window_.is_open(key.slot) &&
+                      (mixed == nullptr || mixed->obstacle_to(key, durability_of(quorum), false) ==
+                                               Group::Obstacle::none);
   if (passes) parts_.replicator.rely(key.slot);
   return passes;
 }
@@ -227,10 +234,10 @@ void Admission::admit(const TicketRef& ticket, ShardCoordinator::Run run) {
     if (ticket->keys.size() > 1) parts_.coordinator.store().pins().retain(at.key.slot);
   }
   if (ticket->waits != 0) return;  // What look_ahead() has started continues the ticket.
-  if (!ticket->changes() || (send_window_waiters_.empty() && send_window_open(*ticket)))
-    return check(ticket);
-  send_window_waiters_.push_back(ticket);
-  arm_send_window_timer();
+  if (!ticket->changes()) return check(ticket);
+  SendWindowQueue::Slots slots;
+  for (const Progress& at : ticket->keys) slots.push_back(at.key.slot);
+  send_window_.when_open(std::move(slots), [this, ticket] { check(ticket); });
 }
 
 // Checks all keys and starts their waits in parallel. Finishes the ticket if none has to wait.
@@ -284,6 +291,7 @@ bool Admission::check_key(const TicketRef& ticket, Progress& at) {
   if (!settled && (!parts_.settled.promised(key.slot) || lacks_term(*ticket, key))) {
     return await_promise(ticket, at);
   }
+  if (await_other_kind(ticket, at) || !ticket->status) return ticket->status.has_value();
   const uint32_t before = std::exchange(at.generation, parts_.settled.generation(key.slot));
   if (settled) return ticket->need == Need::read_and_change && await_read(ticket, at);
   // Another node may have changed the key between two promises.
@@ -324,11 +332,31 @@ bool Admission::await_promise(const TicketRef& ticket, Progress& at) {
   return true;
 }
 
+bool Admission::await_other_kind(const TicketRef& ticket, Progress& at) {
+  using enum Group::Obstacle;
+  const cluster::Quorum quorum = ticket->own.in(view_->quorum());
+  Group* const group = parts_.elections.group_of_mixed_write(at.key, quorum.write);
+  if (group == nullptr || ticket->looks_ahead()) return false;
+  if (std::exchange(at.is_spreading, false) && at.read) group->note_spread(at.key);
+  const auto obstacle = group->obstacle_to(at.key, durability_of(quorum), at.commit_awaited);
+  if (obstacle == election) ticket->status = runtime::fail(std::string(kAwaitsElection));
+  if (obstacle == none || obstacle == election) return false;
+  at.is_spreading = obstacle == quorum_read;
+  if (at.is_spreading) return await_quorum(ticket, at, quorum.replicas / 2 + 1);
+  ++ticket->waits;
+  at.commit_awaited = true;
+  at.loaded = false;
+  group->await_commit(at.key, [this, ticket](bool has_committed) {
+    if (!has_committed) ticket->status = runtime::fail(std::string(kAwaitsElection));
+    resume(ticket);
+  });
+  return true;
+}
+
 bool Admission::await_read(const TicketRef& ticket, Progress& at) {
   const object::Key& key = at.key;
   if (is_stale(*ticket, at)) {
-    ticket->status =
-        runtime::fail("TRYAGAIN an uncommitted write of the key is waiting for an election");
+    ticket->status = runtime::fail(std::string(kAwaitsElection));
     return false;
   }
   const bool may_use_lease = ticket->own.empty() || is_collection(key);
@@ -418,8 +446,8 @@ unsigned Admission::read_quorum(const Ticket& ticket, const Progress& at) const 
   // A client that lowers only W wants to write where other replicas cannot be reached.
   const unsigned healthy = view_->healthy_replicas(at.key.slot);
   const bool lowers_read = ticket.own.read == 0 && wanted.write < view_->quorum().write;
-  const unsigned enough =
-      lowers_read ? std::min(wanted.read, std::max(wanted.write, healthy)) : wanted.read;
+  const unsigned reachable = at.reads_all ? std::max(wanted.write, healthy) : wanted.write;
+  const unsigned enough = lowers_read ? std::min(wanted.read, reachable) : wanted.read;
   // The last coordinator may be the only replica with its last changes.
   return at.reads_all ? std::max(healthy, enough) : enough;
 }
@@ -450,11 +478,15 @@ bool Admission::has_orphan_in(const object::SlotSet& slots) const {
   });
 }
 
-// Whether the command would read a change that may be discarded. That is allowed with quorums that
-// need not overlap. If too few replicas are healthy, the quorum read reports that instead.
+// Whether the command would read a change that may be discarded, or miss one that this replica has
+// forgotten. That is allowed with quorums that need not overlap. If too few replicas are healthy,
+// the quorum read reports that instead.
 bool Admission::is_stale(const Ticket& ticket, const Progress& at) const {
-  if (!parts_.elections.is_stale(at.key)) return false;
   const cluster::Quorum quorum = ticket.own.in(view_->quorum());
+  const bool overlaps =
+      (ticket.changes() ? quorum.write : quorum.read) + quorum.write > quorum.replicas;
+  const bool may_miss = overlaps && parts_.elections.may_have_forgotten(at.key);
+  if (!may_miss && !parts_.elections.is_stale(at.key)) return false;
   const unsigned read = read_quorum(ticket, at);
   if (read == 1) return read + quorum.write > quorum.replicas;
   return view_->healthy_replicas(at.key.slot) >= read;
@@ -567,49 +599,6 @@ runtime::Status Admission::may_change(const object::SlotSet& slots) const {
     }
   });
   return status ? enough_replicas(slots) : status;
-}
-
-// ---- flow control
-
-bool Admission::send_window_open(const Ticket& ticket) const {
-  return std::ranges::all_of(ticket.keys, [this](const Progress& at) {
-    return parts_.replicator.send_window_open(at.key.slot);
-  });
-}
-
-void Admission::when_send_window_opens(uint16_t slot, runtime::Task task) {
-  if (send_window_waiters_.empty() && parts_.replicator.send_window_open(slot)) return task();
-  const auto ticket = std::make_shared<Ticket>();
-  ticket->keys.push_back({object::Key{{}, 0, slot, 0}});
-  ticket->only_send_window = true;
-  ticket->run = [task = std::move(task)](const runtime::Status&) mutable { task(); };
-  send_window_waiters_.push_back(ticket);
-  arm_send_window_timer();
-}
-
-// The changes of one waiter count against the send window before the next waiter is checked.
-void Admission::admit_send_window_waiters() {
-  while (!send_window_waiters_.empty() && send_window_open(*send_window_waiters_.front())) {
-    const TicketRef ticket = std::move(send_window_waiters_.front());
-    send_window_waiters_.pop_front();
-    if (ticket->only_send_window) {
-      ticket->run({});
-    } else {
-      check(ticket);
-    }
-  }
-  arm_send_window_timer();
-}
-
-// The waiters need a timer, because a stalled replica stops counting after a while without any
-// event.
-void Admission::arm_send_window_timer() {
-  if (send_window_waiters_.empty()) return send_window_timer_.reset();
-  if (send_window_timer_ != nullptr) return;
-  send_window_timer_ = parts_.coordinator.loop().start_timer(kSendWindowCheckUs, 0, [this] {
-    const auto timer = std::move(send_window_timer_);
-    admit_send_window_waiters();
-  });
 }
 
 }  // namespace quorate::coordinator

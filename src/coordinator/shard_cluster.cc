@@ -70,8 +70,8 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
                   settings.replicator),
       copy_waits_(parts.loop, calls_, replicator_),
       handoff_(parts.coordinator.store(), replicator_),
-      repair_{parts.loop,   parts.random, calls_, bulk_, parts.coordinator.store(),
-              parts.actors, replicator_},
+      repair_{parts.loop,   parts.random,        calls_, bulk_, parts.coordinator.store(),
+              parts.actors, replicator_.access()},
       range_source_(repair_, settings.ranges),
       range_puller_(repair_, true),
       source_(repair_, replicator_.recent(), settings.source),
@@ -181,6 +181,7 @@ void ShardCluster::serve_promises() {
                });
   calls_.serve(cluster::PeerService::coordinator_lease,
                [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
+                 if (elections_->may_have_forgotten_promises()) return;
                  if (const auto response = lease_grantor_.grant(from, body)) reply(*response);
                });
 }
@@ -270,8 +271,11 @@ void ShardCluster::set_regions(LinkedRegions& regions) {
 bool ShardCluster::may_remove(uint16_t slot, Removal why) {
   if (!view_->self_coordinates(slot)) return false;
   if (coordinator_.store().elections().intents().has_intent_in(slot)) return false;
+  if (why == Removal::evicted && runtime::mutant(runtime::Mutant::eviction_without_term))
+    return true;
+  if (elections_->lacks_term(slot)) return false;
   if (why == Removal::evicted) return true;
-  if (elections_->lacks_term(slot) || !view_->trusts(coordinator_.loop().clock())) return false;
+  if (!view_->trusts(coordinator_.loop().clock())) return false;
   if (why == Removal::expired_unless_prolonged) {
     const auto is_alive = [this](ClusterView::Place place) {
       return view_->member(place).liveness == cluster::Liveness::alive;
@@ -401,7 +405,8 @@ void ShardCluster::report_liveness() {
   };
   const bool lacks_indexes = builds_indexes_ && liveness_ == Liveness::returning && !alone_ &&
                              view_ != nullptr && std::ranges::any_of(view_->members(), is_alive);
-  Liveness now = lacks_keys || lacks_indexes ? Liveness::returning : Liveness::alive;
+  const bool is_returning = lacks_keys || lacks_indexes || elections_->is_about_to_recover();
+  Liveness now = is_returning ? Liveness::returning : Liveness::alive;
   if (!coordinator_.store().write_refusal().empty()) now = Liveness::impaired;
   const bool is_due = caught_up_ && std::exchange(reports_catching_up_, false);
   if ((std::exchange(liveness_, now) != now || is_due) && on_liveness_) on_liveness_(now);
@@ -522,6 +527,7 @@ void ShardCluster::renew(uint16_t slot) {
   if (!store.damage().is_lost(slot)) {
     spdlog::warn("Slot {} has a damaged row: it is pulled from other nodes", slot);
     store.flusher().drop_slot(slot);
+    elections_->note_applied(slot, others.front(), false);  // The replica is no longer whole.
     settled_.doubt_all();  // this node must not serve the slot without a quorum
   }
   // Rotate through the sources, because one of them may be damaged, too.
@@ -581,10 +587,14 @@ ClusterStats ShardCluster::stats() const {
   stats.catching_up = catch_up_.progress();
   stats.repair = comparison_.progress();
   stats.settled_slots = settled_.count();
-  const Elections::Statistics elections = elections_->statistics();
+  const Group::Statistics elections = elections_->statistics();
   stats.term = elections.term;
   stats.elections_won = elections.won;
   stats.discarded_keys = elections.discarded_keys;
+  stats.rollbacks = elections.rollbacks;
+  stats.replaced_slots = elections.replaced_slots;
+  stats.recovering_slots = elections.recovering_slots;
+  stats.waiting_slots = elections.waiting_slots;
   stats.read_lease_slots = replica_reads_.leases().held_slots();
   stats.read_lease_revocations = replica_reads_.grants().revocations();
   stats.slots_to_take = transfer_.progress().slots;

@@ -82,7 +82,7 @@ void RegionInbox::after_earlier(runtime::Task task, size_t bytes) {
 void RegionInbox::intern(std::vector<object::Actor> actors, Interned done) {
   Item item{std::nullopt, 0, [](Applied) {}};
   item.task = [this, actors = std::move(actors), done = std::move(done)]() mutable {
-    replicator_.intern(std::move(actors), std::move(done));
+    replicator_.access().intern(std::move(actors), std::move(done));
   };
   add(std::move(item));
 }

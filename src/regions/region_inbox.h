@@ -39,13 +39,16 @@ class RegionInbox final : public repair::ReplicaAccess {
              std::move_only_function<void(Applied)> done) override;
   void intern(std::vector<object::Actor> actors, Interned done) override;
   void when_ready(const object::Key& key, Ready run) override {
-    replicator_.when_ready(key, std::move(run));
+    replicator_.access().when_ready(key, std::move(run));
   }
-  void after_journal(runtime::Task task) override { replicator_.after_journal(std::move(task)); }
+  void after_journal(runtime::Task task) override {
+    replicator_.access().after_journal(std::move(task));
+  }
   void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done) override {
-    replicator_.when_shareable(to, key, std::move(done));
+    replicator_.access().when_shareable(to, key, std::move(done));
   }
-  uint64_t discards() const override { return replicator_.discards(); }
+  bool admits(const object::NodeId& /*from*/, uint16_t /*slot*/) const override { return true; }
+  uint64_t discards() const override { return replicator_.access().discards(); }
 
  private:
   struct Item {

@@ -29,6 +29,7 @@ constexpr size_t kFetchesMax = 512;  // slots being fetched, from all sources to
 constexpr size_t kHurriedFetchesMax = kFetchesMax + 64;
 // No fetch request is sent while this many bytes of pages wait to be applied.
 constexpr size_t kPendingPageBytesMax = 4u << 20;
+constexpr const char* kNotAdmitted = "one of the two replicas has yet to install the present term";
 
 size_t bytes_of(const FetchResponse& page) {
   return page.changes.size() + page.digests.size() * sizeof(uint64_t);
@@ -236,6 +237,7 @@ uint64_t SlotPuller::rank_of(uint16_t slot) const {
 void SlotPuller::fetch(const PullRef& pull) {
   Pull::Transfer& transfer = *pull->transfer;
   if (!peers_[pull->from].reachable) return fetch_later(pull, "the other replica is unreachable");
+  if (!parts_.access.admits(pull->from, pull->slot)) return fetch_later(pull, kNotAdmitted);
   FetchRequest& request = transfer.request;
   if (request.walk == 0) {
     end_walk(*pull);
@@ -450,6 +452,9 @@ void SlotPuller::adopt_clock(const PullRef& pull) {
   // The data fetched so far may have been dropped.
   if (pull->transfer->dropped != parts_.store.flusher().dropped_slots()) {
     return end_fetch(pull, runtime::fail("a slot was dropped meanwhile"));
+  }
+  if (!parts_.access.admits(pull->from, pull->slot)) {
+    return end_fetch(pull, runtime::fail(kNotAdmitted));
   }
   if (auto status = parts_.store.merger().adopt_clock(pull->slot, pull->transfer->covers);
       !status) {

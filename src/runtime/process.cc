@@ -11,7 +11,9 @@
 #include <ctime>
 #include <fcntl.h>
 #include <filesystem>
+#include <fstream>
 #include <pthread.h>
+#include <random>
 #include <sched.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -229,6 +231,12 @@ std::string current_directory() {
 std::string host_name() {
   std::array<char, 256> name{};
   return gethostname(name.data(), name.size() - 1) == 0 ? name.data() : "";
+}
+
+std::string boot_id() {
+  std::string id;
+  std::ifstream("/proc/sys/kernel/random/boot_id") >> id;
+  return id.empty() ? std::to_string(std::random_device()()) : id;
 }
 
 void name_this_thread(const std::string& name) {

@@ -7,7 +7,7 @@
 
 #include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/acl/acl_users.h"
-#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/dispatch/session/key_removal.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/table/index_texts.h"
@@ -34,33 +34,19 @@ std::string text_name(std::string_view prefix, std::string_view name) {
   return std::string(prefix) + std::string(name);
 }
 
-void change_here(ShardEngine& engine, TextChanges changes, Finish finish) {
-  change_texts_here(
+void change_everywhere(ShardEngine& engine, TextChanges changes, Finish finish) {
+  commit_texts(
       engine, cluster::TextKind::search_index,
       [changes = std::move(changes)](const auto&) { return changes; },
       [finish = std::move(finish)](const runtime::Result<TextChanges>& made) mutable {
         finish([&](ReplyWriter& reply) {
-          if (made) {
-            reply.ok();
-          } else {
-            reply.error("ERR " + made.error().message);
-          }
+          if (!made) return reply.error(error_reply_of(made.error()));
+          reply.ok();
         });
       });
 }
 
-// The nodes that are up have the changes before the reply. The others get them by gossip.
-void change_everywhere(ShardEngine& engine, TextChanges changes, Finish finish) {
-  std::vector<std::string_view> args{"ft._define"};
-  for (const auto& [name, text] : changes) args.insert(args.end(), {name, text});
-  Request request;
-  request.args = args;
-  run_on_other_nodes(engine, request,
-                     [&engine, changes, finish = std::move(finish)](const NodeReplies&) mutable {
-                       change_here(engine, std::move(changes), std::move(finish));
-                     });
-}
-
+// A node of release 0.13.0 sends this to the others.
 void ft_define_command(CommandContext& context) {
   if (context.slots == nullptr)
     throw Refusal("ERR only the nodes of the cluster send this command");
@@ -72,7 +58,9 @@ void ft_define_command(CommandContext& context) {
     }
     changes.emplace(name, text);
   }
-  change_here(context.engine, std::move(changes), context.defer());
+  commit_texts(
+      context, cluster::TextKind::search_index, [changes](const auto&) { return changes; },
+      std::string(reply::kOk));
 }
 
 // `command` is the text that defines an index or an alias, and its first argument is the name.

@@ -27,6 +27,22 @@ TEST(NodeIdentity, SurvivesEncoding) {
   EXPECT_EQ(decoded->actors.find(identity.actor()), identity.actors.find(identity.actor()));
 }
 
+TEST(NodeIdentity, NotesAPowerLossOnlyIfUnsyncedWritesMayBeGone) {
+  const auto loses_writes = [](const std::string& next_boot, bool is_clean, bool syncs_always) {
+    NodeIdentity identity = sample();
+    identity.boot_id = "first";
+    identity.clean = is_clean;
+    identity.syncs_always = syncs_always;
+    identity = NodeIdentity::decode(identity.encode()).value();
+    identity.note_boot(next_boot, true);
+    return identity.power_loss_start != 0;
+  };
+  EXPECT_TRUE(loses_writes("second", false, false));
+  EXPECT_FALSE(loses_writes("first", false, false));
+  EXPECT_FALSE(loses_writes("second", true, false));
+  EXPECT_FALSE(loses_writes("second", false, true));
+}
+
 TEST(NodeIdentity, KeepsItsEpochOnlyAfterACleanStopWithItsOwnRows) {
   NodeIdentity identity = sample();
   EXPECT_FALSE(identity.begin_incarnation(true)) << "the first life is clean";
@@ -60,7 +76,7 @@ TEST(NodeIdentity, RefusesWhatIsDamagedOrNewer) {
     EXPECT_FALSE(NodeIdentity::decode(text.substr(0, i))) << "cut at byte " << i;
   }
   std::string newer = text;
-  newer.replace(0, newer.find('\n'), "quorate-node 2");
+  newer.replace(0, newer.find('\n'), "quorate-node 2\nsomething new");
   const auto refused = NodeIdentity::decode(newer);
   ASSERT_FALSE(refused);
   EXPECT_NE(refused.error().message.find("newer"), std::string::npos);

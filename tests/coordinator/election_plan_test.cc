@@ -36,6 +36,52 @@ TEST_F(ElectionPlanTest, NeedsAMajority) {
   EXPECT_THAT(plan({vote_of(b_, first_), vote_of(c_, first_)}).sources, ElementsAre(c_));
 }
 
+class ElectionPlanAfterPowerLoss : public ElectionPlanTest {
+ protected:
+  ElectionPlanAfterPowerLoss() { electorate_.may_roll_back = true; }
+
+  Vote recovering(const object::NodeId& voter, uint64_t turn, bool is_whole = true) {
+    Vote vote = vote_of(voter, first_);
+    vote.memory = storage::Memory::recovering;
+    vote.history = {turn, is_whole};
+    return vote;
+  }
+  bool waits(const std::vector<Vote>& votes) {
+    const auto planned = plan_election(votes, electorate_);
+    return !planned && planned.error().code == kAwaitsAbsentVoter;
+  }
+};
+
+TEST_F(ElectionPlanAfterPowerLoss, NeedsTheLastWinnerOrTwoIntactVoters) {
+  electorate_.has_waited = true;
+  EXPECT_TRUE(waits({vote_of(c_, first_), recovering(b_, 5)}));
+  EXPECT_FALSE(plan({vote_of(a_, first_), recovering(b_, 5)}).rolls_back_to);
+  EXPECT_FALSE(plan({vote_of(b_, first_), vote_of(c_, first_), recovering(a_, 5)}).rolls_back_to);
+}
+
+TEST_F(ElectionPlanAfterPowerLoss, RollsBackToTheLongestWholeState) {
+  const ElectionPlan planned =
+      plan({recovering(a_, 5), recovering(b_, 7), recovering(c_, 9, false)});
+  EXPECT_EQ(planned.rolls_back_to, (storage::Position{first_, 7}));
+  EXPECT_THAT(planned.sources, ElementsAre(b_));
+}
+
+TEST_F(ElectionPlanAfterPowerLoss, RollsBackWithoutAVoterOnlyAfterWaitingForIt) {
+  EXPECT_TRUE(waits({recovering(b_, 5), recovering(c_, 7)}));
+  electorate_.has_waited = true;
+  EXPECT_EQ(plan({recovering(b_, 5), recovering(c_, 7)}).rolls_back_to,
+            (storage::Position{first_, 7}));
+  // The absent winner and this voter may both have synced turn 7.
+  EXPECT_TRUE(waits({recovering(b_, 5), recovering(c_, 7, false)}));
+}
+
+TEST_F(ElectionPlanAfterPowerLoss, CountsNoDamagedVoter) {
+  Vote damaged = vote_of(b_, first_);
+  damaged.memory = storage::Memory::damaged;
+  EXPECT_TRUE(waits({vote_of(a_, first_), damaged}));
+  EXPECT_THAT(plan({vote_of(a_, first_), damaged, vote_of(c_, first_)}).sources, ElementsAre(c_));
+}
+
 TEST_F(ElectionPlanTest, AdoptsATailOfTheLatestTermIfItsVoterIsNeeded) {
   const ElectionPlan planned = plan({vote_of(b_, first_), vote_of(a_, first_, "keys")});
   EXPECT_EQ(planned.adopted, "keys");

@@ -22,7 +22,7 @@ class ReplicatorRig : public testing::Test {
   using PeerCalls = cluster::PeerCalls;
   using NodeId = object::NodeId;
   using Verdict = Replicator::Verdict;
-  using Applied = Replicator::Applied;
+  using Applied = repair::ReplicaAccess::Applied;
 
   static constexpr uint16_t kPort = 16379;
   static constexpr unsigned kOther = 77;

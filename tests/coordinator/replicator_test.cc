@@ -305,8 +305,9 @@ TEST_F(ReplicatorTest, AppliesLongBatches) {
   writer.finish(batch);
   std::optional<Applied> applied;
   ShardRig::Shard& shard = rig_.shards[0];
-  shard.loop->post(
-      [&] { replicator_->apply(id_of(kOther), batch, [&](Applied of) { applied = of; }); });
+  shard.loop->post([&] {
+    replicator_->access().apply(id_of(kOther), batch, [&](Applied of) { applied = of; });
+  });
   rig_.world.run_for(kSecond);
   EXPECT_EQ(applied, Applied::yes);
   EXPECT_EQ(replicator_->statistics().changes_applied, kChanges);
@@ -445,7 +446,7 @@ class ReplicatorOfColdKeys : public ReplicatorTest {
     writer_.finish(batch);
     std::optional<Applied> applied;
     rig_.shards[0].loop->post([&] {
-      replicator_->apply(id_of(kOther), batch, [&](Applied of) { applied = of; });
+      replicator_->access().apply(id_of(kOther), batch, [&](Applied of) { applied = of; });
       std::ranges::fill(batch, '~');
     });
     rig_.run_until([&] { return applied.has_value(); });

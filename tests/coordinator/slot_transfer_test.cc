@@ -44,8 +44,8 @@ class SlotTransferTest : public ReplicatorRig {
 // than a thread has.
 TEST_F(SlotTransferTest, SlotsThatNobodyHoldsAreTriedAgainLater) {
   ShardRig::Shard& shard = rig_.shards[0];
-  const repair::RepairParts parts{*shard.loop,  *shard.random, *calls_,     *calls_,
-                                  *shard.store, rig_.actors,   *replicator_};
+  const repair::RepairParts parts{*shard.loop, *shard.random,        *calls_, *calls_, *shard.store,
+                                  rig_.actors, replicator_->access()};
   repair::RangePuller ranges(parts, true);
   repair::SlotPuller puller(parts, ranges);
   SlotTransfer transfer({*shard.loop, *calls_, puller, [] { return true; }, {}}, 0, 1);

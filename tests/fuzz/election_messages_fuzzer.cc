@@ -1,6 +1,6 @@
-// The input is decoded as each message of an election, as the keys of a tail and as intents.
-// Nothing may crash, and a message that decodes must be the same after it is encoded and decoded
-// again.
+// The input is decoded as each message of an election, as the keys of a tail, as intents and as a
+// TurnHistory. Nothing may crash, and a message that decodes must be the same after it is encoded
+// and decoded again.
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -49,6 +49,10 @@ int test_one_input(const uint8_t* data, size_t size) {
     const std::string saved = intents.encoded([](const auto&) { return true; });
     quorate::storage::IntentTable again({.shards = 1, .databases = 16});
     redis::require(again.apply(saved) && again.all() == intents.all());
+  }
+  if (quorate::storage::TurnHistory history; history.replay(input)) {
+    quorate::storage::TurnHistory again;
+    redis::require(again.replay(history.encoded()) && again.encoded() == history.encoded());
   }
   ReceiptLog log;
   log.append(1, 0, input);

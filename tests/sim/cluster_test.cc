@@ -434,6 +434,10 @@ TEST(Cluster, TellsHowItWorksWithOthers) {
   cluster.options().read_leases = false;  // so that reads ask a quorum
   ASSERT_NO_FATAL_FAILURE(cluster.start());
   cluster.world().run_for(10'000'000);
+  uint64_t barriers = 0;
+  for (unsigned i = 0; i < 3; ++i) {
+    barriers += cluster.node(i).shards()[0].cluster->stats().write_latency.total();
+  }
   for (unsigned i = 0; i < 60; ++i) {
     ASSERT_EQ(cluster.run(i % 3, {"SET", key_of(static_cast<int>(i)), "v"}), kOk);
   }
@@ -461,7 +465,7 @@ TEST(Cluster, TellsHowItWorksWithOthers) {
   EXPECT_EQ(all.changes_applied, 120U);
   EXPECT_EQ(all.reads, all.read_latency.total());
   EXPECT_GE(all.reads, 60U);
-  EXPECT_EQ(all.write_latency.total(), 60U);
+  EXPECT_EQ(all.write_latency.total(), barriers + 60);
   EXPECT_GT(all.write_latency.percentile_us(0.5), 0U);
   EXPECT_LT(all.write_latency.percentile_us(1), 1'000'000U);
   EXPECT_EQ(all.uncertain_writes, 0U);

@@ -8,6 +8,7 @@
 #include "redis/reply_text.h"
 #include "sim/cluster_setup_fixture.h"
 #include "sim/coordinator_loss.h"
+#include "sim/deposed_coordinator.h"
 #include "sim/sim_client.h"
 #include "sim/sim_dump.h"
 
@@ -163,6 +164,64 @@ TEST_F(Election, KeepsWritesThatNeededNoMajority) {
   write(1, {{"SADD", "cart:1", "tea"}, {"SADD", "loose", "b"}});
   restart(0);
   expect_everywhere({{"SCARD", "cart:1"}, {"SCARD", "loose"}}, {integer(2), integer(2)});
+}
+
+// The second connection's write would otherwise keep its key's half of the transfer.
+TEST_F(Election, RefusesALooseWriteOfAKeyWhoseStrictChangeDoesNotCommit) {
+  start();
+  write(0, {{"HSET", "ann", "money", "100"}, {"HSET", "bob", "money", "0"}});
+  SimClient strict(cluster_, 0), loose(cluster_, 0);
+  ASSERT_EQ(loose.run({"DYN.QUORUM", "R", "1", "W", "1"}), kOk);
+  cluster_.part({0}, {1, 2});
+  strict.send(
+      {{"MULTI"}, {"HINCRBY", "ann", "money", "-10"}, {"HINCRBY", "bob", "money", "10"}, {"EXEC"}});
+  cluster_.world().run_for(20 * kMs);
+  EXPECT_EQ(loose.run({"INCR", "views"}), integer(1));
+  EXPECT_THAT(loose.run({"HINCRBY", "ann", "views", "1"}), StartsWith("-TRYAGAIN"));
+  write(1, {{"SET", "elected", "1"}});
+  cluster_.heal();
+  cluster_.world().run_for(6 * kSecond);
+  expect_everywhere({{"HGET", "ann", "money"}, {"HGET", "bob", "money"}, {"GET", "views"}},
+                    {bulk("100"), bulk("0"), bulk("1")});
+}
+
+TEST_F(Election, RunsNoStrictWriteOfAKeyWhoseLooseChangeAMajorityLacks) {
+  start();
+  write(0, {{"HSET", "ann", "money", "100"}, {"HSET", "bob", "money", "0"}});
+  crash_during(
+      {{"DYN.QUORUM", "W", "1"},
+       {"HINCRBY", "ann", "views", "1"},
+       {"DYN.QUORUM", "W", "2"},
+       {"EVAL",
+        "redis.call('hincrby', KEYS[1], 'money', -10) redis.call('hincrby', KEYS[2], 'money', 10)",
+        "2", "ann", "bob"}});
+  write(1, {{"SET", "elected", "1"}});
+  restart(0);
+  expect_everywhere({{"HGET", "ann", "money"}, {"HGET", "bob", "money"}, {"HGET", "ann", "views"}},
+                    {bulk("100"), bulk("0"), bulk("1")});
+}
+
+TEST_F(Election, StarvesNoWriteOfAHotKeyWithWritesOfBothKinds) {
+  start();
+  constexpr int kWrites = 300;
+  SimClient loose(cluster_, 0);
+  ASSERT_EQ(loose.run({"DYN.QUORUM", "W", "1"}), kOk);
+  std::vector<SimClient> strict;
+  for (int i = 0; i < kWrites; ++i) {
+    strict.emplace_back(cluster_, 0).send({{"INCR", "hot"}});
+    if (i == 10) loose.send({{"INCR", "hot"}});
+    cluster_.world().run_for(100);
+  }
+  EXPECT_TRUE(loose.has_all_replies());
+  for (SimClient& client : strict) EXPECT_THAT(client.replies(), Each(StartsWith(":")));
+  expect_everywhere({{"GET", "hot"}}, {bulk(std::to_string(kWrites + 1))});
+}
+
+TEST_F(Election, LetsNoNodeEvictWithoutATerm) { EXPECT_EQ(evict_while_cut_off(1), ""); }
+
+TEST_F(Election, ReplacesACoordinatorWhoseDiskHangs) {
+  EXPECT_EQ(hang_the_coordinators_disk(1), "");
+  EXPECT_EQ(hang_the_coordinators_disk(2), "");
 }
 
 TEST_F(Election, DiscardsAWriteWhileItsSuccessorIsDown) {

@@ -15,7 +15,6 @@
 #include "history/linearizability.h"
 #include "redis/reply_text.h"
 #include "sim/cluster_history.h"
-#include "sim/fault_schedule.h"
 
 namespace quorate::sim {
 namespace {
@@ -156,6 +155,11 @@ FailoverHistory::FailoverHistory(uint64_t seed, FailoverOptions options)
       {MembershipKind::gossip, options.shards, options.coordinators, !options.has_elections});
   SimNode::Options& node = cluster_.options();
   node.policy = below(2) == 0 ? storage::SyncPolicy::always : storage::SyncPolicy::everysec;
+  node.policy = options.policy.value_or(node.policy);
+  if (options.disks == FailoverOptions::Disks::failing_in_a_minority) {
+    node.store.scrub_delay_us = 500 * kMs;
+    node.store.scrub_period_us = 60 * kSecond;
+  }
   node.compress_in_some(seed);
   node.io_threads = options.io_threads;
   if (below(2) == 0) node.store.large_collection_bytes = 2048;
@@ -183,17 +187,11 @@ std::string FailoverHistory::run() {
   cluster_.world().run_for(3 * kSecond);
   for (const std::string& tag : tags_) fill(tag);
   for (unsigned i = 0; i < kFailoverClients; ++i) clients_.push_back({i % options_.nodes});
-  std::vector<FaultSchedule> schedules;
-  schedules.reserve(2);
-  schedules.emplace_back(cluster_, *random_, tags_.front());
-  if (options_.operation == OperatorTask::restore_disks) {
-    schedules.front().allow_restores();
-  } else if (below(2) == 0) {
-    schedules.emplace_back(cluster_, *random_, tags_.front());
-  }
+  std::vector<FaultSchedule> schedules = schedule_faults();
   for (const uint64_t end_us = now_us() + options_.duration_us; now_us() < end_us;) {
     cluster_.world().run_for(500);
     for (Client& client : clients_) step(client);
+    note_syncs();
     for (FaultSchedule& schedule : schedules) schedule.step();
     if (now_us() >= next_operation_us_) operate();
     if (!violation_.empty()) return violation_;
@@ -216,6 +214,25 @@ std::string FailoverHistory::run() {
   check_final_state();
   if (regions_ != nullptr) check_other_region();
   return violation_;
+}
+
+std::vector<FaultSchedule> FailoverHistory::schedule_faults() {
+  const bool has_blackouts = options_.disks == FailoverOptions::Disks::blackouts;
+  if (has_blackouts) cluster_.world().run_for(2 * kSecond);  // The audit needs the first writes.
+  synced_us_.assign(cluster_.size(), now_us());
+  std::vector<FaultSchedule> schedules;
+  schedules.reserve(2);
+  FaultSchedule& first = schedules.emplace_back(cluster_, *random_, tags_.front());
+  if (has_blackouts) first.allow_blackouts([this] { excuse_unsynced_writes(); });
+  if (options_.disks == FailoverOptions::Disks::failing_in_a_minority) {
+    first.allow_disk_faults((options_.quorum.replicas - 1) / 2);
+  }
+  if (options_.operation == OperatorTask::restore_disks) {
+    first.allow_restores();
+  } else if (below(2) == 0) {
+    schedules.emplace_back(cluster_, *random_, tags_.front());
+  }
+  return schedules;
 }
 
 // The operator does not wait for replies, and repeats DYN.LEAVE until the node has left.
@@ -332,9 +349,12 @@ void FailoverHistory::end(Client& client, const std::string& reply) {
     return ended(Outcome::acknowledged, reply);
   }
   // A script's error may come after some of its writes.
-  const bool is_starting = reply.starts_with("-LOADING") && !client.was_served;
-  const bool is_refusal =
-      is_starting || reply.starts_with("-TRYAGAIN") || reply.starts_with("-NOQUORUM");
+  const bool may_have_left = client.node == 0 && options_.operation == OperatorTask::join_and_leave;
+  const bool is_starting = reply.starts_with("-LOADING") && (!client.was_served || may_have_left);
+  const bool has_failed_sync = options_.disks == FailoverOptions::Disks::failing_in_a_minority &&
+                               reply.starts_with("-MISCONF");
+  const bool is_refusal = is_starting || has_failed_sync || reply.starts_with("-TRYAGAIN") ||
+                          reply.starts_with("-NOQUORUM");
   if (!is_refusal) fail("a client gets " + reply);
   ended(reply.contains("script:") ? Outcome::uncertain : Outcome::refused, {});
 }
@@ -408,7 +428,7 @@ void FailoverHistory::use_string(Client& client, const std::string& tag) {
   constexpr std::array kKinds{Kind::get, Kind::get,  Kind::get, Kind::set_nx,
                               Kind::set, Kind::incr, Kind::del};
   history::Operation operation;
-  operation.key = tag + "session" + std::to_string(below(kStrings));
+  operation.key = tag + "session" + std::to_string(excused_.size() * kStrings + below(kStrings));
   if (below(6) == 0) return client.connection.value().send({{"EXPIRE", operation.key, "3600"}});
   operation.client = static_cast<uint32_t>(&client - clients_.data());
   operation.kind = kKinds.at(below(kKinds.size()));
@@ -432,6 +452,60 @@ void FailoverHistory::move_job(Client& client, const std::string& tag) {
       Words{"EVAL", kJobScript, "4", tag + "waiting", tag + "checked", tag + "delayed",
             tag + "results", std::to_string(++values_)}};
   client.connection.value().send({moves.at(below(moves.size()))});
+}
+
+// ---- blackouts
+
+void FailoverHistory::note_syncs() {
+  for (unsigned node = 0; node < cluster_.size(); ++node) {
+    const SimNode& of = cluster_.node(node);
+    const bool has_booted = of.running() && synced_us_[node] == history::kNever;
+    if (has_booted || of.has_synced_everything()) synced_us_[node] = now_us();
+  }
+}
+
+// The sessions begin again under new names, so that their checks need not guess what was undone.
+void FailoverHistory::excuse_unsynced_writes() {
+  if (cluster_.options().policy == storage::SyncPolicy::always) return;
+  for (Client& client : clients_) {
+    if (client.ended) end(client, {});
+  }
+  const uint64_t since_us = std::ranges::min(synced_us_);
+  std::ranges::fill(synced_us_, history::kNever);
+  std::vector<size_t>& excused = excused_.emplace_back();
+  for (size_t id = 0; id < transactions_.size(); ++id) {
+    history::Transaction& transaction = transactions_[id];
+    if (transaction.outcome != Outcome::acknowledged || transaction.returned < since_us) continue;
+    transaction.outcome = Outcome::uncertain;
+    if (!transaction.appends.empty()) excused.push_back(id);
+  }
+  std::erase_if(operations_, [&](const auto& operation) { return operation.invoked >= since_us; });
+  for (history::Operation& operation : operations_) {
+    if (operation.returned < since_us) continue;
+    operation.returned = history::kNever;
+    operation.result = {};
+  }
+}
+
+void FailoverHistory::check_suffixes(const history::Logs& logs) {
+  const auto is_kept = [&](size_t id) {
+    const auto log = logs.find(transactions_[id].appends.front());
+    return log != logs.end() && std::ranges::find(log->second, id) != log->second.end();
+  };
+  const auto tag_of = [this](size_t id) {
+    return transactions_[id].appends.front().substr(0, tags_.front().size());
+  };
+  for (const std::vector<size_t>& excused : excused_) {
+    std::map<std::string, uint64_t> first_loss_us;  // by tag
+    for (const size_t id : excused) {
+      uint64_t& first_us = first_loss_us.try_emplace(tag_of(id), history::kNever).first->second;
+      if (!is_kept(id)) {
+        first_us = std::min(first_us, transactions_[id].returned);
+      } else if (transactions_[id].invoked > first_us) {
+        fail(fmt::format("transaction {} is kept, although an earlier one is undone", id));
+      }
+    }
+  }
 }
 
 // ---- checks
@@ -491,6 +565,7 @@ void FailoverHistory::check_final_state() {
       if (!is_equal) fail("the replicas of " + key + " differ");
     }
   }
+  check_suffixes(logs);
   fail(history::check_strict_serializability(transactions_, logs));
   const history::Report report = history::check_linearizability(operations_);
   if (!report.linearizable()) fail(report.text());

@@ -19,6 +19,7 @@
 
 #include "history/history.h"
 #include "history/serializability.h"
+#include "sim/fault_schedule.h"
 #include "sim/sim_client.h"
 #include "sim/sim_regions.h"
 
@@ -44,6 +45,10 @@ struct FailoverOptions {
   };
   Operation operation = Operation::none;
   unsigned io_threads = 0;
+  // See FaultSchedule. Without `always`, a blackout may undo a suffix of each group's history.
+  enum class Disks : uint8_t { sound, failing_in_a_minority, blackouts };
+  Disks disks = Disks::sound;
+  std::optional<storage::SyncPolicy> policy = {};  // By default the seed decides.
 };
 
 class FailoverHistory {
@@ -72,6 +77,7 @@ class FailoverHistory {
   uint64_t below(uint64_t bound) { return random_->below(bound); }
   uint64_t now_us() { return cluster_.world().now_us(); }
   void fail(const std::string& violation);
+  std::vector<FaultSchedule> schedule_faults();
   void fill(const std::string& tag);
   void operate();
   void replace_lost_node(unsigned member);
@@ -84,6 +90,9 @@ class FailoverHistory {
   void read_logs(Client& client, const std::string& tag);
   void use_string(Client& client, const std::string& tag);
   void move_job(Client& client, const std::string& tag);
+  void note_syncs();
+  void excuse_unsynced_writes();
+  void check_suffixes(const history::Logs& logs);
   void check_audit(const std::string& reply);
   void collect_log(const std::string& key, const std::string& reply, history::Logs& logs);
   void check_final_state();
@@ -101,6 +110,10 @@ class FailoverHistory {
   std::vector<history::Transaction> transactions_;
   history::History operations_;
   size_t acknowledged_ = 0, values_ = 0;
+  // For each node, the last time at which it had nothing that a power cut would take.
+  std::vector<uint64_t> synced_us_;
+  // For each blackout, the acknowledged transactions that it may have undone.
+  std::vector<std::vector<size_t>> excused_;
   std::string violation_;
 };
 

@@ -1,8 +1,12 @@
 // With elections, no crash, pause or partition lets a client tell the cluster from one Redis.
 #include "sim/failover_history.h"
 
+#include <array>
+#include <bitset>
 #include <gtest/gtest.h>
 #include <string>
+
+#include "quorate/runtime/probes.h"
 
 #include "redis/reply_text.h"
 #include "sim/cluster_setup_fixture.h"
@@ -15,6 +19,7 @@ namespace {
 class FailoverHistories : public ClusterSetupFixture {
  protected:
   using Operation = FailoverOptions::Operation;
+  using enum FailoverOptions::Disks;
 
   static void expect_strictly_serializable(FailoverOptions options, uint64_t usual_seeds) {
     const Seeds seeds = Seeds::from_environment(usual_seeds);
@@ -81,6 +86,81 @@ TEST_F(FailoverHistories, AreStrictlySerializableInALinkedRegion) {
 
 TEST_F(FailoverHistories, AreStrictlySerializableWithFiveReplicas) {
   expect_strictly_serializable({.nodes = 5, .quorum = {5, 3, 3}}, 8);
+}
+
+class DiskFaultHistories : public FailoverHistories {};
+
+TEST_F(DiskFaultHistories, LoseNothingWhileTheDiskOfOneOfThreeNodesFails) {
+  expect_strictly_serializable({.duration_us = 25 * kSecond, .disks = failing_in_a_minority}, 24);
+}
+
+TEST_F(DiskFaultHistories, LoseNothingWhileTheDisksOfAMinorityOfFiveNodesFail) {
+  expect_strictly_serializable({.nodes = 5,
+                                .quorum = {5, 3, 3},
+                                .duration_us = 25 * kSecond,
+                                .disks = failing_in_a_minority},
+                               8);
+  expect_strictly_serializable(
+      {.nodes = 5, .shards = 2, .duration_us = 30 * kSecond, .disks = failing_in_a_minority}, 4);
+}
+
+TEST_F(DiskFaultHistories, LoseNothingWhileDisksFailAndNodesJoinAndLeave) {
+  expect_strictly_serializable({.duration_us = 25 * kSecond,
+                                .operation = Operation::join_and_leave,
+                                .disks = failing_in_a_minority},
+                               8);
+}
+
+TEST_F(DiskFaultHistories, LoseNothingInBlackoutsUnderAlways) {
+  constexpr auto kAlways = storage::SyncPolicy::always;
+  expect_strictly_serializable({.duration_us = 30 * kSecond, .disks = blackouts, .policy = kAlways},
+                               8);
+  expect_strictly_serializable(
+      {.nodes = 5, .duration_us = 30 * kSecond, .disks = blackouts, .policy = kAlways}, 4);
+}
+
+TEST_F(DiskFaultHistories, LoseOnlyASuffixInBlackoutsUnderEverysec) {
+  constexpr auto kEverysec = storage::SyncPolicy::everysec;
+  expect_strictly_serializable(
+      {.duration_us = 30 * kSecond, .disks = blackouts, .policy = kEverysec}, 24);
+}
+
+TEST_F(DiskFaultHistories, LoseOnlyASuffixOfEachGroupInBlackoutsOfFiveNodes) {
+  constexpr auto kEverysec = storage::SyncPolicy::everysec;
+  expect_strictly_serializable({.nodes = 5,
+                                .shards = 2,
+                                .has_tags = true,
+                                .duration_us = 30 * kSecond,
+                                .disks = blackouts,
+                                .policy = kEverysec},
+                               4);
+  expect_strictly_serializable({.nodes = 5,
+                                .quorum = {5, 3, 3},
+                                .duration_us = 30 * kSecond,
+                                .disks = blackouts,
+                                .policy = kEverysec},
+                               8);
+}
+
+class RareBranches : public FailoverHistories {};
+
+// The histories go on until they have reached everything, which usually takes a few dozen.
+TEST_F(RareBranches, AreAllReached) {
+  constexpr uint64_t kAllProbes = (1U << std::to_underlying(runtime::Probe::count)) - 1;
+  constexpr auto kEverysec = storage::SyncPolicy::everysec;
+  const std::array<FailoverOptions, 4> kinds{
+      {{.duration_us = 25 * kSecond, .disks = failing_in_a_minority},
+       {.duration_us = 30 * kSecond, .disks = blackouts, .policy = kEverysec},
+       {.operation = Operation::switch_coordinators},
+       {.nodes = 5, .quorum = {5, 3, 3}}}};
+  if (!Seeds::is_full_size()) GTEST_SKIP() << "This is a part of the long tests.";
+  runtime::reached_probes = 0;
+  const uint64_t first = Seeds::from_environment(1).first;
+  for (uint64_t seed = first; seed < first + 400 && runtime::reached_probes != kAllProbes; ++seed) {
+    ASSERT_EQ(FailoverHistory(seed, kinds.at(seed % kinds.size())).run(), "") << "seed " << seed;
+  }
+  EXPECT_EQ(std::bitset<64>(kAllProbes & ~runtime::reached_probes), 0)
+      << "the probes that are left";
 }
 
 // Without elections the same histories find the anomalies that the manual describes.

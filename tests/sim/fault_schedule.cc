@@ -1,6 +1,8 @@
 #include "sim/fault_schedule.h"
 
 #include <algorithm>
+#include <cerrno>
+#include <numeric>
 #include <utility>
 
 #include "quorate/runtime/log.h"
@@ -63,7 +65,11 @@ void FaultSchedule::plan_fault() {
   } else if (restores_ && below(2) == 0) {
     return plan_restore(victim, duration_us);
   }
-  if (kind == 0) {
+  if (forgetful_max_ != 0 && below(3) != 0) {
+    plan_disk_fault(victim, duration_us);
+  } else if (on_blackout_ && below(2) == 0) {
+    plan_blackout();
+  } else if (kind == 0) {
     add(0, fmt::format("node {} pauses for {} us", victim, duration_us),
         [=, this] { cluster_.pause(victim, duration_us); });
     add(duration_us, "the pause ends", [] {});
@@ -99,9 +105,104 @@ void FaultSchedule::plan_crash(unsigned victim, uint64_t duration_us, bool loses
     for (const unsigned other : others) cluster_.cut(victim, other);
     set_links(victim, others, true, true);
   });
-  add(duration_us, fmt::format("node {} starts", victim), [=, this] {
-    if (!cluster_.node(victim).running() && is_member(victim)) cluster_.start(victim);
+  plan_start(victim, duration_us);
+}
+
+void FaultSchedule::plan_start(unsigned victim, uint64_t delay_us) {
+  add(delay_us, fmt::format("node {} starts", victim), [=, this] {
+    if (cluster_.node(victim).running() || !is_member(victim)) return;
+    cluster_.node(victim).disk().heal();
+    cluster_.start(victim);
   });
+}
+
+// A disk that hangs or fails leaves more unsynced writes, so a power cut often follows.
+void FaultSchedule::plan_disk_fault(unsigned victim, uint64_t duration_us) {
+  SimNode& node = cluster_.node(victim);
+  const uint64_t trouble = below(6);
+  if (trouble < 3) {
+    add(0,
+        fmt::format("the disk of node {} has trouble {} for {} us", victim, trouble, duration_us),
+        [=, &node] {
+          if (!node.running()) return;
+          if (trouble == 0) node.hang_syncs(duration_us);
+          if (trouble == 1) node.hang_writes(duration_us);
+          if (trouble == 2) node.disk().fail_next(FileOperation::sync_data, EIO, 1, 0, "journal");
+        });
+    if (below(2) == 0) return add(duration_us, "the trouble ends", [&node] { node.disk().heal(); });
+  }
+  const uint64_t loss = below(5);
+  add(trouble < 3 ? below(duration_us + 1) : 0,
+      fmt::format("node {} stops with loss {}, unless too many would forget", victim, loss),
+      [=, this, &node] {
+        node.disk().heal();
+        if (!may_forget(victim)) return;
+        if (node.running()) cluster_.crash(victim);
+        if (loss < 3 || below(2) == 0) node.lose_power();
+        if (loss == 3 && node.view()->has_elections()) flip_journal_bit(victim);
+        if (loss == 4) flip_row_bit(victim);
+      });
+  plan_start(victim, below(2) == 0 ? duration_us : below(200 * kMs));
+}
+
+// Damaged rows count until a scrub has found them, and they have been fetched again.
+bool FaultSchedule::may_forget(unsigned victim) {
+  std::erase_if(forgetful_, [this](unsigned node) { return cluster_.node(node).has_recovered(); });
+  if (!forgetful_.contains(victim) && forgetful_.size() == forgetful_max_) return false;
+  forgetful_.insert(victim);
+  return true;
+}
+
+void FaultSchedule::flip_journal_bit(unsigned victim) {
+  SimNode& node = cluster_.node(victim);
+  std::vector<std::pair<std::string, size_t>> used;
+  for (const auto& [path, bytes] : node.snapshot().files) {
+    const size_t last = bytes.find_last_not_of('\0');
+    if (path.contains("journal") && last != std::string::npos) used.emplace_back(path, last + 1);
+  }
+  const auto& [path, size] = used.at(below(used.size()));
+  const uint64_t offset = below(size);
+  spdlog::info("Byte {} of {} of {} changes", offset, size, path);
+  node.disk().flip_bit(path, offset, static_cast<unsigned>(below(8)));
+}
+
+// A server that cannot open its rows starts over with an empty directory, which SimNode does not.
+void FaultSchedule::flip_row_bit(unsigned victim) {
+  SimNode& node = cluster_.node(victim);
+  const uint64_t offset = below(node.snapshot().rows.size());
+  spdlog::info("Byte {} of the rows changes", offset);
+  const auto bit = static_cast<unsigned>(below(8));
+  node.flip_row_bit(offset, bit);
+  if (!node.can_open_rows()) node.flip_row_bit(offset, bit);
+}
+
+// The nodes stop within a few milliseconds. One of them may boot after the others have given up
+// waiting for it.
+void FaultSchedule::plan_blackout() {
+  std::vector<unsigned> nodes(cluster_.size());
+  std::iota(nodes.begin(), nodes.end(), 0);
+  const auto shuffle = [&] {
+    for (size_t left = nodes.size(); left > 1; --left)
+      std::swap(nodes[left - 1], nodes[below(left)]);
+  };
+  shuffle();
+  for (const unsigned node : nodes) {
+    add(below(20 * kMs), fmt::format("node {} stops", node), [=, this] {
+      if (cluster_.node(node).running()) cluster_.crash(node);
+    });
+  }
+  add(0, "no node has power", [=, this] {
+    for (const unsigned node : nodes) {
+      if (cluster_.node(node).running()) cluster_.crash(node);
+      cluster_.node(node).lose_power();
+    }
+    on_blackout_();
+  });
+  shuffle();
+  for (const unsigned node : nodes) {
+    const bool is_late = node == nodes.back() && below(2) == 0;
+    plan_start(node, is_late ? 9 * kSecond + below(6 * kSecond) : below(kSecond));
+  }
 }
 
 // The other nodes have time to catch up with each other before the restore, and the victim after

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -25,6 +26,11 @@ class FaultSchedule {
   // Makes some crashes end with an older copy of the node's disk. The node then forgets writes that
   // it has acknowledged, so no other fault may overlap.
   void allow_restores() { restores_ = true; }
+  // Adds disks that hang, fail a sync, lose what was not synced, and flip bits. At most `minority`
+  // nodes at a time have lost something and not recovered.
+  void allow_disk_faults(unsigned minority) { forgetful_max_ = minority; }
+  // Adds power cuts of all nodes. `on_blackout` runs when the last node has stopped.
+  void allow_blackouts(std::function<void()> on_blackout) { on_blackout_ = std::move(on_blackout); }
   // Does what is due.
   void step();
   // Ends the current fault, at once unless restores are allowed.
@@ -42,6 +48,12 @@ class FaultSchedule {
   void plan_fault();
   void plan_crash(unsigned victim, uint64_t duration_us, bool loses_packets);
   void plan_restore(unsigned victim, uint64_t duration_us);
+  void plan_disk_fault(unsigned victim, uint64_t duration_us);
+  void plan_blackout();
+  void plan_start(unsigned victim, uint64_t delay_us);
+  bool may_forget(unsigned victim);
+  void flip_journal_bit(unsigned victim);
+  void flip_row_bit(unsigned victim);
   void plan_cut(unsigned victim, uint64_t duration_us);
   void add(uint64_t delay_us, std::string what, std::function<void()> run);
   void set_links(unsigned victim, const std::vector<unsigned>& others, bool outgoing,
@@ -52,6 +64,9 @@ class FaultSchedule {
   const std::string key_;
   std::vector<Action> actions_;  // of the current fault; the last is due next
   bool restores_ = false;
+  unsigned forgetful_max_ = 0;
+  std::set<unsigned> forgetful_;  // These nodes may not have recovered.
+  std::function<void()> on_blackout_;
   std::map<unsigned, SimNode::Snapshot> copies_;  // by node
   uint64_t last_us_ = 0;                          // when the previous action ran
 };

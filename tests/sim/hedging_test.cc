@@ -109,12 +109,16 @@ TEST_F(Hedging, WhatDiffersComesInSeveralAnswers) {
   cluster_.options().replicator.unacknowledged_bytes_max = 1'500;
   cluster_.options().replicator.catch_up_us = 3'600'000'000;
   ASSERT_NO_FATAL_FAILURE(start());
+  std::vector<std::string>
+      keys;  // Node 0 fetches those of its own groups when it is elected again.
+  for (int i = 0; keys.size() < 40; ++i) {
+    if (cluster_.coordinator_of(0, sim::key_of(i)) != 0) keys.push_back(sim::key_of(i));
+  }
   cluster_.part({0}, {1, 2});
   cluster_.world().run_for(kSecond);
   const std::string value(1'000, 'v');
   std::string requests = redis::encode_request({"READONLY"}), replies = kOk;
-  for (int i = 0; i < 40; ++i) {
-    const std::string key = "key-" + std::to_string(i);
+  for (const std::string& key : keys) {
     ASSERT_EQ(cluster_.run(1, {"SET", key, value}), kOk);
     requests += redis::encode_request({"GET", key});
     replies += bulk(value);

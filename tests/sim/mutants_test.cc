@@ -19,6 +19,7 @@
 #include "redis/reply_text.h"
 #include "sim/cluster_history.h"
 #include "sim/coordinator_loss.h"
+#include "sim/deposed_coordinator.h"
 #include "sim/dump_after_join.h"
 #include "sim/failover_history.h"
 #include "sim/interrupted_commit.h"
@@ -409,6 +410,41 @@ TEST(ElectionMutants, MissingReceiptIsCaught) {
 }
 TEST(ElectionMutants, UnconfirmedKeyspaceReadIsCaught) {
   expect_caught(Mutant::keyspace_read_unconfirmed, run_each<list_keys_at_a_deposed_coordinator>, 1);
+}
+
+template <FailoverOptions::Disks disks, storage::SyncPolicy policy>
+std::string lose_power(uint64_t seed) {
+  return FailoverHistory(seed, {.duration_us = 30 * kSecond, .disks = disks, .policy = policy})
+      .run();
+}
+
+TEST(DiskMutants, TurnThatIsSentBeforeItsSyncIsCaught) {
+  expect_caught(
+      Mutant::sent_before_sync,
+      run_each<
+          lose_power<FailoverOptions::Disks::failing_in_a_minority, storage::SyncPolicy::always>>,
+      1);
+}
+TEST(DiskMutants, UnnoticedPowerLossIsCaught) {
+  expect_caught(
+      Mutant::power_loss_unnoticed,
+      run_each<lose_power<FailoverOptions::Disks::blackouts, storage::SyncPolicy::everysec>>, 1);
+}
+TEST(DiskMutants, KeptDivergenceIsCaught) {
+  expect_caught(
+      Mutant::divergence_kept,
+      run_each<lose_power<FailoverOptions::Disks::blackouts, storage::SyncPolicy::everysec>>, 1);
+}
+TEST(DiskMutants, IgnoredQuarantineIsCaught) {
+  expect_caught(
+      Mutant::quarantine_ignored,
+      run_each<lose_power<FailoverOptions::Disks::blackouts, storage::SyncPolicy::everysec>>, 1);
+}
+TEST(DiskMutants, IgnoredStallIsCaught) {
+  expect_caught(Mutant::stall_ignored, run_each<hang_the_coordinators_disk>, 1);
+}
+TEST(ElectionMutants, EvictionWithoutATermIsCaught) {
+  expect_caught(Mutant::eviction_without_term, run_each<evict_while_cut_off>, 1);
 }
 
 template <InterruptedCommit::Victim victim, InterruptedCommit::Fault fault>

@@ -209,7 +209,7 @@ class PullHistory {
     const object::Actor idle{cluster_.node(kReference).identity().node, 1000};
     for (unsigned node = 0; node < kReplicas; ++node) {
       shard(node).loop->post([&] {
-        repair::ReplicaAccess& access = shard(node).cluster->replicator();
+        repair::ReplicaAccess& access = shard(node).cluster->replicator().access();
         access.intern({idle}, [&](const auto& handles) {
           object::CausalContext dots;
           for (uint64_t n = 1; n < 1200; n += 2) dots.add({handles.value().front(), n});
@@ -273,7 +273,7 @@ class PullHistory {
     const Recorded& recorded = changes_[change];
     bool done = false;
     shard(to).loop->post([&] {
-      repair::ReplicaAccess& access = shard(to).cluster->replicator();
+      repair::ReplicaAccess& access = shard(to).cluster->replicator().access();
       access.apply(cluster_.node(recorded.from).identity().node, recorded.batch, [&](auto result) {
         if (result != repair::ReplicaAccess::Applied::yes) fail("a change is not applied");
         done = true;

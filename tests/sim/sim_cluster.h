@@ -34,7 +34,7 @@ struct ClusterSetup {
   MembershipKind membership = MembershipKind::oracle;
   unsigned shards = 1;  // per node
   cluster::Coordinators coordinators = cluster::Coordinators::spread;
-  bool holds_data_format = false;  // This rules out elections.
+  bool holds_data_format = false;  // that of 0.12.1, which rules out elections
   // If not, a node starts empty each time, and crashes when it drops its data. This needs gossip.
   bool is_persistent = true;
 };

@@ -251,6 +251,7 @@ void SimWorker::step() {
     state->busy = false;
     return;
   }
+  if (world_.now_us() < still_until_us_) return schedule_step(still_until_us_ - world_.now_us());
   runtime::Task task = std::move(state->inbox.front());
   state->inbox.pop_front();
   const uint64_t duration_us = std::max<uint64_t>(1, world_.draw(duration_));

@@ -181,6 +181,8 @@ class SimWorker final : public runtime::Executor {
   void post(runtime::Task task) override;
   // Tasks that begin from now on take this long: a disk that has become slow.
   void set_duration(Delay duration) { duration_ = duration; }
+  // No task begins before that time, as on a disk that hangs.
+  void stand_still_until(uint64_t time_us) { still_until_us_ = time_us; }
   bool stopped() const { return !state_; }
   size_t queued() const { return state_ ? state_->inbox.size() : 0; }
 
@@ -200,6 +202,7 @@ class SimWorker final : public runtime::Executor {
   SimWorld& world_;
   const NodeId node_;
   Delay duration_;
+  uint64_t still_until_us_ = 0;
   std::shared_ptr<State> state_ = std::make_shared<State>();
 };
 

@@ -9,6 +9,9 @@
 
 #include "quorate/dispatch/session/session_table.h"
 #include "quorate/runtime/stream_relay.h"
+#include "quorate/storage/store/turn_history.h"
+
+#include "server/node/lost_writes.h"
 
 namespace quorate::sim {
 namespace {
@@ -82,6 +85,13 @@ void SimNode::pause(uint64_t us) {
   for (const auto& loop : io_loops_) loop->stand_still_until(world_.now_us() + us);
 }
 
+void SimNode::hang_writes(uint64_t us) {
+  for (Shard& shard : shards_) {
+    shard.loop->stand_still_until(world_.now_us() + us);
+    shard.coordinator->disk_waits().write.begin(UINT64_MAX, 0);
+  }
+}
+
 void SimNode::crash_process() {
   world_.crash(number_);
   tear_down();
@@ -91,6 +101,28 @@ void SimNode::crash_process() {
 void SimNode::lose_power() {
   crash_process();
   disk_.lose_power();
+  ++boots_;
+}
+
+void SimNode::flip_row_bit(uint64_t offset, unsigned bit) {
+  std::fstream rows(rows_directory_ + kRowsFile, std::ios::binary | std::ios::in | std::ios::out);
+  const auto position = static_cast<std::streamoff>(offset);
+  const int byte = rows.seekg(position).get();
+  rows.seekp(position).put(static_cast<char>(byte ^ (1 << bit)));
+}
+
+bool SimNode::has_recovered() {
+  if (!running() || world_.now_us() < scrubbed_us_) return false;
+  return std::ranges::all_of(shards_, [](const Shard& shard) {
+    return shard.store->elections().history().forgetful().empty() &&
+           shard.store->damage().all().empty();
+  });
+}
+
+bool SimNode::has_synced_everything() const {
+  return running() && std::ranges::all_of(shards_, [](const Shard& shard) {
+           return shard.store->journal().synced_position() >= shard.store->journal().end_position();
+         });
 }
 
 SimNode::Snapshot SimNode::snapshot() {
@@ -124,6 +156,7 @@ runtime::Status SimNode::start(const Options& options, JournalObserver::OnChange
   }
   observer_.begin_incarnation(identity_.starts, options.shards, std::move(on_change));
   for (Shard& shard : shards_) shard.store->start_background();
+  scrubbed_us_ = world_.now_us() + 2 * options.store.scrub_delay_us;
   return {};
 }
 
@@ -145,11 +178,7 @@ runtime::Status SimNode::open(const Options& options) {
   }
   control_->server.run_id = std::to_string(number_) + " since " + std::to_string(world_.now_us());
   if (auto made = disk_.make_directory(directory_); !made) return made;
-  storage::RowStore::Options row_options;
-  row_options.directory = rows_directory_;
-  row_options.map_bytes = kMapBytes;
-  row_options.sync = false;
-  auto rows = storage::RowStore::open(row_options);
+  auto rows = open_rows();
   if (!rows) return std::unexpected(rows.error());
   rows_ = std::make_unique<FaultyRowStore>(*std::move(rows), seed_ * 1000 + lives_);
   cold_reader_ = std::make_unique<storage::ColdReader>(
@@ -161,11 +190,19 @@ runtime::Status SimNode::open(const Options& options) {
     if (!compressor) return std::unexpected(compressor.error());
     compressor_ = *std::move(compressor);
   }
-  if (auto identified = open_identity(); !identified) return identified;
+  if (auto identified = open_identity(options); !identified) return identified;
   if (auto opened = open_shards(options); !opened) return opened;
   if (auto listening = listen(options); !listening) return listening;
   if (options.io_threads != 0) start_io_threads(options.io_threads);
-  return recover(options.repair);
+  return recover(options);
+}
+
+runtime::Result<std::unique_ptr<storage::RowStore>> SimNode::open_rows() const {
+  storage::RowStore::Options options;
+  options.directory = rows_directory_;
+  options.map_bytes = kMapBytes;
+  options.sync = false;
+  return storage::RowStore::open(options);
 }
 
 void SimNode::start_io_threads(unsigned count) {
@@ -184,7 +221,7 @@ void SimNode::start_io_threads(unsigned count) {
   });
 }
 
-runtime::Status SimNode::open_identity() {
+runtime::Status SimNode::open_identity(const Options& options) {
   const std::string path = directory_ + "/node.identity";
   auto loaded = cluster::load_identity(disk_, path);
   if (!loaded) return std::unexpected(loaded.error());
@@ -196,6 +233,8 @@ runtime::Status SimNode::open_identity() {
   const bool found = loaded->has_value();
   if (!found && *store_id) return runtime::fail("the rows are there, the identity is not");
   identity_ = found ? std::move(**loaded) : cluster::NodeIdentity::make(*random_);
+  has_stopped_cleanly_ = identity_.clean;
+  identity_.note_boot(std::to_string(boots_), options.policy == storage::SyncPolicy::always);
   if (found && network_ != nullptr) {
     identity_.begin_member_incarnation(*random_);
   } else {
@@ -360,7 +399,7 @@ runtime::Status SimNode::set_cluster_key(uint64_t key) {
   return cluster::save_identity(disk_, directory_ + "/node.identity", identity_);
 }
 
-runtime::Status SimNode::recover(bool repair) {
+runtime::Status SimNode::recover(const Options& options) {
   std::vector<storage::ShardStore*> stores;
   for (Shard& shard : shards_) stores.push_back(shard.store.get());
   const auto fetch = [this](const std::vector<storage::RowKey>& keys) {
@@ -381,10 +420,14 @@ runtime::Status SimNode::recover(bool repair) {
     return rows;
   };
   const size_t window_bytes = size_t{1} << (6 + (seed_ + lives_) % 12);
-  auto report = storage::recover(
-      {disk_, directory_, *rows_, fetch, stores, identity_.starts, repair, nullptr, window_bytes});
+  storage::RecoveryTask task{disk_,          directory_, *rows_,
+                             fetch,          stores,     identity_.starts,
+                             options.repair, nullptr,    window_bytes};
+  task.has_replicas = view_ != nullptr && view_->has_elections();
+  auto report = storage::recover(task);
   if (!report) return std::unexpected(report.error());
   recovery_ = std::move(*report);
+  server::note_losses(identity_, has_stopped_cleanly_, recovery_, task);
   if (recovery_.found_journal) watch_first_checkpoints();
   return {};
 }

@@ -113,8 +113,17 @@ class SimNode : private coordinator::ActorDirectory {
 
   // Stops all event loops for so long, as SIGSTOP does. Disk jobs that were posted still complete.
   void pause(uint64_t us);
+  // For so long, every sync hangs, or the next write to the journal of each shard.
+  void hang_syncs(uint64_t us) { sync_worker_->stand_still_until(world_.now_us() + us); }
+  void hang_writes(uint64_t us);
   void crash_process();
   void lose_power();
+  // REQUIRES: the node is down, and the file of its rows is that long.
+  void flip_row_bit(uint64_t offset, unsigned bit);
+  bool can_open_rows() const { return open_rows().has_value(); }
+  // Whether it runs, and lacks nothing that a power loss or damage has taken from it.
+  bool has_recovered();
+  bool has_synced_everything() const;
   // As SIGTERM does. False if the journal could not be made durable: then it was no clean stop.
   bool stop_cleanly();
 
@@ -166,9 +175,10 @@ class SimNode : private coordinator::ActorDirectory {
   SimNetwork::PeerHandler handler_of(const cluster::LaneRequest& request);
 
   runtime::Status open(const Options& options);
-  runtime::Status open_identity();
+  runtime::Result<std::unique_ptr<storage::RowStore>> open_rows() const;
+  runtime::Status open_identity(const Options& options);
   runtime::Status open_shards(const Options& options);
-  runtime::Status recover(bool repair);
+  runtime::Status recover(const Options& options);
   void start_io_threads(unsigned count);
   void watch_first_checkpoints();
   void tear_down();
@@ -178,7 +188,7 @@ class SimNode : private coordinator::ActorDirectory {
   const NodeId number_;
   SimNetwork* network_ = nullptr;
   std::shared_ptr<const cluster::ClusterView> view_;
-  uint64_t lives_ = 0;
+  uint64_t lives_ = 0, boots_ = 0;
   bool compresses_ = false;                         // in some life so far
   uint64_t clients_ = uint64_t{number_ - 1} << 32;  // Client IDs are unique in a cluster.
   SimFileSystem disk_;
@@ -190,6 +200,8 @@ class SimNode : private coordinator::ActorDirectory {
 
   // Of the life under way.
   cluster::NodeIdentity identity_;
+  bool has_stopped_cleanly_ = false;
+  uint64_t scrubbed_us_ = 0;  // The few rows of a test have been read by then.
   storage::RecoveryReport recovery_;
   std::unique_ptr<SimLoop> control_loop_;
   std::unique_ptr<SimWorker> sync_worker_, checkpoint_worker_, cold_worker_;

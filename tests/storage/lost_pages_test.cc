@@ -87,11 +87,11 @@ class LostPagesTest : public RowStoreRig {
   }
 
   // Makes each access to the page where `text` is end in a SIGBUS, as a block that cannot be read.
-  void break_page_of(const std::string& text) {
-    char* const place = find_in_map(text);
+  void break_page_of(const std::string& text) { break_page_at(find_in_map(text)); }
+  static void break_page_at(const char* place) {
     ASSERT_NE(place, nullptr);
     const int empty = ::memfd_create("empty", 0);
-    char* const page = place - reinterpret_cast<uintptr_t>(place) % kPageBytes;
+    char* const page = const_cast<char*>(place) - reinterpret_cast<uintptr_t>(place) % kPageBytes;
     ASSERT_EQ(::mmap(page, kPageBytes, PROT_READ, MAP_SHARED | MAP_FIXED, empty, 0), page);
     ::close(empty);
   }
@@ -126,7 +126,8 @@ TEST_F(LostPagesTest, AWriteThatMeetsALostBlockIsNotCommitted) {
     auto write = store_->begin_write();
     ASSERT_TRUE(write) << write.error().message;
     const auto broken = std::next(rows.begin(), static_cast<int>(random() % rows.size()));
-    break_page_of(broken->second.substr(0, broken->second.find(' ', 4) + 1));
+    // A search of the file could find a free page, which no read would show to be broken.
+    break_page_at((*store_->begin_read())->get(broken->first).value().value().value.data());
     // Rows around the broken one, so that LMDB merges pages with it.
     auto near = changed.lower_bound({broken->first.slot, 0, broken->first.hash - 40});
     runtime::Status status;

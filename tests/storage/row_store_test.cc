@@ -7,6 +7,7 @@
 #include <gtest/gtest.h>
 #include <map>
 #include <random>
+#include <sstream>
 #include <sys/resource.h>
 #include <thread>
 #include <unistd.h>
@@ -307,10 +308,43 @@ TEST_F(RowStoreTest, AFlippedBitInAMetaRecordIsDamage) {
   write.reset();
   store_.reset();
   flip_bit_of("the marked value");
-  open();
-  auto read = begin_read();
-  EXPECT_EQ(read->get_meta("position").error().code, kDamaged);
-  EXPECT_EQ(read->scan_meta("pos", [](auto, auto) {}).error().code, kDamaged);
+  const auto opened = RowStore::open(options_);
+  ASSERT_FALSE(opened.has_value());
+  EXPECT_EQ(opened.error().code, kDamaged);
+}
+
+// The first 32 bytes of a page have its header and the offsets of its first rows.
+TEST_F(RowStoreTest, NoFlippedBitMakesARowAbsentOrWrong) {
+  constexpr size_t kPageBytes = 4096, kHeaderPageBytes = 152;
+  std::mt19937_64 random(5);
+  Rows rows;
+  while (rows.size() < 300)
+    rows[{static_cast<uint16_t>(random() % 64), 0, random()}] = std::to_string(random());
+  put_all(rows);
+  store_.reset();
+  std::ostringstream file;
+  file << std::ifstream(data_file(), std::ios::binary).rdbuf();
+  const std::string whole = file.str();
+  size_t damaged = 0;
+  for (int flip = 0; flip < 400; ++flip) {
+    std::string bytes = whole;
+    const size_t page = random() % (bytes.size() / kPageBytes);
+    const size_t used = page < 2 ? kHeaderPageBytes : kPageBytes;
+    const size_t offset = page * kPageBytes + random() % (flip % 2 == 0 ? 32 : used);
+    bytes[offset] = static_cast<char>(bytes[offset] ^ (1 << random() % 8));
+    std::ofstream(data_file(), std::ios::binary) << bytes;
+    auto opened = RowStore::open(options_);
+    if (!opened) continue;
+    store_ = *std::move(opened);
+    for (const auto& [key, value] : rows) {
+      const std::string found = get(key);
+      damaged += found == "damaged" ? 1 : 0;
+      ASSERT_TRUE(found == value || found == "damaged" || found.starts_with("error"))
+          << offset << ": " << found;
+    }
+    store_.reset();
+  }
+  EXPECT_GT(damaged, 0U);
 }
 
 TEST_F(RowStoreTest, AFileThatIsNoneOfLmdbIsDamage) {

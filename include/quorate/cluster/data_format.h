@@ -17,9 +17,11 @@ inline constexpr uint64_t kConflictMetadataFormat = 9;
 inline constexpr uint64_t kModuleTypesFormat = 10;
 // The format that added elections (docs/internals/elections.md).
 inline constexpr uint64_t kElectionsFormat = 11;
-inline constexpr uint64_t kNewestDataFormat = kElectionsFormat;
+// The format that added the recovery from power loss and damage (docs/internals/consensus.md).
+inline constexpr uint64_t kRecoveryFormat = 12;
+inline constexpr uint64_t kNewestDataFormat = kRecoveryFormat;
 // The format of the last release, which a node keeps under `hold-data-format`.
-inline constexpr uint64_t kHeldDataFormat = kModuleTypesFormat;
+inline constexpr uint64_t kHeldDataFormat = kElectionsFormat;
 
 // Returns the setting with which a node announces its format.
 Setting data_format_setting(const object::NodeId& node, uint64_t format = kNewestDataFormat);

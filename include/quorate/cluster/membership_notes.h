@@ -23,6 +23,7 @@ struct MembershipNotes {
   std::vector<Note> refused_members = {};
   // The IP addresses whose incoming connections were recently refused in the handshake.
   std::vector<Note> refused_addresses = {};
+  bool has_stalled_disk = false;  // This node is impaired only because its disk does not respond.
 
   friend bool operator==(const MembershipNotes&, const MembershipNotes&) = default;
 };

@@ -10,6 +10,9 @@
 // an older copy that does not know which of its dots the other members have. The actor table
 // resolves the actor handles in stored dots; a handle never changes.
 //
+// The identity also records the machine's boot ID. After an unclean stop with another boot ID, the
+// node has lost what it had not synced (docs/internals/consensus.md, "Power loss").
+//
 // Errors: a damaged or foreign file is rejected with a reason. Thread: the control thread. See
 // docs/internals/merging.md.
 #pragma once
@@ -34,9 +37,15 @@ struct NodeIdentity {
   std::string store_id;      // 32 hex digits; the row store records the same id
   bool clean = false;
   object::ActorTable actors;
+  std::string boot_id = {};       // empty if it is not known
+  bool syncs_always = false;      // The incarnation has acknowledged only what was synced.
+  uint64_t power_loss_start = 0;  // the last start that followed a power loss, or 0
 
   static NodeIdentity make(runtime::Random& random);
 
+  // Call it before the next incarnation begins, with the machine's boot ID. If the last one may
+  // have left unsynced writes, `syncs_always` stays false until the caller has synced them.
+  void note_boot(const std::string& id, bool will_sync_always);
   // Begins a new incarnation. `store_known` says whether the row store belongs to this identity.
   // Returns whether the epoch has changed.
   bool begin_incarnation(bool store_known);

@@ -91,7 +91,8 @@ enum class PeerService : uint8_t {
   // A node requests the state of another node's stream to Redis replicas, or that the stream gets
   // all changes. serve_stream_requests() handles it.
   replication_stream = 53,
-  // A node sends the directives that CONFIG SET has changed. serve_shared_directives() handles it.
+  // A node of release 0.13.0 sends the directives that CONFIG SET has changed.
+  // serve_shared_definitions() handles it.
   shared_directives = 54,
   // A node forwards the request of another region, or sends one of its own about the links (bulk
   // lane). RegionRouter handles it.
@@ -119,6 +120,9 @@ enum class PeerService : uint8_t {
   // A node prepares, decides or applies such a transaction, or asks for its outcome.
   // IntentParticipant handles it.
   transaction_commit = 63,
+  // A node proposes a change of users, functions, indexes or directives.
+  // serve_shared_definitions() handles it.
+  shared_definitions = 64,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

@@ -9,6 +9,7 @@
 //   the key is on disk or locked                load it, or wait for the lock
 //   an undecided transaction has changed it     refuse
 //   the slot is not promised (writes)           wait for the election and the promises
+//   it has changes of the other kind (writes)   wait until a majority has them
 //   the local copy of the key may be stale      run a quorum read
 //
 // Invariant: `run` is called in the same turn as the last check, so all conditions hold when the
@@ -17,7 +18,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <memory>
 #include <span>
 #include <string_view>
@@ -34,6 +34,7 @@
 #include "quorate/coordinator/reads/replica_reads.h"
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/coordinator/replication/replicator.h"
+#include "quorate/coordinator/replication/send_window_queue.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/repair/slot_puller.h"
 #include "quorate/runtime/heartbeat.h"
@@ -92,9 +93,11 @@ class Admission {
   // admit_send_window_waiters() afterwards. REQUIRES: called before any of the methods below.
   void set_view(std::shared_ptr<const cluster::ClusterView> view) { view_ = std::move(view); }
   // Calls `task`, at once or later, when the send window of the slot's replicas is open.
-  void when_send_window_opens(uint16_t slot, runtime::Task task);
+  void when_send_window_opens(uint16_t slot, runtime::Task task) {
+    send_window_.when_open({slot}, std::move(task));
+  }
   // Resumes the writes that wait for the send window, as far as it is open.
-  void admit_send_window_waiters();
+  void admit_send_window_waiters() { send_window_.resume(); }
   // Refuses all commands from now on, because the node is shutting down.
   void close() { closed_ = true; }
   // Call it when new requests have arrived. A lease counts for them if it was valid at any time
@@ -160,6 +163,7 @@ class Admission {
   bool await_revocation(const TicketRef& ticket, Progress& at);
   bool await_load(const TicketRef& ticket, Progress& at);
   bool await_promise(const TicketRef& ticket, Progress& at);
+  bool await_other_kind(const TicketRef& ticket, Progress& at);
   bool await_read(const TicketRef& ticket, Progress& at);
   bool await_lease(const TicketRef& ticket, Progress& at);
   bool await_quorum(const TicketRef& ticket, Progress& at, unsigned read);
@@ -180,8 +184,6 @@ class Admission {
   bool lease_counts(const object::Key& key) const;
   bool is_collection(const object::Key& key) const;
   bool has_expired(const object::Key& key) const;
-  bool send_window_open(const Ticket& ticket) const;
-  void arm_send_window_timer();
   void end_large_reads();
 
   const Parts parts_;
@@ -192,8 +194,7 @@ class Admission {
   mutable uint64_t now_us_ = 0;  // cached; 0 if the clock must be read
   uint64_t last_turn_us_ = 0;
   std::vector<std::shared_ptr<LargeRead>> large_reads_;
-  std::deque<TicketRef> send_window_waiters_;
-  std::unique_ptr<runtime::Timer> send_window_timer_;  // runs while there are such waiters
+  SendWindowQueue send_window_;
 };
 
 }  // namespace quorate::coordinator

@@ -43,6 +43,9 @@ class ReplicaAccess {
   // keys of its slot.
   using Shareable = std::move_only_function<void(bool)>;
   virtual void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done) = 0;
+  // Whether the node's state of the slot may be merged now. It may not if one of the two replicas
+  // has yet to learn which turns a power loss has undone.
+  virtual bool admits(const object::NodeId& from, uint16_t slot) const = 0;
   // Returns a number that changes when uncommitted changes have been discarded. States that were
   // read before that must not be sent.
   virtual uint64_t discards() const = 0;

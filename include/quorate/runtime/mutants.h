@@ -70,6 +70,13 @@ enum class Mutant : uint8_t {
   keyspace_read_unconfirmed,  // KEYS and SCAN reply without a lease, or before a commit
   receipt_not_recorded,       // a write that has taken effect is sent again after a failover
   receipt_term_ignored,  // a batch runs in another term than the one that its sender asks about
+  // These break the rules for power loss and disks, or decide without a term.
+  sent_before_sync,       // under `appendfsync always` a coordinator sends a turn before its sync
+  power_loss_unnoticed,   // a replica that has lost power takes itself for intact
+  divergence_kept,        // a replica keeps the turns that a rollback has given up
+  quarantine_ignored,     // a replica merges repairs from one that may have such turns
+  stall_ignored,          // a coordinator whose disk hangs stays healthy
+  eviction_without_term,  // a node that is cut off evicts keys
   // These break the rules of distributed transactions.
   intent_not_replicated,  // a participant is prepared although only it knows its changes
   intent_ignored,         // a command uses a key that an undecided transaction will change

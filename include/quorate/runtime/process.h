@@ -49,6 +49,9 @@ void detach_from_parent();
 std::string executable_path();
 std::string current_directory();
 std::string host_name();
+// Returns a word that changes with each boot of the machine. Where the kernel does not tell, it
+// changes with each process.
+std::string boot_id();
 void name_this_thread(const std::string& name);
 // Blocks SIGTERM and SIGINT in this thread, so that the thread with the main loop receives them.
 void block_termination_signals();

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <iterator>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -15,11 +16,9 @@
 #include "quorate/dispatch/engine/ask_control.h"
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
-
-#include "commands/admin/user_changes.h"
 
 namespace quorate::redis {
 namespace {
@@ -136,21 +135,26 @@ void acl_setuser_command(CommandContext& context) {
     }
     return cluster::SharedTexts{{name, *std::move(changed)}};
   };
-  change_user(context, name, std::move(change));
+  commit_texts(context, cluster::TextKind::user, std::move(change), std::string(reply::kOk));
 }
 
+// The newest users may have one that this node has not heard of yet.
 void acl_deluser_command(CommandContext& context) {
-  cluster::SharedTexts deleted;
-  for (const std::string_view name : context.args.subspan(2)) {
-    if (name == kDefaultUser) {
-      return context.reply.error("ERR The 'default' user cannot be removed");
-    }
-    if (context.engine.users().find(name) != nullptr) deleted.emplace(name, std::string());
+  const std::set<std::string> names(context.args.begin() + 2, context.args.end());
+  if (names.contains(std::string(kDefaultUser))) {
+    return context.reply.error("ERR The 'default' user cannot be removed");
   }
-  std::string reply = ":" + std::to_string(deleted.size()) + "\r\n";
-  change_texts(
-      context, cluster::TextKind::user, [deleted](const auto&) { return deleted; },
-      std::move(reply));
+  const auto known = std::ranges::count_if(
+      names, [&](const std::string& name) { return context.engine.users().find(name) != nullptr; });
+  auto change = [names](const cluster::SharedTexts& users) {
+    cluster::SharedTexts deleted;
+    for (const std::string& name : names) {
+      if (users.contains(name)) deleted.emplace(name, std::string());
+    }
+    return deleted;
+  };
+  commit_texts(context, cluster::TextKind::user, std::move(change),
+               ":" + std::to_string(known) + "\r\n");
 }
 
 void acl_load_command(CommandContext& context) {
@@ -165,7 +169,7 @@ void acl_load_command(CommandContext& context) {
     }
     return changes;
   };
-  change_texts(context, cluster::TextKind::user, std::move(change), std::string(reply::kOk));
+  commit_texts(context, cluster::TextKind::user, std::move(change), std::string(reply::kOk));
 }
 
 void acl_save_command(CommandContext& context) {

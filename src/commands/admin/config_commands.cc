@@ -14,14 +14,12 @@
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/node_requests.h"
-#include "quorate/dispatch/routing/shared_directives.h"
+#include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/dispatch/scripts/script_library.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/psync/master/replication_stream.h"
-
-#include "commands/admin/user_changes.h"
 
 namespace quorate::redis {
 namespace {
@@ -93,17 +91,22 @@ void set_on_other_nodes(ShardEngine& engine, const Words& command, Words names, 
       });
 }
 
-// Returns the last step of a successful CONFIG SET, which also replies.
-std::function<void(Finish)> sharing_step(const CommandContext& context) {
+// If another node has sent the command, that node shares the directives.
+Words names_to_share(const CommandContext& context) {
   Words names;
+  if (context.slots != nullptr) return names;
   for (size_t i = kArgumentsBegin; i < arguments_end(context); i += 2) {
     names.emplace_back(context.args[i]);
   }
-  if (context.slots != nullptr) names.clear();  // The client's node shares them.
+  return names;
+}
+
+// Returns the last step of a successful CONFIG SET, which also replies.
+std::function<void(Finish)> sharing_step(const CommandContext& context) {
   Words command;
   if (is_for_all_nodes(context) && context.slots == nullptr)
     command.assign(context.args.begin(), context.args.end());
-  return [&engine = context.engine, names = std::move(names),
+  return [&engine = context.engine, names = names_to_share(context),
           command = std::move(command)](Finish finish) {
     if (!command.empty()) return set_on_other_nodes(engine, command, names, std::move(finish));
     share_directives(engine, names, std::move(finish));
@@ -126,6 +129,14 @@ std::optional<std::string> new_password(const CommandContext& context) {
   return std::nullopt;
 }
 
+// Returns the continuation of a commit, which goes on with `next` or replies with the error.
+TextsChanged then(std::function<void(Finish)> next, Finish finish) {
+  return [next = std::move(next), finish = std::move(finish)](const auto& changes) mutable {
+    if (changes) return next(std::move(finish));
+    finish([&](ReplyWriter& reply) { reply.error(error_reply_of(changes.error())); });
+  };
+}
+
 // Applies all settings of the command, and puts the password into the default user's rules.
 void change_password(CommandContext& context, const std::string& password) {
   auto change_both =
@@ -139,7 +150,8 @@ void change_password(CommandContext& context, const std::string& password) {
     return cluster::SharedTexts{
         {user->first, rules_with_password(user->second, password, engine.commands())}};
   };
-  change_user(context, std::string(kDefaultUser), std::move(change_both), sharing_step(context));
+  commit_texts(context.engine, cluster::TextKind::user, std::move(change_both),
+               then(sharing_step(context), context.defer()));
 }
 
 void config_get_command(CommandContext& context) {
@@ -157,17 +169,34 @@ void config_get_command(CommandContext& context) {
       });
 }
 
-void config_set_command(CommandContext& context) {
-  if (context.args.size() % 2 != 0) return context.reply.error(kSyntaxError);
-  if (const auto password = new_password(context)) return change_password(context, *password);
-  ShardEngine& engine = context.engine;
-  engine.control().executor().post([&engine, changes = arguments_of(context),
-                                    share = sharing_step(context),
-                                    finish = context.defer()]() mutable {
+void set_and_share(ShardEngine& engine, Words changes, std::function<void(Finish)> share,
+                   Finish finish) {
+  engine.control().executor().post([&engine, changes = std::move(changes), share = std::move(share),
+                                    finish = std::move(finish)]() mutable {
     engine.loop().post([status = change(engine.control().settings(), changes),
                         share = std::move(share), finish = std::move(finish)]() mutable {
       if (status) return share(std::move(finish));
       finish([&](ReplyWriter& reply) { reply_status(reply, status); });
+    });
+  });
+}
+
+// A shared directive changes not even here unless an empty change has found a majority.
+void config_set_command(CommandContext& context) {
+  if (context.args.size() % 2 != 0) return context.reply.error(kSyntaxError);
+  if (const auto password = new_password(context)) return change_password(context, *password);
+  ShardEngine& engine = context.engine;
+  auto set = std::bind_front(set_and_share, std::ref(engine), arguments_of(context),
+                             sharing_step(context));
+  if (!engine.clustered()) return set(context.defer());
+  engine.control().executor().post([&engine, names = names_to_share(context), set,
+                                    finish = context.defer()]() mutable {
+    engine.loop().post([&engine, is_local = engine.control().settings().shared_texts(names).empty(),
+                        set = std::move(set), finish = std::move(finish)]() mutable {
+      if (is_local) return set(std::move(finish));
+      commit_texts(
+          engine, cluster::TextKind::directive, [](const auto&) { return cluster::SharedTexts(); },
+          then(std::move(set), std::move(finish)));
     });
   });
 }

@@ -14,6 +14,7 @@
 #include "quorate/runtime/utc_time.h"
 
 #include "commands/admin/region_diagnosis.h"
+#include "commands/admin/speed_diagnosis.h"
 
 namespace quorate::redis {
 namespace {
@@ -34,34 +35,10 @@ constexpr DiskLimit kDiskLow{0.1, uint64_t{10} << 30}, kDiskNearlyFull{0.02, uin
 constexpr uint64_t kSourceLagBytesMax = uint64_t{16} << 20;
 // A backup that is connected may be receiving a new base.
 constexpr uint64_t kAbsentBackupAgeMaxS = 60, kRunningBackupAgeMaxS = 600;
-constexpr uint64_t kPeerLagMsMax = 5000, kSyncLagMsMax = 2000;
+constexpr uint64_t kPeerLagMsMax = 5000;
 constexpr double kContainerShareMax = 0.75;
-constexpr double kSlowWriteS = 0.02;
-constexpr double kSlowCommandS = 0.001, kSlowCommandThreadShare = 0.1;
-constexpr double kSaturatedThreadShare = 0.9;
-constexpr double kDiskReadsPerSecondMax = 100;
 constexpr uint64_t kCertificateWarningS = 14 * 86'400;
 constexpr size_t kNamedMembersMax = 3;
-
-using ReportedMembers = std::vector<const MemberReport*>;
-
-// Returns, for example, "a, b and c" or "a, b, c and 2 more".
-std::string addresses_of(const ReportedMembers& members) {
-  const size_t named = std::min(members.size(), kNamedMembersMax);
-  std::string text;
-  for (size_t i = 0; i < named; ++i) {
-    if (i != 0) text += i + 1 == members.size() ? " and " : ", ";
-    text += members[i]->address();
-  }
-  return named == members.size() ? text
-                                 : fmt::format("{} and {} more", text, members.size() - named);
-}
-
-std::string redis_cli(const MemberReport& to, std::string_view command) {
-  const cluster::NodeAddress& address = to.node.address;
-  return fmt::format("redis-cli {}-p {} {}", address.ip.empty() ? "" : "-h " + address.ip + " ",
-                     address.port, command);
-}
 
 bool is_short_of_disk(const NodeReport& report, const DiskLimit& limit) {
   const uint64_t free = report.number("disk_free_bytes");
@@ -82,15 +59,6 @@ std::string progress_sentence(const NodeReport& report) {
                                        readable_duration(static_cast<double>(left_s)) + " more");
 }
 
-// Returns the largest share of the window for which a thread of that kind was busy.
-double busiest_share(const NodeReport& report, std::string_view prefix) {
-  double busiest = 0;
-  for (const std::string_view field : report.fields(prefix)) {
-    busiest = std::max(busiest, report.rate(field, "busy_usec") / 1e6);
-  }
-  return std::min(busiest, 1.0);
-}
-
 class Diagnosis {
  public:
   explicit Diagnosis(const ClusterStatus& status) : status_(status) {}
@@ -98,6 +66,7 @@ class Diagnosis {
   // Problems of the same severity keep the order of these checks, so a cause precedes its effects.
   std::vector<Problem> run() && {
     check_quorum();
+    check_elections();
     check_loads();
     check_disks();
     check_refused_writes();
@@ -114,8 +83,7 @@ class Diagnosis {
     check_clients();
     check_reports();
     check_settings();
-    for (const MemberReport& member : status_.members) check_latency(member);
-    for (const MemberReport& member : status_.members) check_threads(member);
+    std::ranges::move(diagnose_speed(status_), std::back_inserter(problems_));
     std::ranges::stable_sort(problems_, {}, &Problem::severity);
     return std::move(problems_);
   }
@@ -124,6 +92,7 @@ class Diagnosis {
   using enum Problem::Severity;
 
   void check_quorum();
+  void check_elections();
   void check_loads();
   void check_disks();
   void check_refused_writes();
@@ -138,8 +107,6 @@ class Diagnosis {
   void check_clients();
   void check_reports();
   void check_settings();
-  void check_latency(const MemberReport& member);
-  void check_threads(const MemberReport& member);
 
   ReportedMembers members_where(const std::function<bool(const MemberReport&)>& holds) const {
     ReportedMembers found;
@@ -162,13 +129,6 @@ class Diagnosis {
     const ReportedMembers refusing =
         members_where([&](const MemberReport& of) { return of.report.has(field); });
     return refusing.empty() ? std::string_view() : refusing.front()->report.text(field);
-  }
-  // Returns the healthy members that lag behind `sender` by more than that.
-  ReportedMembers lagging_behind(const MemberReport& sender, double seconds) const {
-    return members_where([&](const MemberReport& of) {
-      const std::string peer = "peer_" + object::node_id_text(of.node.id);
-      return of.node.healthy() && quotient(sender.report.number(peer, "lag_ms"), 1000) > seconds;
-    });
   }
   void add(Problem::Severity severity, std::string headline, std::string advice,
            std::string command = {}) {
@@ -203,6 +163,22 @@ void Diagnosis::check_quorum() {
                   "With the Debian package, run this where a node is down:",
                   addresses_of(down)),
       "systemctl start quorate-server");
+}
+
+void Diagnosis::check_elections() {
+  uint64_t slots = 0;
+  for (const MemberReport& member : status_.members)
+    slots += member.report.number("election_waiting_slots");
+  const ReportedMembers absent = members_where(
+      [](const MemberReport& of) { return !of.node.healthy() && !of.node.removed(); });
+  if (slots == 0 || absent.empty()) return;
+  add(critical,
+      fmt::format("{} slots are waiting for {}.", readable_count(slots), addresses_of(absent)),
+      "Another replica has lost power or has a damaged journal, so an absent node may have the "
+      "only copy of acknowledged writes. Start it again. Only if it is lost for good, give up "
+      "those "
+      "writes:",
+      redis_cli(status_.own(), "CLUSTER FORGET " + object::node_id_text(absent.front()->node.id)));
 }
 
 void Diagnosis::check_loads() {
@@ -240,7 +216,8 @@ void Diagnosis::check_disks() {
           space + "The journal grows until one succeeds. The log says why they fail.");
     } else if (member.node.liveness == Liveness::impaired) {
       add(critical, fmt::format("Node {} cannot store data.", member.address()),
-          "Its disk is full or failing, or it is shutting down. Other nodes coordinate its slots.");
+          "Its disk is full, fails or does not respond, or it is shutting down. Other nodes "
+          "coordinate its slots.");
     } else if (is_short_of_disk(report, kDiskLow)) {
       add(is_short_of_disk(report, kDiskNearlyFull) ? critical : warning,
           fmt::format("The disk of {} is nearly full.", member.address()),
@@ -518,81 +495,35 @@ void Diagnosis::check_settings() {
           redis_cli(status_.own(), "CONFIG SET maxmemory SIZE NODES ALL"));
 }
 
-void Diagnosis::check_latency(const MemberReport& member) {
-  const NodeReport& report = member.report;
-  const std::string address = member.address();
-  const double wait_s =
-      quotient(report.increase("quorum_write_wait_usec"), report.increase("quorum_write_waits")) /
-      1e6;
-  if (wait_s > kSlowWriteS) {
-    const ReportedMembers lagging = lagging_behind(member, kSlowWriteS);
-    add(notice,
-        fmt::format("Writes on {} wait {} for their quorum.", address, readable_duration(wait_s)),
-        lagging.empty() ? "Other nodes, or the links to them, are slow."
-                        : fmt::format("They wait for {}.", addresses_of(lagging)));
-  }
-  const uint64_t unsynced_ms = report.number("journal_sync_lag_ms");
-  if (unsynced_ms > kSyncLagMsMax) {
-    add(notice,
-        fmt::format("Changes on {} have not been synced for {}.", address,
-                    readable_duration(quotient(unsynced_ms, 1000))),
-        "Its disk is slow, unless appendfsync is `no`.");
-  }
-  constexpr std::string_view kCommandPrefix = "cmdstat_";
-  for (const std::string_view field : report.fields(kCommandPrefix)) {
-    const double share = report.rate(field, "usec") / 1e6;
-    const double each_s =
-        quotient(report.increase(field, "usec"), report.increase(field, "calls")) / 1e6;
-    if (share <= kSlowCommandThreadShare || each_s <= kSlowCommandS) continue;
-    add(notice,
-        fmt::format("The command {} delays others on {}.", field.substr(kCommandPrefix.size()),
-                    address),
-        fmt::format(
-            "Each call takes {}, together {:.0f} % of a thread. This lists the slowest calls:",
-            readable_duration(each_s), share * 100),
-        redis_cli(member, "SLOWLOG GET"));
-  }
-  const double reads = report.rate("loaded_keys");
-  if (reads > kDiskReadsPerSecondMax && report.number("maxmemory") != 0) {
-    add(notice, fmt::format("Node {} reads {:.0f} keys per second from disk.", address, reads),
-        fmt::format("Not all keys in use fit into its maxmemory of {}.",
-                    readable_bytes(report.number("maxmemory"))));
-  }
-}
-
-void Diagnosis::check_threads(const MemberReport& member) {
-  if (member.readiness != kReady) return;
-  const NodeReport& report = member.report;
-  const uint64_t cores = report.number("usable_cores");
-  const uint64_t io_threads = report.number("running_io_threads");
-  const uint64_t spare_cores = cores - std::min(cores, report.number("threads") + io_threads + 1);
-  const auto headline = [&](std::string_view thread, double share) {
-    return fmt::format("{} of {} is {:.0f} % busy, and limits its throughput.", thread,
-                       member.address(), 100 * share);
-  };
-  const double shard = busiest_share(report, "thread_shard-");
-  const double io = busiest_share(report, "thread_io-");
-  if (std::max(shard, io) < kSaturatedThreadShare) return;
-  if (io > shard && spare_cores == 0) {
-    add(notice, headline("An I/O thread", io), "Pipeline requests, or give the node more cores.");
-  } else if (io > shard) {
-    add(notice, headline("An I/O thread", io), "There is a core to spare for another one:",
-        redis_cli(member, fmt::format("CONFIG SET io-threads {}", io_threads + 2)));
-  } else if (io_threads == 0 && spare_cores >= 2) {
-    add(notice, headline("A shard thread", shard), "I/O threads can take over its sockets:",
-        redis_cli(member, fmt::format("CONFIG SET io-threads {}", std::min(spare_cores, 8UL) + 1)));
-  } else if (io_threads == 0) {
-    add(notice, headline("A shard thread", shard),
-        fmt::format("Pipeline requests, or give the node more cores for I/O threads. It has {}.",
-                    cores));
-  } else {
-    add(notice, headline("A shard thread", shard),
-        "Pipeline requests, and spread reads over the nodes. If most commands have one key, raise "
-        "`threads`, as the manual's page on sizing describes.");
-  }
-}
-
 }  // namespace
+
+std::string addresses_of(const ReportedMembers& members) {
+  const size_t named = std::min(members.size(), kNamedMembersMax);
+  std::string text;
+  for (size_t i = 0; i < named; ++i) {
+    if (i != 0) text += i + 1 == members.size() ? " and " : ", ";
+    text += members[i]->address();
+  }
+  return named == members.size() ? text
+                                 : fmt::format("{} and {} more", text, members.size() - named);
+}
+
+std::string redis_cli(const MemberReport& to, std::string_view command) {
+  const cluster::NodeAddress& address = to.node.address;
+  return fmt::format("redis-cli {}-p {} {}", address.ip.empty() ? "" : "-h " + address.ip + " ",
+                     address.port, command);
+}
+
+ReportedMembers lagging_behind(const ClusterStatus& status, const MemberReport& sender,
+                               double seconds) {
+  ReportedMembers lagging;
+  for (const MemberReport& member : status.members) {
+    const std::string peer = "peer_" + object::node_id_text(member.node.id);
+    const double lag_s = quotient(sender.report.number(peer, "lag_ms"), 1000);
+    if (member.node.healthy() && lag_s > seconds) lagging.push_back(&member);
+  }
+  return lagging;
+}
 
 std::string_view severity_text(Problem::Severity severity) {
   constexpr std::array<std::string_view, 3> kNames{"critical", "warning", "notice"};

@@ -30,4 +30,13 @@ std::string_view severity_text(Problem::Severity severity);
 // Returns the problems, the worst one first.
 std::vector<Problem> diagnose(const ClusterStatus& status);
 
+// ---- for the parts of the diagnosis
+using ReportedMembers = std::vector<const MemberReport*>;
+// Returns, for example, "a, b and c" or "a, b, c and 2 more".
+std::string addresses_of(const ReportedMembers& members);
+std::string redis_cli(const MemberReport& to, std::string_view command);
+// Returns the healthy members that lag behind `sender` by more than that.
+ReportedMembers lagging_behind(const ClusterStatus& status, const MemberReport& sender,
+                               double seconds);
+
 }  // namespace quorate::redis

@@ -350,11 +350,13 @@ void gather_node_stats(ShardEngine& engine, KeysOf keys, std::function<void(Node
           engine.is_cluster(), engine.availability().loading()});
   };
   engine.on_every_shard<ShardStats>(
-      shard_stats, [&engine, keys, finish = std::move(finish)](std::vector<ShardStats> shards) {
+      shard_stats,
+      [&engine, keys, finish = std::move(finish)](std::vector<ShardStats> shards) {
         for (size_t i = 1; i < shards.size(); ++i) shards[0].add(shards[i]);
         if (!engine.clustered() || keys == KeysOf::node) return finish(std::move(shards[0]));
         with_keys_of_cluster(engine, std::move(shards[0]), finish);
-      });
+      },
+      ShardEngine::Shows::statistics);
 }
 
 std::vector<LongWork> long_work(const NodeStats& stats) {

@@ -53,9 +53,15 @@ void write_quorum(const NodeStats& stats, InfoSection& out) {
   }
   out.field("clock_wrong", view.clock().status == runtime::ClockCheck::Status::wrong ? 1 : 0);
   out.field("clock_offset_ms", view.clock().offset_ms);
+  out.field("data_format", view.data_format());
   out.field("election_term", cluster.term);
   out.field("elections_won", cluster.elections_won);
   out.field("election_discarded_keys", cluster.discarded_keys);
+  out.field("election_waiting_slots", cluster.waiting_slots);
+  out.field("election_rollbacks", cluster.rollbacks);
+  out.field("election_replaced_slots", cluster.replaced_slots);
+  out.field("recovering_slots", cluster.recovering_slots);
+  out.field("disk_stalled", view.notes().has_stalled_disk ? 1 : 0);
   out.field("coordinated_slots", cluster.coordinated_slots);
   out.field("settled_slots", cluster.settled_slots);
   out.field("read_lease_slots", cluster.read_lease_slots);

@@ -31,7 +31,8 @@ std::string_view readiness_of(ShardEngine& engine) {
   const cluster::ClusterView::Node& self = view.member(view.self());
   if (self.status < cluster::MemberStatus::normal) return "joining";
   if (self.status > cluster::MemberStatus::normal) return "leaving";
-  if (!view.self_is_alive()) return liveness_text(self.liveness);
+  // Other nodes serve the requests that a node with a stalled disk receives.
+  if (!view.self_is_alive() && !view.notes().has_stalled_disk) return liveness_text(self.liveness);
   if (!reaches_a_quorum(view)) return "cut_off";
   return engine.clustered() && !engine.shard_cluster()->has_joined() ? "joining" : kReady;
 }

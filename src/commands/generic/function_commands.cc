@@ -13,8 +13,8 @@
 #include "quorate/dispatch/engine/ask_control.h"
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/dispatch/scripts/function_libraries.h"
 #include "quorate/dispatch/session/script_run.h"
@@ -54,19 +54,19 @@ constexpr std::array<std::string_view, 21> kFunctionHelp{
     "    * REPLACE: Overwrite a library whose name is taken.",
 };
 
-void change_libraries(CommandContext& context, LibraryChanges changes, std::string reply) {
-  change_texts(
-      context, cluster::TextKind::function_library,
-      [changes = std::move(changes)](const auto&) { return changes; }, std::move(reply));
-}
-
-LibraryChanges deletion_of_all(ShardEngine& engine) {
-  LibraryChanges changes;
-  for (const auto& [name, library] : engine.functions().all()) changes[name] = {};
-  return changes;
-}
-
 enum class RestorePolicy : uint8_t { append, replace, flush };
+
+// With the policy `flush`, all other libraries are deleted.
+void change_libraries(CommandContext& context, LibraryChanges changes, std::string reply,
+                      RestorePolicy policy = RestorePolicy::replace) {
+  auto change = [changes = std::move(changes), policy](const cluster::SharedTexts& libraries) {
+    LibraryChanges all = changes;
+    if (policy != RestorePolicy::flush) return all;
+    for (const auto& [name, code] : libraries) all.emplace(name, std::string());
+    return all;
+  };
+  commit_texts(context, cluster::TextKind::function_library, std::move(change), std::move(reply));
+}
 
 std::optional<RestorePolicy> restore_policy(CommandContext& context) {
   if (context.args.size() == 3 || same_name(context.args[3], "APPEND"))
@@ -224,7 +224,7 @@ void function_flush_command(CommandContext& context) {
   if (args.size() == 3 && !same_name(args[2], "SYNC") && !same_name(args[2], "ASYNC")) {
     return context.reply.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
   }
-  change_libraries(context, deletion_of_all(context.engine), std::string(reply::kOk));
+  change_libraries(context, {}, std::string(reply::kOk), RestorePolicy::flush);
 }
 
 void function_list_command(CommandContext& context) {
@@ -291,9 +291,8 @@ void function_restore_command(CommandContext& context) {
   const auto problem = is_repeated ? std::nullopt : collision(context.engine, *libraries, *policy);
   if (problem) return context.reply.error(*problem);
   LibraryChanges changes;
-  if (*policy == RestorePolicy::flush) changes = deletion_of_all(context.engine);
   for (const auto& library : *libraries) changes[library->name] = library->code;
-  change_libraries(context, std::move(changes), std::string(reply::kOk));
+  change_libraries(context, std::move(changes), std::string(reply::kOk), *policy);
 }
 
 void function_help_command(CommandContext& context) {

@@ -1,6 +1,7 @@
 #include "coordinator/election/candidate.h"
 
 #include <algorithm>
+#include <iterator>
 #include <memory>
 #include <utility>
 
@@ -32,10 +33,18 @@ Async<Attempt> Candidate::stand(uint64_t since_us) {
   Async<Poll> probing = poll(no_ballot, patience_us);
   const Poll probe = co_await probing;
   if (probe.is_retired) parts_.shard.groups.retire_later(parts_.id());
+  if (probe.granted.size() < parts_.majority()) {
+    majority_since_us_.reset();
+  } else if (majority_since_us_.value_or(0) < since_us) {
+    majority_since_us_ = parts_.shard.now_us();
+  }
+  awaits_absent_voter_ = false;
   if (probe.granted.empty() || (patience_us != 0 && !probe.is_unanimous)) {
     co_return runtime::fail("a replica is not ready for another coordinator");
   }
   auto plan = plan_election(probe.granted, electorate(probe));
+  awaits_absent_voter_ = !plan && plan.error().code == kAwaitsAbsentVoter;
+  if (awaits_absent_voter_) reach(runtime::Probe::absent_voter_awaited);
   if (!plan) co_return std::unexpected(plan.error());
 
   const Ballot ballot{probe.highest_round + 1, parts_.view().self_id()};
@@ -69,16 +78,23 @@ Electorate Candidate::electorate(const Poll& poll) const {
   const size_t voters = parts_.count_remaining(parts_.voters());
   Electorate electorate{parts_.majority(), voters, parts_.voters().size() - voters};
   if (!previous_replicas_.empty()) electorate.predecessors = decided;
+  electorate.may_roll_back =
+      parts_.shard.has_recovery() && parts_.is_current && previous_replicas_.empty();
+  electorate.has_waited =
+      majority_since_us_ && parts_.shard.now_us() >= *majority_since_us_ + kRollbackDelayUs;
   for (const Nodes& list : previous_replicas_) {
-    size_t responded = 0, without_tail = 0;
+    size_t responded = 0, without_tail = 0, forgetful = 0;
     for (const std::vector<Vote>* const votes : {&poll.granted, &poll.released}) {
       for (const Vote& vote : *votes) {
         if (!std::ranges::binary_search(list, vote.voter)) continue;
         ++responded;
-        if (!vote.has_tail) ++without_tail;
+        if (vote.has_tail) continue;
+        ++without_tail;
+        if (vote.memory != storage::Memory::intact) ++forgetful;
       }
     }
     const size_t remaining = parts_.count_remaining(list), majority = list.size() / 2 + 1;
+    if (responded < remaining) without_tail -= forgetful;
     if (without_tail >= std::min(majority, remaining)) continue;
     // Half of them overlap with every majority. The slots of removed replicas were copied before
     // the handover.
@@ -148,9 +164,7 @@ void Candidate::request_votes(const VoteRequest& request, const std::set<NodeId>
                              so_far.predecessors != Electorate::Predecessors::missing;
       if (*open == 0 || is_enough) on_majority(true);
     };
-    parts_.calls().call(node, cluster::PeerService::election,
-                        encode_election_request({parts_.id(), request}),
-                        cluster::CallTimeout::while_healthy(kVoteTimeoutUs), std::move(count));
+    parts_.call(node, request, kVoteTimeoutUs, std::move(count));
   }
 }
 
@@ -172,13 +186,8 @@ Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan, std::vector<Vo
     plan.records += vote.records;
     if (!vote.has_tail) task.previous_replicas.push_back(vote.voter);
   }
-  Async<Status> repairing = repair_.run(std::move(task));
-  Status status = co_await repairing;
-  if (status && plan.pulls_all_from) {
-    std::vector<NodeId> source{*plan.pulls_all_from};
-    Async<Status> pulling = repair_.pull(parts_.slots(), std::move(source));
-    status = co_await pulling;
-  }
+  Async<Status> transferring = transfer(plan, std::move(task));
+  Status status = co_await transferring;
   if (!status) co_return std::unexpected(status.error());
   const bool awaits_catch_up = plan.needs_complete_majority && parts_.is_current;
   const uint64_t catch_up_until_us = awaits_catch_up ? parts_.shard.now_us() + kCatchUpUs : 0;
@@ -189,7 +198,80 @@ Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan, std::vector<Vo
       co_return std::unexpected(status.error());
     plan.is_complete = status.has_value();
   }
+  install(ballot, plan);
+  runtime::Future<bool> is_synced(parts_.loop());
+  parts_.shard.coordinator.when_synced([set = is_synced.setter()] { set(true); });
+  co_await is_synced;
+  Victory victory{plan.is_complete ? parts_.slots() : urgent.slots, std::move(plan.receipts),
+                  std::move(plan.installers), plan.is_complete ? catch_up_until_us : 0};
+  co_return victory;
+}
 
+// Makes this replica's state the one that the term begins with.
+Async<Status> Candidate::transfer(ElectionPlan& plan, TailRepair::Task task) {
+  QUORATE_ASSERT(parts_.standing().promised == task.ballot && parts_.tail.is_frozen());
+  if (!task.adopted.empty() && !task.sources.empty()) reach(runtime::Probe::tail_adopted);
+  std::optional<ReplicaRecovery::Transfer> exclusive;
+  if (plan.rolls_back_to || plan.compares_with || recovery_.awaits_term()) {
+    Nodes sources = plan.sources;
+    std::ranges::copy(task.previous_replicas, std::back_inserter(sources));
+    exclusive.emplace(recovery_, std::move(sources));
+  }
+  Status status;
+  if (plan.compares_with) {
+    storage::Rollback all = plan.rollback;
+    if (plan.rolls_back_to) all.add({task.ballot, *plan.rolls_back_to, parts_.voters()});
+    Async<Status> dropping = divergence_.drop(*plan.compares_with, all.end);
+    status = co_await dropping;
+    if (!status) co_return status;
+  }
+  task.needs_access = plan.is_unverified;
+  Async<Status> repairing = repair_.run(std::move(task));
+  status = co_await repairing;
+  if (!status) co_return status;
+  Async<Status> fetching = fetch_all(plan);
+  status = co_await fetching;
+  if (!status || !plan.rolls_back_to) co_return status;
+  Async<Status> confirming = confirm_source(plan);
+  co_return co_await confirming;
+}
+
+// During a handover the previous replicas have changes that no source has, and reads query them.
+Async<Status> Candidate::fetch_all(ElectionPlan& plan) {
+  const bool is_handover = !previous_replicas_.empty();
+  const bool is_needed = parts_.shard.has_recovery() && parts_.is_current && !plan.is_complete &&
+                         (!is_handover || plan.has_forgetful_voter || plan.compares_with);
+  Nodes sources;
+  if (plan.pulls_all_from) sources.push_back(*plan.pulls_all_from);
+  if (is_needed) sources = plan.sources;
+  if (!sources.empty()) {
+    Async<Status> pulling = repair_.pull(parts_.slots(), std::move(sources));
+    Status status = co_await pulling;
+    if (!status) co_return status;
+  }
+  if (is_needed && !is_handover) plan.is_complete = plan.base || plan.rolls_back_to;
+  co_return Status();
+}
+
+// The source may have merged a repair or an old turn since its vote, and then have sent a part of
+// it.
+Async<Status> Candidate::confirm_source(const ElectionPlan& plan) {
+  storage::Position position{parts_.standing().installed.ballot, parts_.history().turn};
+  bool is_whole = parts_.history().is_whole;
+  if (!plan.sources.empty()) {
+    Async<std::optional<Vote>> asking =
+        ask_for_standing(parts_, plan.sources.front(), kVoteTimeoutUs);
+    const std::optional<Vote> vote = co_await asking;
+    is_whole = vote && vote->history.is_whole;
+    if (vote) position = vote->position();
+  }
+  if (is_whole && position == plan.rolls_back_to) co_return Status();
+  co_return runtime::fail("the source of the rollback has changed since its vote");
+}
+
+void Candidate::install(const Ballot& ballot, ElectionPlan& plan) {
+  QUORATE_ASSERT(parts_.standing().promised == ballot &&
+                 parts_.standing().installed.ballot < ballot);
   // Loose changes may have arrived meanwhile, and their keys must stay protected.
   std::string tail = plan.discards_from ? std::move(plan.adopted) : parts_.tail.encoded();
   parts_.tail.resolve(ballot, std::move(tail));
@@ -198,9 +280,28 @@ Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan, std::vector<Vo
   standing.installed = {ballot, plan.base.value_or(ballot)};
   if (plan.is_complete) standing.complete = ballot;
   parts_.state.save(standing);
-  Victory victory{plan.is_complete ? parts_.slots() : urgent.slots, std::move(plan.receipts),
-                  std::move(plan.installers), plan.is_complete ? catch_up_until_us : 0};
-  co_return victory;
+  if (plan.rolls_back_to) {
+    plan.rollback.add({ballot, *plan.rolls_back_to, parts_.voters()});
+    ++rollbacks_;
+    const bool has_all = plan.installers.size() + 1 == parts_.voters().size();
+    reach(has_all ? runtime::Probe::rollback_of_all : runtime::Probe::rollback_without_a_voter);
+    if (plan.compares_with) reach(runtime::Probe::rollback_to_another_voter);
+    spdlog::warn(
+        "A majority of the group of slot {} has lost power: it goes on after turn {} of term {}, "
+        "and "
+        "any later writes are undone",
+        parts_.slots().first(), plan.rolls_back_to->turn, plan.rolls_back_to->term.round);
+  } else if (plan.is_unverified) {
+    spdlog::warn("No replica of the group of slot {} is known to be whole, so they are merged",
+                 parts_.slots().first());
+  }
+  std::erase_if(plan.rollback.quarantined, [this](const NodeId& node) {
+    return parts_.view().find(node) == cluster::ClusterView::kNobody;
+  });
+  if (parts_.memory() == storage::Memory::damaged) {
+    parts_.shard.history().set_memory(parts_.slots(), storage::Memory::recovering);
+  }
+  recovery_.begin_leading(plan.rollback);
 }
 
 }  // namespace quorate::coordinator

@@ -28,9 +28,17 @@ class Candidate {
   // behind, and catches up while the term serves.
   static constexpr uint64_t kCatchUpUs = 1'000'000;
 
-  // REQUIRES: all three outlive it.
-  Candidate(const ElectionParts& parts, Voter& voter, TailRepair& repair)
-      : parts_(parts), voter_(voter), repair_(repair) {}
+  // For this long a majority that has lost power waits for the other voters.
+  static constexpr uint64_t kRollbackDelayUs = 10'000'000;
+
+  // REQUIRES: all arguments outlive it.
+  Candidate(const ElectionParts& parts, Voter& voter, TailRepair& repair, ReplicaRecovery& recovery,
+            Divergence& divergence)
+      : parts_(parts),
+        voter_(voter),
+        repair_(repair),
+        recovery_(recovery),
+        divergence_(divergence) {}
 
   struct Victory {
     object::SlotSet caught_up;               // This node has every committed change of these slots.
@@ -41,6 +49,9 @@ class Candidate {
   };
   // Makes one attempt. `since_us` is when the first attempt began.
   runtime::Async<runtime::Result<Victory>> stand(uint64_t since_us);
+  // Whether the last attempt has failed because only an absent voter may have some changes.
+  bool awaits_absent_voter() const { return awaits_absent_voter_; }
+  uint64_t rollbacks() const { return rollbacks_; }
 
  private:
   struct Poll {
@@ -62,11 +73,20 @@ class Candidate {
                      const runtime::Future<bool>& has_all);
   runtime::Async<runtime::Result<Victory>> adopt(Ballot ballot, ElectionPlan plan,
                                                  std::vector<Vote> released);
+  runtime::Async<runtime::Status> transfer(ElectionPlan& plan, TailRepair::Task task);
+  runtime::Async<runtime::Status> fetch_all(ElectionPlan& plan);
+  runtime::Async<runtime::Status> confirm_source(const ElectionPlan& plan);
+  void install(const Ballot& ballot, ElectionPlan& plan);
 
-  std::set<Nodes> previous_replicas_;  // as of the last poll
+  std::set<Nodes> previous_replicas_;          // as of the last poll
+  std::optional<uint64_t> majority_since_us_;  // Each poll since then has had a majority.
+  bool awaits_absent_voter_ = false;
+  uint64_t rollbacks_ = 0;
   const ElectionParts& parts_;
   Voter& voter_;
   TailRepair& repair_;
+  ReplicaRecovery& recovery_;
+  Divergence& divergence_;
 };
 
 }  // namespace quorate::coordinator

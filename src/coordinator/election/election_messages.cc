@@ -7,7 +7,7 @@ namespace quorate::coordinator {
 namespace {
 
 // These are in the order of ElectionRequest::fields.
-enum class ElectionKind : uint8_t { vote, share, install, receipt, term };
+enum class ElectionKind : uint8_t { vote, share, install, receipt, term, barrier };
 
 void encode_fields(const VoteRequest& request, std::string& body) {
   object::ByteWriter out(body);
@@ -31,6 +31,7 @@ void encode_fields(const InstallRequest& request, std::string& body) {
   out.varint(request.last_turn);
   out.sized(request.records);
   out.byte(request.is_complete ? 1 : 0);
+  if (request.rollback != storage::Rollback()) request.rollback.encode(out);
 }
 
 void encode_fields(const ReceiptRequest& request, std::string& body) {
@@ -42,6 +43,11 @@ void encode_fields(const ReceiptRequest& request, std::string& body) {
 }
 
 void encode_fields(const TermRequest& /*request*/, std::string& /*body*/) {}
+
+void encode_fields(const BarrierRequest& request, std::string& body) {
+  object::ByteWriter out(body);
+  request.term.encode(out);
+}
 
 ShareRequest decode_share(object::ByteReader& in) {
   const Ballot ballot = Ballot::decode(in);
@@ -59,6 +65,7 @@ InstallRequest decode_install(object::ByteReader& in) {
                          in.varint(),
                          std::string(in.sized()),
                          in.byte() != 0};
+  if (in.remaining() != 0) request.rollback = storage::Rollback::decode(in);
   if (request.stage > InstallRequest::Stage::established) in.reject();
   return request;
 }
@@ -84,6 +91,8 @@ std::optional<ElectionRequest> decode_election_request(std::string_view body) {
     request.fields = decode_install(in);
   } else if (kind == ElectionKind::receipt) {
     request.fields = ReceiptRequest{Ballot::decode(in), in.fixed64(), in.varint(), in.varint()};
+  } else if (kind == ElectionKind::barrier) {
+    request.fields = BarrierRequest{Ballot::decode(in)};
   } else if (kind != ElectionKind::term) {
     in.reject();
   }
@@ -121,6 +130,10 @@ std::string encode_vote(const Vote& vote) {
   out.byte(vote.is_retired ? 1 : 0);
   out.varint(vote.reach.round);
   out.varint(vote.reach.turn);
+  if (vote.memory == storage::Memory::intact && vote.history == storage::GroupHistory())
+    return body;
+  out.byte(std::to_underlying(vote.memory));
+  vote.history.encode(out);
   return body;
 }
 
@@ -138,7 +151,11 @@ std::optional<Vote> decode_vote(const object::NodeId& voter, std::string_view bo
             std::string(in.sized()),
             in.byte() != 0,
             {in.varint(), in.varint()}};
-  if (!in.finished()) return std::nullopt;
+  if (in.remaining() != 0) {
+    vote.memory = static_cast<storage::Memory>(in.byte());
+    vote.history = storage::GroupHistory::decode(in);
+  }
+  if (!in.finished() || vote.memory > storage::Memory::damaged) return std::nullopt;
   return vote;
 }
 

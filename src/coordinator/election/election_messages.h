@@ -1,6 +1,7 @@
 // These are the messages of elections (docs/internals/elections.md). A request of
 // PeerService::election is one byte for its kind and the ID of its group, followed by its fields. A
-// message is decoded completely or rejected. Thread: any; these are plain values.
+// message is decoded completely or rejected. The fields of data format 12 end their messages, and
+// are sent only if all members can read them. Thread: any; these are plain values.
 #pragma once
 
 #include <compare>
@@ -15,6 +16,7 @@
 #include "quorate/object/codec.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/storage/store/election_state.h"
+#include "quorate/storage/store/turn_history.h"
 
 namespace quorate::coordinator {
 
@@ -48,6 +50,11 @@ struct Vote {
   std::string tail_records = {}, records = {};
   bool is_retired = false;  // The voter takes part in no further election that drains the group.
   Reach reach = {};
+  // These are of format 12.
+  storage::Memory memory = storage::Memory::intact;
+  storage::GroupHistory history = {};
+
+  storage::Position position() const { return {standing.installed.ballot, history.turn}; }
 };
 
 // A node that has recorded the receiver's tail requests access to those keys. The response is one
@@ -72,6 +79,7 @@ struct InstallRequest {
   uint64_t last_turn = 0;    // the last turn of the term so far, or 0
   std::string records = {};  // the updates of IntentTable, until the voter has installed the term
   bool is_complete = false;  // The winner has every committed change, so the voter can catch up.
+  storage::Rollback rollback = {};  // of format 12
 };
 // The response is one byte.
 enum class Installation : uint8_t { failed, installed, complete, superseded };
@@ -99,9 +107,17 @@ struct TermResponse {
   uint64_t committed = 0;
 };
 
+// A follower has the coordinator commit an empty turn. The response is the number of that turn, or
+// empty if it has not committed. Whatever the follower had at its request is of earlier turns.
+struct BarrierRequest {
+  Ballot term;
+};
+
 struct ElectionRequest {
   uint64_t group = 0;
-  std::variant<VoteRequest, ShareRequest, InstallRequest, ReceiptRequest, TermRequest> fields;
+  std::variant<VoteRequest, ShareRequest, InstallRequest, ReceiptRequest, TermRequest,
+               BarrierRequest>
+      fields;
 };
 
 std::string encode_election_request(const ElectionRequest& request);

@@ -6,10 +6,15 @@
 #include <vector>
 
 #include "quorate/cluster/cluster_view.h"
+#include "quorate/cluster/data_format.h"
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/repair/slot_puller.h"
+#include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
+#include "quorate/runtime/probes.h"
 #include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/turn_history.h"
 
 #include "coordinator/election/tail.h"
 
@@ -67,6 +72,12 @@ struct ShardElectionParts {
   runtime::Loop& loop() const { return repair.loop; }
   uint64_t now_us() const { return loop().clock().monotonic_us(); }
   storage::ElectionStore& store() const { return repair.store.elections(); }
+  storage::TurnHistory& history() const { return store().history(); }
+  // Whether all members follow the rules for power loss and damage.
+  bool has_recovery() const {
+    return view != nullptr && view->has_elections() &&
+           view->data_format() >= cluster::kRecoveryFormat;
+  }
 };
 
 struct ElectionParts {
@@ -85,17 +96,34 @@ struct ElectionParts {
   const object::SlotSet& slots() const { return state.group().slots; }
   const std::vector<object::NodeId>& voters() const { return state.group().voters; }
   const storage::Standing& standing() const { return state.standing(); }
+  const storage::GroupHistory& history() const { return shard.history().of(id()); }
+  storage::Memory memory() const { return shard.history().memory_of(slots()); }
 
   bool is_healthy(const object::NodeId& node) const {
     const cluster::ClusterView::Place place = view().find(node);
     return place != cluster::ClusterView::kNobody && view().member(place).healthy();
   }
-  // Returns how many of the nodes may still respond, because they are not being removed.
+  // Whether the node may still respond, because it is not being removed.
+  bool remains(const object::NodeId& node) const {
+    const cluster::ClusterView::Place place = view().find(node);
+    return place != cluster::ClusterView::kNobody && !view().member(place).removed();
+  }
   size_t count_remaining(const std::vector<object::NodeId>& nodes) const {
-    return static_cast<size_t>(std::ranges::count_if(nodes, [this](const object::NodeId& node) {
-      const cluster::ClusterView::Place place = view().find(node);
-      return place != cluster::ClusterView::kNobody && !view().member(place).removed();
-    }));
+    return static_cast<size_t>(
+        std::ranges::count_if(nodes, [this](const object::NodeId& node) { return remains(node); }));
+  }
+  // The level at which a group's changes are logged. A node has dozens of groups in a larger
+  // cluster.
+  spdlog::level::level_enum log_level() const {
+    return view().has_one_coordinator() ? spdlog::level::info : spdlog::level::debug;
+  }
+  // Sends a request of this group. `timeout_us` counts while the node is healthy.
+  void call(const object::NodeId& node, decltype(ElectionRequest::fields) fields,
+            uint64_t timeout_us,
+            std::move_only_function<void(cluster::PeerCalls::Response)> done) const {
+    calls().call(node, cluster::PeerService::election,
+                 encode_election_request({id(), std::move(fields)}),
+                 cluster::CallTimeout::while_healthy(timeout_us), std::move(done));
   }
   // A group does not wait for voters that are being removed. If they are most of its voters, the
   // others decide with what they have, so that their slots can move to new replicas.

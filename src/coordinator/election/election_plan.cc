@@ -13,6 +13,11 @@ namespace {
 using runtime::Mutant;
 using Predecessors = Electorate::Predecessors;
 using Votes = std::vector<const Vote*>;
+using storage::Memory;
+
+size_t count_with(const Votes& votes, Memory memory) {
+  return static_cast<size_t>(std::ranges::count(votes, memory, &Vote::memory));
+}
 
 class Planner {
  public:
@@ -25,6 +30,13 @@ class Planner {
       if (of.installed.ballot > std::max(last_.ballot, floor_)) last_ = of.installed;
       if (vote.has_tail && !of.torn && of.tail_term > floor_)
         latest_ = std::max(latest_, of.tail_term);
+    }
+    for (const Vote& vote : votes) {
+      if (is_first() || is_of_last_term(vote)) rollback_.add(vote.history.rollback);
+    }
+    for (const Vote& vote : votes) {
+      if (vote.history.rollback.ballot == rollback_.ballot)
+        std::erase(rollback_.quarantined, vote.voter);
     }
     latest_ = std::max(latest_, last_.ballot);
     oldest_adopted_ = latest_;
@@ -64,12 +76,75 @@ class Planner {
     return plan_with(all_);
   }
 
+  bool has_witness() const { return has_witness(all_); }
+
+  // Adopts the longest whole state of the last term. That has every turn that a majority had
+  // synced, if the term's winner is among the whole ones or a majority has no later turn.
+  std::optional<ElectionPlan> roll_back() const {
+    const Vote* best = nullptr;
+    bool has_winner = false;
+    for (const Vote* const vote : all_) {
+      if (is_first() || !is_of_last_term(*vote) || !vote->history.is_whole) continue;
+      if (vote->has_tail && vote->standing.torn) continue;
+      has_winner = has_winner || vote->voter == last_.ballot.node;
+      if (best == nullptr || vote->history.turn > best->history.turn) best = vote;
+    }
+    const auto is_not_beyond = [&](const Vote* vote) {
+      return vote->memory != Memory::damaged && vote->position() <= best->position();
+    };
+    if (best == nullptr ||
+        (!has_winner && std::cmp_less(std::ranges::count_if(all_, is_not_beyond), majority()))) {
+      return std::nullopt;
+    }
+    ElectionPlan plan;
+    plan.rollback = rollback_;
+    plan.rolls_back_to = best->position();
+    plan.adopted = best->tail;
+    plan.records = best->records + best->tail_records;
+    plan.needs_complete_majority = plan.has_forgetful_voter = true;
+    for (const Vote* const vote : all_) {
+      if (vote != &own_) plan.installers.push_back(vote->voter);
+    }
+    if (best == &own_) return plan;
+    plan.sources = {best->voter};
+    plan.compares_with = best->voter;
+    plan.copies_tail = best->has_tail;
+    if (own_.has_tail) plan.discards_from = best->voter;
+    plan.source_is_complete = true;
+    return plan;
+  }
+
  private:
   size_t majority() const {
     return runtime::mutant(Mutant::no_majority) ? 1 : electorate_.majority;
   }
 
   bool is_first() const { return last_.ballot == Ballot(); }
+
+  // So many voters overlap with every majority.
+  size_t half() const {
+    return std::min((electorate_.voters + electorate_.removed + 1) / 2, majority());
+  }
+
+  bool is_of_last_term(const Vote& vote) const {
+    return vote.standing.installed.ballot == last_.ballot;
+  }
+
+  // Whether these voters have forgotten no committed change.
+  bool has_witness(const Votes& votes) const {
+    const auto is_intact_winner = [this](const Vote* vote) {
+      return vote->memory == Memory::intact && vote->voter == last_.ballot.node &&
+             vote->standing.complete == last_.ballot;
+    };
+    return votes.size() - count_with(votes, Memory::damaged) >= majority() &&
+           (count_with(votes, Memory::intact) >= half() ||
+            std::ranges::any_of(votes, is_intact_winner));
+  }
+
+  // Whether the voter may have changes to discard that its tail does not name.
+  bool may_have_diverged(const Vote& vote) const {
+    return vote.memory == Memory::damaged || rollback_.quarantines(vote.voter);
+  }
 
   // A later term was only proposed, so it has decided nothing, and its tail is a copy of earlier
   // ones. A voter that has not responded may have installed any term.
@@ -96,6 +171,7 @@ class Planner {
 
   // Whether the voter has changes that must be discarded.
   bool is_polluted(const Vote& vote) const {
+    if (may_have_diverged(vote)) return true;
     if (!vote.has_tail || is_forced_ || runtime::mutant(Mutant::old_tail_adopted)) return false;
     const Ballot& term = vote.standing.tail_term;
     const bool is_torn = vote.standing.torn && vote.reach > torn_tails_adopted_until_;
@@ -121,12 +197,14 @@ class Planner {
     const Ballot& term = polluted.standing.tail_term;
     if (no_commit_after_ && complete.standing.complete > *no_commit_after_) return true;
     return complete.standing.complete > term ||
-           (complete.standing.complete == term && term.node == complete.voter);
+           (complete.standing.complete == term && term.node == complete.voter &&
+            complete.memory == Memory::intact);
   }
 
   // Whether the voter has nothing to discard, or one of these voters can replace its keys.
   bool is_covered(const Vote& vote, const Votes& votes) const {
-    if (!is_polluted(vote) || runtime::mutant(Mutant::tail_never_adopted)) return true;
+    if (!vote.has_tail || !is_polluted(vote)) return true;
+    if (runtime::mutant(Mutant::tail_never_adopted)) return true;
     const Votes usable = usable_among(votes);
     return !usable.empty() && can_replace(*most_complete(usable), vote);
   }
@@ -136,7 +214,7 @@ class Planner {
   bool needs_predecessors(const Votes& votes, Predecessors state) const {
     return electorate_.predecessors == state &&
            std::ranges::any_of(votes, [this](const Vote* vote) {
-             return is_polluted(*vote) && vote->standing.tail_term <= floor_;
+             return vote->has_tail && is_polluted(*vote) && vote->standing.tail_term <= floor_;
            });
   }
 
@@ -144,14 +222,17 @@ class Planner {
     if (votes.size() < majority()) {
       return runtime::fail("no majority of the replicas votes for this node");
     }
+    if (!has_witness(votes)) return runtime::fail("too many voters may have forgotten changes");
     const Votes usable = usable_among(votes);
     if (usable.empty() || most_complete(usable)->standing.complete < last_.base) {
       return runtime::fail("no replica that has all keys can be reached");
     }
     const auto covered = [&](const Vote* vote) { return is_covered(*vote, votes); };
-    const bool has_majority = usable.size() >= majority() &&
-                              !needs_predecessors(votes, Predecessors::missing) &&
-                              !needs_predecessors(votes, Predecessors::undecided);
+    const bool are_all_intact = count_with(votes, Memory::intact) == votes.size();
+    const bool has_majority =
+        count_with(usable, Memory::intact) >= (are_all_intact ? majority() : half()) &&
+        !needs_predecessors(votes, Predecessors::missing) &&
+        !needs_predecessors(votes, Predecessors::undecided);
     if (has_majority || std::ranges::all_of(votes, covered)) return {};
     if (is_first() && electorate_.predecessors == Predecessors::decided) return {};
     return runtime::fail("a replica that may have the last committed changes cannot be reached");
@@ -207,7 +288,9 @@ class Planner {
       plan.urgent += vote->tail;
       plan.installers.push_back(vote->voter);
     }
-    for (const Vote* const vote : all_) plan.records += vote->records;
+    for (const Vote* const vote : all_) {
+      if (!may_have_diverged(*vote)) plan.records += vote->records;
+    }
     for (const Vote* const vote : usable) {
       plan.adopted += vote->tail;
       plan.records += vote->tail_records;
@@ -217,13 +300,16 @@ class Planner {
     }
     std::ranges::sort(plan.sources);
     const Vote& best = *most_complete(usable);
-    if (is_polluted(own_)) {
+    plan.rollback = rollback_;
+    plan.has_forgetful_voter = count_with(all_, Memory::intact) != all_.size();
+    if (may_have_diverged(own_)) plan.compares_with = best.voter;
+    if (own_.has_tail && is_polluted(own_)) {
       plan.discards_from = best.voter;
       plan.source_is_complete = can_replace(best, own_);
     }
     if (own_.standing.complete < last_.base && &best != &own_) plan.pulls_all_from = best.voter;
-    plan.is_complete =
-        latest_.node == own_.voter && own_.standing.complete == latest_ && !is_polluted(own_);
+    plan.is_complete = latest_.node == own_.voter && own_.standing.complete == latest_ &&
+                       !is_polluted(own_) && own_.memory == Memory::intact;
     // During a handover the voters may lack what the previous replicas have.
     plan.needs_complete_majority = usable.size() < electorate_.voters && !is_first() &&
                                    electorate_.predecessors == Predecessors::none;
@@ -237,17 +323,70 @@ class Planner {
   storage::Term last_;     // the latest term that a voter has installed
   Ballot latest_;          // the latest term that a voter has installed or has a tail of
   Ballot oldest_adopted_;  // The tails of earlier terms are discarded.
+  storage::Rollback rollback_;
   std::optional<Reach> torn_tails_adopted_until_;
   std::optional<Ballot> no_commit_after_;  // No later term has been established.
   bool is_forced_ = false;
   bool discards_forgotten_tails_ = false;  // The other voters are enough.
 };
 
+// A damaged candidate stays first, with the vote of a replica that has nothing.
+std::vector<Vote> without_damaged(std::span<const Vote> votes) {
+  std::vector<Vote> others;
+  if (votes.front().memory == Memory::damaged) {
+    others.push_back(
+        {.voter = votes.front().voter, .is_granted = true, .standing = {}, .tail = {}});
+    others.back().memory = Memory::damaged;
+  }
+  std::ranges::copy_if(votes, std::back_inserter(others),
+                       [](const Vote& vote) { return vote.memory != Memory::damaged; });
+  return others;
+}
+
+// Nobody else can have more than all voters together.
+runtime::Result<ElectionPlan> plan_unverified(std::vector<Vote> votes, Memory trusted,
+                                              const Electorate& electorate) {
+  for (Vote& vote : votes) {
+    if (vote.memory <= trusted) vote.memory = Memory::intact;
+  }
+  auto plan = Planner(votes, electorate).plan();
+  if (!plan) return plan;
+  plan->is_complete = false;
+  plan->is_unverified = plan->has_forgetful_voter = true;
+  plan->receipts.reset();
+  return plan;
+}
+
 }  // namespace
 
 runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,
                                             const Electorate& electorate) {
-  return Planner(votes, electorate).plan();
+  const auto count = [&](Memory memory) {
+    return static_cast<size_t>(std::ranges::count(votes, memory, &Vote::memory));
+  };
+  if (count(Memory::intact) == votes.size() || votes.size() < electorate.majority) {
+    return Planner(votes, electorate).plan();
+  }
+  const bool is_everyone = votes.size() >= electorate.voters;
+  const bool has_majority = votes.size() - count(Memory::damaged) >= electorate.majority;
+  std::vector<Vote> counted = without_damaged(votes);
+  Electorate remaining = electorate;
+  if (is_everyone) {
+    remaining.voters = counted.size();
+    remaining.removed += votes.size() - counted.size();
+  }
+  Planner planner(counted, remaining);
+  if (planner.has_witness()) return planner.plan();
+  const bool has_waited = electorate.has_waited && count(Memory::recovering) >= electorate.majority;
+  if (electorate.may_roll_back && has_majority && (is_everyone || has_waited)) {
+    if (auto plan = planner.roll_back()) return *std::move(plan);
+  }
+  if (!is_everyone) {
+    return std::unexpected(runtime::Error{
+        kAwaitsAbsentVoter, "an absent replica may have the only copy of an acknowledged write"});
+  }
+  if (has_majority) return plan_unverified(std::move(counted), Memory::recovering, remaining);
+  return plan_unverified({votes.begin(), votes.end()}, Memory::damaged, electorate);
 }
 
 }  // namespace quorate::coordinator

@@ -37,6 +37,18 @@ struct ElectionPlan {
   // The receipts of exactly those turns of the last term that are kept, if the voters know them.
   std::optional<ReceiptLog> receipts;
   std::string records;  // the updates of IntentTable that the new term begins with
+
+  // ---- power loss and damage
+  storage::Rollback rollback;  // of earlier terms
+  // If this is set, the election is a rollback to the state of one voter, which has this position.
+  std::optional<storage::Position> rolls_back_to;
+  // The candidate may have changes that the group has given up, and compares its slots with this
+  // source's.
+  std::optional<object::NodeId> compares_with;
+  bool has_forgetful_voter =
+      false;  // Its copy counts for nothing, so later pulls may miss changes.
+  bool is_unverified =
+      false;  // No voter is known to have all turns up to some point, and no others.
 };
 
 struct Electorate {
@@ -51,7 +63,12 @@ struct Electorate {
   size_t voters = 0;  // without those that are being removed from the cluster
   size_t removed = 0;
   Predecessors predecessors = Predecessors::none;
+  bool may_roll_back = false;
+  bool has_waited = false;  // for absent voters, as long as a rollback has to
 };
+
+// The code of the error that says that only an absent voter may have some acknowledged changes.
+inline constexpr int kAwaitsAbsentVoter = 1'000'002;
 
 // `votes` are granted and begin with the candidate's own. The error says which voter is missing.
 runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,

@@ -40,6 +40,7 @@ void Elections::set_view(std::shared_ptr<const cluster::ClusterView> view) {
   const bool was_enabled = is_enabled();
   const auto before = std::exchange(parts_.view, std::move(view));
   groups_.follow_view(before.get());
+  may_be_recovering_ = !parts_.history().forgetful().empty();
   if (was_enabled != is_enabled()) parts_.host.on_role_changed(object::SlotSet::all());
   if (parts_.view->alone()) groups_.tick();
 }
@@ -54,6 +55,7 @@ void Elections::end_turn() {
 
 void Elections::tick() {
   groups_.tick();
+  may_be_recovering_ = !parts_.history().forgetful().empty();
   if (!parts_.store().intents().all().empty()) notify_change();
 }
 
@@ -70,12 +72,13 @@ void Elections::renounce_except(const NodeId& node, uint16_t slot) {
   if (Group* const group = groups_.owner(slot)) group->voter().renounce_except(node);
 }
 
-// The coordinator of the installed term has every intent that matters.
-bool Elections::hides_intent(const NodeId& reader, const object::Key& key) const {
-  if (!parts_.store().intents().names(key)) return false;
+// Only the coordinator of the installed term has every intent that matters.
+bool Elections::may_vouch(const NodeId& reader, const object::Key& key) const {
+  if (may_have_forgotten(key) || !admits(reader, key.slot)) return false;
+  if (!parts_.store().intents().names(key)) return true;
   const Group* const group = groups_.current(key.slot);
-  return group == nullptr || group->standing().promised.node != reader ||
-         group->standing().installed.ballot != group->standing().promised;
+  return group != nullptr && group->standing().promised.node == reader &&
+         group->standing().installed.ballot == group->standing().promised;
 }
 
 bool Elections::has_handed_over() const {
@@ -103,17 +106,48 @@ bool Elections::is_complete_voter() const {
   });
 }
 
-Elections::Statistics Elections::statistics() const {
-  Statistics statistics;
-  for (const Group* const group : groups_.live()) {
-    if (!group->is_current()) continue;
-    statistics.term = std::max(statistics.term, group->standing().installed.ballot.round);
-  }
-  groups_.for_each([&](const Group& group) {
-    statistics.won += group.won();
-    statistics.discarded_keys += group.discarded_keys();
-  });
+Group::Statistics Elections::statistics() const {
+  Group::Statistics statistics;
+  groups_.for_each([&](const Group& group) { group.add_statistics(statistics); });
   return statistics;
+}
+
+// ---- power loss and damage
+
+// No quorum of a sloppy key promises anything.
+bool Elections::may_have_forgotten(const object::Key& key) const {
+  return parts_.history().memory_of(key.slot) != storage::Memory::intact && is_enabled() &&
+         !parts_.view->conflict_policies().sloppy(key.name);
+}
+
+bool Elections::may_have_forgotten_promises() const {
+  return !parts_.history().forgetful().empty() &&
+         std::ranges::any_of(groups_.live(), [](const Group* group) {
+           return group->is_current() && group->voter().may_have_forgotten_promises();
+         });
+}
+
+bool Elections::is_about_to_recover() const {
+  return may_be_recovering_ && std::ranges::any_of(groups_.live(), [this](const Group* group) {
+           const ElectionParts& of = group->parts();
+           return group->is_current() && of.memory() != storage::Memory::intact &&
+                  parts_.view->healthy_replicas(of.slots().first()) >= of.majority();
+         });
+}
+
+bool Elections::admits(const NodeId& from, uint16_t slot) const {
+  Group* const group = group_of(slot);
+  return group == nullptr || group->recovery().admits(from, slot);
+}
+
+// A turn of any other term than the installed one is a repair, because it has no place in that.
+void Elections::note_applied(uint16_t slot, const NodeId& from, bool is_turn) {
+  Group* const group = group_of(slot);
+  if (group == nullptr || from == parts_.view->self_id()) return;
+  if (is_turn && std::ranges::find(applying_, group) != applying_.end()) {
+    return parts_.history().mark(slot, applying_turn_);
+  }
+  group->recovery().note_repair(slot);
 }
 
 // ---- Terms
@@ -167,6 +201,8 @@ void Elections::protect(const object::Change& change) {
 }
 
 void Elections::when_shareable(const NodeId& to, const object::Key& key, Tail::Shareable done) {
+  const Group* const group = group_of(key.slot);
+  if (group != nullptr && !group->shares_with(to, key.slot)) return done(false);
   Tail* const tail = tail_of(key.slot);
   if (tail == nullptr) return done(true);
   tail->when_shareable(to, key, std::move(done));
@@ -209,10 +245,12 @@ uint64_t Elections::resolutions() const {
 
 // A node applies the commit records of distributed transactions as repairs from itself.
 bool Elections::admit(const object::Change& change, const NodeId& from, bool is_repair) {
+  if (parts_.view == nullptr) return true;
   Tail* const tail = tail_of(change.slot);
-  if (tail == nullptr) return true;
-  if (is_repair && from != parts_.view->self_id()) return !tail->refuses_repair(change);
-  tail->protect(change);
+  if (is_repair && from != parts_.view->self_id()) {
+    return admits(from, change.slot) && (tail == nullptr || !tail->refuses_repair(change));
+  }
+  if (tail != nullptr) tail->protect(change);
   return true;
 }
 
@@ -242,14 +280,19 @@ Voter::Acceptance Elections::accept(std::span<const TurnHeader> headers) {
   for (const TurnHeader& header : headers) {
     if (Group* const group = groups_.find(header.group)) {
       acceptance = std::max(acceptance, group->voter().check(header));
-    } else if (header.turn > header.committed || has_frozen_tail()) {
+    } else if (header.turn > header.committed || has_frozen_tail() || parts_.has_recovery()) {
       acceptance = std::max(acceptance, not_yet);
     }
   }
   if (acceptance != accepted) return acceptance;
+  applying_.clear();
   for (const TurnHeader& header : headers) {
-    if (Group* const group = groups_.find(header.group)) group->voter().accept(header);
     parts_.store().update_intents(header.records);
+    Group* const group = groups_.find(header.group);
+    if (group == nullptr) continue;
+    group->voter().accept(header);
+    if (header.ballot == group->standing().installed.ballot) applying_.push_back(group);
+    applying_turn_ = header.turn;
   }
   return accepted;
 }
@@ -283,6 +326,13 @@ void Elections::serve(const NodeId& from, std::string_view body, cluster::PeerCa
   }
   if (const auto* const question = std::get_if<ReceiptRequest>(&request->fields)) {
     return group->receipts().serve(*question, reply);
+  }
+  if (const auto* const barrier = std::get_if<BarrierRequest>(&request->fields)) {
+    return group->commit_barrier(barrier->term, [reply](std::optional<uint64_t> turn) {
+      std::string response;
+      if (turn) object::ByteWriter(response).varint(*turn);
+      reply(response);
+    });
   }
   const TermLog* const log = group->served();
   reply(encode_term_response(log == nullptr ? TermResponse()

@@ -40,19 +40,34 @@ class Elections final : public Terms {
   bool may_claim(uint16_t slot) const;
   // Ends this replica's promise in the slot's group, unless it was given to `node`.
   void renounce_except(const object::NodeId& node, uint16_t slot);
-  // Whether an intent that `reader` may not know of names the key.
-  bool hides_intent(const object::NodeId& reader, const object::Key& key) const;
+  // Whether this replica's state of the key may count in the node's quorum read.
+  bool may_vouch(const object::NodeId& reader, const object::Key& key) const;
   // Whether the groups of the view have taken over, so that those before them commit nothing more.
   bool has_handed_over() const;
   // Whether this node has its places in the ring, and an election could use its copy of each of its
   // groups. A group with a dead voter does not count, because it may never install a term.
   bool is_complete_voter() const;
   void notify_change() const;
-  struct Statistics {
-    uint64_t term = 0;  // the highest round that a group of the view has installed
-    uint64_t won = 0, discarded_keys = 0;
-  };
-  Statistics statistics() const;
+  Group::Statistics statistics() const;
+  // Returns the key's group if a write that needs so many copies may meet changes of the other kind
+  // there, and null otherwise. All changes of a sloppy key are loose.
+  Group* group_of_mixed_write(const object::Key& key, unsigned copies) const {
+    Group* const group = groups_.current(key.slot);
+    if (group == nullptr) return nullptr;
+    const bool may_mix =
+        group->may_have_loose_changes() || 2 * copies <= parts_.view->quorum().replicas;
+    return may_mix && !parts_.view->conflict_policies().sloppy(key.name) ? group : nullptr;
+  }
+
+  // ---- power loss and damage
+  bool may_have_forgotten(const object::Key& key) const;
+  bool may_have_forgotten_promises() const;
+  // Whether this replica has yet to recover in a group that has enough healthy voters for that.
+  bool is_about_to_recover() const;
+  // As in repair::ReplicaAccess.
+  bool admits(const object::NodeId& from, uint16_t slot) const;
+  // A turn or a repair of the node has changed the slot.
+  void note_applied(uint16_t slot, const object::NodeId& from, bool is_turn);
 
   // ---- Terms
   std::optional<TermId> term_of(uint16_t slot) const override;
@@ -113,6 +128,11 @@ class Elections final : public Terms {
     Group* const group = groups_.owner(slot);
     return group == nullptr || group->tail().empty() ? nullptr : &group->tail();
   }
+  // Returns the group that decides about the slot here, or null.
+  Group* group_of(uint16_t slot) const {
+    Group* const owner = groups_.owner(slot);
+    return owner != nullptr ? owner : groups_.current(slot);
+  }
   void tick();
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
   Vote vote(uint64_t id, const object::NodeId& candidate, const VoteRequest& request);
@@ -120,6 +140,11 @@ class Elections final : public Terms {
   ShardElectionParts parts_;
   GroupTable groups_;
   ReceiptClient receipt_client_;
+  // The groups in whose installed terms the last accepted message had a turn, and its number.
+  boost::container::small_vector<const Group*, 4> applying_;
+  uint64_t applying_turn_ = 0;
+  bool may_be_recovering_ =
+      false;  // as of the last tick, so that a turn need not look at all slots
   std::function<void()> on_change_;
   std::unique_ptr<runtime::Timer> tick_;
 };

@@ -66,6 +66,7 @@ void Followers::send(size_t index) {
   follower.is_in_doubt = false;
   InstallRequest request{log_->term(), stage_, log_->committed(), {}, log_->last()};
   request.is_complete = is_complete_;
+  request.rollback = parts_.history().rollback;
   std::optional<uint64_t> committed;
   if (stage_ == Stage::proposed) {
     request.tail = parts_.tail.encoded();
@@ -88,9 +89,15 @@ void Followers::send(size_t index) {
       if (const auto self = weak.lock()) self->on_response(index, committed, result);
     });
   };
-  parts_.calls().call(follower.id, cluster::PeerService::election,
-                      encode_election_request({parts_.id(), std::move(request)}),
-                      cluster::CallTimeout::while_healthy(kInstallTimeoutUs), std::move(done));
+  parts_.call(follower.id, std::move(request), kInstallTimeoutUs, std::move(done));
+}
+
+// The other followers learn of it from their next request.
+void Followers::lift_quarantine(const object::NodeId& voter) {
+  storage::GroupHistory next = parts_.history();
+  if (std::erase(next.rollback.quarantined, voter) == 0) return;
+  parts_.shard.history().save(parts_.id(), next);
+  for (Follower& follower : followers_) follower.is_in_doubt = true;
 }
 
 void Followers::on_response(size_t index, std::optional<uint64_t> committed, Installation result) {
@@ -108,6 +115,7 @@ void Followers::on_response(size_t index, std::optional<uint64_t> committed, Ins
   follower.retry_at_us = parts_.loop().clock().monotonic_us() + delay_us;
   if (is_installed) {
     follower.committed = committed;
+    lift_quarantine(follower.id);
     parts_.host().on_installed(follower.id);
   }
   // The timer's turn ends with update().

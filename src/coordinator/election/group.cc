@@ -29,7 +29,10 @@ constexpr uint64_t kDrainTimeoutUs = 5'000'000;
 constexpr uint64_t kComplainAfterUs = 3'000'000;
 // An erased record travels with the next turn. If none follows, it gets its own after this long.
 constexpr uint64_t kErasureDelayUs = 5'000;
+constexpr uint64_t kBarrierTimeoutUs = 3'000'000;
 constexpr size_t kLooseKeysMax = 1'000'000;
+constexpr std::string_view kInstallersFailed = "the voters that it needs have failed";
+constexpr std::string_view kSuperseded = "a voter has promised a higher ballot";
 
 }  // namespace
 
@@ -38,22 +41,26 @@ Group::Group(ShardElectionParts& shard, storage::ElectionState& state)
       parts_{shard, state, tail_},
       first_slot_(state.group().slots.first()),
       repair_(parts_),
+      recovery_(parts_, repair_, std::bind_front(&Group::request_barrier, this)),
+      divergence_(parts_, recovery_),
       receipts_(parts_),
-      voter_(parts_, repair_, receipts_, [this] { on_promise(); }),
-      candidate_(parts_, voter_, repair_),
+      voter_(parts_, repair_, recovery_, divergence_, receipts_, [this] { on_promise(); }),
+      candidate_(parts_, voter_, repair_, recovery_, divergence_),
       role_since_us_(shard.now_us()) {}
 
 // ---- roles
 
 void Group::follow_view(bool is_current) {
   if (is_current != parts_.is_current) {
-    step_down();
+    step_down("the groups have changed");
     voter_.stop();
     parts_.is_current = is_current;
     drain_attempts_ = 0;
     role_since_us_ = parts_.shard.now_us();
   }
-  if (is_stuck() || !parts_.takes_part() || (is_current && !is_chosen())) step_down();
+  if (is_stuck()) step_down(kInstallersFailed);
+  if (!parts_.takes_part() || (is_current && !is_chosen()))
+    step_down("the view names another node");
 }
 
 // The proposed term waits for voters that are gone now, so others must be asked.
@@ -103,8 +110,16 @@ bool Group::may_claim_slots() const {
 }
 
 // The turns in flight may still commit, so the tail stays live.
-void Group::step_down() {
+void Group::step_down(std::string_view reason) {
   const bool has_served = served() != nullptr;
+  if (role_ > Role::candidate) {
+    spdlog::log(parts_.log_level(), "Term {} of the group of slot {} ends here: {}",
+                log_->term().ballot.round, first_slot_, reason);
+    recovery_.stop();
+  } else if (role_ == Role::candidate) {
+    spdlog::log(parts_.log_level(), "This node no longer stands in the group of slot {}: {}",
+                first_slot_, reason);
+  }
   campaign_ = {};
   followers_ = nullptr;
   role_ = Role::follower;
@@ -114,13 +129,13 @@ void Group::step_down() {
 void Group::on_promise() {
   if (!is_current()) ++drain_attempts_;
   if (role_ == Role::candidate && standing().promised.node == parts_.view().self_id()) return;
-  step_down();
+  step_down(kSuperseded);
   if (!is_current()) role_since_us_ = parts_.shard.now_us();
 }
 
 void Group::retire() {
   QUORATE_ASSERT(standing().is_active);
-  step_down();
+  step_down("its successor has begun");
   voter_.stop();
   tail_.freeze();
   storage::Standing next;
@@ -133,6 +148,10 @@ void Group::retire() {
 
 void Group::end_turn() {
   if (role_ == Role::follower && (is_chosen() || must_drain())) {
+    spdlog::log(
+        parts_.log_level(), "This node stands for election in the group of slot {}, {}",
+        first_slot_,
+        is_current() ? "because its view names it" : "to decide about the tail that is left");
     role_ = Role::candidate;
     role_since_us_ = parts_.shard.now_us();
     campaign_ = campaign();
@@ -145,6 +164,7 @@ void Group::end_turn() {
 }
 
 Async<Status> Group::campaign() {
+  QUORATE_ASSERT(role_ == Role::candidate && followers_ == nullptr);
   bool has_complained = false;
   std::vector<NodeId> installers;
   // The journal has been written for this turn, so nothing may be promised before the next one.
@@ -168,13 +188,16 @@ Async<Status> Group::campaign() {
                    victory.error().message);
     }
   }
+  QUORATE_ASSERT(role_ == Role::candidate && standing().installed.ballot == standing().promised);
+  spdlog::debug("This node has won term {} of the group of slot {}", standing().promised.round,
+                first_slot_);
   role_ = Role::proposed;
   unsent_records_.clear();
   log_ = std::make_shared<TermLog>(parts_.state.group(), parts_.majority(), standing().installed,
                                    parts_.host().last_turn());
   followers_ =
       std::make_shared<Followers>(parts_, log_, installers, [this] { on_followers_changed(); });
-  if (catch_up_until_us_ != 0) followers_->announce_completeness();
+  if (standing().complete == standing().installed.ballot) followers_->announce_completeness();
   co_return Status();
 }
 
@@ -186,9 +209,10 @@ void Group::adopt_receipts(std::optional<ReceiptLog> receipts) {
 }
 
 void Group::on_followers_changed() {
+  QUORATE_ASSERT(role_ >= Role::proposed && followers_ != nullptr);
   if (followers_->is_superseded()) {
     tail_.freeze();
-    return step_down();
+    return step_down(kSuperseded);
   }
   const bool awaits_catch_up = parts_.shard.now_us() < catch_up_until_us_;
   const Installation needed = awaits_catch_up ? Installation::complete : Installation::installed;
@@ -202,13 +226,11 @@ void Group::on_followers_changed() {
   followers_->establish();
   tail_.follow(log_->term().ballot);
   tail_.commit(log_->term().ballot, log_->committed());
-  if (!is_current()) return;
+  if (!is_current()) return reach(runtime::Probe::group_drained);
   ++won_;
-  // A node has dozens of groups in a larger cluster.
-  const auto level =
-      parts_.view().has_one_coordinator() ? spdlog::level::info : spdlog::level::debug;
-  spdlog::log(level, "Shard {} coordinates the group of slot {} in term {}", parts_.shape().shard,
-              first_slot_, log_->term().ballot.round);
+  spdlog::log(parts_.log_level(), "Shard {} coordinates the group of slot {} in term {}",
+              parts_.shape().shard, first_slot_, log_->term().ballot.round);
+  if (followers_->has_announced_completeness()) recovery_.follow(log_->term().ballot);
   parts_.host().on_role_changed(parts_.slots());
 }
 
@@ -220,17 +242,23 @@ void Group::tick() {
       !loose_keys_.empty() &&
       2 * (1 + parts_.host().copies(first_slot_, last_loose_turn_)) > parts_.voters().size();
   if (is_delivered) loose_keys_ = {};
+  if (mixed_.is_tracking())
+    mixed_.forget_committed(served() == nullptr ? UINT64_MAX : log_->committed());
   if (must_merge_tail()) {
-    step_down();
+    step_down("no election can decide about its tail");
     voter_.stop();
     tail_.freeze();
     tail_.resolve({}, {});
   }
-  if (is_stuck()) step_down();
+  if (is_stuck()) step_down(kInstallersFailed);
+  voter_.relearn_promises();
+  recovery_.resume();
   if (is_current()) return note_completeness();
   const uint64_t waited_us = parts_.shard.now_us() - role_since_us_;
   const bool is_needless = role_ == Role::candidate && tail_.empty();
-  if (is_needless || (role_ == Role::proposed && waited_us > kDrainTimeoutUs)) step_down();
+  if (is_needless || (role_ == Role::proposed && waited_us > kDrainTimeoutUs)) {
+    step_down("the group is drained, or cannot be");
+  }
 }
 
 void Group::note_completeness() {
@@ -240,12 +268,57 @@ void Group::note_completeness() {
   next.complete = next.installed.ballot;
   parts_.state.save(next);
   followers_->announce_completeness();
+  recovery_.follow(next.complete);
+}
+
+void Group::add_statistics(Statistics& stats) const {
+  stats.won += won_;
+  stats.discarded_keys += repair_.discarded();
+  stats.replaced_slots += divergence_.dropped();
+  stats.rollbacks += candidate_.rollbacks();
+  if (!is_current()) return;
+  stats.term = std::max(stats.term, standing().installed.ballot.round);
+  if (parts_.memory() != storage::Memory::intact) stats.recovering_slots += parts_.slots().size();
+  if (role_ == Role::candidate && candidate_.awaits_absent_voter()) {
+    stats.waiting_slots += parts_.slots().size();
+  }
+}
+
+// ---- writes of both kinds
+
+Group::Obstacle Group::obstacle_to(const object::Key& key, Durability durability, bool has_waited) {
+  const bool is_loose = durability == Durability::loose;
+  if (served() == nullptr)
+    return is_loose && tail_.has_strict_change(key) ? Obstacle::election : Obstacle::none;
+  if (is_loose) mixed_.expect_loose_write(unopened_ ? parts_.host().last_turn() : log_->last());
+  const uint64_t committed = log_->committed();
+  if (mixed_.conflicts(key.hash, durability, committed) ||
+      (!has_waited && mixed_.has_waiter(key.hash)) ||
+      (is_loose && mixed_.has_untracked(committed) && tail_.has_strict_change(key))) {
+    return Obstacle::commit;
+  }
+  return !is_loose && loose_keys_.contains(key.hash) ? Obstacle::quorum_read : Obstacle::none;
+}
+
+// A write that need not wait itself still runs after those whose calls are posted already.
+void Group::await_commit(const object::Key& key, Terms::Committed done) {
+  QUORATE_ASSERT(served() != nullptr);
+  mixed_.add_waiter(key.hash);
+  when_committed([this, hash = key.hash, done = std::move(done)](bool has_committed) mutable {
+    parts_.loop().post([this, hash, has_committed, done = std::move(done)]() mutable {
+      mixed_.remove_waiter(hash);
+      done(has_committed);
+    });
+  });
 }
 
 // ---- turns
 
 void Group::extend_turn(Durability durability) {
-  if (!unopened_) parts_.shard.groups.note_unopened_turn(*this);
+  if (!unopened_) {
+    parts_.shard.groups.note_unopened_turn(*this);
+    recovery_.note_turn(parts_.host().last_turn(), 0);
+  }
   unopened_ = std::min(unopened_.value_or(durability), durability);
 }
 
@@ -259,6 +332,9 @@ void Group::add(uint64_t turn, const object::Change& change, uint64_t key_hash,
   if (!loose_keys_.empty() && loose_keys_.contains(key_hash)) [[unlikely]]
     tail_.add(turn, change, Durability::loose);
   tail_.add(turn, change, durability);
+  if (mixed_.is_tracking()) [[unlikely]]
+    mixed_.note(key_hash, turn, durability);
+  parts_.shard.history().mark(change.slot, turn);
   extend_turn(durability);
 }
 
@@ -287,6 +363,7 @@ void Group::replicate_erasure(const storage::RecordId& id) {
 
 // Nothing waits for the majority of a turn whose writes have lowered W, so another one follows it.
 void Group::when_committed(Terms::Committed done) {
+  QUORATE_ASSERT(served() != nullptr);
   const uint64_t first_pending_turn = parts_.shard.first_pending_turn;
   if (unopened_ || log_->has_uncommitted_loose_turn()) confirm();
   const uint64_t turn = unopened_ ? parts_.host().last_turn() : log_->last();
@@ -295,6 +372,7 @@ void Group::when_committed(Terms::Committed done) {
 }
 
 OpenedTurn Group::open(uint64_t turn) {
+  QUORATE_ASSERT(unopened_ && log_ != nullptr && turn > log_->last());
   const bool is_strict = std::exchange(unopened_, std::nullopt) == Durability::strict;
   TurnHeader header = log_->open(turn, is_strict, parts_.shard.now_us());
   if (followers_have_tails(log_->group())) header.keys = tail_.encoded(turn);
@@ -305,6 +383,7 @@ OpenedTurn Group::open(uint64_t turn) {
 }
 
 void Group::acknowledge(TermLog& log, const NodeId& voter, uint64_t turn) {
+  QUORATE_ASSERT(turn <= log.last());
   log.acknowledge(voter, turn);
   tail_.commit(log.term().ballot, log.committed());
 }
@@ -312,7 +391,7 @@ void Group::acknowledge(TermLog& log, const NodeId& voter, uint64_t turn) {
 void Group::on_refused(const TermLog& log, const NodeId& voter, bool is_superseded) {
   if (&log != served()) return;
   if (!is_superseded) return followers_->doubt(voter);
-  step_down();
+  step_down(kSuperseded);
 }
 
 void Group::on_turns_resolved() {
@@ -329,13 +408,39 @@ void Group::on_turns_resolved() {
   const uint64_t now_us = parts_.shard.now_us();
   if (!log_->has_failed(first_pending_turn, now_us - std::min(now_us, kLooseTurnTimeoutUs))) return;
   tail_.freeze();
-  if (role_ == Role::established) step_down();
+  if (role_ == Role::established) step_down("a turn has not reached a majority");
 }
 
 // ---- other replicas
 
 void Group::confirm_term_with(const NodeId& node) {
   if (followers_ != nullptr) followers_->doubt(node);
+}
+
+void Group::commit_barrier(const Ballot& term, ReplicaRecovery::BarrierDone done) {
+  if (served() == nullptr || log_->term().ballot != term) return done(std::nullopt);
+  confirm();
+  when_committed(
+      [turn = parts_.host().last_turn(), done = std::move(done)](bool has_committed) mutable {
+        done(has_committed ? std::optional(turn) : std::nullopt);
+      });
+}
+
+void Group::request_barrier(const Ballot& term, ReplicaRecovery::BarrierDone done) {
+  if (term.node == parts_.view().self_id()) return commit_barrier(term, std::move(done));
+  if (!parts_.is_healthy(term.node)) return done(std::nullopt);
+  parts_.call(term.node, BarrierRequest{term}, kBarrierTimeoutUs,
+              [done = std::move(done)](cluster::PeerCalls::Response response) mutable {
+                object::ByteReader in(response.value_or(std::string_view()));
+                const uint64_t turn = in.varint();
+                done(in.finished() ? std::optional(turn) : std::nullopt);
+              });
+}
+
+// A damaged replica may have uncommitted changes that its tail no longer names.
+bool Group::shares_with(const NodeId& node, uint16_t slot) const {
+  return parts_.shard.history().memory_of(slot) != storage::Memory::damaged ||
+         (last_resort_of_ == standing().promised && standing().promised.node == node);
 }
 
 // The requester is a follower of this node, or a candidate that has this node's promise.
@@ -357,6 +462,7 @@ void Group::share(const NodeId& with, ShareRequest request, cluster::PeerCalls::
     return respond(request.slots.empty());
   }
   if (tail_.is_frozen()) tail_.share_with(with);
+  last_resort_of_ = request.ballot;
   if (request.sources.empty() || request.slots.empty()) return respond(true);
   const auto missing = std::make_shared<size_t>(request.slots.size());
   request.slots.for_each([&](uint16_t slot) {

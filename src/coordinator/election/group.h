@@ -27,6 +27,7 @@
 #include "coordinator/election/candidate.h"
 #include "coordinator/election/election_parts.h"
 #include "coordinator/election/followers.h"
+#include "coordinator/election/mixed_writes.h"
 #include "coordinator/election/tail.h"
 #include "coordinator/election/tail_repair.h"
 #include "coordinator/election/term_log.h"
@@ -63,6 +64,8 @@ class Group {
   Tail& tail() { return tail_; }
   const Tail& tail() const { return tail_; }
   Voter& voter() { return voter_; }
+  const Voter& voter() const { return voter_; }
+  ReplicaRecovery& recovery() { return recovery_; }
   Receipts& receipts() { return receipts_; }
   bool is_current() const { return parts_.is_current; }
   // Returns the log of the term that this node serves, or null.
@@ -71,8 +74,28 @@ class Group {
   }
   // Whether this node may request promises for slots. Without a term they allow only loose changes.
   bool may_claim_slots() const;
-  uint64_t won() const { return won_; }
-  uint64_t discarded_keys() const { return repair_.discarded(); }
+  struct Statistics {
+    uint64_t term = 0;  // the highest round that a group of the view has installed
+    uint64_t won = 0, discarded_keys = 0, rollbacks = 0;
+    uint64_t replaced_slots = 0, recovering_slots = 0, waiting_slots = 0;
+  };
+  void add_statistics(Statistics& stats) const;
+
+  // ---- writes of both kinds
+  // What a write must wait for, because its key has changes of the other kind that a majority
+  // lacks.
+  enum class Obstacle : uint8_t {
+    none,
+    commit,       // of this term's turns
+    quorum_read,  // It spreads the changes that this node has made without a term.
+    election,
+  };
+  // `has_waited` says that the write has had its place in the key's queue.
+  Obstacle obstacle_to(const object::Key& key, Durability durability, bool has_waited);
+  bool may_have_loose_changes() const { return mixed_.is_tracking() || !loose_keys_.empty(); }
+  // Queues a write until the turns so far have committed or failed. REQUIRES: served().
+  void await_commit(const object::Key& key, Terms::Committed done);
+  void note_spread(const object::Key& key) { loose_keys_.erase(key.hash); }
 
   // ---- turns
   // Notes a change that this node has made in the turn, which is not opened yet.
@@ -95,6 +118,10 @@ class Group {
   // This node has pulled the slot from a majority since it began to serve its term.
   void note_caught_up(uint16_t slot) { caught_up_.add(slot); }
   void share(const object::NodeId& with, ShareRequest request, cluster::PeerCalls::Reply reply);
+  // Whether the node may have this replica's keys, as far as damage is concerned.
+  bool shares_with(const object::NodeId& node, uint16_t slot) const;
+  // Commits an empty turn, if this node serves the term.
+  void commit_barrier(const Ballot& term, ReplicaRecovery::BarrierDone done);
 
  private:
   enum class Role : uint8_t { follower, candidate, proposed, established };
@@ -108,7 +135,8 @@ class Group {
   bool is_chosen() const;
   bool must_drain() const;
   bool must_merge_tail() const;
-  void step_down();
+  void step_down(std::string_view reason);
+  void request_barrier(const Ballot& term, ReplicaRecovery::BarrierDone done);
   runtime::Async<runtime::Status> campaign();
   void adopt_receipts(std::optional<ReceiptLog> receipts);
   void on_promise();
@@ -120,6 +148,8 @@ class Group {
   ElectionParts parts_;
   const uint16_t first_slot_;
   TailRepair repair_;
+  ReplicaRecovery recovery_;
+  Divergence divergence_;
   Receipts receipts_;
   Voter voter_;
   Candidate candidate_;
@@ -142,7 +172,10 @@ class Group {
   // The hashes of the keys that this node has changed without a term, until a majority has them.
   boost::unordered_flat_set<uint64_t> loose_keys_;
   uint64_t last_loose_turn_ = 0;
+  MixedWrites mixed_;
   uint64_t won_ = 0;
+  // The election of this ballot has no better source than this damaged replica.
+  std::optional<Ballot> last_resort_of_;
 };
 
 }  // namespace quorate::coordinator

@@ -57,6 +57,20 @@ void GroupTable::follow_view(const ClusterView* before) {
     group->follow_view(current_[group->parts().slots().first()] == group.get());
   }
   index();
+  forget_needless_losses();
+}
+
+// No term will end the recovery of a slot that this replica neither holds nor has a group for.
+void GroupTable::forget_needless_losses() {
+  const ClusterView& view = *parts_.view;
+  object::SlotSet needless;
+  parts_.history().forgetful().for_each([&](uint16_t slot) {
+    if (!parts_.has_recovery() || (current_[slot] == nullptr && owner_[slot] == nullptr &&
+                                   !(view.handing_over() && view.holds(slot, view.self())))) {
+      needless.add(slot);
+    }
+  });
+  parts_.history().set_memory(needless, storage::Memory::intact);
 }
 
 void GroupTable::open_current_groups() {
@@ -105,7 +119,10 @@ void GroupTable::tick() {
     sweep(*group);
     has_swept = has_swept || !group->parts().state.is_stored();
   }
-  if (has_swept) index();
+  if (has_swept) {
+    index();
+    forget_needless_losses();
+  }
   working_.clear();
   std::ranges::copy_if(live_, std::back_inserter(working_), &Group::has_work);
   if (!parts_.view->handing_over()) erase_foreign_records();
@@ -129,14 +146,23 @@ void GroupTable::sweep(Group& group) {
   foreign.for_each([this](uint16_t slot) { parts_.repair.store.flusher().drop_slot(slot); });
   group.tail().remove(object::SlotSet::all());
   group.parts().state.forget();
+  parts_.history().forget(group.parts().id());
 }
 
 void GroupTable::erase_foreign_records() {
   const ClusterView& view = *parts_.view;
   if (view.self() == ClusterView::kNobody) return;  // A forgotten node keeps its data.
+  object::SlotSet foreign;
+  for (const auto& [id, record] : parts_.store().intents().all()) {
+    if (!view.holds(id.slot, view.self())) foreign.add(id.slot);
+  }
+  erase_records(foreign);
+}
+
+void GroupTable::erase_records(const object::SlotSet& slots) {
   std::string erased;
   for (const auto& [id, record] : parts_.store().intents().all()) {
-    if (!view.holds(id.slot, view.self())) storage::IntentTable::add_update(id, {}, erased);
+    if (slots.contains(id.slot)) storage::IntentTable::add_update(id, {}, erased);
   }
   parts_.store().update_intents(erased);
 }
@@ -151,8 +177,10 @@ Vote GroupTable::vote_for(const object::SlotSet& slots, uint64_t id,
     vote.standing = own->standing();
     vote.has_tail = !own->tail().empty();
     vote.reach = own->tail().reach();
+    if (parts_.has_recovery()) vote.history = own->parts().history();
   } else {
     vote.standing = inherited_standing(slots);
+    vote.history.rollback = inherited_rollback(slots);
     for (const Group* const group : sharing(slots)) {
       has_undrained_group =
           has_undrained_group || (group->standing().is_active && !group->tail().empty());
@@ -164,6 +192,7 @@ Vote GroupTable::vote_for(const object::SlotSet& slots, uint64_t id,
   const bool is_higher = request.ballot > promised && request.ballot.node == candidate;
   vote.is_granted = (request.ballot == Ballot() || is_higher) && !has_undrained_group &&
                     parts_.repair.store.write_refusal().empty() && !may_have_leased;
+  vote.memory = parts_.history().memory_of(slots);
   vote.has_keys = parts_.host.has_keys();
   vote.has_caught_up = parts_.host.has_caught_up();
   return vote;
@@ -193,12 +222,19 @@ storage::Standing GroupTable::inherited_standing(const object::SlotSet& slots) c
   return inherited;
 }
 
+storage::Rollback GroupTable::inherited_rollback(const object::SlotSet& slots) const {
+  storage::Rollback inherited;
+  for (const Group* const group : sharing(slots)) inherited.add(group->parts().history().rollback);
+  return inherited;
+}
+
 void GroupTable::activate(uint64_t id) {
   Group& heir = *groups_.at(id);
   QUORATE_ASSERT(!heir.standing().is_active);
   const object::SlotSet& slots = heir.parts().slots();
   storage::Standing standing = inherited_standing(slots);
   standing.is_active = true;
+  parts_.history().save(id, {.rollback = inherited_rollback(slots)});
   std::string tail;
   for (Group* const group : sharing(slots)) {
     if (group->standing().is_active) group->retire();

@@ -61,6 +61,7 @@ class GroupTable {
                 const VoteRequest& request) const;
   // Adds the slots' records to the vote.
   void add_records(const object::SlotSet& slots, Vote& vote) const;
+  void erase_records(const object::SlotSet& slots);
   // Returns the standing with which a group of these slots would become active.
   storage::Standing inherited_standing(const object::SlotSet& slots) const;
   // REQUIRES: the group is not active.
@@ -72,7 +73,9 @@ class GroupTable {
 
  private:
   std::vector<Group*> sharing(const object::SlotSet& slots) const;
+  storage::Rollback inherited_rollback(const object::SlotSet& slots) const;
   Group& open(storage::ElectionState& state);
+  void forget_needless_losses();
   void open_current_groups();
   void index();
   void sweep(Group& group);

@@ -73,6 +73,7 @@ class Tail {
   std::string encoded(const object::SlotSet& slots) const;
   // Returns the keys of the last turn, if it has this number.
   std::string_view encoded(uint64_t turn) const;
+  bool has_strict_change(const object::Key& key) const;
   // Whether the key has a strict change that can no longer commit in its term.
   bool is_stale(const object::Key& key) const;
   bool is_frozen() const { return !is_live_; }
@@ -122,7 +123,6 @@ class Tail {
     Shareable done;
   };
 
-  bool has_strict_change(const object::Key& key) const;
   void label(const storage::Ballot& term, bool torn);
 
   storage::ElectionState& state_;

@@ -23,6 +23,7 @@ constexpr size_t kReplacementsAtOnce = 48;
 }  // namespace
 
 Async<Status> TailRepair::run(Task task) {
+  QUORATE_ASSERT(parts_.tail.is_frozen() && parts_.standing().promised == task.ballot);
   TailKeys adopted;
   if (!adopted.add(task.adopted, parts_.shape())) co_return runtime::fail("invalid keys of a tail");
   object::SlotSet slots = task.more_slots;
@@ -37,13 +38,14 @@ Async<Status> TailRepair::run(Task task) {
     parts_.tail.tear(task.adopted, is_copy ? task.ballot : Ballot());
   }
   for (const NodeId& source : task.sources) {
-    if (task.adopted.empty()) break;
+    if (task.adopted.empty() && !task.needs_access) break;
     ShareRequest request{task.ballot, {}, {}};
     Async<Status> access = request_access(source, std::move(request));
     Status status = co_await access;
     if (!status) co_return status;
   }
   if (task.discards_from && !runtime::mutant(runtime::Mutant::tail_not_discarded)) {
+    reach(runtime::Probe::tail_discarded);
     slots.add(own.slots);
     Async<Status> discarding = discard(task, std::move(own));
     Status status = co_await discarding;
@@ -57,12 +59,10 @@ Async<Status> TailRepair::run(Task task) {
 
 Async<Status> TailRepair::request_access(NodeId source, ShareRequest request) {
   runtime::Future<bool> granted(parts_.loop());
-  parts_.calls().call(source, cluster::PeerService::election,
-                      encode_election_request({parts_.id(), std::move(request)}),
-                      cluster::CallTimeout::while_healthy(kAccessTimeoutUs),
-                      [set = granted.setter()](cluster::PeerCalls::Response response) {
-                        set(response && *response == "\1");
-                      });
+  parts_.call(source, std::move(request), kAccessTimeoutUs,
+              [set = granted.setter()](cluster::PeerCalls::Response response) {
+                set(response && *response == "\1");
+              });
   const bool is_granted = co_await granted;
   if (!is_granted) co_return runtime::fail("a replica is not ready to send its keys");
   co_return Status();

@@ -31,6 +31,7 @@ class TailRepair {
     object::SlotSet more_slots = {};  // These are pulled from the sources, too.
     // During a handover these nodes are no voters, but may have changes that all sources lack.
     std::vector<object::NodeId> previous_replicas = {};
+    bool needs_access = false;  // A source may be damaged, and then shares nothing unless asked.
   };
 
   // REQUIRES: the parts outlive it.

@@ -16,6 +16,9 @@ namespace {
 using runtime::Async;
 using runtime::Mutant;
 using runtime::Status;
+using storage::Memory;
+
+constexpr uint64_t kPollTimeoutUs = 1'000'000;
 
 void respond(const cluster::PeerCalls::Reply& reply, Installation result) {
   const char byte = static_cast<char>(result);
@@ -24,9 +27,14 @@ void respond(const cluster::PeerCalls::Reply& reply, Installation result) {
 
 }  // namespace
 
-Voter::Voter(const ElectionParts& parts, TailRepair& repair, Receipts& receipts,
-             std::function<void()> on_promise)
-    : parts_(parts), repair_(repair), receipts_(receipts), on_promise_(std::move(on_promise)) {}
+Voter::Voter(const ElectionParts& parts, TailRepair& repair, ReplicaRecovery& recovery,
+             Divergence& divergence, Receipts& receipts, std::function<void()> on_promise)
+    : parts_(parts),
+      repair_(repair),
+      recovery_(recovery),
+      divergence_(divergence),
+      receipts_(receipts),
+      on_promise_(std::move(on_promise)) {}
 
 // ---- promises
 
@@ -40,7 +48,8 @@ Vote Voter::vote(const object::NodeId& candidate, const VoteRequest& request) {
     vote.is_granted = vote.is_granted && parts_.is_current &&
                       view.member(view.coordinator(parts_.slots().first())).id == candidate;
   }
-  vote.is_granted = vote.is_granted && parts_.host().may_promise(candidate, parts_.slots());
+  vote.is_granted = vote.is_granted && !may_have_forgotten_promises() &&
+                    parts_.host().may_promise(candidate, parts_.slots());
   if (vote.is_granted && request.ballot != Ballot()) {
     promise(request.ballot);
     vote.standing = standing();
@@ -84,8 +93,35 @@ void Voter::renounce_except(const object::NodeId& node) {
 
 void Voter::stop() {
   installation_ = {};
-  catch_up_ = {};
+  recovery_.stop();
   respond_to_installation(Installation::failed);
+}
+
+bool Voter::may_have_forgotten_promises() const {
+  return !has_polled_ && parts_.memory() == Memory::damaged;
+}
+
+void Voter::relearn_promises() {
+  if (!may_have_forgotten_promises() || !parts_.takes_part() || poll_.is_running()) return;
+  poll_ = poll_voters();
+  poll_.start();
+}
+
+Async<Status> Voter::poll_voters() {
+  Ballot highest;
+  const std::vector<object::NodeId> voters = parts_.voters();
+  for (const object::NodeId& voter : voters) {
+    if (voter == parts_.view().self_id() || !parts_.remains(voter)) continue;
+    Async<std::optional<Vote>> asking = ask_for_standing(parts_, voter, kPollTimeoutUs);
+    const std::optional<Vote> vote = co_await asking;
+    if (!vote) co_return runtime::fail("a voter does not respond");
+    highest = std::max(highest, vote->standing.promised);
+  }
+  if (!parts_.takes_part()) co_return runtime::fail("the group has been replaced");
+  if (highest > promised()) promise(highest);
+  has_polled_ = true;
+  reach(runtime::Probe::promises_relearned);
+  co_return Status();
 }
 
 // ---- turns
@@ -103,11 +139,20 @@ void Voter::note_committed(uint64_t turn) {
   parts_.tail.commit(standing().promised, turn);
 }
 
+bool Voter::follows(const Ballot& term) const {
+  return !parts_.shard.has_recovery() ||
+         (standing().installed.ballot == term && !installation_.is_running());
+}
+
 // Only the coordinator of an established term sends turns, so a higher ballot needs no vote.
 Voter::Acceptance Voter::check(const TurnHeader& header) {
   if (parts_.takes_part() && header.ballot > promised()) promise(header.ballot);
   const bool is_promised = standing().is_active && header.ballot == standing().promised;
   if (is_promised) note_committed(header.committed);
+  if (header.ballot < parts_.history().rollback.ballot) return Acceptance::superseded;
+  if (!recovery_.accepts_turns() || (is_promised && !follows(header.ballot))) {
+    return Acceptance::not_yet;
+  }
   if (header.turn <= header.committed) {
     const bool has_stale_keys = parts_.shard.groups.has_frozen_tail(parts_.slots());
     return has_stale_keys ? Acceptance::not_yet : Acceptance::accepted;
@@ -121,10 +166,13 @@ Voter::Acceptance Voter::check(const TurnHeader& header) {
 }
 
 void Voter::accept(const TurnHeader& header) {
+  QUORATE_ASSERT(recovery_.accepts_turns());
   if (standing().is_active && header.ballot == standing().promised && header.turn > position_) {
     if (header.keys) parts_.tail.add(header.turn, *header.keys);
     position_ = header.turn;
   }
+  if (header.ballot == standing().installed.ballot)
+    recovery_.note_turn(header.turn, header.previous);
   receipts_.accept(header);
 }
 
@@ -133,7 +181,10 @@ void Voter::accept(const TurnHeader& header) {
 void Voter::install(const object::NodeId& from, InstallRequest request,
                     cluster::PeerCalls::Reply reply) {
   const Ballot ballot = request.term.ballot;
-  if (!parts_.takes_part() || ballot.node != from) return respond(reply, Installation::failed);
+  if (!parts_.takes_part() || ballot.node != from || may_have_forgotten_promises() ||
+      (recovery_.awaits_term() && !std::exchange(has_requested_records_, true))) {
+    return respond(reply, Installation::failed);
+  }
   if (ballot > promised()) promise(ballot);
   if (!standing().is_active || ballot != standing().promised) {
     return respond(reply, Installation::superseded);
@@ -141,55 +192,80 @@ void Voter::install(const object::NodeId& from, InstallRequest request,
   receipts_.note_last_turn(ballot, request.last_turn);
   if (request.stage != InstallRequest::Stage::proposed) note_committed(request.committed);
   if (committed_) request.tail.clear();  // It has committed, and arrives like any other change.
-  if (standing().installed.ballot != ballot || has_foreign_tail()) {
+  if (standing().installed.ballot != ballot || has_foreign_tail() || recovery_.awaits_term()) {
+    if (must_drop_slots(request) && !request.is_complete) {
+      return respond(reply, Installation::failed);
+    }
     waiting_.push_back(reply);
     if (installation_.is_running()) return;
-    const bool discards = has_foreign_tail();
-    if (!discards && request.tail.empty()) return finish_installation(request);
-    installation_ = run_installation(std::move(request), discards);
+    installation_ = run_installation(std::move(request));
     return installation_.start();
   }
-  catch_up_if_possible(request);
+  recovery_.lift_quarantines(request.rollback);
+  if (request.is_complete) recovery_.follow(ballot);
   const bool is_complete = standing().complete == ballot;
   parts_.shard.coordinator.after_journal([reply, is_complete] {
     respond(reply, is_complete ? Installation::complete : Installation::installed);
   });
 }
 
-Async<Status> Voter::run_installation(InstallRequest request, bool discards) {
+bool Voter::must_drop_slots(const InstallRequest& request) const {
+  return parts_.memory() == Memory::damaged ||
+         (request.rollback.quarantines(parts_.view().self_id()) &&
+          request.rollback.ballot != parts_.history().rollback.ballot);
+}
+
+Async<Status> Voter::run_installation(InstallRequest request) {
   const Ballot ballot = request.term.ballot;
-  TailRepair::Task task{ballot, request.tail, {ballot.node}, std::nullopt};
-  if (discards) task.discards_from = ballot.node;
-  parts_.tail.freeze();
-  Async<Status> repairing = repair_.run(std::move(task));
-  Status status = co_await repairing;
-  if (!status) {
-    spdlog::debug("Term {} cannot be installed yet: {}", ballot.round, status.error().message);
-    respond_to_installation(Installation::failed);
-    co_return status;
+  const bool drops_slots = must_drop_slots(request);
+  const bool discards =
+      !parts_.tail.empty() && (standing().torn || standing().tail_term != ballot || drops_slots);
+  if (discards || drops_slots || !request.tail.empty()) {
+    std::optional<ReplicaRecovery::Transfer> transfer;
+    if (drops_slots || recovery_.awaits_term())
+      transfer.emplace(recovery_, std::vector{ballot.node});
+    parts_.tail.freeze();
+    Status status;
+    if (drops_slots) {
+      Async<Status> dropping = divergence_.drop(ballot.node, request.rollback.end);
+      status = co_await dropping;
+    }
+    if (status) {
+      TailRepair::Task task{ballot, request.tail, {ballot.node}, std::nullopt};
+      if (discards && !parts_.tail.empty()) task.discards_from = ballot.node;
+      Async<Status> repairing = repair_.run(std::move(task));
+      status = co_await repairing;
+    }
+    if (!status) {
+      spdlog::debug("Term {} cannot be installed yet: {}", ballot.round, status.error().message);
+      respond_to_installation(Installation::failed);
+      co_return status;
+    }
+    // With the coordinator's copy, this one may already make a majority.
+    const bool is_committed = committed_ || !followers_have_tails(parts_.state.group());
+    parts_.tail.resolve(ballot, is_committed ? std::string() : request.tail);
   }
-  // With the coordinator's copy, this one may already make a majority.
-  const bool is_committed = committed_ || !followers_have_tails(parts_.state.group());
-  parts_.tail.resolve(ballot, is_committed ? std::string() : request.tail);
   finish_installation(request);
-  co_return status;
+  runtime::Future<bool> is_synced(parts_.loop());
+  parts_.shard.coordinator.when_synced([set = is_synced.setter()] { set(true); });
+  co_await is_synced;
+  respond_to_installation(Installation::installed);
+  co_return Status();
 }
 
 void Voter::finish_installation(const InstallRequest& request) {
+  const Ballot& term = request.term.ballot;
+  QUORATE_ASSERT(standing().is_active && standing().promised == term);
+  QUORATE_ASSERT(standing().installed.ballot <= term);
+  spdlog::log(parts_.log_level(), "This node follows node {} in term {} of the group of slot {}",
+              object::node_id_text(term.node).substr(0, 12), term.round, parts_.slots().first());
   parts_.shard.store().update_intents(request.records);
   storage::Standing next = standing();
-  next.installed = request.term;
+  const bool is_new_term = std::exchange(next.installed, request.term).ballot != term;
   parts_.state.save(next);
-  parts_.tail.follow(request.term.ballot);
-  catch_up_if_possible(request);
-  respond_to_installation(Installation::installed);
-}
-
-void Voter::catch_up_if_possible(const InstallRequest& request) {
-  const Ballot& term = request.term.ballot;
-  if (!request.is_complete || standing().complete == term || catch_up_.is_running()) return;
-  catch_up_ = catch_up(term);
-  catch_up_.start();
+  parts_.tail.follow(term);
+  recovery_.begin_following(request.last_turn, request.rollback, is_new_term);
+  if (request.is_complete) recovery_.follow(term);
 }
 
 void Voter::respond_to_installation(Installation result) {
@@ -199,14 +275,14 @@ void Voter::respond_to_installation(Installation result) {
   });
 }
 
-Async<Status> Voter::catch_up(Ballot term) {
-  std::vector<object::NodeId> coordinator{term.node};
-  Async<Status> pulling = repair_.pull(parts_.slots(), std::move(coordinator));
-  Status status = co_await pulling;
-  storage::Standing next = standing();
-  if (status) next.complete = term;
-  parts_.state.save(next);
-  co_return status;
+Async<std::optional<Vote>> ask_for_standing(const ElectionParts& parts, object::NodeId voter,
+                                            uint64_t timeout_us) {
+  runtime::Future<std::optional<Vote>> vote(parts.loop());
+  parts.call(voter, VoteRequest{{}, !parts.is_current}, timeout_us,
+             [voter, set = vote.setter()](cluster::PeerCalls::Response response) {
+               set(response ? decode_vote(voter, *response) : std::nullopt);
+             });
+  co_return co_await vote;
 }
 
 }  // namespace quorate::coordinator

@@ -4,6 +4,8 @@
 //
 // Invariants:
 // - The promised ballot only grows, and a promise is synced before the candidate learns of it.
+// - The installation of a term is synced before its winner learns of it, or gets an
+// acknowledgement.
 // - A turn is accepted only under the promised ballot, after all uncommitted turns before it, and
 //   while the tail has nothing of another term. A turn that has committed needs no ballot.
 //
@@ -19,8 +21,10 @@
 #include "quorate/coordinator/election/receipts.h"
 #include "quorate/runtime/async.h"
 
+#include "coordinator/election/divergence.h"
 #include "coordinator/election/election_messages.h"
 #include "coordinator/election/election_parts.h"
+#include "coordinator/election/replica_recovery.h"
 #include "coordinator/election/tail_repair.h"
 
 namespace quorate::coordinator {
@@ -31,8 +35,8 @@ class Voter {
 
   // `on_promise` is called after the promised ballot has grown. REQUIRES: the other arguments
   // outlive it.
-  Voter(const ElectionParts& parts, TailRepair& repair, Receipts& receipts,
-        std::function<void()> on_promise);
+  Voter(const ElectionParts& parts, TailRepair& repair, ReplicaRecovery& recovery,
+        Divergence& divergence, Receipts& receipts, std::function<void()> on_promise);
 
   // This replica has all turns of the promised term up to this one, or they are committed.
   uint64_t position() const { return position_; }
@@ -49,6 +53,10 @@ class Voter {
   bool is_installing() const { return installation_.is_running(); }
   // Ends the installation of a term and the catch-up that follows it.
   void stop();
+  // After damage, the replica takes part in nothing until it has asked all other voters for their
+  // promises. One of them has promised every ballot that it may have forgotten.
+  bool may_have_forgotten_promises() const;
+  void relearn_promises();
 
  private:
   const storage::Standing& standing() const { return parts_.state.standing(); }
@@ -56,20 +64,32 @@ class Voter {
   void promise(const Ballot& ballot);
   bool has_foreign_tail() const;
   void note_committed(uint64_t turn);
-  runtime::Async<runtime::Status> run_installation(InstallRequest request, bool discards);
+  bool follows(const Ballot& term) const;
+  bool must_drop_slots(const InstallRequest& request) const;
+  runtime::Async<runtime::Status> run_installation(InstallRequest request);
+  runtime::Async<runtime::Status> poll_voters();
   void finish_installation(const InstallRequest& request);
-  void catch_up_if_possible(const InstallRequest& request);
-  runtime::Async<runtime::Status> catch_up(Ballot term);
   void respond_to_installation(Installation result);
 
   const ElectionParts& parts_;
   TailRepair& repair_;
+  ReplicaRecovery& recovery_;
+  Divergence& divergence_;
   Receipts& receipts_;
   const std::function<void()> on_promise_;
   uint64_t position_ = 0;
   std::optional<uint64_t> committed_;  // the last turn of that term that is known to be committed
-  runtime::Async<runtime::Status> installation_, catch_up_;
+  runtime::Async<runtime::Status> installation_, poll_;
+  bool has_polled_ = false;
+  // A replica that may have forgotten intents has refused an installation, so the next one has
+  // them.
+  bool has_requested_records_ = false;
   std::vector<cluster::PeerCalls::Reply> waiting_;  // for the end of the installation
 };
+
+// Returns another voter's response to a request without a ballot, which binds it to nothing.
+// REQUIRES: the parts outlive the coroutine.
+runtime::Async<std::optional<Vote>> ask_for_standing(const ElectionParts& parts,
+                                                     object::NodeId voter, uint64_t timeout_us);
 
 }  // namespace quorate::coordinator

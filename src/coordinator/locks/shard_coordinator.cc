@@ -58,11 +58,26 @@ void ShardCoordinator::when_synced(runtime::Task task) {
 }
 
 runtime::Status ShardCoordinator::end_turn() {
+  const storage::Journal& journal = store_.journal();
+  disk_waits_.write.begin(++turns_, journal.end_position() - journal.written_position());
   runtime::Status status = store_.end_turn();
+  disk_waits_.write.end();
   // Changes that could not be written must not reach other nodes either. A later turn sends them.
   if (barrier_ != nullptr && status) barrier_->end_turn(store_.journal().written_position());
   if (!deferred_replies_.empty() || !journal_waiters_.empty()) release_waiters();
+  note_awaited_sync();
   return status;
+}
+
+// A sync that completes causes another turn.
+void ShardCoordinator::note_awaited_sync() {
+  if (!syncs_always_ && sync_waiters_.empty()) return disk_waits_.sync.end();
+  const storage::Journal& journal = store_.journal();
+  const uint64_t synced = journal.synced_position();
+  if (synced >= journal.written_position()) return disk_waits_.sync.end();
+  if (disk_waits_.sync.call() != synced + 1) {
+    disk_waits_.sync.begin(synced + 1, journal.written_position() - synced);
+  }
 }
 
 void ShardCoordinator::release(Waiters& waiters, uint64_t position) {

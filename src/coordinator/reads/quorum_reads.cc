@@ -306,9 +306,11 @@ void QuorumReads::merge_states(const NodeId& from, std::string_view states,
       return true;
     });
   }
-  parts_.replicator.apply(from, states, [resume, differing = std::move(differing)](auto applied) {
-    for (const auto& of : differing) resume(of, applied == repair::ReplicaAccess::Applied::yes);
-  });
+  parts_.replicator.access().apply(from, states,
+                                   [resume, differing = std::move(differing)](auto applied) {
+                                     for (const auto& of : differing)
+                                       resume(of, applied == repair::ReplicaAccess::Applied::yes);
+                                   });
 }
 
 void QuorumReads::no_response(const CheckRef& check) {
@@ -388,9 +390,15 @@ void QuorumReads::write_back(const NodeId& to, const CheckRef& check, const obje
   writer.finish(body);
   auto push = [this, to, body = std::move(body), done = std::move(done)](bool shareable) mutable {
     if (!shareable) return done(false);
-    parts_.replicator.push(to, body, std::move(done));
+    if (!parts_.coordinator.syncs_always()) {
+      return parts_.replicator.push(to, body, std::move(done));
+    }
+    parts_.coordinator.after_journal(
+        [this, to, body = std::move(body), done = std::move(done)]() mutable {
+          parts_.replicator.push(to, body, std::move(done));
+        });
   };
-  parts_.replicator.when_shareable(to, check->key, std::move(push));
+  parts_.replicator.access().when_shareable(to, check->key, std::move(push));
 }
 
 // The replica that differed now has the local state. That is enough if it was the only one needed
@@ -541,13 +549,13 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
         if (const auto state = reads_.state_of(requested.key, scratch)) states_.add(*state);
       }
     }
-    is_withheld_ = is_withheld_ || reads_.parts_.replicator.hides_intent(from_, requested.key);
+    is_withheld_ = is_withheld_ || !reads_.parts_.replicator.may_vouch(from_, requested.key);
     // Not even the response `same` may vouch for a change that has not committed.
-    reads_.parts_.replicator.when_shareable(from_, requested.key,
-                                            [self = shared_from_this()](bool is_shareable) {
-                                              self->is_withheld_ |= !is_shareable;
-                                              self->one_done();
-                                            });
+    reads_.parts_.replicator.access().when_shareable(
+        from_, requested.key, [self = shared_from_this()](bool is_shareable) {
+          self->is_withheld_ |= !is_shareable;
+          self->one_done();
+        });
   }
   void one_done() {
     if (--missing_ != 0 || failed_) return;

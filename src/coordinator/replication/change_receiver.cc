@@ -11,7 +11,6 @@
 namespace quorate::coordinator {
 namespace {
 
-using Applied = ChangeIntake::Applied;
 using Verdict = Replicator::Verdict;
 
 void send_verdict(const cluster::PeerCalls::Reply& reply, Verdict verdict) {
@@ -40,6 +39,20 @@ ChangeReceiver::ChangeReceiver(Replicator& replicator)
   calls.serve(cluster::PeerService::replicate, std::bind_front(&ChangeReceiver::serve, this));
   calls.serve(cluster::PeerService::replicate_turn,
               std::bind_front(&ChangeReceiver::serve_turn, this));
+}
+
+void ChangeReceiver::when_shareable(const object::NodeId& to, const object::Key& key,
+                                    Shareable done) {
+  if (replicator_.elections_ == nullptr) return done(true);
+  replicator_.elections_->when_shareable(to, key, std::move(done));
+}
+
+bool ChangeReceiver::admits(const object::NodeId& from, uint16_t slot) const {
+  return replicator_.elections_ == nullptr || replicator_.elections_->admits(from, slot);
+}
+
+uint64_t ChangeReceiver::discards() const {
+  return replicator_.elections_ == nullptr ? 0 : replicator_.elections_->resolutions();
 }
 
 void ChangeReceiver::serve(const object::NodeId& from, std::string_view body,
@@ -112,6 +125,9 @@ void ChangeReceiver::applied(const object::Change& change, uint64_t key_hash,
   Replicator& of = replicator_;
   ++of.statistics_.changes_applied;
   of.recent_.add(change, key_hash);
+  if (of.elections_ != nullptr && is_new && from.repairs) {
+    of.elections_->note_applied(change.slot, from.node, from.is_elected);
+  }
   if (of.parts_.promises != nullptr && !from.is_elected) of.parts_.promises->applied(change, from);
   if (of.leases_ != nullptr) of.leases_->applied(change, key_hash, from, is_new);
   if (of.regions_ != nullptr && is_new) of.regions_->merged(change.slot);

@@ -1,5 +1,6 @@
 // ChangeReceiver is the receiving side of Replicator. It serves PeerService::replicate and
-// PeerService::replicate_turn, has ChangeIntake apply the changes, and responds with a Verdict.
+// PeerService::replicate_turn, has ChangeIntake apply the changes, and responds with a Verdict. It
+// also applies what anti-entropy and read repair fetch.
 //
 // Thread: the shard's.
 #pragma once
@@ -13,15 +14,29 @@
 
 namespace quorate::coordinator {
 
-class ChangeReceiver {
+class ChangeReceiver final : public repair::ReplicaAccess {
  public:
   // REQUIRES: the replicator has its parts already, and outlives this object.
   explicit ChangeReceiver(Replicator& replicator);
 
-  void apply_repair(const object::NodeId& from, std::string_view batch, ChangeIntake::Done done) {
+  void end_turn() { intake_.end_turn(); }
+
+  void apply(const object::NodeId& from, std::string_view batch,
+             std::move_only_function<void(Applied)> done) override {
     intake_.apply_batch({from, true}, batch, std::move(done));
   }
-  void end_turn() { intake_.end_turn(); }
+  void intern(std::vector<object::Actor> actors, Interned done) override {
+    replicator_.parts_.directory.intern(std::move(actors), std::move(done));
+  }
+  void when_ready(const object::Key& key, Ready run) override {
+    replicator_.parts_.coordinator.when_ready(key, std::move(run));
+  }
+  void after_journal(runtime::Task task) override {
+    replicator_.parts_.coordinator.after_journal(std::move(task));
+  }
+  void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done) override;
+  bool admits(const object::NodeId& from, uint16_t slot) const override;
+  uint64_t discards() const override;
 
  private:
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);

@@ -18,6 +18,10 @@ void ClusterStats::add(const ClusterStats& other) {
   term = std::max(term, other.term);
   elections_won += other.elections_won;
   discarded_keys += other.discarded_keys;
+  recovering_slots += other.recovering_slots;
+  waiting_slots += other.waiting_slots;
+  rollbacks += other.rollbacks;
+  replaced_slots += other.replaced_slots;
   read_lease_slots += other.read_lease_slots;
   read_lease_revocations += other.read_lease_revocations;
   slots_to_take += other.slots_to_take;

@@ -6,6 +6,7 @@
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
+#include "quorate/runtime/mutants.h"
 
 #include "coordinator/election/elections.h"
 #include "coordinator/replication/change_message.h"
@@ -162,8 +163,9 @@ void Replicator::end_turn(uint64_t position) {
   turn_deadline_us_ = std::max(turn_deadline_us_, now + write_timeout_us());
   update_holder_limit();
   const uint64_t turn = tracker_.open(position, groups, turn_deadline_us_);
-  opened_us_.push_back(now);
-  record_latencies();
+  latency_.note_opened(now);
+  latency_.note_resolved(tracker_.first_pending_turn(), now);
+  send_when_journaled(turn);
   const auto in_terms = elections_ == nullptr ? Elections::OpenedTurns() : elections_->open(turn);
   for (PeerIndex index = 0; index < peers_.size(); ++index) {
     if (!peers_[index]->has_unsent_turn()) continue;
@@ -172,6 +174,23 @@ void Replicator::end_turn(uint64_t position) {
     queue_turn(index, std::move(message));
   }
   arm_deadline_timer();
+}
+
+// A follower takes its copy and this one for a majority, so this one must be durable first.
+void Replicator::send_when_journaled(uint64_t turn) {
+  const bool is_journaled = parts_.coordinator.is_journaled() && journaled_turn_ + 1 == turn;
+  if (is_journaled || runtime::mutant(runtime::Mutant::sent_before_sync)) {
+    journaled_turn_ = turn;
+    return;
+  }
+  parts_.coordinator.after_journal([this, turn] {
+    journaled_turn_ = turn;
+    for (PeerIndex index = 0; index < peers_.size(); ++index) {
+      std::deque<Message>& queue = peers_[index]->queue;
+      const auto at = std::ranges::lower_bound(queue, turn, {}, &Message::turn);
+      if (at != queue.end() && at->turn == turn) send_message(index, *at);
+    }
+  });
 }
 
 // A long command must not use up the timeouts: its own changes are only now being sent, and the
@@ -238,6 +257,7 @@ void Replicator::encode_message_head(PeerIndex index, Message& message, bool cou
 void Replicator::send_message(PeerIndex index, Message& message) {
   using cluster::PeerService;
   QUORATE_ASSERT(message.state == Message::State::queued);
+  if (message.turn > journaled_turn_) return;
   message.state = Message::State::in_flight;
   message.terms.update(message.body);
   const auto service = message.terms.empty() ? PeerService::replicate : PeerService::replicate_turn;
@@ -548,17 +568,8 @@ bool Replicator::behind(const NodeId& node) const {
 
 void Replicator::release_replies() {
   if (elections_ != nullptr) elections_->on_turns_resolved(tracker_.first_pending_turn());
-  record_latencies();
+  latency_.note_resolved(tracker_.first_pending_turn(), parts_.loop.clock().monotonic_us());
   parts_.coordinator.release_waiters();
-}
-
-void Replicator::record_latencies() {
-  const uint64_t now = parts_.loop.clock().monotonic_us();
-  for (; !opened_us_.empty() && first_opened_ < tracker_.first_pending_turn(); ++first_opened_) {
-    latency_.record(now - opened_us_.front());
-    opened_us_.pop_front();
-  }
-  QUORATE_ASSERT(first_opened_ + opened_us_.size() == tracker_.last_turn() + 1);
 }
 
 ClusterStats::Peer Replicator::stats_of(const NodeId& node) const {
@@ -589,22 +600,10 @@ void Replicator::arm_deadline_timer() {
 
 // ---- anti-entropy and read repair
 
-void Replicator::apply(const NodeId& from, std::string_view batch,
-                       std::move_only_function<void(Applied)> done) {
-  receiver_->apply_repair(from, batch, std::move(done));
-}
+repair::ReplicaAccess& Replicator::access() const { return *receiver_; }
 
-void Replicator::when_shareable(const NodeId& to, const object::Key& key, Shareable done) {
-  if (elections_ == nullptr) return done(true);
-  elections_->when_shareable(to, key, std::move(done));
-}
-
-uint64_t Replicator::discards() const {
-  return elections_ == nullptr ? 0 : elections_->resolutions();
-}
-
-bool Replicator::hides_intent(const NodeId& reader, const object::Key& key) const {
-  return elections_ != nullptr && elections_->hides_intent(reader, key);
+bool Replicator::may_vouch(const NodeId& reader, const object::Key& key) const {
+  return elections_ == nullptr || elections_->may_vouch(reader, key);
 }
 
 void Replicator::protect(const object::Change& change) {

@@ -6,7 +6,17 @@ namespace quorate::redis {
 
 void Availability::update_refusals() {
   refuses_some_ = loading() || !killer_.empty() || engine_.role().is_read_only() ||
-                  is_obsolete_region_ || !engine_.settings().region.owners.empty();
+                  is_obsolete_region_ || !engine_.settings().region.owners.empty() ||
+                  unsyncable_shards_ != 0;
+}
+
+void Availability::count_unsyncable_shard(int change) {
+  unsyncable_shards_ += change;
+  update_refusals();
+}
+
+bool Availability::hides_unsynced_data() const {
+  return unsyncable_shards_ != 0 && !engine_.clustered();
 }
 
 void Availability::read_view() {

@@ -37,6 +37,13 @@ void ShardEngine::commit_turn() {
   }
   if (!written) journal_retry_ = loop_.start_timer(kJournalRetryUs, 0, [] {});
   journal_failing_ = !written.has_value();
+  const bool is_unsyncable = coordinator_.has_unsyncable_changes();
+  if (std::exchange(has_unsyncable_changes_, is_unsyncable) == is_unsyncable) return;
+  for (ShardEngine* const engine : engines_) {
+    engine->loop_.post([engine, is_unsyncable] {
+      engine->availability().count_unsyncable_shard(is_unsyncable ? 1 : -1);
+    });
+  }
 }
 
 void ShardEngine::reset_statistics() {

@@ -106,26 +106,6 @@ void broadcast_to_other_nodes(ShardEngine& engine, Args args) {
   run_on_other_nodes(engine, request, nullptr);
 }
 
-void change_texts(CommandContext& context, cluster::TextKind kind, TextChange change,
-                  std::string reply) {
-  auto here = [&engine = context.engine, kind, change = std::move(change), reply = std::move(reply),
-               finish = context.defer()](const NodeReplies&) mutable {
-    auto changed = [reply = std::move(reply), finish = std::move(finish)](
-                       const runtime::Result<cluster::SharedTexts>& changes) mutable {
-      finish([&](ReplyWriter& writer) {
-        if (changes) {
-          writer.raw(reply);
-        } else {
-          writer.error("ERR " + changes.error().message);
-        }
-      });
-    };
-    change_texts_here(engine, kind, std::move(change), std::move(changed));
-  };
-  if (context.slots != nullptr || !context.spec.everywhere) return here({});
-  run_on_other_nodes(context.engine, context.request(), std::move(here));
-}
-
 void serve_node_requests(ShardEngine& engine, cluster::PeerCalls& calls) {
   const auto serve = [&engine](const object::NodeId&, std::string_view body,
                                cluster::PeerCalls::Reply reply) {

@@ -137,6 +137,9 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
                       ? "LOADING Redis is loading the dataset in memory"
                       : "LOADING this region is waiting for its first copy: see DYN.REGIONS");
   }
+  if (engine.availability().hides_unsynced_data() && (spec->uses_data() || spec->may_write())) {
+    return refuse(misconf_text("the journal could not be synced, which appendfsync always needs"));
+  }
   const std::string not_owner = owner_refusal(request, engine);
   return not_owner.empty() || refuse(not_owner);
 }

@@ -456,7 +456,7 @@ void Session::run_here(const Request& request, OutputBuffer& out) {
     runner_.run(request, out, &client_, std::move(deferred));
   }
   if (writes) client_.written.note_everywhere();  // This matters once the node has peers.
-  if (writes || engine_.coordinator().syncs_always()) {
+  if (writes || (engine_.coordinator().syncs_always() && request.spec->uses_data())) {
     reply_position_ = engine_.store().journal().end_position();
   }
   if (request.spec->has(command_flag::kNoAuth)) update_limits();

@@ -35,7 +35,7 @@ runtime::Async<runtime::Status> ChangeApplier::decode() {
   }
   using Handles = runtime::Result<std::vector<object::ActorId>>;
   const runtime::Channel<Handles> interned;
-  engine_.shard_cluster()->replicator().intern(std::move(actors), interned.sender());
+  engine_.shard_cluster()->replicator().access().intern(std::move(actors), interned.sender());
   const Handles handles = co_await interned;
   if (!handles) co_return std::unexpected(handles.error());
   co_return decode_batches(*handles);

@@ -195,7 +195,7 @@ void TransactionRecords::apply(const Record& record, runtime::Task applied) {
   for (const coordinator::SlotChanges& of : record.changes) {
     if (!engine_.store().shape().owns(of.slot) || !view.holds(of.slot, view.self())) continue;
     ++pending->batches;
-    cluster.replicator().apply(view.self_id(), of.batch, one_applied);
+    cluster.replicator().access().apply(view.self_id(), of.batch, one_applied);
   }
   one_applied();
 }

@@ -372,7 +372,7 @@ void add_durability(Table& table) {
                          0, "Size of a journal file"));
   table.push_back(yes_no("repair-journal", &C::repair_journal, 0,
                          "Start although synced journal records are damaged"));
-  table.push_back(yes_no("hold-data-format", &C::hold_data_format, 0,
+  table.push_back(yes_no("hold-data-format", &C::hold_data_format, kMutable,
                          "Keep the last release's format, so that an upgrade can be taken back"));
   table.push_back(integer("cold-read-threads", &C::cold_read_threads, 1, 64, 0,
                           "Threads that read values which are not in memory"));

@@ -138,6 +138,9 @@ runtime::Status ConfigStore::change(std::span<const Change> changes, Origin orig
     if (next->conflict_rules != current_->conflict_rules) {
       return refused("conflict-policy", "can't set immutable config, except for owner= rules");
     }
+    if (next->hold_data_format && !current_->hold_data_format) {
+      return refused("hold-data-format", "the data has the new format already");
+    }
     const auto wrong = mutable_contradiction_in(*next);
     if (wrong && !mutable_contradiction_in(*current_)) {
       return refused(wrong->directives.front(), wrong->reason);

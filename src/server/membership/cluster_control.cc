@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
 
 #include "server/membership/clock_watch.h"
@@ -23,6 +24,7 @@
 #include "server/membership/refusal_log.h"
 #include "server/membership/seed_conflict.h"
 #include "server/membership/seed_wait.h"
+#include "server/membership/stall_watch.h"
 #include "server/membership/vacancies.h"
 
 namespace quorate::server {
@@ -67,6 +69,7 @@ class ClusterControlImpl final : public ClusterControl,
   void transferred(unsigned shard, uint64_t ring_digest) override;
   void doubt(const NodeId& node) override { gossip_->doubt(node); }
   void set_liveness(unsigned shard, Liveness own) override {
+    QUORATE_ASSERT(shard < own_.size() && own <= Liveness::impaired);
     own_[shard] = own;
     gossip_->set_own_liveness(own_liveness());
   }
@@ -173,6 +176,7 @@ class ClusterControlImpl final : public ClusterControl,
     };
   }
   Liveness own_liveness() const {
+    if (stalls_.is_stalled()) return Liveness::impaired;
     return std::max(std::ranges::max(own_), clocks_.best_liveness());
   }
 
@@ -206,8 +210,9 @@ class ClusterControlImpl final : public ClusterControl,
   cluster::PeerLinks links_;
   Meetings meetings_;
   ClockWatch clocks_{parts_.loop, links_, settings_.node};
+  StallWatch stalls_{parts_.loop, settings_.disk_waits};
   Incumbency incumbency_{parts_.loop, settings_.node};
-  SeedWait seed_wait_{parts_.loop, meetings_, settings_.is_persistent};
+  SeedWait seed_wait_{parts_.loop, meetings_, settings_.is_persistent, settings_.has_been_member};
   Vacancies vacancies_{parts_.loop, parts_.host, seed_wait_, settings_};
   PeerCredentials credentials_{settings_, parts_.host};
   RefusalLog refusals_{parts_.loop};
@@ -279,6 +284,7 @@ void ClusterControlImpl::make_gossip(MemberList list) {
 }
 
 void ClusterControlImpl::start() {
+  QUORATE_ASSERT(!started_ && gossip_ != nullptr);
   started_ = true;
   leave_requested_ = own().status > MemberStatus::normal && !own().returns;
   if (!was_alone_) warn_of_differences(settings_, members());
@@ -522,6 +528,7 @@ void ClusterControlImpl::liveness_changed(const NodeId& member, Liveness livenes
 }
 
 void ClusterControlImpl::begin_to_serve() {
+  QUORATE_ASSERT(started_);
   has_founded_ = !key_is_fixed() && !is_founded(members());
   const bool is_new =
       has_founded_ || (!key_is_fixed() && (awaited_founding_ || members().size() == 1));
@@ -570,6 +577,8 @@ void ClusterControlImpl::end_turn() {
   cluster::MembershipNotes notes{.seeds = settings_.seeds.size()};
   if (yet_to_join_ && !expelled_) notes.awaited_seeds = seed_wait_.awaited_seeds();
   refusals_.add_to(notes);
+  if (started_ && stalls_.update(*view_)) gossip_->set_own_liveness(own_liveness());
+  notes.has_stalled_disk = stalls_.is_stalled() && std::ranges::max(own_) == Liveness::alive;
   if (started_ && notes != view_->notes()) list_changed_ = true;
   if (started_ && clocks_.update(*gossip_, list_changed_ || liveness_changed_)) {
     list_changed_ = true;

@@ -41,6 +41,7 @@ bool SeedWait::is_over(const cluster::Gossip& gossip) {
 }
 
 bool SeedWait::may_found(const cluster::Gossip& gossip) {
+  if (has_been_member_ && !is_waived_) return false;
   if (awaited_seeds().empty()) return true;
   if (is_persistent_ || !has_most_seeds(gossip)) {
     majority_since_us_.reset();
@@ -76,8 +77,13 @@ void SeedWait::log_wait() {
   for (const auto& [seed, failure] : awaited_seeds()) {
     seeds.push_back(fmt::format("{} ({})", seed, failure));
   }
-  if (seeds.empty()) return;
+  if (seeds.empty() && !has_been_member_) return;
   logged_us_ = now_us();
+  if (seeds.empty()) {
+    return spdlog::warn(
+        "This node has set its damaged files aside, and waits for a member that has the cluster's "
+        "data. If there is none, DYN.BOOTSTRAP founds an empty cluster");
+  }
   spdlog::warn(
       "This node is empty, and waits for {} seeds, which may have the cluster's data. It has not "
       "met "

@@ -25,8 +25,11 @@ namespace quorate::server {
 class SeedWait {
  public:
   // REQUIRES: the references outlive it.
-  SeedWait(runtime::Loop& loop, const Meetings& meetings, bool is_persistent)
-      : loop_(loop), meetings_(meetings), is_persistent_(is_persistent) {}
+  SeedWait(runtime::Loop& loop, const Meetings& meetings, bool is_persistent, bool has_been_member)
+      : loop_(loop),
+        meetings_(meetings),
+        is_persistent_(is_persistent),
+        has_been_member_(has_been_member) {}
 
   // Call it in each turn until it returns true. It logs what the node waits for.
   bool may_serve(const cluster::Gossip& gossip);
@@ -45,7 +48,7 @@ class SeedWait {
 
   runtime::Loop& loop_;
   const Meetings& meetings_;
-  const bool is_persistent_;
+  const bool is_persistent_, has_been_member_;
   const uint64_t started_us_ = now_us();
   std::optional<uint64_t> majority_since_us_, logged_us_;
   bool is_waived_ = false;

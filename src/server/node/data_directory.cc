@@ -5,6 +5,7 @@
 #include <optional>
 #include <string_view>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/cluster/member_list.h"
 #include "quorate/cluster/region_state.h"
 #include "quorate/runtime/disk_space.h"
@@ -12,6 +13,8 @@
 #include "quorate/runtime/process.h"
 #include "quorate/storage/journal/journal.h"
 #include "quorate/storage/store/spread_databases.h"
+
+#include "server/node/settings_of.h"
 
 namespace quorate::server {
 namespace {
@@ -36,6 +39,8 @@ DataDirectory::DataDirectory(runtime::FileSystem& files, const Config& config)
 
 runtime::Status DataDirectory::open(const Config& config, runtime::Random& random) {
   if (auto locked = lock(); !locked) return locked;
+  if (auto moved = damaged_files().set_aside(); !moved) return moved;
+  if (auto held = check_held_format(config); !held) return held;
   if (config.persistence) release_space();
   if (!config.pidfile.empty()) write_pidfile(config.pidfile);
   if (!config.persistence && real_files_.exists(path("node.identity"))) {
@@ -77,6 +82,25 @@ runtime::Status DataDirectory::lock() {
     if (auto synced = files_.sync_directory(directory_); !synced) return synced;
   }
   return {};
+}
+
+// The operator expects to be able to return to the release that has written the data.
+runtime::Status DataDirectory::check_held_format(const Config& config) {
+  if (!config.hold_data_format || !config.persistence) return {};
+  const auto is_newest = storage::has_journal_of(files_, directory_, cluster::kNewestDataFormat);
+  if (!is_newest) return std::unexpected(is_newest.error());
+  has_newest_format_ = *is_newest;
+  if (has_newest_format_) {
+    spdlog::warn("hold-data-format has no effect, because the data has the new format already");
+    return {};
+  }
+  const auto is_older = storage::has_journal_of(files_, directory_, cluster::kModuleTypesFormat);
+  if (!is_older) return std::unexpected(is_older.error());
+  if (!*is_older) return {};
+  return runtime::fail("hold-data-format keeps the format of 0.13.0, but the data in '" +
+                       directory_ +
+                       "' has that of 0.12.1. No file was changed: start the node without "
+                       "hold-data-format, with this release or with 0.13.0");
 }
 
 // The journals may be all that can give space, because earlier releases have no reserve.
@@ -152,6 +176,8 @@ runtime::Status DataDirectory::open_identity(const Config& config, runtime::Rand
   const auto spread = storage::has_spread_databases(files_, directory_);
   if (!spread) return std::unexpected(spread.error());
   const bool unclean = !identity_.clean;
+  has_stopped_cleanly_ = identity_.clean;
+  identity_.note_boot(runtime::boot_id(), sync_policy(config) == storage::SyncPolicy::always);
   const auto members = cluster::load_members(files_, path("members"));
   if (!members) return std::unexpected(members.error());
   const bool member = (*members && (*members)->size() > 1) || !config.cluster_seeds.empty();

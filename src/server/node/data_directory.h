@@ -18,6 +18,8 @@
 #include "quorate/server/config/config.h"
 #include "quorate/storage/lmdb/row_store.h"
 
+#include "server/node/damaged_files.h"
+
 namespace quorate::server {
 
 class DataDirectory {
@@ -33,12 +35,18 @@ class DataDirectory {
   // The file system for the node's own state. Dumps and the configuration are always real files.
   runtime::FileSystem& state_files() const { return files_; }
 
+  // REQUIRES: open() has been called.
+  DamagedFiles damaged_files() const { return {files_, directory_}; }
+
   // REQUIRES, of the following: open() has succeeded.
   storage::RowStore& rows() { return *rows_; }
   cluster::NodeIdentity& identity() { return identity_; }
   const cluster::NodeIdentity& identity() const { return identity_; }
   // Returns the Unix time of the last stop if that was clean, and 0 otherwise.
   uint64_t stopped_ms() const { return stopped_ms_; }
+  // Whether `hold-data-format` comes too late.
+  bool has_newest_format() const { return has_newest_format_; }
+  bool has_stopped_cleanly() const { return has_stopped_cleanly_; }
   // Returns the number of shard threads. Under `threads 0` a member of a cluster keeps the number
   // that it had, because all members need the same.
   unsigned shard_threads(const Config& config, unsigned cores) const;
@@ -52,6 +60,7 @@ class DataDirectory {
 
  private:
   runtime::Status lock();
+  runtime::Status check_held_format(const Config& config);
   void write_pidfile(const std::string& file);
   void release_space();
   runtime::Status open_rows();
@@ -67,7 +76,7 @@ class DataDirectory {
   std::unique_ptr<storage::RowStore> rows_;
   cluster::NodeIdentity identity_;
   uint64_t stopped_ms_ = 0;
-  bool is_full_ = false;
+  bool is_full_ = false, has_stopped_cleanly_ = false, has_newest_format_ = false;
 };
 
 }  // namespace quorate::server

@@ -14,6 +14,7 @@
 #include "server/config/access.h"
 #include "server/node/banner.h"
 #include "server/node/dump_upload.h"
+#include "server/node/lost_writes.h"
 #include "server/node/node_impl.h"
 #include "server/node/settings_of.h"
 #include "server/node/tls_changes.h"
@@ -42,12 +43,20 @@ runtime::Status NodeImpl::open() {
     const auto removed =
         storage::remove_journals(data_.state_files(), data_.path(), incarnation, incarnation + 1);
     if (!removed) spdlog::warn("{}", removed.error().message);
+    if (data_.damaged_files().give_up(status.error(), start_.config)) next_start_ = start_;
     return status;
   }
   return {};
 }
 
-runtime::Status NodeImpl::open_directory() { return data_.open(start_.config, *random_); }
+runtime::Status NodeImpl::open_directory() {
+  runtime::Status status = data_.open(start_.config, *random_);
+  if (data_.has_newest_format()) start_.config.hold_data_format = false;
+  if (status && start_.config.cluster_seeds.empty() && data_.damaged_files().awaits_rejoin()) {
+    start_.config.cluster_seeds = data_.damaged_files().former_seeds();
+  }
+  return status;
+}
 
 runtime::Status NodeImpl::prepare_node_tls() {
   auto tls = open_node_tls(config_, *loop_);
@@ -136,8 +145,11 @@ runtime::Status NodeImpl::open_cluster() {
   settings.incarnation = data_.identity().starts;
   settings.cluster_key = data_.identity().cluster_key;
   settings.file = data_.path("members");
+  settings.has_been_member = data_.damaged_files().awaits_rejoin();
   settings.machine = runtime::host_name();
   settings.shards = static_cast<uint16_t>(shards_.size());
+  for (auto& shard : shards_)
+    settings.disk_waits.push_back(&shard->engine().coordinator().disk_waits());
   if (auto read = read_configured_users(settings); !read) return read;
   runtime::Connector& connector = tls_connector_ != nullptr ? *tls_connector_ : *loop_;
   auto control = ClusterControl::make(
@@ -244,9 +256,13 @@ runtime::Status NodeImpl::recover() {
                              progress};
   task.run_loops = [this] { loading_.run_shards(); };
   task.window_bytes = memory_.recovery_window_bytes(task.window_bytes);
+  const cluster::ClusterView& view = *cluster_->view();
+  task.has_replicas = view.has_elections() && view.data_format() >= cluster::kRecoveryFormat;
   auto report = storage::recover(task);
   if (!report) return std::unexpected(std::move(report.error()));
   recovery_ = std::move(*report);
+  note_losses(data_.identity(), data_.has_stopped_cleanly(), recovery_, task);
+  if (sync_policy(start_.config) == storage::SyncPolicy::always) record_syncs_always(true);
   for (const std::string& line : recovery_.torn) spdlog::warn("{}", line);
   info_.recovered_keys = recovery_.keys;
   info_.recovery_ms = (clock_->monotonic_us() - began_us) / 1000;
@@ -254,6 +270,13 @@ runtime::Status NodeImpl::recover() {
   holds_data_ = anything_written();
   if (recovery_.found_journal) watch_first_checkpoints();
   return {};
+}
+
+// A node that switches to `appendfsync always` while it runs still has unsynced writes, so only its
+// next start records that.
+void NodeImpl::record_syncs_always(bool syncs_always) {
+  if (std::exchange(data_.identity().syncs_always, syncs_always) == syncs_always) return;
+  if (auto saved = actors_->save_now(); !saved) spdlog::error("{}", saved.error().message);
 }
 
 // REQUIRES: the shards' threads do not run.
@@ -299,20 +322,6 @@ runtime::Status NodeImpl::find_dump() {
 runtime::Status NodeImpl::listen_for_nodes() {
   const bool wanted = cluster_->members().size() > 1;
   return listeners_.open_for_nodes(start_.config, wanted, [this](int fd) { accept_node(fd); });
-}
-
-runtime::Result<std::unique_ptr<Node>> Node::start(Start start) {
-  // The path is made absolute, because CONFIG GET dir must not depend on the working directory.
-  std::string& directory = start.config.dir;
-  while (directory.starts_with("./")) directory.erase(0, 2);
-  if (directory == ".") directory.clear();
-  if (!directory.starts_with('/')) directory = runtime::current_directory() + "/" + directory;
-  while (directory.size() > 1 && directory.ends_with('/')) directory.pop_back();
-  auto fewer = limit_clients(start.config, runtime::raise_open_file_limit());
-  if (fewer) start.warnings.push_back(*std::move(fewer));
-  auto node = std::make_unique<NodeImpl>(std::move(start));
-  if (auto opened = node->open(); !opened) return std::unexpected(opened.error());
-  return node;
 }
 
 // ---- loads and saves
@@ -408,7 +417,7 @@ void NodeImpl::publish_own_settings() {
     inherited = config_.inheritable_changes(cluster_->members(), data_.identity().node);
   has_offered_directives_ = inherited.empty();
   redis::SettingsChange change =
-      own_settings_change(*config_.current(), *view, std::move(inherited));
+      own_settings_change(*config_.current(), *view, cluster_->members(), std::move(inherited));
   if (!change) return;
   publishing_settings_ = true;
   cluster_->change_settings(change, [this](const runtime::Status& status) {
@@ -529,6 +538,7 @@ void NodeImpl::apply(const Config& config) {
   clients_.set_max_clients(config.maxclients);
   memory_.apply(config);
   dumps_.apply(config);
+  if (sync_policy(config) != storage::SyncPolicy::always) record_syncs_always(false);
   const unsigned io_count = io_threads(config, info_.threads, info_.usable_cores);
   for (const auto workers = io_threads_.workers(io_count); auto& shard : shards_) {
     shard->apply(config, {workers, config.io_threads_always_active, info_.threads});

@@ -128,6 +128,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   void publish_proof();
   // Announces this node's TLS port, host name and candidacy to all nodes, if they have changed.
   void publish_own_settings();
+  void record_syncs_always(bool syncs_always);
   // Runs the heartbeat while the node has peers.
   void update_heartbeat();
   runtime::Status open_directory();

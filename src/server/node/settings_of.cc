@@ -148,6 +148,9 @@ storage::StoreSettings store_settings(const Config& config, unsigned shards) {
   settings.compression.delay_ms = uint64_t{config.value_compression_delay_s} * 1000;
   settings.checkpoint_growth_percent = config.auto_aof_rewrite_percentage;
   settings.checkpoint_bytes_min = config.auto_aof_rewrite_min_size_bytes;
+  constexpr uint64_t kScrubDelayUs = 10'000'000, kScrubPeriodUs = 86'400'000'000;
+  settings.scrub_delay_us = kScrubDelayUs;
+  settings.scrub_period_us = kScrubPeriodUs;
   return settings;
 }
 
@@ -171,29 +174,32 @@ storage::StoreSettings within_limits_of_replicas(storage::StoreSettings own,
   return own;
 }
 
-std::optional<cluster::Candidacy> candidacy(const Config& config) {
-  if (config.hold_data_format) return std::nullopt;
+cluster::Candidacy candidacy(const Config& config) {
   return cluster::Candidacy{
       config.coordinator_priority != 0 ? config.coordinator_priority : config.weight,
       config.maxmemory_bytes, config.max_disk_bytes};
 }
 
 redis::SettingsChange own_settings_change(const Config& config, const cluster::ClusterView& view,
+                                          const cluster::MemberList& list,
                                           cluster::SharedTexts inherited) {
   const cluster::ClusterView::Node& known = view.member(view.self());
   const cluster::ClientEndpoint endpoint{announced_tls_port(config),
                                          config.cluster_announce_hostname};
-  const std::optional<cluster::Candidacy> own = candidacy(config);
+  const cluster::Candidacy own = candidacy(config);
+  const cluster::Setting format = cluster::data_format_setting(known.id, data_format(config));
+  const cluster::Setting* const announced = list.setting(format.name);
+  const bool has_new_format = announced != nullptr && announced->version < format.version;
   const bool is_known = cluster::ClientEndpoint{known.tls_port, known.hostname} == endpoint &&
-                        (view.alone() || !own || known.candidacy == own);
+                        (view.alone() || known.candidacy == own) && !has_new_format;
   if (is_known && inherited.empty()) return nullptr;
-  return [self = known.id, endpoint, own,
+  return [self = known.id, endpoint, own, format, has_new_format,
           inherited = std::move(inherited)](const cluster::MemberList& members) {
     auto settings = cluster::client_endpoint_settings(members, self, endpoint);
     std::ranges::move(text_settings(members, cluster::TextKind::directive, inherited),
                       std::back_inserter(settings));
-    if (own)
-      std::ranges::move(candidacy_settings(members, self, *own), std::back_inserter(settings));
+    std::ranges::move(candidacy_settings(members, self, own), std::back_inserter(settings));
+    if (has_new_format) settings.push_back(format);
     return settings;
   };
 }

@@ -25,12 +25,12 @@ storage::StoreSettings store_settings(const Config& config, unsigned shards);
 // all replicas. Any other node keeps its own.
 storage::StoreSettings within_limits_of_replicas(storage::StoreSettings own,
                                                  const cluster::ClusterView& view, unsigned shards);
-// Returns nothing under `hold-data-format`, so that the cluster keeps the last release's protocol.
-std::optional<cluster::Candidacy> candidacy(const Config& config);
-// Returns the change that announces this node's TLS port and host name, its candidacy and the
-// `inherited` directives to the other members, or null if they know all that. REQUIRES: the node is
-// a member.
+cluster::Candidacy candidacy(const Config& config);
+// Returns the change that announces this node's TLS port and host name, its candidacy, its data
+// format and the `inherited` directives to the other members, or null if they know all that.
+// REQUIRES: the node is a member.
 redis::SettingsChange own_settings_change(const Config& config, const cluster::ClusterView& view,
+                                          const cluster::MemberList& list,
                                           cluster::SharedTexts inherited);
 // Returns the setting that applies the directive `replicaof`. That replaces all keys, so it only
 // logs a warning unless the cluster `is_empty`.

@@ -17,7 +17,7 @@
 #include "quorate/dispatch/routing/batch_order.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/peer_requests.h"
-#include "quorate/dispatch/routing/shared_directives.h"
+#include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/dispatch/scripts/function_libraries.h"
@@ -97,7 +97,7 @@ void ShardAssembly::serve_peers(coordinator::ShardCluster& cluster,
   redis::serve_peer_requests(engine_, sessions_->turn_batches(), calls);
   redis::serve_slot_requests(engine_, calls);
   redis::serve_node_requests(engine_, calls);
-  redis::serve_shared_directives(engine_, calls);
+  redis::serve_shared_definitions(engine_, calls);
   redis::serve_stream_requests(engine_, calls);
   tracking_feed_->serve(calls);
   redirect_targets_->serve(calls);

@@ -196,8 +196,9 @@ void ShardThread::set_proof(const cluster::PeerProof& proof) {
 void ShardThread::apply(const Config& config, runtime::RelaySettings relay) {
   const unsigned shards = relay.shards;
   loop_->post([this, engine = engine_settings(config), store = store_settings(config, shards),
-               policy = sync_policy(config), link_settings = master_link_settings(config),
-               tls = config.tls, read_leases = config.read_leases, relay = std::move(relay)] {
+               policy = sync_policy(config), format = data_format(config),
+               link_settings = master_link_settings(config), tls = config.tls,
+               read_leases = config.read_leases, relay = std::move(relay)] {
     assembly_->apply(engine);
     this->engine().relay().apply(relay);
     if (cluster_ != nullptr) cluster_->replica_reads().set_enabled(read_leases);
@@ -206,6 +207,7 @@ void ShardThread::apply(const Config& config, runtime::RelaySettings relay) {
     configured_ = store;
     apply_store_settings();
     store_->journal().set_policy(policy);
+    store_->journal().raise_version(static_cast<uint32_t>(format));
     coordinator_->set_syncs_always(policy == storage::SyncPolicy::always);
   });
 }

@@ -60,6 +60,11 @@ class SegmentedJournal final : public Journal {
   void on_synced(std::function<void()> callback) override { on_synced_ = std::move(callback); }
   void on_failed(std::function<void()> callback) override { on_failed_ = std::move(callback); }
   void request_sync() override;
+  uint32_t version() const override { return options_.version; }
+  void raise_version(uint32_t version) override {
+    options_.version = std::max(options_.version, version);
+  }
+  bool has_failed_sync() const override { return sync_error_.has_value(); }
   bool accepts_writes() const override { return blocked_reason_.empty(); }
   const std::string& blocked_reason() const override { return blocked_reason_; }
   void set_policy(SyncPolicy policy) override;
@@ -89,7 +94,10 @@ class SegmentedJournal final : public Journal {
   void shrink_buffer();
 
   Segment& current() { return segments_.back(); }
-  uint64_t room() const { return current_write_failed_ ? 0 : segments_.back().room(); }
+  uint64_t room_in(const Segment& segment) const {
+    return segment.version == options_.version ? segment.room() : 0;
+  }
+  uint64_t room() const { return current_write_failed_ ? 0 : room_in(segments_.back()); }
   uint64_t low_space_bytes() const {
     return std::min(segments_.back().capacity / 8, kLowSpaceBytesMax);
   }
@@ -203,7 +211,7 @@ void SegmentedJournal::shrink_buffer() {
 // so that a journal without room for a small request remains blocked after its turn.
 void SegmentedJournal::make_room(uint64_t bytes) {
   const uint64_t batch_bytes = kBatchHeaderBytes + pending_bytes() + bytes + low_space_bytes() / 2;
-  if (batch_bytes <= room() || (next_ && batch_bytes <= next_->capacity)) [[likely]]
+  if (batch_bytes <= room() || (next_ && batch_bytes <= room_in(*next_))) [[likely]]
     return;
   // The segment allows the batch to double, so a large turn allocates only a few times.
   if (!accepts_writes() || allocate_now(batch_bytes + pending_bytes())) return;
@@ -266,7 +274,7 @@ Status SegmentedJournal::write_pending() {
 // Makes the next segment the current one.
 Status SegmentedJournal::roll(uint64_t batch_bytes) {
   wanted_bytes_ = batch_bytes;
-  if (next_ && next_->capacity < batch_bytes) {
+  if (next_ && room_in(*next_) < batch_bytes) {
     retire(*std::move(next_));
     next_.reset();
   }

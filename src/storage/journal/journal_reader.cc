@@ -152,6 +152,7 @@ class Chain {
                                            ReadProgress& progress, JournalSurvey& survey);
   Result<std::optional<BatchHeader>> batch_at(FileWindow& window, uint64_t offset, uint64_t start);
   Status classify_stop(const Stop& stop, JournalSurvey& survey);
+  bool is_shortened_at(const Stop& stop);
   Status scan_remainder(const SegmentFile& segment, uint64_t offset, Remains& remains);
   Status remove_segments_after(const Stop& stop);
   Status make_durable(SegmentFile& segment);
@@ -296,7 +297,8 @@ Result<std::optional<Stop>> Chain::read_segment(size_t index, const Deliver& del
     auto bytes = window.view(offset, kBatchHeaderBytes + payload_bytes);
     if (!bytes) return unreadable(segment, bytes.error());
     auto delivered = deliver({segment.name.generation, segment.name.shard, segment.header.shards,
-                              header.position, bytes->substr(kBatchHeaderBytes, payload_bytes)});
+                              header.position, bytes->substr(kBatchHeaderBytes, payload_bytes),
+                              survey.has_damage});
     if (!delivered) return std::unexpected(std::move(delivered.error()));
     delivered_any_ = true;
     expected_ = header.end();
@@ -308,6 +310,22 @@ Result<std::optional<Stop>> Chain::read_segment(size_t index, const Deliver& del
     progress.reach(progress.done() + kBatchHeaderBytes + payload_bytes);
   }
   return std::nullopt;
+}
+
+// Whether the file ends within the batch at the stop. No crash does that, because a segment has its
+// final size before the first write.
+bool Chain::is_shortened_at(const Stop& stop) {
+  const SegmentFile& segment = segments_[stop.segment];
+  const auto size = segment.file->size();
+  if (!size || *size <= stop.offset || stop.offset < kSegmentHeaderBytes) return false;
+  FileWindow window(*segment.file, *size, buffer_);
+  const auto bytes = window.view(stop.offset, kBatchHeaderBytes);
+  if (!bytes || all_zero(*bytes)) return false;
+  const auto batch = parse_batch_header(*bytes);
+  const uint64_t left = *size - stop.offset;
+  if (left < kBatchHeaderBytes) return true;
+  const uint64_t position = segment.name.start + (stop.offset - kSegmentHeaderBytes);
+  return batch && batch->position == position && batch->payload_bytes > left - kBatchHeaderBytes;
 }
 
 // Decides whether a stop is the clean end of the journal, a torn tail, or damage.
@@ -329,6 +347,8 @@ Status Chain::classify_stop(const Stop& stop, JournalSurvey& survey) {
                     path, stop.offset, stop.reason, expected_, remains.synced, kRepairHint));
   }
   if (damaged || remains.bytes > 0) {
+    survey.has_damage = survey.has_damage || damaged || is_shortened_at(stop);
+    survey.last_torn_generation = segments_.front().name.generation;
     survey.torn.push_back(fmt::format("journal {}: {} at offset {}: {}, {} bytes dropped", path,
                                       damaged ? "damaged and cut" : "torn tail cut", stop.offset,
                                       stop.reason, remains.bytes));

@@ -185,6 +185,7 @@ runtime::Result<Segment> create_segment(runtime::FileSystem& files, const std::s
   segment.start = header.name.start;
   segment.end = header.name.start;
   segment.capacity = file_bytes - kSegmentHeaderBytes;
+  segment.version = header.version;
   segment.path = directory + "/" + format_segment_name(header.name);
   auto file = files.open(segment.path, runtime::OpenMode::create_new);
   if (!file) return std::unexpected(std::move(file.error()));

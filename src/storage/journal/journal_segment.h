@@ -93,6 +93,7 @@ struct Segment {
   uint64_t start = 0;
   uint64_t capacity = 0;  // how many bytes of batches fit in the file
   uint64_t end = 0;       // the position after the last batch written
+  uint32_t version = 0;
   std::string path;
   std::shared_ptr<runtime::File> file;
 

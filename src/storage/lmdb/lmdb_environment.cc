@@ -11,6 +11,8 @@
 #include "quorate/runtime/files.h"
 #include "quorate/runtime/log.h"
 
+#include "storage/lmdb/lmdb_own_pages.h"
+
 namespace quorate::storage {
 namespace {
 
@@ -75,6 +77,8 @@ Status LmdbEnvironment::open(const RowStore::Options& options) {
   std::filesystem::create_directories(directory, error);
   if (error) return failure(error.value(), "make the directory");
   if (auto prepared = prepare_lock_file(options.readers_max); !prepared) return prepared;
+  if (!has_whole_own_pages(directory + "/data.mdb"))
+    return damage("a page of LMDB's own is damaged");
   if (auto begun = lost_pages.begin(); !begun) return begun;
   if (auto opened = open_handle(options); !opened) return opened;
   MDB_stat statistics{};

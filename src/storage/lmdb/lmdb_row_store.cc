@@ -1,7 +1,7 @@
 // This file implements RowStore on LMDB.
 //
-// Every value begins with a CRC32C of its key and the rest of the value, so a flipped bit in either
-// is detected.
+// A row's checksum detects a flipped bit in its key or value. LmdbTree verifies the pages before
+// LMDB uses them, so that a flipped bit elsewhere cannot make a row appear absent.
 #include <cerrno>
 #include <chrono>
 #include <condition_variable>
@@ -13,7 +13,6 @@
 #include <utility>
 
 #include "quorate/object/codec.h"
-#include "quorate/runtime/crc32c.h"
 #include "quorate/runtime/disk_space.h"
 #include "quorate/runtime/log.h"
 #include "quorate/storage/lmdb/row_store.h"
@@ -21,48 +20,18 @@
 #include "storage/lmdb/lmdb_environment.h"
 #include "storage/lmdb/lmdb_keys.h"
 #include "storage/lmdb/lmdb_tree.h"
+#include "storage/lmdb/lmdb_values.h"
 
 namespace quorate::storage {
 namespace {
 
-using object::get_big_endian;
-using object::put_big_endian;
 using runtime::Error;
 using runtime::Result;
 using runtime::Status;
 
-constexpr size_t kChecksumBytes = 4;
 constexpr size_t kReadAheadBytes = 16u << 10;
 constexpr unsigned kStepsMax = 4;  // this many cursor steps cost about as much as a search
 constexpr size_t kNodeBytes = 10;  // LMDB's overhead per row: node header and page index entry
-
-// LMDB takes keys as pointers to mutable bytes, which it does not change.
-MDB_val value_of(const void* bytes, size_t size) { return {size, const_cast<void*>(bytes)}; }
-MDB_val value_of(const KeyBytes& key) { return value_of(key.data(), key.size()); }
-MDB_val value_of(std::string_view text) { return value_of(text.data(), text.size()); }
-
-std::string_view view_of(const MDB_val& value) {
-  return {static_cast<const char*>(value.mv_data), value.mv_size};
-}
-
-uint32_t checksum_of(std::string_view key, std::string_view bytes) {
-  return runtime::crc32c_extend(runtime::crc32c(key), bytes.data(), bytes.size());
-}
-
-void seal_into(void* out, const MDB_val& key, std::string_view bytes) {
-  auto* to = static_cast<unsigned char*>(out);
-  put_big_endian(to, checksum_of(view_of(key), bytes));
-  if (!bytes.empty()) std::memcpy(to + kChecksumBytes, bytes.data(), bytes.size());
-}
-
-// Returns the bytes after the checksum, or nullopt if the checksum is wrong.
-std::optional<std::string_view> unseal(const MDB_val& key, const MDB_val& value) {
-  if (value.mv_size < kChecksumBytes) return std::nullopt;
-  const std::string_view bytes = view_of(value).substr(kChecksumBytes);
-  const auto stored = get_big_endian<uint32_t>(static_cast<const unsigned char*>(value.mv_data));
-  if (stored != checksum_of(view_of(key), bytes)) return std::nullopt;
-  return bytes;
-}
 
 // Keeps the environment from being reopened while a transaction uses it.
 using EnvironmentRef = std::shared_ptr<LmdbEnvironment>;
@@ -70,11 +39,13 @@ using EnvironmentRef = std::shared_ptr<LmdbEnvironment>;
 class LmdbWriteTransaction final : public RowStore::WriteTransaction {
  public:
   // REQUIRES: environment.writing was set by the caller; it is cleared here.
-  LmdbWriteTransaction(EnvironmentRef use, MDB_txn* transaction, LmdbCursor cursor)
+  LmdbWriteTransaction(EnvironmentRef use, MDB_txn* transaction, LmdbCursor cursor,
+                       const LmdbTree& tree)
       : use_(std::move(use)),
         environment_(*use_),
         transaction_(transaction),
         cursor_(std::move(cursor)),
+        tree_(tree),
         changes_(environment_.lost_pages.changes()) {}
 
   ~LmdbWriteTransaction() override {
@@ -203,6 +174,7 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
   Result<std::optional<size_t>> seek(const KeyBytes& bytes) {
     if (failed_) return std::unexpected(*failed_);
     at_ = decode_key(bytes.data());
+    if (!verify_leaf()) return fail_permanently(MDB_CORRUPTED, "find a row");
     MDB_val key{};
     MDB_val value{};
     const int result = outcome(step_to(bytes, key, value));
@@ -215,6 +187,26 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
       return std::nullopt;
     }
     return value.mv_size;
+  }
+
+  // LMDB would copy a damaged leaf, and a split or a merge would then hide the damage.
+  bool verify_leaf() {
+    const LostRows::Range& rows = place_.leaf.rows;
+    if (place_.state != LmdbTree::State::whole || at_ < rows.begin || at_ >= rows.end) {
+      place_ = tree_.find(at_);
+      erasures_in_leaf_ = 0;
+      has_whole_neighbours_ = false;
+    }
+    return place_.state == LmdbTree::State::whole && tree_.is_right_leaf(place_, at_);
+  }
+
+  // LMDB merges a leaf that is nearly empty with a neighbour, which is not worth reading otherwise.
+  bool verify_neighbours() {
+    const bool stays_full =
+        erasures_in_leaf_++ == 0 && place_.last != at_ && tree_.is_half_full(place_);
+    if (stays_full || has_whole_neighbours_) return true;
+    has_whole_neighbours_ = tree_.has_whole_neighbours(place_);
+    return has_whole_neighbours_;
   }
 
   // A checkpoint writes rows in order and usually rewrites most of them, so the wanted row is often
@@ -248,6 +240,8 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
 
   Status erase_current() {
     placed_ = false;
+    if (!verify_leaf() || !verify_neighbours())
+      return fail_permanently(MDB_CORRUPTED, "erase a row");
     const int result = outcome(mdb_cursor_del(cursor_.get(), 0));
     if (result != 0) return fail_permanently(result, "erase a row");
     return {};
@@ -276,6 +270,10 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
   LmdbEnvironment& environment_;
   MDB_txn* transaction_;
   LmdbCursor cursor_;
+  const LmdbTree tree_;    // as the transaction began
+  LmdbTree::Place place_;  // the leaf that was verified last
+  unsigned erasures_in_leaf_ = 0;
+  bool has_whole_neighbours_ = false;
   const uint64_t changes_;                      // LostPages::changes() at the start
   std::string scratch_;                         // the value being written
   RowKey at_;                                   // the key of the last call
@@ -295,6 +293,9 @@ class LmdbReadTransaction final : public RowStore::ReadTransaction {
   ~LmdbReadTransaction() override { mdb_txn_abort(transaction_); }
 
   Result<std::optional<RowStore::Row>> get(const RowKey& key) override {
+    if (auto opened = open_tree(); !opened) return failed_get(key, opened.error());
+    const LmdbTree::Place place = tree_.find(key);
+    if (place.state != LmdbTree::State::whole) return damaged(key);
     const KeyBytes bytes = encode_key(key);
     MDB_val name = value_of(bytes);
     MDB_val value{};
@@ -305,44 +306,34 @@ class LmdbReadTransaction final : public RowStore::ReadTransaction {
       result = mdb_get(transaction_, environment_.rows, &name, &value);
     } while (result == MDB_NOTFOUND && environment_.lost_pages.changes() != changes);
     if (result == MDB_NOTFOUND) {
+      if (!hides_nothing(place, key)) return damaged(key);
       if (!environment_.lost_rows.contains(key)) return std::nullopt;
       return RowStore::Row{key, {}, true};
     }
     if (result == 0) return row_of(key, name, value);
-    const auto failure = environment_.failure(result, "get a row");
-    // LMDB rejects further reads in a transaction that has hit damage.
-    if (auto renewed = refresh(); !renewed) return std::unexpected(renewed.error());
-    if (failure.error().code != kDamaged) return failure;
-    environment_.lost_rows.suspect(key);
-    return RowStore::Row{key, {}, true};
+    return failed_get(key, environment_.failure(result, "get a row").error());
   }
 
   Status scan(const RowKey& from, const std::function<bool(const RowStore::Row&)>& visit) override {
-    const KeyBytes bytes = encode_key(from);
-    const uint64_t changes = environment_.lost_pages.changes();
+    if (auto opened = open_tree(); !opened) return opened;
     auto cursor = environment_.open_cursor(transaction_, environment_.rows);
     if (!cursor) return std::unexpected(cursor.error());
-    MDB_val key = value_of(bytes);
-    MDB_val value{};
-    RowKey at = from;
-    int result = mdb_cursor_get(cursor->get(), &key, &value, MDB_SET_RANGE);
-    while (result == 0) {
-      if (key.mv_size != kKeyBytes) return environment_.damage("a row key has a wrong size");
-      const RowKey found = decode_key(key.mv_data);
-      if (!visit_lost(at, found, visit) || !visit(row_of(found, key, value))) return {};
-      at = key_after(found);
-      result = mdb_cursor_get(cursor->get(), &key, &value, MDB_NEXT);
+    for (RowKey at = from;;) {
+      const LmdbTree::Place place = tree_.find(at);
+      if (place.state != LmdbTree::State::whole || !hides_nothing(place, at)) {
+        return visit(damaged(at)) ? environment_.damage("a page is lost or damaged") : Status();
+      }
+      const Result<bool> goes_on = scan_leaf(cursor->get(), place, at, visit);
+      if (!goes_on) {
+        environment_.lost_rows.suspect(at);
+        cursor->reset();
+        // LMDB rejects further reads in a transaction that has hit damage.
+        if (auto renewed = refresh(); !renewed) return renewed;
+        return std::unexpected(goes_on.error());
+      }
+      if (!*goes_on || place.leaf.rows.end == LmdbTree::kLastKey) return {};
+      at = place.leaf.rows.end;
     }
-    const bool whole = environment_.lost_pages.changes() == changes;
-    if (result == MDB_NOTFOUND && whole) {
-      visit_lost(at, {UINT16_MAX, UINT16_MAX, UINT64_MAX}, visit);
-      return {};
-    }
-    environment_.lost_rows.suspect(at);
-    cursor->reset();
-    if (auto renewed = refresh(); !renewed) return renewed;
-    return result == MDB_NOTFOUND ? environment_.damage("a page is lost")
-                                  : environment_.failure(result, "scan rows");
   }
 
   Result<std::optional<std::string>> get_meta(std::string_view name) override {
@@ -374,7 +365,24 @@ class LmdbReadTransaction final : public RowStore::ReadTransaction {
     }
   }
 
+  // Fails unless a scan and a lookup both find every meta record.
+  Status verify_meta() {
+    MDB_stat tree{};
+    if (const int result = mdb_stat(transaction_, environment_.meta, &tree); result != 0) {
+      return environment_.failure(result, "count the meta records");
+    }
+    size_t found = 0;
+    Status scanned = scan_meta({}, [&](std::string_view name, std::string_view) {
+      MDB_val key = value_of(name);
+      MDB_val value{};
+      if (mdb_get(transaction_, environment_.meta, &key, &value) == 0) ++found;
+    });
+    if (!scanned || found == tree.ms_entries) return scanned;
+    return environment_.damage("a meta record is missing");
+  }
+
   Status refresh() override {
+    has_tree_ = false;
     mdb_txn_reset(transaction_);
     const int result = mdb_txn_renew(transaction_);
     if (result != 0) return environment_.failure(result, "renew a read transaction");
@@ -382,6 +390,55 @@ class LmdbReadTransaction final : public RowStore::ReadTransaction {
   }
 
  private:
+  using Visit = std::function<bool(const RowStore::Row&)>;
+
+  // LMDB rejects further reads in a transaction that has hit damage.
+  Result<std::optional<RowStore::Row>> failed_get(const RowKey& key, const Error& error) {
+    if (auto renewed = refresh(); !renewed) return std::unexpected(renewed.error());
+    if (error.code != kDamaged) return std::unexpected(error);
+    return damaged(key);
+  }
+
+  Status open_tree() {
+    if (has_tree_) return {};
+    Status opened = tree_.open(transaction_);
+    has_tree_ = opened.has_value();
+    return opened;
+  }
+
+  // Whether the leaf has all rows at and next to the key, under their right keys.
+  bool hides_nothing(const LmdbTree::Place& place, const RowKey& key) const {
+    return tree_.is_right_leaf(place, key) && !tree_.has_flipped_key(place, key);
+  }
+
+  RowStore::Row damaged(const RowKey& key) const {
+    environment_.lost_rows.suspect(key);
+    return {key, {}, true};
+  }
+
+  // The cursor never steps beyond the leaf, because the next one is not verified. Returns false if
+  // the visitor stops the scan.
+  Result<bool> scan_leaf(MDB_cursor* cursor, const LmdbTree::Place& place, RowKey at,
+                         const Visit& visit) {
+    const uint64_t changes = environment_.lost_pages.changes();
+    const KeyBytes bytes = encode_key(at);
+    MDB_val key = value_of(bytes);
+    MDB_val value{};
+    bool has_more = at <= place.last;
+    for (auto step = MDB_SET_RANGE; has_more; step = MDB_NEXT) {
+      const int result = mdb_cursor_get(cursor, &key, &value, step);
+      if (result == MDB_NOTFOUND && environment_.lost_pages.changes() == changes) break;
+      if (result == MDB_NOTFOUND) return environment_.damage("a page is lost");
+      if (result != 0) return environment_.failure(result, "scan rows");
+      if (key.mv_size != kKeyBytes) return environment_.damage("a row key has a wrong size");
+      const RowKey found = decode_key(key.mv_data);
+      if (!visit_lost(at, found, visit) || !visit(row_of(found, key, value))) return false;
+      has_more = found < place.last;
+      at = has_more || found != LmdbTree::kLastKey ? key_after(found) : found;
+    }
+    return at >= place.leaf.rows.end || visit_lost(at, place.leaf.rows.end, visit);
+  }
+
   // Reports the lost rows between two existing rows as one damaged row. Returns false if the
   // visitor stops the scan.
   bool visit_lost(const RowKey& from, const RowKey& until,
@@ -397,6 +454,7 @@ class LmdbReadTransaction final : public RowStore::ReadTransaction {
   }
 
   RowStore::Row row_of(const RowKey& key, const MDB_val& name, const MDB_val& value) const {
+    if (!tree_.contains(view_of(value))) return damaged(key);
     if (value.mv_size > kReadAheadBytes) read_ahead(value);
     const auto bytes = unseal(name, value);
     if (!bytes) environment_.lost_rows.suspect(key);
@@ -406,6 +464,8 @@ class LmdbReadTransaction final : public RowStore::ReadTransaction {
   const EnvironmentRef use_;
   LmdbEnvironment& environment_;
   MDB_txn* transaction_;
+  LmdbTree tree_{environment_};
+  bool has_tree_ = false;  // of the present snapshot
 };
 
 Result<std::unique_ptr<LmdbWriteTransaction>> begin_change(EnvironmentRef use) {
@@ -421,13 +481,17 @@ Result<std::unique_ptr<LmdbWriteTransaction>> begin_change(EnvironmentRef use) {
     environment.writing.store(false, std::memory_order_release);
     return environment.failure(result, "begin a write transaction");
   }
-  auto cursor = environment.open_cursor(transaction, environment.rows);
+  LmdbTree tree(environment);
+  const Status opened = tree.open(transaction);
+  auto cursor = opened ? environment.open_cursor(transaction, environment.rows)
+                       : std::unexpected(opened.error());
   if (!cursor) {
     mdb_txn_abort(transaction);
     environment.writing.store(false, std::memory_order_release);
     return std::unexpected(cursor.error());
   }
-  return std::make_unique<LmdbWriteTransaction>(std::move(use), transaction, std::move(*cursor));
+  return std::make_unique<LmdbWriteTransaction>(std::move(use), transaction, std::move(*cursor),
+                                                tree);
 }
 
 Result<std::unique_ptr<LmdbReadTransaction>> begin_reading(EnvironmentRef use) {
@@ -465,7 +529,7 @@ Status repair_lost_pages(const EnvironmentRef& use) {
     }
   }
   if (lost.empty()) return {};
-  spdlog::error("{} pages of the row store in {} cannot be read: their keys are damaged",
+  spdlog::error("{} pages of the row store in {} are unreadable or damaged, and may have lost keys",
                 lost.size(), environment.directory);
   // Record the lost ranges first. Otherwise their rows would appear absent after a crash.
   if (auto recorded = record_lost_ranges(use, ranges); !recorded) return recorded;
@@ -478,6 +542,7 @@ Status repair_lost_pages(const EnvironmentRef& use) {
 Status load_lost(const EnvironmentRef& use) {
   const auto reading = begin_reading(use);
   if (!reading) return std::unexpected(reading.error());
+  if (auto verified = (*reading)->verify_meta(); !verified) return verified;
   const auto record = (*reading)->get_meta(LostRows::kRecord);
   if (!record) return std::unexpected(record.error());
   auto lost = LostRows::decode(record->value_or(""));

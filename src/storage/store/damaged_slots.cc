@@ -2,11 +2,16 @@
 
 #include <utility>
 
+#include "quorate/runtime/log.h"
+
 namespace quorate::storage {
 
 void DamagedSlots::note_damaged_row(uint16_t slot) {
   ++core_.statistics().damaged_rows;
-  damaged_.try_emplace(slot, false);
+  const bool is_first = damaged_.empty();
+  if (damaged_.try_emplace(slot, false).second && is_first) {
+    spdlog::error("Slot {} has a damaged row on disk, whose keys cannot be read here", slot);
+  }
 }
 
 bool DamagedSlots::note_if_needed(const RowKey& row) {

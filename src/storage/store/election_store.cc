@@ -2,10 +2,13 @@
 
 #include <utility>
 
+#include "quorate/storage/store/turn_history.h"
 #include "quorate/storage/value/entry_codec.h"
 
 namespace quorate::storage {
 namespace {
+
+constexpr uint32_t kHistoryVersion = 12;
 
 std::string encoded_definition(const GroupDefinition& group) {
   std::string body;
@@ -24,6 +27,15 @@ std::string encoded_standing(const Standing& standing) {
 
 }  // namespace
 
+ElectionStore::ElectionStore(Journal& journal, const StoreShape& shape)
+    : journal_(journal),
+      shape_(shape),
+      intents_(shape),
+      history_(std::make_unique<TurnHistory>()),
+      has_unlogged_history_(!keeps_history()) {}
+
+ElectionStore::~ElectionStore() = default;
+
 ElectionState& ElectionStore::open(GroupDefinition group) {
   const uint64_t id = group.id;
   return groups_.try_emplace(id, *this, std::move(group)).first->second;
@@ -34,6 +46,27 @@ void ElectionStore::update_intents(std::string_view updates) {
 }
 
 // ---- the journal
+
+void ElectionStore::end_turn() {
+  for (ElectionState* const state : extended_) state->flush();
+  extended_.clear();
+  const bool writes_batch = journal_.end_position() != journal_.written_position();
+  if (writes_batch || history_->has_updates() || (has_unlogged_history_ && keeps_history())) {
+    log_history();
+  }
+}
+
+bool ElectionStore::keeps_history() const { return journal_.version() >= kHistoryVersion; }
+
+void ElectionStore::log_history() {
+  const std::string_view updates = history_->take_updates();
+  if (!keeps_history()) return;
+  if (std::exchange(has_unlogged_history_, false)) {
+    log(Kind::history, 0, 0, history_->encoded());
+  } else if (!updates.empty()) {
+    log(Kind::history, 0, 0, updates);
+  }
+}
 
 void ElectionStore::encode_update(Kind kind, uint64_t group, uint64_t turn, std::string_view body,
                                   std::string& out) {
@@ -82,6 +115,7 @@ std::string ElectionStore::saved_name() const {
 
 std::optional<std::pair<std::string, std::string>> ElectionStore::take_for_checkpoint() {
   for (auto& [id, state] : groups_) state.flush();
+  log_history();
   if (sequence_ == 0) return std::nullopt;
   std::string value;
   object::ByteWriter out(value);
@@ -100,6 +134,7 @@ std::optional<std::pair<std::string, std::string>> ElectionStore::take_for_check
     }
   }
   add(Kind::intents, 0, 0, intents_.encoded([](const RecordId&) { return true; }));
+  if (keeps_history()) add(Kind::history, 0, 0, history_->encoded());
   return std::pair(saved_name(), std::move(value));
 }
 
@@ -133,7 +168,8 @@ bool ElectionStore::apply(object::ByteReader& in) {
   const auto kind = static_cast<Kind>(in.byte());
   const uint64_t group = in.fixed64();
   const uint64_t turn = in.varint();
-  if (!in.ok() || kind > Kind::intents) return false;
+  if (!in.ok() || kind > Kind::history) return false;
+  if (kind == Kind::history) return history_->replay(in.raw(in.remaining()));
   if (kind == Kind::intents) return intents_.apply(in.raw(in.remaining()));
   if (kind == Kind::definition) {
     std::vector<object::NodeId> voters = decode_nodes(in);

@@ -29,6 +29,7 @@ class Replay {
       if (auto status = apply(); !status) return status;
       if (auto status = keep_to_memory_limit(); !status) return status;
     }
+    follows_damage_ = batch.follows_damage;
     bytes_.append(batch.payload);
     batches_.push_back({batch.generation, batch.shard, batch.position, bytes_.size()});
     return {};
@@ -158,7 +159,7 @@ class Replay {
 
   void add(Record record) {
     // A repair may cut records out of the journal, so the key's earlier state is not trusted.
-    if (task_.repair) record.before = Before::unknown;
+    if (task_.repair || follows_damage_) record.before = Before::unknown;
     records_.emplace_back(record, &shard_of(record.slot));
   }
 
@@ -236,7 +237,7 @@ class Replay {
   Parts open_parts_;
   boost::unordered_flat_set<uint64_t> done_;  // the generation's finished transactions
   std::deque<std::string> replayed_parts_;    // which records_ view
-  bool has_synced_journals_ = false;
+  bool has_synced_journals_ = false, follows_damage_ = false;
   size_t rows_max_ = 64;  // per fetch; it starts low, because the rows may be large
 };
 
@@ -265,7 +266,7 @@ runtime::Result<RecoveryReport> recover(const RecoveryTask& task) {
   }
   Replay replay(task, shards, report, commits);
   auto survey = read_journals(
-      task.files, task.directory, task.generation, task.repair,
+      task.files, task.directory, task.generation, task.repair || task.has_replicas,
       [&](const RecoveredBatch& batch) { return replay.add(batch); }, task.progress);
   if (!survey) return std::unexpected(survey.error());
   if (auto status = replay.end(); !status) return std::unexpected(status.error());
@@ -277,6 +278,8 @@ runtime::Result<RecoveryReport> recover(const RecoveryTask& task) {
   }
   report.journal_bytes = survey->bytes;
   report.torn = survey->torn;
+  report.last_torn_generation = survey->last_torn_generation;
+  report.has_damage = survey->has_damage;
   report.found_journal = !survey->files.empty();
   for (const ShardStore* shard : task.shards) {
     for (unsigned db = 0; db < shard->shape().databases; ++db) {

@@ -16,6 +16,7 @@
 #include "storage/store/expiry_cycle.h"
 #include "storage/store/key_usage.h"
 #include "storage/store/residency.h"
+#include "storage/store/scrubber.h"
 #include "storage/store/segment_pager.h"
 
 namespace quorate::storage {
@@ -94,6 +95,7 @@ ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
   workers_.disk_evictor = std::make_unique<DiskEvictor>(*this);
   workers_.expiry_cycle = std::make_unique<ExpiryCycle>(*this);
   workers_.memory_waiters = std::make_unique<MemoryWaiters>(*this);
+  workers_.scrubber = std::make_unique<Scrubber>(*this);
   core_.attach(*workers_.pager, workers_.compression.get());
 }
 
@@ -323,6 +325,7 @@ runtime::Status ShardStore::end_turn() {
 void ShardStore::start_background() {
   workers_.residency->start_warming();
   workers_.expiry_cycle->start();
+  workers_.scrubber->start();
   if (workers_.compression != nullptr) workers_.compression->start();
 }
 

@@ -23,6 +23,7 @@
 #include "quorate/coordinator/values/key_space.h"
 #include "quorate/object/dot.h"
 #include "quorate/object/key.h"
+#include "quorate/runtime/disk_waits.h"
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/mutants.h"
@@ -104,10 +105,18 @@ class ShardCoordinator {
   // Runs the tasks that need not wait any longer. Call it when the journal's synced position or the
   // barrier's pending_from() has advanced.
   void release_waiters();
+  // Whether the journal has all changes so far, as durably as appendfsync demands.
+  bool is_journaled() const { return journaled() >= store_.journal().end_position(); }
+  // Whether memory has changes that no reply may show, because their sync has failed.
+  bool has_unsyncable_changes() const {
+    return syncs_always_ && store_.journal().has_failed_sync();
+  }
+  runtime::DiskWaits& disk_waits() { return disk_waits_; }
 
  private:
   bool ready_slowly(std::span<const object::Key> keys) const;
   void admitted(const object::Key& key, Run run);
+  void note_awaited_sync();
   uint64_t journaled() const {
     if (runtime::mutant(runtime::Mutant::reply_before_journal)) return UINT64_MAX;
     return syncs_always_ ? store_.journal().synced_position() : store_.journal().written_position();
@@ -131,7 +140,8 @@ class ShardCoordinator {
   WriteBarrier* barrier_ = nullptr;
   bool syncs_always_ = false;
   bool alone_ = false;
-  uint64_t transactions_ = 0;
+  uint64_t transactions_ = 0, turns_ = 0;
+  runtime::DiskWaits disk_waits_;
 };
 
 }  // namespace quorate::coordinator

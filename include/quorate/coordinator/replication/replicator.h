@@ -2,9 +2,9 @@
 // (docs/internals/cluster.md, "A request"). Its ChangeReceiver applies those of other nodes.
 //
 // Once the local journal has the changes of a turn, they go to each replica in one message
-// (change_message.h). A replica acknowledges the message when its own journal has all of it, as
-// durably as appendfsync demands. Replicator reports each acknowledgement to WriteQuorumTracker,
-// which decides whether the turn is committed.
+// (change_message.h). A replica acknowledges the message when its own journal has all of it. On
+// both sides that means as durably as appendfsync demands. Replicator reports each acknowledgement
+// to WriteQuorumTracker, which decides whether the turn is committed.
 //
 // An unacknowledged message is sent again when the connection is back; applying a change is
 // idempotent. A replica with more than `unacknowledged_bytes_max` in its queue falls behind: it is
@@ -30,7 +30,7 @@
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/rebalancing/linked_regions.h"
 #include "quorate/coordinator/replication/cluster_stats.h"
-#include "quorate/coordinator/replication/latency_histogram.h"
+#include "quorate/coordinator/replication/commit_latency.h"
 #include "quorate/coordinator/replication/read_lease_observer.h"
 #include "quorate/coordinator/replication/replica_lag.h"
 #include "quorate/coordinator/replication/replica_map.h"
@@ -93,9 +93,7 @@ class ChangeReceiver;
 class Elections;
 class MessageMemory;
 
-class Replicator final : public storage::StoreSubscriber,
-                         public WriteBarrier,
-                         public repair::ReplicaAccess {
+class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
  public:
   // The one-byte response to a message of changes.
   //   applied     The replica's journal has the changes.
@@ -167,22 +165,10 @@ class Replicator final : public storage::StoreSubscriber,
   void end_turn(uint64_t position) override;
   uint64_t pending_from() const override { return tracker_.pending_from(); }
 
-  // repair::ReplicaAccess
-  void apply(const object::NodeId& from, std::string_view batch,
-             std::move_only_function<void(Applied)> done) override;
-  void intern(std::vector<object::Actor> actors, Interned done) override {
-    parts_.directory.intern(std::move(actors), std::move(done));
-  }
-  void when_ready(const object::Key& key, Ready run) override {
-    parts_.coordinator.when_ready(key, std::move(run));
-  }
-  void after_journal(runtime::Task task) override {
-    parts_.coordinator.after_journal(std::move(task));
-  }
-  void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done) override;
-  uint64_t discards() const override;
-  // Whether an intent that `reader` may not know of names the key.
-  bool hides_intent(const object::NodeId& reader, const object::Key& key) const;
+  // This is how anti-entropy and read repair use the replica.
+  repair::ReplicaAccess& access() const;
+  // Whether this replica's state of the key may count in the node's quorum read.
+  bool may_vouch(const object::NodeId& reader, const object::Key& key) const;
 
   ActorDirectory& directory() const { return parts_.directory; }
   const WriteQuorumTracker& write_quorum() const { return tracker_; }
@@ -237,7 +223,7 @@ class Replicator final : public storage::StoreSubscriber,
   void on_acknowledged(AcknowledgementListener listener) { on_acknowledged_ = std::move(listener); }
   const Statistics& statistics() const { return statistics_; }
   // The time from opening a turn until it committed or timed out.
-  const LatencyHistogram& latency() const { return latency_; }
+  const LatencyHistogram& latency() const { return latency_.histogram(); }
   // Returns the size and the age of the node's queue.
   ClusterStats::Peer stats_of(const object::NodeId& node) const;
 
@@ -298,6 +284,7 @@ class Replicator final : public storage::StoreSubscriber,
   void allow_for_long_turn();
   uint64_t write_timeout_us() const;
   void require_copies(uint16_t number, unsigned copies);
+  void send_when_journaled(uint64_t turn);
   void queue_turn(PeerIndex index, Message message);
   void send_message(PeerIndex index, Message& message);
   void resend(PeerIndex index);
@@ -317,7 +304,6 @@ class Replicator final : public storage::StoreSubscriber,
   size_t memory_share() const;
   void arm_deadline_timer();
   void release_replies();
-  void record_latencies();
 
   const Parts parts_;
   const ReplicatorSettings settings_;
@@ -330,6 +316,7 @@ class Replicator final : public storage::StoreSubscriber,
   std::vector<std::unique_ptr<Peer>> peers_;  // by PeerIndex; never removed
   // The last turn that changed each slot, or kTooFewCopies.
   std::vector<uint64_t> turn_of_slot_ = std::vector<uint64_t>(object::kSlots);
+  uint64_t journaled_turn_ = 0;        // Later turns wait for the local sync.
   uint64_t turn_deadline_us_ = 0;      // the deadline of the last opened turn
   uint64_t grace_ends_us_ = 0;         // No turn times out before this.
   std::vector<uint16_t> turn_groups_;  // the groups that this turn has changed
@@ -349,9 +336,7 @@ class Replicator final : public storage::StoreSubscriber,
   mutable bool send_window_was_full_ = false;  // send_window_open() returned false
   std::unique_ptr<runtime::Timer> deadline_;
   Statistics statistics_;
-  LatencyHistogram latency_;
-  std::deque<uint64_t> opened_us_;  // when each pending turn was opened
-  uint64_t first_opened_ = 1;       // the number of the first of those turns
+  CommitLatency latency_;
 };
 
 }  // namespace quorate::coordinator

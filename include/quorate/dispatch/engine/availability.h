@@ -55,6 +55,11 @@ class Availability {
     return (loader_ != 0 && !spec.has(command_flag::kLoading)) || (no_data && spec.uses_data());
   }
 
+  // A lone node refuses data while a shard has changes that `appendfsync always` cannot sync,
+  // because no reply may show them. In a cluster other nodes take over instead.
+  void count_unsyncable_shard(int change);
+  bool hides_unsynced_data() const;
+
   // While a script runs for long, most commands get -BUSY. `killer` is the command that ends the
   // script, or empty when the script has ended. It must view static storage.
   void set_busy(std::string_view killer);
@@ -68,6 +73,7 @@ class Availability {
   bool recovering_ = false;
   bool awaits_copy_ = false;
   bool is_obsolete_region_ = false;
+  int unsyncable_shards_ = 0;
   uint64_t loader_ = 0;
   std::string_view killer_;
 };

@@ -174,16 +174,19 @@ class ShardEngine {
   // Calls `task` once after the delay, unless the engine is destroyed first.
   void run_after(uint64_t delay_us, runtime::Task task);
   // Calls `work` on every shard's thread, and then `done` on this one with the results in the order
-  // of the shards. Another shard returns its result only when its writes may be acknowledged.
+  // of the shards. Another shard returns a result that shows data only when its writes may be
+  // acknowledged.
+  enum class Shows : uint8_t { data, statistics };
   template <class Result>
   void on_every_shard(std::function<Result(ShardEngine&)> work,
-                      std::function<void(std::vector<Result>)> done);
+                      std::function<void(std::vector<Result>)> done, Shows shows = Shows::data);
   // The same for work that ends later. It must call the continuation on its own shard.
   template <class Result>
   using Continuation = std::move_only_function<void(Result)>;
   template <class Result>
   void on_every_shard_async(const std::function<void(ShardEngine&, Continuation<Result>)>& work,
-                            std::function<void(std::vector<Result>)> done);
+                            std::function<void(std::vector<Result>)> done,
+                            Shows shows = Shows::data);
 
   // ---- the cluster
 
@@ -281,7 +284,7 @@ class ShardEngine {
   std::vector<ShardEngine*> engines_;
   Services services_;
   unsigned flushes_in_flight_ = 0;
-  bool journal_failing_ = false;
+  bool journal_failing_ = false, has_unsyncable_changes_ = false;
   std::unique_ptr<runtime::Timer> journal_retry_;
   boost::unordered_flat_map<uint64_t, std::unique_ptr<runtime::Timer>> delayed_;
   uint64_t next_delayed_ = 0;
@@ -290,18 +293,18 @@ class ShardEngine {
 
 template <class Result>
 void ShardEngine::on_every_shard(std::function<Result(ShardEngine&)> work,
-                                 std::function<void(std::vector<Result>)> done) {
+                                 std::function<void(std::vector<Result>)> done, Shows shows) {
   on_every_shard_async<Result>(
       [work = std::move(work)](ShardEngine& engine, Continuation<Result> finish) {
         finish(work(engine));
       },
-      std::move(done));
+      std::move(done), shows);
 }
 
 template <class Result>
 void ShardEngine::on_every_shard_async(
     const std::function<void(ShardEngine&, Continuation<Result>)>& work,
-    std::function<void(std::vector<Result>)> done) {
+    std::function<void(std::vector<Result>)> done, Shows shows) {
   struct Gathering {
     std::vector<Result> results;
     size_t missing;
@@ -319,11 +322,13 @@ void ShardEngine::on_every_shard_async(
       work(engine, [gathering, i](Result result) { gathering->arrived(i, std::move(result)); });
       continue;
     }
-    engine.loop_.post([this, &engine, gathering, work, i] {
-      work(engine, [this, &engine, gathering, i](Result result) {
-        engine.coordinator_.after_turn(loop_, [gathering, i, result = std::move(result)]() mutable {
+    engine.loop_.post([this, &engine, gathering, work, i, shows] {
+      work(engine, [this, &engine, gathering, i, shows](Result result) {
+        runtime::Task arrive = [gathering, i, result = std::move(result)]() mutable {
           gathering->arrived(i, std::move(result));
-        });
+        };
+        if (shows == Shows::statistics) return loop_.post(std::move(arrive));
+        engine.coordinator_.after_turn(loop_, std::move(arrive));
       });
     });
   }

@@ -1,4 +1,5 @@
-// Changes the texts that all nodes of a cluster share: ACL users and function libraries.
+// Changes the texts that all nodes of a cluster share, on this node and without a majority.
+// Commands use commit_texts() (routing/shared_definitions.h) instead.
 //
 // Thread: the shard's.
 #pragma once

@@ -18,7 +18,6 @@
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/dispatch/engine/command_context.h"
 #include "quorate/dispatch/engine/request.h"
-#include "quorate/dispatch/engine/text_changes.h"
 
 namespace quorate::redis {
 
@@ -58,12 +57,6 @@ void run_on_other_nodes(ShardEngine& engine, const Request& request,
 
 // Runs the command `args` on all other nodes, and ignores their replies.
 void broadcast_to_other_nodes(ShardEngine& engine, Args args);
-
-// Applies a change of the shared texts (text_changes.h), and then sends `reply` to the client. If
-// the command is one for all nodes, the other nodes run it first. REQUIRES: the change is
-// idempotent, because gossip may deliver it before the command does.
-void change_texts(CommandContext& context, cluster::TextKind kind, TextChange change,
-                  std::string reply);
 
 // Serves the requests of other nodes.
 void serve_node_requests(ShardEngine& engine, cluster::PeerCalls& calls);

@@ -46,6 +46,7 @@
 #include "quorate/cluster/peer_links.h"
 #include "quorate/dispatch/engine/cluster_admin.h"
 #include "quorate/runtime/connector.h"
+#include "quorate/runtime/disk_waits.h"
 #include "quorate/runtime/files.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/random.h"
@@ -115,7 +116,9 @@ struct ClusterControlSettings {
   cluster::SharedTexts users;
   std::vector<ClusterSeed> seeds;
   bool is_persistent = true;
+  bool has_been_member = false;  // It is empty after damage, so its cluster has been founded.
   cluster::GossipSettings gossip;
+  std::vector<const runtime::DiskWaits*> disk_waits;  // of the shards, which outlive the control
 };
 
 class ClusterControl : public redis::ClusterAdmin {

@@ -51,7 +51,7 @@
 
 namespace quorate::storage {
 
-inline constexpr uint32_t kJournalVersion = 11;
+inline constexpr uint32_t kJournalVersion = 12;
 
 enum class SyncPolicy : uint8_t { always, everysec, no };
 
@@ -114,6 +114,11 @@ class Journal {
   // Requests a sync of everything written so far, regardless of the policy.
   virtual void request_sync() = 0;
 
+  // The format version of the segments that get the pending batch and all later ones.
+  virtual uint32_t version() const = 0;
+  virtual void raise_version(uint32_t version) = 0;
+  // Whether a sync has failed, and restart() has not completed since.
+  virtual bool has_failed_sync() const = 0;
   virtual bool accepts_writes() const = 0;
   virtual const std::string& blocked_reason() const = 0;  // empty when writes are accepted
   virtual void set_policy(SyncPolicy policy) = 0;
@@ -157,8 +162,9 @@ struct RecoveredBatch {
   uint64_t generation = 0;
   uint32_t shard = 0;
   uint32_t shards = 0;
-  uint64_t position = 0;     // the position at which the batch starts
-  std::string_view payload;  // valid during the call
+  uint64_t position = 0;        // the position at which the batch starts
+  std::string_view payload;     // valid during the call
+  bool follows_damage = false;  // Synced batches of an earlier generation or shard were cut off.
 };
 
 struct JournalSurvey {
@@ -166,6 +172,9 @@ struct JournalSurvey {
   uint64_t batches = 0;
   std::vector<std::string> torn;   // log lines: file, offset and bytes dropped for each cut
   std::vector<std::string> files;  // the paths of all segment files, oldest first
+  uint64_t last_torn_generation = 0;
+  // Whether a cut has dropped batches that were synced, or a file has been shortened.
+  bool has_damage = false;
 };
 
 // Reads the segments of all generations before `generation`, which is the caller's own, and calls

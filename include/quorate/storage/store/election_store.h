@@ -1,5 +1,5 @@
-// ElectionStore keeps the ElectionStates of a shard's groups and its IntentTable durable
-// (docs/internals/elections.md).
+// ElectionStore keeps the ElectionStates of a shard's groups, its IntentTable and its TurnHistory
+// durable (docs/internals/elections.md). A journal of format 11 does not get the history.
 //
 // Every update is a journal record with a sequence number. A checkpoint saves the whole state when
 // it begins, and recovery replays the records with higher numbers. The state belongs to one number
@@ -14,6 +14,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -29,11 +30,13 @@
 
 namespace quorate::storage {
 
+class TurnHistory;
+
 class ElectionStore {
  public:
   // REQUIRES: the journal outlives this.
-  ElectionStore(Journal& journal, const StoreShape& shape)
-      : journal_(journal), shape_(shape), intents_(shape) {}
+  ElectionStore(Journal& journal, const StoreShape& shape);
+  ~ElectionStore();
 
   // The states by the IDs of their groups. None is ever destroyed.
   std::map<uint64_t, ElectionState>& groups() { return groups_; }
@@ -44,11 +47,10 @@ class ElectionStore {
   // Applies and journals the encoded updates of IntentTable. Malformed ones are ignored.
   void update_intents(std::string_view updates);
 
+  TurnHistory& history() const { return *history_; }
+
   // REQUIRES: called before the journal writes the turn's batch.
-  void end_turn() {
-    for (ElectionState* const state : extended_) state->flush();
-    extended_.clear();
-  }
+  void end_turn();
 
   // ---- for checkpoints and recovery
   // The name and the value that a checkpoint which begins now must write, if there is any state.
@@ -59,13 +61,23 @@ class ElectionStore {
 
  private:
   friend class ElectionState;
-  enum class Kind : uint8_t { definition, standing, extension, retirement, removal, intents };
+  enum class Kind : uint8_t {
+    definition,
+    standing,
+    extension,
+    retirement,
+    removal,
+    intents,
+    history
+  };
 
   static void encode_update(Kind kind, uint64_t group, uint64_t turn, std::string_view body,
                             std::string& out);
   void log(Kind kind, uint64_t group, uint64_t turn, std::string_view body);
   void log_definition(const GroupDefinition& group);
   void log_standing(uint64_t group, const Standing& standing);
+  bool keeps_history() const;
+  void log_history();
   std::string saved_name() const;
   bool apply(object::ByteReader& in);
 
@@ -75,7 +87,9 @@ class ElectionStore {
   std::map<uint64_t, ElectionState> groups_;
   std::vector<ElectionState*> extended_;  // The journal may lack the end of their tails.
   IntentTable intents_;
-  std::string record_;  // scratch
+  const std::unique_ptr<TurnHistory> history_;
+  bool has_unlogged_history_;  // The journal began in a format that has no history.
+  std::string record_;         // scratch
 };
 
 }  // namespace quorate::storage

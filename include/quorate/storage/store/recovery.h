@@ -32,6 +32,9 @@ struct RecoveryReport {
   uint64_t journal_bytes = 0;
   std::vector<std::string> torn;  // log lines about tails that were cut
   bool found_journal = false;
+  // These two are as in JournalSurvey.
+  uint64_t last_torn_generation = 0;
+  bool has_damage = false;
 };
 
 // Reads rows, in ascending order of their keys.
@@ -50,6 +53,8 @@ struct RecoveryTask {
   size_t window_bytes = 16ull << 20;
   // Runs the shards' loops for a moment. Without it, recovery ignores their memory limit.
   std::function<void()> run_loops = {};
+  // Other replicas can replace what a damaged journal has lost, so it is cut even without `repair`.
+  bool has_replicas = false;
 };
 
 runtime::Result<RecoveryReport> recover(const RecoveryTask& task);

@@ -70,6 +70,7 @@ class Evictor;
 class ExpiryCycle;
 class MemoryWaiters;
 class Residency;
+class Scrubber;
 
 class ShardStore {
  public:
@@ -96,6 +97,7 @@ class ShardStore {
     std::unique_ptr<DiskEvictor> disk_evictor;
     std::unique_ptr<ExpiryCycle> expiry_cycle;
     std::unique_ptr<MemoryWaiters> memory_waiters;
+    std::unique_ptr<Scrubber> scrubber;
   };
   using Shape = StoreShape;
 
@@ -225,7 +227,7 @@ class ShardStore {
 
   // ---- turns and background work
   runtime::Status end_turn();
-  // Starts expiry, warming and compression. REQUIRES: recovery has finished.
+  // Starts expiry, warming, compression and scrubbing. REQUIRES: recovery has finished.
   void start_background();
   // Takes a checkpoint of all changes so far, and calls `done` when it has committed. Calls during
   // a checkpoint share the next one. If `done` is null, the running checkpoint is enough.

@@ -56,6 +56,9 @@ struct StoreSettings {
   uint64_t large_collection_bytes = 512ull << 10;
   // A checkpoint gathers this many bytes of rows before it commits them.
   uint64_t checkpoint_batch_bytes = 4ull << 20;
+  // The rows on disk are read this long after a start, and again this long after each pass, to find
+  // damage that no command has met. A period of 0 turns that off.
+  uint64_t scrub_delay_us = 0, scrub_period_us = 0;
 
   // Returns the limit, of either kind, to which the shard keeps its memory, or 0 if there is none.
   uint64_t resident_bytes_max() const {

@@ -1,0 +1,30 @@
+// CommitLatency measures how long turns wait for their quorums. Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+
+#include "quorate/coordinator/replication/latency_histogram.h"
+
+namespace quorate::coordinator {
+
+class CommitLatency {
+ public:
+  // Call it for each turn, in the order of their numbers.
+  void note_opened(uint64_t now_us) { opened_us_.push_back(now_us); }
+  // The turns before this one no longer wait.
+  void note_resolved(uint64_t first_pending_turn, uint64_t now_us) {
+    for (; !opened_us_.empty() && first_opened_ < first_pending_turn; ++first_opened_) {
+      histogram_.record(now_us - opened_us_.front());
+      opened_us_.pop_front();
+    }
+  }
+  const LatencyHistogram& histogram() const { return histogram_; }
+
+ private:
+  LatencyHistogram histogram_;
+  std::deque<uint64_t> opened_us_;  // when each pending turn was opened
+  uint64_t first_opened_ = 1;       // the number of the first of those turns
+};
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,39 @@
+// These functions commit a change of the users, function libraries, search indexes or shared
+// directives at a majority of the members (docs/internals/consensus.md, "Shared definitions").
+//
+// The client's node is the proposer of CASPaxos (Rystsov, 2018). It has a majority promise its
+// ballot and report their definitions, computes the change from the newest ones, and has the
+// majority store it. The ballot is a part of each version, so gossip may spread definitions freely.
+//
+//   request  = phase u8, kind u8, digest fixed64, ballot setting, setting …   (cluster/member.h)
+//   response = granted u8, setting …
+//
+// Thread: the shard's.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "quorate/cluster/peer_calls.h"
+#include "quorate/dispatch/engine/command_context.h"
+#include "quorate/dispatch/engine/text_changes.h"
+
+namespace quorate::redis {
+
+// Calls `changed` when a majority has synced the change, and it is in effect on all reachable
+// nodes. `change` runs again if another node's change has come between.
+void commit_texts(ShardEngine& engine, cluster::TextKind kind, TextChange change,
+                  TextsChanged changed);
+// Does the same for a command, and then sends `reply` or the error. If a node of release 0.13.0 has
+// broadcast the command, only this node changes.
+void commit_texts(CommandContext& context, cluster::TextKind kind, TextChange change,
+                  std::string reply);
+// Returns the error reply for a failure of commit_texts().
+std::string error_reply_of(const runtime::Error& failure);
+
+// Commits the current values of the named directives, and replies. Local directives are ignored.
+void share_directives(ShardEngine& engine, std::vector<std::string> names, Finish finish);
+
+void serve_shared_definitions(ShardEngine& engine, cluster::PeerCalls& calls);
+
+}  // namespace quorate::redis

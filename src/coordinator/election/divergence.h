@@ -1,0 +1,40 @@
+// Divergence finds and drops the slots in which this replica has changes that its group no longer
+// has (docs/internals/consensus.md, "Rollbacks"). A later pull fetches them again.
+//
+// Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+
+#include "quorate/runtime/async.h"
+
+#include "coordinator/election/election_parts.h"
+#include "coordinator/election/replica_recovery.h"
+
+namespace quorate::coordinator {
+
+class Divergence {
+ public:
+  // REQUIRES: both outlive it.
+  Divergence(const ElectionParts& parts, ReplicaRecovery& recovery)
+      : parts_(parts), recovery_(recovery) {}
+
+  // Drops each slot that may have a turn after `end`, and has a change that the source lacks. It
+  // also drops the damaged slots and their part of the tail. It always erases the group's intents
+  // and outcomes, which the new term brings again. REQUIRES: the source has every change that is
+  // kept, and a ReplicaRecovery::Transfer keeps other changes away.
+  runtime::Async<runtime::Status> drop(object::NodeId source, storage::Position end);
+  // The number of slots that were dropped since the process started.
+  uint64_t dropped() const { return dropped_; }
+
+ private:
+  object::SlotSet suspects(const storage::Position& end) const;
+  runtime::Async<runtime::Status> compare(object::NodeId source, std::vector<uint16_t> slots,
+                                          object::SlotSet& diverged);
+
+  const ElectionParts& parts_;
+  ReplicaRecovery& recovery_;
+  uint64_t dropped_ = 0;
+};
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,162 @@
+#include "coordinator/election/replica_recovery.h"
+
+#include <algorithm>
+
+#include "quorate/runtime/assert.h"
+#include "quorate/runtime/log.h"
+#include "quorate/runtime/mutants.h"
+
+namespace quorate::coordinator {
+
+using runtime::Async;
+using runtime::Status;
+using storage::Memory;
+
+bool ReplicaRecovery::awaits_term() const {
+  return !has_installed_ && parts_.memory() != Memory::intact;
+}
+
+bool ReplicaRecovery::admits(const object::NodeId& from, uint16_t slot) const {
+  if (sources_) return std::ranges::find(*sources_, from) != sources_->end();
+  if (!has_installed_ && parts_.shard.history().memory_of(slot) != Memory::intact) return false;
+  return !parts_.history().rollback.quarantines(from) ||
+         runtime::mutant(runtime::Mutant::quarantine_ignored);
+}
+
+// ---- what changes the state
+
+void ReplicaRecovery::save(bool is_whole) {
+  if (parts_.history().is_whole == is_whole) return;
+  storage::GroupHistory next = parts_.history();
+  next.is_whole = is_whole;
+  parts_.shard.history().save(parts_.id(), next);
+}
+
+void ReplicaRecovery::begin_following(uint64_t last_turn, const storage::Rollback& rollback,
+                                      bool is_new_term) {
+  storage::TurnHistory& history = parts_.shard.history();
+  if (is_new_term) history.reset_marks(parts_.slots());
+  storage::GroupHistory next{last_turn, false, rollback};
+  if (!is_new_term) next.turn = std::max(last_turn, parts_.history().turn);
+  std::erase(next.rollback.quarantined, parts_.view().self_id());
+  history.save(parts_.id(), next);
+  has_installed_ = true;
+  ++gaps_;
+}
+
+// The winner's state is what the term begins with.
+void ReplicaRecovery::begin_leading(const storage::Rollback& rollback) {
+  const storage::Standing& standing = parts_.standing();
+  QUORATE_ASSERT(standing.installed.ballot.node == parts_.view().self_id());
+  parts_.shard.history().resolve_repairs(parts_.slots(), 0);
+  begin_following(0, rollback, true);
+  closed_gaps_ = gaps_;
+  save(standing.complete == standing.installed.ballot);
+}
+
+void ReplicaRecovery::lift_quarantines(const storage::Rollback& rollback) {
+  storage::GroupHistory next = parts_.history();
+  if (next.rollback.ballot != rollback.ballot) return;
+  std::erase_if(next.rollback.quarantined,
+                [&](const object::NodeId& node) { return !rollback.quarantines(node); });
+  parts_.shard.history().save(parts_.id(), next);
+}
+
+void ReplicaRecovery::note_turn(uint64_t turn, uint64_t previous) {
+  if (previous > parts_.history().turn) {
+    ++gaps_;
+    save(false);
+  }
+  parts_.shard.history().advance(parts_.id(), turn);
+}
+
+void ReplicaRecovery::note_repair(uint16_t slot) {
+  ++repairs_;
+  parts_.shard.history().mark_repaired(slot);
+  save(false);
+}
+
+void ReplicaRecovery::note_dropped_slots() {
+  ++gaps_;
+  save(false);
+  parts_.shard.history().set_memory(parts_.slots(), Memory::recovering);
+  storage::Standing next = parts_.standing();
+  next.complete = {};
+  parts_.state.save(next);
+}
+
+// ---- catching up
+
+void ReplicaRecovery::follow(const Ballot& term) {
+  QUORATE_ASSERT(term == parts_.standing().installed.ballot);
+  followed_ = term;
+  resume();
+}
+
+void ReplicaRecovery::stop() {
+  catch_up_ = {};
+  followed_.reset();
+  barrier_.reset();
+}
+
+bool ReplicaRecovery::must_pull() const {
+  const storage::Standing& standing = parts_.standing();
+  if (standing.installed.ballot.node == parts_.view().self_id()) return false;
+  return standing.complete != standing.installed.ballot ||
+         (parts_.shard.has_recovery() && closed_gaps_ != gaps_);
+}
+
+void ReplicaRecovery::resume() {
+  if (!followed_ || catch_up_.is_running()) return;
+  pass_barrier();
+  const bool lacks_barrier = parts_.shard.has_recovery() && parts_.is_current &&
+                             (!parts_.history().is_whole || parts_.memory() != Memory::intact);
+  if (!must_pull() && !lacks_barrier) return;
+  catch_up_ = catch_up(*followed_);
+  catch_up_.start();
+}
+
+// A page of a slot is sent only when the coordinator's tail in that slot has committed. So the pull
+// also brings the turns that this replica has acknowledged and forgotten.
+Async<Status> ReplicaRecovery::catch_up(Ballot term) {
+  QUORATE_ASSERT(parts_.standing().installed.ballot == term && parts_.standing().promised == term);
+  if (must_pull()) {
+    const uint64_t gaps = gaps_;
+    std::vector<object::NodeId> coordinator{term.node};
+    Async<Status> pulling = repair_.pull(parts_.slots(), std::move(coordinator));
+    Status status = co_await pulling;
+    if (!status) co_return status;
+    storage::Standing next = parts_.standing();
+    next.complete = term;
+    parts_.state.save(next);
+    closed_gaps_ = gaps;
+  }
+  if (!parts_.shard.has_recovery() || !parts_.is_current) co_return Status();
+
+  const uint64_t repairs = repairs_;
+  runtime::Future<std::optional<uint64_t>> committed(parts_.loop());
+  request_barrier_(term, committed.setter());
+  const std::optional<uint64_t> turn = co_await committed;
+  if (!turn) co_return runtime::fail("the term commits no turn");
+  if (parts_.memory() != Memory::intact) {
+    parts_.shard.history().set_memory(parts_.slots(), Memory::intact);
+    reach(runtime::Probe::recovered_by_catch_up);
+    spdlog::log(parts_.log_level(), "The group of slot {} has recovered here in term {}",
+                parts_.slots().first(), term.round);
+  }
+  barrier_ = Barrier{*turn, repairs};
+  pass_barrier();
+  co_return Status();
+}
+
+void ReplicaRecovery::pass_barrier() {
+  const uint64_t turn = parts_.history().turn;
+  if (!barrier_ || turn < barrier_->turn) return;
+  const bool is_whole = barrier_->repairs == repairs_ && closed_gaps_ == gaps_;
+  barrier_.reset();
+  if (!is_whole) return;
+  parts_.shard.history().resolve_repairs(parts_.slots(), turn);
+  save(true);
+}
+
+}  // namespace quorate::coordinator

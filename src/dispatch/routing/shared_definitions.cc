@@ -1,0 +1,306 @@
+#include "quorate/dispatch/routing/shared_definitions.h"
+
+#include <algorithm>
+#include <fmt/format.h>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/object/codec.h"
+
+namespace quorate::redis {
+namespace {
+
+using cluster::MemberList;
+using cluster::Setting;
+using cluster::TextKind;
+using Records = std::vector<Setting>;
+
+// A node's promise is the highest version of this setting that it knows.
+constexpr const char* kBallotSetting = "definitions-ballot";
+// A version consists of a round, the proposer's place among the members, and a count of changes.
+constexpr uint64_t kVersionsPerBallot = 1 << 12, kVersionsPerRound = kVersionsPerBallot << 12;
+// The other nodes sync a file before they respond.
+constexpr uint64_t kAcceptorTimeoutUs = 5'000'000;
+constexpr uint64_t kProposalTimeoutUs = 5'000'000;
+constexpr uint64_t kProposalBackoffUsMin = 10'000, kProposalBackoffUsMax = 500'000;
+// The message of an error with this code is the whole error reply.
+constexpr int kNotCommitted = 1'000'003;
+
+enum class ProposalPhase : uint8_t { prepare, accept };
+
+void encode_records(const Records& records, object::ByteWriter& out) {
+  for (const Setting& record : records) record.encode(out);
+}
+
+Records decode_records(object::ByteReader& in, TextKind kind) {
+  Records records;
+  while (in.ok() && !in.finished()) {
+    records.push_back(Setting::decode(in));
+    if (!is_text_of(kind, records.back()) && records.back().name != kBallotSetting) in.reject();
+  }
+  return records;
+}
+
+uint64_t digest_of_texts(const MemberList& members, TextKind kind) {
+  MemberList texts;
+  copy_texts(members, texts, kind);
+  return texts.digest();
+}
+
+bool has_promised_beyond(const MemberList& members, const Setting& ballot) {
+  const Setting* const promise = members.setting(kBallotSetting);
+  return promise != nullptr && promise->version > ballot.version;
+}
+
+// The methods that take a MemberList run on the control thread, while the shard waits for them.
+class Proposal : public std::enable_shared_from_this<Proposal> {
+ public:
+  Proposal(ShardEngine& engine, TextKind kind, TextChange change, TextsChanged changed)
+      : engine_(engine), kind_(kind), change_(std::move(change)), changed_(std::move(changed)) {}
+
+  void begin() {
+    const cluster::ClusterView& view = engine_.cluster().view();
+    const auto responding = std::ranges::count_if(view.members(), [](const auto& member) {
+      return is_acceptor(member) && member.responds();
+    });
+    if (responding < needed()) return fail_without_majority(responding);
+    self_ = view.self_id();
+    place_ = view.self() % (kVersionsPerRound / kVersionsPerBallot);
+    step(ProposalPhase::prepare, &Proposal::choose_ballot);
+  }
+
+ private:
+  using Node = cluster::ClusterView::Node;
+
+  static bool is_acceptor(const Node& member) {
+    return member.status >= cluster::MemberStatus::normal && !member.removed();
+  }
+
+  // A cluster whose writes need no majority stays available for definitions, too.
+  ptrdiff_t needed() const {
+    const cluster::ClusterView& view = engine_.cluster().view();
+    return view.has_elections() ? std::ranges::count_if(view.members(), is_acceptor) / 2 + 1 : 0;
+  }
+
+  // Changes this node's settings, and then has the other nodes follow.
+  void step(ProposalPhase phase, Records (Proposal::*prepare)(const MemberList&)) {
+    auto change = [self = shared_from_this(), prepare](MemberList members) {
+      Records records = std::exchange(self->learned_, {});
+      for (const Setting& record : records) members.merge(record);
+      std::ranges::move(((*self).*prepare)(members), std::back_inserter(records));
+      return records;
+    };
+    change_settings(engine_, change, [self = shared_from_this(), phase](runtime::Status stored) {
+      if (stored) return self->ask_acceptors(phase);
+      self->changed_(std::unexpected(std::move(stored.error())));
+    });
+  }
+
+  // A node keeps its ballot, so that the changes of its own clients do not displace each other.
+  Records choose_ballot(const MemberList& members) {
+    const Setting* const promise = members.setting(kBallotSetting);
+    uint64_t highest = promise == nullptr ? 0 : promise->version;
+    for (const auto& [name, record] : text_records(members, kind_)) {
+      highest = std::max(highest, record.version);
+    }
+    const bool is_own = promise != nullptr && promise->writer == self_ &&
+                        highest < promise->version + kVersionsPerBallot / 2;
+    const uint64_t next = (highest / kVersionsPerRound + 1) * kVersionsPerRound;
+    ballot_ = {kBallotSetting, is_own ? promise->version : next + place_ * kVersionsPerBallot,
+               self_, ""};
+    digest_ = digest_of_texts(members, kind_);
+    return {ballot_};
+  }
+
+  // A change that an earlier attempt has written must not apply twice.
+  Records compute_change(const MemberList& members) {
+    is_displaced_ = has_promised_beyond(members, ballot_);
+    if (is_displaced_) return {};
+    const auto is_newest = [&](const Setting& own) { return *members.setting(own.name) == own; };
+    if (written_.empty() || !std::ranges::all_of(written_, is_newest)) {
+      changes_ = change_(shared_texts_of(members, kind_));
+    }
+    if (!changes_) return {};
+    written_ = text_settings(members, kind_, *changes_);
+    for (Setting& record : written_) {
+      const Setting* const known = members.setting(record.name);
+      record.version = std::max(ballot_.version, known == nullptr ? 0 : known->version + 1);
+      record.writer = self_;
+    }
+    return written_;
+  }
+
+  void ask_acceptors(ProposalPhase phase) {
+    const bool is_accept = phase == ProposalPhase::accept;
+    if (is_accept && is_displaced_) return retry();
+    if (is_accept && (!changes_ || written_.empty())) return changed_(changes_);
+    std::string request;
+    object::ByteWriter out(request);
+    out.byte(std::to_underlying(phase));
+    out.byte(std::to_underlying(kind_));
+    out.fixed64(digest_);
+    ballot_.encode(out);
+    if (is_accept) encode_records(written_, out);
+    call_other_nodes(engine_, cluster::PeerService::shared_definitions, request, kAcceptorTimeoutUs,
+                     std::bind_front(&Proposal::count_responses, shared_from_this(), phase));
+  }
+
+  // A node of release 0.13.0 promises nothing, and gets the change by gossip.
+  void count_responses(ProposalPhase phase, const NodeResponses& responses) {
+    const cluster::ClusterView& view = engine_.cluster().view();
+    const auto votes_of = [&](const object::NodeId& node) {
+      const cluster::ClusterView::Place place = view.find(node);
+      return place != cluster::ClusterView::kNobody && is_acceptor(view.member(place)) ? 1 : 0;
+    };
+    ptrdiff_t granted = votes_of(self_);
+    bool is_refused = false;
+    for (const auto& [node, body] : responses) {
+      if (!body && body.error() == cluster::CallFailure::unknown_service) granted += votes_of(node);
+      if (!body || body->empty()) continue;
+      object::ByteReader in(*body);
+      const bool is_granted = in.byte() != 0;
+      Records records = decode_records(in, kind_);
+      if (!in.ok()) continue;
+      std::ranges::move(records, std::back_inserter(learned_));
+      if (is_granted) granted += votes_of(node);
+      is_refused = is_refused || !is_granted;
+    }
+    // After a refusal, a reachable node lacks the change.
+    if (is_refused) return retry();
+    if (granted < needed()) return fail_without_majority(granted);
+    if (phase == ProposalPhase::accept) return changed_(changes_);
+    step(ProposalPhase::accept, &Proposal::compute_change);
+  }
+
+  void retry() {
+    if (engine_.loop().clock().monotonic_us() >= deadline_us_) {
+      return fail("TRYAGAIN", "other nodes keep changing the cluster's definitions");
+    }
+    backoff_us_ = std::clamp(2 * backoff_us_, kProposalBackoffUsMin, kProposalBackoffUsMax);
+    engine_.run_after(engine_.random().below(backoff_us_),
+                      [self = shared_from_this()] { self->begin(); });
+  }
+
+  void fail_without_majority(ptrdiff_t members) {
+    fail("NOQUORUM",
+         fmt::format("{} members can be reached, {} are needed to change what they share", members,
+                     needed()));
+  }
+
+  void fail(std::string_view code, std::string_view reason) {
+    const std::string reply = written_.empty()
+                                  ? fmt::format("{} {}", code, reason)
+                                  : fmt::format("UNCERTAIN the change may take effect: {}", reason);
+    changed_(std::unexpected(runtime::Error{kNotCommitted, reply}));
+  }
+
+  ShardEngine& engine_;
+  const TextKind kind_;
+  const TextChange change_;
+  TextsChanged changed_;
+  const uint64_t deadline_us_ = engine_.loop().clock().monotonic_us() + kProposalTimeoutUs;
+  uint64_t backoff_us_ = 0;
+  object::NodeId self_{};
+  uint64_t place_ = 0;
+  Setting ballot_;
+  uint64_t digest_ = 0;        // of this node's texts, so that an equal acceptor sends none
+  Records learned_;            // from the acceptors, until this node has stored them
+  bool is_displaced_ = false;  // This node has promised a higher ballot.
+  runtime::Result<cluster::SharedTexts> changes_;
+  Records written_;  // This node has stored them, so they may take effect.
+};
+
+// The response is empty if this node cannot store anything.
+void serve_proposal(ShardEngine& engine, std::string_view body, cluster::PeerCalls::Reply reply) {
+  object::ByteReader in(body);
+  const auto phase = static_cast<ProposalPhase>(in.byte());
+  const auto kind = static_cast<TextKind>(in.byte());
+  const uint64_t digest = in.fixed64();
+  if (phase > ProposalPhase::accept || kind > TextKind::search_index) return;
+  Records records = decode_records(in, kind);
+  if (!in.ok() || records.empty() || records.front().name != kBallotSetting) return;
+  const auto response = std::make_shared<std::string>();
+  auto vote = [=, records = std::move(records)](const MemberList& members) {
+    const bool is_granted = !has_promised_beyond(members, records.front());
+    object::ByteWriter out(*response);
+    out.byte(is_granted ? 1 : 0);
+    if (!is_granted) {
+      members.setting(kBallotSetting)->encode(out);
+      return Records();
+    }
+    if (phase == ProposalPhase::prepare && digest != digest_of_texts(members, kind)) {
+      for (const auto& [name, record] : text_records(members, kind)) record.encode(out);
+    }
+    return records;
+  };
+  change_settings(engine, std::move(vote), [reply, response](const runtime::Status& stored) {
+    reply(stored ? *response : std::string_view());
+  });
+}
+
+}  // namespace
+
+void commit_texts(ShardEngine& engine, TextKind kind, TextChange change, TextsChanged changed) {
+  if (!engine.clustered())
+    return change_texts_here(engine, kind, std::move(change), std::move(changed));
+  std::make_shared<Proposal>(engine, kind, std::move(change), std::move(changed))->begin();
+}
+
+void commit_texts(CommandContext& context, TextKind kind, TextChange change, std::string reply) {
+  auto changed = [reply = std::move(reply), finish = context.defer()](const auto& changes) mutable {
+    finish([&](ReplyWriter& writer) {
+      if (!changes) return writer.error(error_reply_of(changes.error()));
+      writer.raw(reply);
+    });
+  };
+  if (context.slots != nullptr) {
+    return change_texts_here(context.engine, kind, std::move(change), std::move(changed));
+  }
+  commit_texts(context.engine, kind, std::move(change), std::move(changed));
+}
+
+std::string error_reply_of(const runtime::Error& failure) {
+  return failure.code == kNotCommitted ? failure.message : "ERR " + failure.message;
+}
+
+void share_directives(ShardEngine& engine, std::vector<std::string> names, Finish finish) {
+  auto shared = [&engine, finish = std::move(finish)](const auto& changes) mutable {
+    // A lone node stores the values only for nodes that may join, so a full disk is no error there.
+    const bool is_alone = !engine.clustered() && !engine.cluster().view().yet_to_join();
+    finish([&](ReplyWriter& reply) {
+      if (changes || is_alone) return reply.ok();
+      reply.error("ERR CONFIG SET has changed only this node: " + changes.error().message);
+    });
+  };
+  engine.control().executor().post([&engine, names = std::move(names),
+                                    shared = std::move(shared)]() mutable {
+    engine.loop().post([&engine, texts = engine.control().settings().shared_texts(names),
+                        shared = std::move(shared)]() mutable {
+      if (texts.empty()) return shared(runtime::Result<cluster::SharedTexts>());
+      commit_texts(
+          engine, TextKind::directive, [texts](const auto&) { return texts; }, std::move(shared));
+    });
+  });
+}
+
+void serve_shared_definitions(ShardEngine& engine, cluster::PeerCalls& calls) {
+  using Reply = cluster::PeerCalls::Reply;
+  calls.serve(cluster::PeerService::shared_definitions,
+              [&engine](const object::NodeId&, std::string_view body, Reply reply) {
+                serve_proposal(engine, body, reply);
+              });
+  calls.serve(cluster::PeerService::shared_directives,
+              [&engine](const object::NodeId&, std::string_view body, Reply reply) {
+                object::ByteReader in(body);
+                Records records = decode_records(in, TextKind::directive);
+                if (!in.ok()) return;
+                change_settings(
+                    engine, [records = std::move(records)](const auto&) { return records; },
+                    [reply](const runtime::Status&) { reply({}); });
+              });
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,16 @@
+// In these histories the coordinator of three nodes is cut off, or its disk hangs, and the others
+// go on. Each returns a description of what it has found wrong, or an empty string.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+namespace quorate::sim {
+
+// The node runs out of memory while it is cut off, and the others change the same hashes.
+std::string evict_while_cut_off(uint64_t seed);
+// Clients of the other nodes must not wait for the disk. Odd seeds hang writes, and even ones
+// syncs.
+std::string hang_the_coordinators_disk(uint64_t seed);
+
+}  // namespace quorate::sim

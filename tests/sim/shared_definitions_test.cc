@@ -1,0 +1,130 @@
+// Users, functions and indexes change only with a majority of the members, and in one order.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <string>
+#include <vector>
+
+#include "redis/reply_text.h"
+#include "sim/cluster_setup_fixture.h"
+#include "sim/fault_schedule.h"
+#include "sim/seeds.h"
+#include "sim/sim_client.h"
+
+namespace quorate::sim {
+namespace {
+
+using redis::bulk;
+using redis::integer;
+using redis::kOk;
+using redis::Words;
+using testing::Each;
+using testing::HasSubstr;
+using testing::Not;
+using testing::StartsWith;
+
+Words load_library(const std::string& version) {
+  return {"FUNCTION", "LOAD", "REPLACE",
+          "#!lua name=shop\nredis.register_function{function_name='version', flags={'no-writes'}, "
+          "callback=function() return '" +
+              version + "' end}"};
+}
+
+void start_gossiping(SimCluster& cluster, unsigned shards = 1) {
+  cluster.set_up({MembershipKind::gossip, shards, cluster::Coordinators::single});
+  cluster.start();
+  cluster.world().run_for(4 * kSecond);
+}
+
+class SharedDefinitions : public ClusterSetupFixture {};
+
+TEST_F(SharedDefinitions, AreRefusedInAMinority) {
+  SimCluster cluster(1, 3);
+  start_gossiping(cluster);
+  ASSERT_EQ(cluster.run(0, load_library("first")), bulk("shop"));
+  ASSERT_EQ(cluster.run(0, {"ACL", "SETUSER", "ann", "on", ">first"}), kOk);
+  cluster.part({0}, {1, 2});
+  // The node has not noticed the partition when the first request arrives.
+  EXPECT_THAT(SimClient(cluster, 0)
+                  .pipeline({load_library("second"),
+                             {"ACL", "SETUSER", "ann", ">second"},
+                             {"ACL", "DELUSER", "ann"},
+                             {"FUNCTION", "FLUSH"},
+                             {"FT.CREATE", "index", "SCHEMA", "name", "TAG"}}),
+              Each(StartsWith("-NOQUORUM")));
+  EXPECT_EQ(SimClient(cluster, 0).run({"AUTH", "ann", "first"}), kOk);
+  EXPECT_EQ(cluster.run(1, load_library("newest")), bulk("shop"));
+  EXPECT_EQ(cluster.run(1, {"ACL", "DELUSER", "ann"}), integer(1));
+  cluster.heal();
+  cluster.world().run_for(10 * kSecond);
+  for (unsigned node = 0; node < 3; ++node) {
+    EXPECT_EQ(cluster.run(node, {"FCALL_RO", "version", "0"}), bulk("newest"));
+    EXPECT_THAT(SimClient(cluster, node).run({"AUTH", "ann", "first"}), StartsWith("-WRONGPASS"));
+    EXPECT_THAT(cluster.run(node, {"FT._LIST"}), Not(HasSubstr("index")));
+  }
+}
+
+TEST_F(SharedDefinitions, StayAvailableWhereWritesNeedNoMajority) {
+  SimCluster cluster(1, 3, {3, 1, 1});
+  start_gossiping(cluster);
+  cluster.part({0}, {1, 2});
+  EXPECT_EQ(cluster.run(0, {"ACL", "SETUSER", "ann", "on", ">first"}), kOk);
+}
+
+TEST_F(SharedDefinitions, LoseNoConcurrentChangeOfOneUser) {
+  SimCluster cluster(1, 3);
+  start_gossiping(cluster, 2);
+  std::vector<SimClient> clients;
+  for (unsigned i = 0; i < 18; ++i) {
+    clients.emplace_back(cluster, i % 3).send({{"ACL", "SETUSER", "ann", fmt::format("~<{}>", i)}});
+  }
+  for (SimClient& client : clients)
+    EXPECT_EQ(client.replies(), SimClient::Replies{std::string(kOk)});
+  for (unsigned i = 0; i < 18; ++i) {
+    EXPECT_THAT(cluster.run(i % 3, {"ACL", "GETUSER", "ann"}), HasSubstr(fmt::format("~<{}>", i)));
+  }
+}
+
+// Each request adds a key pattern of its own to one user.
+void add_patterns_under_faults(uint64_t seed) {
+  SimCluster cluster(seed, seed % 2 == 0 ? 5 : 3, {}, {{0, 10 * kMs}});
+  start_gossiping(cluster);
+  const auto random = runtime::make_seeded_random(seed);
+  FaultSchedule faults(cluster, *random, "key"), more_faults(cluster, *random, "key");
+  std::vector<SimClient> clients;
+  for (const uint64_t end_us = cluster.world().now_us() + 15 * kSecond;
+       cluster.world().now_us() < end_us;) {
+    cluster.world().run_for(5 * kMs);
+    faults.step();
+    more_faults.step();
+    const auto node = static_cast<unsigned>(random->below(cluster.size()));
+    if (random->below(30) != 0 || !cluster.node(node).running()) continue;
+    const std::string pattern = fmt::format("~<{}>", clients.size());
+    clients.emplace_back(cluster, node).send({{"ACL", "SETUSER", "ann", pattern}});
+  }
+  faults.finish();
+  more_faults.finish();
+  cluster.world().run_for(20 * kSecond);
+  const std::string user = cluster.run(0, {"ACL", "GETUSER", "ann"});
+  for (unsigned node = 1; node < cluster.size(); ++node) {
+    EXPECT_EQ(cluster.run(node, {"ACL", "GETUSER", "ann"}), user);
+  }
+  size_t acknowledged = 0;
+  for (size_t i = 0; i < clients.size(); ++i) {
+    const SimClient::Replies replies = clients[i].messages();
+    if (replies.empty() || replies[0].starts_with("-UNCERTAIN")) continue;
+    acknowledged += replies[0] == kOk ? 1 : 0;
+    EXPECT_EQ(user.contains(fmt::format("~<{}>", i)), replies[0] == kOk) << i << ": " << replies[0];
+  }
+  EXPECT_GT(acknowledged, 0U);
+}
+
+TEST_F(SharedDefinitions, KeepExactlyTheAcknowledgedChangesUnderFaults) {
+  const Seeds seeds = Seeds::from_environment(16);
+  for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
+    SCOPED_TRACE("QUORATE_SEED=" + std::to_string(seed));
+    add_patterns_under_faults(seed);
+  }
+}
+
+}  // namespace
+}  // namespace quorate::sim

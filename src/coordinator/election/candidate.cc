@@ -212,7 +212,9 @@ Async<Status> Candidate::transfer(ElectionPlan& plan, TailRepair::Task task) {
   QUORATE_ASSERT(parts_.standing().promised == task.ballot && parts_.tail.is_frozen());
   if (!task.adopted.empty() && !task.sources.empty()) reach(runtime::Probe::tail_adopted);
   std::optional<ReplicaRecovery::Transfer> exclusive;
-  if (plan.rolls_back_to || plan.compares_with || recovery_.awaits_term()) {
+  // Its vote may show that a source has left a quarantine which this replica still keeps.
+  const bool has_quarantine = !parts_.history().rollback.quarantined.empty();
+  if (plan.rolls_back_to || plan.compares_with || recovery_.awaits_term() || has_quarantine) {
     Nodes sources = plan.sources;
     std::ranges::copy(task.previous_replicas, std::back_inserter(sources));
     exclusive.emplace(recovery_, std::move(sources));

@@ -142,6 +142,10 @@ bool Elections::admits(const NodeId& from, uint16_t slot) const {
 
 // A turn of any other term than the installed one is a repair, because it has no place in that.
 void Elections::note_applied(uint16_t slot, const NodeId& from, bool is_turn) {
+  const bool is_of_only_group =
+      is_turn && applying_.size() == 1 && applying_[0]->parts().slots().contains(slot);
+  if (is_of_only_group && is_applying_latest_)
+    return parts_.history().mark_latest(slot, applying_turn_);
   Group* const group = group_of(slot);
   if (group == nullptr || from == parts_.view->self_id()) return;
   if (is_turn && std::ranges::find(applying_, group) != applying_.end()) {
@@ -191,7 +195,9 @@ bool Elections::has_tail() const {
   return std::ranges::any_of(groups_.live(), [](const Group* of) { return !of->tail().empty(); });
 }
 
+// With one group, that is cheaper to ask than the table of all slots.
 bool Elections::is_stale(const object::Key& key) const {
+  if (groups_.live().size() == 1 && groups_.live().front()->tail().empty()) return false;
   const Tail* const tail = tail_of(key.slot);
   return tail != nullptr && tail->is_stale(key);
 }
@@ -286,6 +292,7 @@ Voter::Acceptance Elections::accept(std::span<const TurnHeader> headers) {
   }
   if (acceptance != accepted) return acceptance;
   applying_.clear();
+  is_applying_latest_ = true;
   for (const TurnHeader& header : headers) {
     parts_.store().update_intents(header.records);
     Group* const group = groups_.find(header.group);
@@ -293,6 +300,7 @@ Voter::Acceptance Elections::accept(std::span<const TurnHeader> headers) {
     group->voter().accept(header);
     if (header.ballot == group->standing().installed.ballot) applying_.push_back(group);
     applying_turn_ = header.turn;
+    is_applying_latest_ = is_applying_latest_ && group->parts().history().turn == header.turn;
   }
   return accepted;
 }

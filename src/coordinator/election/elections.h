@@ -143,6 +143,7 @@ class Elections final : public Terms {
   // The groups in whose installed terms the last accepted message had a turn, and its number.
   boost::container::small_vector<const Group*, 4> applying_;
   uint64_t applying_turn_ = 0;
+  bool is_applying_latest_ = false;  // None of those groups has had a later turn.
   bool may_be_recovering_ =
       false;  // as of the last tick, so that a turn need not look at all slots
   std::function<void()> on_change_;

@@ -334,7 +334,7 @@ void Group::add(uint64_t turn, const object::Change& change, uint64_t key_hash,
   tail_.add(turn, change, durability);
   if (mixed_.is_tracking()) [[unlikely]]
     mixed_.note(key_hash, turn, durability);
-  parts_.shard.history().mark(change.slot, turn);
+  parts_.shard.history().mark_latest(change.slot, turn);
   extend_turn(durability);
 }
 

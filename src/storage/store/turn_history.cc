@@ -54,6 +54,7 @@ GroupHistory GroupHistory::decode(object::ByteReader& in) {
 }
 
 object::ByteWriter TurnHistory::begin(Code code) {
+  marking_turn_ = 0;  // The update may reset the last slot's mark.
   append(std::to_underlying(code));
   return object::ByteWriter(updates_);
 }
@@ -89,8 +90,8 @@ void TurnHistory::forget(uint64_t group) {
 
 void TurnHistory::begin_marks(uint64_t turn) {
   marks_.resize(object::kSlots);
-  marking_turn_ = turn;
   begin(Code::turn).varint(turn);
+  marking_turn_ = turn;
 }
 
 void TurnHistory::mark_repaired(uint16_t slot) {

@@ -78,9 +78,18 @@ class TurnHistory {
   const object::SlotSet& repaired() const { return repaired_; }
   // Raises the slot's mark.
   void mark(uint16_t slot, uint64_t turn) {
-    if (mark_of(slot) >= turn) return;
-    if (turn != marking_turn_ || marks_.empty()) begin_marks(turn);
+    if (mark_of(slot) < turn) mark_latest(slot, turn);
+  }
+  // Does the same without reading the mark, which would be a cache miss for each change. REQUIRES:
+  // the slot has no later turn.
+  void mark_latest(uint16_t slot, uint64_t turn) {
+    if (turn != marking_turn_ || marks_.empty()) {
+      begin_marks(turn);
+    } else if (slot == marked_slot_) {
+      return;
+    }
     marks_[slot] = turn;
+    marked_slot_ = slot;
     append(slot);
   }
   void mark_repaired(uint16_t slot);
@@ -130,6 +139,7 @@ class TurnHistory {
   object::SlotSet repaired_, forgetful_, damaged_;
   uint64_t last_loss_ = 0;     // the `start` of the last note_loss()
   uint64_t marking_turn_ = 0;  // the last `turn` code in updates_, or 0
+  uint16_t marked_slot_ = 0;   // the last slot after that code
   std::string updates_, taken_;
 };
 

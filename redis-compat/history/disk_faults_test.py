@@ -50,9 +50,9 @@ class DiskCase(ReplicationCase):
         print("seed", seed)
         self.choices = random.Random(seed)
 
-    def start_cluster(self, appendfsync="everysec", options=()):
+    def start_cluster(self, appendfsync="everysec", seeded=True):
         self.cluster = cluster_module.Cluster(
-            compat_case.binary(), appendfsync=appendfsync, options=[*SMALL_JOURNAL, *options], seeded=True)
+            compat_case.binary(), appendfsync=appendfsync, options=SMALL_JOURNAL, seeded=seeded)
         self.addCleanup(self.cluster.close)
         self.disks = {node: FaultyDisk(node) for node in self.cluster.nodes}
         self.cluster.start()
@@ -259,6 +259,35 @@ class FlippedBits(DiskCase):
         self.assertNotIn(None, replies)
         self.assertEqual({reply for reply in replies if not isinstance(reply, wire.ReplyError)}, {b"1000"})
         self.assertIn("damaged", node.log())
+
+
+class UnreadableDirectories(DiskCase):
+    def damage_identity(self, node):
+        node.stop()
+        flip_bit(pathlib.Path(node.directory, "node.identity"), self.choices)
+
+    def test_a_member_without_seeds_finds_its_cluster_again(self):
+        self.start_cluster(seeded=False)
+        victim, other, _ = self.by_role()
+        call(other, "SET", "key", "value")
+        self.damage_identity(victim)
+        victim.start()
+        wait_until("the node serves", lambda: call(victim, "GET", "key") == b"value", WITHIN_S, 0.1, victim.log_tail)
+        self.by_role()
+        self.assertTrue(pathlib.Path(victim.directory, "damaged", "rows").exists())
+
+    def test_members_that_are_all_damaged_found_no_empty_cluster(self):
+        self.start_cluster()
+        call(self.cluster, "SET", "key", "value")
+        for node in self.cluster.nodes:
+            self.damage_identity(node)
+        for node in self.cluster.nodes:
+            node.start()
+        node = self.cluster.nodes[0]
+        wait_until("the node says why it waits", lambda: "DYN.BOOTSTRAP founds an empty" in node.log(), WITHIN_S, 0.1)
+        self.assertRegex(call(node, "GET", "key"), "^LOADING")
+        self.assertEqual(call(node, "DYN.BOOTSTRAP"), b"OK")
+        self.wait_until_served(self.cluster.nodes[1])
 
 
 class HangingDisks(DiskCase):

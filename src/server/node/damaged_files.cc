@@ -39,7 +39,7 @@ bool DamagedFiles::give_up(const runtime::Error& failure, const Config& config) 
 
 runtime::Status DamagedFiles::set_aside() {
   const std::string unfinished = path(kUnfinishedFolder);
-  if (!files_.exists(unfinished)) return {};
+  if (!files_.exists(unfinished)) return forget_former_cluster();
   runtime::Status status = files_.sync_directory(directory_);
   const auto names = files_.list(directory_);
   if (!names) return std::unexpected(names.error());
@@ -56,6 +56,13 @@ runtime::Status DamagedFiles::set_aside() {
   if (status) status = files_.sync_directory(directory_);
   if (status) status = files_.rename(unfinished, path(kDamagedFolder));
   return status ? files_.sync_directory(directory_) : status;
+}
+
+// A node that has joined again may later be started alone.
+runtime::Status DamagedFiles::forget_former_cluster() {
+  const std::string former = path(kDamagedFolder) + "/members";
+  if (!files_.exists(former) || awaits_rejoin()) return {};
+  return files_.rename(former, former + ".old");
 }
 
 bool DamagedFiles::awaits_rejoin() const {

@@ -32,6 +32,7 @@ class DamagedFiles {
   std::vector<std::string> former_seeds() const;
 
  private:
+  runtime::Status forget_former_cluster();
   std::string path(const std::string& name) const { return directory_ + "/" + name; }
 
   runtime::FileSystem& files_;

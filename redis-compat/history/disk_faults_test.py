@@ -160,7 +160,8 @@ class PowerCuts(DiskCase):
         self.wait_until_served(early[0])
         with early[0].connect() as connection:
             for _ in range(30):
-                self.assertEqual(applications.step(ask_through(connection), self.choices)[1], [])
+                _, wrong = applications.step(ask_through(connection), self.choices)
+                self.assertEqual(wrong, [], self.cluster.log_tail(60))
         before = self.read_keys(early[0], applications)
         if not late.running():
             late.start()
@@ -217,29 +218,39 @@ class FlippedBits(DiskCase):
     ROUNDS = 6
     KEYS = [f"counter:{number}" for number in range(1500)]
 
-    def count(self, node, value):
+    def write_all(self, node, value):
         with node.connect() as connection:
-            replies = persist(connection, [("GET", key) for key in self.KEYS])
-            self.assertEqual(set(replies), {b"%d" % value if value else None}, self.cluster.log_tail())
-            persist(connection, [("SET", key, value + 1) for key in self.KEYS])
+            persist(connection, [("SET", key, value) for key in self.KEYS])
 
-    def test_no_reply_changes_and_the_node_is_repaired(self):
-        """The damaged node becomes the coordinator, so that it reads only its own copy."""
+    def read_all(self, node, value, quorum=2):
+        """Returns whether all keys could be read. Until it is repaired, a damaged key may give an error."""
+        with node.connect() as connection:
+            connection.call("DYN.QUORUM", "R", quorum)
+            replies = set(persist(connection, [("GET", key) for key in self.KEYS]))
+        values = {reply for reply in replies if "could not be read from disk" not in str(reply)}
+        self.assertLessEqual(values, {b"%d" % value}, self.cluster.log_tail())
+        return values == replies
+
+    def test_no_value_changes_and_the_node_is_repaired(self):
+        """With R = 1 the damaged node reads only its own copy."""
         self.start_cluster()
-        victim, other, _ = self.cluster.nodes
-        victim.configure("coordinator-priority", 100)
-        self.count(other, 0)
         for number in range(self.ROUNDS):
+            victim, other, _ = self.choices.sample(self.by_role(), 3)
+            self.write_all(other, number)
             if self.choices.random() < 0.5:
                 call(victim, "BGREWRITEAOF")
             self.choices.choice((victim.stop, victim.kill))()
             kinds = [["*.qj"], ["data.mdb"], ["data.mdb"], ["node.identity", "members"]]
-            files = [path for kind in self.choices.choice(kinds) for path in pathlib.Path(victim.directory).rglob(kind)]
-            flipped = flip_bit(self.choices.choice(files), self.choices)
+            directory = pathlib.Path(victim.directory)
+            files = [path for kind in self.choices.choice(kinds) for path in directory.rglob(kind)]
+            in_use = [path for path in files if "damaged" not in path.parts]
+            flipped = flip_bit(self.choices.choice(in_use), self.choices)
             print(flipped, flush=True)
             victim.start()
-            wait_until(flipped, lambda: self.by_role()[0] is victim, WITHIN_S, 0.1, self.cluster.log_tail)
-            self.count(self.choices.choice((victim, other)), number + 1)
+            self.by_role()
+            self.read_all(other, number)
+            self.read_all(victim, number)
+            wait_until(flipped, lambda: self.read_all(victim, number, quorum=1), WITHIN_S, 0.5, victim.log_tail)
 
     def test_a_lone_node_reports_the_damage(self):
         node, _ = self.start_lone_node()

@@ -86,10 +86,7 @@ NodeIdentity NodeIdentity::make(runtime::Random& random) {
 // An identity of an earlier release has no boot ID. That release took every stop for a crash.
 void NodeIdentity::note_boot(const std::string& id, bool will_sync_always) {
   const bool has_rebooted = !boot_id.empty() && boot_id != id;
-  if (has_rebooted && !clean && !syncs_always &&
-      !runtime::mutant(runtime::Mutant::power_loss_unnoticed)) {
-    power_loss_start = starts + 1;
-  }
+  if (has_rebooted && !clean && !syncs_always) power_loss_start = starts + 1;
   boot_id = id;
   syncs_always = will_sync_always && (syncs_always || clean || has_rebooted);
 }

@@ -144,6 +144,26 @@ TEST_F(Election, ReplacesOnlyWhatDiffersOfALargeKey) {
   EXPECT_LT(sent_bytes, 100'000U);
 }
 
+// Recovery replays the drop although a checkpoint covers it, so it must replay what follows, too.
+TEST_F(Election, KeepsAKeyThatWasFetchedInRangesAfterItsSlotWasDropped) {
+  cluster_.options().store.large_collection_bytes = 2048;
+  start();
+  Words fields{"HSET", "large"};
+  for (int i = 0; i < 100; ++i)
+    fields.insert(fields.end(), {std::to_string(i), std::string(40, 'v')});
+  write(0, {fields});
+  storage::ShardStore& store = *cluster_.node(2).shards()[0].store;
+  SimLoop& loop = *cluster_.node(2).shards()[0].loop;
+  loop.post([&] { store.damage().note_damaged_row(cluster_.slot_of("large")); });
+  cluster_.world().run_for(30 * kSecond);
+  ASSERT_GT(store.clocks().ranges(cluster_.slot_of("large")), 0U);
+  loop.post([&] { store.checkpoint(nullptr); });
+  cluster_.world().run_for(3 * kSecond);
+  cluster_.crash(2);
+  restart(2);
+  EXPECT_EQ(cluster_.node(2).shards()[0].store->keys(0), 1U);
+}
+
 TEST_F(Election, UpdatesTheIndexOfADiscardedDocument) {
   start();
   write(0, {{"FT.CREATE", "i", "SCHEMA", "n", "NUMERIC"}, {"HSET", "a", "n", "1"}});

@@ -1,6 +1,7 @@
 #include "server/node/lost_writes.h"
 
 #include "quorate/runtime/log.h"
+#include "quorate/runtime/mutants.h"
 #include "quorate/storage/store/election_store.h"
 #include "quorate/storage/store/turn_history.h"
 
@@ -19,7 +20,7 @@ void note_losses(const cluster::NodeIdentity& identity, bool has_stopped_cleanly
     spdlog::warn(
         "The machine has rebooted, and this node may have lost writes that were not synced");
   }
-  if (!task.has_replicas) return;
+  if (!task.has_replicas || runtime::mutant(runtime::Mutant::power_loss_unnoticed)) return;
   for (storage::ShardStore* const shard : task.shards) {
     storage::TurnHistory& history = shard->elections().history();
     if (has_damage) history.note_loss(identity.starts, storage::Memory::damaged);

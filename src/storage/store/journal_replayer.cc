@@ -126,6 +126,8 @@ runtime::Status JournalReplayer::replay_merged(const Record& record) {
   (void)core_.hlc().next_after(record.state.hlc, core_.now_ms());
   if (record.type == RecordType::dropped) {
     store_.flusher().clear_all_databases(record.slot, record.state.dot.n);
+    // The saved count may include the ranges that follow, whose rows this has just given up.
+    if (core_.clocks().ranges(record.slot) != 0) core_.clocks().set_ranges(record.slot, 0);
     return {};
   }
   if (record.type == RecordType::flushed || record.type == RecordType::clock) {

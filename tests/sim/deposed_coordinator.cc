@@ -47,6 +47,21 @@ std::string evict_while_cut_off(uint64_t seed) {
   return {};
 }
 
+// A follower takes its copy for the second of a majority, and a power cut would leave only that
+// one.
+std::string write_while_the_sync_hangs(uint64_t seed) {
+  SimCluster cluster(seed, 3);
+  cluster.options().policy = storage::SyncPolicy::always;
+  start_with_one_coordinator(cluster);
+  cluster.node(0).hang_syncs(500 * kMs);
+  SimClient client(cluster, 0);
+  client.send({{"SET", "lock", "first", "NX"}});
+  cluster.world().run_for(400 * kMs);
+  if (cluster.node(1).find("lock") != nullptr) return "a follower has an unsynced write";
+  return client.replies() == SimClient::Replies{std::string(redis::kOk)} ? ""
+                                                                         : "the write has failed";
+}
+
 std::string hang_the_coordinators_disk(uint64_t seed) {
   constexpr uint64_t kHangUs = 8 * kSecond, kLongestWaitUs = 2500 * kMs;
   SimCluster cluster(seed, 3);

@@ -239,6 +239,10 @@ TEST_F(Election, StarvesNoWriteOfAHotKeyWithWritesOfBothKinds) {
 
 TEST_F(Election, LetsNoNodeEvictWithoutATerm) { EXPECT_EQ(evict_while_cut_off(1), ""); }
 
+TEST_F(Election, SendsNoTurnBeforeItsSyncUnderAlways) {
+  EXPECT_EQ(write_while_the_sync_hangs(1), "");
+}
+
 TEST_F(Election, ReplacesACoordinatorWhoseDiskHangs) {
   EXPECT_EQ(hang_the_coordinators_disk(1), "");
   EXPECT_EQ(hang_the_coordinators_disk(2), "");

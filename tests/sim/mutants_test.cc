@@ -412,33 +412,24 @@ TEST(ElectionMutants, UnconfirmedKeyspaceReadIsCaught) {
   expect_caught(Mutant::keyspace_read_unconfirmed, run_each<list_keys_at_a_deposed_coordinator>, 1);
 }
 
-template <FailoverOptions::Disks disks, storage::SyncPolicy policy>
-std::string lose_power(uint64_t seed) {
-  return FailoverHistory(seed, {.duration_us = 30 * kSecond, .disks = disks, .policy = policy})
+std::string cut_all_power(uint64_t seed) {
+  return FailoverHistory(seed, {.duration_us = 30 * kSecond,
+                                .disks = FailoverOptions::Disks::blackouts,
+                                .policy = storage::SyncPolicy::everysec})
       .run();
 }
 
 TEST(DiskMutants, TurnThatIsSentBeforeItsSyncIsCaught) {
-  expect_caught(
-      Mutant::sent_before_sync,
-      run_each<
-          lose_power<FailoverOptions::Disks::failing_in_a_minority, storage::SyncPolicy::always>>,
-      1);
+  expect_caught(Mutant::sent_before_sync, run_each<write_while_the_sync_hangs>, 1);
 }
 TEST(DiskMutants, UnnoticedPowerLossIsCaught) {
-  expect_caught(
-      Mutant::power_loss_unnoticed,
-      run_each<lose_power<FailoverOptions::Disks::blackouts, storage::SyncPolicy::everysec>>, 1);
+  expect_caught(Mutant::power_loss_unnoticed, run_each<cut_all_power>, 2);
 }
 TEST(DiskMutants, KeptDivergenceIsCaught) {
-  expect_caught(
-      Mutant::divergence_kept,
-      run_each<lose_power<FailoverOptions::Disks::blackouts, storage::SyncPolicy::everysec>>, 1);
+  expect_caught(Mutant::divergence_kept, run_each<cut_all_power>, 2);
 }
 TEST(DiskMutants, IgnoredQuarantineIsCaught) {
-  expect_caught(
-      Mutant::quarantine_ignored,
-      run_each<lose_power<FailoverOptions::Disks::blackouts, storage::SyncPolicy::everysec>>, 1);
+  expect_caught(Mutant::quarantine_ignored, run_each<cut_all_power>, 1);
 }
 TEST(DiskMutants, IgnoredStallIsCaught) {
   expect_caught(Mutant::stall_ignored, run_each<hang_the_coordinators_disk>, 1);

@@ -303,13 +303,16 @@ compat_test(cluster_upgrade 8 history/upgrade_test.py --commit 8eabed52 --take-b
 compat_test(cluster_upgrade_of_five 8 history/upgrade_test.py --commit 8eabed52 --nodes 5)
 compat_test(cluster_upgrade_of_weak_quorums 8 history/upgrade_test.py --commit 8eabed52 --option write-quorum=1
   --option read-quorum=3)
+compat_test(cluster_upgrade_of_a_held_format 8 history/upgrade_test.py --commit 8eabed52 --full-stop --refuses
+  --option hold-data-format=yes --new-option hold-data-format=no)
 compat_test(cluster_upgrade_credentials 2 history/upgrade_credentials_test.py)
-compat_test(cluster_upgrade_from_0_12 8 history/upgrade_test.py --commit 836cd7a)
+compat_test(cluster_upgrade_from_0_12 8 history/upgrade_test.py --commit 836cd7a --full-stop --refuses)
 compat_test(cluster_upgrade_from_0_2 8 history/upgrade_test.py --commit 83ab77b --full-stop)
 compat_test(cluster_upgrade_from_0_1 8 history/upgrade_test.py --commit 8effdbe --full-stop)
 set_compat_property(TIMEOUT 3600 cluster_upgrade_from_0_12 cluster_upgrade_from_0_2 cluster_upgrade_from_0_1)
 # These use the same released server.
-set(upgrades_from_0_13 cluster_upgrade cluster_upgrade_of_five cluster_upgrade_of_weak_quorums cluster_upgrade_credentials)
+set(upgrades_from_0_13 cluster_upgrade cluster_upgrade_of_five cluster_upgrade_of_weak_quorums cluster_upgrade_credentials
+  cluster_upgrade_of_a_held_format)
 set_compat_property(RESOURCE_LOCK release_0_13 ${upgrades_from_0_13})
 set_compat_property(TIMEOUT 3600 ${upgrades_from_0_13})
 

@@ -223,15 +223,12 @@ class FlippedBits(DiskCase):
             persist(connection, [("SET", key, value) for key in self.KEYS])
 
     def read_all(self, node, value, quorum=2):
-        """Returns whether all keys could be read. Until it is repaired, a damaged key may give an error."""
         with node.connect() as connection:
             connection.call("DYN.QUORUM", "R", quorum)
             replies = set(persist(connection, [("GET", key) for key in self.KEYS]))
-        values = {reply for reply in replies if "could not be read from disk" not in str(reply)}
-        self.assertLessEqual(values, {b"%d" % value}, self.cluster.log_tail())
-        return values == replies
+        self.assertEqual(replies, {b"%d" % value}, self.cluster.log_tail())
 
-    def test_no_value_changes_and_the_node_is_repaired(self):
+    def test_no_reply_changes_and_the_node_is_repaired(self):
         """With R = 1 the damaged node reads only its own copy."""
         self.start_cluster()
         for number in range(self.ROUNDS):
@@ -250,7 +247,7 @@ class FlippedBits(DiskCase):
             self.by_role()
             self.read_all(other, number)
             self.read_all(victim, number)
-            wait_until(flipped, lambda: self.read_all(victim, number, quorum=1), WITHIN_S, 0.5, victim.log_tail)
+            self.read_all(victim, number, quorum=1)
 
     def test_a_lone_node_reports_the_damage(self):
         node, _ = self.start_lone_node()

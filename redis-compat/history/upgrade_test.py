@@ -9,8 +9,8 @@ is refused must work within moments. A command whose connection ends, or that is
 The released server is built from the history of this repository (--commit), unless --old names one.
 With --take-back the nodes first upgrade under `hold-data-format`, and return to the released server,
 which must be 0.13.0. They then upgrade under that directive again, and CONFIG SET lifts it.
-With --full-stop all nodes stop before the first one upgrades, as releases before 0.12.1 require. Clients
-then work before the stop, and others after the start.
+With --full-stop all nodes stop before the first one upgrades, as releases before 0.13.0 require. Clients
+then work before the stop, and others after the start. With --refuses, a node first refuses to upgrade alone.
 """
 
 import argparse
@@ -206,6 +206,24 @@ def upgrade(nodes, binary, options, clients, seconds):
     time.sleep(seconds)
 
 
+def check_refusal(nodes, binary, options):
+    """A node does not upgrade while the others run with an older format, and can go on with its release."""
+    node = nodes.nodes[0]
+    node.stop()
+    files = [path for path in pathlib.Path(node.directory).rglob("*") if path.is_file()]
+    before = [path.read_bytes() for path in files]
+    released, its_options = node.binary, node.options
+    node.binary, node.options = str(binary), its_options + options
+    with contextlib.suppress(server_module.ServerFailed):
+        node.start()
+    assert "No file was changed" in node.log() and "without hold-data-format first" in node.log(), node.log()
+    assert files and before == [path.read_bytes() for path in files]
+    node.binary, node.options = released, its_options
+    node.start()
+    nodes.wait_until_agreed()
+    print("a node has refused to upgrade alone", flush=True)
+
+
 def upgrade_with_full_stop(nodes, binary, options):
     nodes.stop()
     for node in nodes.nodes:
@@ -259,6 +277,7 @@ def main():
     way = parser.add_mutually_exclusive_group()
     way.add_argument("--take-back", action="store_true", help="return once before the upgrade")
     way.add_argument("--full-stop", action="store_true", help="stop all nodes, and start all as new ones")
+    parser.add_argument("--refuses", action="store_true", help="with --full-stop, try to upgrade one node first")
     parser.set_defaults(nodes=3)
     arguments = parser.parse_args()
     binary = arguments.server
@@ -269,6 +288,8 @@ def main():
         if arguments.full_stop:
             with working(nodes, clients):
                 time.sleep(arguments.seconds)
+            if arguments.refuses:
+                check_refusal(nodes, binary, options)
             upgrade_with_full_stop(nodes, binary, options)
         with working(nodes, clients):
             if arguments.take_back:
@@ -280,7 +301,7 @@ def main():
                 upgrade(nodes, binary, options, clients, arguments.seconds)
             if arguments.take_back:
                 lift_hold(nodes)
-            if ("coordinators", "spread") not in options and "write-quorum=1" not in arguments.option:
+            if ("coordinators", "spread") not in options:
                 wait_until("an election", lambda: 0 not in terms(nodes), PATIENCE_S, details=nodes.log_tail)
         failures = [failure for client in clients for failure in client.failures]
         for node in nodes.nodes:

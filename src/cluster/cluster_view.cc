@@ -111,8 +111,9 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   const unsigned replicas = std::max(view->ring_->replicas(), 1U);
   view->quorum_ = {replicas, std::min(view->configured_.read, replicas),
                    std::min(view->configured_.write, replicas)};
-  view->has_elections_ =
-      replicas > 1 && 2 * view->quorum_.write > replicas && view->data_format_ >= kElectionsFormat;
+  const bool has_majority_writes = replicas > 1 && 2 * view->quorum_.write > replicas;
+  view->has_elections_ = !view->alone() && !view->on_ring().empty() &&
+                         (has_majority_writes || view->data_format_ >= kRecoveryFormat);
   view->set_liveness(source.liveness);
   return view;
 }
@@ -191,7 +192,7 @@ void ClusterView::set_other_ring(std::shared_ptr<const Ring> ring) {
 }
 
 bool ClusterView::are_in_one_group(std::span<const object::Key> keys) const {
-  if (!has_elections_ || has_one_coordinator()) return true;
+  if (!may_discard_writes() || has_one_coordinator()) return true;
   return std::ranges::all_of(
       keys, [&](const object::Key& key) { return group_of(key.slot) == group_of(keys[0].slot); });
 }
@@ -216,6 +217,7 @@ void ClusterView::set_members(const Source& source) {
     ClientEndpoint endpoint = client_endpoint_of(source.members, node.id);
     node.tls_port = endpoint.tls_port;
     node.hostname = std::move(endpoint.hostname);
+    node.data_format = data_format_of(source.members, node.id);
     node.candidacy = candidacy_of(source.members, node.id);
     node.is_on_probation = is_on_probation(source.members, node.id);
   }

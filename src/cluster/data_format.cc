@@ -12,14 +12,17 @@ Setting data_format_setting(const object::NodeId& node, uint64_t format) {
   return {"data-format " + object::node_id_text(node), format, node, ""};
 }
 
+uint64_t data_format_of(const MemberList& members, const object::NodeId& node) {
+  const Setting* const announced = members.setting(data_format_setting(node).name);
+  return announced == nullptr ? 0 : announced->version;
+}
+
 uint64_t common_data_format(const MemberList& members) {
   uint64_t format = kNewestDataFormat;
   for (const auto& [id, member] : members.members()) {
-    if (!member.belongs()) continue;
-    const Setting* const announced = members.setting(data_format_setting(id).name);
-    format = std::min(format, announced == nullptr ? 0 : announced->version);
+    if (member.belongs()) format = std::min(format, data_format_of(members, id));
   }
-  return format;
+  return std::max(format, kHeldDataFormat);
 }
 
 }  // namespace quorate::cluster

@@ -63,11 +63,6 @@ void PeerCalls::call(const NodeId& to, PeerService service, std::string_view bod
   send_request(to, to, service, body, timeout, std::move(done));
 }
 
-void PeerCalls::call_directly(const NodeId& to, PeerService service, std::string_view body,
-                              CallTimeout timeout, Done done) {
-  send_request(to, to, service, body, timeout, std::move(done));
-}
-
 void PeerCalls::send_request(const NodeId& to, const NodeId& about, PeerService service,
                              std::string_view body, CallTimeout timeout, Done done) {
   const uint64_t id = next_id_++;

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "quorate/coordinator/rebalancing/slot_sweep.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 
@@ -20,9 +21,8 @@ constexpr uint64_t kPauseUs = cluster::PeerCalls::kSilenceUs;
 constexpr std::string_view kAwaitsElection =
     "TRYAGAIN the last write of the key is waiting for an election";
 
-Durability durability_of(const cluster::Quorum& quorum) {
-  return 2 * quorum.write <= quorum.replicas ? Durability::loose : Durability::strict;
-}
+// How long a read of a collection waits for its slot to be settled, before it tries a quorum.
+constexpr uint64_t kSettleWaitUs = 100'000;
 
 bool is_blind() { return runtime::mutant(runtime::Mutant::all_slots_assumed_settled); }
 
@@ -42,7 +42,7 @@ struct Admission::Progress {
   bool read = false;        // the local copy is as new as that of a read quorum
   bool lease_awaited = false, commit_awaited = false;
   bool is_spreading = false;  // The quorum read also brings loose changes to a majority.
-  bool reads_all = true;      // the quorum read includes every replica that has promised the slot
+  bool reads_all = true;      // the quorum read includes every healthy replica
 };
 
 // A command that waits to be admitted.
@@ -81,6 +81,7 @@ void Admission::check_for_pause() {
   const uint64_t since_us = std::exchange(last_turn_us_, now);
   // A long command causes no failover, because the control thread keeps responding to probes.
   if (parts_.heartbeat != nullptr && !parts_.heartbeat->has_stopped(since_us, now)) return;
+  parts_.elections.doubt_terms();
   parts_.settled.doubt_all();
 }
 
@@ -115,7 +116,7 @@ bool Admission::is_current(const object::Key& key, Certainty wanted) const {
   if (wanted == Certainty::to_change) {
     return parts_.settled.settled(slot) && view_->stand_ins(key).empty();
   }
-  if (!parts_.leases.holds(slot, now_us()) || !lease_counts(key)) return false;
+  if (!has_lease(slot) || !lease_counts(key)) return false;
   const Replicator& replicator = parts_.replicator;
   const bool keeps_copies =
       parts_.reads.two_copies_are_quorum(slot) && replicator.has_delivered_earlier_incarnations();
@@ -123,6 +124,18 @@ bool Admission::is_current(const object::Key& key, Certainty wanted) const {
   if (wanted == Certainty::to_reply || replicator.has_too_few_copies(slot)) return false;
   // A collection that keeps changing may be the same on no two replicas.
   return (keeps_copies && wanted == Certainty::to_read_after_commit) || is_collection(key);
+}
+
+bool Admission::has_lease(uint16_t slot) const {
+  const bool is_settled =
+      parts_.settled.settled(slot) || runtime::mutant(runtime::Mutant::lease_never_expires);
+  return is_settled && !is_closed() && parts_.elections.has_lease(slot, now_us());
+}
+
+object::SlotSet Admission::leased_slots(uint64_t now_us) const {
+  object::SlotSet slots = parts_.elections.leased_slots(now_us);
+  slots.keep(parts_.settled.all());
+  return slots;
 }
 
 bool Admission::has_intent(const object::Key& key) const {
@@ -136,7 +149,7 @@ uint64_t Admission::now_us() const {
 
 // A lease only says that no other node changes the slot.
 bool Admission::lease_counts(const object::Key& key) const {
-  return !is_closed() && !parts_.catch_up.behind() && parts_.replicator.has_delivered_timed_out() &&
+  return !parts_.catch_up.behind() && parts_.replicator.has_delivered_timed_out() &&
          !view_->conflict_policies().sloppy(key.name);
 }
 
@@ -167,13 +180,12 @@ bool Admission::pass(const object::Key& key, Need need, QuorumChoice own) {
   check_for_pause();
   const cluster::Quorum quorum = own.in(view_->quorum());
   Group* const mixed = parts_.elections.group_of_mixed_write(key, quorum.write);
-  const bool passes = !is_blind() && is_current(key, Certainty::to_change) &&
-                      view_->healthy_replicas(key.slot) >= quorum.write &&
-                      can_store(parts_.coordinator.store()) && send_window_.is_open(key.slot) &&
-                      (mixed == nullptr || mixed->obstacle_to(key, durability_of(quorum), false) ==
-                                               Group::Obstacle::none);
-  if (passes) parts_.replicator.rely(key.slot);
-  return passes;
+  return !is_blind() && is_current(key, Certainty::to_change) &&
+         view_->healthy_replicas(key.slot) >= quorum.write &&
+         can_store(parts_.coordinator.store()) && send_window_.is_open(key.slot) &&
+         (mixed == nullptr ||
+          mixed->obstacle_to(key, parts_.elections.durability_of(key.name, quorum.write), false) ==
+              Group::Obstacle::none);
 }
 
 bool Admission::rely_on(std::span<const uint16_t> slots) {
@@ -184,13 +196,7 @@ bool Admission::rely_on(std::span<const uint16_t> slots) {
                      return view_->self_coordinates(slot) && parts_.settled.settled(slot) &&
                             view_->healthy_replicas(slot) >= view_->quorum().write;
                    });
-  for (const uint16_t slot : slots) {
-    if (all) {
-      parts_.replicator.rely(slot);
-    } else {
-      hurry(slot);
-    }
-  }
+  if (!all) std::ranges::for_each(slots, [this](uint16_t slot) { hurry(slot); });
   return all;
 }
 
@@ -261,10 +267,6 @@ void Admission::resume(const TicketRef& ticket) {
 
 void Admission::finish(Ticket& ticket) {
   QUORATE_ASSERT(ticket.waits == 0 && ticket.run != nullptr);  // a command runs exactly once
-  const bool relies = ticket.status && ticket.changes() && !is_blind();
-  for (const Progress& at : ticket.keys) {
-    if (relies && !has_stand_ins(ticket, at.key)) parts_.replicator.rely(at.key.slot);
-  }
   std::exchange(ticket.run, nullptr)(std::move(ticket.status));
   if (ticket.keys.size() == 1) return;
   for (const Progress& at : ticket.keys) parts_.coordinator.store().pins().release(at.key.slot);
@@ -285,16 +287,16 @@ bool Admission::check_key(const TicketRef& ticket, Progress& at) {
     ticket->status = runtime::fail("TRYAGAIN a transaction on the key is not complete yet");
     return false;
   }
-  // Stand-ins give no promises. Concurrent writes at other nodes become siblings.
+  // Stand-ins hold no elections. Concurrent writes at other nodes become siblings.
   if (!ticket->changes() || has_stand_ins(*ticket, key)) return await_read(ticket, at);
   const bool settled = parts_.settled.settled(key.slot) || is_blind();
-  if (!settled && (!parts_.settled.promised(key.slot) || lacks_term(*ticket, key))) {
-    return await_promise(ticket, at);
+  if (!settled && (!parts_.settled.claimed(key.slot) || lacks_term(*ticket, key))) {
+    return await_claim(ticket, at);
   }
   if (await_other_kind(ticket, at) || !ticket->status) return ticket->status.has_value();
   const uint32_t before = std::exchange(at.generation, parts_.settled.generation(key.slot));
   if (settled) return ticket->need == Need::read_and_change && await_read(ticket, at);
-  // Another node may have changed the key between two promises.
+  // Another node may have changed the key since the last check.
   if (at.generation != before) {
     at.read = false;
     at.reads_all = true;
@@ -314,13 +316,18 @@ bool Admission::await_load(const TicketRef& ticket, Progress& at) {
   ++ticket->waits;
   parts_.coordinator.when_ready(at.key, [this, ticket, &at](runtime::Status loaded) {
     at.loaded = true;
+    if (!loaded && parts_.coordinator.store().damage().is_damaged(at.key.slot) &&
+        parts_.sweep.repair_damage()) {
+      loaded =
+          runtime::fail("TRYAGAIN the key is damaged on this node's disk, and is being repaired");
+    }
     if (!loaded) ticket->status = std::move(loaded);
     resume(ticket);
   });
   return true;
 }
 
-bool Admission::await_promise(const TicketRef& ticket, Progress& at) {
+bool Admission::await_claim(const TicketRef& ticket, Progress& at) {
   if (!parts_.settled.worth_waiting(at.key.slot)) {
     ticket->status = runtime::fail(
         "TRYAGAIN a replica of the key has not accepted this node as its coordinator");
@@ -328,7 +335,7 @@ bool Admission::await_promise(const TicketRef& ticket, Progress& at) {
   }
   ++ticket->waits;
   at.loaded = false;
-  parts_.settled.when_promised(at.key.slot, [this, ticket] { resume(ticket); });
+  parts_.settled.when_claimed(at.key.slot, [this, ticket] { resume(ticket); });
   return true;
 }
 
@@ -338,7 +345,8 @@ bool Admission::await_other_kind(const TicketRef& ticket, Progress& at) {
   Group* const group = parts_.elections.group_of_mixed_write(at.key, quorum.write);
   if (group == nullptr || ticket->looks_ahead()) return false;
   if (std::exchange(at.is_spreading, false) && at.read) group->note_spread(at.key);
-  const auto obstacle = group->obstacle_to(at.key, durability_of(quorum), at.commit_awaited);
+  const Durability durability = parts_.elections.durability_of(at.key.name, quorum.write);
+  const auto obstacle = group->obstacle_to(at.key, durability, at.commit_awaited);
   if (obstacle == election) ticket->status = runtime::fail(std::string(kAwaitsElection));
   if (obstacle == none || obstacle == election) return false;
   at.is_spreading = obstacle == quorum_read;
@@ -389,20 +397,40 @@ bool Admission::belongs_to_coordinator(const Ticket& ticket, const object::Key& 
          (leases.has_lease_from_coordinator(key.slot) || is_collection(key));
 }
 
-// Only a read of a collection waits for the lease, because a quorum may never agree on a collection
-// that keeps changing.
+// Only a read of a collection avoids the quorum at this cost, because a quorum may never agree on a
+// collection that keeps changing.
 bool Admission::await_lease(const TicketRef& ticket, Progress& at) {
   const uint16_t slot = at.key.slot;
   const bool may_come = !at.lease_awaited && parts_.settled.may_settle(slot) &&
                         is_collection(at.key) && lease_counts(at.key) &&
                         !parts_.replicator.has_too_few_copies(slot) &&
-                        view_->healthy_replicas(slot) > parts_.leases.needed();
+                        2 * view_->healthy_replicas(slot) > view_->quorum().replicas;
   if (!may_come) return false;
   ++ticket->waits;
   at.lease_awaited = true;
   at.loaded = false;
-  parts_.leases.when_leased(slot, [this, ticket](bool) { resume(ticket); });
+  if (parts_.settled.settled(slot)) {
+    confirm_term(ticket, at);
+  } else {
+    parts_.settled.when_settled(slot, kSettleWaitUs,
+                                [this, ticket, &at] { confirm_term(ticket, at); });
+  }
   return true;
+}
+
+// Without a lease, the commit of a later turn proves that no other node has acknowledged a strict
+// write, as Raft's ReadIndex does.
+void Admission::confirm_term(const TicketRef& ticket, Progress& at) {
+  const uint16_t slot = at.key.slot;
+  const std::optional<TermId> term = parts_.elections.term_of(slot);
+  if (!term || !view_->has_strict_writes() || !parts_.settled.settled(slot) || has_lease(slot)) {
+    return resume(ticket);
+  }
+  parts_.elections.confirm(slot);
+  parts_.elections.when_committed(*term, [this, ticket, &at](bool has_committed) {
+    at.read = has_committed;
+    resume(ticket);
+  });
 }
 
 bool Admission::await_quorum(const TicketRef& ticket, Progress& at, unsigned read) {
@@ -422,16 +450,16 @@ bool Admission::await_quorum(const TicketRef& ticket, Progress& at, unsigned rea
     const uint16_t slot = at.key.slot;
     const bool lease_may_come = std::exchange(at.lease_awaited, false) && !settled.settled(slot) &&
                                 settled.may_settle(slot);
-    const bool promised_anew = ticket->changes() && !has_stand_ins(*ticket, at.key) &&
-                               at.generation != settled.generation(slot);
-    at.reads_all = false;  // a replica that has promised may be gone again
+    const bool claimed_anew = ticket->changes() && !has_stand_ins(*ticket, at.key) &&
+                              at.generation != settled.generation(slot);
+    at.reads_all = false;  // a healthy replica may be gone by now
     const bool fewer_suffice = read_quorum(*ticket, at) < read;
     // Replicas do not show their tails while an election decides about them.
-    const bool may_be_in_election = parts_.elections.is_enabled() && agreed.error().code == 0 &&
+    const bool may_be_in_election = view_->has_strict_writes() && agreed.error().code == 0 &&
                                     ticket->own.empty() && view_->healthy_replicas(slot) >= read;
     if (may_be_in_election)
       agreed = runtime::fail("TRYAGAIN the replicas of the key do not agree yet");
-    if (!lease_may_come && !promised_anew && !fewer_suffice) ticket->status = std::move(agreed);
+    if (!lease_may_come && !claimed_anew && !fewer_suffice) ticket->status = std::move(agreed);
     resume(ticket);
   });
   return true;
@@ -456,7 +484,8 @@ unsigned Admission::read_quorum(const Ticket& ticket, const Progress& at) const 
 
 bool Admission::lacks_term(const Ticket& ticket, const object::Key& key) const {
   return parts_.elections.lacks_term(key.slot) &&
-         !parts_.elections.is_loose(key.name, ticket.own.in(view_->quorum()).write);
+         parts_.elections.durability_of(key.name, ticket.own.in(view_->quorum()).write) ==
+             Durability::strict;
 }
 
 // Quorums that need not overlap promise no isolation, and stay available.
@@ -576,7 +605,7 @@ bool Admission::leases_all_slots() {
   }
   const uint64_t now = clock_.latest_us();
   object::SlotSet leased = parts_.replica_reads.leases().readable_slots(now);
-  leased.add(parts_.leases.held(now));
+  leased.add(leased_slots(now));
   const storage::ShardStore::Shape& shape = store.shape();
   return leased.size() == (object::kSlots - shape.shard + shape.shards - 1) / shape.shards;
 }
@@ -590,8 +619,7 @@ runtime::Status Admission::may_change(const object::SlotSet& slots) const {
   runtime::Status status = can_store(store);
   slots.for_each([&](uint16_t slot) {
     if (!status || !store.shape().owns(slot)) return;
-    if (!view_->alone() && (parts_.promises.leased(slot) || !parts_.settled.promised(slot) ||
-                            parts_.elections.lacks_term(slot))) {
+    if (!view_->alone() && (!parts_.settled.claimed(slot) || parts_.elections.lacks_term(slot))) {
       status = runtime::fail("TRYAGAIN another node may still hold a lease on some of the slots");
     } else if (store.damage().is_lost(slot)) {
       status =

@@ -1,4 +1,4 @@
-// ElectionEvents connects the Elections of a ShardCluster to the promises of slots, the leases and
+// ElectionEvents connects the Elections of a ShardCluster to its settled slots, its read leases and
 // replication. Thread: the shard's.
 #pragma once
 
@@ -24,21 +24,18 @@ class ShardCluster::ElectionEvents final : public ElectionHost {
   ElectionEvents(ShardCluster& of, std::function<void(uint64_t)> on_elected)
       : of_(of), on_elected_(std::move(on_elected)) {}
 
-  bool may_promise(const object::NodeId& candidate, const object::SlotSet& slots) override {
+  bool may_hand_over(const object::SlotSet& slots) override {
     const auto is_wanted = [&](uint16_t slot) { return slots.contains(slot); };
-    const bool withholds_slots = std::ranges::any_of(of_.before_promises_(), is_wanted);
-    return of_.promises_.claim_all(candidate, slots) && !withholds_slots &&
+    return std::ranges::none_of(of_.before_handover_(), is_wanted) &&
            of_.has_finished_coordinating();
-  }
-  void on_promised(const object::NodeId& candidate, const object::SlotSet& slots) override {
-    of_.promises_.end_all_except(candidate, slots);
   }
   void on_role_changed(const object::SlotSet& slots) override {
     if (!of_.elections_->term_of(slots.first())) of_.turn_of_loss_ = last_turn();
     of_.settled_.doubt_all(slots);
     of_.settled_.retry_now();
-    of_.elections_->notify_change();
+    of_.elections_->on_role_changed();
   }
+  void on_doubt_resolved() override { of_.settled_.retry_now(); }
   void on_elected(uint64_t round) override {
     if (on_elected_) on_elected_(round);
   }

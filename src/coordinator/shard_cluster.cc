@@ -10,6 +10,7 @@
 
 #include "coordinator/election/elections.h"
 #include "coordinator/election_events.h"
+#include "coordinator/upgrade/slot_promises.h"
 
 namespace quorate::coordinator {
 namespace {
@@ -34,8 +35,6 @@ cluster::PeerLinksSettings with_lane(cluster::PeerLinksSettings settings, cluste
   return settings;
 }
 
-constexpr uint64_t kPromiseTimeoutUs = 2'000'000;
-
 // A node that can store nothing takes part in no election, and must not hold up a join.
 bool may_pull_slots(const Elections& elections, const storage::ShardStore& store,
                     const SlotTransfer& transfer) {
@@ -55,19 +54,9 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
              with_lane(settings.links, cluster::PeerLane::data, settings.shard, settings.shards)),
       bulk_(cluster::PeerCalls::Parts{parts.loop, parts.connector, parts.random, bulk_directory_},
             with_lane(settings.links, cluster::PeerLane::bulk, settings.shard, settings.shards)),
-      releases_(parts.loop, calls_, bulk_),
-      promises_(SlotPromises::Parts{
-          parts.loop, parts.random, [this](const NodeId& node) { send_doubt(node); },
-          [this] {
-            return has_finished_coordinating() &&
-                   (elections_->is_enabled() || !elections_->has_tail());
-          },
-          [this] { return before_promises_(); },
-          [this](const NodeId& node, uint16_t slot) { elections_->renounce_except(node, slot); }}),
-      lease_grantor_(parts.loop, promises_, settings.shard, settings.shards),
-      replicator_(Replicator::Parts{parts.loop, calls_, parts.coordinator, parts.actors,
-                                    parts.directory, this},
-                  settings.replicator),
+      replicator_(
+          Replicator::Parts{parts.loop, calls_, parts.coordinator, parts.actors, parts.directory},
+          settings.replicator),
       copy_waits_(parts.loop, calls_, replicator_),
       handoff_(parts.coordinator.store(), replicator_),
       repair_{parts.loop,   parts.random,        calls_, bulk_, parts.coordinator.store(),
@@ -87,17 +76,15 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
           std::make_unique<Elections>(*election_events_, repair_, puller_, parts.coordinator)),
       terms_(*elections_),
       settles_(settings.settles),
-      settled_(settling(parts.loop), settings.shard, settings.shards),
-      leases_(
-          parts.loop, settled_,
-          [this](const NodeId& replica, const auto& request, auto done) {
-            request_leases(replica, request, std::move(done));
-          },
-          settings.shard, settings.shards),
+      settled_({parts.loop, std::bind_front(&ShardCluster::claim, this),
+                std::bind_front(&ShardCluster::settle, this)},
+               settings.shard, settings.shards),
+      promises_(std::make_unique<SlotPromises>(SlotPromises::Parts{
+          calls_, *election_events_, *elections_, settled_, settings.shard, settings.shards})),
       replica_reads_({parts.loop, parts.random, calls_, parts.coordinator.store(), parts.actors,
-                      replicator_, puller_, catch_up_, promises_, settled_}),
-      admission_({parts.coordinator, replicator_, reads_, promises_, settled_, leases_,
-                  replica_reads_, catch_up_, puller_, *elections_, settles_, settings.heartbeat}),
+                      replicator_, puller_, catch_up_, *elections_, settled_}),
+      admission_({parts.coordinator, replicator_, reads_, settled_, replica_reads_, catch_up_,
+                  puller_, *elections_, removals_, settles_, settings.heartbeat}),
       transfer_(SlotTransfer::Parts{
                     parts.loop, calls_, puller_,
                     [this] {
@@ -116,35 +103,15 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
 
 void ShardCluster::connect_parts() {
   set_joining(true);
-  serve_promises();
   replicator_.set_elections(*elections_);
   coordinator_.set_barrier(&replicator_);
   // No key may expire or be evicted until the first view names the coordinators.
   coordinator_.store().removals().restrict_to([](uint16_t, Removal) { return false; });
 }
 
-SettledSlots::Parts ShardCluster::settling(runtime::Loop& loop) {
-  return {loop,
-          [this](const NodeId& replica, auto what, std::span<const uint16_t> slots, auto done) {
-            before_promises_();
-            if (what == SlotPromises::RequestKind::promise) {
-              for (const uint16_t slot : slots) elections_->renounce_except(view_->self_id(), slot);
-            }
-            calls_.call(replica, cluster::PeerService::promise,
-                        SlotPromises::encode_request(what, slots),
-                        cluster::CallTimeout::while_healthy(kPromiseTimeoutUs),
-                        [count = slots.size(), done = std::move(done)](auto response) mutable {
-                          if (!response) return done(std::nullopt);
-                          done(SlotPromises::decode_response(*response, count));
-                        });
-          },
-          [this](uint16_t slot, SettledSlots::Done done) {
-            if (settles_) settle(slot, std::move(done));
-          },
-          [this](const NodeId& node) { send_doubt(node); },
-          [this](uint16_t slot) {
-            return !recovers_transactions() && elections_->may_claim(slot) && promises_.claim(slot);
-          }};
+bool ShardCluster::claim(uint16_t slot) {
+  return !recovers_transactions() && elections_->may_order_writes(slot) &&
+         (view_->has_elections() || promises_->claim(slot));
 }
 
 // No slot gets a coordinator before the keys here have the changes of committed transactions.
@@ -159,42 +126,16 @@ bool ShardCluster::has_finished_coordinating() {
          replicator_.has_delivered(turn_of_loss_, SettledSlots::kWaitUs);
 }
 
-void ShardCluster::request_leases(const NodeId& replica, const CoordinatorLeaseRequest& request,
-                                  CoordinatorLeaseHolder::Refused done) {
-  calls_.call(replica, cluster::PeerService::coordinator_lease, lease_grantor_.encode(request),
-              cluster::CallTimeout::while_healthy(SlotPromises::kLeaseUs),
-              [this, done = std::move(done)](cluster::PeerCalls::Response response) mutable {
-                done(response ? lease_grantor_.decode_refused(*response) : std::nullopt);
-              });
-}
-
-void ShardCluster::serve_promises() {
-  calls_.serve(cluster::PeerService::doubt_promises,
-               [this](const NodeId& from, std::string_view, cluster::PeerCalls::Reply reply) {
-                 elections_->confirm_terms_with(from);
-                 settled_.doubt(from);
-                 reply({});
-               });
-  calls_.serve(cluster::PeerService::promise,
-               [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
-                 if (const auto response = promises_.serve(from, body)) reply(*response);
-               });
-  calls_.serve(cluster::PeerService::coordinator_lease,
-               [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
-                 if (elections_->may_have_forgotten_promises()) return;
-                 if (const auto response = lease_grantor_.grant(from, body)) reply(*response);
-               });
-}
-
-// Tells the node not to rely on this node's promises any longer, and to request new ones.
-void ShardCluster::send_doubt(const NodeId& node) {
-  calls_.call(node, cluster::PeerService::doubt_promises, {}, kPromiseTimeoutUs,
-              [](const auto&) {});
-}
-
 void ShardCluster::accept(cluster::PeerLane lane, std::unique_ptr<runtime::Stream> stream) {
   cluster::PeerCalls& calls = lane == cluster::PeerLane::bulk ? bulk_ : calls_;
   calls.links().accept(std::move(stream));
+}
+
+void ShardCluster::leave(std::function<void()> drained) {
+  admission_.close();
+  elections_->give_up_leases();
+  replica_reads_.set_enabled(false);
+  calls_.drain(std::move(drained));
 }
 
 void ShardCluster::part() {
@@ -241,17 +182,15 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   store.set_keeps_tombstones(!alone_ || linked_);
   store.removals().set_clock_check(view_->clock());
   coordinator_.set_alone(alone_);
-  coordinator_.keys().set_has_elections(view_->has_elections());
+  coordinator_.keys().set_has_elections(view_->may_discard_writes());
   replicator_.set_regions(linked_ ? regions_ : nullptr);
   store.removals().restrict_to(
       alone_ ? std::function<bool(uint16_t, Removal)>()
              : [this](uint16_t slot, Removal why) { return may_remove(slot, why); });
-  promises_.set_view(view_);
-  lease_grantor_.set_view(view_);
   if (before != nullptr) apply_health_changes(*before);
   settled_.set_view(view_);
   elections_->set_view(view_);
-  leases_.set_view(view_);
+  promises_->set_view(view_);
   replica_reads_.set_view(view_);
   handoff_.offer_hints(*view_, before.get());
   transfer_.set_view(view_);
@@ -289,7 +228,7 @@ bool ShardCluster::may_remove(uint16_t slot, Removal why) {
 
 bool ShardCluster::may_conflict(std::span<const object::Key> keys, QuorumChoice quorums) const {
   if (linked_) return true;
-  if (alone_ || view_->data_format() < cluster::kConflictMetadataFormat) return false;
+  if (alone_) return false;
   const cluster::Quorum quorum = quorums.in(view_->quorum());
   if (2 * quorum.write <= quorum.replicas) return true;
   const cluster::ConflictPolicies& policies = view_->conflict_policies();
@@ -379,7 +318,7 @@ void ShardCluster::confirm_read(const object::SlotSet& slots, uint64_t promises,
   if (runtime::mutant(runtime::Mutant::keyspace_read_unconfirmed)) return done(true);
   if (elections_->promises() != promises) return done(false);
   const uint64_t now_us = coordinator_.loop().clock().latest_us();
-  elections_->confirm_read(slots, leases_.held(now_us), std::move(done));
+  elections_->confirm_read(slots, admission_.leased_slots(now_us), std::move(done));
 }
 
 // Only the key's own shard knows its leases. It refuses the read if it cannot answer it.
@@ -427,11 +366,11 @@ void ShardCluster::end_turn() {
   if (joining_ && caught_up_ && elections_->is_complete_voter()) set_joining(false);
   replica_reads_.end_turn();
   elections_->end_turn();
+  settled_.end_turn();
   reads_.end_turn();  // The last other member may have left while commands wait for it.
   puller_.end_turn();
   if (alone_) return;
-  settled_.end_turn();
-  leases_.end_turn();
+  promises_->end_turn();
   calls_.flush();
   bulk_.flush();
 }
@@ -445,28 +384,30 @@ std::vector<NodeId> ShardCluster::healthy_among(std::span<const ClusterView::Pla
   return nodes;
 }
 
-// The slot is pulled from every replica that promised it, because a promise only vouches for the
-// time after it was given.
+// The slot is pulled from every healthy replica, because any of them may have loose changes. Where
+// all writes are loose, it takes no majority and no term.
 void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
+  if (!settles_) return;
   // A joining node knows less than this one.
   std::vector<NodeId> others =
       healthy_among(view_->handing_over() ? view_->replicas(slot) : view_->preference_list(slot));
   if (others.size() + 1 < view_->quorum().read) {
     return done(runtime::fail("too few other replicas can be reached"));
   }
-  if (elections_->is_enabled()) return settle_in_term(slot, others, std::move(done));
+  const std::optional<TermId> term = elections_->term_of(slot);
+  if (term && others.size() >= view_->quorum().replicas / 2) {
+    return settle_in_term(slot, *term, others, std::move(done));
+  }
+  if (view_->has_strict_writes()) return done(runtime::fail("this node has no majority"));
   puller_.pull(slot, std::move(others), std::move(done));
 }
 
 // A replica that must discard changes of the slot sends nothing of it until this node has caught up
 // with a majority. So the pulls do not wait for each other. During a handover, it takes a majority
 // of the previous replicas as well.
-void ShardCluster::settle_in_term(uint16_t slot, const std::vector<NodeId>& others,
+void ShardCluster::settle_in_term(uint16_t slot, const TermId& term,
+                                  const std::vector<NodeId>& others,
                                   repair::SlotPuller::Done done) {
-  const std::optional<TermId> term = elections_->term_of(slot);
-  if (!term || others.size() < view_->quorum().replicas / 2) {
-    return done(runtime::fail("this node has no majority"));
-  }
   using List = std::span<const ClusterView::Place>;
   struct Pulls {
     size_t open = 0;
@@ -500,23 +441,23 @@ void ShardCluster::settle_in_term(uint16_t slot, const std::vector<NodeId>& othe
     }
   };
   const auto pulls =
-      std::make_shared<Pulls>(Pulls{others.size(), view_, {view_->self()}, {}, std::move(done)});
-  for (const NodeId& other : others) {
-    puller_.pull(slot, other, [this, pulls, slot, other, term = *term](runtime::Status status) {
-      if (status) {
-        pulls->sources.push_back(pulls->view->find(other));
-      } else {
-        pulls->status = std::move(status);
-      }
-      if (pulls->has_majority_of(pulls->view->preference_list(slot)) &&
-          pulls->has_enough_previous(pulls->view->other_list(slot))) {
-        elections_->note_caught_up(term, slot);
-      } else if (pulls->open == 1 && pulls->status) {
-        pulls->status = runtime::fail("too few of the previous replicas can be reached");
-      }
-      if (--pulls->open == 0) pulls->done(std::move(pulls->status));
-    });
-  }
+      std::make_shared<Pulls>(Pulls{1 + others.size(), view_, {}, {}, std::move(done)});
+  const auto count = [this, pulls, slot, term](const NodeId& source, runtime::Status status) {
+    if (status) {
+      pulls->sources.push_back(pulls->view->find(source));
+    } else {
+      pulls->status = std::move(status);
+    }
+    if (pulls->has_majority_of(pulls->view->preference_list(slot)) &&
+        pulls->has_enough_previous(pulls->view->other_list(slot))) {
+      elections_->note_caught_up(term, slot);
+    } else if (pulls->open == 1 && pulls->status) {
+      pulls->status = runtime::fail("too few of the previous replicas can be reached");
+    }
+    if (--pulls->open == 0) pulls->done(std::move(pulls->status));
+  };
+  count(view_->self_id(), {});
+  for (const NodeId& other : others) puller_.pull(slot, other, std::bind_front(count, other));
 }
 
 // Every other replica has all that this node had, so one source is enough.
@@ -541,8 +482,6 @@ void ShardCluster::renew(uint16_t slot) {
 // ---- cluster::PeerDirectory
 
 void ShardCluster::on_up(const NodeId& node) {
-  const ClusterView::Place place = view_->find(node);
-  if (place != ClusterView::kNobody) releases_.on_connected(node, view_->member(place).epoch);
   replicator_.on_up(node);
   elections_->confirm_terms_with(node);
   settled_.doubt(node);
@@ -567,7 +506,11 @@ runtime::Status ShardCluster::judge(const cluster::PeerHello& peer) {
     return runtime::fail("it has " + std::to_string(peer.shards) + " shard threads, this node " +
                          std::to_string(shards_) + ": all nodes must have the same number");
   }
-  return releases_.judge(peer);
+  // An upgraded member announces its format by gossip, which may not have arrived yet.
+  const bool has_old_format =
+      view_->member(view_->find(peer.node)).data_format < cluster::kHeldDataFormat;
+  if (has_old_format && !peer.has_password_keys) return runtime::fail(cluster::kReleaseTooOld);
+  return {};
 }
 
 ClusterStats ShardCluster::stats() const {

@@ -18,7 +18,7 @@ RegionInbox::RegionInbox(RegionContext& context)
     : context_(context),
       replicator_(context.shard_cluster().replicator()),
       notifier_(context.engine()),
-      intake_(context.engine().coordinator(), replicator_.directory(), nullptr,
+      intake_(context.engine().coordinator(), replicator_.directory(),
               [this](const object::Change& change, uint64_t hash, const auto&, bool is_new) {
                 if (is_new) applied(change, hash);
               }) {
@@ -165,9 +165,9 @@ void RegionInbox::applied(const object::Change& change, uint64_t hash) {
   last_slot_ = change.slot;
   if (!context_.shard_cluster().alone()) {
     // The other region has acknowledged the change, so no election may discard it.
-    replicator_.set_changes_loose(true);
+    replicator_.set_treatment(coordinator::Replicator::Treatment::loose);
     replicator_.changed(change);
-    replicator_.set_changes_loose(false);
+    replicator_.set_treatment(coordinator::Replicator::Treatment::by_quorum);
   }
   notifier_.after(change, {change.key, hash, change.slot, change.db});
 }

@@ -1,6 +1,6 @@
 // RegionInbox applies the changes of other regions on the coordinator of their slots, both those
 // that they send and those that this shard pulls. The changes then commit like the shard's own:
-// they go to the other replicas, and rely on the slot's promises. Leases therefore stay valid. They
+// they go to the other replicas, in turns of the slot's term. Leases therefore stay valid. They
 // are not sent on to any region.
 //
 // Batches begin and end in order. They wait while writes of clients would: during a pause, and

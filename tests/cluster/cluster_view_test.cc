@@ -101,7 +101,9 @@ TEST_F(ClusterViewTest, TheFirstHealthyMemberCoordinates) {
   const ClusterView& view = make();
   EXPECT_EQ(view.healthy_members(), 3U);
   for (unsigned slot = 0; slot < object::kSlots; ++slot) {
-    const auto list = view.preference_list(static_cast<uint16_t>(slot));
+    // All slots of a group have the coordinator of its first one.
+    const auto list =
+        view.preference_list(view.groups().of(static_cast<uint16_t>(slot)).first_slot);
     Place expected = ClusterView::kNobody;
     for (const Place place : list) {
       if (expected == ClusterView::kNobody && view.member(place).healthy()) expected = place;
@@ -264,20 +266,19 @@ TEST_F(ClusterViewTest, WhileAMemberComesThereAreTwoRings) {
   make();
   EXPECT_EQ(view_->member(view_->mover()).id, scattered_id(5));
   EXPECT_EQ(lists_of(*view_, false), without);
-  const auto with = lists_of(*view_, true);
-  EXPECT_NE(with, without);
+  EXPECT_TRUE(view_->other_list(7).empty()) << "writes go only to the voters of the active ring";
   digests.insert(view_->ring_digest());
-  liveness_[scattered_id(2)] = Liveness::suspected;
-  const auto later = ClusterView::make(liveness(), *view_);
-  EXPECT_EQ(lists_of(*later, true), with);
-  liveness_.clear();
 
   change(1, [](Member& member) { member.admitted = {}; });
   change(5, [](Member& member) { member.status = MemberStatus::handover; });
   make();
   EXPECT_EQ(view_->member(view_->mover()).id, scattered_id(5)) << "all have admitted it";
-  EXPECT_EQ(lists_of(*view_, false), with);
+  const auto with = lists_of(*view_, false);
+  EXPECT_NE(with, without);
   EXPECT_EQ(lists_of(*view_, true), without);
+  liveness_[scattered_id(2)] = Liveness::suspected;
+  EXPECT_EQ(lists_of(*ClusterView::make(liveness(), *view_), true), without);
+  liveness_.clear();
   digests.insert(view_->ring_digest());
   const auto fresh = ClusterView::make({list_, scattered_id(1), liveness()}, nullptr);
   EXPECT_EQ(fresh->ring_digest(), view_->ring_digest());

@@ -14,7 +14,8 @@ TEST(DataFormat, IsCommonOnlyOnceEveryMemberHasAnnouncedIt) {
   members.merge(data_format_setting(upgraded.id));
   EXPECT_EQ(common_data_format(members), kNewestDataFormat);
   members.merge(older);
-  EXPECT_EQ(common_data_format(members), 0U);
+  EXPECT_EQ(data_format_of(members, older.id), 0U);
+  EXPECT_EQ(common_data_format(members), kHeldDataFormat);
   members.merge(data_format_setting(older.id));
   EXPECT_EQ(common_data_format(members), kNewestDataFormat);
 }

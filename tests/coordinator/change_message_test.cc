@@ -8,16 +8,12 @@ namespace {
 
 TEST(ChangeMessage, IsReadAsItWasWritten) {
   ChangeMessage message;
-  message.promise = 12345;
-  message.relied = {7, 16383};
   message.is_copy = true;
   std::string bytes;
   encode_head(message, bytes);
   bytes += "batch";
   const auto read = decode_message(bytes);
   ASSERT_TRUE(read);
-  EXPECT_EQ(read->promise, 12345U);
-  EXPECT_EQ(read->relied, message.relied);
   EXPECT_TRUE(read->is_copy);
   EXPECT_EQ(read->batch, "batch");
   std::string shortest;
@@ -28,13 +24,17 @@ TEST(ChangeMessage, IsReadAsItWasWritten) {
 
 TEST(ChangeMessage, RefusesWhatIsNone) {
   std::string bytes;
-  encode_head({.promise = 1, .relied = {2}, .is_copy = true, .batch = {}}, bytes);
+  encode_head({.is_copy = true, .batch = {}}, bytes);
   for (size_t size = 0; size < bytes.size(); ++size) {
     EXPECT_FALSE(decode_message(bytes.substr(0, size))) << size;
   }
-  std::string slot;
-  encode_head({.promise = 1, .relied = {16384}, .batch = {}}, slot);
-  EXPECT_FALSE(decode_message(slot));
+}
+
+TEST(ChangeMessage, SkipsThePromiseOfTheLastRelease) {
+  std::string bytes;
+  encode_head({.is_copy = true, .batch = {}}, bytes);
+  bytes = "\x09\x02\x07\xff\x7f" + bytes.substr(2) + "batch";
+  EXPECT_EQ(decode_message(bytes).value_or(ChangeMessage()).batch, "batch");
 }
 
 }  // namespace

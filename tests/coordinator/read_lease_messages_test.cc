@@ -25,7 +25,7 @@ TEST(ReadLeaseMessages, ResponsesRejectSlotsOutOfRange) {
 }
 
 TEST(ReadLeaseMessages, NoticesRejectUnknownKinds) {
-  std::string bytes = encode(LeaseNotice{LeaseNotice::Kind::announce, 1, 2, {"a", ""}});
+  std::string bytes = encode(LeaseNotice{LeaseNotice::Kind::commit, 1, 2});
   EXPECT_EQ(encode(decode_lease_notice(bytes).value_or(LeaseNotice{})), bytes);
   bytes[0] = 3;
   EXPECT_FALSE(decode_lease_notice(bytes));

@@ -61,35 +61,6 @@ class ReplicatorRig : public testing::Test {
     return settings;
   }
 
-  // What the other node has promised, and what it says of it.
-  struct PromisesOfTest final : Promises {
-    void changed_here(uint16_t) override {}
-    uint64_t number_of(const NodeId& replica) const override {
-      EXPECT_EQ(replica, id_of(kOther));
-      return number;
-    }
-    void broken_by(const NodeId& replica, uint64_t of) override {
-      broken.emplace_back(replica, of);
-    }
-    bool kept(const NodeId& to, uint64_t of, std::span<const uint16_t> slots) const override {
-      EXPECT_EQ(to, id_of(kOther));
-      asked.emplace_back(of, std::vector<uint16_t>(slots.begin(), slots.end()));
-      return keeps;
-    }
-    bool must_wait(const object::Change& /*change*/, const ChangeSender& from) override {
-      return waits && !from.repairs;
-    }
-    void applied(const object::Change& change, const ChangeSender& from) override {
-      if (!from.repairs) came.emplace_back(change.key, from.node);
-    }
-
-    uint64_t number = 0;
-    bool keeps = true, waits = false;
-    std::vector<std::pair<NodeId, uint64_t>> broken;
-    mutable std::vector<std::pair<uint64_t, std::vector<uint16_t>>> asked;
-    std::vector<std::pair<std::string, NodeId>> came;
-  };
-
   ReplicatorRig() : network_(rig_.world), directory_(rig_.actors) {
     ShardRig::Shard& shard = rig_.shards[0];
     connector_ = network_.connector(*shard.loop);
@@ -97,10 +68,9 @@ class ReplicatorRig : public testing::Test {
         PeerCalls::Parts{*shard.loop, *connector_, *shard.random, directory_}, links_of(1));
     ReplicatorSettings settings;
     settings.unacknowledged_bytes_max = 4096;
-    replicator_ =
-        std::make_unique<Replicator>(Replicator::Parts{*shard.loop, *calls_, *shard.coordinator,
-                                                       rig_.actors, directory_, &promises_},
-                                     settings);
+    replicator_ = std::make_unique<Replicator>(
+        Replicator::Parts{*shard.loop, *calls_, *shard.coordinator, rig_.actors, directory_},
+        settings);
     directory_.replicator = replicator_.get();
     shard.coordinator->set_barrier(replicator_.get());
     shard.store->subscribe(storage::StoreEvent::local_change, *replicator_);
@@ -152,11 +122,9 @@ class ReplicatorRig : public testing::Test {
     other_loop_->set_turn_end([this] { other_calls_->flush(); });
   }
 
-  // `relied`: without a read before.
-  void set(const std::string& name, const std::string& value, bool relied = false) {
+  void set(const std::string& name, const std::string& value) {
     ShardRig::Shard& shard = rig_.shards[0];
-    shard.loop->post([&, name, value, relied] {
-      if (relied) replicator_->rely(rig_.key(name).slot);
+    shard.loop->post([&, name, value] {
       KeyRef ref = shard.coordinator->keys().open(rig_.key(name));
       shard.coordinator->keys().put(ref, value, 0);
     });
@@ -168,7 +136,6 @@ class ReplicatorRig : public testing::Test {
   ShardRig rig_;
   sim::SimNetwork network_;
   Directory directory_;
-  PromisesOfTest promises_;
   std::unique_ptr<runtime::Connector> connector_;
   std::unique_ptr<PeerCalls> calls_;
   std::unique_ptr<Replicator> replicator_;

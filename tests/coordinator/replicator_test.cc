@@ -321,86 +321,19 @@ TEST_F(ReplicatorTest, AppliesLongBatches) {
 }
 
 // How a message begins whose changes may count as copies.
-std::string head_of(uint64_t promise, const std::vector<uint16_t>& slots) {
+std::string copy_head() {
   std::string bytes;
-  encode_head({promise, slots, true, {}}, bytes);
+  encode_head({.is_copy = true, .batch = {}}, bytes);
   return bytes;
 }
 
-std::string begin_of(uint64_t number, const std::vector<uint16_t>& slots) {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  out.varint(number);
-  out.varint(slots.size());
-  for (const uint16_t slot : slots) out.varint(slot);
-  return bytes;
-}
-
-TEST_F(ReplicatorTest, CountsOnlyPromisedCopiesOfWhatNobodyRead) {
-  promises_.number = 12345;
-  answer_with(Verdict::applied);
-  set("a", "1", true);
-  rig_.world.run_for(kSecond);
-  ASSERT_EQ(received_.size(), 1U);
-  EXPECT_TRUE(received_[0].starts_with(begin_of(12345, {rig_.key("a").slot})));
-  EXPECT_TRUE(nothing_pending());
-  EXPECT_EQ(replicator_->write_quorum().turns_timed_out(), 0U);
-
-  answer_with(Verdict::unpromised);
-  set("a", "2", true);
+TEST_F(ReplicatorTest, ACopyOfASupersededTurnDoesNotCount) {
+  answer_with(Verdict::superseded);
+  set("a", "1");
   rig_.world.run_for(kSecond / 2);
   EXPECT_TRUE(nothing_pending());
   EXPECT_EQ(replicator_->write_quorum().turns_timed_out(), 1U);
-  EXPECT_EQ(promises_.broken, (std::vector{std::pair(id_of(kOther), uint64_t{12345})}));
   EXPECT_EQ(replicator_->stats_of(id_of(kOther)).unacknowledged_bytes, 0U);
-
-  answer_with(Verdict::applied);
-  set("a", "3");
-  rig_.world.run_for(kSecond / 2);
-  ASSERT_EQ(received_.size(), 3U);
-  EXPECT_TRUE(received_[2].starts_with(begin_of(0, {})));
-  EXPECT_EQ(replicator_->write_quorum().turns_timed_out(), 1U);
-}
-
-TEST_F(ReplicatorTest, AReplicaThatPromisedNothingCountsForNothingRelied) {
-  answer_with(Verdict::applied);
-  set("a", "1", true);
-  rig_.world.run_for(kSecond);
-  ASSERT_EQ(received_.size(), 1U);
-  EXPECT_TRUE(received_[0].starts_with(begin_of(0, {})));
-  EXPECT_TRUE(nothing_pending());
-  EXPECT_EQ(replicator_->write_quorum().turns_timed_out(), 1U);
-}
-
-TEST_F(ReplicatorTest, SaysWhetherItKeepsItsPromise) {
-  answer_with(Verdict::applied);
-  const std::string name = "key";
-  object::Change change = others_change(name);
-  std::vector<std::optional<Verdict>> verdicts;
-  for (uint64_t n = 1; n <= 3; ++n) {
-    change.dot.n = n;
-    promises_.keeps = n == 2;
-    const std::vector<uint16_t> slots = {change.slot, 9};
-    verdicts.push_back(answer_to(n == 1 ? head_of(0, {}) : head_of(7, slots), change));
-  }
-  EXPECT_EQ(verdicts, (std::vector<std::optional<Verdict>>{Verdict::applied, Verdict::applied,
-                                                           Verdict::unpromised}));
-  const std::pair<uint64_t, std::vector<uint16_t>> question{7, {change.slot, 9}};
-  EXPECT_EQ(promises_.asked, (std::vector{question, question}));
-  EXPECT_EQ(promises_.came.size(), 3U);
-  for (const auto& came : promises_.came) EXPECT_EQ(came, std::pair(name, id_of(kOther)));
-
-  // What is leased to another node waits until that ends, unless it only repairs.
-  std::string repairs;
-  encode_head({}, repairs);
-  promises_.waits = true;
-  change.dot.n = 5;
-  EXPECT_EQ(answer_to(repairs, change), Verdict::applied);
-  EXPECT_EQ(answer_to(head_of(0, {}), change), std::nullopt);
-  promises_.waits = false;
-  rig_.shards[0].loop->post([] {});
-  rig_.world.run_for(kSecond / 4);
-  EXPECT_EQ(told_, Verdict::applied);
 }
 
 TEST_F(ReplicatorTest, RefusesGarbageFromOthers) {
@@ -408,7 +341,7 @@ TEST_F(ReplicatorTest, RefusesGarbageFromOthers) {
   std::vector<int> verdicts;
   for (const std::string& garbage :
        {std::string(), std::string("\x07\xff\xff\xff\xff"), std::string(100, '\x01'),
-        head_of(1, {16384}), head_of(0, {})}) {
+        copy_head().substr(0, 3), copy_head()}) {
     other_loop_->post([this, garbage, &verdicts] {
       other_calls_->call(id_of(1), cluster::PeerService::replicate, garbage, kSecond,
                          [&verdicts](PeerCalls::Response answer) {

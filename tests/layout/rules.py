@@ -36,10 +36,14 @@ DIRECTLY_BELOW = {
 # itself stands above them.
 FOLDERS = {
     "storage": ("journal", "lmdb", "value", "table", "compression", "store"),
-    "coordinator": ("values", "locks", "leadership", "election", "rebalancing", "replication", "reads"),
+    "coordinator": (
+        *("values", "locks", "leadership", "election", "upgrade", "rebalancing", "replication"),
+        "reads",
+    ),
     "protocol": ("resp", "table"),
     "dispatch": (
-        *("engine", "acl", "scripts", "listeners", "routing", "transactions", "notifications"),
+        *("engine", "acl", "scripts", "listeners", "routing", "upgrade", "transactions"),
+        "notifications",
         "snapshot",
         "session",
     ),

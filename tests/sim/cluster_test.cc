@@ -410,7 +410,6 @@ TEST(Cluster, ChangesNeedNoReadWhereSlotsAreSettled) {
   EXPECT_EQ(checks(cluster), before + 1);
 }
 
-// Each change that was sent meanwhile relied on a promise of the life before.
 TEST(Cluster, WhoWasAwayForManyChangesIsDoubtedForAMoment) {
   SimCluster cluster(34, 3);
   ASSERT_NO_FATAL_FAILURE(cluster.start());

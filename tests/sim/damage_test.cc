@@ -223,6 +223,29 @@ TEST(DamageInACluster, IsMendedByTheOtherReplicas) {
   }
 }
 
+TEST(DamageInACluster, ChangesNoReply) {
+  for (unsigned damaged = 0; damaged < 3; ++damaged) {
+    SimCluster cluster(3, 3);
+    ASSERT_NO_FATAL_FAILURE(cluster.start());
+    cluster.world().run_for(3 * kSecond);
+    ASSERT_EQ(cluster.run(0, {"SET", "counter", "1000"}), redis::kOk);
+    storage::ShardStore& store = *cluster.node(damaged).shards()[0].store;
+    store.checkpoint([] {});
+    cluster.world().run_for(2 * kSecond);
+    const object::Key key = object::Key::of("counter", 0, store.shape().hash_seed);
+    store.settings().memory_bytes_max = 1;
+    cluster.world().run_until([&] { return store.needs_load(key); },
+                              cluster.world().now_us() + kSecond);
+    store.settings().memory_bytes_max = 0;
+    ASSERT_TRUE(store.needs_load(key));
+    cluster.node(damaged).rows().faults().damaged.insert({key.slot, key.db, key.hash});
+    const uint64_t began_us = cluster.world().now_us();
+    EXPECT_EQ(cluster.run(damaged, {"GET", "counter"}), redis::bulk("1000")) << damaged;
+    EXPECT_EQ(cluster.run(damaged, {"INCR", "counter"}), redis::integer(1001)) << damaged;
+    EXPECT_LT(cluster.world().now_us() - began_us, kSecond) << damaged;
+  }
+}
+
 TEST(DamageInACluster, LeavesTheOnlyCopyAlone) {
   SimCluster cluster(2, 3, {.replicas = 1, .read = 1, .write = 1});
   ASSERT_NO_FATAL_FAILURE(cluster.start());

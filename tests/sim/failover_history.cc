@@ -151,8 +151,7 @@ FailoverHistory::FailoverHistory(uint64_t seed, FailoverOptions options)
       cluster_(regions_ != nullptr ? (*regions_)[0] : *only_cluster_),
       tags_(options.has_tags ? std::vector<std::string>{"{a}", "{b}"}
                              : std::vector<std::string>{""}) {
-  cluster_.set_up(
-      {MembershipKind::gossip, options.shards, options.coordinators, !options.has_elections});
+  cluster_.set_up({MembershipKind::gossip, options.shards, options.coordinators});
   SimNode::Options& node = cluster_.options();
   node.policy = below(2) == 0 ? storage::SyncPolicy::always : storage::SyncPolicy::everysec;
   node.policy = options.policy.value_or(node.policy);
@@ -558,6 +557,7 @@ void FailoverHistory::check_final_state() {
     // DYN.REPAIR skips the slots of a returning node, whose catch-up may wait for a lost page.
     if (!cluster_.world().run_until([this] { return are_all_alive(); }, now_us() + 30 * kSecond))
       fail("a node has not caught up");
+    if (options_.quorum.replicas == 1) continue;
     for (const std::string& key : keys) {
       const std::string compared = run({"DYN.REPAIR", std::to_string(cluster_.slot_of(key))});
       const bool is_equal = compared.contains(redis::bulk("slots") + redis::integer(1)) &&

@@ -29,7 +29,6 @@ struct FailoverOptions {
   unsigned nodes = 3;
   cluster::Quorum quorum = {};
   unsigned shards = 1;
-  bool has_elections = true;
   // Whether the keys of each request share a hash tag, so that it needs no distributed transaction.
   bool has_tags = false;
   uint64_t duration_us = 15 * kSecond;

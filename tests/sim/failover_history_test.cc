@@ -163,15 +163,22 @@ TEST_F(RareBranches, AreAllReached) {
       << "the probes that are left";
 }
 
-// Without elections the same histories find the anomalies that the manual describes.
-TEST_F(FailoverHistories, AreNotSerializableWithoutElections) {
+TEST_F(FailoverHistories, AreSerializableWithOneReplica) {
+  const Seeds seeds = Seeds::from_environment(1);
+  for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
+    ASSERT_EQ(FailoverHistory(seed, {.quorum = {1, 1, 1}}).run(), "") << "seed " << seed;
+  }
+}
+
+// The checker finds the anomalies that the manual describes for loose writes.
+TEST_F(FailoverHistories, AreNotSerializableWithLooseWrites) {
   std::string violation;
   const uint64_t first = Seeds::from_environment(1).first;
   for (uint64_t seed = first; seed < first + 20 && violation.empty(); ++seed) {
-    violation = FailoverHistory(seed, {.has_elections = false}).run();
+    violation = FailoverHistory(seed, {.quorum = {3, 1, 1}}).run();
   }
   EXPECT_NE(violation, "");
-  spdlog::info("Without elections: {}", violation);
+  spdlog::info("With loose writes: {}", violation);
 }
 
 class ClientsOfHealthyNodes : public ClusterSetupFixture {

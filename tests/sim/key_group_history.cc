@@ -44,7 +44,7 @@ history::Result result_of_array(std::string_view reply, int count) {
 KeyGroupHistory::KeyGroupHistory(uint64_t seed, KeyGroupOptions options)
     : options_(options),
       random_(runtime::make_seeded_random(seed * 13 + 3)),
-      cluster_(seed, options.nodes, {}, {.delay = {0, 3'000}}) {
+      cluster_(seed, options.nodes, options.quorum, {.delay = {0, 3'000}}) {
   cluster_.set_up(options.setup);
   if (seed % 2 == 0) cluster_.options().policy = storage::SyncPolicy::always;
 }

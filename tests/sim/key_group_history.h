@@ -33,6 +33,7 @@ struct KeyGroupOptions {
   // Otherwise a GET goes to its key's coordinator, whose locks a quorum read may bypass.
   bool gets_at_any_node = false;
   ClusterSetup setup = {};
+  cluster::Quorum quorum = {};
 };
 
 class KeyGroupHistory {

@@ -38,8 +38,8 @@ TEST(KeyGroups, AreAtomicOnFiveNodes) { expect_atomic_groups({.nodes = 5, .clien
 TEST(KeyGroups, AreAtomicThroughCrashes) {
   expect_atomic_groups({.operations = 800, .faults = GroupFaults::crashes}, 10);
 }
-// Without elections a commit record completes the transaction.
-TEST(KeyGroups, AreAtomicThroughCrashesWithoutElections) {
+TEST(KeyGroups, AreAtomicWithOneReplica) { expect_atomic_groups({.quorum = {1, 1, 1}}, 0); }
+TEST(KeyGroups, AreAtomicThroughCrashesInTheHeldFormat) {
   const KeyGroupOptions options{
       .operations = 800, .faults = GroupFaults::crashes, .setup = {.holds_data_format = true}};
   expect_atomic_groups(options, 10);

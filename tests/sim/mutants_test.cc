@@ -189,8 +189,11 @@ std::string restore_a_member(uint64_t seed) {
 }
 std::string use_key_groups(uint64_t seed) { return KeyGroupHistory(seed, {}).run(); }
 std::string crash_one_node(uint64_t seed) { return WholeOperations(seed).run(); }
+// With one replica, the format of the last release has commit records.
 std::string crash_all_nodes(uint64_t seed) {
-  return WholeOperations(seed, WholeOperations::Crashes::all_nodes).run();
+  return WholeOperations(seed, WholeOperations::Crashes::all_nodes, {.holds_data_format = true},
+                         {1, 1, 1})
+      .run();
 }
 
 using RunHistories = void (*)(Mutant, Seeds);
@@ -204,13 +207,6 @@ void expect_caught(Mutant mutant, RunHistories run, uint64_t first) {
   // A failed check prints its seed. An abort counts only with the message of an assertion.
   EXPECT_EXIT(run(mutant, {first, kSeedsWithMutant}), exited_as_caught_or_aborted,
               "(^|\n)seed [0-9]+|: assertion failed: |: Assertion `");
-}
-
-// The promises of slots and commit records matter only without elections.
-void expect_caught_without_elections(Mutant mutant, RunHistories run, uint64_t first) {
-  SimCluster::rules_out_elections = true;
-  expect_caught(mutant, run, first);
-  SimCluster::rules_out_elections = false;
 }
 
 void expect_nothing(Mutant mutant, RunHistories run, uint64_t usual_seeds) {
@@ -249,13 +245,13 @@ TEST(Mutants, CollidingHashesFailNothing) {
 }
 
 TEST(Mutants, RemovedWriteBackIsCaught) {
-  expect_caught_without_elections(Mutant::write_back_removed, read_what_one_replica_has, 1);
+  expect_caught(Mutant::write_back_removed, read_what_one_replica_has, 1);
 }
 TEST(Mutants, ReplyBeforeCopiesIsCaught) {
   expect_caught(Mutant::reply_before_quorum, write_without_others, 1);
 }
 TEST(Mutants, BlindCoordinatorIsCaught) {
-  expect_caught_without_elections(Mutant::all_slots_assumed_settled, change_by_rivals, 1);
+  expect_caught(Mutant::all_slots_assumed_settled, change_by_rivals, 1);
 }
 TEST(Mutants, UntriedOperationsAreCaught) {
   expect_caught(Mutant::transaction_not_prepared, run_each<crash_one_node>, 1);
@@ -264,7 +260,7 @@ TEST(Mutants, UnvalidatedReadsAreCaught) {
   expect_caught(Mutant::reads_unvalidated, run_each<use_key_groups>, 1);
 }
 TEST(Mutants, LostCommitRecordsAreCaught) {
-  expect_caught_without_elections(Mutant::commit_records_lost, run_each<crash_all_nodes>, 1);
+  expect_caught(Mutant::commit_records_lost, run_each<crash_all_nodes>, 1);
 }
 TEST(Mutants, DumpOfUnsettledSlotsIsCaught) {
   expect_caught(Mutant::unsettled_slots_read, run_each<dump_after_join>, 1);
@@ -283,9 +279,6 @@ TEST(Mutants, UnvalidatedSnapshotIsCaught) {
 }
 TEST(Mutants, SnapshotWithinATransactionIsCaught) {
   expect_caught(Mutant::snapshot_within_transaction, run_each<dump_under_load>, 1);
-}
-TEST(Mutants, UnaskedPromisesAreCaught) {
-  expect_caught_without_elections(Mutant::promises_not_checked, change_by_rivals, 2);
 }
 TEST(Mutants, ReadsAfterTheLeaseAreCaught) {
   expect_caught(Mutant::lease_never_expires, stop_nodes, 28);
@@ -343,20 +336,17 @@ TEST(LeaseMutants, ReadAfterTheReadLeaseIsCaught) {
   expect_caught(Mutant::read_lease_never_expires, run_each<cut_off_a_holder>, 1);
 }
 TEST(LeaseMutants, LeaseWithoutComparingClocksIsCaught) {
-  expect_caught_without_elections(Mutant::lease_without_clocks, run_each<lease_to_a_stale_replica>,
-                                  1);
+  expect_caught(Mutant::lease_without_clocks, run_each<lease_to_a_stale_replica>, 1);
 }
 TEST(LeaseMutants, SilentMergeAtTheCoordinatorIsCaught) {
-  expect_caught_without_elections(Mutant::grantor_merges_silently,
-                                  run_each<repair_only_the_coordinator>, 1);
+  expect_caught(Mutant::grantor_merges_silently, run_each<repair_only_the_coordinator>, 1);
 }
 TEST(LeaseMutants, SilentMergeAtAHolderIsCaught) {
-  expect_caught_without_elections(Mutant::holder_merges_silently, run_each<repair_only_the_holder>,
-                                  1);
+  expect_caught(Mutant::holder_merges_silently, run_each<repair_only_the_holder>, 1);
 }
 TEST(LeaseMutants, GrantForgottenByARestartIsCaught) {
-  expect_caught_without_elections(Mutant::grants_forgotten_by_restart,
-                                  run_each<restart_the_coordinator_beyond_its_holder>, 4);
+  expect_caught(Mutant::grants_forgotten_by_restart,
+                run_each<restart_the_coordinator_beyond_its_holder>, 4);
 }
 TEST(LeaseMutants, QuorumReadAheadOfHoldersIsCaught) {
   expect_caught(Mutant::quorum_read_outruns_holders, run_each<read_a_quorum_past_a_distant_holder>,
@@ -364,10 +354,6 @@ TEST(LeaseMutants, QuorumReadAheadOfHoldersIsCaught) {
 }
 TEST(LeaseMutants, RenewalOfASlowHolderIsCaught) {
   expect_caught(Mutant::slow_holder_kept, run_each<slow_down_a_holder>, 1);
-}
-TEST(LeaseMutants, UnannouncedTransactionIsCaught) {
-  expect_caught_without_elections(Mutant::transaction_unannounced,
-                                  run_each<commit_transactions_past_holders>, 1);
 }
 
 std::string fail_over(uint64_t seed) { return FailoverHistory(seed, {}).run(); }
@@ -427,9 +413,6 @@ TEST(DiskMutants, UnnoticedPowerLossIsCaught) {
 }
 TEST(DiskMutants, KeptDivergenceIsCaught) {
   expect_caught(Mutant::divergence_kept, run_each<cut_all_power>, 2);
-}
-TEST(DiskMutants, IgnoredQuarantineIsCaught) {
-  expect_caught(Mutant::quarantine_ignored, run_each<cut_all_power>, 1);
 }
 TEST(DiskMutants, IgnoredStallIsCaught) {
   expect_caught(Mutant::stall_ignored, run_each<hang_the_coordinators_disk>, 1);

@@ -169,7 +169,7 @@ TEST(ReadLeaseRules, AStaleReplicaCatchesUpBeforeItReads) {
 TEST(ReadLeaseRules, LeasesOutliveARestartOfTheCoordinator) {
   expect_no_violation(restart_the_coordinator_beyond_its_holder);
 }
-TEST(ReadLeaseRules, TransactionsAreAnnounced) {
+TEST(ReadLeaseRules, TransactionsAreWholeAtHolders) {
   expect_no_violation(commit_transactions_past_holders);
 }
 

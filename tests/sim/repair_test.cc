@@ -27,7 +27,6 @@ class RepairTest : public testing::Test {
     slots_.clear();
     random_ = runtime::make_seeded_random(seed * 77 + 5);
     cluster_ = std::make_unique<SimCluster>(seed, nodes, quorum);
-    if (!has_elections_) cluster_->set_up({.holds_data_format = true});
     cluster_->options().policy = storage::SyncPolicy::always;
     cluster_->options().store.checkpoint_whole_slot_keys = seed % 2 == 0 ? 1024 : 0;
     // So that little is enough for everything to happen.
@@ -151,7 +150,6 @@ class RepairTest : public testing::Test {
   }
 
   size_t queue_bytes_ = 4096;
-  bool has_elections_ = true;
   bool settles_ = false;  // what is tried here is not to be done by something else
   std::unique_ptr<SimCluster> cluster_;
   std::unique_ptr<runtime::Random> random_;
@@ -300,33 +298,20 @@ TEST_F(RepairTest, AFewMissedChangesBringTheirKeysAlone) {
 }
 
 TEST_F(RepairTest, ASettledSlotHasWhatTheOthersHave) {
-  has_elections_ = false;  // With elections, only the coordinator of a slot can settle it.
+  settles_ = true;
   ASSERT_NO_FATAL_FAILURE(start(4, 3));
   use(1, 8);
-  cluster().part({2}, {0, 1});
-  pass(1'000'000);
+  const uint16_t slot = *slots_.begin();
+  const unsigned away = cluster().coordinator_of(0, names_[0]), other = (away + 1) % 3;
+  cluster().part({away}, {other, (away + 2) % 3});
+  pass(3'000'000);
   for (const std::string& name : names_) {
-    ASSERT_EQ(cluster().run(0, {"SET", name, std::string(800, 'v')}), redis::kOk);
+    ASSERT_EQ(cluster().run(other, {"SET", name, std::string(800, 'v')}), redis::kOk);
   }
-  std::vector<std::string> outcomes;
-  const auto settle = [&] {
-    in_turn(2, [&] {
-      part(2).settle(*slots_.begin(), [&](const runtime::Status& status) {
-        outcomes.push_back(status ? "settled" : status.error().message);
-      });
-    });
-  };
-  settle();
-  cluster().world().run_until([&] { return !outcomes.empty(); },
-                              cluster().world().now_us() + 10 * kPatienceUs);
-  ASSERT_EQ(outcomes.size(), 1U);
-  EXPECT_NE(outcomes[0], "settled") << "there is nobody to ask";
+  EXPECT_FALSE(part(away).settled().settled(slot));
   cluster().heal();
-  pass(SimCluster::kDetectionUs);  // only who seems well is asked
-  settle();
-  ASSERT_TRUE(wait_until([&] { return outcomes.size() == 2; }));
-  EXPECT_EQ(outcomes[1], "settled");
-  for (const std::string& name : names_) EXPECT_EQ(shown(2, name), shown(0, name));
+  ASSERT_TRUE(wait_until([&] { return part(away).settled().settled(slot); }));
+  for (const std::string& name : names_) EXPECT_EQ(shown(away, name), shown(other, name));
 }
 
 // A row that cannot be read may be of any key: what was fetched is kept, the clock stays.
@@ -433,9 +418,10 @@ class WalkTest : public RepairTest {
   std::string outcome_;
 };
 
+// A third node could send the slot first, so that this source would not have to walk.
 TEST_F(WalkTest, GoesOnWhereItWasAfterABreak) {
-  ASSERT_NO_FATAL_FAILURE(begin(20));
-  cluster().part({2}, {from_});
+  ASSERT_NO_FATAL_FAILURE(begin(20, 2, {2, 1, 1}));
+  cluster().part({1}, {from_});
   pass(2'000'000);
   EXPECT_EQ(outcome_, "");
   cluster().heal();

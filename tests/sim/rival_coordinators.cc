@@ -2,8 +2,7 @@
 
 #include <string>
 
-#include "quorate/coordinator/leadership/slot_promises.h"
-
+#include "coordinator/election/term_leases.h"
 #include "sim/sim_cluster.h"
 
 namespace quorate::sim {
@@ -39,7 +38,7 @@ RivalChanges let_rivals_change(uint64_t seed, RivalAskedBy by) {
   cluster.world().run_for(3 * kSecond);
   const Roles nodes = choose_roles(cluster);
   cluster.part({nodes.one}, {nodes.other});
-  cluster.world().run_for(4 * kSecond);  // nobody waits for promises any more
+  cluster.world().run_for(4 * kSecond);  // nobody waits for an election any more
   RivalChanges changes;
   for (int i = 0; i < kCandidateKeysMax && changes.keys < kKeys; ++i) {
     const std::string key = key_of(i);
@@ -61,7 +60,7 @@ RivalChanges let_rivals_change(uint64_t seed, RivalAskedBy by) {
     }
     SimNode::send(*other, redis::encode_request({"SET", key, "other", "NX"}));
     if (late) {
-      cluster.world().run_for(coordinator::SlotPromises::kLeaseUs * 3 / 2);
+      cluster.world().run_for(coordinator::TermLeases::kLeaseUs * 3 / 2);
       cluster.heal();
       cluster.part({nodes.one}, {nodes.other});
     }

@@ -41,7 +41,7 @@ void SimCluster::set_up(ClusterSetup setup) {
   QUORATE_ASSERT(std::ranges::none_of(nodes_, &SimNode::running));
   options_.shards = setup.shards;
   config_.coordinators = setup.coordinators;
-  config_.holds_data_format = setup.holds_data_format || rules_out_elections;
+  config_.holds_data_format = setup.holds_data_format;
   config_.is_persistent = setup.is_persistent;
   const Membership::Parts parts{world_, network_, nodes_, config_};
   if (setup.membership == MembershipKind::gossip) {

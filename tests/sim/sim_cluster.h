@@ -34,7 +34,7 @@ struct ClusterSetup {
   MembershipKind membership = MembershipKind::oracle;
   unsigned shards = 1;  // per node
   cluster::Coordinators coordinators = cluster::Coordinators::spread;
-  bool holds_data_format = false;  // that of 0.12.1, which rules out elections
+  bool holds_data_format = false;  // that of the last release
   // If not, a node starts empty each time, and crashes when it drops its data. This needs gossip.
   bool is_persistent = true;
 };
@@ -55,9 +55,6 @@ class SimCluster {
   ~SimCluster();
   SimCluster(const SimCluster&) = delete;
   SimCluster& operator=(const SimCluster&) = delete;
-
-  // While this is set, each new cluster holds the data format, whatever its ClusterSetup says.
-  static inline bool rules_out_elections = false;
 
   SimWorld& world() { return world_; }
   SimNode& node(unsigned i) { return *nodes_[i]; }

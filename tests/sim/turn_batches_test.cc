@@ -113,24 +113,24 @@ TEST_P(SharedRuns, SentRepliesDoNotCountWhileAnotherClientWaits) {
 }
 
 TEST_P(SharedRuns, AMalformedMessageRunsNothingAndHarmsNoOther) {
-  const auto increment = [](const std::string& key) {
+  const auto increment = [](char connection, const std::string& key) {
     const std::vector<std::string_view> args{"INCR", key};
     redis::Request request;
     request.args = args;
-    std::string bytes;
+    std::string bytes{connection, 1, 0};  // the BatchId
     redis::encode_request(request, bytes);
     return bytes;
   };
-  const std::vector<std::string> messages{increment(keys_[0]), increment(keys_[1]) + "\xff",
-                                          increment(keys_[0])};
+  const std::vector<std::string> messages{increment(1, keys_[0]), increment(2, keys_[1]) + "\xff",
+                                          increment(3, keys_[0])};
   std::vector<std::optional<std::string>> responses(messages.size());
   SimNode::Shard& sender = shard(GetParam() + 1);
   const cluster::ClusterView& view = *shard(0).cluster->view();
   sender.loop->post([&, to = view.member(view.self()).id] {
     for (size_t i = 0; i < messages.size(); ++i) {
-      sender.cluster->calls().call(to, cluster::PeerService::forward_commands, messages[i], kSecond,
+      sender.cluster->calls().call(to, cluster::PeerService::forward_batch, messages[i], kSecond,
                                    [&responses, i](cluster::PeerCalls::Response answer) {
-                                     if (answer) responses[i] = answer->substr(1);
+                                     if (answer) responses[i] = answer->substr(2);
                                    });
     }
   });

@@ -23,10 +23,11 @@ const std::string kTransfer =
 
 }  // namespace
 
-WholeOperations::WholeOperations(uint64_t seed, Crashes crashes, ClusterSetup setup)
+WholeOperations::WholeOperations(uint64_t seed, Crashes crashes, ClusterSetup setup,
+                                 cluster::Quorum quorum)
     : crashes_(crashes),
       random_(runtime::make_seeded_random(seed * 17 + 5)),
-      cluster_(seed, kNodes, {}, {.delay = {0, 3'000}}) {
+      cluster_(seed, kNodes, quorum, {.delay = {0, 3'000}}) {
   cluster_.set_up(setup);
   cluster_.options().compress_in_some(seed);
   if (crashes == Crashes::power_cuts) cluster_.options().policy = storage::SyncPolicy::always;

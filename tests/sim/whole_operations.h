@@ -27,7 +27,7 @@ class WholeOperations {
   };
 
   explicit WholeOperations(uint64_t seed, Crashes crashes = Crashes::one_node,
-                           ClusterSetup setup = {});
+                           ClusterSetup setup = {}, cluster::Quorum quorum = {});
 
   // What was violated; empty if nothing was.
   std::string run();

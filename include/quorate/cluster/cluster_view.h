@@ -25,6 +25,7 @@
 #include "quorate/cluster/client_endpoint.h"
 #include "quorate/cluster/conflict_policies.h"
 #include "quorate/cluster/coordinator_choice.h"
+#include "quorate/cluster/data_format.h"
 #include "quorate/cluster/database_map.h"
 #include "quorate/cluster/followed_master.h"
 #include "quorate/cluster/gossip.h"
@@ -79,6 +80,7 @@ class ClusterView {
     std::optional<Candidacy> candidacy = {};  // A member of an older release has none.
     bool is_on_probation = false;
     std::string hostname = {};  // from `cluster-announce-hostname`
+    uint64_t data_format = 0;   // as it has announced
 
     uint32_t priority() const { return candidacy.value_or(Candidacy()).priority; }
     // Whether the member's replicas count towards quorums.
@@ -176,13 +178,19 @@ class ClusterView {
   // Whether `coordinators single` is in effect, so that all slots have the same preference list.
   bool has_one_coordinator() const { return !common_list_.empty(); }
 
-  // Whether a coordinator must win an election before it commits (docs/internals/elections.md).
-  // That needs a majority for each write.
+  // Whether the groups elect their coordinators (docs/internals/elections.md). A lone node needs no
+  // election, and the last release holds one only where may_discard_writes() is true.
   bool has_elections() const { return has_elections_; }
+  // Whether a write with the cluster's W needs a term, because W is a majority.
+  bool has_strict_writes() const { return has_elections_ && 2 * quorum_.write > quorum_.replicas; }
+  // Whether an election may discard such a write, which it never does with a single replica.
+  bool may_discard_writes() const { return has_strict_writes() && quorum_.replicas > 1; }
+  // Whether all members follow the rules for power loss and damage.
+  bool has_recovery() const { return may_discard_writes() && data_format_ >= kRecoveryFormat; }
   // The groups of the active ring. They matter only while there are elections.
   const SlotGroups& groups() const { return *groups_; }
-  // Returns the ID of the slot's group, or 0 while there are no elections.
-  GroupId group_of(uint16_t slot) const { return has_elections_ ? groups_->of(slot).id : 0; }
+  // Returns the ID of the slot's group, or 0 unless may_discard_writes().
+  GroupId group_of(uint16_t slot) const { return may_discard_writes() ? groups_->of(slot).id : 0; }
   // Whether no election can adopt a change of one of the keys and discard that of another.
   bool are_in_one_group(std::span<const object::Key> keys) const;
 

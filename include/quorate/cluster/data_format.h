@@ -11,8 +11,6 @@
 
 namespace quorate::cluster {
 
-// The format that added the metadata of writes that may conflict (docs/internals/merging.md).
-inline constexpr uint64_t kConflictMetadataFormat = 9;
 // The format that added JSON documents, Bloom filters, count-min sketches and search.
 inline constexpr uint64_t kModuleTypesFormat = 10;
 // The format that added elections (docs/internals/elections.md).
@@ -25,7 +23,10 @@ inline constexpr uint64_t kHeldDataFormat = kElectionsFormat;
 
 // Returns the setting with which a node announces its format.
 Setting data_format_setting(const object::NodeId& node, uint64_t format = kNewestDataFormat);
-// Returns the newest format that all members can read, or 0 if one has announced none.
+// Returns the format that the node has announced, or 0 if it has announced none.
+uint64_t data_format_of(const MemberList& members, const object::NodeId& node);
+// Returns the newest format that all members can read. That is at least kHeldDataFormat, because a
+// member with an older one is refused until it is upgraded.
 uint64_t common_data_format(const MemberList& members);
 
 }  // namespace quorate::cluster

@@ -157,9 +157,6 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   void serve(PeerService service, Service handler);
   void call(const object::NodeId& to, PeerService service, std::string_view body,
             CallTimeout timeout, Done done) override;
-  // Like call(), but the request never goes through a relay.
-  void call_directly(const object::NodeId& to, PeerService service, std::string_view body,
-                     CallTimeout timeout, Done done);
   // Calls a service of this node on behalf of another region. `done` may be called at once.
   void call_locally(PeerService service, std::string_view body, uint64_t timeout_us, Done done);
   // Fails the calls to or through the node that were made with CallTimeout::while_healthy(), with

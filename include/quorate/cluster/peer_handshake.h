@@ -43,8 +43,8 @@ inline constexpr uint16_t kPeerVersionMax = 2;
 
 // The reason for refusing a node whose release cannot share a cluster with this one.
 inline constexpr const char* kReleaseTooOld =
-    "its release is older than 0.12.1: upgrade all nodes to 0.12.1 first, or stop all nodes and "
-    "start them with the new release";
+    "its release or its data format is older than that of 0.13.0: run all nodes with 0.13.0 and "
+    "without hold-data-format first, or stop all nodes and start them with the new release";
 
 inline constexpr size_t kClusterNameBytesMax = 255;
 inline constexpr size_t kAddressBytesMax = 255;

@@ -20,9 +20,6 @@ enum class PeerService : uint8_t {
   replicate = 1,
   // A node that reads a key compares it with another replica. QuorumReads handles it.
   quorum_read = 2,
-  // Like forward_batch, without an order between requests. It is sent from and to releases up to
-  // 0.12.1.
-  forward_commands = 3,
   // A replica compares slot clocks (data lane) or fetches a page of a slot (bulk lane) for
   // anti-entropy. SlotSource handles it.
   pull_slot = 4,
@@ -31,10 +28,10 @@ enum class PeerService : uint8_t {
   // A client's node sends a command about all keys, such as KEYS, to the coordinator of some slots.
   // serve_slot_requests() handles it.
   slot_command = 8,
-  // A node tells another that the promises between them may no longer hold, so that the receiver
-  // settles the shared slots again. ShardCluster passes it to SettledSlots.
+  // During an upgrade, a node tells another that the promises between them may no longer hold, so
+  // that the receiver settles the shared slots again. SlotPromises handles it.
   doubt_promises = 10,
-  // A coordinator requests a replica's promise for slots. ShardCluster passes it to SlotPromises.
+  // During an upgrade, a coordinator requests a replica's promise. SlotPromises handles it.
   promise = 11,
   // A node that runs WAIT requests the number of replicas that have another node's changes.
   // CopyWaits handles it.
@@ -50,14 +47,15 @@ enum class PeerService : uint8_t {
   // A node with CLIENT TRACKING clients subscribes to invalidations, and its peers send them.
   // TrackingFeed handles both directions.
   tracking = 16,
-  // A transaction coordinator sends a step of two-phase commit. TransactionParticipant handles it.
+  // A transaction coordinator sends a step of a loose transaction, or ends a branch.
+  // TransactionParticipant handles it.
   transaction_step = 17,
-  // A coordinator requests or renews its lease on slots. CoordinatorLeaseGrantor handles it.
+  // A coordinator of release 0.13.0 requests its lease on slots. SlotPromises handles it.
   coordinator_lease = 18,
   // A replica compares the digests of a slot with another replica. SlotComparison handles it.
   compare_slot = 19,
-  // A node stores, checks or removes another node's copy of a transaction's commit record.
-  // TransactionRecords handles it.
+  // During an upgrade, a node stores, checks or removes another node's copy of a transaction's
+  // commit record. TransactionRecords handles it.
   transaction_record = 20,
   // A node that serves a Redis replica fetches the changes of slots that it does not store.
   // ChangeFeeds handles it.
@@ -65,23 +63,20 @@ enum class PeerService : uint8_t {
   // A replica requests, renews or releases a read lease at a coordinator. ReadLeaseGrantor handles
   // it.
   read_lease = 30,
-  // A coordinator notifies a holder of a read lease of a commit, a pending change or a revocation.
+  // A coordinator notifies a holder of a read lease of a commit or a revocation.
   // ReadLeaseHolder handles it.
   read_lease_notice = 31,
   // A replica fetches pages of several slots at once (bulk lane). SlotSource handles it.
   pull_slot_batch = 34,
   // On the bulk lane, a replica fetches ranges of a large collection, and RangeSource handles it.
-  // On the data lane, a node tells a replica to pull a key from it, or checks with an empty request
-  // that the replica's release is not too old (ReleaseCheck), and RangePuller handles it.
+  // On the data lane, a node tells a replica to pull a key from it, and RangePuller handles it.
+  // Release 0.13.0 sends an empty request on each new connection, and needs a response.
   ranges = 35,
   // A node reports to other replicas which keys were used, for eviction. UseReports handles it.
   use_report = 39,
   // A client's node reads keys with their versions for a multi-key read without locks.
   // serve_versioned_reads() handles it.
   versioned_read = 41,
-  // A node of release 0.12.1 checks that a peer can dump and restore values in pieces. The request
-  // and the response are empty. serve_piece_support() handles it.
-  piece_support = 47,
   // A node that writes a dump starts and reads a point-in-time snapshot. SnapshotParticipant
   // handles it.
   snapshot = 48,
@@ -101,7 +96,7 @@ enum class PeerService : uint8_t {
   // serve_peer_requests() handles it.
   forward_batch = 56,
   // A node looks for the target of CLIENT TRACKING REDIRECT, or sends it an invalidation.
-  // RedirectTargets handles it. Releases up to 0.12.1 do not serve it.
+  // RedirectTargets handles it.
   redirected_invalidation = 57,
   // A candidate requests a vote, a coordinator has its term installed, or a node requests access to
   // uncommitted keys. Elections handles it.
@@ -123,6 +118,8 @@ enum class PeerService : uint8_t {
   // A node proposes a change of users, functions, indexes or directives.
   // serve_shared_definitions() handles it.
   shared_definitions = 64,
+  // A coordinator renews or releases the leases of its terms. TermLeases handles it.
+  term_lease = 65,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

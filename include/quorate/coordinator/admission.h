@@ -7,8 +7,9 @@
 //   another node coordinates, too few replicas  refuse (writes)
 //   read leases are being revoked               wait until they have ended
 //   the key is on disk or locked                load it, or wait for the lock
+//   its row is damaged                          refuse, and fetch the slot from other replicas
 //   an undecided transaction has changed it     refuse
-//   the slot is not promised (writes)           wait for the election and the promises
+//   the slot is not claimed (writes)            wait for the election
 //   it has changes of the other kind (writes)   wait until a majority has them
 //   the local copy of the key may be stale      run a quorum read
 //
@@ -25,10 +26,8 @@
 #include <vector>
 
 #include "quorate/cluster/cluster_view.h"
-#include "quorate/coordinator/leadership/coordinator_lease_holder.h"
 #include "quorate/coordinator/leadership/quorum_choice.h"
 #include "quorate/coordinator/leadership/settled_slots.h"
-#include "quorate/coordinator/leadership/slot_promises.h"
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/reads/quorum_reads.h"
 #include "quorate/coordinator/reads/replica_reads.h"
@@ -46,14 +45,15 @@ class IntentTable;
 namespace quorate::coordinator {
 
 class Elections;
+class SlotSweep;
 
 class Admission {
  public:
   enum class Need : uint8_t {
     read,
     // In a settled slot, of which this node has every acknowledged change, a write needs no quorum
-    // read: the replicas' acknowledgements prove that their promises held. A command that may end
-    // up changing nothing gets no such proof, so it needs read_and_change.
+    // read: the replicas' acknowledgements prove that its term is the latest. A command that may
+    // end up changing nothing gets no such proof, so it needs read_and_change.
     change,
     read_and_change,
   };
@@ -73,13 +73,12 @@ class Admission {
     ShardCoordinator& coordinator;
     Replicator& replicator;
     QuorumReads& reads;
-    const SlotPromises& promises;
     SettledSlots& settled;
-    CoordinatorLeaseHolder& leases;
     ReplicaReads& replica_reads;
     const CatchUp& catch_up;
     repair::SlotPuller& puller;
-    const Elections& elections;
+    Elections& elections;
+    SlotSweep& sweep;
     bool settles = true;                            // ShardCluster::Settings::settles
     const runtime::Heartbeat* heartbeat = nullptr;  // ShardCluster::Settings::heartbeat
   };
@@ -118,15 +117,14 @@ class Admission {
   // The fast path. It returns true if the command may run now; otherwise the caller uses admit().
   bool pass(const object::Key& key, Need need, QuorumChoice own);
   // Returns true if a transaction that has locked keys in these slots may change them in this turn.
-  // The turn then relies on the slots' promises.
   bool rely_on(std::span<const uint16_t> slots);
 
   // Whether the local copy of the key is known to be current, without a quorum read.
   bool is_current(const object::Key& key, Certainty wanted) const;
   // Whether no other node can have committed a change of the slot since the requests arrived.
-  bool has_lease(uint16_t slot) const {
-    return !is_closed() && parts_.leases.holds(slot, now_us());
-  }
+  bool has_lease(uint16_t slot) const;
+  // Returns the slots that are settled, and leased at that time.
+  object::SlotSet leased_slots(uint64_t now_us) const;
   // Whether a distributed transaction that is being committed has locked the key.
   bool has_intent(const object::Key& key) const;
   // Whether a read without a quorum may show a change that has not committed yet.
@@ -162,10 +160,11 @@ class Admission {
   bool check_key(const TicketRef& ticket, Progress& at);
   bool await_revocation(const TicketRef& ticket, Progress& at);
   bool await_load(const TicketRef& ticket, Progress& at);
-  bool await_promise(const TicketRef& ticket, Progress& at);
+  bool await_claim(const TicketRef& ticket, Progress& at);
   bool await_other_kind(const TicketRef& ticket, Progress& at);
   bool await_read(const TicketRef& ticket, Progress& at);
   bool await_lease(const TicketRef& ticket, Progress& at);
+  void confirm_term(const TicketRef& ticket, Progress& at);
   bool await_quorum(const TicketRef& ticket, Progress& at, unsigned read);
 
   bool lacks_term(const Ticket& ticket, const object::Key& key) const;

@@ -1,5 +1,5 @@
 // ShardCluster is one shard's part of the cluster. It owns and connects the classes of this module:
-// peer calls, replication, quorum reads, elections, promises, leases, anti-entropy and rebalancing
+// peer calls, replication, quorum reads, elections, leases, anti-entropy and rebalancing
 // (docs/internals/cluster.md, "A request").
 //
 // To run a request, call route() to find the node that runs it, and on that node use admission() to
@@ -18,13 +18,9 @@
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/peer_calls.h"
-#include "quorate/cluster/release_check.h"
 #include "quorate/coordinator/admission.h"
-#include "quorate/coordinator/leadership/coordinator_lease_grantor.h"
-#include "quorate/coordinator/leadership/coordinator_lease_holder.h"
 #include "quorate/coordinator/leadership/quorum_choice.h"
 #include "quorate/coordinator/leadership/settled_slots.h"
-#include "quorate/coordinator/leadership/slot_promises.h"
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/reads/quorum_reads.h"
 #include "quorate/coordinator/reads/replica_reads.h"
@@ -44,9 +40,11 @@
 namespace quorate::coordinator {
 
 class Elections;
+class SlotPromises;
 class Terms;
+struct TermId;
 
-class ShardCluster final : private cluster::PeerDirectory, private Promises {
+class ShardCluster final : private cluster::PeerDirectory {
  public:
   struct Parts {
     runtime::Loop& loop;
@@ -63,7 +61,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     QuorumReadSettings reads = {};
     repair::SlotSource::Settings source = {};
     repair::RangeSource::Settings ranges = {};
-    // Whether the node settles the slots that it coordinates. If not, they are only promised, and
+    // Whether the node settles the slots that it coordinates. If not, they are only claimed, and
     // every change is preceded by a quorum read.
     bool settles = true;
     // That of the thread which responds to gossip probes. Without it, every long turn counts as a
@@ -94,12 +92,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   // Drains the shard for a shutdown: it refuses new commands and gives up its leases, while work in
   // flight continues. `drained` is called when no more requests will arrive from other nodes
   // (PeerCalls::drain).
-  void leave(std::function<void()> drained) {
-    admission_.close();
-    leases_.give_up();
-    replica_reads_.set_enabled(false);
-    calls_.drain(std::move(drained));
-  }
+  void leave(std::function<void()> drained);
   // Sends what is buffered, and closes all peer connections.
   void part();
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
@@ -140,8 +133,9 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     return place != cluster::ClusterView::kNobody && view_->member(place).responds();
   }
   // Sets a hook that runs before a slot can get another coordinator. The hook returns the slots
-  // that this node must not promise yet.
-  void before_promises(SlotPromises::Withheld hook) { before_promises_ = std::move(hook); }
+  // that this node must not hand over yet.
+  using Withheld = std::function<std::vector<uint16_t>()>;
+  void before_handover(Withheld hook) { before_handover_ = std::move(hook); }
   // REQUIRES: this is called before the first view, and `regions` outlives the loop's last turn.
   void set_regions(LinkedRegions& regions);
   // Whether all members, and the linked regions as far as is known, can read that data format.
@@ -163,11 +157,6 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
                     std::move_only_function<void(bool)> done);
   // Sends the turn's peer requests. Call it after ShardCoordinator::end_turn().
   void end_turn();
-
-  // Pulls the slot from all other healthy replicas, and fails if there are fewer than R - 1. On
-  // success this node has every write that had W copies; changes that the replicas accept later are
-  // not covered. REQUIRES: a view is set, in which this node is a replica of the slot.
-  void settle(uint16_t slot, repair::SlotPuller::Done done);
 
   Admission& admission() { return admission_; }
   cluster::PeerCalls& calls() { return calls_; }
@@ -224,34 +213,16 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
     if (on_silent_) on_silent_(node);
   }
 
-  // Promises
-  uint64_t number_of(const object::NodeId& replica) const override {
-    return settled_.number_of(replica);
-  }
-  void broken_by(const object::NodeId& replica, uint64_t number) override {
-    settled_.broken(replica, number);
-  }
-  bool kept(const object::NodeId& to, uint64_t number,
-            std::span<const uint16_t> slots) const override {
-    return promises_.kept(to, number, slots);
-  }
-  bool must_wait(const object::Change& change, const ChangeSender& from) override {
-    return promises_.must_wait(change, from.node, from.repairs);
-  }
-  void changed_here(uint16_t slot) override { promises_.changed_here(slot); }
-  void applied(const object::Change& change, const ChangeSender& from) override {
-    promises_.applied(change, from.node, from.repairs);
-  }
-
   using Removal = storage::Removal;
   bool may_remove(uint16_t slot, Removal why);
   void connect_parts();
-  void serve_promises();
   void report_liveness();
   void set_joining(bool joining);
   bool recovers_transactions();
   bool has_finished_coordinating();
-  void settle_in_term(uint16_t slot, const std::vector<object::NodeId>& others,
+  bool claim(uint16_t slot);
+  void settle(uint16_t slot, repair::SlotPuller::Done done);
+  void settle_in_term(uint16_t slot, const TermId& term, const std::vector<object::NodeId>& others,
                       repair::SlotPuller::Done done);
   // Returns the healthy ones, without this node.
   std::vector<object::NodeId> healthy_among(
@@ -259,10 +230,6 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   // Drops a slot with damaged rows and pulls it from another replica.
   void renew(uint16_t slot);
   bool loses_slots(const cluster::ClusterView& before) const;
-  void send_doubt(const object::NodeId& node);
-  void request_leases(const object::NodeId& replica, const CoordinatorLeaseRequest& request,
-                      CoordinatorLeaseHolder::Refused done);
-  SettledSlots::Parts settling(runtime::Loop& loop);
   // Updates the links and the open calls of members whose health differs from the previous view.
   void apply_health_changes(const cluster::ClusterView& before);
 
@@ -270,7 +237,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   const unsigned shards_;
   std::shared_ptr<const cluster::ClusterView> view_;
   const std::function<void(const object::NodeId& node)> on_silent_;
-  SlotPromises::Withheld before_promises_ = [] { return std::vector<uint16_t>(); };
+  Withheld before_handover_ = [] { return std::vector<uint16_t>(); };
   const std::function<void(cluster::Liveness)> on_liveness_;
   const std::shared_ptr<std::atomic<unsigned>> joining_shards_;
   cluster::Liveness liveness_ = cluster::Liveness::returning;
@@ -290,9 +257,6 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   BulkDirectory bulk_directory_{*this};
   cluster::PeerCalls calls_;
   cluster::PeerCalls bulk_;  // the bulk lane, which carries pages of slots
-  cluster::ReleaseCheck releases_;
-  SlotPromises promises_;
-  CoordinatorLeaseGrantor lease_grantor_;
   Replicator replicator_;
   CopyWaits copy_waits_;
   HintedHandoff handoff_;
@@ -310,7 +274,7 @@ class ShardCluster final : private cluster::PeerDirectory, private Promises {
   Terms& terms_;
   const bool settles_;
   SettledSlots settled_;
-  CoordinatorLeaseHolder leases_;
+  const std::unique_ptr<SlotPromises> promises_;
   ReplicaReads replica_reads_;
   Admission admission_;
   SlotTransfer transfer_;

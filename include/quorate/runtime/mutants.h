@@ -30,7 +30,6 @@ enum class Mutant : uint8_t {
   write_back_removed,         // a read replies without read repair of a stale replica
   reply_before_quorum,        // replies do not wait for other replicas
   all_slots_assumed_settled,  // a coordinator treats every slot as settled
-  promises_not_checked,       // copies count although another node may have changed the slot
   lease_never_expires,        // a coordinator reads locally after its leases have expired
   committed_when_timed_out,   // a write that timed out is acknowledged as if it had a quorum
   transaction_not_prepared,   // a transaction skips prepare, so one node's part stays on abort
@@ -56,7 +55,6 @@ enum class Mutant : uint8_t {
   holder_merges_silently,       // a holder merges another node's change, and keeps the slot
   grants_forgotten_by_restart,  // a coordinator ignores the leases of its previous incarnation
   quorum_read_outruns_holders,  // a quorum read returns a change that a holder lacks
-  transaction_unannounced,      // holders learn of a transaction only from its changes
   slow_holder_kept,             // a holder that delays every commit gets its lease renewed
   // These break the rules of elections.
   no_majority,          // a candidate is elected without a majority
@@ -74,7 +72,6 @@ enum class Mutant : uint8_t {
   sent_before_sync,       // under `appendfsync always` a coordinator sends a turn before its sync
   power_loss_unnoticed,   // a replica that has lost power takes itself for intact
   divergence_kept,        // a replica keeps the turns that a rollback has given up
-  quarantine_ignored,     // a replica merges repairs from one that may have such turns
   stall_ignored,          // a coordinator whose disk hangs stays healthy
   eviction_without_term,  // a node that is cut off evicts keys
   // These break the rules of distributed transactions.

@@ -93,10 +93,7 @@ void promote_cluster(CommandContext& context) {
   constexpr uint64_t kTimeoutUs = 5'000'000;
   ShardEngine& engine = context.engine;
   auto wait = [&engine, finish = context.defer()](const runtime::Status& status) mutable {
-    // A member of a release before that format cannot confirm its promotion.
-    if (!status || engine.cluster().view().data_format() < cluster::kModuleTypesFormat) {
-      return finish([&](ReplyWriter& reply) { reply_status(reply, status); });
-    }
+    if (!status) return finish([&](ReplyWriter& reply) { reply_status(reply, status); });
     reply_when_unlinked(engine, engine.loop().clock().monotonic_us() + kTimeoutUs,
                         std::move(finish));
   };

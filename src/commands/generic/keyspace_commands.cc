@@ -207,11 +207,6 @@ std::string flush_refusal(ShardEngine& engine, const object::SlotSet* slots) {
 void flush_shard(ShardEngine& engine, const Databases& databases, const object::SlotSet* slots,
                  ShardEngine::Continuation<bool> done) {
   const uint64_t begin = engine.store().journal().end_position();
-  if (slots != nullptr) {
-    slots->for_each([&](uint16_t slot) {
-      if (engine.store().shape().owns(slot)) engine.shard_cluster()->replicator().rely(slot);
-    });
-  }
   for (const uint16_t db : databases) engine.store().flusher().flush(db, slots);
   const uint64_t end = engine.store().journal().end_position();
   engine.key_waits().wake_all();

@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "quorate/cluster/cluster_view.h"
-#include "quorate/cluster/data_format.h"
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/repair/slot_puller.h"
@@ -24,14 +23,13 @@ namespace quorate::coordinator {
 class ElectionHost {
  public:
   virtual ~ElectionHost() = default;
-  // Whether the leases that this node has given allow `candidate`, which may be this node, to take
-  // over the slots, and this node's own work as their coordinator has ended.
-  virtual bool may_promise(const object::NodeId& candidate, const object::SlotSet& slots) = 0;
-  // This node has promised a ballot of `candidate`, and must renew no lease of another node.
-  virtual void on_promised(const object::NodeId& candidate, const object::SlotSet& slots) = 0;
+  // Whether this node's own work as the coordinator of the slots has ended.
+  virtual bool may_hand_over(const object::SlotSet& slots) = 0;
   // This node has begun or ceased to serve as the coordinator of the slots, or elections were
   // switched on or off.
   virtual void on_role_changed(const object::SlotSet& slots) = 0;
+  // The turn that Group::doubt_term() has sent has committed or failed.
+  virtual void on_doubt_resolved() = 0;
   // A majority has promised this node's ballot of that round.
   virtual void on_elected(uint64_t round) = 0;
   // A voter has installed this node's term, and accepts its turns now.
@@ -73,11 +71,7 @@ struct ShardElectionParts {
   uint64_t now_us() const { return loop().clock().monotonic_us(); }
   storage::ElectionStore& store() const { return repair.store.elections(); }
   storage::TurnHistory& history() const { return store().history(); }
-  // Whether all members follow the rules for power loss and damage.
-  bool has_recovery() const {
-    return view != nullptr && view->has_elections() &&
-           view->data_format() >= cluster::kRecoveryFormat;
-  }
+  bool has_recovery() const { return view != nullptr && view->has_recovery(); }
 };
 
 struct ElectionParts {

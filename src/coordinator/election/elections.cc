@@ -4,8 +4,6 @@
 #include <utility>
 #include <variant>
 
-#include "quorate/coordinator/leadership/slot_promises.h"
-
 namespace quorate::coordinator {
 namespace {
 
@@ -31,22 +29,29 @@ auto when_all_succeed(size_t calls, std::move_only_function<void(bool)> done) {
 
 Elections::Elections(ElectionHost& host, const repair::RepairParts& repair,
                      repair::SlotPuller& puller, ShardCoordinator& coordinator)
-    : parts_{host, repair, puller, coordinator, groups_}, groups_(parts_), receipt_client_(parts_) {
-  parts_.leases_end_us = parts_.now_us() + SlotPromises::kLeaseUs;
+    : parts_{host, repair, puller, coordinator, groups_},
+      groups_(parts_),
+      leases_(parts_),
+      receipt_client_(parts_) {
+  parts_.leases_end_us = parts_.now_us() + TermLeases::kLeaseUs;
   repair.calls.serve(cluster::PeerService::election, std::bind_front(&Elections::serve, this));
 }
 
 void Elections::set_view(std::shared_ptr<const cluster::ClusterView> view) {
-  const bool was_enabled = is_enabled();
+  const std::pair mode(is_enabled(), has_strict_writes());
   const auto before = std::exchange(parts_.view, std::move(view));
   groups_.follow_view(before.get());
   may_be_recovering_ = !parts_.history().forgetful().empty();
-  if (was_enabled != is_enabled()) parts_.host.on_role_changed(object::SlotSet::all());
+  leases_.follow_view();
+  if (mode != std::pair(is_enabled(), has_strict_writes())) {
+    parts_.host.on_role_changed(object::SlotSet::all());
+  }
   if (parts_.view->alone()) groups_.tick();
 }
 
 void Elections::end_turn() {
   for (Group* const group : groups_.working()) group->end_turn();
+  leases_.end_turn();
   if (tick_ == nullptr && parts_.view != nullptr &&
       (is_enabled() || !groups_.live().empty() || !parts_.store().intents().all().empty())) {
     tick_ = parts_.loop().start_timer(kElectionTickUs, kElectionTickUs, [this] { tick(); });
@@ -55,6 +60,7 @@ void Elections::end_turn() {
 
 void Elections::tick() {
   groups_.tick();
+  leases_.renew_soon();
   may_be_recovering_ = !parts_.history().forgetful().empty();
   if (!parts_.store().intents().all().empty()) notify_change();
 }
@@ -63,13 +69,22 @@ void Elections::notify_change() const {
   if (on_change_) parts_.loop().post([this] { on_change_(); });
 }
 
-bool Elections::may_claim(uint16_t slot) const {
-  if (!is_enabled()) return tail_of(slot) == nullptr;
-  return groups_.current(slot) != nullptr && groups_.current(slot)->may_claim_slots();
+void Elections::on_role_changed() {
+  leases_.renew_soon();
+  notify_change();
 }
 
-void Elections::renounce_except(const NodeId& node, uint16_t slot) {
-  if (Group* const group = groups_.owner(slot)) group->voter().renounce_except(node);
+bool Elections::may_order_writes(uint16_t slot) const {
+  if (!is_enabled()) return tail_of(slot) == nullptr;
+  const Group* const group = groups_.current(slot);
+  return group != nullptr && group->may_order_writes() &&
+         (group->served() != nullptr ||
+          !group->lease().binds(parts_.view->self_id(), parts_.now_us()));
+}
+
+bool Elections::follows(const NodeId& node, uint16_t slot) const {
+  const Group* const group = groups_.current(slot);
+  return group != nullptr && group->standing().is_active && group->standing().promised.node == node;
 }
 
 // Only the coordinator of the installed term has every intent that matters.
@@ -112,19 +127,30 @@ Group::Statistics Elections::statistics() const {
   return statistics;
 }
 
+// ---- leases
+
+object::SlotSet Elections::leased_slots(uint64_t now_us) const {
+  object::SlotSet slots;
+  for (const Group* const group : groups_.working()) {
+    if (TermLeases::holds(*group, now_us)) slots.add(group->parts().slots());
+  }
+  return slots;
+}
+
+object::SlotSet Elections::grant_leases(const NodeId& to, object::SlotSet slots) {
+  for (Group* const group : groups_.live()) {
+    const object::SlotSet& own = group->parts().slots();
+    if (own.overlaps(slots) && leases_.grant(*group, to)) slots.remove(own);
+  }
+  return slots;
+}
+
 // ---- power loss and damage
 
 // No quorum of a sloppy key promises anything.
 bool Elections::may_have_forgotten(const object::Key& key) const {
-  return parts_.history().memory_of(key.slot) != storage::Memory::intact && is_enabled() &&
+  return parts_.history().memory_of(key.slot) != storage::Memory::intact && has_strict_writes() &&
          !parts_.view->conflict_policies().sloppy(key.name);
-}
-
-bool Elections::may_have_forgotten_promises() const {
-  return !parts_.history().forgetful().empty() &&
-         std::ranges::any_of(groups_.live(), [](const Group* group) {
-           return group->is_current() && group->voter().may_have_forgotten_promises();
-         });
 }
 
 bool Elections::is_about_to_recover() const {
@@ -157,15 +183,13 @@ void Elections::note_applied(uint16_t slot, const NodeId& from, bool is_turn) {
 // ---- Terms
 
 std::optional<TermId> Elections::term_of(uint16_t slot) const {
-  const TermLog* const log = served_log(slot);
-  if (log == nullptr) return std::nullopt;
-  return TermId{log->group().id, log->term().ballot.round};
+  const Group* const group = groups_.current(slot);
+  return group == nullptr ? std::nullopt : group->served_term();
 }
 
 bool Elections::serves(const TermId& term) const {
   const Group* const group = groups_.find(term.group);
-  return group != nullptr && group->served() != nullptr &&
-         group->served()->term().ballot.round == term.round;
+  return group != nullptr && group->served_term() == term;
 }
 
 void Elections::write(const storage::RecordId& id, std::string_view record) {
@@ -309,6 +333,10 @@ void Elections::confirm_terms_with(const NodeId& node) {
   for (Group* const group : groups_.working()) group->confirm_term_with(node);
 }
 
+void Elections::doubt_terms() {
+  for (Group* const group : groups_.working()) group->doubt_term();
+}
+
 void Elections::note_caught_up(const TermId& term, uint16_t slot) {
   if (serves(term)) groups_.find(term.group)->note_caught_up(slot);
 }
@@ -359,10 +387,9 @@ Vote Elections::vote(uint64_t id, const NodeId& candidate, const VoteRequest& re
     return refusal;
   }
   Vote vote = groups_.vote_for(slots, id, candidate, request);
-  vote.is_granted = vote.is_granted && parts_.host.may_promise(candidate, slots);
+  vote.is_granted = vote.is_granted && parts_.host.may_hand_over(slots);
   if (!vote.is_granted || request.ballot == Ballot()) return vote;
   groups_.retire(slots);
-  parts_.host.on_promised(candidate, slots);
   groups_.add_records(slots, vote);
   return vote;
 }

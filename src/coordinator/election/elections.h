@@ -1,7 +1,7 @@
 // Elections connects the groups of a shard (group.h) to the rest of it. It passes each change,
 // turn and request to the group that it belongs to (docs/internals/elections.md).
 //
-// Elections are held while ClusterView::has_elections() is true. Thread: the shard's.
+// Thread: the shard's.
 #pragma once
 
 #include <boost/container/small_vector.hpp>
@@ -18,6 +18,7 @@
 #include "coordinator/election/election_parts.h"
 #include "coordinator/election/group.h"
 #include "coordinator/election/group_table.h"
+#include "coordinator/election/term_leases.h"
 
 namespace quorate::coordinator {
 
@@ -34,12 +35,14 @@ class Elections final : public Terms {
   void end_turn();
 
   bool is_enabled() const { return parts_.view != nullptr && parts_.view->has_elections(); }
-  // Whether a change that needs a majority must wait, because this node has no term for the slot.
-  bool lacks_term(uint16_t slot) const { return is_enabled() && served_log(slot) == nullptr; }
-  // Whether this node may request promises for the slot.
-  bool may_claim(uint16_t slot) const;
-  // Ends this replica's promise in the slot's group, unless it was given to `node`.
-  void renounce_except(const object::NodeId& node, uint16_t slot);
+  // Whether a write with the cluster's W must wait, because this node has no term for the slot.
+  bool lacks_term(uint16_t slot) const {
+    return has_strict_writes() && served_log(slot) == nullptr;
+  }
+  // As in Group, for the slot's group.
+  bool may_order_writes(uint16_t slot) const;
+  // Whether this replica's last promise in the slot's group was given to the node.
+  bool follows(const object::NodeId& node, uint16_t slot) const;
   // Whether this replica's state of the key may count in the node's quorum read.
   bool may_vouch(const object::NodeId& reader, const object::Key& key) const;
   // Whether the groups of the view have taken over, so that those before them commit nothing more.
@@ -47,21 +50,33 @@ class Elections final : public Terms {
   // Whether this node has its places in the ring, and an election could use its copy of each of its
   // groups. A group with a dead voter does not count, because it may never install a term.
   bool is_complete_voter() const;
-  void notify_change() const;
+  // This node has begun or ceased to serve a term.
+  void on_role_changed();
   Group::Statistics statistics() const;
   // Returns the key's group if a write that needs so many copies may meet changes of the other kind
   // there, and null otherwise. All changes of a sloppy key are loose.
   Group* group_of_mixed_write(const object::Key& key, unsigned copies) const {
     Group* const group = groups_.current(key.slot);
     if (group == nullptr) return nullptr;
-    const bool may_mix =
-        group->may_have_loose_changes() || 2 * copies <= parts_.view->quorum().replicas;
+    // Where all writes are loose, the only strict changes are those of keys that are locked.
+    const bool may_mix = has_strict_writes() ? group->may_have_loose_changes() ||
+                                                   2 * copies <= parts_.view->quorum().replicas
+                                             : group->served() == nullptr;
     return may_mix && !parts_.view->conflict_policies().sloppy(key.name) ? group : nullptr;
   }
 
+  // ---- leases, as in TermLeases
+  bool has_lease(uint16_t slot, uint64_t now_us) const {
+    const Group* const group = groups_.current(slot);
+    return group != nullptr && TermLeases::holds(*group, now_us);
+  }
+  object::SlotSet leased_slots(uint64_t now_us) const;
+  void give_up_leases() { leases_.give_up(); }
+  // Grants the node a lease in the groups of the slots. Returns the slots of those that refuse.
+  object::SlotSet grant_leases(const object::NodeId& to, object::SlotSet slots);
+
   // ---- power loss and damage
   bool may_have_forgotten(const object::Key& key) const;
-  bool may_have_forgotten_promises() const;
   // Whether this replica has yet to recover in a group that has enough healthy voters for that.
   bool is_about_to_recover() const;
   // As in repair::ReplicaAccess.
@@ -93,10 +108,11 @@ class Elections final : public Terms {
   void confirm_read(const object::SlotSet& slots, const object::SlotSet& leased, Committed done);
 
   // ---- for Replicator
-  // Whether a write of the key that needs so many copies, or fewer, is loose.
-  bool is_loose(std::string_view key, unsigned copies) const {
-    return is_enabled() && (2 * copies <= parts_.view->quorum().replicas ||
-                            parts_.view->conflict_policies().sloppy(key));
+  // Returns the kind of a write of the key that needs so many copies, or fewer.
+  Durability durability_of(std::string_view key, unsigned copies) const {
+    const bool is_strict = has_strict_writes() && 2 * copies > parts_.view->quorum().replicas &&
+                           !parts_.view->conflict_policies().sloppy(key);
+    return is_strict ? Durability::strict : Durability::loose;
   }
   // Whether a repair from the node may be merged. A new loose change exempts its key instead.
   bool admit(const object::Change& change, const object::NodeId& from, bool is_repair);
@@ -112,13 +128,17 @@ class Elections final : public Terms {
   Voter::Acceptance accept(std::span<const TurnHeader> headers);
 
   // ---- for ShardCluster
-  // Asks the node whether it still follows the terms of this one. Without writes, nothing else
-  // tells a coordinator that it has been replaced.
+  // Asks the node whether it still follows the terms of this one.
   void confirm_terms_with(const object::NodeId& node);
+  // As in Group, for all of them.
+  void doubt_terms();
   // This node has pulled the slot from a majority since it began to serve that term.
   void note_caught_up(const TermId& term, uint16_t slot);
 
  private:
+  bool has_strict_writes() const {
+    return parts_.view != nullptr && parts_.view->has_strict_writes();
+  }
   const TermLog* served_log(uint16_t slot) const {
     const Group* const group = groups_.current(slot);
     return group == nullptr ? nullptr : group->served();
@@ -134,11 +154,13 @@ class Elections final : public Terms {
     return owner != nullptr ? owner : groups_.current(slot);
   }
   void tick();
+  void notify_change() const;
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
   Vote vote(uint64_t id, const object::NodeId& candidate, const VoteRequest& request);
 
   ShardElectionParts parts_;
   GroupTable groups_;
+  TermLeases leases_;
   ReceiptClient receipt_client_;
   // The groups in whose installed terms the last accepted message had a turn, and its number.
   boost::container::small_vector<const Group*, 4> applying_;

@@ -101,12 +101,23 @@ bool Group::has_work() const {
          !commit_waiters_.empty() || (log_ != nullptr && !tail_.is_frozen() && !tail_.empty());
 }
 
-bool Group::may_claim_slots() const {
-  if (served() != nullptr) return true;
+bool Group::may_order_writes() const {
+  if (served() != nullptr && doubts_ == 0) return true;
   if (size_t{2} * parts_.view().healthy_replicas(first_slot_) <= parts_.voters().size())
     return true;
-  return role_ != Role::follower &&
+  return role_ != Role::follower && role_ != Role::established &&
          parts_.shard.now_us() > role_since_us_ + 2 * Candidate::kPatienceUs;
+}
+
+// The barrier is posted, because the present turn may have been sent already.
+void Group::doubt_term() {
+  if (served() == nullptr) return;
+  ++doubts_;
+  parts_.loop().post([this, term = log_->term().ballot] {
+    commit_barrier(term, [this](std::optional<uint64_t>) {
+      if (--doubts_ == 0) parts_.host().on_doubt_resolved();
+    });
+  });
 }
 
 // The turns in flight may still commit, so the tail stays live.
@@ -123,6 +134,7 @@ void Group::step_down(std::string_view reason) {
   campaign_ = {};
   followers_ = nullptr;
   role_ = Role::follower;
+  lease_.stop_holding();
   if (has_served) parts_.host().on_role_changed(parts_.slots());
 }
 
@@ -264,7 +276,10 @@ void Group::tick() {
 void Group::note_completeness() {
   if (served() == nullptr || followers_->has_announced_completeness()) return;
   storage::Standing next = standing();
-  if (next.complete != next.installed.ballot && !parts_.host().is_settled(parts_.slots())) return;
+  object::SlotSet lacking = parts_.slots();
+  lacking.remove(caught_up_);
+  const bool has_caught_up = lacking.empty() && parts_.host().is_settled(parts_.slots());
+  if (next.complete != next.installed.ballot && !has_caught_up) return;
   next.complete = next.installed.ballot;
   parts_.state.save(next);
   followers_->announce_completeness();
@@ -329,9 +344,13 @@ void Group::add(uint64_t turn, const object::Change& change, uint64_t key_hash,
     last_loose_turn_ = turn;
     return;
   }
-  if (!loose_keys_.empty() && loose_keys_.contains(key_hash)) [[unlikely]]
-    tail_.add(turn, change, Durability::loose);
-  tail_.add(turn, change, durability);
+  if (durability == Durability::loose && !parts_.view().has_strict_writes()) {
+    tail_.protect(change);  // Only the decision of a transaction could be discarded.
+  } else if (has_followers()) {
+    if (!loose_keys_.empty() && loose_keys_.contains(key_hash)) [[unlikely]]
+      tail_.add(turn, change, Durability::loose);
+    tail_.add(turn, change, durability);
+  }
   if (mixed_.is_tracking()) [[unlikely]]
     mixed_.note(key_hash, turn, durability);
   parts_.shard.history().mark_latest(change.slot, turn);
@@ -349,7 +368,9 @@ void Group::write(const storage::RecordId& id, std::string_view record) {
   const size_t begin = unsent_records_.size();
   storage::IntentTable::add_update(id, record, unsent_records_);
   parts_.shard.store().update_intents(std::string_view(unsent_records_).substr(begin));
-  if (storage::TransactionOutcome::decode(record)) tail_.add(parts_.host().last_turn(), id);
+  if (has_followers() && storage::TransactionOutcome::decode(record)) {
+    tail_.add(parts_.host().last_turn(), id);
+  }
 }
 
 void Group::replicate_erasure(const storage::RecordId& id) {

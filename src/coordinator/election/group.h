@@ -30,6 +30,7 @@
 #include "coordinator/election/mixed_writes.h"
 #include "coordinator/election/tail.h"
 #include "coordinator/election/tail_repair.h"
+#include "coordinator/election/term_leases.h"
 #include "coordinator/election/term_log.h"
 #include "coordinator/election/voter.h"
 
@@ -72,8 +73,20 @@ class Group {
   const TermLog* served() const {
     return role_ == Role::established && is_current() ? log_.get() : nullptr;
   }
-  // Whether this node may request promises for slots. Without a term they allow only loose changes.
-  bool may_claim_slots() const;
+  std::optional<TermId> served_term() const {
+    if (served() == nullptr) return std::nullopt;
+    return TermId{parts_.id(), log_->term().ballot.round};
+  }
+  // The node that the view names as the coordinator. REQUIRES: is_current().
+  const object::NodeId& chosen_node() const {
+    return parts_.view().member(parts_.view().coordinator(first_slot_)).id;
+  }
+  GroupLease& lease() { return lease_; }
+  const GroupLease& lease() const { return lease_; }
+  // Whether this node may order writes, if its view names it. Without a term they must be loose.
+  bool may_order_writes() const;
+  // Orders no writes until a further turn has shown that the served term is still the latest.
+  void doubt_term();
   struct Statistics {
     uint64_t term = 0;  // the highest round that a group of the view has installed
     uint64_t won = 0, discarded_keys = 0, rollbacks = 0;
@@ -131,6 +144,8 @@ class Group {
     Terms::Committed done;
   };
 
+  // The turns of a single voter commit at once, so it has no tail.
+  bool has_followers() const { return parts_.voters().size() > 1; }
   bool is_stuck() const;
   bool is_chosen() const;
   bool must_drain() const;
@@ -173,6 +188,8 @@ class Group {
   boost::unordered_flat_set<uint64_t> loose_keys_;
   uint64_t last_loose_turn_ = 0;
   MixedWrites mixed_;
+  GroupLease lease_;
+  unsigned doubts_ = 0;  // the calls of doubt_term() whose turns are pending
   uint64_t won_ = 0;
   // The election of this ballot has no better source than this damaged replica.
   std::optional<Ballot> last_resort_of_;

@@ -188,7 +188,12 @@ Vote GroupTable::vote_for(const object::SlotSet& slots, uint64_t id,
     }
   }
   const Ballot& promised = vote.standing.promised;
-  const bool may_have_leased = promised != Ballot() && parts_.now_us() < parts_.leases_end_us;
+  const auto binds_replica = [&](const auto& entry) {
+    const Group& group = *entry.second;
+    return group.lease().binds(candidate, parts_.now_us()) && group.parts().slots().overlaps(slots);
+  };
+  const bool may_have_leased = (promised != Ballot() && parts_.now_us() < parts_.leases_end_us) ||
+                               std::ranges::any_of(groups_, binds_replica);
   const bool is_higher = request.ballot > promised && request.ballot.node == candidate;
   vote.is_granted = (request.ballot == Ballot() || is_higher) && !has_undrained_group &&
                     parts_.repair.store.write_refusal().empty() && !may_have_leased;

@@ -56,7 +56,7 @@ class GroupTable {
 
   // ---- succession
   // Returns this replica's vote in the group with these slots and this ID, of which it need not be
-  // a voter. The caller still has to check its view and its leases, and to promise.
+  // a voter. The caller still has to check its view, and to promise.
   Vote vote_for(const object::SlotSet& slots, uint64_t id, const object::NodeId& candidate,
                 const VoteRequest& request) const;
   // Adds the slots' records to the vote.

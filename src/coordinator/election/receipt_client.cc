@@ -86,7 +86,7 @@ void ReceiptClient::ask_for_term(uint64_t group, const object::NodeId& coordinat
 bool ReceiptClient::has_majority(uint64_t group) const {
   const cluster::ClusterView& view = *parts_.view;
   const cluster::SlotGroups::Group* const found = view.groups().find(group);
-  return view.has_elections() && found != nullptr &&
+  return view.may_discard_writes() && found != nullptr &&
          2 * view.healthy_replicas(found->first_slot) > view.quorum().replicas;
 }
 

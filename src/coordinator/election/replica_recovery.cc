@@ -19,8 +19,7 @@ bool ReplicaRecovery::awaits_term() const {
 bool ReplicaRecovery::admits(const object::NodeId& from, uint16_t slot) const {
   if (sources_) return std::ranges::find(*sources_, from) != sources_->end();
   if (!has_installed_ && parts_.shard.history().memory_of(slot) != Memory::intact) return false;
-  return !parts_.history().rollback.quarantines(from) ||
-         runtime::mutant(runtime::Mutant::quarantine_ignored);
+  return !parts_.history().rollback.quarantines(from);
 }
 
 // ---- what changes the state

@@ -49,7 +49,7 @@ Vote Voter::vote(const object::NodeId& candidate, const VoteRequest& request) {
                       view.member(view.coordinator(parts_.slots().first())).id == candidate;
   }
   vote.is_granted = vote.is_granted && !may_have_forgotten_promises() &&
-                    parts_.host().may_promise(candidate, parts_.slots());
+                    parts_.host().may_hand_over(parts_.slots());
   if (vote.is_granted && request.ballot != Ballot()) {
     promise(request.ballot);
     vote.standing = standing();
@@ -78,17 +78,7 @@ void Voter::promise(const Ballot& ballot) {
   committed_.reset();
   parts_.tail.freeze();
   ++parts_.shard.promises;
-  if (ballot.node != object::NodeId()) parts_.host().on_promised(ballot.node, parts_.slots());
   on_promise_();
-}
-
-// No node has the ID zero, so the next round with that ID is lower than the next ballot of any
-// node.
-void Voter::renounce_except(const object::NodeId& node) {
-  const Ballot& promised = standing().promised;
-  if (standing().is_active && promised.node != node && promised.node != object::NodeId()) {
-    promise({promised.round + 1, {}});
-  }
 }
 
 void Voter::stop() {
@@ -168,7 +158,10 @@ Voter::Acceptance Voter::check(const TurnHeader& header) {
 void Voter::accept(const TurnHeader& header) {
   QUORATE_ASSERT(recovery_.accepts_turns());
   if (standing().is_active && header.ballot == standing().promised && header.turn > position_) {
-    if (header.keys) parts_.tail.add(header.turn, *header.keys);
+    // A tail that names no key would hold up the feeds of a cluster that has lost its majority.
+    const bool has_keys =
+        header.keys && (!header.keys->empty() || parts_.view().has_strict_writes());
+    if (has_keys) parts_.tail.add(header.turn, *header.keys);
     position_ = header.turn;
   }
   if (header.ballot == standing().installed.ballot)

@@ -48,8 +48,6 @@ class Voter {
   Acceptance check(const TurnHeader& header);
   // REQUIRES: check() has just accepted the turn, and its changes are applied at once.
   void accept(const TurnHeader& header);
-  // Ends the promise, unless it was given to `node`.
-  void renounce_except(const object::NodeId& node);
   bool is_installing() const { return installation_.is_running(); }
   // Ends the installation of a term and the catch-up that follows it.
   void stop();

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/runtime/assert.h"
-
 namespace quorate::coordinator {
 namespace {
 
@@ -42,7 +40,7 @@ SettledSlots::SettledSlots(Parts parts, unsigned shard, unsigned shards)
 void SettledSlots::set_view(std::shared_ptr<const ClusterView> view) {
   const std::shared_ptr<const ClusterView> before = std::exchange(view_, std::move(view));
   if (view_->alone()) return;  // a node that joins later changes the ring
-  retry_us_ = kRetryFirstUs;
+  retry_now();
   const bool same_ring = before != nullptr && before->ring_digest() == view_->ring_digest();
   const auto kept = [&](uint16_t slot) {
     return before != nullptr && !before->alone() && before->self_coordinates(slot) &&
@@ -56,10 +54,6 @@ void SettledSlots::set_view(std::shared_ptr<const ClusterView> view) {
     if (!kept(slot)) since_us_[slot] = 0;  // restart the wait: others are just learning the ring
     if (!kept(slot) || std::ranges::any_of(view_->replicas(slot), in_doubt)) unsettle(slot);
   }
-  for (size_t place = 0; before != nullptr && place < doubtful.size(); ++place) {
-    if (doubtful[place] && place != view_->self()) parts_.notify(view_->members()[place].id);
-  }
-  start();
   // Wake the commands that wait for slots which another node coordinates now.
   if (!waiters_.empty()) parts_.loop.post([this] { release_waiters(); });
 }
@@ -72,7 +66,6 @@ void SettledSlots::doubt(const object::NodeId& node) {
     const auto slot = static_cast<uint16_t>(number);
     if (view_->holds(slot, of)) unsettle(slot);
   }
-  start();
 }
 
 void SettledSlots::doubt_all(const object::SlotSet& slots) {
@@ -84,124 +77,49 @@ void SettledSlots::doubt_all(const object::SlotSet& slots) {
     since_us_[slot] = 0;
     unsettle(slot);
   }
-  start();
-}
-
-void SettledSlots::broken(const object::NodeId& replica, uint64_t number) {
-  const auto is_it = [&](const auto& of) { return of.first == replica && of.second == number; };
-  if (std::erase_if(numbers_, is_it) == 0) return;
-  std::erase_if(next_numbers_, is_it);
-  doubt(replica);
 }
 
 void SettledSlots::unsettle(uint16_t slot) {
   ++generation_[slot];
-  statistics_.unsettled += settled_.contains(slot) ? 1 : 0;
-  if (settled_.contains(slot) || since_us_[slot] == 0) {
-    since_us_[slot] = parts_.loop.clock().monotonic_us();
-  }
+  if (settled_.contains(slot) || since_us_[slot] == 0) since_us_[slot] = now_us();
   if (settled_.contains(slot)) retry_us_ = kRetryFirstUs;
   settled_.remove(slot);
-  promised_.reset(slot);
-  preferred_.reset(slot);
+  claimed_.reset(slot);
   // A running pull stops counting towards the limit, because its source may be down.
   if (settling_[slot]) --settling_count_;
   settling_.reset(slot);
   if (queued_[slot] || !view_->self_coordinates(slot)) return;
   queued_.set(slot);
-  queue_.push_back(slot);
+  unclaimed_.push_back(slot);
 }
 
-void SettledSlots::start() {
-  // Wait until a large batch is possible, because each batch is a message to every replica.
-  if (starting_ || slots_in_flight_ > kAtATimeMax / 2) return;
-  starting_ = true;
-  while (!queue_.empty() && slots_in_flight_ < kAtATimeMax) {
-    auto batch = std::make_shared<Batch>();
-    for (; !queue_.empty() && slots_in_flight_ < kAtATimeMax; queue_.pop_front()) {
-      const uint16_t slot = queue_.front();
-      if (!queued_[slot]) continue;  // it was moved to the front and requested already
-      queued_.reset(slot);
-      if (!view_->self_coordinates(slot)) continue;
-      if (!parts_.claim(slot)) {
-        try_later(slot);
-        continue;
-      }
-      ++slots_in_flight_;
-      batch->slots.push_back({slot, generation_[slot]});
-    }
-    request_promises(batch);
+void SettledSlots::advance() {
+  for (const uint16_t slot : std::exchange(unclaimed_, {})) claim(slot);
+  for (const Waiter& waiter : waiters_) hurry(waiter.slot);
+  settle_some();
+  for (const SlotVersion& version : std::exchange(pulled_, {})) {
+    if (is_current(version)) settled_.add(version.slot);
   }
-  starting_ = false;
+  if (!waiters_.empty()) parts_.loop.post([this] { release_waiters(); });
 }
 
-void SettledSlots::request_promises(const std::shared_ptr<Batch>& batch) {
-  batch->refused.assign(batch->slots.size(), false);
-  batch->missing = 1;
-  const auto members = view_->members();
-  for (size_t place = 0; place < members.size(); ++place) {
-    const bool other = place != view_->self();
-    if (other && members[place].healthy())
-      request_promises(batch, static_cast<ClusterView::Place>(place));
+void SettledSlots::claim(uint16_t slot) {
+  const bool coordinates = !view_->alone() && view_->self_coordinates(slot);
+  if (coordinates && !parts_.claim(slot)) {
+    refused_.push_back(slot);
+    return retry_later();
   }
-  if (--batch->missing == 0) on_batch_complete(*batch);
+  queued_.reset(slot);
+  if (!coordinates) return;
+  claimed_.set(slot);
+  unpulled_.push_back({slot, generation_[slot]});
 }
 
-void SettledSlots::request_promises(const std::shared_ptr<Batch>& batch,
-                                    ClusterView::Place replica) {
-  std::vector<uint16_t> slots;
-  std::vector<size_t> places;  // the index of each slot in the batch
-  for (size_t i = 0; i < batch->slots.size(); ++i) {
-    if (!view_->holds(batch->slots[i].slot, replica)) continue;
-    slots.push_back(batch->slots[i].slot);
-    places.push_back(i);
-  }
-  if (slots.empty()) return;
-  ++batch->missing;
-  const object::NodeId id = view_->member(replica).id;
-  parts_.send_request(id, batch->what, slots,
-                      [this, batch, id, places = std::move(places)](auto response) {
-                        for (size_t i = 0; i < places.size(); ++i) {
-                          if (!response || !response->promised[i]) batch->refused[places[i]] = true;
-                        }
-                        const bool promises = batch->what == SlotPromises::RequestKind::promise;
-                        if (response && promises) next_numbers_[id] = response->number;
-                        if (--batch->missing == 0) on_batch_complete(*batch);
-                      });
-}
-
-void SettledSlots::on_batch_complete(const Batch& batch) {
-  auto agreed = std::make_shared<Batch>();
-  for (size_t i = 0; i < batch.slots.size(); ++i) {
-    const SlotVersion version = batch.slots[i];
-    if (!is_current(version)) continue;
-    if (!batch.refused[i]) {
-      agreed->slots.push_back(version);
-      continue;
-    }
-    try_later(version.slot);
-  }
-  const bool promises = batch.what == SlotPromises::RequestKind::promise;
-  QUORATE_ASSERT(slots_in_flight_ >= batch.slots.size());
-  slots_in_flight_ -= batch.slots.size() - (promises ? 0 : agreed->slots.size());
-  if (promises) {
-    fresh_.insert(fresh_.end(), agreed->slots.begin(), agreed->slots.end());
-    promised_queue_.insert(promised_queue_.end(), agreed->slots.begin(), agreed->slots.end());
-    settle_some();
-  } else if (!agreed->slots.empty()) {
-    agreed->what = SlotPromises::RequestKind::promise;
-    request_promises(agreed);
-  }
-  start();
-}
-
-// Pulls take long if much was missed, so they have their own limit, and do not delay the promises
-// of other slots.
 void SettledSlots::settle_some() {
   if (std::exchange(settling_some_, true)) return;
-  while (!promised_queue_.empty() && settling_count_ < kAtATimeMax) {
-    const SlotVersion version = promised_queue_.front();
-    promised_queue_.pop_front();
+  while (!unpulled_.empty() && settling_count_ < kPullsMax) {
+    const SlotVersion version = unpulled_.front();
+    unpulled_.pop_front();
     if (is_current(version) && !settled_.contains(version.slot) && !settling_[version.slot])
       settle(version);
   }
@@ -216,7 +134,7 @@ void SettledSlots::settle(SlotVersion version) {
 }
 
 void SettledSlots::hurry(uint16_t slot) {
-  if (promised_[slot] && !settled_.contains(slot) && !settling_[slot] && !failing_[slot])
+  if (claimed_[slot] && !settled_.contains(slot) && !settling_[slot] && !failing_[slot])
     settle({slot, generation_[slot]});
 }
 
@@ -225,74 +143,16 @@ void SettledSlots::on_pulled(SlotVersion version, const runtime::Status& status)
   settling_.reset(version.slot);
   --settling_count_;
   if (status) {
-    version.settled = true;
-    fresh_.push_back(version);
+    pulled_.push_back(version);
   } else {
-    unsettled_.push_back(version);  // and still promised
+    failed_.push_back(version);
     failing_.set(version.slot);
     retry_later();
   }
   settle_some();
 }
 
-void SettledSlots::take_effect() {
-  numbers_ = next_numbers_;
-  for (const SlotVersion& version : fresh_) {
-    if (version.generation != generation_[version.slot]) continue;
-    promised_.set(version.slot);
-    if (!version.settled) continue;
-    settled_.add(version.slot);
-    ++statistics_.settled;
-  }
-  fresh_.clear();
-  if (!waiters_.empty()) parts_.loop.post([this] { release_waiters(); });
-}
-
-// ---- waiting commands
-
-// Whether this node coordinates the slot, and it was unsettled less than kWaitUs ago.
-bool SettledSlots::is_fresh(uint16_t slot) const {
-  return view_ != nullptr && view_->self_coordinates(slot) &&
-         parts_.loop.clock().monotonic_us() < since_us_[slot] + kWaitUs;
-}
-
-void SettledSlots::when_promised(uint16_t slot, runtime::Task task) {
-  const uint64_t until_us = since_us_[slot] + kWaitUs;
-  waiters_.push_back({slot, std::move(task)});
-  // Requesting promises for all slots takes a while, so those that commands wait for go first.
-  if (queued_[slot] && !preferred_[slot]) {
-    preferred_.set(slot);
-    queue_.push_front(slot);
-  }
-  if (wait_timer_ != nullptr && wait_timer_due_us_ <= until_us) return;
-  wait_timer_due_us_ = until_us;
-  const uint64_t now = parts_.loop.clock().monotonic_us();
-  wait_timer_ = parts_.loop.start_timer(until_us - std::min(until_us, now), 0, [this] {
-    const auto timer = std::move(wait_timer_);
-    release_waiters();
-  });
-}
-
-void SettledSlots::release_waiters() {
-  for (Waiter& waiter : std::exchange(waiters_, {})) {
-    if (worth_waiting(waiter.slot)) {
-      when_promised(waiter.slot, std::move(waiter.task));
-    } else {
-      waiter.task();
-    }
-  }
-}
-
-uint64_t SettledSlots::number_of(const object::NodeId& replica) const {
-  const auto at = numbers_.find(replica);
-  return at == numbers_.end() ? 0 : at->second;
-}
-
-void SettledSlots::try_later(uint16_t slot) {
-  queued_.set(slot);
-  failed_.push_back(slot);
-  retry_later();
-}
+// ---- retries
 
 void SettledSlots::retry_later() {
   ++statistics_.failed;
@@ -308,16 +168,47 @@ void SettledSlots::retry_now() {
 
 void SettledSlots::retry() {
   const auto timer = std::move(retry_);
-  // The slots that commands wait for go first.
-  for (const Waiter& waiter : waiters_) {
-    if (queued_[waiter.slot]) queue_.push_front(waiter.slot);
-  }
-  for (const uint16_t failed : std::exchange(failed_, {})) queue_.push_back(failed);
-  for (const SlotVersion& version : std::exchange(unsettled_, {}))
-    promised_queue_.push_back(version);
+  for (const uint16_t slot : std::exchange(refused_, {})) unclaimed_.push_back(slot);
+  for (const SlotVersion& version : std::exchange(failed_, {})) unpulled_.push_back(version);
   failing_.reset();
-  start();
   settle_some();
+}
+
+// ---- waiting commands
+
+// Whether this node coordinates the slot, and it was unsettled less than kWaitUs ago.
+bool SettledSlots::is_fresh(uint16_t slot) const {
+  return view_ != nullptr && view_->self_coordinates(slot) && now_us() < since_us_[slot] + kWaitUs;
+}
+
+void SettledSlots::when_claimed(uint16_t slot, runtime::Task task) {
+  wait({slot, false, since_us_[slot] + kWaitUs, std::move(task)});
+}
+
+void SettledSlots::when_settled(uint16_t slot, uint64_t timeout_us, runtime::Task task) {
+  wait({slot, true, now_us() + timeout_us, std::move(task)});
+}
+
+void SettledSlots::wait(Waiter waiter) {
+  const uint64_t until_us = waiter.until_us;
+  waiters_.push_back(std::move(waiter));
+  if (wait_timer_ != nullptr && wait_timer_due_us_ <= until_us) return;
+  wait_timer_due_us_ = until_us;
+  wait_timer_ = parts_.loop.start_timer(until_us - std::min(until_us, now_us()), 0, [this] {
+    const auto timer = std::move(wait_timer_);
+    release_waiters();
+  });
+}
+
+void SettledSlots::release_waiters() {
+  for (Waiter& waiter : std::exchange(waiters_, {})) {
+    const bool is_ready = waiter.needs_settled ? settled(waiter.slot) : claimed(waiter.slot);
+    if (is_ready || now_us() >= waiter.until_us || !is_fresh(waiter.slot)) {
+      waiter.task();
+    } else {
+      wait(std::move(waiter));
+    }
+  }
 }
 
 }  // namespace quorate::coordinator

@@ -75,7 +75,7 @@ void ReadLeaseGrantor::serve(const NodeId& from, std::string_view body,
     holder.slots.add(slot);
   });
   response.term = holder.term;
-  response.sequence = parts_.replicator.turn_of_last_change() + announced();
+  response.sequence = parts_.replicator.turn_of_last_change();
   response.committed = holder.notified = committed();
   response.actor = *parts_.actors.actor(actor);
   reply(encode(response));
@@ -183,50 +183,11 @@ void ReadLeaseGrantor::send_revocation(const NodeId& node, uint64_t term) {
 
 // ---- commits
 
-uint64_t ReadLeaseGrantor::announce(std::span<const object::Key> keys, runtime::Task done) {
-  const uint64_t turn = parts_.replicator.write_quorum().last_turn();
-  announcements_.push_back({turn});
-  const uint64_t number = announced();
-  for (auto& [node, holder] : holders_) {
-    LeaseNotice notice{LeaseNotice::Kind::announce, holder.term, turn + number};
-    for (const object::Key& key : keys) {
-      if (holder.slots.contains(key.slot)) notice.keys.push_back(key.name);
-    }
-    if (notice.keys.empty() || runtime::mutant(Mutant::transaction_unannounced)) continue;
-    holder.announcements.insert(number);
-    parts_.calls.call(
-        node, cluster::PeerService::read_lease_notice, encode(notice), kReadLeaseUs,
-        [this, node, number, term = holder.term](cluster::PeerCalls::Response response) {
-          Holder* const notified_holder = find(node, term);
-          if (notified_holder == nullptr) return;
-          if (!response) return revoke(node);
-          notified_holder->announcements.erase(number);
-        });
-  }
-  wait({0, number, std::move(done)});
-  return number;
-}
-
-void ReadLeaseGrantor::end_announcement(uint64_t number) {
-  QUORATE_ASSERT(number > retired_ && number <= announced());
-  announcements_[number - retired_ - 1].last_turn = parts_.replicator.turn_of_last_change();
-}
-
-// Turn t has the number t + the count of announcements before it. The a-th announcement has the
-// number a + the last turn before it.
-uint64_t ReadLeaseGrantor::committed() {
-  const uint64_t turn = parts_.replicator.write_quorum().last_turn_readable_by_holders();
-  for (; !announcements_.empty() && announcements_.front().last_turn <= turn; ++retired_) {
-    announcements_.pop_front();
-  }
-  return retired_ + (announcements_.empty() ? turn : std::min(turn, announcements_.front().turn));
-}
-
 // A revoked holder may lack merged changes, so it learns of no further commit.
 LeaseStamp ReadLeaseGrantor::stamp(const NodeId& holder, uint64_t turn) {
   Holder& to = holders_.at(holder);
   if (!to.revoked) to.notified = committed();
-  return {to.term, turn + announced(), to.notified};
+  return {to.term, turn, to.notified};
 }
 
 void ReadLeaseGrantor::notify_commit() {
@@ -252,7 +213,7 @@ void ReadLeaseGrantor::end_turn() {
     });
   }
   std::erase_if(waiters_, [this](Waiter& waiter) {
-    if (must_wait(waiter)) return false;
+    if (must_wait(waiter.turn)) return false;
     parts_.loop.post(std::move(waiter.task));
     return true;
   });
@@ -261,19 +222,8 @@ void ReadLeaseGrantor::end_turn() {
 // ---- waiting for holders
 
 void ReadLeaseGrantor::after_holders(uint64_t turn, runtime::Task task) {
-  wait({turn, 0, std::move(task)});
-}
-
-void ReadLeaseGrantor::wait(Waiter waiter) {
-  if (!must_wait(waiter)) return waiter.task();
-  waiters_.push_back(std::move(waiter));
-}
-
-bool ReadLeaseGrantor::must_wait(const Waiter& waiter) const {
-  return fenced_ || !parts_.replicator.write_quorum().holders_have(waiter.turn) ||
-         std::ranges::any_of(holders_, [&](const auto& holder) {
-           return holder.second.announcements.contains(waiter.announcement);
-         });
+  if (!must_wait(turn)) return task();
+  waiters_.push_back({turn, std::move(task)});
 }
 
 }  // namespace quorate::coordinator

@@ -5,6 +5,7 @@
 
 #include "quorate/runtime/mutants.h"
 
+#include "coordinator/election/elections.h"
 #include "coordinator/reads/read_lease_messages.h"
 
 namespace quorate::coordinator {
@@ -218,7 +219,7 @@ void ReadLeaseHolder::commit(Lease& lease, uint64_t sequence) {
   if (lease.grant && lease.committed >= lease.grant->sequence) verify_new_slots(lease);
 }
 
-// A slot that is promised to another node may be read there under that node's lease.
+// A grantor whose term this replica no longer follows does not know what its successor commits.
 void ReadLeaseHolder::verify_new_slots(Lease& lease) {
   const std::optional<LeaseResponse> grant = std::exchange(lease.grant, std::nullopt);
   if (!grant) return;
@@ -226,7 +227,7 @@ void ReadLeaseHolder::verify_new_slots(Lease& lease) {
       parts_.actors.find(grant->actor).value_or(object::ActorId{UINT32_MAX});
   for (const GrantedSlot& granted : grant->slots) {
     const uint16_t slot = granted.slot;
-    if (!lease.requested.contains(slot) || !parts_.promises.is_promised_to(slot, lease.grantor)) {
+    if (!lease.requested.contains(slot) || !parts_.elections.follows(lease.grantor, slot)) {
       continue;
     }
     lease.requested.remove(slot);
@@ -250,13 +251,8 @@ void ReadLeaseHolder::serve(const object::NodeId& from, std::string_view body,
   Lease* const lease = find(from, notice->term);
   if (notice->kind == LeaseNotice::Kind::commit) {
     if (lease != nullptr) commit(*lease, notice->sequence);
-  } else if (notice->kind == LeaseNotice::Kind::announce && lease != nullptr) {
-    const uint64_t seed = parts_.store.shape().hash_seed;
-    for (const std::string_view key : notice->keys) {
-      lease->mark_pending(object::key_hash(key, seed), notice->sequence);
-    }
   } else if (const auto at = leases_.find(from); at != leases_.end()) {
-    at->second->drop();  // revoked, or an announcement has overtaken the grant of its term
+    at->second->drop();
   }
   reply({});
 }

@@ -65,7 +65,6 @@ std::string encode(const LeaseNotice& notice) {
   out.byte(static_cast<uint8_t>(notice.kind));
   out.varint(notice.term);
   out.varint(notice.sequence);
-  for (const std::string_view key : notice.keys) out.sized(key);
   return bytes;
 }
 
@@ -75,8 +74,9 @@ std::optional<LeaseNotice> decode_lease_notice(std::string_view bytes) {
   notice.kind = static_cast<LeaseNotice::Kind>(in.byte());
   notice.term = in.varint();
   notice.sequence = in.varint();
-  while (in.ok() && in.remaining() > 0) notice.keys.push_back(in.sized());
-  if (!in.ok() || notice.kind > LeaseNotice::Kind::revoke) return std::nullopt;
+  const bool is_known =
+      notice.kind == LeaseNotice::Kind::commit || notice.kind == LeaseNotice::Kind::revoke;
+  if (!in.finished() || !is_known) return std::nullopt;
   return notice;
 }
 

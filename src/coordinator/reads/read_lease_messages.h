@@ -2,7 +2,7 @@
 //
 //   request  = ring digest fixed64, released term varint, wanted slots, differing slots
 //   response = term varint, sequence varint, committed varint, actor, (slot, last dot, digest)…
-//   notice   = kind u8, term varint, sequence varint, key sized…
+//   notice   = kind u8, term varint, sequence varint
 //
 // A replica sends requests to a coordinator, and the coordinator sends notices to its lease
 // holders. Decoding returns nothing for malformed input. Thread: any.
@@ -45,13 +45,11 @@ struct LeaseResponse {
 
 struct LeaseNotice {
   enum class Kind : uint8_t {
-    commit,    // everything up to `sequence` has committed
-    announce,  // a transaction may change `keys` until `sequence` commits
-    revoke,    // the holder must give up its lease, whatever the term
+    commit = 0,  // everything up to `sequence` has committed
+    revoke = 2,  // the holder must give up its lease, whatever the term
   };
   Kind kind = Kind::commit;
   uint64_t term = 0, sequence = 0;
-  std::vector<std::string_view> keys = {};
 };
 
 std::string encode(const LeaseRequest& request);
@@ -59,7 +57,6 @@ std::string encode(const LeaseResponse& response);
 std::string encode(const LeaseNotice& notice);
 std::optional<LeaseRequest> decode_lease_request(std::string_view bytes);
 std::optional<LeaseResponse> decode_lease_response(std::string_view bytes);
-// The keys view `bytes`.
 std::optional<LeaseNotice> decode_lease_notice(std::string_view bytes);
 
 // A hash of a slot clock that is the same on every node. It ignores the dots of `last.actor` that

@@ -70,6 +70,18 @@ void SlotSweep::tick() {
   if (urgent && regular_.round.expired()) send_round(regular_);
 }
 
+bool SlotSweep::repair_damage() {
+  if (!all_healthy() || view_->quorum().replicas == 1) return false;
+  if (!damaged_.round.expired()) return true;
+  for (const auto& [slot, is_lost] : store_.damage().all()) {
+    if (!is_lost && damaged_.noted.size() < repair::kComparedSlotsMax) {
+      damaged_.noted.push_back({slot, {}});
+    }
+  }
+  if (!damaged_.noted.empty()) send_round(damaged_);
+  return true;
+}
+
 uint16_t SlotSweep::next_slot_of(Series& series) const {
   const auto slot = static_cast<uint16_t>(series.next_slot);
   series.next_slot += store_.shape().shards;

@@ -269,8 +269,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
 
   void apply_change(const object::Change& change, const object::Key& key) {
     const bool ready = accept_ != nullptr || intake_.coordinator_.ready({&key, 1});
-    if (ready && !intake_.must_wait(change, from_))
-      return keep_first_error(intake_.apply(from_, change, key.hash));
+    if (ready) return keep_first_error(intake_.apply(from_, change, key.hash));
     ++missing_;
     apply_later(std::make_shared<object::OwnedChange>(change));
   }
@@ -279,33 +278,19 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     intake_.coordinator_.when_ready(
         key_of(kept->change), [self = shared_from_this(), kept](const runtime::Status& status) {
           const object::Change& change = kept->change;
-          if (!status || !self->intake_.must_wait(change, self->from_)) {
-            const uint64_t hash = self->key_of(change).hash;
-            return self->one_done(status ? self->intake_.apply(self->from_, change, hash) : status);
-          }
-          self->wait(kept, [self, kept] { self->apply_later(kept); });
+          const uint64_t hash = self->key_of(change).hash;
+          self->one_done(status ? self->intake_.apply(self->from_, change, hash) : status);
         });
   }
 
   void apply_flush(const object::Change& change) {
-    const bool waits = intake_.must_wait(change, from_);
-    if (!waits && !intake_.store().flusher().needs_keys(change)) {
+    if (!intake_.store().flusher().needs_keys(change)) {
       return keep_first_error(intake_.apply(from_, change, 0));
     }
     ++missing_;
-    auto kept = std::make_shared<object::OwnedChange>(change);
-    if (!waits) return queue_flush(kept);
-    wait(kept, [self = shared_from_this(), kept] { self->queue_flush(kept); });
-  }
-
-  void queue_flush(const std::shared_ptr<object::OwnedChange>& kept) {
-    intake_.queue_flush({from_, kept, [self = shared_from_this()](const runtime::Status& status) {
-                           self->one_done(status);
-                         }});
-  }
-
-  void wait(const std::shared_ptr<object::OwnedChange>& kept, runtime::Task resume) {
-    intake_.waiting_.push_back({from_, kept, std::move(resume)});
+    intake_.queue_flush(
+        {from_, std::make_shared<object::OwnedChange>(change),
+         [self = shared_from_this()](const runtime::Status& status) { self->one_done(status); }});
   }
 
   object::Key key_of(const object::Change& change) {
@@ -354,10 +339,9 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
 };
 
 ChangeIntake::ChangeIntake(ShardCoordinator& coordinator, ActorDirectory& directory,
-                           Promises* promises, OnApplied on_applied)
+                           OnApplied on_applied)
     : coordinator_(coordinator),
       directory_(directory),
-      promises_(promises),
       on_applied_(std::move(on_applied)),
       chunk_(std::make_unique<ChangeChunk>()) {}
 
@@ -392,25 +376,6 @@ runtime::Status ChangeIntake::apply(const ChangeSender& from, const object::Chan
   auto status = store().merger().apply(change, all_loaded);
   if (status) on_applied_(change, hash, from, store().journal().end_position() != position);
   return status;
-}
-
-void ChangeIntake::end_turn() {
-  if (waiting_.empty() || std::ranges::all_of(waiting_, [this](auto& of) { return waits(of); })) {
-    return;
-  }
-  coordinator_.loop().post([this] { resume_waiting(); });
-}
-
-bool ChangeIntake::waits(const Waiting& of) const { return must_wait(of.kept->change, of.from); }
-
-void ChangeIntake::resume_waiting() {
-  for (Waiting& of : std::exchange(waiting_, {})) {
-    if (waits(of)) {
-      waiting_.push_back(std::move(of));
-    } else {
-      of.resume();
-    }
-  }
 }
 
 void ChangeIntake::queue_flush(Flush flush) {

@@ -1,7 +1,5 @@
 #include "coordinator/replication/change_message.h"
 
-#include "quorate/object/key.h"
-
 namespace quorate::coordinator {
 namespace {
 
@@ -11,9 +9,8 @@ constexpr uint64_t kStampFlag = uint64_t{1} << 55;
 
 void encode_head(const ChangeMessage& message, std::string& bytes) {
   object::ByteWriter out(bytes);
-  out.varint(message.promise);
-  out.varint(message.relied.size());
-  for (const uint16_t slot : message.relied) out.varint(slot);
+  out.varint(0);
+  out.varint(0);
   out.varint((message.is_copy ? 1 : 0) | (message.stamp.term != 0 ? kStampFlag : 0));
   if (message.is_copy) {
     out.fixed64(1);
@@ -30,12 +27,8 @@ void encode_head(const ChangeMessage& message, std::string& bytes) {
 std::optional<ChangeMessage> decode_message(std::string_view bytes) {
   object::ByteReader in(bytes);
   ChangeMessage message;
-  message.promise = in.varint();
-  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) {
-    const uint64_t slot = in.varint();
-    if (slot >= object::kSlots) in.reject();
-    message.relied.push_back(static_cast<uint16_t>(slot));
-  }
+  in.varint();
+  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) in.varint();
   const uint64_t flags = in.varint();
   message.is_copy = (flags & ~kStampFlag) != 0;
   if (message.is_copy) {

@@ -1,7 +1,8 @@
 // ChangeMessage is the request of PeerService::replicate: a header, followed by a batch of changes
 // (object/change.h).
 //
-//   message   = promise varint, relied varint, slot varint …, flags, copy, stamp, unused, batch
+//   message   = promise, flags, copy, stamp, unused, batch
+//   promise   = number, count, slot …, all varints; only release 0.13.0 has any, and it is ignored
 //   copy      = fixed64, varint; present with a flag below 2^55: it may count in a write quorum
 //   stamp     = term, sequence, committed, all varints; present with flag 2^55, for a lease holder
 //   unused    = sized; always empty
@@ -13,7 +14,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "quorate/coordinator/replication/read_lease_observer.h"
 #include "quorate/object/codec.h"
@@ -21,9 +21,7 @@
 namespace quorate::coordinator {
 
 struct ChangeMessage {
-  uint64_t promise = 0;          // the receiver's promise that the sender relies on, or 0
-  std::vector<uint16_t> relied;  // the slots for which that promise must hold
-  bool is_copy = false;          // true if it may count towards a write quorum, false for a repair
+  bool is_copy = false;  // true if it may count towards a write quorum, false for a repair
   std::string_view batch;
   LeaseStamp stamp = {};
 };

@@ -31,7 +31,7 @@ TurnHeaders decode_headers(object::ByteReader& in) {
 ChangeReceiver::ChangeReceiver(Replicator& replicator)
     : replicator_(replicator),
       intake_(replicator.parts_.coordinator, replicator.parts_.directory,
-              replicator.parts_.promises, std::bind_front(&ChangeReceiver::applied, this)) {
+              std::bind_front(&ChangeReceiver::applied, this)) {
   intake_.set_admit([this](const object::Change& change, uint64_t, const ChangeSender& from) {
     return admit(change, from);
   });
@@ -61,8 +61,7 @@ void ChangeReceiver::serve(const object::NodeId& from, std::string_view body,
   if (!message) return send_verdict(reply, Verdict::malformed);
   if (replicator_.leases_ != nullptr) replicator_.leases_->received(from, message->stamp);
   const ChangeSender sender{from, !message->is_copy, message->stamp};
-  const std::string_view batch = message->batch;
-  intake_.apply_batch(sender, batch, responder(from, *std::move(message), reply));
+  intake_.apply_batch(sender, message->batch, responder(message->is_copy, reply));
 }
 
 void ChangeReceiver::serve_turn(const object::NodeId& from, std::string_view body,
@@ -88,27 +87,18 @@ void ChangeReceiver::serve_turn(const object::NodeId& from, std::string_view bod
     return false;
   };
   const ChangeSender sender{from, true, message->stamp, true};
-  const std::string_view batch = message->batch;
-  intake_.apply_whole(sender, batch, std::move(accept),
-                      responder(from, *std::move(message), reply));
+  intake_.apply_whole(sender, message->batch, std::move(accept),
+                      responder(message->is_copy, reply));
 }
 
-ChangeIntake::Done ChangeReceiver::responder(const object::NodeId& from, ChangeMessage message,
-                                             cluster::PeerCalls::Reply reply) {
-  return [this, from, reply, message = std::move(message)](Applied applied) {
+ChangeIntake::Done ChangeReceiver::responder(bool is_copy, cluster::PeerCalls::Reply reply) {
+  return [this, is_copy, reply](Applied applied) {
     if (applied == Applied::malformed) return send_verdict(reply, Verdict::malformed);
     if (applied == Applied::later) return send_verdict(reply, Verdict::later);
-    // The promise is checked only now, because the slot may have been promised to another node
-    // while a key was being loaded.
-    const Promises* const promises = replicator_.parts_.promises;
-    const bool kept =
-        message.promise == 0 ||
-        (promises != nullptr && promises->kept(from, message.promise, message.relied));
-    const Verdict verdict = kept ? Verdict::applied : Verdict::unpromised;
-    if (replicator_.leases_ == nullptr) return send_verdict(reply, verdict);
+    if (replicator_.leases_ == nullptr) return send_verdict(reply, Verdict::applied);
     // A read repair may return a change of this node that has not committed.
-    const uint64_t turn = message.is_copy ? 0 : replicator_.tracker_.last_turn();
-    replicator_.leases_->after_holders(turn, [reply, verdict] { send_verdict(reply, verdict); });
+    const uint64_t turn = is_copy ? 0 : replicator_.tracker_.last_turn();
+    replicator_.leases_->after_holders(turn, [reply] { send_verdict(reply, Verdict::applied); });
   };
 }
 
@@ -128,7 +118,6 @@ void ChangeReceiver::applied(const object::Change& change, uint64_t key_hash,
   if (of.elections_ != nullptr && is_new && from.repairs) {
     of.elections_->note_applied(change.slot, from.node, from.is_elected);
   }
-  if (of.parts_.promises != nullptr && !from.is_elected) of.parts_.promises->applied(change, from);
   if (of.leases_ != nullptr) of.leases_->applied(change, key_hash, from, is_new);
   if (of.regions_ != nullptr && is_new) of.regions_->merged(change.slot);
 }

@@ -19,8 +19,6 @@ class ChangeReceiver final : public repair::ReplicaAccess {
   // REQUIRES: the replicator has its parts already, and outlives this object.
   explicit ChangeReceiver(Replicator& replicator);
 
-  void end_turn() { intake_.end_turn(); }
-
   void apply(const object::NodeId& from, std::string_view batch,
              std::move_only_function<void(Applied)> done) override {
     intake_.apply_batch({from, true}, batch, std::move(done));
@@ -42,8 +40,7 @@ class ChangeReceiver final : public repair::ReplicaAccess {
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
   void serve_turn(const object::NodeId& from, std::string_view body,
                   cluster::PeerCalls::Reply reply);
-  ChangeIntake::Done responder(const object::NodeId& from, ChangeMessage message,
-                               cluster::PeerCalls::Reply reply);
+  ChangeIntake::Done responder(bool is_copy, cluster::PeerCalls::Reply reply);
   bool admit(const object::Change& change, const ChangeSender& from);
   void applied(const object::Change& change, uint64_t key_hash, const ChangeSender& from,
                bool is_new);

@@ -87,12 +87,12 @@ void Replicator::set_map(std::shared_ptr<const ReplicaMap> map) {
   release_replies();
 }
 
-// Appends the group's requirements, lowered to what this turn's changes need.
+// Appends the group's requirements, adjusted to what this turn's changes need.
 void Replicator::add_quorums(uint16_t number, std::vector<Requirement>& quorums) const {
   QUORATE_ASSERT(in_turn_[number] != 0);
   const ReplicaMap::Group& group = tracker_.groups()[number];
   for (const ReplicaMap::Quorum& quorum : group.quorums) {
-    quorums.push_back(group.lowered(quorum, in_turn_[number]));
+    quorums.push_back(group.for_copies(quorum, in_turn_[number]));
   }
 }
 
@@ -104,15 +104,15 @@ void Replicator::require_copies(uint16_t number, unsigned copies) {
 
 void Replicator::send_turn(uint16_t slot, size_t bytes) {
   const uint16_t number = map_->group_of_slot[slot];
-  require_copies(number, tracker_.groups()[number].copies_max());
-  for (const PeerIndex peer : tracker_.groups()[number].peers) peers_[peer]->header_bytes += bytes;
+  const ReplicaMap::Group& group = tracker_.groups()[number];
+  require_copies(number, std::max(group.copies_max(), group.majority()));
+  for (const PeerIndex peer : group.peers) peers_[peer]->header_bytes += bytes;
 }
 
 void Replicator::changed(const object::Change& change) {
   if (map_ == nullptr) return;
   const uint16_t number = map_->group_of(change);
   if (number == ReplicaMap::kNoGroup) return;
-  if (parts_.promises != nullptr) parts_.promises->changed_here(change.slot);
   const bool lowered = needed_max_ < tracker_.groups()[number].copies_max() - 1;
   turn_of_slot_[change.slot] = lowered ? kTooFewCopies : tracker_.last_turn() + 1;
   const unsigned copies = std::min(tracker_.groups()[number].copies_max() - 1, needed_max_) + 1;
@@ -131,26 +131,15 @@ void Replicator::changed(const object::Change& change) {
   const uint64_t hash = object::key_hash(change.key, parts_.coordinator.store().shape().hash_seed);
   recent_.add(change, hash);
   if (elections_ == nullptr) return;
-  const bool is_loose = changes_are_loose_ || elections_->is_loose(change.key, needed_max_ + 1);
-  elections_->add(tracker_.last_turn() + 1, change, hash,
-                  is_loose ? Durability::loose : Durability::strict);
-}
-
-void Replicator::rely(uint16_t slot) {
-  const uint16_t number = map_ == nullptr ? ReplicaMap::kNoGroup : map_->group_of_slot[slot];
-  if (number == ReplicaMap::kNoGroup) return;
-  for (const PeerIndex peer : tracker_.groups()[number].peers) {
-    auto& relied = peers_[peer]->relied;
-    if (relied.empty() || relied.back() != slot) relied.push_back(slot);
+  Durability durability = treatment_ == Treatment::loose ? Durability::loose : Durability::strict;
+  if (treatment_ == Treatment::by_quorum) {
+    durability = elections_->durability_of(change.key, needed_max_ + 1);
   }
+  elections_->add(tracker_.last_turn() + 1, change, hash, durability);
 }
 
 void Replicator::end_turn(uint64_t position) {
-  receiver_->end_turn();
   if (deadline_ != nullptr || !turn_groups_.empty()) allow_for_long_turn();
-  for (const auto& peer : peers_) {
-    if (peer->changes.empty()) peer->relied.clear();
-  }
   if (turn_groups_.empty() && quorums_before_.empty()) return;
   std::vector<Requirement> groups = std::exchange(quorums_before_, {});
   for (const uint16_t number : turn_groups_) {
@@ -167,11 +156,16 @@ void Replicator::end_turn(uint64_t position) {
   latency_.note_resolved(tracker_.first_pending_turn(), now);
   send_when_journaled(turn);
   const auto in_terms = elections_ == nullptr ? Elections::OpenedTurns() : elections_->open(turn);
+  bool has_receivers = false;
   for (PeerIndex index = 0; index < peers_.size(); ++index) {
     if (!peers_[index]->has_unsent_turn()) continue;
+    has_receivers = true;
     Message message{.turn = turn, .since_us = now, .body = memory_->take()};
     message.terms = TurnTerms({in_terms.data(), in_terms.size()}, peers_[index]->id, message.body);
     queue_turn(index, std::move(message));
+  }
+  if (!has_receivers && elections_ != nullptr) {
+    elections_->on_turns_resolved(tracker_.first_pending_turn());
   }
   arm_deadline_timer();
 }
@@ -212,17 +206,13 @@ uint64_t Replicator::write_timeout_us() const {
   return settings_.write_timeout_us + cluster::CallTimeout::travel_us(bytes);
 }
 
-// A ballot takes the place of the promises of single slots.
 void Replicator::queue_turn(PeerIndex index, Message message) {
   Peer& peer = *peers_[index];
   peer.header_bytes = 0;
   const uint64_t turn = message.turn;
-  const bool relies = !peer.relied.empty() && message.terms.empty();
-  QUORATE_ASSERT(!relies || parts_.promises != nullptr);
-  if (relies) message.promise = parts_.promises->number_of(peer.id);
-  const bool counts = !relies || message.promise != 0;
-  if (!counts) tracker_.rejected(index, turn);
-  encode_message_head(index, message, counts);
+  ChangeMessage head{.is_copy = true, .batch = {}};
+  if (tracker_.holds_lease(index)) head.stamp = leases_->stamp(peer.id, turn);
+  encode_head(head, message.body);
   peer.changes.finish(message.body);
   constexpr size_t kPooledDivisor = 8;
   memory_->set_bytes_max(std::min(MessageMemory::kBytesMax, memory_share() / kPooledDivisor));
@@ -240,18 +230,6 @@ void Replicator::queue_turn(PeerIndex index, Message message) {
     return fall_behind(index, "too many changes are queued for it");
   }
   send_message(index, peer.queue.back());
-}
-
-void Replicator::encode_message_head(PeerIndex index, Message& message, bool counts) {
-  Peer& peer = *peers_[index];
-  ChangeMessage head;
-  head.promise = message.promise;
-  head.is_copy = counts;
-  if (tracker_.holds_lease(index)) head.stamp = leases_->stamp(peer.id, message.turn);
-  if (head.promise != 0) head.relied.swap(peer.relied);
-  encode_head(head, message.body);
-  if (head.promise != 0) head.relied.swap(peer.relied);  // keeps the vector's capacity
-  peer.relied.clear();
 }
 
 void Replicator::send_message(PeerIndex index, Message& message) {
@@ -277,11 +255,6 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
   const auto verdict =
       response && response->size() == 1 ? static_cast<Verdict>(response->front()) : Verdict::later;
   switch (verdict) {
-    case Verdict::unpromised:
-      tracker_.rejected(index, turn);
-      if (parts_.promises != nullptr) parts_.promises->broken_by(peer.id, at->promise);
-      acknowledged(index, *at);
-      return release_replies();
     case Verdict::applied:
       at->terms.on_acknowledged(peer.id, turn);
       return acknowledged(index, *at);

@@ -29,7 +29,7 @@ bool decode_peer_requests(std::string_view body, BatchRun& run,
   return in.ok() && !body.empty();
 }
 
-void respond_to_batch(BatchRun& run, BatchRun::Batch batch, size_t first, size_t end,
+void respond_to_batch(BatchRun& run, BatchRun::Batch batch, size_t first,
                       cluster::PeerService service, const cluster::PeerCalls::Reply& reply) {
   std::string response;
   object::ByteWriter out(response);
@@ -40,15 +40,13 @@ void respond_to_batch(BatchRun& run, BatchRun::Batch batch, size_t first, size_t
     const auto* const receipts = run.engine().shard_cluster()->terms().receipts(id.group);
     if (receipts == nullptr || !receipts->is_of_term(id)) flags |= kBatchOfOtherTerm;
   }
-  if (service != cluster::PeerService::forward_commands) {
-    out.byte(std::to_underlying(run.ending(batch)) | flags);
-    end = first + run.replies(batch);
-  }
+  out.byte(std::to_underlying(run.ending(batch)) | flags);
+  const size_t end = first + run.replies(batch);
   for (size_t i = first; i < end; ++i) out.sized(run.reply(i));
   reply(response);
 }
 
-// Serves one of the three services.
+// Serves one of the two services.
 class BatchServer {
  public:
   BatchServer(ShardEngine& engine, TurnBatches& batches, cluster::PeerService service)
@@ -65,11 +63,8 @@ class BatchServer {
       body.remove_suffix(ReceiptId::kBytes);
     }
     object::ByteReader in(body);
-    BatchId id;
-    if (service_ != cluster::PeerService::forward_commands) {
-      id = {in.varint(), in.varint(), in.varint()};
-      if (!in.ok() || id.connection == 0) return;
-    }
+    const BatchId id{in.varint(), in.varint(), in.varint()};
+    if (!in.ok() || id.connection == 0) return;
     BatchRun& run = *batches_.open(engine_, from);
     const size_t first = run.size();
     const BatchRun::Batch batch = run.add_batch();
@@ -79,8 +74,8 @@ class BatchServer {
     engine_.statistics().peer_commands += run.size() - first;
     run.set_id(batch, id);
     run.set_receipt(batch, receipt);
-    run.on_ended(batch, [&run, batch, first, end = run.size(), service = service_, reply] {
-      respond_to_batch(run, batch, first, end, service, reply);
+    run.on_ended(batch, [&run, batch, first, service = service_, reply] {
+      respond_to_batch(run, batch, first, service, reply);
     });
   }
 
@@ -112,7 +107,7 @@ size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
 
 void serve_peer_requests(ShardEngine& engine, TurnBatches& batches, cluster::PeerCalls& calls) {
   using enum cluster::PeerService;
-  for (const auto service : {forward_commands, forward_batch, forward_with_receipt}) {
+  for (const auto service : {forward_batch, forward_with_receipt}) {
     calls.serve(service, BatchServer(engine, batches, service));
   }
 }

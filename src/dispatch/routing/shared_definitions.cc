@@ -82,7 +82,8 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
   // A cluster whose writes need no majority stays available for definitions, too.
   ptrdiff_t needed() const {
     const cluster::ClusterView& view = engine_.cluster().view();
-    return view.has_elections() ? std::ranges::count_if(view.members(), is_acceptor) / 2 + 1 : 0;
+    return view.may_discard_writes() ? std::ranges::count_if(view.members(), is_acceptor) / 2 + 1
+                                     : 0;
   }
 
   // Changes this node's settings, and then has the other nodes follow.

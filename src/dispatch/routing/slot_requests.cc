@@ -51,7 +51,7 @@ Async<runtime::Result<Promises>> check_settled(ShardEngine& engine, const Reques
 
 bool needs_confirmation(ShardEngine& engine, const Request& request) {
   const cluster::ClusterView& view = *engine.shard_cluster()->view();
-  return view.has_elections() && !request.spec->has(command_flag::kWrite) &&
+  return view.may_discard_writes() && !request.spec->has(command_flag::kWrite) &&
          request.quorums.in(view.quorum()).read > 1;
 }
 

@@ -27,11 +27,6 @@ Destination coordinator_of(ShardEngine& engine, const object::Key& key,
           node ? cluster.view()->group_of(key.slot) : 0};
 }
 
-bool is_older(ShardEngine& engine, const Destination& to) {
-  return to.node &&
-         engine.sessions().older_nodes().contains(*to.node, engine.loop().clock().monotonic_us());
-}
-
 // Whether reads need not see the latest writes, so that nothing is gained by ordering them across
 // keys.
 bool reads_may_be_stale(ShardEngine& engine, const Request& request) {
@@ -41,7 +36,7 @@ bool reads_may_be_stale(ShardEngine& engine, const Request& request) {
 
 bool discards_uncommitted_writes(ShardEngine& engine) {
   const cluster::ClusterView& view = *engine.shard_cluster()->view();
-  return view.has_elections() && !view.conflict_policies().any_sloppy();
+  return view.may_discard_writes() && !view.conflict_policies().any_sloppy();
 }
 
 // MGET, MSET and their relatives can still run key by key when they cannot be atomic any more.
@@ -67,7 +62,6 @@ bool fits_into_batch(ShardEngine& engine, const Request& request) {
   if (request.keys.size() == 1 && !request.has_scripts && !spec.transfers_value) [[likely]]
     return request.keys[0].db == request.db;
   const Destination to = coordinator_of(engine, request);
-  if ((request.has_scripts || spec.transfers_value) && is_older(engine, to)) return false;
   if (!spec.per_key.empty() && may_have_to_split(engine, request)) return false;
   if (!engine.shard_cluster()->view()->are_in_one_group(request.keys)) return false;
   // A routed request carries only one database number.
@@ -183,12 +177,6 @@ RoutedBatch* Pipeline::batch_for(const Request& request) {
 RoutedBatch* Pipeline::ordered_batch(const Request& request, const Destination& coordinator,
                                      const Destination& to) {
   if (has_earlier_elsewhere(request, coordinator, &to)) return nullptr;
-  // An older release keeps no order between batches, and runs a request with several keys alone.
-  const RoutedBatch* const last = last_batch_to(to);
-  if (last != nullptr && to.node && last->id().connection == 0 &&
-      (last->is_sent() || last->has_request_with_several_keys() || request.keys.size() > 1)) {
-    return nullptr;
-  }
   RoutedBatch& batch = batch_to(to);
   batch.leaves_its_group = batch.leaves_its_group || leaves_its_group(request);
   batch.has_replica_reads = batch.has_replica_reads || to != coordinator;
@@ -218,8 +206,7 @@ std::shared_ptr<RoutedBatch> Pipeline::make_batch(const Destination& to) {
     if (unanswered_.empty()) view_version_ = engine_.shard_cluster()->view()->version();
     RoutedBatch* const last = last_batch_to(to);
     if (last != nullptr) last->note_successor();
-    // The node may have been found to be older by another connection since the last batch.
-    if (last != nullptr ? last->id().connection != 0 : !is_older(engine_, to)) {
+    if (last == nullptr || last->id().connection != 0) {
       id = session_->router().next_batch_id();
       id.connection = std::max<uint64_t>(id.connection + to.group, 1);  // Each group has an order.
       id.previous = last == nullptr ? 0 : last->id().sequence;

@@ -60,7 +60,8 @@ RoutedBatch::RoutedBatch(std::shared_ptr<Pipeline> pipeline, const Destination& 
       to_(to),
       id_(id),
       began_us_(origin_.loop().clock().monotonic_us()) {
-  if (!to_.node || id_.connection == 0) return;
+  if (!to_.node) return;
+  QUORATE_ASSERT(id_.connection != 0);
   message_.resize(3 * object::PlaceWriter::kVarintBytesMax);
   object::PlaceWriter out(message_.data());
   out.varint(id_.connection);
@@ -162,8 +163,7 @@ void RoutedBatch::call_peer(coordinator::ShardCluster& cluster,
     return return_to_origin(std::move(batch), std::unexpected(cluster::CallFailure::not_sent));
   }
   const bool has_scripts = std::ranges::any_of(batch->items_, &Item::runs_scripts);
-  const bool is_ordered = batch->id_.connection != 0;
-  if (is_ordered && batch->may_have_receipt) {
+  if (batch->may_have_receipt) {
     coordinator::ReceiptClient& receipts = cluster.terms().receipt_client();
     const uint64_t group = batch->to_.group;
     batch->claim_ = receipts.open(group, node);
@@ -175,7 +175,7 @@ void RoutedBatch::call_peer(coordinator::ShardCluster& cluster,
       });
     }
   }
-  auto service = is_ordered ? PeerService::forward_batch : PeerService::forward_commands;
+  auto service = PeerService::forward_batch;
   auto& bytes = batch->message_;
   if (const auto& claim = batch->claim_) {
     service = PeerService::forward_with_receipt;
@@ -246,9 +246,6 @@ void RoutedBatch::on_response(cluster::PeerCalls::Response response) {
     on_replies(*response);
   } else if (response.error() == cluster::CallFailure::no_response) {
     on_no_response();
-  } else if (response.error() == cluster::CallFailure::unknown_service && id_.connection != 0) {
-    origin_.sessions().older_nodes().add(*to_.node, origin_.loop().clock().monotonic_us());
-    skip_from(0);
   } else {
     for (size_t i = 0; i < items_.size(); ++i) {
       unfinished_.push_back({i, BatchEnding::refused, kUnreachable});
@@ -260,9 +257,7 @@ void RoutedBatch::on_response(cluster::PeerCalls::Response response) {
 void RoutedBatch::on_replies(std::string_view response) {
   prefetch_places();
   object::ByteReader in(response);
-  const bool has_ending = id_.connection != 0;
-  const auto ending =
-      has_ending ? static_cast<BatchEnding>(in.byte() & kBatchEndingMask) : BatchEnding::complete;
+  const auto ending = static_cast<BatchEnding>(in.byte() & kBatchEndingMask);
   if (ending > BatchEnding::needs_transaction) in.reject();
   size_t i = 0;
   for (; i < items_.size() && (ending == BatchEnding::complete || !in.finished()); ++i) {
@@ -271,10 +266,8 @@ void RoutedBatch::on_replies(std::string_view response) {
       log_large_reply(items_[i], reply.size());
     if (!in.ok()) {
       finish(i, kNoResponse);
-    } else if (has_ending) {
-      replied(i, reply, in.finished() ? ending : BatchEnding::complete);
     } else {
-      replied(i, reply, reply.starts_with(kTryAgain) ? BatchEnding::refused : ending);
+      replied(i, reply, in.finished() ? ending : BatchEnding::complete);
     }
   }
   skip_from(i);

@@ -68,7 +68,6 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   const Destination& destination() const { return to_; }
   const BatchId& id() const { return id_; }
   bool is_sent() const { return sent_; }
-  bool has_request_with_several_keys() const { return !other_slots_.empty(); }
   // Whether a request names the key. It may also be true if none does.
   bool may_name(const object::Key& key) const { return keys_[key_number(key) % keys_.size()]; }
   // The Pipeline sets these for a script that may use the keys of other destinations, and for a

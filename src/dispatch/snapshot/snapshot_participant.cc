@@ -39,7 +39,8 @@ void confirm_capture(ShardEngine& engine, const SnapshotRequest& plan,
   if (!engine.clustered()) return respond({});
   coordinator::ShardCluster& cluster = *engine.shard_cluster();
   const cluster::ClusterView& view = *cluster.view();
-  if (!view.has_elections() || quorums_of(plan).in(view.quorum()).read == 1) return respond({});
+  if (!view.may_discard_writes() || quorums_of(plan).in(view.quorum()).read == 1)
+    return respond({});
   object::SlotSet own;  // A shard has leases only on its own slots.
   plan.coordinated.for_each([&](uint16_t slot) {
     if (engine.store().shape().owns(slot)) own.add(slot);

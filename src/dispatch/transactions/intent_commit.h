@@ -1,4 +1,4 @@
-// These functions commit a distributed transaction while there are elections
+// These functions commit a distributed transaction with intents
 // (docs/internals/distributed-transactions.md, "Commit"). intent_participant.h is the other side.
 //
 //   request  = kind u8, transaction fixed64, round, deciding slot, locks u8, slot …

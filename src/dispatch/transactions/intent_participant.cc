@@ -138,7 +138,10 @@ Async<bool> IntentParticipant::prepare_groups(CommitRequest request, BranchRef b
   branch->committing_round = request.commit.round;
   write_intents(request, *branch, deciding);
   std::vector<TermId> others = branch->terms;
-  if (deciding) std::erase(others, *deciding);
+  // An election could not discard the decision if its keys had uncommitted loose changes.
+  if (deciding && engine_.shard_cluster()->view()->has_strict_writes()) {
+    std::erase(others, *deciding);
+  }
   Async<Copies> committing = commit_turns(std::move(others));
   const Copies copies = co_await committing;
   co_return suffices(copies, *branch);
@@ -216,8 +219,14 @@ runtime::Status IntentParticipant::commit_decision(const CommitRequest& request,
   const std::optional<TermId> term = terms().term_of(request.deciding_slot);
   terms().write({request.deciding_slot, request.commit},
                 storage::TransactionOutcome{request.slots}.encode());
-  return commit_changes(engine_, branch.prepared.all(), branch.origin,
-                        [&](uint16_t slot) { return terms().term_of(slot) == term; });
+  using Treatment = coordinator::Replicator::Treatment;
+  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  if (!cluster.view()->has_strict_writes()) cluster.replicator().set_treatment(Treatment::strict);
+  runtime::Status status =
+      commit_changes(engine_, branch.prepared.all(), branch.origin,
+                     [&](uint16_t slot) { return terms().term_of(slot) == term; });
+  cluster.replicator().set_treatment(Treatment::by_quorum);
+  return status;
 }
 
 // ---- apply
@@ -282,10 +291,10 @@ runtime::Status IntentParticipant::apply_prepared(const CommitRequest& request,
     if (has_intent(slot, request.commit)) slots.add(slot);
   }
   coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
-  replicator.set_changes_loose(true);
+  replicator.set_treatment(coordinator::Replicator::Treatment::loose);
   runtime::Status status = commit_changes(engine_, branch.prepared.all(), branch.origin,
                                           [&](uint16_t slot) { return slots.contains(slot); });
-  replicator.set_changes_loose(false);
+  replicator.set_treatment(coordinator::Replicator::Treatment::by_quorum);
   return status;
 }
 
@@ -306,9 +315,9 @@ Async<runtime::Status> IntentParticipant::apply_orphans(CommitRequest request) {
   if (!status) co_return status;
   if (!terms_of(request.slots)) co_return runtime::fail("the term has ended");
   coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
-  replicator.set_changes_loose(true);
+  replicator.set_treatment(coordinator::Replicator::Treatment::loose);
   status = applier.commit(0);
-  replicator.set_changes_loose(false);
+  replicator.set_treatment(coordinator::Replicator::Treatment::by_quorum);
   co_return status;
 }
 

@@ -1,5 +1,5 @@
-// IntentParticipant is a shard's side of the commit of distributed transactions while there are
-// elections (docs/internals/distributed-transactions.md, "Commit"). intent_commit.h sends the
+// IntentParticipant is a shard's side of the commit of distributed transactions with
+// intents (docs/internals/distributed-transactions.md, "Commit"). intent_commit.h sends the
 // requests.
 //
 // Invariants:

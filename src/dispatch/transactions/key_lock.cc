@@ -139,10 +139,4 @@ size_t piece_bytes(ShardEngine& engine) {
   return std::max<size_t>(engine.store().settings().large_collection_bytes / 4, 1);
 }
 
-void serve_piece_support(cluster::PeerCalls& calls) {
-  calls.serve(
-      cluster::PeerService::piece_support,
-      [](const object::NodeId&, std::string_view, cluster::PeerCalls::Reply reply) { reply({}); });
-}
-
 }  // namespace quorate::redis

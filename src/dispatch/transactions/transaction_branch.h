@@ -19,8 +19,8 @@
 namespace quorate::redis {
 
 struct TransactionBranch {
-  // How the transaction commits: with intents while there are elections, or with a commit record.
-  enum class Protocol : uint8_t { intents, record };
+  // How the transaction commits (intent_commit.h, loose_commit.h).
+  enum class Protocol : uint8_t { intents, loose };
 
   TransactionBranch(ShardEngine& engine, const object::NodeId& coordinator, Protocol its_protocol)
       : from(coordinator),
@@ -34,11 +34,11 @@ struct TransactionBranch {
   // Returns the changes that were prepared since the last call, as the transaction coordinator
   // needs them.
   std::vector<coordinator::SlotChanges> take_new_changes() {
-    return protocol == Protocol::record ? prepared.take_new() : prepared.take_new_slots();
+    return protocol == Protocol::loose ? prepared.take_new() : prepared.take_new_slots();
   }
   // Binds the locks of the slot to the term that this node serves. Returns false if there is none.
   bool join_term(const coordinator::Terms& served, uint16_t slot) {
-    if (protocol == Protocol::record) return true;
+    if (protocol == Protocol::loose) return true;
     const std::optional<coordinator::TermId> term = served.term_of(slot);
     if (term && std::ranges::find(terms, *term) == terms.end()) terms.push_back(*term);
     return term.has_value();
@@ -57,9 +57,7 @@ struct TransactionBranch {
   std::vector<object::Key>
       named_keys;  // With intents, these are the same keys, which view `names`.
   std::deque<std::string> names;
-  std::vector<coordinator::TermId> terms;         // in which they were locked
-  boost::unordered_flat_set<uint64_t> announced;  // keys announced to holders of read leases
-  std::vector<uint64_t> announcements;
+  std::vector<coordinator::TermId> terms;  // in which they were locked
   bool has_script_lock = false;
   // SlotLockTable::arrive() has admitted the branch, which must call depart().
   bool arrived = false;

@@ -13,7 +13,7 @@
 #include "quorate/runtime/mutants.h"
 
 #include "dispatch/transactions/intent_commit.h"
-#include "dispatch/transactions/record_commit.h"
+#include "dispatch/transactions/loose_commit.h"
 #include "dispatch/transactions/step_requests.h"
 
 namespace quorate::redis {
@@ -76,7 +76,6 @@ bool TransactionCoordinator::is_here(const object::Key& key) const {
 bool TransactionCoordinator::try_lock_here(const object::Key& key) {
   if (!origin_.participant().try_lock(id_.transaction, key)) return false;
   participant_of(key.slot);
-  if (!has_elections_) unannounced_.emplace_back(key.db, key.name);
   return is_here(key);
 }
 
@@ -84,7 +83,7 @@ StepRequest TransactionCoordinator::step(size_t participant, uint8_t flags,
                                          std::span<const object::Key> keys) {
   Participant& to = participants_[participant];
   StepRequest request{to.at, {}};
-  if (has_elections_) request.service = cluster::PeerService::transaction_step_in_term;
+  if (!is_loose_) request.service = cluster::PeerService::transaction_step_in_term;
   object::ByteWriter out(request.body);
   out.fixed64(id_.transaction);
   out.byte(flags | (std::exchange(to.contacted, true) ? 0 : TransactionParticipant::kBeginBranch));
@@ -101,6 +100,7 @@ Async<TransactionCoordinator::Ran> TransactionCoordinator::run_in_one_step(const
   QUORATE_ASSERT(state_ == State::idle && participants_.size() == 1);
   state_ = State::ended;
   id_.transaction = origin_.participant().next_transaction_id();
+  is_loose_ = true;  // Its only turn is atomic, so the branch need not be bound to a term.
   StepRequest only = step(0, TransactionParticipant::kEndBranch);
   encode_request(request, only.body);
   Async<Response> running = call_step(origin_, std::move(only));
@@ -159,6 +159,18 @@ Async<runtime::Status> TransactionCoordinator::lock_all() {
   }
 }
 
+// A script that takes the script lock may use any slot.
+bool TransactionCoordinator::must_be_loose() const {
+  const cluster::ClusterView& view = *origin_.shard_cluster()->view();
+  if (view.has_strict_writes() || !view.has_elections()) return !view.has_elections();
+  const auto lacks_majority = [&](uint16_t slot) {
+    return 2 * view.healthy_replicas(slot) <= view.quorum().replicas;
+  };
+  if (!script_lock_) return std::ranges::any_of(keys_, lacks_majority, &object::Key::slot);
+  return std::ranges::any_of(view.groups().all(), lacks_majority,
+                             &cluster::SlotGroups::Group::first_slot);
+}
+
 void TransactionCoordinator::begin_attempt() {
   QUORATE_ASSERT(state_ == State::locking);
   if (id_.transaction != 0) {
@@ -166,7 +178,7 @@ void TransactionCoordinator::begin_attempt() {
     participant_of_slot_.clear();
   }
   id_.transaction = origin_.participant().next_transaction_id();
-  has_elections_ = origin_.shard_cluster()->view()->has_elections();
+  is_loose_ = must_be_loose();
   find_participants();
   renewal_ = origin_.loop().start_timer(kLockRenewalUs, kLockRenewalUs, [this] { renew_locks(); });
 }
@@ -300,13 +312,6 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit(Locks lock
 }
 
 Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(Locks locks) {
-  const bool has_other_changes =
-      std::ranges::count_if(participants_, &Participant::has_changes) > 1;
-  if (!refused_ && !unannounced_.empty() && (locks == Locks::keep || has_other_changes)) {
-    Async<bool> announcing = announce_keys();
-    const bool is_announced = co_await announcing;
-    refused_ = !is_announced;
-  }
   CommitPlan plan{{id_.transaction, id_.round++}, locks, {}};
   for (Participant& participant : participants_) {
     TransactionChanges changes = std::exchange(participant.changes, {});
@@ -314,37 +319,24 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(L
   }
   Outcome outcome = Outcome::refused;
   if (!refused_) {
-    const RecordCommitOptions options{locks == Locks::release && effects_ == Effects::none,
-                                      requires_record_};
+    const LooseCommitOptions options{locks == Locks::release && effects_ == Effects::none,
+                                     requires_record_};
     Async<Outcome> committing;
-    if (has_elections_) {
-      committing = commit_with_intents(origin_, std::move(plan));
+    if (is_loose_) {
+      committing = commit_loosely(origin_, std::move(plan), options);
     } else {
-      committing = commit_with_record(origin_, std::move(plan), options);
+      committing = commit_with_intents(origin_, std::move(plan));
     }
     outcome = co_await committing;
   }
-  // Without elections, the delivery of an uncertain commit goes on and needs the locks.
-  const bool is_over =
-      outcome == Outcome::refused || (outcome == Outcome::uncertain && has_elections_);
+  // The delivery of an uncertain loose commit goes on and needs the locks.
+  const bool is_over = outcome == Outcome::refused || (outcome == Outcome::uncertain && !is_loose_);
   if (locks == Locks::release && !is_over) {
     for (Participant& participant : participants_) participant.contacted = false;
   }
   if (locks == Locks::release) release_branches();
   refused_ = refused_ || is_over;
   co_return outcome;
-}
-
-// Holders of read leases must know of the keys before the changes of another branch can commit.
-Async<bool> TransactionCoordinator::announce_keys() {
-  const auto names = std::exchange(unannounced_, {});
-  std::vector<object::Key> keys;
-  keys.reserve(names.size());
-  for (const auto& [db, name] : names) keys.push_back({name, 0, 0, db});
-  Async<Response> announcing =
-      call_step(origin_, step(own_participant(), TransactionParticipant::kPrepare, keys));
-  const Response response = co_await announcing;
-  co_return response.outcome == Outcome::done;
 }
 
 std::string_view TransactionCoordinator::reply_after(Outcome outcome, std::string_view reply) {

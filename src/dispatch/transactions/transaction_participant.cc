@@ -8,6 +8,7 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/batch_run.h"
+#include "quorate/dispatch/transactions/change_delivery.h"
 #include "quorate/dispatch/transactions/key_lock.h"
 #include "quorate/runtime/log.h"
 
@@ -26,7 +27,12 @@ constexpr uint64_t kBranchCheckUs = 500'000;
 
 TransactionParticipant::TransactionParticipant(ShardEngine& engine)
     : engine_(engine),
-      records_(engine),
+      records_(engine,
+               [&engine](uint64_t transaction_id, TransactionChanges changes, auto applied) {
+                 ChangeDelivery::start(engine, transaction_id,
+                                       ChangeDelivery::route(engine, std::move(changes)),
+                                       Locks::release, std::move(applied));
+               }),
       intents_(std::make_unique<IntentParticipant>(engine)),
       recovery_(std::make_unique<IntentRecovery>(engine, *intents_)) {}
 
@@ -51,7 +57,6 @@ void TransactionParticipant::serve(cluster::PeerCalls& calls) {
   engine_.shard_cluster()->terms().on_change([this] { check_branches(); });
   records_.serve(calls);
   serve_versioned_reads(engine_, calls);
-  serve_piece_support(calls);
 }
 
 bool TransactionParticipant::has_locked(uint64_t transaction_id, const object::Key& key) const {
@@ -105,7 +110,7 @@ void TransactionParticipant::handle(cluster::PeerService service, const object::
     return engine_.coroutines().start(intents_->serve(*std::move(decoded), std::move(done)));
   }
   const auto protocol = service == cluster::PeerService::transaction_step
-                            ? Branch::Protocol::record
+                            ? Branch::Protocol::loose
                             : Branch::Protocol::intents;
   handle_step(*this, from, protocol, request, std::move(done));
 }
@@ -122,9 +127,6 @@ void TransactionParticipant::end(uint64_t transaction_id) {
   const std::shared_ptr<Branch> branch = at->second;
   branches_.erase(at);
   branch->ended = true;
-  for (const uint64_t number : branch->announcements) {
-    engine_.shard_cluster()->replica_reads().grants().end_announcement(number);
-  }
   if (!branch->intent_slots.empty()) engine_.run_after(0, [this] { recovery_->check(); });
   if (branch->locking) {
     unlock_keys(*branch);
@@ -199,7 +201,7 @@ bool TransactionParticipant::has_slot_moved(const Branch& branch) const {
                              [&](uint16_t slot) { return !view.self_coordinates(slot); });
 }
 
-std::vector<uint16_t> TransactionParticipant::before_promises() {
+std::vector<uint16_t> TransactionParticipant::before_handover() {
   records_.apply_to_replicas();
   std::vector<uint16_t> withheld;
   for (const auto& [transaction_id, branch] : branches_) {
@@ -235,9 +237,8 @@ bool TransactionParticipant::is_abandoned(const Branch& branch, uint64_t now_us)
   return now_us > branch.last_step_us + (is_busy ? cluster::CallTimeout::kBusyUsMax : kLockLeaseUs);
 }
 
-// A transaction whose coordinator is gone has no effect unless it has committed. Without elections,
-// another node may have its commit record and deliver the changes, so the locks are kept for
-// kTakeoverGraceUs. With elections, the intents of a branch outlast it (IntentRecovery).
+// A transaction whose coordinator is gone has no effect unless it has committed, in which case its
+// intents outlast the branch (IntentRecovery).
 void TransactionParticipant::check_branches() {
   end_branches_of_moved_slots();
   records_.complete_late_transactions();

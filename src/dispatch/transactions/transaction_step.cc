@@ -138,8 +138,6 @@ class TransactionStep {
       Async<runtime::Status> responding = respond_when_replicated(branch_->begin);
       co_return co_await responding;
     }
-    Async<bool> announcing = announce_keys();
-    co_await announcing;
     Async<bool> writing = await_journal_or_replicas();
     co_await writing;
     respond(Outcome::done);
@@ -268,7 +266,7 @@ class TransactionStep {
   // never be a moment at which all are free.
   size_t admit_keys(const runtime::Channel<runtime::Status>::Sender& admitted) {
     // An MSET in one step is a blind write. It needs no quorum read, and its replication proves
-    // that the slot promises were still valid.
+    // that the term was still the latest.
     const bool blind = !has(Participant::kPrepare) && has(Participant::kEndBranch) &&
                        run_->size() == 1 && run_->request(0).spec->code == CommandCode::mset;
     admission().on_requests_arrived();
@@ -364,27 +362,6 @@ class TransactionStep {
     return !branch_->has_lost_term(terms) && std::ranges::all_of(keys_, joins);
   }
 
-  // Holders of read leases do not see the locks, so they must know of the keys before any other
-  // branch of the transaction can commit. Intents tell them, or else an announcement. A script
-  // locks its keys by steps without requests.
-  Async<bool> announce_keys() {
-    if (branch_->protocol == Branch::Protocol::intents) co_return true;
-    bool may_write = run_->size() == 0;
-    for (size_t i = 0; i < run_->size(); ++i) {
-      may_write = may_write || run_->request(i).spec->may_write();
-    }
-    std::vector<object::Key> keys;
-    std::ranges::copy_if(keys_, std::back_inserter(keys), [&](const object::Key& key) {
-      return may_write && branch_->announced.insert(coordinator::SlotLockTable::id_of(key)).second;
-    });
-    if (keys.empty()) co_return true;
-    const runtime::Signal announced;
-    branch_->announcements.push_back(
-        engine_.shard_cluster()->replica_reads().grants().announce(keys, announced.sender()));
-    co_await announced;
-    co_return true;
-  }
-
   // Only one piece of a large value is in flight to the replicas at a time, because the writes of
   // other clients queue behind it.
   Async<bool> await_journal_or_replicas() {
@@ -403,7 +380,7 @@ class TransactionStep {
     co_return true;
   }
 
-  // ---- committing without elections
+  // ---- committing a loose transaction
 
   // Applies prepared changes: at once if the keys are still locked and coordinated here, and
   // otherwise after admission, like any other write. A one-phase commit is refused in that case.
@@ -431,11 +408,12 @@ class TransactionStep {
     }
 
     const uint64_t begin = engine_.store().journal().end_position();
-    // A commit record has decided the outcome, so no election may discard these changes.
+    // Other groups may have applied their parts, so no election may discard these changes.
+    using Treatment = coordinator::Replicator::Treatment;
     coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
-    replicator.set_changes_loose(!has(Participant::kOnePhase));
+    if (!has(Participant::kOnePhase)) replicator.set_treatment(Treatment::loose);
     status = applier_->commit(branch_ == nullptr ? 0 : branch_->origin);
-    replicator.set_changes_loose(false);
+    replicator.set_treatment(Treatment::by_quorum);
     if (!status) co_return runtime::fail("ERR " + status.error().message);
     if (branch_ != nullptr) branch_->prepared.clear();
     if (has(Participant::kEndBranch)) participant_.end(transaction_id_);

@@ -16,6 +16,7 @@
 #include "server/node/dump_upload.h"
 #include "server/node/lost_writes.h"
 #include "server/node/node_impl.h"
+#include "server/node/older_members.h"
 #include "server/node/settings_of.h"
 #include "server/node/tls_changes.h"
 
@@ -32,7 +33,7 @@ constexpr const char* kRedisVersion = "8.8.0";
 
 runtime::Status NodeImpl::open() {
   for (const std::string& warning : start_.warnings) spdlog::warn("{}", warning);
-  for (auto step : {&NodeImpl::open_directory, &NodeImpl::prepare_node_tls, &NodeImpl::open_shards,
+  for (auto step : {&NodeImpl::prepare_node_tls, &NodeImpl::open_directory, &NodeImpl::open_shards,
                     &NodeImpl::open_cluster, &NodeImpl::listen, &NodeImpl::recover,
                     &NodeImpl::find_dump, &NodeImpl::listen_for_nodes}) {
     const auto status = (this->*step)();
@@ -50,7 +51,10 @@ runtime::Status NodeImpl::open() {
 }
 
 runtime::Status NodeImpl::open_directory() {
-  runtime::Status status = data_.open(start_.config, *random_);
+  runtime::Connector& connector = tls_connector_ != nullptr ? *tls_connector_ : *loop_;
+  runtime::Status status = check_older_members(start_.config, *files_, *loop_, connector, *random_);
+  if (!status) return status;
+  status = data_.open(start_.config, *random_);
   if (data_.has_newest_format()) start_.config.hold_data_format = false;
   if (status && start_.config.cluster_seeds.empty() && data_.damaged_files().awaits_rejoin()) {
     start_.config.cluster_seeds = data_.damaged_files().former_seeds();
@@ -256,8 +260,7 @@ runtime::Status NodeImpl::recover() {
                              progress};
   task.run_loops = [this] { loading_.run_shards(); };
   task.window_bytes = memory_.recovery_window_bytes(task.window_bytes);
-  const cluster::ClusterView& view = *cluster_->view();
-  task.has_replicas = view.has_elections() && view.data_format() >= cluster::kRecoveryFormat;
+  task.has_replicas = cluster_->view()->has_recovery();
   auto report = storage::recover(task);
   if (!report) return std::unexpected(std::move(report.error()));
   recovery_ = std::move(*report);

@@ -106,7 +106,7 @@ void ShardAssembly::serve_peers(coordinator::ShardCluster& cluster,
   make_service(peer_key_waits_, engine_.services().peer_key_waits, engine_, calls);
   make_service(participant_, engine_.services().participant, engine_);
   participant_->serve(calls);
-  cluster.before_promises([this] { return participant_->before_promises(); });
+  cluster.before_handover([this] { return participant_->before_handover(); });
   make_service(regions_, engine_.services().regions, engine_, std::move(connector));
 }
 

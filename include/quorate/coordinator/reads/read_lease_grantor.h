@@ -5,21 +5,18 @@
 // Invariant: while a replica holds a lease on a slot, this node reveals no state of the slot that
 // the holder lacks, unless the holder knows that the key is pending.
 // - This node's changes commit only when every holder has applied them (WriteQuorumTracker).
-// - Keys that a distributed transaction will change are announced first.
+// - An intent names the keys that a distributed transaction will change.
 // - Any other change of the slot revokes the leases, and this node is fenced() until they end.
 //
-// Turns and announcements are numbered in one sequence, and holders are notified up to which number
-// everything has committed. A turn that timed out counts as committed here once all holders have
-// it. A term identifies one uninterrupted lease; it ends when it expires, or when the holder
-// confirms that it has given it up. Thread: the shard's. Units: microseconds.
+// Holders are notified up to which turn everything has committed. A turn that timed out counts as
+// committed here once all holders have it. A term identifies one uninterrupted lease; it ends when
+// it expires, or when the holder confirms that it has given it up. Thread: the shard's. Units:
+// microseconds.
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <map>
 #include <memory>
-#include <set>
-#include <span>
 #include <string_view>
 #include <vector>
 
@@ -37,6 +34,7 @@
 
 namespace quorate::coordinator {
 
+class Elections;
 struct LeaseRequest;
 
 // This is the longest that a holder which has stopped can delay writes.
@@ -60,7 +58,7 @@ struct ReadLeaseParts {
   Replicator& replicator;
   repair::SlotPuller& puller;
   const CatchUp& catch_up;
-  const SlotPromises& promises;
+  const Elections& elections;
   const SettledSlots& settled;
 };
 
@@ -80,15 +78,10 @@ class ReadLeaseGrantor {
   // The slot has changed other than by a turn of this node.
   void merged(uint16_t slot);
   // While this is true a holder may lack something that is here. The node must then run no command,
-  // give no promise, and acknowledge nothing.
+  // cast no vote, and acknowledge nothing.
   bool fenced() const { return fenced_; }
   // Runs `task` when the node is not fenced and all holders have the turn; at once if that is so.
   void after_holders(uint64_t turn, runtime::Task task);
-
-  // Makes keys pending at all holders, present and future, until end_announcement() was called with
-  // the returned number and the changes made up to then have committed. `done` may run at once.
-  uint64_t announce(std::span<const object::Key> keys, runtime::Task done);
-  void end_announcement(uint64_t number);
 
   // Returns the stamp for the message that carries the turn to a holder.
   LeaseStamp stamp(const object::NodeId& holder, uint64_t turn);
@@ -100,18 +93,12 @@ class ReadLeaseGrantor {
   struct Holder {
     uint64_t term = 0;
     object::SlotSet slots;
-    bool revoked = false;              // the revocation is sent, but not confirmed yet
-    uint64_t notified = 0;             // the highest committed number that it was sent
-    std::set<uint64_t> announcements;  // those that it has not confirmed
+    bool revoked = false;   // the revocation is sent, but not confirmed yet
+    uint64_t notified = 0;  // the highest committed number that it was sent
     std::unique_ptr<runtime::Timer> expiry, retry;
   };
-  struct Announcement {
-    uint64_t turn = 0;  // the last turn before the announcement
-    // The last turn that may change its keys. It is unknown until the announcement ends.
-    uint64_t last_turn = UINT64_MAX;
-  };
   struct Waiter {
-    uint64_t turn = 0, announcement = 0;
+    uint64_t turn = 0;
     runtime::Task task;
   };
 
@@ -127,11 +114,13 @@ class ReadLeaseGrantor {
   // Null unless the node holds a lease of that term.
   Holder* find(const object::NodeId& node, uint64_t term);
   void end_term(const object::NodeId& node);
-  uint64_t announced() const { return retired_ + announcements_.size(); }
-  uint64_t committed();
+  uint64_t committed() const {
+    return parts_.replicator.write_quorum().last_turn_readable_by_holders();
+  }
   void notify_commit();
-  bool must_wait(const Waiter& waiter) const;
-  void wait(Waiter waiter);
+  bool must_wait(uint64_t turn) const {
+    return fenced_ || !parts_.replicator.write_quorum().holders_have(turn);
+  }
 
   const ReadLeaseParts parts_;
   std::shared_ptr<const cluster::ClusterView> view_;
@@ -140,8 +129,6 @@ class ReadLeaseGrantor {
   uint64_t last_term_;
   std::map<object::NodeId, Holder> holders_;
   object::SlotSet pulling_;
-  std::deque<Announcement> announcements_;  // the first has not committed
-  uint64_t retired_ = 0;                    // the number of announcements before those
   std::vector<Waiter> waiters_;
   std::unique_ptr<runtime::Timer> commit_timer_;
   uint64_t revocations_ = 0;

@@ -4,7 +4,7 @@
 //
 // Invariant: a slot is held only while it equals the coordinator's copy, apart from pending keys.
 // - A granted slot is held once the grant's sequence number has committed and the clocks agree.
-// - A key is pending from a change or an announcement until the coordinator reports its commit.
+// - A key is pending from a change until the coordinator reports its commit.
 // - A slot is dropped when it changes in any other way, or gets another coordinator.
 //
 // Thread: the shard's. Units: microseconds.

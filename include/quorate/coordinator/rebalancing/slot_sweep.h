@@ -39,6 +39,9 @@ class SlotSweep {
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
   // REQUIRES: this is called before a view with linked regions is set.
   void set_regions(LinkedRegions* regions) { regions_ = regions; }
+  // Sweeps the damaged slots now, because a command needs one. Returns false if no other replica
+  // can replace them at present.
+  bool repair_damage();
 
  private:
   // One request to all members about a list of slots, and the sweep of those slots that follows.
@@ -94,7 +97,7 @@ class SlotSweep {
   const std::function<void(uint16_t slot)> renew_;
   std::shared_ptr<const cluster::ClusterView> view_;
   LinkedRegions* regions_ = nullptr;
-  Series regular_, cache_;
+  Series regular_, cache_, damaged_;
   uint64_t cache_changes_ = 0;    // the store's count at the last tick
   uint64_t cache_slots_due_ = 0;  // how many slots are due to be checked
   // The delay between noting a round's clocks and sending them, which lets the replicas get the

@@ -2,7 +2,6 @@
 //
 // Changes commute, so one that has to wait does not delay the rest of its batch. A change waits
 // - until its key is loaded into memory and is not locked;
-// - until another node's lease on its slot has ended (slot_promises.h);
 // - if it is a flush that does not cover all local keys, until all keys of its slot and database
 //   are loaded. Such flushes run one at a time, so that at most one slot is pinned in memory for
 //   them.
@@ -35,9 +34,8 @@ class ChangeIntake {
                                        const ChangeSender& from, bool is_new)>;
 
   // `on_applied` is called for every applied change, even one that the store had already.
-  // `promises` may be null. REQUIRES: the coordinator, the directory and the promises outlive it.
-  ChangeIntake(ShardCoordinator& coordinator, ActorDirectory& directory, Promises* promises,
-               OnApplied on_applied);
+  // REQUIRES: the coordinator and the directory outlive it.
+  ChangeIntake(ShardCoordinator& coordinator, ActorDirectory& directory, OnApplied on_applied);
   ~ChangeIntake();
 
   // From now on, a batch's changes of one slot are applied in one turn, after those of earlier
@@ -55,26 +53,14 @@ class ChangeIntake {
   // called.
   using Accept = std::move_only_function<bool()>;
   void apply_whole(const ChangeSender& from, std::string_view batch, Accept accept, Done done);
-  // Schedules the changes that no longer have to wait for a lease.
-  void end_turn();
 
  private:
   class Batch;
   struct Flush;
-  struct Waiting {
-    ChangeSender from;
-    std::shared_ptr<object::OwnedChange> kept;
-    runtime::Task resume;
-  };
 
   storage::ShardStore& store() { return coordinator_.store(); }
   runtime::Status apply(const ChangeSender& from, const object::Change& change, uint64_t hash,
                         bool all_loaded = false);
-  bool must_wait(const object::Change& change, const ChangeSender& from) const {
-    return promises_ != nullptr && !from.is_elected && promises_->must_wait(change, from);
-  }
-  bool waits(const Waiting& of) const;
-  void resume_waiting();
   void advance_whole_batches();
   void queue_flush(Flush flush);
   void next_flush();
@@ -83,14 +69,12 @@ class ChangeIntake {
 
   ShardCoordinator& coordinator_;
   ActorDirectory& directory_;
-  Promises* const promises_;
   const OnApplied on_applied_;
   Admit admit_;
   std::unique_ptr<SlotQueues> slot_queues_;   // null unless the order within slots is kept
   const std::unique_ptr<ChangeChunk> chunk_;  // scratch space for the batch that is being decoded
   std::deque<std::unique_ptr<Flush>> flushes_;
   bool flushing_ = false;                             // the first of flushes_ is running
-  std::vector<Waiting> waiting_;                      // changes that wait for a lease to end
   std::deque<std::shared_ptr<Batch>> whole_batches_;  // those that are not applied yet, in order
   bool advancing_ = false;                            // advance_whole_batches() is on the stack
 };

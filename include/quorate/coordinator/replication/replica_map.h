@@ -40,11 +40,13 @@ struct ReplicaMap {
 
     // The number of copies that the first quorum needs, the local one included.
     unsigned copies_max() const { return quorums.front().others.needed + 1; }
-    // Returns the requirement for changes that need only `copies` instead of copies_max().
-    Requirement lowered(const Quorum& quorum, unsigned copies) const {
-      const unsigned less = copies_max() - std::min(copies_max(), copies);
-      const unsigned needed = quorum.others.needed;
-      return {quorum.others.peers, needed - std::min(needed, less)};
+    unsigned majority() const {
+      return static_cast<unsigned>(quorums.front().others.peers.size() + 1) / 2 + 1;
+    }
+    // Returns the requirement for changes that need `copies` instead of copies_max().
+    Requirement for_copies(const Quorum& quorum, unsigned copies) const {
+      const unsigned more = quorum.others.needed + copies;
+      return {quorum.others.peers, more - std::min(more, copies_max())};
     }
   };
 

@@ -69,26 +69,6 @@ class ActorDirectory {
   virtual void intern(std::vector<object::Actor> actors, Done done) = 0;
 };
 
-// What Replicator needs to know about promises: those given to this node as a coordinator
-// (settled_slots.h), and those that it gave as a replica (slot_promises.h).
-class Promises {
- public:
-  virtual ~Promises() = default;
-  // Returns the number of the replica's last promise to this node, or 0 if no promise is valid.
-  virtual uint64_t number_of(const object::NodeId& replica) const = 0;
-  // The replica has reported that the promise of that number no longer holds.
-  virtual void broken_by(const object::NodeId& replica, uint64_t number) = 0;
-  // Whether this node's promise of that number to the other node still holds for all the slots.
-  virtual bool kept(const object::NodeId& to, uint64_t number,
-                    std::span<const uint16_t> slots) const = 0;
-  // Whether the change must wait for another node's lease to end before it is applied.
-  virtual bool must_wait(const object::Change& change, const ChangeSender& from) = 0;
-  // This node has made a change in the slot.
-  virtual void changed_here(uint16_t slot) = 0;
-  // A change of another node was applied.
-  virtual void applied(const object::Change& change, const ChangeSender& from) = 0;
-};
-
 class ChangeReceiver;
 class Elections;
 class MessageMemory;
@@ -99,11 +79,11 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   //   applied     The replica's journal has the changes.
   //   malformed   The replica cannot decode them.
   //   later       It could not apply them now; the sender retries.
-  //   unpromised  It applied them, but another node may have changed the slot without the sender's
-  //               knowledge, so the copy does not count towards the quorum.
   //   superseded  It has promised a higher ballot than that of the turn, and applied nothing.
-  // The value 4 is retired.
-  enum class Verdict : uint8_t { applied, malformed, later, unpromised, superseded = 5 };
+  // The values 3 and 4 are retired.
+  enum class Verdict : uint8_t { applied, malformed, later, superseded = 5 };
+  // Whether an election may discard the changes that this node makes.
+  enum class Treatment : uint8_t { by_quorum, loose, strict };
 
   struct Parts {
     runtime::Loop& loop;
@@ -111,7 +91,6 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
     ShardCoordinator& coordinator;
     const object::ActorTable& actors;
     ActorDirectory& directory;
-    Promises* promises = nullptr;  // null if promises are not used
   };
   struct Statistics {
     uint64_t changes_sent = 0, changes_applied = 0;  // a change counts once for all replicas
@@ -125,11 +104,8 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   // Sets the replicas for changes made from now on. Pending turns keep their quorums.
   void set_map(std::shared_ptr<const ReplicaMap> map);
 
-  // Declares that this turn relies on the slot's promises: only replicas whose promise still holds
-  // count towards its quorum.
-  void rely(uint16_t slot);
-  // Sends the turn to the slot's replicas and waits for their quorum, even if it has no changes.
-  // Its headers will have about so many more bytes, which is not 0.
+  // Sends the turn to the slot's replicas and waits for their quorum and for a majority, even if
+  // it has no changes. Its headers will have about so many more bytes, which is not 0.
   void send_turn(uint16_t slot, size_t bytes);
   // Whether a local change in the slot may still lack its quorum.
   bool has_pending_changes(uint16_t slot) const {
@@ -142,9 +118,10 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
 
   // REQUIRES: they outlive all messages.
   void set_elections(Elections& elections) { elections_ = &elections; }
-  // While this is on, this node's changes are loose, so that no election discards them.
-  void set_changes_loose(bool on) { changes_are_loose_ = on; }
-  // Does the same for a change that was merged without ChangeReceiver.
+  // It applies to the changes from now on. REQUIRES: a turn with strict ones is sent with
+  // send_turn() if the cluster's writes are loose.
+  void set_treatment(Treatment treatment) { treatment_ = treatment; }
+  // Keeps elections from discarding a change that was merged without ChangeReceiver.
   void protect(const object::Change& change);
   // REQUIRES: the observer outlives all messages.
   void set_lease_observer(ReadLeaseObserver& observer) { leases_ = &observer; }
@@ -241,7 +218,6 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
     };
     uint64_t turn = 0;
     uint64_t since_us = 0;  // when it was queued
-    uint64_t promise = 0;   // the replica's promise that it relies on, or 0
     std::string body = {};
     State state = State::queued;
     uint64_t overtaken_us = 0;  // when another replica acknowledged the turn, or 0
@@ -255,7 +231,6 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
     ReplicaProgress& progress;     // its state; owned by the tracker
     object::ChangeWriter changes;  // the changes of the current turn
     size_t header_bytes = 0;  // It gets the current turn even without changes unless this is 0.
-    std::vector<uint16_t> relied;  // the slots passed to rely() in this turn, with duplicates
     // Ordered by turn. The first message is unacknowledged, and progress knows its turn.
     std::deque<Message> queue;
     size_t queued_bytes = 0, queued_weight = 0;
@@ -278,7 +253,6 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
     return map_ == nullptr ? ReplicaMap::kNoGroup : map_->widest_group(slot);
   }
   PeerIndex peer_index(const object::NodeId& node);
-  void encode_message_head(PeerIndex index, Message& message, bool counts);
   void update_holder_limit();
   void add_quorums(uint16_t number, std::vector<ReplicaMap::Requirement>& quorums) const;
   void allow_for_long_turn();
@@ -330,7 +304,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   ReadLeaseObserver* leases_ = nullptr;
   LinkedRegions* regions_ = nullptr;
   Elections* elections_ = nullptr;
-  bool changes_are_loose_ = false;
+  Treatment treatment_ = Treatment::by_quorum;
   AcknowledgementListener on_acknowledged_;
   std::function<void()> on_send_window_open_;
   mutable bool send_window_was_full_ = false;  // send_window_open() returned false

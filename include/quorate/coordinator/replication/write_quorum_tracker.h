@@ -74,7 +74,7 @@ class WriteQuorumTracker {
   // The peer has stored everything that it was sent up to the turn. Stale acknowledgements, and
   // those of turns that were never opened, are ignored.
   void acknowledged(Peer peer, uint64_t turn);
-  // The peer's copy of the turn does not count, because the peer's promise does not hold. The turn
+  // The peer's copy of the turn does not count, because it has promised a higher ballot. The turn
   // times out at once if too few peers remain that are not down. REQUIRES: called before the peer's
   // acknowledgement of the turn is reported.
   void rejected(Peer peer, uint64_t turn);
@@ -126,8 +126,8 @@ class WriteQuorumTracker {
 
   // Whether all changes up to the turn have the needed copies, and are at all lease holders.
   bool is_committed(std::span<const Need> needs, uint64_t turn) const;
-  // How many other replicas of the slot have stored all of this shard's changes up to the turn,
-  // whether or not their promises held. While a member joins or leaves, the slot has two preference
+  // How many other replicas of the slot have stored all of this shard's changes up to the turn.
+  // While a member joins or leaves, the slot has two preference
   // lists, and the one with fewer copies counts.
   unsigned copies(uint16_t slot, uint64_t turn) const;
 

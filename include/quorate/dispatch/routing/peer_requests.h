@@ -8,10 +8,6 @@
 // order of the commands. With PeerService::forward_with_receipt a ReceiptId follows the request,
 // and `ending` may have the flags below.
 //
-// Releases up to 0.12.1 use PeerService::forward_commands, which has neither the header nor the
-// ending. There each command has a reply, and any that begins with -TRYAGAIN means that its command
-// did not run. Such a release accepts a command with several keys only if it is alone.
-//
 // Decoding validates all input. The whole request is malformed, and gets no response, if a command
 // is unknown, has no key, or belongs to another shard. Thread: the shard's.
 #pragma once

@@ -18,7 +18,6 @@
 #include "quorate/dispatch/engine/connected_clients.h"
 #include "quorate/dispatch/session/client_pause.h"
 #include "quorate/dispatch/session/completed_scripts.h"
-#include "quorate/dispatch/session/older_nodes.h"
 #include "quorate/dispatch/session/session.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/stream.h"
@@ -94,7 +93,6 @@ class SessionTable final : public ConnectedClients {
   TurnInput& turn_input() { return *turn_input_; }
   TurnBatches& turn_batches() { return *turn_batches_; }
   // The nodes that do not serve PeerService::forward_batch.
-  OlderNodes& older_nodes() { return older_nodes_; }
   CompletedScripts& completed_scripts() { return completed_scripts_; }
   ClientMemory& client_memory() { return *client_memory_; }
   void flush_at_turn_end(std::shared_ptr<Session> session) {
@@ -116,7 +114,6 @@ class SessionTable final : public ConnectedClients {
   boost::unordered_flat_map<uint64_t, std::shared_ptr<Session>> sessions_;
   std::vector<std::shared_ptr<Session>> to_flush_, flushing_;
   ClientPause pause_;
-  OlderNodes older_nodes_;
   CompletedScripts completed_scripts_;
   runtime::Task drained_;  // null unless a drain is under way
   std::unique_ptr<runtime::Timer> drain_deadline_;

@@ -1,4 +1,4 @@
-// ChangeDelivery runs the commit phase of a transaction without elections. It sends the prepared
+// ChangeDelivery runs the commit phase of a loose transaction. It sends the prepared
 // changes to the nodes that coordinate their slots, and retries until all changes are applied. If a
 // slot gets a new coordinator meanwhile, its changes go to that node.
 //
@@ -13,7 +13,6 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/destination.h"
 #include "quorate/dispatch/transactions/commit_plan.h"
-#include "quorate/dispatch/transactions/transaction_records.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {

@@ -65,7 +65,4 @@ class KeyLock {
 // The size of the pieces in which values are restored and dumped.
 size_t piece_bytes(ShardEngine& engine);
 
-// Responds to members of release 0.12.1, which otherwise send large values whole.
-void serve_piece_support(cluster::PeerCalls& calls);
-
 }  // namespace quorate::redis

@@ -13,8 +13,8 @@
 //   at most.
 // - run() sends commands to a participant, which also locks any further keys that they name. No
 //   other client sees their changes yet.
-// - end() commits with intents (intent_commit.h), or without elections with a commit record
-//   (record_commit.h). If a step was refused, it aborts instead.
+// - end() commits with intents (intent_commit.h), or group by group if the transaction is loose
+//   (loose_commit.h). If a step was refused, it aborts instead.
 //
 // The locks are leases: the coordinator renews them every second, or the participants would release
 // them. The object must outlive its coroutines. Thread: the origin, which is the shard where the
@@ -76,9 +76,9 @@ class TransactionCoordinator {
   // as `is_final` returns true for a refusal. REQUIRES: locking has not begun.
   using IsFinal = std::move_only_function<bool(std::string_view refusal)>;
   void wait_out_contention(IsFinal is_final) { is_final_ = std::move(is_final); }
-  // Writes a commit record even if only one participant has changes. They then take effect before
-  // anybody else uses the keys, or never, and not when a failed node returns. With elections that
-  // is always so.
+  // Writes a commit record even if only one participant has changes, where a cluster still has them
+  // (upgrade/transaction_records.h). The changes then take effect before anybody else uses the
+  // keys, or never, as they always do with intents.
   void require_record() { requires_record_ = true; }
   // Locks the keys. On failure nothing is locked, and the error is the text of the client's reply.
   // REQUIRES: the keys and their names stay valid until it ends.
@@ -142,6 +142,7 @@ class TransactionCoordinator {
 
   void note(Effects effects) { effects_ = std::max(effects_, effects); }
   void find_participants();
+  bool must_be_loose() const;
   void begin_attempt();
   runtime::Async<runtime::Status> lock_all();
   runtime::Async<bool> lock_in_parallel();
@@ -151,7 +152,6 @@ class TransactionCoordinator {
   // Returns the request with a step's header, to which commands may be appended.
   StepRequest step(size_t participant, uint8_t flags, std::span<const object::Key> keys = {});
   size_t own_participant() const;
-  runtime::Async<bool> announce_keys();
   runtime::Async<Outcome> commit(Locks locks);
   runtime::Async<Outcome> commit_branches(Locks locks);
   void release_branches();
@@ -162,12 +162,10 @@ class TransactionCoordinator {
   State state_ = State::idle;
   Effects effects_ = Effects::none;
   storage::CommitId id_;
-  bool has_elections_ = false;  // when the attempt began
-  IsFinal is_final_;            // null without wait_out_contention()
+  bool is_loose_ = false;  // as decided when the attempt began
+  IsFinal is_final_;       // null without wait_out_contention()
   std::vector<Participant> participants_;
   boost::unordered_flat_map<uint16_t, size_t> participant_of_slot_;
-  // The databases and names of the keys from try_lock_here() that no step has named yet.
-  std::vector<std::pair<uint16_t, std::string>> unannounced_;
   std::unique_ptr<runtime::Timer> renewal_;
   bool prepares_ = true;
   bool requires_record_ = false;

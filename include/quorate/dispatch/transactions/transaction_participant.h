@@ -3,8 +3,8 @@
 //
 // The state of one transaction on this shard is its branch, and each request from its coordinator
 // is a step. A step first locks its keys and then prepares its commands: it runs them, keeps their
-// changes, and rolls them back in the same turn. So nothing is visible before the commit. With
-// elections IntentParticipant commits the changes. Otherwise they go to the transaction
+// changes, and rolls them back in the same turn. So nothing is visible before the commit. Then
+// IntentParticipant commits the changes. Those of a loose transaction go to the transaction
 // coordinator, and a commit step brings them back. The keys stay locked until the branch ends.
 // Other keys of the same slots are not locked.
 //
@@ -22,7 +22,7 @@
 // The participant aborts a branch by itself when the node of the transaction coordinator seems to
 // be down, has a new incarnation, or sends other messages but no step for kLockLeaseUs. It also
 // does when a term ends in which the branch has locks. Later steps are refused. If the transaction
-// had committed by then, its intents or its commit record still have the changes.
+// had committed by then, its intents still have the changes.
 //
 // Decoding validates all input. Thread: the shard's.
 #pragma once
@@ -37,7 +37,8 @@
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
-#include "quorate/dispatch/transactions/transaction_records.h"
+#include "quorate/dispatch/transactions/commit_plan.h"
+#include "quorate/dispatch/upgrade/transaction_records.h"
 #include "quorate/object/key.h"
 #include "quorate/runtime/async.h"
 #include "quorate/runtime/loop.h"
@@ -119,8 +120,7 @@ class TransactionParticipant {
   // Ends the transaction's branch, if it has one, and releases its locks.
   void end(uint64_t transaction_id);
   bool has_locked(uint64_t transaction_id, const object::Key& key) const;
-  // Locks one more key for the transaction without a step, unless that would have to wait. The
-  // holders of read leases do not learn of the key until a step names it.
+  // Locks one more key for the transaction without a step, unless that would have to wait.
   bool try_lock(uint64_t transaction_id, const object::Key& key);
   // These two enclose commands that the transaction runs directly on this shard, within one turn
   // and without a step. end_prepare() rolls their changes back and returns them. `origin` is
@@ -130,11 +130,11 @@ class TransactionParticipant {
   // Ends the branches whose transaction coordinator is gone or whose slots have moved, and
   // completes late transactions. Call it when the cluster view has changed; a timer also calls it.
   void check_branches();
-  // Call this before the node promises slots to a new coordinator. It applies the commit records to
-  // this shard's replicas, and returns the slots that must not be promised yet: those of branches
-  // that have prepared changes and have lost a slot. The new coordinator must find these changes
-  // here, unless they are aborted.
-  std::vector<uint16_t> before_promises();
+  // Call this before the node hands slots over to a new coordinator. It applies the commit records
+  // to this shard's replicas, and returns the slots that must not be handed over yet: those of
+  // loose branches that have prepared changes and have lost a slot. The new coordinator must find
+  // these changes here, unless they are aborted.
+  std::vector<uint16_t> before_handover();
   // Whether a branch is writing a large value in pieces, which take effect without a commit.
   bool has_unprepared_changes() const;
   size_t size() const { return branches_.size(); }

@@ -1,4 +1,4 @@
-#include "quorate/dispatch/transactions/transaction_records.h"
+#include "quorate/dispatch/upgrade/transaction_records.h"
 
 #include <algorithm>
 #include <string>
@@ -6,8 +6,6 @@
 
 #include "quorate/cluster/node_id.h"
 #include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/transactions/change_delivery.h"
-#include "quorate/dispatch/transactions/transaction_participant.h"
 #include "quorate/object/codec.h"
 #include "quorate/runtime/log.h"
 #include "quorate/storage/store/commit_records.h"
@@ -63,9 +61,9 @@ std::string record_request(uint8_t kind, uint64_t transaction_id) {
 
 // This node journals its own record last. If it were first, a crash could leave the only record on
 // a node that is down, while the others release the locks and go on without the transaction.
-void TransactionRecords::record(uint64_t transaction_id, const TransactionChanges& changes,
+void TransactionRecords::record(uint64_t transaction_id, Changes changes,
                                 std::vector<object::NodeId> first, Recorded recorded) {
-  keep_record(transaction_id, engine_.shard_cluster()->view()->self_id(), changes);
+  keep_record(transaction_id, engine_.shard_cluster()->view()->self_id(), std::move(changes));
   auto copied = [this, transaction_id, recorded = std::move(recorded)](auto nodes) mutable {
     commit(transaction_id);
     when_journaled([recorded = std::move(recorded), nodes = std::move(nodes)]() mutable {
@@ -120,7 +118,7 @@ void TransactionRecords::handle_request(const object::NodeId& from, std::string_
     if (kind == drop || kind == probe) reply(has(transaction_id) ? kHasRecordResponse : "");
     return;
   }
-  TransactionChanges changes = coordinator::decode_changes(in);
+  Changes changes = coordinator::decode_changes(in);
   if ((kind != keep && kind != recover) || !in.finished()) return;
   // A transaction that commits in several steps replaces its record in each.
   if (kind == keep || !has(transaction_id)) keep_record(transaction_id, from, std::move(changes));
@@ -136,7 +134,7 @@ void TransactionRecords::handle_request(const object::NodeId& from, std::string_
 
 TransactionRecords::Record& TransactionRecords::keep_record(uint64_t transaction_id,
                                                             const object::NodeId& from,
-                                                            TransactionChanges changes) {
+                                                            Changes changes) {
   Record& record = records_[transaction_id];
   record = {from, engine_.loop().clock().monotonic_us(), std::move(changes)};
   schedule_check();
@@ -238,9 +236,8 @@ void TransactionRecords::take_over(uint64_t transaction_id) {
   Record& record = records_[transaction_id];
   record.delivering = true;
   when_journaled([this, transaction_id, changes = record.changes]() mutable {
-    ChangeDelivery::start(
-        engine_, transaction_id, ChangeDelivery::route(engine_, std::move(changes)), Locks::release,
-        [this, transaction_id](bool uncertain) { delivered(transaction_id, uncertain); });
+    deliver_(transaction_id, std::move(changes),
+             [this, transaction_id](bool uncertain) { delivered(transaction_id, uncertain); });
   });
   if (!record.recovering || std::exchange(record.applied, true)) return;
   apply(record, [this, transaction_id] {
@@ -270,7 +267,7 @@ void TransactionRecords::restore() {
     if (has(transaction_id)) continue;
     object::ByteReader in(record.body);
     const object::NodeId from = cluster::read_node_id(in);
-    TransactionChanges changes = coordinator::decode_changes(in);
+    Changes changes = coordinator::decode_changes(in);
     if (!in.finished()) {
       spdlog::error("The commit record of a transaction is malformed, and is dropped");
       saved.erase(transaction_id);

@@ -1,7 +1,7 @@
-// TransactionRecords keeps the commit records of transactions without elections. A record is
-// replicated, so any node that has it can complete the transaction, and two-phase commit does not
-// block when the transaction coordinator fails (docs/internals/distributed-transactions.md,
-// "Without elections").
+// TransactionRecords keeps the commit records of release 0.13.0, which holds no elections with one
+// replica or with W <= N/2 (docs/internals/distributed-transactions.md, "Beside release 0.13.0").
+// Any node that has a record can complete its transaction. Once all members have data format 12, a
+// cluster only completes the records that it finds on its disks.
 //
 // The transaction coordinator has W - 1 other nodes journal a copy of all changes, journals its own
 // record, and then has the changes applied. A node with a copy takes over if the coordinator fails
@@ -23,12 +23,14 @@
 
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
-#include "quorate/dispatch/transactions/commit_plan.h"
+#include "quorate/coordinator/values/prepared_changes.h"
 #include "quorate/runtime/loop.h"
 
 namespace quorate::redis {
@@ -37,7 +39,13 @@ class ShardEngine;
 
 class TransactionRecords {
  public:
-  explicit TransactionRecords(ShardEngine& engine) : engine_(engine) {}
+  using Changes = std::vector<coordinator::SlotChanges>;
+  // Has the coordinators of the slots apply the changes, as ChangeDelivery does.
+  using Deliver = std::function<void(uint64_t transaction_id, Changes changes,
+                                     std::move_only_function<void(bool uncertain)> applied)>;
+
+  TransactionRecords(ShardEngine& engine, Deliver deliver)
+      : engine_(engine), deliver_(std::move(deliver)) {}
 
   // Serves the requests of other nodes. REQUIRES: the engine and `calls` outlive this object.
   void serve(cluster::PeerCalls& calls);
@@ -53,11 +61,11 @@ class TransactionRecords {
   void apply_to_replicas();
 
   // Commits a transaction that this node coordinates. Calls `recorded` with the other nodes that
-  // have a copy, once W nodes have journaled the changes or no other node is left to try. The nodes
-  // in `first` are tried first.
+  // have a copy, once W nodes have journaled the changes or no other node is left to try. The
+  // nodes in `first` are tried first.
   using Recorded = std::move_only_function<void(std::vector<object::NodeId>)>;
-  void record(uint64_t transaction_id, const TransactionChanges& changes,
-              std::vector<object::NodeId> first, Recorded recorded);
+  void record(uint64_t transaction_id, Changes changes, std::vector<object::NodeId> first,
+              Recorded recorded);
   // Drops the record, here and on the nodes in `recorded`, after all changes have been applied.
   void forget(uint64_t transaction_id, const std::vector<object::NodeId>& recorded);
 
@@ -65,7 +73,7 @@ class TransactionRecords {
   struct Record {
     object::NodeId from{};  // the transaction coordinator
     uint64_t since_us = 0;
-    TransactionChanges changes;
+    Changes changes;
     bool committed = false;   // this node has journaled it as committed
     bool applied = false;     // its changes are applied to this shard's replicas
     bool delivering = false;  // this node is running a ChangeDelivery for it
@@ -79,8 +87,7 @@ class TransactionRecords {
                  Recorded recorded);
   void handle_request(const object::NodeId& from, std::string_view request,
                       const cluster::PeerCalls::Reply& reply);
-  Record& keep_record(uint64_t transaction_id, const object::NodeId& from,
-                      TransactionChanges changes);
+  Record& keep_record(uint64_t transaction_id, const object::NodeId& from, Changes changes);
   void journal(uint64_t transaction_id, const Record& record);
   void commit(uint64_t transaction_id);
   void when_journaled(runtime::Task task);
@@ -97,6 +104,7 @@ class TransactionRecords {
   void end_recovery_if_done();
 
   ShardEngine& engine_;
+  const Deliver deliver_;
   boost::unordered_flat_map<uint64_t, Record> records_;  // by transaction id
   std::unique_ptr<runtime::Timer> timer_;                // runs while there are records
   bool restored_ = false;

@@ -1,4 +1,4 @@
-#include "dispatch/transactions/record_commit.h"
+#include "dispatch/transactions/loose_commit.h"
 
 #include <algorithm>
 #include <iterator>
@@ -7,6 +7,7 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/transactions/change_delivery.h"
+#include "quorate/dispatch/upgrade/transaction_records.h"
 
 #include "dispatch/transactions/step_requests.h"
 
@@ -67,14 +68,14 @@ void write_record(ShardEngine& origin, const CommitPlan& plan,
   }
   std::ranges::sort(others);
   others.erase(std::unique(others.begin(), others.end()), others.end());
-  origin.participant().records().record(plan.commit.transaction, all, std::move(others),
+  origin.participant().records().record(plan.commit.transaction, std::move(all), std::move(others),
                                         std::move(recorded));
 }
 
 }  // namespace
 
-Async<StepOutcome> commit_with_record(ShardEngine& origin, CommitPlan plan,
-                                      RecordCommitOptions options) {
+Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan,
+                                  LooseCommitOptions options) {
   if (plan.locks == Locks::release) {
     Async<StepOutcome> ending = end_unchanged_branches(origin, plan);
     const StepOutcome outcome = co_await ending;
@@ -84,8 +85,10 @@ Async<StepOutcome> commit_with_record(ShardEngine& origin, CommitPlan plan,
   std::erase_if(plan.branches, [](const Parcel& branch) { return branch.changes.empty(); });
   if (plan.branches.empty()) co_return StepOutcome::done;
   if (options.may_abort && has_slot_moved(origin, plan)) co_return StepOutcome::refused;
-  const bool needs_record = options.requires_record || plan.branches.size() > 1;
-  if (options.may_abort && !needs_record) {
+  const bool has_several_parts = plan.branches.size() > 1;
+  const bool needs_record = !origin.shard_cluster()->view()->has_elections() &&
+                            (options.requires_record || has_several_parts);
+  if (options.may_abort && !has_several_parts && !needs_record) {
     Async<StepOutcome> committing = commit_one_phase(origin, plan);
     co_return co_await committing;
   }

@@ -1,0 +1,163 @@
+#include "coordinator/election/term_leases.h"
+
+#include <algorithm>
+#include <boost/container/small_vector.hpp>
+#include <functional>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "quorate/object/codec.h"
+#include "quorate/runtime/mutants.h"
+
+#include "coordinator/election/group.h"
+#include "coordinator/election/group_table.h"
+
+namespace quorate::coordinator {
+namespace {
+
+// The holder ends its lease 1 % early, to allow for clock drift.
+constexpr uint64_t kLeaseHeldUs = TermLeases::kLeaseUs / 100 * 99;
+
+}  // namespace
+
+TermLeases::TermLeases(const ShardElectionParts& parts) : parts_(parts) {
+  parts.repair.calls.serve(cluster::PeerService::term_lease,
+                           std::bind_front(&TermLeases::serve, this));
+}
+
+// ---- at the coordinator
+
+// Any node may acknowledge a loose write without a term, so all of them must be bound then. This
+// uses the configured N, because a node that has just joined may not be known here yet.
+unsigned TermLeases::grants_needed() const {
+  const cluster::ClusterView& view = *parts_.view;
+  const unsigned others = view.quorum().replicas - 1;
+  if (!view.has_strict_writes()) return others;
+  return std::min(view.configured().replicas - view.quorum().write, others);
+}
+
+void TermLeases::follow_view() {
+  for (Group* const group : parts_.groups.live()) update(*group);
+  renew_soon();
+}
+
+void TermLeases::give_up() {
+  has_given_up_ = true;
+  for (Group* const group : parts_.groups.live()) group->lease().stop_holding();
+  renew_soon();
+}
+
+bool TermLeases::holds(const Group& group, uint64_t now_us) {
+  const uint64_t until_us = group.lease().held_until_us;
+  if (runtime::mutant(runtime::Mutant::lease_never_expires)) return until_us != 0;
+  return now_us < until_us;
+}
+
+void TermLeases::renew() {
+  is_due_ = false;
+  std::map<object::NodeId, std::vector<Entry>> by_voter;
+  const auto add = [&](const Group& group, Entry entry) {
+    for (const object::NodeId& voter : group.parts().voters()) {
+      if (voter != parts_.view->self_id() && group.parts().is_healthy(voter))
+        by_voter[voter].push_back(entry);
+    }
+  };
+  for (const TermId& term : std::exchange(requested_, {})) {
+    const Group& group = *parts_.groups.find(term.group);
+    if (has_given_up_ || group.served_term() != term) add(group, {term, false});
+  }
+  for (Group* const group : parts_.groups.working()) {
+    const std::optional<TermId> term = group->served_term();
+    if (!term || has_given_up_) continue;
+    requested_.push_back(*term);
+    note_grant(*group, parts_.view->self_id(), parts_.loop().clock().latest_us());
+    add(*group, {*term, true});
+  }
+  for (auto& [voter, entries] : by_voter) request(voter, std::move(entries));
+}
+
+void TermLeases::request(const object::NodeId& voter, std::vector<Entry> entries) {
+  std::string body;
+  object::ByteWriter out(body);
+  for (const Entry& entry : entries) {
+    out.fixed64(entry.term.group);
+    out.varint(entry.term.round);
+    out.byte(entry.renews ? 1 : 0);
+  }
+  const uint64_t requested_us = parts_.loop().clock().latest_us();
+  auto done = [this, voter, requested_us,
+               entries = std::move(entries)](cluster::PeerCalls::Response response) {
+    if (!response || response->size() != entries.size()) return;
+    for (size_t i = 0; i < entries.size(); ++i) {
+      on_response(voter, entries[i].term, requested_us, (*response)[i] == 1);
+    }
+  };
+  parts_.repair.calls.call(voter, cluster::PeerService::term_lease, body,
+                           cluster::CallTimeout::while_healthy(kLeaseUs), std::move(done));
+}
+
+// Without writes, a refusal is all that tells a coordinator that it may have been replaced.
+void TermLeases::on_response(const object::NodeId& voter, const TermId& term, uint64_t requested_us,
+                             bool is_granted) {
+  Group& group = *parts_.groups.find(term.group);
+  if (has_given_up_ || group.served_term() != term) return;
+  if (!is_granted) return group.confirm_term_with(voter);
+  note_grant(group, voter, requested_us);
+}
+
+void TermLeases::note_grant(Group& group, const object::NodeId& voter,
+                            uint64_t requested_us) const {
+  const std::vector<object::NodeId>& voters = group.parts().voters();
+  const auto at = std::ranges::find(voters, voter);
+  QUORATE_ASSERT(at != voters.end() && group.served() != nullptr);
+  group.lease().requested_us.resize(voters.size());
+  uint64_t& last_us = group.lease().requested_us[static_cast<size_t>(at - voters.begin())];
+  last_us = std::max(last_us, requested_us);
+  update(group);
+}
+
+// This node's own grant is the latest one, and the lease ends with the oldest that it needs.
+void TermLeases::update(Group& group) const {
+  GroupLease& lease = group.lease();
+  boost::container::small_vector<uint64_t, 8> grants(lease.requested_us.begin(),
+                                                     lease.requested_us.end());
+  std::ranges::sort(grants, std::greater());
+  const unsigned needed = grants_needed();
+  const uint64_t oldest_us = needed < grants.size() ? grants[needed] : 0;
+  lease.held_until_us = oldest_us == 0 ? 0 : oldest_us + kLeaseHeldUs;
+}
+
+// ---- at a voter
+
+// A replica whose view names another node renews nothing, so that it can soon vote for that node.
+bool TermLeases::grant(Group& group, const object::NodeId& to) const {
+  const storage::Standing& standing = group.standing();
+  if (!group.is_current() || !standing.is_active || standing.promised.node != to ||
+      group.chosen_node() != to || group.voter().may_have_forgotten_promises()) {
+    return false;
+  }
+  group.lease().granted_to = standing.promised;
+  group.lease().granted_until_us = parts_.loop().clock().latest_us() + kLeaseUs;
+  return true;
+}
+
+void TermLeases::serve(const object::NodeId& from, std::string_view body,
+                       cluster::PeerCalls::Reply reply) {
+  std::string response;
+  for (object::ByteReader in(body); !in.finished();) {
+    Group* const group = parts_.groups.find(in.fixed64());
+    const Ballot term{in.varint(), from};
+    const bool renews = in.byte() == 1;
+    if (!in.ok()) return;
+    const bool is_granted =
+        renews && group != nullptr && group->standing().promised == term && grant(*group, from);
+    if (!renews && group != nullptr && group->lease().granted_to == term) {
+      group->lease().granted_until_us = 0;
+    }
+    response += is_granted ? '\1' : '\0';
+  }
+  reply(response);
+}
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,91 @@
+// TermLeases requests and grants the leases of a shard's terms (docs/internals/leases.md,
+// "Coordinator leases"). They correspond to leader leases in Raft.
+//
+// For kLeaseUs after a grant, a voter votes for no other node and orders no write of the group.
+// While enough voters have granted a lease, no other node can have a write acknowledged, so the
+// coordinator reads its settled slots without a quorum.
+//
+//   request  = (group fixed64, round varint, 1 u8 to renew or 0 u8 to release) …
+//   response = 1 u8 for each lease that is renewed, and otherwise 0 u8
+//
+// Thread: the shard's. Units: microseconds.
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+#include <vector>
+
+#include "quorate/cluster/peer_calls.h"
+#include "quorate/coordinator/election/terms.h"
+
+#include "coordinator/election/election_parts.h"
+
+namespace quorate::coordinator {
+
+class Group;
+
+// Both sides of the lease of one group.
+struct GroupLease {
+  // For each voter, when the last request of the served term that it has granted was sent.
+  std::vector<uint64_t> requested_us;
+  uint64_t held_until_us = 0;
+  Ballot granted_to;
+  uint64_t granted_until_us = 0;
+
+  // Whether a node other than `node` may still rely on this replica's grant.
+  bool binds(const object::NodeId& node, uint64_t now_us) const {
+    return now_us < granted_until_us && granted_to.node != node;
+  }
+  void stop_holding() {
+    requested_us.clear();
+    held_until_us = 0;
+  }
+};
+
+class TermLeases {
+ public:
+  // A new coordinator must wait for a lease to end, so a lease is no longer than the time that it
+  // takes to detect a dead coordinator.
+  static constexpr uint64_t kLeaseUs = 400'000;
+
+  // Serves PeerService::term_lease from now on. REQUIRES: the parts outlive it.
+  explicit TermLeases(const ShardElectionParts& parts);
+
+  // ---- at the coordinator
+  // REQUIRES: the groups have the new view.
+  void follow_view();
+  // Has end_turn() renew the leases of the served terms, and release those of ended ones.
+  void renew_soon() { is_due_ = true; }
+  void end_turn() {
+    if (is_due_) renew();
+  }
+  // Releases all leases, and requests no more.
+  void give_up();
+  // REQUIRES: `now_us` is from Clock::latest_us(), and not earlier than the client's request.
+  static bool holds(const Group& group, uint64_t now_us);
+
+  // ---- at a voter
+  // Grants a lease to the node if this replica follows it. Returns whether it has.
+  bool grant(Group& group, const object::NodeId& to) const;
+
+ private:
+  struct Entry {
+    TermId term;
+    bool renews = false;
+  };
+
+  unsigned grants_needed() const;
+  void renew();
+  void request(const object::NodeId& voter, std::vector<Entry> entries);
+  void on_response(const object::NodeId& voter, const TermId& term, uint64_t requested_us,
+                   bool is_granted);
+  void note_grant(Group& group, const object::NodeId& voter, uint64_t requested_us) const;
+  void update(Group& group) const;
+  void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
+
+  const ShardElectionParts& parts_;
+  std::vector<TermId> requested_;  // in the last round
+  bool is_due_ = false, has_given_up_ = false;
+};
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,25 @@
+// commit_loosely() applies the changes of a distributed transaction group by group, without terms
+// (docs/internals/distributed-transactions.md, "Loose transactions"). It is for a cluster whose
+// writes are loose, while one of the groups has no majority. If only one participant has changes,
+// it applies all of them or none.
+//
+// Thread: the shard of the transaction coordinator.
+#pragma once
+
+#include "quorate/dispatch/transactions/commit_plan.h"
+#include "quorate/dispatch/transactions/transaction_participant.h"
+#include "quorate/runtime/async.h"
+
+namespace quorate::redis {
+
+struct LooseCommitOptions {
+  // After an effect that cannot be undone, the rest is committed even if slots have moved.
+  bool may_abort = true;
+  bool requires_record = false;  // TransactionCoordinator::require_record()
+};
+
+// If the commit is refused, the caller ends the branches. If it is uncertain, it may still go on.
+runtime::Async<TransactionParticipant::Outcome> commit_loosely(ShardEngine& origin, CommitPlan plan,
+                                                               LooseCommitOptions options);
+
+}  // namespace quorate::redis

@@ -1,0 +1,70 @@
+#include "server/node/older_members.h"
+
+#include <fmt/format.h>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/cluster/data_format.h"
+#include "quorate/cluster/member_list.h"
+#include "quorate/cluster/peer_links.h"
+
+#include "server/node/settings_of.h"
+
+namespace quorate::server {
+namespace {
+
+// Notes the release of each peer, and refuses it before either side has authenticated.
+class HelloReader final : public cluster::PeerLinksOwner {
+ public:
+  explicit HelloReader(const cluster::MemberList& members) : members_(members) {}
+
+  runtime::Status judge(const cluster::PeerHello& peer) override {
+    const cluster::Member* const member = members_.find(peer.node);
+    if (member != nullptr && !peer.has_password_keys) older_ = member->address;
+    return runtime::fail("this node only checks the release of its peers");
+  }
+  std::optional<cluster::NodeAddress> address_of(const object::NodeId&) override { return {}; }
+  void on_message(const object::NodeId&, uint8_t, std::string_view) override {}
+  void on_up(const object::NodeId&) override {}
+  void on_down(const object::NodeId&, const std::string&) override {}
+
+  const std::optional<cluster::NodeAddress>& older() const { return older_; }
+
+ private:
+  const cluster::MemberList& members_;
+  std::optional<cluster::NodeAddress> older_;
+};
+
+}  // namespace
+
+runtime::Status check_older_members(const Config& config, runtime::FileSystem& files,
+                                    runtime::UvLoop& loop, runtime::Connector& connector,
+                                    runtime::Random& random) {
+  if (!config.persistence) return {};
+  const auto saved = cluster::load_members(files, config.dir + "/members");
+  if (!saved || !*saved || (*saved)->size() < 2) return {};
+  const cluster::MemberList& members = **saved;
+
+  HelloReader reader(members);
+  cluster::PeerLinksSettings settings = data_links_settings(config, {});
+  settings.proof.secret = "never proved";
+  cluster::PeerLinks links({loop, connector, random, reader}, settings);
+  size_t open = 0;
+  for (const auto& [id, member] : members.members()) {
+    if (!member.belongs() || cluster::data_format_of(members, id) >= cluster::kHeldDataFormat)
+      continue;
+    ++open;
+    links.meet(member.address.ip, member.address.peer_port, [&](const auto&) {
+      if (--open == 0) loop.stop();
+    });
+  }
+  if (open != 0) loop.run();
+  if (!reader.older()) return {};
+  return runtime::fail(fmt::format("No file was changed. The member {}:{} is running, and {}",
+                                   reader.older()->ip, reader.older()->port,
+                                   cluster::kReleaseTooOld));
+}
+
+}  // namespace quorate::server

@@ -134,6 +134,7 @@ void FoundingHistory::inject_fault() {
     note(fmt::format("cut off {}", node));
     cluster_.part({node}, others);
     is_cut_ = true;
+    if (first_cut_us_ == 0) first_cut_us_ = now_us();
   }
   if (kind >= 4) start(node);
 }
@@ -159,6 +160,7 @@ void FoundingHistory::cut_off() {
   note(fmt::format("cut {} from {}", sides[0], sides[1]));
   cluster_.part(sides[0], sides[1]);
   is_cut_ = true;
+  if (first_cut_us_ == 0) first_cut_us_ = now_us();
 }
 
 void FoundingHistory::heal() {
@@ -243,6 +245,19 @@ void FoundingHistory::step_client(unsigned node) {
   client.connection->send({{"INCR", key_of(static_cast<int>(counter))}});
 }
 
+// The others may count the minute from an earlier partition than the node itself does, and so
+// remove it a few seconds before it drops its data.
+bool FoundingHistory::has_given_up_a_running_node(unsigned node) {
+  if (options_.is_persistent || !is_cut_ || now_us() < first_cut_us_ + 60 * kSecond) return false;
+  const cluster::ClusterView& view = *cluster_.node(node).view();
+  for (unsigned other = 0; other < options_.nodes; ++other) {
+    if (!cluster_.node(other).running()) continue;
+    const cluster::ClusterView::Place place = view.find(cluster_.node(other).identity().node);
+    if (place != cluster::ClusterView::kNobody && view.member(place).removed()) return true;
+  }
+  return false;
+}
+
 void FoundingHistory::check(unsigned node, const Increment& increment, int64_t value) {
   ++acknowledged_;
   const uint64_t key = cluster_.node(node).identity().cluster_key;
@@ -261,7 +276,7 @@ void FoundingHistory::check(unsigned node, const Increment& increment, int64_t v
   const bool is_repeated = !counter.values.insert(value).second;
   const bool is_stale = key == increment.cluster_key && value <= increment.floor;
   counter.highest = std::max(counter.highest, value);
-  if ((is_repeated || is_stale) && !may_lose_keys_) {
+  if ((is_repeated || is_stale) && !may_lose_keys_ && !has_given_up_a_running_node(node)) {
     violation_ = fmt::format("counter {} is {} at node {} after it was {}, at {} ms",
                              increment.counter, value, node, counter.highest, now_us() / kMs);
   }

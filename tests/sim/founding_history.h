@@ -4,8 +4,8 @@
 //
 // It checks that no two clusters acknowledge writes, that no acknowledged increment is lost, and
 // that all nodes serve all keys within a minute of the last fault. Without persistence, a node that
-// has been in a minority for a minute drops its data. Keys may then be lost, and a new cluster may
-// follow the old one, but the old one must acknowledge nothing afterwards.
+// has been in a minority for a minute is removed, and drops its data. Keys may then be lost, and a
+// new cluster may follow the old one, but the old one must acknowledge nothing afterwards.
 //
 // Thread: the simulator's one.
 #pragma once
@@ -71,6 +71,7 @@ class FoundingHistory {
   void stop(unsigned node);
   void start(unsigned node);
   bool may_wipe();
+  bool has_given_up_a_running_node(unsigned node);
   void await_recovery();
 
   void work_for(uint64_t us);
@@ -88,6 +89,7 @@ class FoundingHistory {
   std::vector<std::pair<uint64_t, uint64_t>> clusters_;
   unsigned wipes_ = 0;
   uint64_t acknowledged_ = 0;
+  uint64_t first_cut_us_ = 0;
   std::string events_, violation_;
 };
 

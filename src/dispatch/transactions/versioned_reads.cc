@@ -100,8 +100,8 @@ class LocalReads {
  private:
   using Need = coordinator::Admission::Need;
 
-  // A new coordinator finds the changes of committed transactions only at the replicas that have
-  // promised it the slot, so a slot that is not settled is admitted as for a write. That is not
+  // A new coordinator finds the intents of committed transactions only through its
+  // election, so a slot that is not settled is admitted as for a write. That is not
   // needed without a write quorum, because then no transaction can commit either.
   Async<bool> admit_and_read(KeyRead& key) {
     const cluster::ClusterView& view = *cluster_.view();

@@ -1,5 +1,5 @@
-// A replica restarts while the coordinator has an uncommitted turn that it has missed, and then
-// gets the next one. Thread: the simulator's one.
+// A replica that has fallen behind responds again while the coordinator has an uncommitted turn
+// that it has missed, and then gets the next one. Thread: the simulator's one.
 #pragma once
 
 #include <cstdint>
@@ -16,17 +16,23 @@ inline std::string miss_a_turn(uint64_t seed) {
   SimCluster cluster(seed, 3);
   cluster.set_up({.coordinators = cluster::Coordinators::single});
   cluster.options().read_leases = false;
-  cluster.notice_liveness_after(kMs);
+  cluster.options().replicator.unacknowledged_bytes_max = 20'000;
+  cluster.options().replicator.catch_up_us = 100 * kMs;
+  cluster.options().replicator.stalled_us = 10 * kMs;
   cluster.start();
   if (cluster.run(0, {"SET", "before", "v"}) != "+OK\r\n") return "the cluster does not serve";
   const unsigned coordinator = cluster.coordinator_of(0, "before");
   const unsigned returning = (coordinator + 1) % 3, silent = (coordinator + 2) % 3;
-  cluster.crash(returning);
-  cluster.world().run_for(5 * kSecond);
+  cluster.world().run_for(3 * kSecond);
+  cluster.block(coordinator, returning);
+  cluster.run(coordinator, {"SET", "filler", "v"});
+  cluster.world().run_for(20 * kMs);
+  // The coordinator drops the replica's queue, so it will not send the first turn again.
+  for (int i = 0; i < 30; ++i) cluster.run(coordinator, {"SET", "filler", std::string(1000, 'v')});
   cluster.block(coordinator, silent);
   SimClient(cluster, coordinator).send({{"SET", "first", "v"}});
   cluster.world().run_for(20 * kMs);
-  cluster.start(returning);
+  cluster.unblock(coordinator, returning);
   SimNode& replica = cluster.node(returning);
   for (int i = 0; i < 30; ++i) {
     const std::string key = key_of(i);

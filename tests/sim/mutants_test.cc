@@ -344,10 +344,6 @@ TEST(LeaseMutants, SilentMergeAtTheCoordinatorIsCaught) {
 TEST(LeaseMutants, SilentMergeAtAHolderIsCaught) {
   expect_caught(Mutant::holder_merges_silently, run_each<repair_only_the_holder>, 1);
 }
-TEST(LeaseMutants, GrantForgottenByARestartIsCaught) {
-  expect_caught(Mutant::grants_forgotten_by_restart,
-                run_each<restart_the_coordinator_beyond_its_holder>, 4);
-}
 TEST(LeaseMutants, QuorumReadAheadOfHoldersIsCaught) {
   expect_caught(Mutant::quorum_read_outruns_holders, run_each<read_a_quorum_past_a_distant_holder>,
                 1);

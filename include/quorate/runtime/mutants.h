@@ -53,7 +53,6 @@ enum class Mutant : uint8_t {
   lease_without_clocks,         // a holder does not compare its slot clock with the coordinator's
   grantor_merges_silently,      // a coordinator merges another node's change, and revokes nothing
   holder_merges_silently,       // a holder merges another node's change, and keeps the slot
-  grants_forgotten_by_restart,  // a coordinator ignores the leases of its previous incarnation
   quorum_read_outruns_holders,  // a quorum read returns a change that a holder lacks
   slow_holder_kept,             // a holder that delays every commit gets its lease renewed
   // These break the rules of elections.

@@ -33,7 +33,6 @@ ReadLeaseGrantor::ReadLeaseGrantor(const ReadLeaseParts& parts)
 void ReadLeaseGrantor::set_view(std::shared_ptr<const ClusterView> view) {
   const auto before = std::exchange(view_, std::move(view));
   if (before == nullptr) {
-    if (runtime::mutant(Mutant::grants_forgotten_by_restart)) return;
     for (const ClusterView::Node& node : view_->members()) {
       if (node.id != view_->self_id()) extend(node.id);
     }

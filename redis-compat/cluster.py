@@ -62,7 +62,7 @@ class Cluster:
         self._binary = binary
         self._arguments = arguments
         self._turns = itertools.cycle(range(nodes))
-        self._joined = seeded
+        self._joined = self._is_founding = seeded
         self.redis = False
 
     def __enter__(self):
@@ -97,7 +97,14 @@ class Cluster:
             self._joined = True
         self.wait_until_agreed()
         wait_until("all members are up", self._all_are_up, AGREE_WITHIN_S, details=self.log_tail)
+        if self._is_founding:
+            wait_until("all members serve", self._all_have_joined, AGREE_WITHIN_S, details=self.log_tail)
+            self._is_founding = False
         return self
+
+    def _all_have_joined(self):
+        """A seeded node replies -LOADING until it has the cluster's key, which arrives after the ring."""
+        return all(node.info("progress").get("readiness") != "joining" for node in self.nodes)
 
     def _all_are_up(self):
         """Nodes agree on the ring while some still join, and at once after a restart."""

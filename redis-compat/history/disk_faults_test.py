@@ -87,8 +87,9 @@ class PowerCuts(DiskCase):
 
     def cut_power_repeatedly(self, appendfsync):
         self.start_cluster(appendfsync)
-        with self.cluster.connect() as connection:
-            persist(connection, Applications.initial_requests())
+        with self.by_role()[0].connect() as connection:
+            replies = persist(connection, [("DEL", "waiting"), *Applications.initial_requests()])
+        self.assertEqual([reply for reply in replies if isinstance(reply, wire.ReplyError)], [])
         applications = Applications()
         for number in range(self.ROUNDS):
             self.write_durably("round", number)

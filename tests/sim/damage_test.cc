@@ -130,6 +130,29 @@ TEST_F(Damage, DamagedRowIsAnErrorForItsKeyAlone) {
   EXPECT_EQ(dump.keys()["error"], "a row of slot " + std::to_string(key.slot) + " is damaged");
 }
 
+TEST_F(Damage, JournalMakesNoIncompleteCollectionOfADamagedRow) {
+  start();
+  ASSERT_EQ(run({"HSET", "hash", "saved", "a value in the row"}), redis::integer(1));
+  checkpoint();
+  ASSERT_TRUE(node_.stop_cleanly());
+  start();
+  ASSERT_EQ(run({"HSET", "hash", "journaled", "1"}), redis::integer(1));
+  ASSERT_EQ(run({"HINCRBY", "hash", "journaled", "1"}), redis::integer(2));
+  ASSERT_EQ(run({"EXPIRE", "hash", "1000"}), redis::integer(1));
+  node_.crash_process();
+  const std::string rows = node_.snapshot().rows;
+  for (size_t at = 0; (at = rows.find("a value in the row", at + 1)) != std::string::npos;) {
+    node_.flip_row_bit(at, 0);
+  }
+  for (int starts = 0; starts < 2; ++starts) {
+    start();
+    const std::string reply = run({"HGETALL", "hash"});
+    EXPECT_TRUE(reply.starts_with("-ERR the key could not be read from disk")) << reply;
+    checkpoint();
+    ASSERT_TRUE(node_.stop_cleanly());
+  }
+}
+
 TEST_F(Damage, AFullDiskRefusesWritesAndSaysWhy) {
   options_.store.memory_bytes_max = 1 << 20;
   start();

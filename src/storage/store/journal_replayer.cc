@@ -61,7 +61,21 @@ std::optional<RowKey> JournalReplayer::row_to_replay(const Record& record) const
 }
 
 runtime::Status JournalReplayer::load_to_replay(const ColdResult& row) {
-  return store_.workers().residency->load_to_replay(row);
+  const uint64_t damaged_before = core_.statistics().damaged_rows;
+  runtime::Status status = store_.workers().residency->load_to_replay(row);
+  if (core_.statistics().damaged_rows != damaged_before) damaged_rows_.insert(row.key);
+  return status;
+}
+
+// Such a record is skipped, because a few elements would otherwise stand for the whole collection.
+// The key stays unreadable.
+bool JournalReplayer::needs_damaged_row(const Record& record) const {
+  if (damaged_rows_.empty() || record.before == Before::absent) return false;
+  const bool is_partial = !record.element.empty() || record.type == RecordType::range ||
+                          record.type == RecordType::joined;
+  const object::Key key = key_of(record);
+  return is_partial && damaged_rows_.contains({key.slot, key.db, key.hash}) &&
+         store_.needs_load(key);
 }
 
 // Makes an entry for a cold key whose row was not read, because the record says all that matters
@@ -92,8 +106,7 @@ runtime::Status JournalReplayer::replay(const Record& record) {
     if (before == nullptr) before = insert_placeholder(key, record);
   }
   core_.clocks().add(record.slot, record.state.dot);
-  // The collection's row is damaged or was removed later, so one element would stand for the whole
-  // collection. A lone node skips it; a replica keeps it, because other replicas have the rest.
+  // The collection has no row if it was removed later.
   const bool replaces = record.before == Before::lasting || record.before == Before::expiring;
   if (!core_.replicated() && before == nullptr && replaces && !record.element.empty()) return {};
   // The journal's timestamps are trusted even if the wall clock has gone back since, because later
@@ -117,6 +130,7 @@ runtime::Status JournalReplayer::replay(const Record& record) {
 }
 
 void JournalReplayer::store_replayed(const object::Key& key, Entry* before, const Record& record) {
+  if (needs_damaged_row(record)) return;
   if (record.element.empty()) store_.contexts().note_context(key, record.state);
   WriteTarget at = core_.target(key, before, record.element);
   core_.store(at, record.state);
@@ -143,6 +157,7 @@ runtime::Status JournalReplayer::replay_merged(const Record& record) {
   }
   const object::Key key = key_of(record);
   if (record.type == RecordType::joined) {
+    if (needs_damaged_row(record)) return {};
     const auto object = object::Object::decode(record.context);
     if (!object) return std::unexpected(object.error());
     store_.merger().store_joined(key, core_.find(key), *object, record.state.dot, record.state.hlc);
@@ -152,6 +167,7 @@ runtime::Status JournalReplayer::replay_merged(const Record& record) {
     if (has(record)) return {};
     object::ByteReader in(record.context);
     core_.clocks().set_ranges(record.slot, in.varint());
+    if (needs_damaged_row(record)) return {};
     const auto state = object::RangeState::decode(in.raw(in.remaining()));
     if (!state) return std::unexpected(state.error());
     RangeMerge(store_, key, *state, RangeMerge::From::journal)

@@ -66,7 +66,7 @@ runtime::Status Residency::load_to_replay(const ColdResult& row) {
       return {};
     case ColdResult::Kind::damaged:
       store_.damage().note_damaged_row(row.key.slot);
-      spdlog::error("A row of slot {} is damaged; the journal overrides it", row.key.slot);
+      spdlog::error("A row of slot {} that the journal needs is damaged", row.key.slot);
       return {};
     case ColdResult::Kind::failed:
       break;

@@ -8,6 +8,7 @@
 
 #include <functional>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "quorate/runtime/error.h"
@@ -45,6 +46,7 @@ class JournalReplayer {
 
  private:
   object::Key key_of(const Record& record) const;
+  bool needs_damaged_row(const Record& record) const;
   Entry* insert_placeholder(const object::Key& key, const Record& record);
   runtime::Status replay_merged(const Record& record);
   void store_replayed(const object::Key& key, Entry* before, const Record& record);
@@ -52,6 +54,7 @@ class JournalReplayer {
   ShardStore& store_;
   StoreCore& core_;
   std::vector<RowKey> contexts_on_disk_;  // the start of each slot and database with such keys
+  std::set<RowKey> damaged_rows_;
 };
 
 }  // namespace quorate::storage

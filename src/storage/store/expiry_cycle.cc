@@ -55,8 +55,12 @@ bool ExpiryCycle::walk_database(size_t& budget) {
   if (!store_.table().has_database(at_.db)) return true;
   if (core_.counters().volatile_keys(at_.db) == 0 && !core_.counters().elements_expire())
     return true;
-  for (unsigned slot = at_.slot; slot < object::kSlots; slot += store_.shape().shards) {
+  const uint64_t now = store_.now_ms();
+  const unsigned shards = store_.shape().shards;
+  const auto& table = store_.table();
+  for (unsigned slot = at_.slot; slot < object::kSlots; slot += shards) {
     if (slot != at_.slot) at_ = {static_cast<uint16_t>(slot), at_.db, 0};
+    if (table.counts(at_.db, at_.slot).next_expiry_ms > now) continue;  // Few slots are due.
     if (is_due({at_.slot, at_.db}) && !walk_slot(budget)) return false;
   }
   return true;

@@ -27,6 +27,9 @@ class MapMaker {
       if (!view_.holds(slot, view_.self())) continue;
       Sets sets{others_of(view_.preference_list(slot))};
       const auto other = view_.other_list(slot);
+      // The previous replicas stay peers, because turns in flight need their acknowledgements.
+      const bool was_replica = std::ranges::find(other, view_.self()) != other.end();
+      if (was_replica) others_of(other);
       if (!other.empty() && !view_.has_elections()) sets.push_back(others_of(other));
       if (sets.size() == 2 && sets[0] == sets[1]) sets.pop_back();
       map_->group_of_slot[slot] = number_of(sets);

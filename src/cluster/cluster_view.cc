@@ -99,6 +99,7 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
     const bool same = previous != nullptr && *(previous->*texts) == now;
     (*view).*texts = same ? previous->*texts : std::make_shared<const SharedTexts>(std::move(now));
   }
+  view->definitions_ = std::make_shared<const MemberList>(all_texts_of(source.members));
   view->data_format_ = common_data_format(source.members);
   view->databases_ = DatabaseMap::of(source.members);
   view->followed_ = ReplicatedMaster::of(source.members);

@@ -551,6 +551,7 @@ void GossipOfMembers::apply_rumor(const LivenessRumor& rumor) {
 
 void GossipOfMembers::refute(uint64_t incarnation) {
   incarnation_ = incarnation_for(own_, incarnation + 1);
+  ++statistics_.refutations;
   change_health(1);
   spread_own_liveness();
   // This node may have been cut off, and may wrongly consider others gone. Let them refute that.

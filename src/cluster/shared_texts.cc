@@ -78,4 +78,13 @@ void copy_texts(const MemberList& from, MemberList& to, TextKind kind, uint64_t 
   }
 }
 
+MemberList all_texts_of(const MemberList& members) {
+  using enum TextKind;
+  MemberList texts;
+  for (const TextKind kind : {function_library, user, directive, search_index}) {
+    copy_texts(members, texts, kind);
+  }
+  return texts;
+}
+
 }  // namespace quorate::cluster

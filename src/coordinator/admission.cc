@@ -81,6 +81,7 @@ void Admission::check_for_pause() {
   const uint64_t since_us = std::exchange(last_turn_us_, now);
   // A long command causes no failover, because the control thread keeps responding to probes.
   if (parts_.heartbeat != nullptr && !parts_.heartbeat->has_stopped(since_us, now)) return;
+  ++pauses_;
   parts_.elections.doubt_terms();
   parts_.settled.doubt_all();
 }
@@ -178,14 +179,18 @@ bool Admission::pass(const object::Key& key, Need need, QuorumChoice own) {
     return need == Need::read && own.empty() && is_current(key, Certainty::to_read_after_commit);
   }
   check_for_pause();
-  const cluster::Quorum quorum = own.in(view_->quorum());
-  Group* const mixed = parts_.elections.group_of_mixed_write(key, quorum.write);
   return !is_blind() && is_current(key, Certainty::to_change) &&
-         view_->healthy_replicas(key.slot) >= quorum.write &&
+         view_->healthy_replicas(key.slot) >= own.in(view_->quorum()).write &&
          can_store(parts_.coordinator.store()) && send_window_.is_open(key.slot) &&
-         (mixed == nullptr ||
-          mixed->obstacle_to(key, parts_.elections.durability_of(key.name, quorum.write), false) ==
-              Group::Obstacle::none);
+         !meets_other_kind(key, own);
+}
+
+bool Admission::meets_other_kind(const object::Key& key, QuorumChoice own) {
+  const unsigned write = own.in(view_->quorum()).write;
+  Group* const group = parts_.elections.group_of_mixed_write(key, write);
+  if (group == nullptr) return false;
+  const Durability durability = parts_.elections.durability_of(key.name, write);
+  return group->obstacle_to(key, durability, false) != Group::Obstacle::none;
 }
 
 bool Admission::rely_on(std::span<const uint16_t> slots) {

@@ -2,10 +2,10 @@
 // replication. Thread: the shard's.
 #pragma once
 
-#include <algorithm>
 #include <functional>
 #include <utility>
 
+#include "quorate/coordinator/replication/change_intake.h"
 #include "quorate/coordinator/shard_cluster.h"
 
 #include "coordinator/election/elections.h"
@@ -25,9 +25,7 @@ class ShardCluster::ElectionEvents final : public ElectionHost {
       : of_(of), on_elected_(std::move(on_elected)) {}
 
   bool may_hand_over(const object::SlotSet& slots) override {
-    const auto is_wanted = [&](uint16_t slot) { return slots.contains(slot); };
-    return std::ranges::none_of(of_.before_handover_(), is_wanted) &&
-           of_.has_finished_coordinating();
+    return !of_.before_handover_().overlaps(slots) && of_.has_finished_coordinating();
   }
   void on_role_changed(const object::SlotSet& slots) override {
     if (!of_.elections_->term_of(slots.first())) of_.turn_of_loss_ = last_turn();
@@ -41,7 +39,10 @@ class ShardCluster::ElectionEvents final : public ElectionHost {
   }
   void on_installed(const object::NodeId& voter) override { of_.replicator_.on_up(voter); }
   void on_replaced(uint16_t slot) override { of_.replica_reads_.merged(slot); }
-  void hurry(uint16_t slot) override { of_.admission_.hurry(slot); }
+  void apply_whole(const object::NodeId& from, std::string_view batch, ChangeIntake::Accept accept,
+                   ChangeIntake::Done done) override {
+    of_.replicator_.intake().apply_whole({from, true}, batch, std::move(accept), std::move(done));
+  }
   bool has_keys() const override { return !is_empty(of_.coordinator_.store()); }
   bool has_caught_up() const override { return of_.caught_up_; }
   bool is_settled(const object::SlotSet& slots) const override {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/cluster/data_format.h"
+#include "quorate/coordinator/replication/hinted_handoff.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/store/commit_records.h"
@@ -35,6 +36,16 @@ cluster::PeerLinksSettings with_lane(cluster::PeerLinksSettings settings, cluste
   return settings;
 }
 
+// Replicas that are being removed are not waited for.
+bool has_healthy_majority(const ClusterView& view, std::span<const ClusterView::Place> replicas) {
+  size_t healthy = 0, remaining = 0;
+  for (const ClusterView::Place place : replicas) {
+    if (view.member(place).healthy()) ++healthy;
+    if (!view.member(place).removed()) ++remaining;
+  }
+  return healthy >= std::min(replicas.size() / 2 + 1, remaining);
+}
+
 // A node that can store nothing takes part in no election, and must not hold up a join.
 bool may_pull_slots(const Elections& elections, const storage::ShardStore& store,
                     const SlotTransfer& transfer) {
@@ -58,7 +69,6 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
           Replicator::Parts{parts.loop, calls_, parts.coordinator, parts.actors, parts.directory},
           settings.replicator),
       copy_waits_(parts.loop, calls_, replicator_),
-      handoff_(parts.coordinator.store(), replicator_),
       repair_{parts.loop,   parts.random,        calls_, bulk_, parts.coordinator.store(),
               parts.actors, replicator_.access()},
       range_source_(repair_, settings.ranges),
@@ -192,7 +202,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   elections_->set_view(view_);
   promises_->set_view(view_);
   replica_reads_.set_view(view_);
-  handoff_.offer_hints(*view_, before.get());
+  offer_hints(store, replicator_, *view_, before.get());
   transfer_.set_view(view_);
   removals_.set_view(view_);
   if (regions_ != nullptr) regions_->view_changed();
@@ -243,11 +253,8 @@ bool ShardCluster::all_can_read(uint64_t format) const {
 
 // Whether this node no longer coordinates some slot that it coordinated in `before`.
 bool ShardCluster::loses_slots(const ClusterView& before) const {
-  for (unsigned number = 0; number < object::kSlots; ++number) {
-    const auto slot = static_cast<uint16_t>(number);
-    if (before.self_coordinates(slot) && !view_->self_coordinates(slot)) return true;
-  }
-  return false;
+  const std::span<const object::SlotSet> slots = before.coordinated_slots();
+  return before.self() < slots.size() && !view_->self_coordinates(slots[before.self()]);
 }
 
 void ShardCluster::apply_health_changes(const ClusterView& before) {
@@ -302,16 +309,9 @@ std::optional<NodeId> ShardCluster::route(const object::Key& key, Access access,
 }
 
 bool ShardCluster::keeps_hints() const {
-  return std::ranges::any_of(handoff_.count_hints(*view_), [](uint64_t keys) { return keys != 0; });
+  return std::ranges::any_of(count_hints(repair_.store, *view_),
+                             [](uint64_t keys) { return keys != 0; });
 }
-
-bool ShardCluster::has_undecided_changes() const { return elections_->has_frozen_tail(); }
-
-void ShardCluster::when_committed(std::move_only_function<void(bool)> done) {
-  elections_->when_all_committed(std::move(done));
-}
-
-bool ShardCluster::has_uncommitted_changes() const { return elections_->has_tail(); }
 
 void ShardCluster::confirm_read(const object::SlotSet& slots, uint64_t promises,
                                 std::move_only_function<void(bool)> done) {
@@ -394,70 +394,13 @@ void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
   if (others.size() + 1 < view_->quorum().read) {
     return done(runtime::fail("too few other replicas can be reached"));
   }
-  const std::optional<TermId> term = elections_->term_of(slot);
-  if (term && others.size() >= view_->quorum().replicas / 2) {
-    return settle_in_term(slot, *term, others, std::move(done));
+  const bool has_majority = elections_->term_of(slot) &&
+                            has_healthy_majority(*view_, view_->preference_list(slot)) &&
+                            has_healthy_majority(*view_, view_->other_list(slot));
+  if (view_->has_strict_writes() && !has_majority) {
+    return done(runtime::fail("this node has no majority"));
   }
-  if (view_->has_strict_writes()) return done(runtime::fail("this node has no majority"));
   puller_.pull(slot, std::move(others), std::move(done));
-}
-
-// A replica that must discard changes of the slot sends nothing of it until this node has caught up
-// with a majority. So the pulls do not wait for each other. During a handover, it takes a majority
-// of the previous replicas as well.
-void ShardCluster::settle_in_term(uint16_t slot, const TermId& term,
-                                  const std::vector<NodeId>& others,
-                                  repair::SlotPuller::Done done) {
-  using List = std::span<const ClusterView::Place>;
-  struct Pulls {
-    size_t open = 0;
-    std::shared_ptr<const ClusterView> view;
-    std::vector<ClusterView::Place> sources;  // with this node
-    runtime::Status status;
-    repair::SlotPuller::Done done;
-
-    ptrdiff_t count_pulled(List list) const {
-      return std::ranges::count_if(
-          list, [this](auto place) { return std::ranges::count(sources, place) != 0; });
-    }
-    ptrdiff_t count_removed(List list) const {
-      return std::ranges::count_if(list,
-                                   [this](auto place) { return view->member(place).removed(); });
-    }
-    bool has_majority_of(List list) const {
-      return count_pulled(list) >=
-             std::min(std::ssize(list) / 2 + 1, std::ssize(list) - count_removed(list));
-    }
-    // A replica with a tail must not wait for itself. So once all were tried, half of them are
-    // enough, because that overlaps with every majority. The slots of removed replicas were copied
-    // before the handover.
-    bool has_enough_previous(List list) const {
-      const auto was_tried = [this](auto place) {
-        return view->member(place).healthy() || view->member(place).removed();
-      };
-      return has_majority_of(list) ||
-             (open == 1 && std::ranges::all_of(list, was_tried) && count_pulled(list) != 0 &&
-              2 * (count_pulled(list) + count_removed(list)) >= std::ssize(list));
-    }
-  };
-  const auto pulls =
-      std::make_shared<Pulls>(Pulls{1 + others.size(), view_, {}, {}, std::move(done)});
-  const auto count = [this, pulls, slot, term](const NodeId& source, runtime::Status status) {
-    if (status) {
-      pulls->sources.push_back(pulls->view->find(source));
-    } else {
-      pulls->status = std::move(status);
-    }
-    if (pulls->has_majority_of(pulls->view->preference_list(slot)) &&
-        pulls->has_enough_previous(pulls->view->other_list(slot))) {
-      elections_->note_caught_up(term, slot);
-    } else if (pulls->open == 1 && pulls->status) {
-      pulls->status = runtime::fail("too few of the previous replicas can be reached");
-    }
-    if (--pulls->open == 0) pulls->done(std::move(pulls->status));
-  };
-  count(view_->self_id(), {});
-  for (const NodeId& other : others) puller_.pull(slot, other, std::bind_front(count, other));
 }
 
 // Every other replica has all that this node had, so one source is enough.
@@ -530,14 +473,7 @@ ClusterStats ShardCluster::stats() const {
   stats.catching_up = catch_up_.progress();
   stats.repair = comparison_.progress();
   stats.settled_slots = settled_.count();
-  const Group::Statistics elections = elections_->statistics();
-  stats.term = elections.term;
-  stats.elections_won = elections.won;
-  stats.discarded_keys = elections.discarded_keys;
-  stats.rollbacks = elections.rollbacks;
-  stats.replaced_slots = elections.replaced_slots;
-  stats.recovering_slots = elections.recovering_slots;
-  stats.waiting_slots = elections.waiting_slots;
+  elections_->add_statistics(stats);
   stats.read_lease_slots = replica_reads_.leases().held_slots();
   stats.read_lease_revocations = replica_reads_.grants().revocations();
   stats.slots_to_take = transfer_.progress().slots;
@@ -546,7 +482,7 @@ ClusterStats ShardCluster::stats() const {
     const bool here = coordinator_.store().shape().owns(static_cast<uint16_t>(slot));
     stats.coordinated_slots += here && view_->self_coordinates(static_cast<uint16_t>(slot)) ? 1 : 0;
   }
-  const std::vector<uint64_t> kept = handoff_.count_hints(*view_);
+  const std::vector<uint64_t> kept = count_hints(repair_.store, *view_);
   for (size_t place = 0; place < kept.size(); ++place) {
     const cluster::ClusterView::Node& node = view_->members()[place];
     if (node.id == view_->self_id()) continue;

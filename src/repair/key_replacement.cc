@@ -1,29 +1,41 @@
 #include "quorate/repair/key_replacement.h"
 
+#include <algorithm>
 #include <memory>
 #include <utility>
 
 #include "repair/range_transfer.h"
 
 namespace quorate::repair {
+namespace {
 
-runtime::Async<runtime::Result<bool>> replace_key(const RepairParts& parts, KeyName key,
-                                                  object::NodeId source,
-                                                  std::function<bool()> is_wanted) {
-  // A step in flight outlives a cancelled coroutine, and must then change nothing.
-  const auto wanted = std::make_shared<std::function<bool()>>(std::move(is_wanted));
-  const auto transfer = std::make_shared<RangeTransfer>(parts, std::move(key), source);
-  transfer->replace_while([weak = std::weak_ptr(wanted)] {
-    const auto still_wanted = weak.lock();
-    return still_wanted != nullptr && (*still_wanted)();
-  });
-  for (;;) {
-    runtime::Future<runtime::Result<bool>> step(parts.loop);
-    transfer->step(step.setter());
-    const runtime::Result<bool> is_complete = co_await step;
-    if (!is_complete) co_return is_complete;
-    if (*is_complete) co_return transfer->has_replaced();
+runtime::Async<runtime::Status> replace_each(const RepairParts& parts, KeyReplacement& of) {
+  while (!of.keys.empty()) {
+    const auto key = std::make_shared<const KeyName>(std::move(of.keys.back()));
+    of.keys.pop_back();
+    const auto transfer = std::make_shared<RangeTransfer>(parts, *key, of.source);
+    // A step in flight outlives a cancelled coroutine, and must then change nothing.
+    transfer->replace_while([&of, weak = std::weak_ptr(key)] {
+      const auto current = weak.lock();
+      return current != nullptr && of.is_wanted(*current);
+    });
+    runtime::Async<runtime::Status> running = transfer->run();
+    runtime::Status status = co_await running;
+    if (transfer->has_replaced()) of.on_changed(*key);
+    if (!status) co_return status;
   }
+  co_return runtime::Status();
+}
+
+}  // namespace
+
+runtime::Async<runtime::Status> replace_keys(const RepairParts& parts, KeyReplacement replacement) {
+  std::vector<runtime::Async<runtime::Status>> workers;
+  while (workers.size() < std::min(replacement.keys.size(), RangeTransfer::kConcurrentMax)) {
+    workers.push_back(replace_each(parts, replacement));
+  }
+  runtime::Async<runtime::Status> replacing = runtime::when_all(std::move(workers));
+  co_return co_await replacing;
 }
 
 }  // namespace quorate::repair

@@ -37,6 +37,13 @@ void RangeTransfer::replace_while(std::function<bool()> is_wanted) {
   request_.replaces = true;
 }
 
+// The first request is that of a replacement, whose response tells an absent key from a refusal.
+void RangeTransfer::stage_into(std::shared_ptr<Stage> stage) {
+  QUORATE_ASSERT(!source_ && done_ == nullptr);
+  stage_ = std::move(stage);
+  request_.replaces = true;
+}
+
 // Ranges may also come from a transfer between regions. While this transfer's own ranges are being
 // applied, only their number tells the two apart.
 void RangeTransfer::will_apply(const object::Change& change) {
@@ -60,6 +67,17 @@ void RangeTransfer::step(Stepped done) {
   // Backpressure, as for a client: wait for a checkpoint, so that written data can leave memory.
   parts_.store.checkpoint(
       [self = shared_from_this()] { self->with_key(&RangeTransfer::send_next); });
+}
+
+runtime::Async<runtime::Status> RangeTransfer::run() {
+  while (stage_ == nullptr || stage_->is_usable) {
+    runtime::Future<runtime::Result<bool>> stepped(parts_.loop);
+    step(stepped.setter());
+    const runtime::Result<bool> is_complete = co_await stepped;
+    if (!is_complete) co_return std::unexpected(is_complete.error());
+    if (*is_complete) break;
+  }
+  co_return runtime::Status();
 }
 
 void RangeTransfer::end_step(runtime::Result<bool> result) {
@@ -131,6 +149,7 @@ void RangeTransfer::received(cluster::PeerCalls::Response peer_response) {
     return with_key(&RangeTransfer::remove_key);
   }
   if (source_) return merge_ranges();
+  if (stage_ != nullptr) request_.replaces = false;
   const auto reader = object::ChangeReader::open(response_.changes);
   if (!reader) return end_step(unreadable_ranges());
   parts_.access.intern(reader->actors(), [self = shared_from_this()](const auto& handles) {
@@ -181,13 +200,13 @@ void RangeTransfer::merge_ranges() {
   const size_t outcomes = response_.outcomes.size();
   if (outcomes == 0 || outcomes > request_.ranges.size()) return end_step(unreadable_ranges());
   if (response_.changes.empty()) return with_key(&RangeTransfer::note_outcomes);
-  if (request_.replaces) {
+  if (request_.replaces || stage_ != nullptr) {
     const auto reader = object::ChangeReader::open(response_.changes);
     if (!reader) return end_step(unreadable_ranges());
     return parts_.access.intern(reader->actors(), [self = shared_from_this()](const auto& handles) {
       if (!handles) return self->end_step(std::unexpected(handles.error()));
       self->handles_ = *handles;
-      self->with_key(&RangeTransfer::replace_ranges);
+      self->with_key(&RangeTransfer::take_ranges);
     });
   }
   own_ranges_ = std::ranges::count(response_.outcomes, RangeResponse::Outcome::sent);
@@ -199,9 +218,8 @@ void RangeTransfer::merge_ranges() {
   });
 }
 
-// ReplicaAccess::apply() would refuse these ranges, like any repair of a key that is being
-// replaced.
-void RangeTransfer::replace_ranges() {
+// ReplicaAccess::apply() would refuse these ranges, like any repair of a key in a frozen tail.
+void RangeTransfer::take_ranges() {
   auto reader = object::ChangeReader::open(response_.changes);
   for (object::Change change; reader;) {
     const auto has_more = reader->next(handles_, change);
@@ -209,22 +227,32 @@ void RangeTransfer::replace_ranges() {
     const bool is_of_key = has_more && change.kind == object::ChangeKind::range &&
                            change.db == key_.db && change.key == key_.name;
     if (!is_of_key) break;
-    if (auto status = replace(change); !status) return end_step(std::unexpected(status.error()));
+    if (auto status = take(change); !status) return end_step(std::unexpected(status.error()));
   }
   end_step(unreadable_ranges());
 }
 
 // The source has nothing of the key.
 void RangeTransfer::remove_key() {
-  if (const storage::Entry* const entry = parts_.store.find(key_)) {
+  const storage::Entry* const entry = parts_.store.find(key_);
+  if (stage_ != nullptr) {
+    if (is_visible(entry)) stage_->is_usable = false;
+  } else if (entry != nullptr) {
     const object::RangeState nothing{object::RangeState::Mode::replace};
-    const auto status = replace(range_change(key_, entry->dot(), entry->hlc(), nothing, body_));
+    const auto status = take(range_change(key_, entry->dot(), entry->hlc(), nothing, body_));
     if (!status) return end_step(std::unexpected(status.error()));
   }
   end_step(true);
 }
 
-runtime::Status RangeTransfer::replace(const object::Change& change) {
+runtime::Status RangeTransfer::take(const object::Change& change) {
+  if (stage_ != nullptr) {
+    if (stage_->changes.bytes() + change.payload.size() > stage_->bytes_max) {
+      stage_->is_usable = false;
+    }
+    if (stage_->is_usable) stage_->changes.add(change);
+    return {};
+  }
   const uint64_t position = parts_.store.journal().end_position();
   runtime::Status status = parts_.store.merger().apply(change);
   has_replaced_ = has_replaced_ || parts_.store.journal().end_position() != position;
@@ -257,8 +285,12 @@ void RangeTransfer::remember_context() {
   const object::RangeState state{object::RangeState::Mode::remember,
                                  object::ElementRange::none(),
                                  {forgets ? object::CausalContext() : source.seen, {}}};
-  const auto status =
-      parts_.store.merger().apply(range_change(key_, source.dot, source.hlc, state, body_));
+  const object::Change change = range_change(key_, source.dot, source.hlc, state, body_);
+  if (stage_ != nullptr) {
+    if (!parts_.store.clocks().covers(key_.slot, source.seen)) stage_->changes.add(change);
+    return end_step(true);
+  }
+  const auto status = parts_.store.merger().apply(change);
   if (!status) return end_step(std::unexpected(status.error()));
   parts_.access.after_journal([self = shared_from_this()] { self->end_step(true); });
 }

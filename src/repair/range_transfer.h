@@ -23,11 +23,23 @@
 
 #include "quorate/repair/range_messages.h"
 #include "quorate/repair/replica_access.h"
+#include "quorate/runtime/async.h"
 
 namespace quorate::repair {
 
 class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
  public:
+  // The source drops responses if more than PeerLinksSettings::waiters_max wait for its link.
+  static constexpr size_t kConcurrentMax = 48;
+
+  // The changes that some transfers have fetched and not applied.
+  struct Stage {
+    Stage(const object::ActorTable& actors, size_t limit) : changes(actors), bytes_max(limit) {}
+
+    object::ChangeWriter changes;
+    const size_t bytes_max;
+    bool is_usable = true;  // Otherwise the transfers have ended early.
+  };
   // Receives whether the transfer is complete.
   using Stepped = std::move_only_function<void(runtime::Result<bool>)>;
 
@@ -40,9 +52,13 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
   // false. REQUIRES: called before the first step.
   void replace_while(std::function<bool()> is_wanted);
   bool has_replaced() const { return has_replaced_; }
+  // Makes the transfer collect its changes (key_staging.h). REQUIRES: called before the first step.
+  void stage_into(std::shared_ptr<Stage> stage);
 
   // Sends at most one request. REQUIRES: a shared_ptr owns this object, and no step is running.
   void step(Stepped done);
+  // Takes all steps. REQUIRES: the same, and this object outlives the coroutine.
+  runtime::Async<runtime::Status> run();
 
   // REQUIRES: the transfer is complete.
   const object::CausalContext& source_context() const { return source_.value().seen; }
@@ -70,9 +86,9 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
   void read_context(std::span<const object::ActorId> handles);
   void begin_passes();
   void merge_ranges();
-  void replace_ranges();
+  void take_ranges();
   void remove_key();
-  runtime::Status replace(const object::Change& change);
+  runtime::Status take(const object::Change& change);
   void note_outcomes();
   void remember_context();
   void end_step(runtime::Result<bool> result);
@@ -89,7 +105,8 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
   std::optional<int64_t> own_ranges_;  // those of response_ that have yet to be applied
   Stepped done_;
   std::function<bool()> is_wanted_;       // null unless the key is replaced
-  std::vector<object::ActorId> handles_;  // the actors in response_, if the key is replaced
+  std::shared_ptr<Stage> stage_;          // null unless the key is staged
+  std::vector<object::ActorId> handles_;  // the actors in response_, in both of these cases
   bool has_replaced_ = false;
 };
 

@@ -87,6 +87,23 @@ void SlotPuller::pull(uint16_t slot, std::vector<NodeId> from, Done done) {
       });
 }
 
+void SlotPuller::pull_urgently(const object::SlotSet& slots, const std::vector<NodeId>& from,
+                               Done done) {
+  if (slots.empty() || from.empty()) return done({});
+  struct Pending {
+    size_t slots = 0;
+    Done done;
+  };
+  const auto pending = std::make_shared<Pending>(Pending{slots.size(), std::move(done)});
+  slots.for_each([&](uint16_t slot) {
+    pull(slot, from, [pending](runtime::Status status) {
+      const bool is_over = --pending->slots == 0 || !status;
+      if (is_over && pending->done) std::exchange(pending->done, nullptr)(std::move(status));
+    });
+  });
+  hurry(slots.first());
+}
+
 void SlotPuller::pull_missing(uint16_t slot, const NodeId& from, Done done) {
   ++open_;
   queue_fetch(std::make_shared<Pull>(slot, from, std::move(done)));

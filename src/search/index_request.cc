@@ -92,7 +92,7 @@ void submit_part(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
     worker.run_outside([&engine = worker.engine(), is_leased = share->needs_leases,
                         done = std::move(done), part = *std::move(part)]() mutable {
       if (!is_leased || !part) return done(std::move(part));
-      engine.shard_cluster()->when_committed(
+      engine.shard_cluster()->terms().when_all_committed(
           [done = std::move(done), part = std::move(part)](bool has_committed) mutable {
             done(has_committed ? std::move(part) : std::unexpected(std::string(kNotLeased)));
           });

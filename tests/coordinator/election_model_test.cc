@@ -3,7 +3,8 @@
 // this model runs thousands of them in that time.
 //
 // A key is the set of the turns that have changed it. The steps follow Candidate, TailRepair and
-// Voter, with one slot for each key.
+// Voter, with one slot for each key. As in a slot clock, a replica still counts a discarded turn as
+// seen, and a merge takes a turn that is seen but absent for removed.
 #include <algorithm>
 #include <array>
 #include <bitset>
@@ -48,22 +49,20 @@ class ElectionModel {
   enum class Role : uint8_t { follower, proposed, established };
 
   struct Turn {
-    uint64_t round = 0;
     Keys keys;
     std::array<Turns, kKeys> read;
   };
   struct Replica {
     object::NodeId id{};
     storage::Standing standing;
-    std::array<Turns, kKeys> data;
-    Keys adopted;       // The tail has these keys,
-    Turns uncommitted;  // and those of these turns.
-    Reach adopted_reach;
+    std::array<Turns, kKeys> data, seen;
+    Keys adopted;               // The tail has these keys,
+    Turns uncommitted;          // and those of these turns.
+    bool has_discards = false;  // It counts only while `adopted` has keys.
     // A restart resets the rest.
-    bool is_live = false;
+    bool is_source = false;
     ReceiptLog receipts;
     Role role = Role::follower;
-    Keys caught_up;
     std::vector<object::NodeId> installers;
   };
   using Replicas = std::vector<Replica*>;
@@ -93,16 +92,7 @@ class ElectionModel {
     }
     return keys;
   }
-  Reach reach(const Replica& of) const {
-    if (!followers_have_tails()) return {};
-    Reach last = of.adopted.any() ? of.adopted_reach : Reach();
-    for (size_t turn = 0; turn < turns_.size(); ++turn) {
-      if (of.uncommitted[turn]) last = std::max(last, {turns_[turn].round, turn});
-    }
-    return last;
-  }
-  static void resolve(Replica& at, const Ballot& term, Keys keys, Reach reach) {
-    at.adopted_reach = reach;
+  static void resolve(Replica& at, const Ballot& term, Keys keys) {
     at.standing.tail_term = term;
     at.standing.torn = false;
     at.adopted = keys;
@@ -114,7 +104,7 @@ class ElectionModel {
   static void promise(Replica& at, const Ballot& ballot) {
     if (ballot <= at.standing.promised) return;
     at.standing.promised = ballot;
-    at.is_live = false;
+    at.is_source = false;
     at.role = Role::follower;
   }
 
@@ -138,10 +128,8 @@ class ElectionModel {
       stand(at);
     } else if (kind < 6 || leader->role == Role::proposed) {
       if (&at != &*leader) install(*leader, at);
-    } else if (kind < 11) {
-      write(*leader);
     } else {
-      settle(*leader);
+      write(*leader);
     }
   }
 
@@ -158,7 +146,7 @@ class ElectionModel {
   }
 
   void restart(Replica& at) {
-    at.is_live = false;
+    at.is_source = false;
     at.role = Role::follower;
     at.receipts = ReceiptLog(at.standing.promised, UINT64_MAX);
     note(at, "restarts");
@@ -171,7 +159,6 @@ class ElectionModel {
     for (const Replica* const of : voters) {
       votes.push_back({of->id, true, of->standing, tail(*of).any(), text_of(tail(*of)),
                        of->receipts, true, true});
-      votes.back().reach = reach(*of);
     }
     return votes;
   }
@@ -179,32 +166,30 @@ class ElectionModel {
   void stand(Replica& at) {
     const Replicas voters = reachable_from(at);
     const auto plan = plan_election(votes_of(voters), {majority(), replicas_.size()});
-    // Five voters cannot always prove that no tail was discarded, and then adopt all of them.
-    const bool is_enough = plan && (!plan->is_forced || followers_have_tails());
-    if (voters.size() == replicas_.size() && !is_enough)
+    if (voters.size() == replicas_.size() && (!plan || plan->is_unverified))
       violation_ = fmt::format("replica {} has no plan although all have voted", at.id[0]);
     if (!plan) return;
     const Ballot ballot{++rounds_, at.id};
     for (Replica* const voter : voters) promise(*voter, ballot);
-    const bool keeps_own_tail_only = !plan->copies_tail && !plan->discards_from;
-    const Keys adopted = keys_of(plan->adopted), urgent = keys_of(plan->urgent);
     Replicas sources;
     for (const object::NodeId& source : plan->sources) sources.push_back(&replica(source));
-    Replica* const replacement = plan->discards_from ? &replica(*plan->discards_from) : nullptr;
-    Reach longest = replacement != nullptr ? Reach() : reach(at);
-    for (const Replica* const source : sources) longest = std::max(longest, reach(*source));
-    if (replacement != nullptr && !plan->source_is_complete) {
-      for (const Replica* const source : sources)
-        merge(*replacement, *source, tail(at) & ~tail(*source));
+    Keys adopted;
+    for (const AdoptedTail& of : plan->adopted) {
+      adopted |= keys_of(of.keys);
+      replica(of.source).is_source = true;
     }
-    if (repair(at, keeps_own_tail_only ? Keys() : adopted, longest, sources, replacement, urgent)) {
-      const bool catches_up = plan->needs_complete_majority && !is_interrupted();
-      for (const Replica* const source : sources) merge(at, *source, catches_up ? ~Keys() : Keys());
-      const bool is_complete = plan->is_complete || catches_up;
-      resolve(at, ballot, replacement != nullptr ? adopted : tail(at), longest);
+    Replica* replacement = plan->discards_from ? &replica(*plan->discards_from) : nullptr;
+    Replica dropped_slots;
+    for (const Replica* const source : sources) {
+      if (replacement == nullptr || source == replacement) continue;
+      if ((tail(at) & (tail(*source) | tail(*replacement))).any()) replacement = &dropped_slots;
+      if (replacement != &dropped_slots) merge(*replacement, *source, tail(at));
+    }
+    if (repair(at, adopted, sources, replacement) &&
+        (!plan->fetches_all || pull(at, sources, ~Keys()))) {
+      resolve(at, ballot, plan->is_discard_final ? Keys() : tail(at));
       at.standing.installed = {ballot, {}};
-      if (is_complete) at.standing.complete = ballot;
-      at.caught_up = is_complete ? ~Keys() : urgent;
+      at.standing.complete = ballot;
       at.role = Role::proposed;
       at.installers = plan->installers;
     }
@@ -215,39 +200,57 @@ class ElectionModel {
 
   static void merge(Replica& into, const Replica& from, Keys keys) {
     for (size_t key = 0; key < kKeys; ++key) {
-      if (keys[key]) into.data[key] |= from.data[key];
+      if (!keys[key]) continue;
+      const Turns removed = (into.seen[key] & ~into.data[key]) | (from.seen[key] & ~from.data[key]);
+      into.data[key] = (into.data[key] | from.data[key]) & ~removed;
+      into.seen[key] |= from.seen[key];
     }
   }
 
-  // This is TailRepair::run(). Returns false if it is interrupted.
-  bool repair(Replica& at, Keys adopted, Reach longest, const Replicas& sources,
-              const Replica* replacement, Keys more, bool has_access = true) {
-    const Keys own = replacement != nullptr ? tail(at) : Keys();
-    const bool is_longer = replacement == nullptr && longest != Reach() && longest <= reach(at);
-    if (!is_longer && (replacement != nullptr || adopted.any())) {
-      at.standing.tail_term = std::max(at.standing.tail_term, at.standing.installed.ballot);
-      at.standing.torn = true;
-      if (replacement == nullptr && longest != Reach())
-        at.standing.tail_term = at.standing.promised;
-    }
-    if (adopted.any()) at.adopted_reach = std::max(reach(at), longest);
-    at.adopted |= adopted;
-    if (!has_access) return false;
+  // These return false if they are interrupted.
+  bool pull(Replica& at, const Replicas& sources, Keys keys) {
     const size_t first = random_->below(kKeys);
     for (size_t i = 0; i < kKeys; ++i) {
-      const size_t key = (first + i) % kKeys;
-      if (!own[key]) continue;
-      if (is_interrupted()) return false;
-      at.data[key] = replacement->data[key];
-    }
-    for (size_t i = 0; i < kKeys; ++i) {
-      const Keys key = Keys().set((first + i) % kKeys) & (own | adopted | more);
+      const Keys key = Keys().set((first + i) % kKeys) & keys;
       for (const Replica* const source : sources) {
-        if (key.any() && is_interrupted()) return false;
+        if (key.any() && is_interrupted() && one_in(3)) return false;
         merge(at, *source, key);
       }
     }
     return true;
+  }
+
+  // This is TailRepair::run(). A replacement without an ID stands for dropping the slots.
+  bool repair(Replica& at, Keys adopted, const Replicas& sources, const Replica* replacement) {
+    if (replacement == nullptr && adopted.none()) return true;
+    const Keys own = replacement != nullptr ? tail(at) : Keys();
+    const auto has_discards = [](const Replica* of) {
+      return of->has_discards && of->adopted.any();
+    };
+    at.has_discards =
+        replacement != nullptr || has_discards(&at) || std::ranges::any_of(sources, has_discards);
+    at.adopted |= adopted | own;
+    at.standing.tail_term = std::max(at.standing.tail_term, at.standing.installed.ballot);
+    if (at.has_discards) at.standing.torn = true;
+    for (const Replica* const source : sources) {
+      if ((adopted & tail(*source)).none()) continue;
+      if (is_interrupted()) return false;
+      if (is_interrupted()) at.standing.torn = true;  // The tail is too large to stage.
+      if (at.standing.torn) continue;
+      const auto before = at.data;
+      merge(at, *source, tail(*source));
+      if (at.data != before) at.receipts = ReceiptLog(at.standing.tail_term, UINT64_MAX);
+    }
+    const size_t first = random_->below(kKeys);
+    for (size_t i = 0; i < kKeys && replacement != nullptr; ++i) {
+      const size_t key = (first + i) % kKeys;
+      if (!own[key]) continue;
+      if (is_interrupted()) return false;
+      at.data[key] = replacement->data[key];
+      at.seen[key] |= replacement->seen[key];
+      if (replacement->id == object::NodeId()) at.seen[key].reset();
+    }
+    return pull(at, sources, own | adopted);
   }
 
   void install(Replica& leader, Replica& at) {
@@ -257,20 +260,18 @@ class ElectionModel {
     promise(at, ballot);
     if (at.standing.promised != ballot) return;
     if (at.standing.installed.ballot != ballot || has_foreign_tail(at)) {
-      const bool discards = has_foreign_tail(at);
-      const Keys own = discards ? tail(at) : Keys(), copied = is_proposed ? tail(leader) : Keys();
-      const bool has_access =
-          (own & ~leader.caught_up).none() && (is_proposed || (own & tail(leader)).none());
-      if (!repair(at, copied, reach(leader), {&leader}, discards ? &leader : nullptr, {},
-                  has_access))
-        return note(at, "is torn");
-      if (discards || copied.any())
-        resolve(at, ballot, followers_have_tails() ? copied : Keys(), reach(leader));
+      const bool discards = has_foreign_tail(at) && (at.standing.torn || !at.is_source);
+      const Keys copied = is_proposed ? tail(leader) : Keys();
+      if (discards && !is_proposed && (tail(at) & tail(leader)).any()) return;
+      const bool catches_up = is_proposed && !is_interrupted();
+      if (!repair(at, copied, {&leader}, discards ? &leader : nullptr) ||
+          (catches_up && !pull(at, {&leader}, ~Keys()))) {
+        return note(at, "fails");
+      }
+      resolve(at, ballot, is_proposed && followers_have_tails() ? tail(at) : Keys());
       at.standing.installed = leader.standing.installed;
-      at.standing.tail_term = ballot;
-      at.standing.torn = false;
-      at.is_live = true;
-    } else if (leader.standing.complete == ballot && (is_proposed || tail(leader).none())) {
+      if (catches_up) at.standing.complete = ballot;
+    } else if (is_proposed || tail(leader).none()) {
       merge(at, leader, ~Keys());
       at.standing.complete = ballot;
     }
@@ -278,7 +279,6 @@ class ElectionModel {
         replicas_, [&](const Replica& of) { return of.standing.installed.ballot == ballot; });
     if (is_proposed && std::cmp_greater_equal(installed, majority()) && !is_interrupted()) {
       leader.role = Role::established;
-      leader.is_live = true;
       for (size_t key = 0; key < kKeys; ++key) {
         if (leader.adopted[key]) acknowledged_ |= leader.data[key];
       }
@@ -289,40 +289,17 @@ class ElectionModel {
 
   // ---- turns
 
-  // Merges the keys of a majority into the leader's. Returns false if there is none.
-  bool read_quorum(Replica& leader, Keys keys) {
-    Replicas replicas = reachable_from(leader);
-    std::erase_if(replicas, [&](const Replica* of) {
-      const bool follows = of->is_live && of->standing.promised == leader.standing.promised;
-      return !follows && (tail(*of) & keys).any();
-    });
-    if (replicas.size() < majority()) return false;
-    for (const Replica* const of : replicas) merge(leader, *of, keys);
-    return true;
-  }
-
-  void settle(Replica& leader) {
-    for (size_t key = 0; key < kKeys; ++key) {
-      if (read_quorum(leader, Keys().set(key))) leader.caught_up.set(key);
-    }
-    if (leader.caught_up.all()) leader.standing.complete = leader.standing.installed.ballot;
-    note(leader, "settles");
-  }
-
   void write(Replica& leader) {
     const Keys keys(1 + random_->below((1U << kKeys) - 1));
-    if ((keys & ~leader.caught_up).any() && !read_quorum(leader, keys)) return;
     const size_t number = turns_.size();
-    turns_.push_back({leader.standing.promised.round, keys, leader.data});
+    turns_.push_back({keys, leader.data});
     apply(leader, number, true);
     const Ballot ballot = leader.standing.promised;
     size_t copies = 1;
     for (Replica& at : replicas_) {
       if (&at == &leader || one_in(2)) continue;
       promise(at, ballot);
-      if (at.standing.promised != ballot || has_foreign_tail(at)) continue;
-      if (at.standing.tail_term != ballot || at.standing.torn) resolve(at, ballot, {}, {});
-      at.is_live = true;
+      if (at.standing.promised != ballot || at.standing.installed.ballot != ballot) continue;
       at.adopted.reset();
       at.uncommitted &= leader.uncommitted;
       for (size_t turn = 0; turn <= number; ++turn) {
@@ -336,7 +313,9 @@ class ElectionModel {
 
   void apply(Replica& at, size_t turn, bool is_in_tail) {
     for (size_t key = 0; key < kKeys; ++key) {
-      if (turns_[turn].keys[key]) at.data[key].set(turn);
+      if (!turns_[turn].keys[key]) continue;
+      at.data[key].set(turn);
+      at.seen[key].set(turn);
     }
     at.uncommitted[turn] = is_in_tail;
     at.receipts = ReceiptLog(at.standing.promised);
@@ -353,7 +332,6 @@ class ElectionModel {
         if (&at != &leader) install(leader, at);
         if (leader.role == Role::established && !has_foreign_tail(at)) at.adopted.reset();
       }
-      if (leader.role == Role::established) settle(leader);
     }
     for (const Replica& of : replicas_) {
       if (violation_.empty() && tail(of).any()) violation_ = "a tail remains";

@@ -26,6 +26,13 @@ class ElectionPlanTest : public testing::Test {
     return planned ? "" : planned.error().message;
   }
 
+  // Returns the keys of other voters that the candidate copies.
+  static std::string copied_by(const ElectionPlan& plan) {
+    std::string keys;
+    for (const AdoptedTail& tail : plan.adopted) keys += tail.keys;
+    return keys;
+  }
+
   const object::NodeId a_{1}, b_{2}, c_{3};
   Electorate electorate_{2, 3};
   const Ballot first_{1, a_}, second_{2, b_};
@@ -84,77 +91,43 @@ TEST_F(ElectionPlanAfterPowerLoss, CountsNoDamagedVoter) {
 
 TEST_F(ElectionPlanTest, AdoptsATailOfTheLatestTermIfItsVoterIsNeeded) {
   const ElectionPlan planned = plan({vote_of(b_, first_), vote_of(a_, first_, "keys")});
-  EXPECT_EQ(planned.adopted, "keys");
-  EXPECT_TRUE(planned.copies_tail);
+  EXPECT_EQ(copied_by(planned), "keys");
 }
 
-TEST_F(ElectionPlanTest, DiscardsAnOldTailAlthoughAnotherVoterHasCopiedHalfOfTheLatestOne) {
-  Vote latest = vote_of(b_, second_, "new"), copier = vote_of(c_, second_, "new");
-  latest.standing.complete = copier.standing.complete = first_;
+TEST_F(ElectionPlanTest, ReplacesOldAndTornTailsFromTheLastWinner) {
+  Vote copier = vote_of(c_, second_, "half");
   copier.standing.torn = true;
-  const ElectionPlan planned = plan({latest, copier, vote_of(a_, first_, "old")});
-  EXPECT_FALSE(planned.is_forced);
-  EXPECT_THAT(planned.adopted, testing::Not(HasSubstr("old")));
-}
-
-TEST_F(ElectionPlanTest, DiscardsAnOldTailAlthoughTheLatestTermWasOnlyProposed) {
-  Vote coordinator = vote_of(b_, second_, "new"), proposer = vote_of(c_, {3, c_}, "new");
-  coordinator.standing.complete = proposer.standing.complete = first_;
-  const std::vector<Vote> votes{vote_of(a_, first_, "old"), coordinator, proposer};
-  EXPECT_FALSE(plan(votes).is_forced);
-  EXPECT_EQ(plan(votes).adopted, "newnew");
-  EXPECT_TRUE(plan(votes).discards_from.has_value());
-  EXPECT_FALSE(plan(votes).receipts.has_value());
-  // With a removed voter that has installed it, the term may have served.
-  electorate_ = {.majority = 3, .voters = 3, .removed = 2};
-  EXPECT_TRUE(plan(votes).is_forced);
-}
-
-TEST_F(ElectionPlanTest, ReplacesTornTailsFromAVoterThatIsCompleteAfterTheLastEstablishedTerm) {
-  electorate_ = {.majority = 3, .voters = 5};
-  std::vector<Vote> votes{vote_of(c_, first_, "keys"), vote_of(a_, first_, "keys"),
-                          vote_of({4}, first_, "keys")};
-  for (Vote& vote : votes) {
-    vote.standing.torn = true;
-    vote.reach = {1, 1};
-  }
-  votes[0].standing.tail_term = {3, c_};  // The candidate was copying a tail under this ballot.
-  votes.push_back(vote_of(b_, second_));
-  votes.push_back(vote_of({5}, first_));
-  const ElectionPlan planned = plan(votes);
-  EXPECT_FALSE(planned.is_forced);
-  EXPECT_EQ(planned.adopted, "");
+  const ElectionPlan planned =
+      plan({vote_of(a_, first_, "old"), vote_of(b_, second_, "new"), copier});
+  EXPECT_FALSE(planned.is_unverified);
+  EXPECT_EQ(copied_by(planned), "new");
   EXPECT_EQ(planned.discards_from, b_);
+  EXPECT_FALSE(planned.is_discard_final);
 }
 
-TEST_F(ElectionPlanTest, LeavesOutATailThatCannotBeReplacedIfTheOtherVotersAreAMajority) {
-  Vote proposer = vote_of(c_, {3, c_}), torn = vote_of(b_, second_, "new");
-  proposer.standing.complete = second_;
-  torn.standing.torn = true;
-  const ElectionPlan planned = plan({proposer, torn, vote_of(a_, first_, "old")});
-  EXPECT_FALSE(planned.is_forced);
-  EXPECT_EQ(planned.adopted, "");
+TEST_F(ElectionPlanTest, MergesNoOldTailAfterTheOnlyCompleteVoterWasGivenUp) {
+  Vote behind = vote_of(c_, second_);
+  behind.standing.complete = first_;
+  const std::vector<Vote> votes{behind, vote_of(a_, first_, "old")};
+  EXPECT_EQ(plan_election(votes, electorate_).error().code, kAwaitsAbsentVoter);
+  electorate_ = {.majority = 2, .voters = 2, .removed = 1};
+  EXPECT_TRUE(plan(votes).is_unverified);
+  EXPECT_TRUE(plan(votes).sources.empty());
+  EXPECT_THAT(plan(votes).installers, ElementsAre(a_));
+}
+
+TEST_F(ElectionPlanTest, FetchesEverythingExceptInTheFirstTermOfAHandover) {
+  electorate_.predecessors = Electorate::Predecessors::decided;
+  const ElectionPlan first = plan({{a_, true, {}, false, {}}, {b_, true, {}, false, {}}});
+  EXPECT_FALSE(first.fetches_all || first.is_complete);
+  const ElectionPlan later = plan({vote_of(b_, first_), vote_of(c_, first_)});
+  EXPECT_TRUE(later.fetches_all && later.is_complete);
 }
 
 TEST_F(ElectionPlanTest, ProposesTheTermOnlyToTheVotersThatMakeItsMajority) {
   const Vote own = vote_of(b_, second_), old = vote_of(a_, first_, "old");
   EXPECT_THAT(plan({own, old, vote_of(c_, second_, "new")}).installers, ElementsAre(c_));
   EXPECT_THAT(plan({own, old}).installers, ElementsAre(a_));
-}
-
-TEST_F(ElectionPlanTest, AdoptsATornTailOnlyIfAWholeOneReachesAsFar) {
-  electorate_ = {.majority = 3, .voters = 5};
-  const auto with_tail = [this](uint8_t voter, const std::string& tail, uint64_t turn, bool torn) {
-    Vote vote = vote_of({voter}, second_, tail);
-    vote.standing.complete = first_;
-    vote.standing.torn = torn;
-    vote.reach = {second_.round, turn};
-    return vote;
-  };
-  const ElectionPlan planned =
-      plan({with_tail(1, "a", 7, false), with_tail(2, "b", 7, true), with_tail(3, "c", 6, true),
-            with_tail(4, "d", 8, true), with_tail(5, "e", 8, true)});
-  EXPECT_EQ(planned.adopted, "abc");
 }
 
 TEST_F(ElectionPlanTest, DependsOnTheFirstWinnerOnlyIfOthersMayLackItsKeys) {
@@ -196,15 +169,15 @@ TEST_F(ElectionPlanTest, TakesTheReceiptsOfTheTurnsThatAreKept) {
 TEST_F(ElectionPlanTest, LeavesOutATailIfTheOtherVotersAreAMajority) {
   const ElectionPlan planned =
       plan({vote_of(b_, first_), vote_of(a_, first_, "keys"), vote_of(c_, first_)});
-  EXPECT_EQ(planned.adopted, "");
+  EXPECT_EQ(copied_by(planned), "");
   EXPECT_THAT(planned.sources, ElementsAre(c_));
 }
 
 TEST_F(ElectionPlanTest, DiscardsTheCandidatesTailOfAnEarlierTerm) {
   const ElectionPlan planned = plan({vote_of(a_, first_, "keys"), vote_of(c_, second_)});
-  EXPECT_EQ(planned.adopted, "");
+  EXPECT_EQ(copied_by(planned), "");
   EXPECT_EQ(planned.discards_from, c_);
-  EXPECT_TRUE(planned.source_is_complete);
+  EXPECT_FALSE(planned.is_discard_final);
 }
 
 TEST_F(ElectionPlanTest, WaitsIfATailMayHideCommittedChangesThatTheOtherVoterLacks) {
@@ -218,7 +191,7 @@ TEST_F(ElectionPlanTest, NeverAdoptsATornTail) {
   Vote torn = vote_of(c_, first_, "keys");
   torn.standing.torn = true;
   const ElectionPlan planned = plan({vote_of(a_, first_), torn});
-  EXPECT_EQ(planned.adopted, "");
+  EXPECT_EQ(copied_by(planned), "");
   EXPECT_TRUE(planned.sources.empty());
 }
 
@@ -228,8 +201,9 @@ TEST_F(ElectionPlanTest, NeverAdoptsTheTailOfAnEarlierGroup) {
   const Vote sleeper = vote_of(a_, first_, "keys");
   EXPECT_THAT(refusal({successor, sleeper}), HasSubstr("last committed changes"));
   const ElectionPlan planned = plan({sleeper, successor, {b_, true, {}, false, {}}});
-  EXPECT_EQ(planned.adopted, "");
-  EXPECT_FALSE(planned.is_complete);
+  EXPECT_EQ(copied_by(planned), "");
+  EXPECT_TRUE(planned.discards_from.has_value());
+  EXPECT_TRUE(planned.fetches_all);
 }
 
 TEST_F(ElectionPlanTest, WaitsForThePreviousReplicasOnlyBeforeTheFirstTerm) {
@@ -246,8 +220,9 @@ TEST_F(ElectionPlanTest, DiscardsTheTailOfAnEarlierGroupOnlyWithThePreviousRepli
   electorate_.predecessors = Electorate::Predecessors::missing;
   EXPECT_THAT(refusal(votes), HasSubstr("last committed changes"));
   electorate_.predecessors = Electorate::Predecessors::undecided;
-  EXPECT_TRUE(plan(votes).is_forced);
+  EXPECT_TRUE(plan(votes).is_unverified);
   electorate_.predecessors = Electorate::Predecessors::decided;
+  EXPECT_FALSE(plan(votes).is_unverified);
   EXPECT_TRUE(plan(votes).discards_from.has_value());
 }
 
@@ -260,8 +235,8 @@ TEST_F(ElectionPlanTest, KeepsAnOutcomeOnlyWithItsTail) {
 }
 
 TEST_F(ElectionPlanTest, NeedsNoCatchUpIfTheLastCoordinatorWinsAgain) {
-  EXPECT_TRUE(plan({vote_of(a_, first_, "keys"), vote_of(b_, first_)}).is_complete);
-  EXPECT_FALSE(plan({vote_of(b_, first_), vote_of(a_, first_)}).is_complete);
+  EXPECT_FALSE(plan({vote_of(a_, first_, "keys"), vote_of(b_, first_)}).fetches_all);
+  EXPECT_TRUE(plan({vote_of(b_, first_), vote_of(a_, first_)}).fetches_all);
 }
 
 }  // namespace

@@ -239,6 +239,31 @@ TEST_F(Election, StarvesNoWriteOfAHotKeyWithWritesOfBothKinds) {
 
 TEST_F(Election, LetsNoNodeEvictWithoutATerm) { EXPECT_EQ(evict_while_cut_off(1), ""); }
 
+TEST_F(Election, KeepsNoHalfOfATransferForALooseWrite) {
+  EXPECT_EQ(write_loosely_beside_a_transfer(1), "");
+  EXPECT_EQ(write_loosely_beside_a_transfer(2), "");
+}
+
+TEST_F(Election, GoesOnWithoutTheSourceOfATailThatWasBeingCopied) {
+  EXPECT_EQ(lose_the_source_of_a_tail(1), "");
+}
+
+// The link is slow, so a write is always waiting for the only other replica.
+TEST_F(Election, CommitsTheWritesInFlightWhenTheLastFollowerLeaves) {
+  SimCluster cluster(1, 2, {}, {.delay = {5 * kMs, 15 * kMs}});
+  cluster.set_up({MembershipKind::gossip, 1, cluster::Coordinators::single});
+  cluster.set_weights({2, 1});
+  cluster.start();
+  cluster.world().run_for(4 * kSecond);
+  SimClient client(cluster, 0);
+  ASSERT_EQ(cluster.run(1, {"DYN.LEAVE"}), kOk);
+  for (int count = 1; count < 20'000 && !cluster.node(0).view()->alone(); ++count) {
+    ASSERT_EQ(client.run({"INCR", "count"}), integer(count));
+    cluster.world().run_for(500);
+  }
+  EXPECT_TRUE(cluster.node(0).view()->alone());
+}
+
 TEST_F(Election, SendsNoTurnBeforeItsSyncUnderAlways) {
   EXPECT_EQ(write_while_the_sync_hangs(1), "");
 }

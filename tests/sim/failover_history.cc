@@ -185,6 +185,7 @@ std::string FailoverHistory::run() {
   if (regions_ != nullptr && !regions_->link()) return "the regions are not linked";
   cluster_.world().run_for(3 * kSecond);
   for (const std::string& tag : tags_) fill(tag);
+  if (options_.is_mixed) mixed_.emplace(cluster_, *random_);
   for (unsigned i = 0; i < kFailoverClients; ++i) clients_.push_back({i % options_.nodes});
   std::vector<FaultSchedule> schedules = schedule_faults();
   for (const uint64_t end_us = now_us() + options_.duration_us; now_us() < end_us;) {
@@ -211,6 +212,7 @@ std::string FailoverHistory::run() {
     return "the groups have never split";
   }
   check_final_state();
+  if (mixed_) fail(mixed_->check_final_state());
   if (regions_ != nullptr) check_other_region();
   return violation_;
 }
@@ -353,7 +355,7 @@ void FailoverHistory::end(Client& client, const std::string& reply) {
   const bool has_failed_sync = options_.disks == FailoverOptions::Disks::failing_in_a_minority &&
                                reply.starts_with("-MISCONF");
   const bool is_refusal = is_starting || has_failed_sync || reply.starts_with("-TRYAGAIN") ||
-                          reply.starts_with("-NOQUORUM");
+                          reply.starts_with("-NOQUORUM") || (mixed_ && reply.starts_with("-OOM"));
   if (!is_refusal) fail("a client gets " + reply);
   ended(reply.contains("script:") ? Outcome::uncertain : Outcome::refused, {});
 }
@@ -362,6 +364,13 @@ void FailoverHistory::begin(Client& client) {
   const std::string& tag = tags_[below(tags_.size())];
   SimClient& connection = client.connection.value();
   client.ended = [](Outcome, const std::string&) {};
+  if (mixed_ && below(5) == 0) {
+    const MixedWorkload::Request request = mixed_->next(tag + "bank");
+    client.ended = [this, check = request.check](Outcome outcome, const std::string& reply) {
+      fail(check(outcome, reply));
+    };
+    return connection.send(request.commands);
+  }
   const uint64_t kind = below(16);
   if (kind < 3) return append(client, tag);
   if (kind < 7) return read_logs(client, tag);
@@ -421,14 +430,16 @@ void FailoverHistory::read_logs(Client& client, const std::string& tag) {
   };
 }
 
-// EXPIRE rewrites the value, but no command of the history can observe it.
+// EXPIRE rewrites the value, but no command of the history can observe it. A cache would evict the
+// key.
 void FailoverHistory::use_string(Client& client, const std::string& tag) {
   using history::Kind;
   constexpr std::array kKinds{Kind::get, Kind::get,  Kind::get, Kind::set_nx,
                               Kind::set, Kind::incr, Kind::del};
   history::Operation operation;
   operation.key = tag + "session" + std::to_string(excused_.size() * kStrings + below(kStrings));
-  if (below(6) == 0) return client.connection.value().send({{"EXPIRE", operation.key, "3600"}});
+  if (below(6) == 0 && !mixed_)
+    return client.connection.value().send({{"EXPIRE", operation.key, "3600"}});
   operation.client = static_cast<uint32_t>(&client - clients_.data());
   operation.kind = kKinds.at(below(kKinds.size()));
   if (history::has_argument(operation.kind)) operation.argument = std::to_string(++values_ * 1000);

@@ -20,6 +20,7 @@
 #include "history/history.h"
 #include "history/serializability.h"
 #include "sim/fault_schedule.h"
+#include "sim/mixed_workload.h"
 #include "sim/sim_client.h"
 #include "sim/sim_regions.h"
 
@@ -48,6 +49,7 @@ struct FailoverOptions {
   enum class Disks : uint8_t { sound, failing_in_a_minority, blackouts };
   Disks disks = Disks::sound;
   std::optional<storage::SyncPolicy> policy = {};  // By default the seed decides.
+  bool is_mixed = false;                           // with a MixedWorkload
 };
 
 class FailoverHistory {
@@ -59,6 +61,7 @@ class FailoverHistory {
   size_t acknowledged() const { return acknowledged_; }
   // The number of keys whose uncommitted changes were discarded by nodes that still run.
   uint64_t discarded_keys();
+  size_t evictions() const { return mixed_ ? mixed_->evictions() : 0; }
 
  private:
   using Outcome = history::Transaction::Outcome;
@@ -102,6 +105,7 @@ class FailoverHistory {
   const std::unique_ptr<SimRegions> regions_;       // null without a linked region
   const std::unique_ptr<SimCluster> only_cluster_;  // null with one
   SimCluster& cluster_;
+  std::optional<MixedWorkload> mixed_;
   uint64_t next_operation_us_ = 0;
   unsigned operator_requests_ = 0;
   std::vector<std::string> tags_;

@@ -23,13 +23,16 @@ class FailoverHistories : public ClusterSetupFixture {
 
   static void expect_strictly_serializable(FailoverOptions options, uint64_t usual_seeds) {
     const Seeds seeds = Seeds::from_environment(usual_seeds);
-    size_t acknowledged = 0;
+    size_t acknowledged = 0, evictions = 0;
     for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
       FailoverHistory history(seed, options);
       EXPECT_EQ(history.run(), "") << "QUORATE_SEED=" << seed;
       acknowledged += history.acknowledged();
+      evictions += history.evictions();
     }
     EXPECT_GT(acknowledged, 100 * seeds.count);
+    // A single history may have too few requests between its faults to fill the cache.
+    if (seeds.count > 1) EXPECT_EQ(evictions != 0, options.is_mixed);
   }
 };
 
@@ -88,6 +91,24 @@ TEST_F(FailoverHistories, AreStrictlySerializableWithFiveReplicas) {
   expect_strictly_serializable({.nodes = 5, .quorum = {5, 3, 3}}, 8);
 }
 
+class MixedHistories : public FailoverHistories {};
+
+TEST_F(MixedHistories, AreStrictlySerializableOnThreeNodes) {
+  expect_strictly_serializable({.is_mixed = true}, 16);
+}
+
+TEST_F(MixedHistories, AreStrictlySerializableOnFiveNodes) {
+  expect_strictly_serializable({.nodes = 5, .has_tags = true, .is_mixed = true}, 4);
+}
+
+TEST_F(MixedHistories, LoseNothingInBlackoutsUnderAlways) {
+  expect_strictly_serializable({.duration_us = 30 * kSecond,
+                                .disks = blackouts,
+                                .policy = storage::SyncPolicy::always,
+                                .is_mixed = true},
+                               8);
+}
+
 class DiskFaultHistories : public FailoverHistories {};
 
 TEST_F(DiskFaultHistories, LoseNothingWhileTheDiskOfOneOfThreeNodesFails) {
@@ -123,6 +144,14 @@ TEST_F(DiskFaultHistories, LoseOnlyASuffixInBlackoutsUnderEverysec) {
   constexpr auto kEverysec = storage::SyncPolicy::everysec;
   expect_strictly_serializable(
       {.duration_us = 30 * kSecond, .disks = blackouts, .policy = kEverysec}, 24);
+}
+
+// In this history a replica replaces the keys of its tail just before the blackout, and alone syncs
+// the turns that they bring.
+TEST_F(DiskFaultHistories, RollBackTheKeysThatHaveReplacedATail) {
+  const FailoverOptions options{
+      .duration_us = 30 * kSecond, .disks = blackouts, .policy = storage::SyncPolicy::everysec};
+  EXPECT_EQ(FailoverHistory(7'200'026, options).run(), "");
 }
 
 TEST_F(DiskFaultHistories, LoseOnlyASuffixOfEachGroupInBlackoutsOfFiveNodes) {

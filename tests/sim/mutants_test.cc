@@ -416,6 +416,15 @@ TEST(DiskMutants, IgnoredStallIsCaught) {
 TEST(ElectionMutants, EvictionWithoutATermIsCaught) {
   expect_caught(Mutant::eviction_without_term, run_each<evict_while_cut_off>, 1);
 }
+TEST(ElectionMutants, UnstagedCopyIsCaught) {
+  expect_caught(Mutant::copy_not_staged, run_each<lose_the_source_of_a_tail>, 1);
+}
+TEST(ElectionMutants, UseOfOldDefinitionsIsCaught) {
+  expect_caught(Mutant::old_definitions_used, run_each<revoke_while_away>, 6);
+}
+TEST(ElectionMutants, MixOfStrictAndLooseChangesIsCaught) {
+  expect_caught(Mutant::kinds_mixed, run_each<write_loosely_beside_a_transfer>, 2);
+}
 
 template <InterruptedCommit::Victim victim, InterruptedCommit::Fault fault>
 std::string interrupt_commits(uint64_t seed) {

@@ -95,7 +95,7 @@ TEST_F(OneProtocol, ANodeWithoutAMajorityServesLooseWritesTransactionsAndScans) 
     EXPECT_FALSE(mset_has_record(value));
     expect_all(0, value);
     EXPECT_EQ(cluster_->run(0, {"DBSIZE"}), redis::integer(kKeys));
-    EXPECT_FALSE(shard(0).has_undecided_changes());
+    EXPECT_FALSE(shard(0).terms().has_frozen_tail());
     pass(3 * kSecond);
   }
   expect_all(1, "before");

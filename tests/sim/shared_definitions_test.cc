@@ -6,6 +6,7 @@
 
 #include "redis/reply_text.h"
 #include "sim/cluster_setup_fixture.h"
+#include "sim/deposed_coordinator.h"
 #include "sim/fault_schedule.h"
 #include "sim/seeds.h"
 #include "sim/sim_client.h"
@@ -61,6 +62,10 @@ TEST_F(SharedDefinitions, AreRefusedInAMinority) {
     EXPECT_THAT(SimClient(cluster, node).run({"AUTH", "ann", "first"}), StartsWith("-WRONGPASS"));
     EXPECT_THAT(cluster.run(node, {"FT._LIST"}), Not(HasSubstr("index")));
   }
+}
+
+TEST_F(SharedDefinitions, AreFetchedBeforeANodeThatWasAwayServes) {
+  for (uint64_t seed = 1; seed <= 3; ++seed) EXPECT_EQ(revoke_while_away(seed), "") << seed;
 }
 
 TEST_F(SharedDefinitions, StayAvailableWhereWritesNeedNoMajority) {

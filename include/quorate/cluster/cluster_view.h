@@ -116,6 +116,11 @@ class ClusterView {
   const Node& member(Place place) const { return members_[place]; }
   // Returns kNobody if the node is not a member.
   Place find(const object::NodeId& id) const;
+  // Whether the node is a member, and healthy.
+  bool is_healthy(const object::NodeId& id) const {
+    const Place place = find(id);
+    return place != kNobody && member(place).healthy();
+  }
   // Returns the nodes that could relay a message to `id`: all healthy members except `id` and this
   // node. The result is empty if `id` itself is unknown, unhealthy or being removed.
   std::vector<object::NodeId> relays_for(const object::NodeId& id) const;
@@ -161,6 +166,8 @@ class ClusterView {
   const std::shared_ptr<const SharedTexts>& function_libraries() const { return libraries_; }
   const std::shared_ptr<const SharedTexts>& search_indexes() const { return indexes_; }
   const std::shared_ptr<const SharedTexts>& users() const { return users_; }
+  // The settings that store these and the shared directives, with their versions.
+  const MemberList& definitions() const { return *definitions_; }
 
   const DatabaseMap& databases() const { return databases_; }
   const RegionState& regions() const { return regions_; }
@@ -280,6 +287,7 @@ class ClusterView {
   uint64_t data_format_ = 0;
   std::shared_ptr<const ConflictPolicies> conflict_policies_;
   std::shared_ptr<const SharedTexts> libraries_, users_, indexes_;
+  std::shared_ptr<const MemberList> definitions_;
   DatabaseMap databases_;
   RegionState regions_;
   std::optional<ReplicatedMaster> followed_;

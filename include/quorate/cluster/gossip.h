@@ -84,6 +84,7 @@ class Gossip {
   };
   struct Statistics {
     uint64_t sent = 0, received = 0, malformed = 0, probes_failed = 0;
+    uint64_t refutations = 0;  // how often other members have suspected this node
   };
 
   // `members` includes this node. `incarnation` must exceed every incarnation number that this node

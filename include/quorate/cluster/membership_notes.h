@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -24,6 +25,7 @@ struct MembershipNotes {
   // The IP addresses whose incoming connections were recently refused in the handshake.
   std::vector<Note> refused_addresses = {};
   bool has_stalled_disk = false;  // This node is impaired only because its disk does not respond.
+  uint64_t refutations = 0;  // It grows when this node learns that other members have suspected it.
 
   friend bool operator==(const MembershipNotes&, const MembershipNotes&) = default;
 };

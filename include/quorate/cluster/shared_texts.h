@@ -43,5 +43,7 @@ std::vector<Setting> text_settings(const MemberList& members, TextKind kind,
 inline constexpr uint64_t kClusterTextVersion = 1 << 20;
 // Merges the texts of that kind whose version is at least `version` into `to`.
 void copy_texts(const MemberList& from, MemberList& to, TextKind kind, uint64_t version = 0);
+// Returns a list that has only the texts, of all kinds.
+MemberList all_texts_of(const MemberList& members);
 
 }  // namespace quorate::cluster

@@ -104,6 +104,7 @@ class Admission {
   void on_requests_arrived() { now_us_ = 0; }
   // Unsettles all slots if the process was paused for so long that other nodes may have taken over.
   void check_for_pause();
+  uint64_t pauses() const { return pauses_; }
   void end_turn();
 
   // Calls `run` when the command may run or is refused, possibly at once. REQUIRES: the keys belong
@@ -116,6 +117,8 @@ class Admission {
   void admit(const TicketRef& ticket, ShardCoordinator::Run run);
   // The fast path. It returns true if the command may run now; otherwise the caller uses admit().
   bool pass(const object::Key& key, Need need, QuorumChoice own);
+  // Whether a write must wait, because the key would have uncommitted strict and loose changes.
+  bool meets_other_kind(const object::Key& key, QuorumChoice own);
   // Returns true if a transaction that has locked keys in these slots may change them in this turn.
   bool rely_on(std::span<const uint16_t> slots);
 
@@ -191,7 +194,7 @@ class Admission {
   std::shared_ptr<const cluster::ClusterView> view_;
   bool closed_ = false;
   mutable uint64_t now_us_ = 0;  // cached; 0 if the clock must be read
-  uint64_t last_turn_us_ = 0;
+  uint64_t last_turn_us_ = 0, pauses_ = 0;
   std::vector<std::shared_ptr<LargeRead>> large_reads_;
   SendWindowQueue send_window_;
 };

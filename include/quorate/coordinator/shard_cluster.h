@@ -29,7 +29,6 @@
 #include "quorate/coordinator/rebalancing/slot_transfer.h"
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/coordinator/replication/copy_waits.h"
-#include "quorate/coordinator/replication/hinted_handoff.h"
 #include "quorate/coordinator/replication/replicator.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/repair/range_source.h"
@@ -41,8 +40,6 @@ namespace quorate::coordinator {
 
 class Elections;
 class SlotPromises;
-class Terms;
-struct TermId;
 
 class ShardCluster final : private cluster::PeerDirectory {
  public:
@@ -123,10 +120,7 @@ class ShardCluster final : private cluster::PeerDirectory {
   // Whether a read of the key should be tried at this node, if it is a replica, before the
   // coordinator. Without a read lease only strings are worth comparing with a quorum.
   bool prefers_replica(const object::Key& key, bool reads_string, QuorumChoice own) const;
-  bool seems_healthy(const object::NodeId& node) const {
-    const cluster::ClusterView::Place place = view_->find(node);
-    return place != cluster::ClusterView::kNobody && view_->member(place).healthy();
-  }
+  bool seems_healthy(const object::NodeId& node) const { return view_->is_healthy(node); }
   // Whether the node responds to requests, even if it cannot store changes.
   bool seems_reachable(const object::NodeId& node) const {
     const cluster::ClusterView::Place place = view_->find(node);
@@ -134,7 +128,7 @@ class ShardCluster final : private cluster::PeerDirectory {
   }
   // Sets a hook that runs before a slot can get another coordinator. The hook returns the slots
   // that this node must not hand over yet.
-  using Withheld = std::function<std::vector<uint16_t>()>;
+  using Withheld = std::function<object::SlotSet()>;
   void before_handover(Withheld hook) { before_handover_ = std::move(hook); }
   // REQUIRES: this is called before the first view, and `regions` outlives the loop's last turn.
   void set_regions(LinkedRegions& regions);
@@ -144,12 +138,6 @@ class ShardCluster final : private cluster::PeerDirectory {
   void receive_uses(std::string_view request) { uses_.receive(request); }
   // Whether this node stores keys as a stand-in for other nodes (hinted_handoff.h).
   bool keeps_hints() const;
-  // Whether the shard has changes that only an election can commit or discard.
-  bool has_undecided_changes() const;
-  // Calls `done`, perhaps at once, when no election can discard the shard's present changes any
-  // more. It gets false if their term ends first.
-  void when_committed(std::move_only_function<void(bool)> done);
-  bool has_uncommitted_changes() const;
   // Calls `done`, perhaps at once, with whether a read of these slots may be shown: what it has
   // seen is committed, and no other node has taken over. `promises` is what Terms::promises()
   // returned before the read.
@@ -222,8 +210,6 @@ class ShardCluster final : private cluster::PeerDirectory {
   bool has_finished_coordinating();
   bool claim(uint16_t slot);
   void settle(uint16_t slot, repair::SlotPuller::Done done);
-  void settle_in_term(uint16_t slot, const TermId& term, const std::vector<object::NodeId>& others,
-                      repair::SlotPuller::Done done);
   // Returns the healthy ones, without this node.
   std::vector<object::NodeId> healthy_among(
       std::span<const cluster::ClusterView::Place> holders) const;
@@ -237,7 +223,7 @@ class ShardCluster final : private cluster::PeerDirectory {
   const unsigned shards_;
   std::shared_ptr<const cluster::ClusterView> view_;
   const std::function<void(const object::NodeId& node)> on_silent_;
-  Withheld before_handover_ = [] { return std::vector<uint16_t>(); };
+  Withheld before_handover_ = [] { return object::SlotSet(); };
   const std::function<void(cluster::Liveness)> on_liveness_;
   const std::shared_ptr<std::atomic<unsigned>> joining_shards_;
   cluster::Liveness liveness_ = cluster::Liveness::returning;
@@ -259,7 +245,6 @@ class ShardCluster final : private cluster::PeerDirectory {
   cluster::PeerCalls bulk_;  // the bulk lane, which carries pages of slots
   Replicator replicator_;
   CopyWaits copy_waits_;
-  HintedHandoff handoff_;
   const repair::RepairParts repair_;
   repair::RangeSource range_source_;
   repair::RangePuller range_puller_;

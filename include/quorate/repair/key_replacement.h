@@ -1,4 +1,4 @@
-// replace_key() makes the local copy of a key equal to another replica's, instead of merging the
+// replace_keys() makes the local copies of keys equal to another replica's, instead of merging the
 // two. That discards local changes which were never committed (docs/internals/elections.md,
 // "Tails"). Only the ranges that differ are transferred.
 //
@@ -7,6 +7,7 @@
 #pragma once
 
 #include <functional>
+#include <vector>
 
 #include "quorate/repair/replica_access.h"
 #include "quorate/repair/slot_messages.h"
@@ -14,11 +15,17 @@
 
 namespace quorate::repair {
 
-// The key is left as it is from the moment that `is_wanted` returns false. The result says whether
-// the key has changed. REQUIRES: the source has every committed change of the key that this replica
-// has, and no other change reaches the local key meanwhile.
-runtime::Async<runtime::Result<bool>> replace_key(const RepairParts& parts, KeyName key,
-                                                  object::NodeId source,
-                                                  std::function<bool()> is_wanted);
+struct KeyReplacement {
+  std::vector<KeyName> keys;
+  object::NodeId source{};
+  // A key is left as it is from the moment that this returns false.
+  std::function<bool(const KeyName&)> is_wanted;
+  // This is called for each key that has changed, even if its transfer has failed halfway.
+  std::function<void(const KeyName&)> on_changed;
+};
+
+// REQUIRES: the source has every committed change of the keys that this replica has, and no other
+// change reaches the local keys meanwhile.
+runtime::Async<runtime::Status> replace_keys(const RepairParts& parts, KeyReplacement replacement);
 
 }  // namespace quorate::repair

@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "quorate/object/key.h"
+#include "quorate/object/slot_set.h"
 #include "quorate/repair/range_puller.h"
 #include "quorate/repair/replica_access.h"
 #include "quorate/repair/slot_messages.h"
@@ -45,6 +46,9 @@ class SlotPuller final : private storage::StoreSubscriber {
   // Pulls from each replica in sequence, so that each sends only what the earlier ones did not
   // have. Stops at the first error.
   void pull(uint16_t slot, std::vector<object::NodeId> from, Done done);
+  // Does the same for all the slots, for a caller that waits. After an error the other pulls go on.
+  void pull_urgently(const object::SlotSet& slots, const std::vector<object::NodeId>& from,
+                     Done done);
   // Pulls without comparing the slot clocks first, because the source is known to have more.
   void pull_missing(uint16_t slot, const object::NodeId& from, Done done);
   // Pulls all of the source's keys in the slot, even those that the local slot clock covers.

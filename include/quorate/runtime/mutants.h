@@ -64,6 +64,7 @@ enum class Mutant : uint8_t {
   tail_not_discarded,   // a replica keeps the changes that an election has not adopted
   tail_never_adopted,   // an election discards a tail that may have committed
   old_tail_adopted,     // an election adopts a tail that an earlier one has discarded
+  copy_not_staged,      // a replica copies the keys of an adopted tail one by one
   keyspace_read_unconfirmed,  // KEYS and SCAN reply without a lease, or before a commit
   receipt_not_recorded,       // a write that has taken effect is sent again after a failover
   receipt_term_ignored,  // a batch runs in another term than the one that its sender asks about
@@ -73,6 +74,8 @@ enum class Mutant : uint8_t {
   divergence_kept,        // a replica keeps the turns that a rollback has given up
   stall_ignored,          // a coordinator whose disk hangs stays healthy
   eviction_without_term,  // a node that is cut off evicts keys
+  old_definitions_used,   // a node that was away serves before it has the newest users
+  kinds_mixed,            // a loose write does not wait for the strict changes of its key
   // These break the rules of distributed transactions.
   intent_not_replicated,  // a participant is prepared although only it knows its changes
   intent_ignored,         // a command uses a key that an undecided transaction will change

@@ -12,6 +12,7 @@ namespace quorate::runtime {
 
 enum class Probe : uint8_t {
   tail_adopted,               // A winner copies the uncommitted keys of another voter.
+  tail_staged,                // A replica applies the staged keys of an adopted tail.
   tail_discarded,             // A replica replaces its uncommitted keys.
   group_drained,              // A group that the view no longer has elects a coordinator.
   absent_voter_awaited,       // Only an absent voter may have some committed turns.

@@ -174,10 +174,9 @@ void Diagnosis::check_elections() {
   if (slots == 0 || absent.empty()) return;
   add(critical,
       fmt::format("{} slots are waiting for {}.", readable_count(slots), addresses_of(absent)),
-      "Another replica has lost power or has a damaged journal, so an absent node may have the "
-      "only copy of acknowledged writes. Start it again. Only if it is lost for good, give up "
-      "those "
-      "writes:",
+      "Another replica has lost power, has a damaged journal or has not caught up, so an absent "
+      "node may have the only copy of acknowledged writes. Start it again. Only if it is lost for "
+      "good, give up those writes:",
       redis_cli(status_.own(), "CLUSTER FORGET " + object::node_id_text(absent.front()->node.id)));
 }
 

@@ -1,7 +1,6 @@
 #include "coordinator/election/candidate.h"
 
 #include <algorithm>
-#include <iterator>
 #include <memory>
 #include <utility>
 
@@ -15,7 +14,7 @@ namespace {
 using object::NodeId;
 using runtime::Async;
 using runtime::Status;
-using Attempt = runtime::Result<Candidate::Victory>;
+using Attempt = runtime::Result<ElectionPlan>;
 
 constexpr uint64_t kVoteTimeoutUs = 5'000'000;
 // A replica that has refused may agree by now, so a silent one is not awaited for long.
@@ -169,55 +168,39 @@ void Candidate::request_votes(const VoteRequest& request, const std::set<NodeId>
 }
 
 Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan, std::vector<Vote> released) {
-  TailKeys urgent;
-  if (!urgent.add(plan.urgent, parts_.shape())) co_return runtime::fail("invalid keys of a tail");
-  if (plan.is_forced) {
-    spdlog::warn("No replica can replace the uncommitted changes of shard {}, so they are merged",
-                 parts_.shape().shard);
+  TailRepair::Task task{ballot, plan.adopted, plan.sources, plan.discards_from};
+  // A damaged source shares nothing before it is asked for its tail.
+  if (plan.is_unverified) {
+    for (const NodeId& source : plan.sources) task.adopted.push_back({source, {}, {}});
   }
-  const bool keeps_own_tail_only = !plan.copies_tail && !plan.discards_from;
-  TailRepair::Task task{ballot,
-                        keeps_own_tail_only ? std::string() : plan.adopted,
-                        plan.sources,
-                        plan.discards_from,
-                        plan.source_is_complete,
-                        urgent.slots};
+  // During a handover, the previous replicas may have changes that all voters lack.
   for (const Vote& vote : released) {
     plan.records += vote.records;
-    if (!vote.has_tail) task.previous_replicas.push_back(vote.voter);
+    const bool may_have_diverged = vote.memory == storage::Memory::damaged ||
+                                   (plan.rollback.quarantines(vote.voter) &&
+                                    vote.history.rollback.ballot < plan.rollback.ballot);
+    if (!vote.has_tail && !may_have_diverged) task.sources.push_back(vote.voter);
   }
+  std::ranges::sort(task.sources);
   Async<Status> transferring = transfer(plan, std::move(task));
   Status status = co_await transferring;
   if (!status) co_return std::unexpected(status.error());
-  const bool awaits_catch_up = plan.needs_complete_majority && parts_.is_current;
-  const uint64_t catch_up_until_us = awaits_catch_up ? parts_.shard.now_us() + kCatchUpUs : 0;
-  if (awaits_catch_up && !plan.is_complete) {
-    Async<Status> pulling = repair_.pull(parts_.slots(), plan.sources, kCatchUpUs);
-    status = co_await pulling;
-    if (!status && parts_.shard.now_us() < catch_up_until_us)
-      co_return std::unexpected(status.error());
-    plan.is_complete = status.has_value();
-  }
   install(ballot, plan);
   runtime::Future<bool> is_synced(parts_.loop());
   parts_.shard.coordinator.when_synced([set = is_synced.setter()] { set(true); });
   co_await is_synced;
-  Victory victory{plan.is_complete ? parts_.slots() : urgent.slots, std::move(plan.receipts),
-                  std::move(plan.installers), plan.is_complete ? catch_up_until_us : 0};
-  co_return victory;
+  co_return plan;
 }
 
 // Makes this replica's state the one that the term begins with.
-Async<Status> Candidate::transfer(ElectionPlan& plan, TailRepair::Task task) {
+Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task task) {
   QUORATE_ASSERT(parts_.standing().promised == task.ballot && parts_.tail.is_frozen());
-  if (!task.adopted.empty() && !task.sources.empty()) reach(runtime::Probe::tail_adopted);
+  if (!plan.adopted.empty()) reach(runtime::Probe::tail_adopted);
   std::optional<ReplicaRecovery::Transfer> exclusive;
   // Its vote may show that a source has left a quarantine which this replica still keeps.
   const bool has_quarantine = !parts_.history().rollback.quarantined.empty();
   if (plan.rolls_back_to || plan.compares_with || recovery_.awaits_term() || has_quarantine) {
-    Nodes sources = plan.sources;
-    std::ranges::copy(task.previous_replicas, std::back_inserter(sources));
-    exclusive.emplace(recovery_, std::move(sources));
+    exclusive.emplace(recovery_, task.sources);
   }
   Status status;
   if (plan.compares_with) {
@@ -227,37 +210,14 @@ Async<Status> Candidate::transfer(ElectionPlan& plan, TailRepair::Task task) {
     status = co_await dropping;
     if (!status) co_return status;
   }
-  task.needs_access = plan.is_unverified;
-  Async<Status> repairing = repair_.run(std::move(task));
+  Async<Status> repairing = repair_.run(task);
   status = co_await repairing;
-  if (!status) co_return status;
-  Async<Status> fetching = fetch_all(plan);
+  if (!status || !plan.fetches_all) co_return status;
+  Async<Status> fetching = repair_.pull(parts_.slots(), task.sources);
   status = co_await fetching;
   if (!status || !plan.rolls_back_to) co_return status;
-  Async<Status> confirming = confirm_source(plan);
-  co_return co_await confirming;
-}
 
-// During a handover the previous replicas have changes that no source has, and reads query them.
-Async<Status> Candidate::fetch_all(ElectionPlan& plan) {
-  const bool is_handover = !previous_replicas_.empty();
-  const bool is_needed = parts_.shard.has_recovery() && parts_.is_current && !plan.is_complete &&
-                         (!is_handover || plan.has_forgetful_voter || plan.compares_with);
-  Nodes sources;
-  if (plan.pulls_all_from) sources.push_back(*plan.pulls_all_from);
-  if (is_needed) sources = plan.sources;
-  if (!sources.empty()) {
-    Async<Status> pulling = repair_.pull(parts_.slots(), std::move(sources));
-    Status status = co_await pulling;
-    if (!status) co_return status;
-  }
-  if (is_needed && !is_handover) plan.is_complete = plan.base || plan.rolls_back_to;
-  co_return Status();
-}
-
-// The source may have merged a repair or an old turn since its vote, and then have sent a part of
-// it.
-Async<Status> Candidate::confirm_source(const ElectionPlan& plan) {
+  // The source may have merged a repair or an old turn since its vote, and sent a part of it.
   storage::Position position{parts_.standing().installed.ballot, parts_.history().turn};
   bool is_whole = parts_.history().is_whole;
   if (!plan.sources.empty()) {
@@ -274,9 +234,8 @@ Async<Status> Candidate::confirm_source(const ElectionPlan& plan) {
 void Candidate::install(const Ballot& ballot, ElectionPlan& plan) {
   QUORATE_ASSERT(parts_.standing().promised == ballot &&
                  parts_.standing().installed.ballot < ballot);
-  // Loose changes may have arrived meanwhile, and their keys must stay protected.
-  std::string tail = plan.discards_from ? std::move(plan.adopted) : parts_.tail.encoded();
-  parts_.tail.resolve(ballot, std::move(tail));
+  // Another election may still adopt what this one has discarded, so those keys stay in the tail.
+  parts_.tail.resolve(ballot, plan.is_discard_final ? std::string() : parts_.tail.encoded());
   parts_.shard.store().update_intents(plan.records);
   storage::Standing standing = parts_.standing();
   standing.installed = {ballot, plan.base.value_or(ballot)};
@@ -290,12 +249,13 @@ void Candidate::install(const Ballot& ballot, ElectionPlan& plan) {
     if (plan.compares_with) reach(runtime::Probe::rollback_to_another_voter);
     spdlog::warn(
         "A majority of the group of slot {} has lost power: it goes on after turn {} of term {}, "
-        "and "
-        "any later writes are undone",
+        "and any later writes are undone",
         parts_.slots().first(), plan.rolls_back_to->turn, plan.rolls_back_to->term.round);
   } else if (plan.is_unverified) {
-    spdlog::warn("No replica of the group of slot {} is known to be whole, so they are merged",
-                 parts_.slots().first());
+    spdlog::warn(
+        "The group of slot {} goes on with what its remaining replicas have, which may lack its "
+        "last writes",
+        parts_.slots().first());
   }
   std::erase_if(plan.rollback.quarantined, [this](const NodeId& node) {
     return parts_.view().find(node) == cluster::ClusterView::kNobody;

@@ -24,10 +24,6 @@ class Candidate {
   // over can finish its writes. After that a majority is enough.
   static constexpr uint64_t kPatienceUs = 1'000'000;
 
-  // For this long a winner waits until a majority is complete. A replica that needs longer is far
-  // behind, and catches up while the term serves.
-  static constexpr uint64_t kCatchUpUs = 1'000'000;
-
   // For this long a majority that has lost power waits for the other voters.
   static constexpr uint64_t kRollbackDelayUs = 10'000'000;
 
@@ -40,15 +36,8 @@ class Candidate {
         recovery_(recovery),
         divergence_(divergence) {}
 
-  struct Victory {
-    object::SlotSet caught_up;               // This node has every committed change of these slots.
-    std::optional<ReceiptLog> receipts;      // ElectionPlan::receipts
-    std::vector<object::NodeId> installers;  // ElectionPlan::installers
-    // Until then the term is established only by a majority that is complete.
-    uint64_t catch_up_until_us = 0;
-  };
-  // Makes one attempt. `since_us` is when the first attempt began.
-  runtime::Async<runtime::Result<Victory>> stand(uint64_t since_us);
+  // Makes one attempt, and returns the plan that it has carried out. The first began at `since_us`.
+  runtime::Async<runtime::Result<ElectionPlan>> stand(uint64_t since_us);
   // Whether the last attempt has failed because only an absent voter may have some changes.
   bool awaits_absent_voter() const { return awaits_absent_voter_; }
   uint64_t rollbacks() const { return rollbacks_; }
@@ -71,11 +60,9 @@ class Candidate {
   void request_votes(const VoteRequest& request, const std::set<object::NodeId>& nodes,
                      const std::shared_ptr<Poll>& poll, const runtime::Future<bool>& has_majority,
                      const runtime::Future<bool>& has_all);
-  runtime::Async<runtime::Result<Victory>> adopt(Ballot ballot, ElectionPlan plan,
-                                                 std::vector<Vote> released);
-  runtime::Async<runtime::Status> transfer(ElectionPlan& plan, TailRepair::Task task);
-  runtime::Async<runtime::Status> fetch_all(ElectionPlan& plan);
-  runtime::Async<runtime::Status> confirm_source(const ElectionPlan& plan);
+  runtime::Async<runtime::Result<ElectionPlan>> adopt(Ballot ballot, ElectionPlan plan,
+                                                      std::vector<Vote> released);
+  runtime::Async<runtime::Status> transfer(const ElectionPlan& plan, TailRepair::Task task);
   void install(const Ballot& ballot, ElectionPlan& plan);
 
   std::set<Nodes> previous_replicas_;          // as of the last poll

@@ -1,6 +1,5 @@
 #include "coordinator/election/election_messages.h"
 
-#include <algorithm>
 #include <utility>
 
 namespace quorate::coordinator {
@@ -128,8 +127,8 @@ std::string encode_vote(const Vote& vote) {
   out.sized(vote.tail_records);
   out.sized(vote.records);
   out.byte(vote.is_retired ? 1 : 0);
-  out.varint(vote.reach.round);
-  out.varint(vote.reach.turn);
+  out.varint(0);  // Only release 0.13.0 uses these two fields.
+  out.varint(0);
   if (vote.memory == storage::Memory::intact && vote.history == storage::GroupHistory())
     return body;
   out.byte(std::to_underlying(vote.memory));
@@ -149,8 +148,9 @@ std::optional<Vote> decode_vote(const object::NodeId& voter, std::string_view bo
             in.byte() != 0,
             std::string(in.sized()),
             std::string(in.sized()),
-            in.byte() != 0,
-            {in.varint(), in.varint()}};
+            in.byte() != 0};
+  in.varint();
+  in.varint();
   if (in.remaining() != 0) {
     vote.memory = static_cast<storage::Memory>(in.byte());
     vote.history = storage::GroupHistory::decode(in);

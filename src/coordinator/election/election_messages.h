@@ -4,7 +4,6 @@
 // are sent only if all members can read them. Thread: any; these are plain values.
 #pragma once
 
-#include <compare>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -21,14 +20,6 @@
 namespace quorate::coordinator {
 
 using storage::Ballot;
-
-// The last turn of which a tail may have changes. With up to three voters it is always the default,
-// because all tails that can still be adopted are then copies of one.
-struct Reach {
-  uint64_t round = 0, turn = 0;
-
-  friend auto operator<=>(const Reach&, const Reach&) = default;
-};
 
 // A candidate requests a promise. Without a ballot it only checks whether it would get one.
 struct VoteRequest {
@@ -49,7 +40,6 @@ struct Vote {
   // outcomes that the tail names, and all other records.
   std::string tail_records = {}, records = {};
   bool is_retired = false;  // The voter takes part in no further election that drains the group.
-  Reach reach = {};
   // These are of format 12.
   storage::Memory memory = storage::Memory::intact;
   storage::GroupHistory history = {};

@@ -36,8 +36,10 @@ class ElectionHost {
   virtual void on_installed(const object::NodeId& voter) = 0;
   // Keys of the slot were replaced.
   virtual void on_replaced(uint16_t slot) = 0;
-  // A voter waits for this node to catch up in the slot.
-  virtual void hurry(uint16_t slot) = 0;
+  // Merges a repair in one turn, as ChangeIntake::apply_whole() does.
+  virtual void apply_whole(const object::NodeId& from, std::string_view batch,
+                           std::move_only_function<bool()> accept,
+                           std::move_only_function<void(repair::ReplicaAccess::Applied)> done) = 0;
   virtual bool has_keys() const = 0;
   // Whether this node has fetched what the other members had when it started or joined.
   virtual bool has_caught_up() const = 0;
@@ -93,10 +95,7 @@ struct ElectionParts {
   const storage::GroupHistory& history() const { return shard.history().of(id()); }
   storage::Memory memory() const { return shard.history().memory_of(slots()); }
 
-  bool is_healthy(const object::NodeId& node) const {
-    const cluster::ClusterView::Place place = view().find(node);
-    return place != cluster::ClusterView::kNobody && view().member(place).healthy();
-  }
+  bool is_healthy(const object::NodeId& node) const { return view().is_healthy(node); }
   // Whether the node may still respond, because it is not being removed.
   bool remains(const object::NodeId& node) const {
     const cluster::ClusterView::Place place = view().find(node);

@@ -1,7 +1,6 @@
 #include "coordinator/election/election_plan.h"
 
 #include <algorithm>
-#include <functional>
 #include <iterator>
 #include <utility>
 
@@ -19,10 +18,14 @@ size_t count_with(const Votes& votes, Memory memory) {
   return static_cast<size_t>(std::ranges::count(votes, memory, &Vote::memory));
 }
 
+std::unexpected<runtime::Error> await_absent_voter(const char* reason) {
+  return std::unexpected(runtime::Error{kAwaitsAbsentVoter, reason});
+}
+
 class Planner {
  public:
-  Planner(std::span<const Vote> votes, const Electorate& electorate)
-      : own_(votes.front()), electorate_(electorate) {
+  Planner(std::span<const Vote> votes, const Electorate& electorate, bool is_unverified = false)
+      : own_(votes.front()), electorate_(electorate), is_unverified_(is_unverified) {
     for (const Vote& vote : votes) floor_ = std::max(floor_, vote.standing.floor);
     for (const Vote& vote : votes) {
       all_.push_back(&vote);
@@ -39,12 +42,11 @@ class Planner {
         std::erase(rollback_.quarantined, vote.voter);
     }
     latest_ = std::max(latest_, last_.ballot);
-    oldest_adopted_ = latest_;
     Votes others = usable_among(all_);
     std::erase_if(others, [this](const Vote* vote) { return has_forgotten_tail(*vote); });
-    // The source of the candidate's own keys could not get them from voters that have tails.
-    const bool has_source =
-        !has_forgotten_tail(own_) || std::ranges::none_of(others, &Vote::has_tail);
+    // The candidate keeps its tail while others may have one, because only it may be able to
+    // replace theirs.
+    const bool has_source = !has_forgotten_tail(own_) || has_only_tail();
     discards_forgotten_tails_ =
         has_source && others.size() >= majority() && check(others).has_value();
   }
@@ -60,19 +62,15 @@ class Planner {
     if (check(without_tails)) return plan_with(without_tails);
     const runtime::Status enough = check(all_);
     if (enough) return plan_with(all_);
-    // A voter whose keys cannot be replaced is left out, as if it had not responded.
-    Votes replaceable = all_;
-    std::erase_if(replaceable,
-                  [this](const Vote* vote) { return vote != &own_ && !is_covered(*vote, all_); });
-    if (check(replaceable)) return plan_with(replaceable);
     if (all_.size() < electorate_.voters || needs_predecessors(all_, Predecessors::missing))
       return std::unexpected(enough.error());
-    oldest_adopted_ = latest_term_of_a_majority();
-    // A torn tail that no established term has discarded may be a partial copy of a whole one.
-    if (!check(all_)) torn_tails_adopted_until_ = longest_whole_tail();
-    // A voter that is complete in a later term than the last established one can replace any tail.
-    if (!check(all_)) no_commit_after_ = std::max(oldest_adopted_, floor_);
-    is_forced_ = !check(all_);
+    // No voter is left to wait for. If all have something to discard, the latest state stands.
+    is_unverified_ = true;
+    if (usable_among(all_).empty()) {
+      trusted_ = std::ranges::max(all_, {}, [this](const Vote* vote) {
+        return std::pair(!may_have_diverged(*vote), vote->standing.tail_term);
+      });
+    }
     return plan_with(all_);
   }
 
@@ -99,18 +97,15 @@ class Planner {
     ElectionPlan plan;
     plan.rollback = rollback_;
     plan.rolls_back_to = best->position();
-    plan.adopted = best->tail;
     plan.records = best->records + best->tail_records;
-    plan.needs_complete_majority = plan.has_forgetful_voter = true;
     for (const Vote* const vote : all_) {
       if (vote != &own_) plan.installers.push_back(vote->voter);
     }
     if (best == &own_) return plan;
     plan.sources = {best->voter};
     plan.compares_with = best->voter;
-    plan.copies_tail = best->has_tail;
+    if (best->has_tail) plan.adopted = {{best->voter, best->tail, best->tail_records}};
     if (own_.has_tail) plan.discards_from = best->voter;
-    plan.source_is_complete = true;
     return plan;
   }
 
@@ -146,24 +141,7 @@ class Planner {
     return vote.memory == Memory::damaged || rollback_.quarantines(vote.voter);
   }
 
-  // A later term was only proposed, so it has decided nothing, and its tail is a copy of earlier
-  // ones. A voter that has not responded may have installed any term.
-  Ballot latest_term_of_a_majority() const {
-    const size_t places = electorate_.voters + electorate_.removed;
-    std::vector<Ballot> installed(std::max(places, all_.size()), latest_);
-    std::ranges::transform(all_, installed.begin(),
-                           [](const Vote* vote) { return vote->standing.installed.ballot; });
-    std::ranges::sort(installed, std::greater());
-    return std::min(installed[installed.size() / 2], latest_);
-  }
-
-  Reach longest_whole_tail() const {
-    Reach longest;
-    for (const Vote* const vote : usable_among(all_)) longest = std::max(longest, vote->reach);
-    return longest;
-  }
-
-  // Whether the voter has uncommitted changes whose receipts it has lost in a restart.
+  // Whether the voter has uncommitted changes without their receipts, as after a restart.
   bool has_forgotten_tail(const Vote& vote) const {
     return vote.has_tail && vote.receipts.term() >= latest_ &&
            vote.receipts.forgotten_until() == UINT64_MAX;
@@ -171,13 +149,25 @@ class Planner {
 
   // Whether the voter has changes that must be discarded.
   bool is_polluted(const Vote& vote) const {
+    if (&vote == trusted_) return false;
     if (may_have_diverged(vote)) return true;
-    if (!vote.has_tail || is_forced_ || runtime::mutant(Mutant::old_tail_adopted)) return false;
+    if (!vote.has_tail || runtime::mutant(Mutant::old_tail_adopted)) return false;
     const Ballot& term = vote.standing.tail_term;
-    const bool is_torn = vote.standing.torn && vote.reach > torn_tails_adopted_until_;
-    return is_torn || term < oldest_adopted_ || term <= floor_ ||
-           (discards_forgotten_tails_ && has_forgotten_tail(vote)) ||
-           runtime::mutant(Mutant::tail_never_adopted);
+    // No later term has changed the keys of these tails, and nothing can replace them.
+    if (is_unverified_ && is_first() && term == floor_) return false;
+    const bool is_needless = discards_forgotten_tails_ || (&vote != &own_ && has_everything());
+    return vote.standing.torn || term < latest_ || term <= floor_ ||
+           (is_needless && has_forgotten_tail(vote)) || runtime::mutant(Mutant::tail_never_adopted);
+  }
+
+  bool has_only_tail() const {
+    return all_.size() >= electorate_.voters && std::ranges::count_if(all_, &Vote::has_tail) == 1;
+  }
+
+  // The last winner never changes its tail for another one, so it can always replace the others.
+  bool has_everything() const {
+    return latest_.node == own_.voter && own_.standing.complete == latest_ && !is_polluted(own_) &&
+           own_.memory == Memory::intact && !is_unverified_;
   }
 
   Votes usable_among(const Votes& votes) const {
@@ -195,7 +185,6 @@ class Planner {
   // Whether the complete voter has every committed change that the other one's tail hides.
   bool can_replace(const Vote& complete, const Vote& polluted) const {
     const Ballot& term = polluted.standing.tail_term;
-    if (no_commit_after_ && complete.standing.complete > *no_commit_after_) return true;
     return complete.standing.complete > term ||
            (complete.standing.complete == term && term.node == complete.voter &&
             complete.memory == Memory::intact);
@@ -224,8 +213,10 @@ class Planner {
     }
     if (!has_witness(votes)) return runtime::fail("too many voters may have forgotten changes");
     const Votes usable = usable_among(votes);
-    if (usable.empty() || most_complete(usable)->standing.complete < last_.base) {
-      return runtime::fail("no replica that has all keys can be reached");
+    const bool has_all_voters = usable.size() >= electorate_.voters + electorate_.removed;
+    if (usable.empty() ||
+        (!has_all_voters && most_complete(usable)->standing.complete < last_.base)) {
+      return await_absent_voter("no replica that has all keys can be reached");
     }
     const auto covered = [&](const Vote* vote) { return is_covered(*vote, votes); };
     const bool are_all_intact = count_with(votes, Memory::intact) == votes.size();
@@ -235,7 +226,7 @@ class Planner {
         !needs_predecessors(votes, Predecessors::undecided);
     if (has_majority || std::ranges::all_of(votes, covered)) return {};
     if (is_first() && electorate_.predecessors == Predecessors::decided) return {};
-    return runtime::fail("a replica that may have the last committed changes cannot be reached");
+    return await_absent_voter("an absent replica may have the last committed changes");
   }
 
   // Whether a majority has whatever a node had when it was alone. During a handover, reads query
@@ -268,7 +259,7 @@ class Planner {
     const auto has_unknown_tail = [&](const Vote* vote) {
       return vote->has_tail && !knows_its_turns(vote);
     };
-    if (is_forced_ || is_first() || oldest_adopted_ != latest_ ||
+    if (is_unverified_ || is_first() ||
         std::cmp_less(std::ranges::count_if(votes, knows_its_turns), majority()) ||
         std::ranges::any_of(votes, has_unknown_tail)) {
       return std::nullopt;
@@ -279,54 +270,58 @@ class Planner {
   ElectionPlan plan_with(const Votes& votes) const {
     ElectionPlan plan;
     plan.receipts = receipts_among(votes);
-    plan.is_forced = is_forced_ && std::ranges::any_of(votes, &Vote::has_tail);
+    plan.is_unverified = is_unverified_;
     if (!is_first() || majority_has_earlier_data()) plan.base = last_.base;
     const Votes usable = usable_among(votes);
     for (const Vote* const vote : votes) {
       const bool is_needed = !is_polluted(*vote) || usable.size() < majority();
-      if (vote == &own_ || !is_needed) continue;
-      plan.urgent += vote->tail;
-      plan.installers.push_back(vote->voter);
+      if (vote != &own_ && is_needed) plan.installers.push_back(vote->voter);
     }
     for (const Vote* const vote : all_) {
       if (!may_have_diverged(*vote)) plan.records += vote->records;
     }
     for (const Vote* const vote : usable) {
-      plan.adopted += vote->tail;
       plan.records += vote->tail_records;
       if (vote == &own_) continue;
       plan.sources.push_back(vote->voter);
-      plan.copies_tail = plan.copies_tail || vote->has_tail;
+      if (!vote->has_tail) continue;
+      plan.adopted.push_back({vote->voter, has_everything() ? "" : vote->tail, vote->tail_records});
     }
     std::ranges::sort(plan.sources);
     const Vote& best = *most_complete(usable);
     plan.rollback = rollback_;
-    plan.has_forgetful_voter = count_with(all_, Memory::intact) != all_.size();
-    if (may_have_diverged(own_)) plan.compares_with = best.voter;
+    if (may_have_diverged(own_) && &best != &own_) plan.compares_with = best.voter;
     if (own_.has_tail && is_polluted(own_)) {
       plan.discards_from = best.voter;
-      plan.source_is_complete = can_replace(best, own_);
+      plan.is_discard_final = has_only_tail();
     }
-    if (own_.standing.complete < last_.base && &best != &own_) plan.pulls_all_from = best.voter;
-    plan.is_complete = latest_.node == own_.voter && own_.standing.complete == latest_ &&
-                       !is_polluted(own_) && own_.memory == Memory::intact;
-    // During a handover the voters may lack what the previous replicas have.
-    plan.needs_complete_majority = usable.size() < electorate_.voters && !is_first() &&
-                                   electorate_.predecessors == Predecessors::none;
+    plan.fetches_all = !has_everything();
+    // A voter that is needed for the majority can replace its tail only from a complete winner.
+    if (plan.fetches_all && usable.size() >= majority() && !is_unverified_) limit_fetch(plan, best);
     return plan;
+  }
+
+  // The first winner of a handover serves at once, while reads query the previous replicas.
+  void limit_fetch(ElectionPlan& plan, const Vote& best) const {
+    if (electorate_.predecessors == Predecessors::none) {
+      plan.is_complete = plan.base.has_value();
+    } else {
+      plan.fetches_all =
+          !is_first() || plan.compares_with || count_with(all_, Memory::intact) != all_.size();
+      plan.is_complete = plan.fetches_all && (electorate_.predecessors == Predecessors::decided ||
+                                              best.standing.complete > floor_);
+    }
   }
 
   const Vote& own_;
   const Electorate electorate_;
   Votes all_;
-  Ballot floor_;           // The terms up to this one are those of earlier groups.
-  storage::Term last_;     // the latest term that a voter has installed
-  Ballot latest_;          // the latest term that a voter has installed or has a tail of
-  Ballot oldest_adopted_;  // The tails of earlier terms are discarded.
+  Ballot floor_;        // The terms up to this one are those of earlier groups.
+  storage::Term last_;  // the latest term that a voter has installed
+  Ballot latest_;       // the latest term that a voter has installed or has a tail of
   storage::Rollback rollback_;
-  std::optional<Reach> torn_tails_adopted_until_;
-  std::optional<Ballot> no_commit_after_;  // No later term has been established.
-  bool is_forced_ = false;
+  bool is_unverified_;
+  const Vote* trusted_ = nullptr;
   bool discards_forgotten_tails_ = false;  // The other voters are enough.
 };
 
@@ -343,18 +338,13 @@ std::vector<Vote> without_damaged(std::span<const Vote> votes) {
   return others;
 }
 
-// Nobody else can have more than all voters together.
+// All voters have responded, so no other replica can have more than they have together.
 runtime::Result<ElectionPlan> plan_unverified(std::vector<Vote> votes, Memory trusted,
                                               const Electorate& electorate) {
   for (Vote& vote : votes) {
     if (vote.memory <= trusted) vote.memory = Memory::intact;
   }
-  auto plan = Planner(votes, electorate).plan();
-  if (!plan) return plan;
-  plan->is_complete = false;
-  plan->is_unverified = plan->has_forgetful_voter = true;
-  plan->receipts.reset();
-  return plan;
+  return Planner(votes, electorate, true).plan();
 }
 
 }  // namespace
@@ -382,8 +372,7 @@ runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,
     if (auto plan = planner.roll_back()) return *std::move(plan);
   }
   if (!is_everyone) {
-    return std::unexpected(runtime::Error{
-        kAwaitsAbsentVoter, "an absent replica may have the only copy of an acknowledged write"});
+    return await_absent_voter("an absent replica may have the only copy of an acknowledged write");
   }
   if (has_majority) return plan_unverified(std::move(counted), Memory::recovering, remaining);
   return plan_unverified({votes.begin(), votes.end()}, Memory::damaged, electorate);

@@ -13,27 +13,27 @@
 
 namespace quorate::coordinator {
 
+// The tail of another replica, which this one has to copy.
+struct AdoptedTail {
+  object::NodeId source{};
+  std::string keys;
+  std::string records;  // the updates of IntentTable that belong to its turns
+};
+
 struct ElectionPlan {
   std::optional<Ballot> base;  // the new term's Term::base, if that is an earlier term
   // The other voters whose data is committed or adopted, in ascending order.
   std::vector<object::NodeId> sources;
-  std::string adopted;       // the keys of the adopted tails
-  bool copies_tail = false;  // Some of them are those of other voters.
+  std::vector<AdoptedTail> adopted;
   // The other voters that make the majority. Only they are asked to install the proposed term.
   std::vector<object::NodeId> installers;
-  // The tails of the other voters that are needed for the majority. The winner catches up in their
-  // slots before it installs the term, so that these voters can replace their keys at once.
-  std::string urgent;
   // If the candidate's own tail is discarded, this is the source of its keys.
   std::optional<object::NodeId> discards_from;
-  bool source_is_complete = false;  // That source has every committed change of those keys.
-  // A source from which the candidate must pull all slots, because no other may have the old data.
-  std::optional<object::NodeId> pulls_all_from;
-  bool is_complete = false;  // The candidate has every committed change already.
-  // A voter that takes no part may have a tail, which only a complete replica can replace later. So
-  // a majority should be complete before the term serves, in case one of them loses its disk.
-  bool needs_complete_majority = false;
-  bool is_forced = false;  // All tails are merged, because no voter can replace them.
+  bool is_discard_final = false;  // No other voter has a tail with the discarded turns.
+  bool fetches_all = true;        // The candidate pulls all slots from the sources.
+  bool is_complete = true;        // After that it has every committed change.
+  // The replicas that could prove this plan right are lost, so committed changes may be lost too.
+  bool is_unverified = false;
   // The receipts of exactly those turns of the last term that are kept, if the voters know them.
   std::optional<ReceiptLog> receipts;
   std::string records;  // the updates of IntentTable that the new term begins with
@@ -45,10 +45,6 @@ struct ElectionPlan {
   // The candidate may have changes that the group has given up, and compares its slots with this
   // source's.
   std::optional<object::NodeId> compares_with;
-  bool has_forgetful_voter =
-      false;  // Its copy counts for nothing, so later pulls may miss changes.
-  bool is_unverified =
-      false;  // No voter is known to have all turns up to some point, and no others.
 };
 
 struct Electorate {

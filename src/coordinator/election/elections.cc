@@ -121,10 +121,8 @@ bool Elections::is_complete_voter() const {
   });
 }
 
-Group::Statistics Elections::statistics() const {
-  Group::Statistics statistics;
-  groups_.for_each([&](const Group& group) { group.add_statistics(statistics); });
-  return statistics;
+void Elections::add_statistics(ElectionStats& stats) const {
+  groups_.for_each([&](const Group& group) { group.add_statistics(stats); });
 }
 
 // ---- leases
@@ -133,14 +131,6 @@ object::SlotSet Elections::leased_slots(uint64_t now_us) const {
   object::SlotSet slots;
   for (const Group* const group : groups_.working()) {
     if (TermLeases::holds(*group, now_us)) slots.add(group->parts().slots());
-  }
-  return slots;
-}
-
-object::SlotSet Elections::grant_leases(const NodeId& to, object::SlotSet slots) {
-  for (Group* const group : groups_.live()) {
-    const object::SlotSet& own = group->parts().slots();
-    if (own.overlaps(slots) && leases_.grant(*group, to)) slots.remove(own);
   }
   return slots;
 }
@@ -238,7 +228,7 @@ void Elections::when_shareable(const NodeId& to, const object::Key& key, Tail::S
   tail->when_shareable(to, key, std::move(done));
 }
 
-void Elections::when_all_committed(Tail::Shareable done) {
+void Elections::when_all_committed(Committed done) {
   const auto count = when_all_succeed(1 + groups_.live().size(), std::move(done));
   for (Group* const group : groups_.live()) group->tail().when_committed(count);
   count(true);
@@ -280,7 +270,11 @@ bool Elections::admit(const object::Change& change, const NodeId& from, bool is_
   if (is_repair && from != parts_.view->self_id()) {
     return admits(from, change.slot) && (tail == nullptr || !tail->refuses_repair(change));
   }
-  if (tail != nullptr) tail->protect(change);
+  if (tail == nullptr || parts_.repair.store.clocks().covers(change.slot, change.dot)) return true;
+  if (!is_repair && durability_of(change.key, UINT8_MAX) == Durability::strict) {
+    return !tail->has_strict_change({change.key, 0, change.slot, change.db});
+  }
+  tail->protect(change);
   return true;
 }
 
@@ -335,10 +329,6 @@ void Elections::confirm_terms_with(const NodeId& node) {
 
 void Elections::doubt_terms() {
   for (Group* const group : groups_.working()) group->doubt_term();
-}
-
-void Elections::note_caught_up(const TermId& term, uint16_t slot) {
-  if (serves(term)) groups_.find(term.group)->note_caught_up(slot);
 }
 
 // ---- requests of other nodes

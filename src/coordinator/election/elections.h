@@ -52,7 +52,7 @@ class Elections final : public Terms {
   bool is_complete_voter() const;
   // This node has begun or ceased to serve a term.
   void on_role_changed();
-  Group::Statistics statistics() const;
+  void add_statistics(ElectionStats& stats) const;
   // Returns the key's group if a write that needs so many copies may meet changes of the other kind
   // there, and null otherwise. All changes of a sloppy key are loose.
   Group* group_of_mixed_write(const object::Key& key, unsigned copies) const {
@@ -72,8 +72,6 @@ class Elections final : public Terms {
   }
   object::SlotSet leased_slots(uint64_t now_us) const;
   void give_up_leases() { leases_.give_up(); }
-  // Grants the node a lease in the groups of the slots. Returns the slots of those that refuse.
-  object::SlotSet grant_leases(const object::NodeId& to, object::SlotSet slots);
 
   // ---- power loss and damage
   bool may_have_forgotten(const object::Key& key) const;
@@ -97,12 +95,12 @@ class Elections final : public Terms {
   ReceiptClient& receipt_client() override { return receipt_client_; }
 
   // ---- the tails of all groups, as in Tail
-  bool has_tail() const;
-  bool has_frozen_tail() const { return groups_.has_frozen_tail(object::SlotSet::all()); }
+  bool has_tail() const override;
+  bool has_frozen_tail() const override { return groups_.has_frozen_tail(object::SlotSet::all()); }
   bool is_stale(const object::Key& key) const;
   void protect(const object::Change& change);
   void when_shareable(const object::NodeId& to, const object::Key& key, Tail::Shareable done);
-  void when_all_committed(Tail::Shareable done);
+  void when_all_committed(Committed done) override;
   uint64_t resolutions() const;
   // As in ShardCluster. A group needs a further turn unless its slots are among the leased ones.
   void confirm_read(const object::SlotSet& slots, const object::SlotSet& leased, Committed done);
@@ -114,7 +112,7 @@ class Elections final : public Terms {
                            !parts_.view->conflict_policies().sloppy(key);
     return is_strict ? Durability::strict : Durability::loose;
   }
-  // Whether a repair from the node may be merged. A new loose change exempts its key instead.
+  // Whether a repair or a loose change from the node may be merged now.
   bool admit(const object::Change& change, const object::NodeId& from, bool is_repair);
   // Notes a change that this node has made in the turn, which is not opened yet.
   void add(uint64_t turn, const object::Change& change, uint64_t key_hash, Durability durability);
@@ -132,10 +130,10 @@ class Elections final : public Terms {
   void confirm_terms_with(const object::NodeId& node);
   // As in Group, for all of them.
   void doubt_terms();
-  // This node has pulled the slot from a majority since it began to serve that term.
-  void note_caught_up(const TermId& term, uint16_t slot);
 
  private:
+  friend class SlotPromises;
+
   bool has_strict_writes() const {
     return parts_.view != nullptr && parts_.view->has_strict_writes();
   }

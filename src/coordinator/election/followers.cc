@@ -23,8 +23,8 @@ Followers::Followers(const ElectionParts& parts, std::shared_ptr<const TermLog> 
   }
 }
 
-bool Followers::has_majority(Installation at_least) const {
-  const auto has_installed = [at_least](const Follower& of) { return of.state >= at_least; };
+bool Followers::has_majority() const {
+  const auto has_installed = [](const Follower& of) { return of.state != Installation::failed; };
   return 1 + static_cast<size_t>(std::ranges::count_if(followers_, has_installed)) >=
          log_->majority();
 }
@@ -109,8 +109,7 @@ void Followers::on_response(size_t index, std::optional<uint64_t> committed, Ins
   }
   const bool is_installed = result != Installation::failed;
   const bool is_catching_up = result == Installation::installed && is_complete_;
-  const bool is_awaited = !is_installed || (is_catching_up && stage_ == Stage::proposed);
-  const uint64_t delay_us = is_catching_up && !is_awaited ? kCatchUpPollUs : kInstallRetryUs;
+  const uint64_t delay_us = is_catching_up ? kCatchUpPollUs : kInstallRetryUs;
   follower.state = result;
   follower.retry_at_us = parts_.loop().clock().monotonic_us() + delay_us;
   if (is_installed) {
@@ -119,7 +118,7 @@ void Followers::on_response(size_t index, std::optional<uint64_t> committed, Ins
     parts_.host().on_installed(follower.id);
   }
   // The timer's turn ends with update().
-  if (is_awaited) retry_ = parts_.loop().start_timer(delay_us, 0, [] {});
+  if (!is_installed) retry_ = parts_.loop().start_timer(delay_us, 0, [] {});
   on_change_();
 }
 

@@ -26,8 +26,8 @@ class Followers : public std::enable_shared_from_this<Followers> {
   Followers(const ElectionParts& parts, std::shared_ptr<const TermLog> log,
             const std::vector<object::NodeId>& installers, std::function<void()> on_change);
 
-  // Whether a majority has installed the term, or with `complete` has also caught up.
-  bool has_majority(Installation at_least = Installation::installed) const;
+  // Whether a majority has installed the term.
+  bool has_majority() const;
   // Whether enough installers have installed the term, or are healthy.
   bool can_get_majority() const;
   // Whether a voter has promised a higher ballot.

@@ -5,6 +5,7 @@
 
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
+#include "quorate/runtime/mutants.h"
 
 #include "coordinator/election/group_table.h"
 
@@ -40,10 +41,10 @@ Group::Group(ShardElectionParts& shard, storage::ElectionState& state)
     : tail_(state, shard.repair.store.shape()),
       parts_{shard, state, tail_},
       first_slot_(state.group().slots.first()),
-      repair_(parts_),
+      receipts_(parts_),
+      repair_(parts_, receipts_),
       recovery_(parts_, repair_, std::bind_front(&Group::request_barrier, this)),
       divergence_(parts_, recovery_),
-      receipts_(parts_),
       voter_(parts_, repair_, recovery_, divergence_, receipts_, [this] { on_promise(); }),
       candidate_(parts_, voter_, repair_, recovery_, divergence_),
       role_since_us_(shard.now_us()) {}
@@ -80,7 +81,7 @@ bool Group::must_drain() const {
 
 // Without elections nothing can decide about a tail. Nor can the tail of an earlier group be
 // replaced once all other previous replicas are removed.
-bool Group::must_merge_tail() const {
+bool Group::must_keep_tail() const {
   const ClusterView& view = parts_.view();
   if (tail_.empty()) return false;
   if (view.alone() || view.self() == ClusterView::kNobody) return true;
@@ -185,11 +186,9 @@ Async<Status> Group::campaign() {
     co_await pause;
     if (standing().torn) adopted_receipts_.clear();
     auto attempt = candidate_.stand(role_since_us_);
-    runtime::Result<Candidate::Victory> victory = co_await attempt;
+    runtime::Result<ElectionPlan> victory = co_await attempt;
     if (victory) {
-      caught_up_ = victory->caught_up;
       installers = std::move(victory->installers);
-      catch_up_until_us_ = victory->catch_up_until_us;
       adopt_receipts(std::move(victory->receipts));
       break;
     }
@@ -226,13 +225,8 @@ void Group::on_followers_changed() {
     tail_.freeze();
     return step_down(kSuperseded);
   }
-  const bool awaits_catch_up = parts_.shard.now_us() < catch_up_until_us_;
-  const Installation needed = awaits_catch_up ? Installation::complete : Installation::installed;
-  if (role_ != Role::proposed || !followers_->has_majority(needed)) return;
+  if (role_ != Role::proposed || !followers_->has_majority()) return;
   role_ = Role::established;
-  if (catch_up_until_us_ != 0 && !awaits_catch_up)
-    spdlog::info("The group of slot {} serves although a replica is still catching up",
-                 first_slot_);
   for (ReceiptLog& log : std::exchange(adopted_receipts_, {}))
     receipts_.keep_decided(std::move(log));
   followers_->establish();
@@ -256,7 +250,7 @@ void Group::tick() {
   if (is_delivered) loose_keys_ = {};
   if (mixed_.is_tracking())
     mixed_.forget_committed(served() == nullptr ? UINT64_MAX : log_->committed());
-  if (must_merge_tail()) {
+  if (must_keep_tail()) {
     step_down("no election can decide about its tail");
     voter_.stop();
     tail_.freeze();
@@ -275,19 +269,16 @@ void Group::tick() {
 
 void Group::note_completeness() {
   if (served() == nullptr || followers_->has_announced_completeness()) return;
+  if (!parts_.host().is_settled(parts_.slots())) return;
   storage::Standing next = standing();
-  object::SlotSet lacking = parts_.slots();
-  lacking.remove(caught_up_);
-  const bool has_caught_up = lacking.empty() && parts_.host().is_settled(parts_.slots());
-  if (next.complete != next.installed.ballot && !has_caught_up) return;
   next.complete = next.installed.ballot;
   parts_.state.save(next);
   followers_->announce_completeness();
   recovery_.follow(next.complete);
 }
 
-void Group::add_statistics(Statistics& stats) const {
-  stats.won += won_;
+void Group::add_statistics(ElectionStats& stats) const {
+  stats.elections_won += won_;
   stats.discarded_keys += repair_.discarded();
   stats.replaced_slots += divergence_.dropped();
   stats.rollbacks += candidate_.rollbacks();
@@ -302,6 +293,7 @@ void Group::add_statistics(Statistics& stats) const {
 // ---- writes of both kinds
 
 Group::Obstacle Group::obstacle_to(const object::Key& key, Durability durability, bool has_waited) {
+  if (runtime::mutant(runtime::Mutant::kinds_mixed)) return Obstacle::none;
   const bool is_loose = durability == Durability::loose;
   if (served() == nullptr)
     return is_loose && tail_.has_strict_change(key) ? Obstacle::election : Obstacle::none;
@@ -461,7 +453,17 @@ void Group::request_barrier(const Ballot& term, ReplicaRecovery::BarrierDone don
 // A damaged replica may have uncommitted changes that its tail no longer names.
 bool Group::shares_with(const NodeId& node, uint16_t slot) const {
   return parts_.shard.history().memory_of(slot) != storage::Memory::damaged ||
-         (last_resort_of_ == standing().promised && standing().promised.node == node);
+         (voter_.is_source() && standing().promised.node == node);
+}
+
+// The first winner of a handover has fetched nothing. It stands again, and then fetches everything.
+bool Group::can_replace_tails() {
+  const storage::Term& term = standing().installed;
+  if (standing().complete == term.ballot || term.base == term.ballot) return true;
+  if (parts_.shard.now_us() > role_since_us_ + Candidate::kPatienceUs) {
+    step_down("a voter needs keys that this node has not fetched");
+  }
+  return false;
 }
 
 // The requester is a follower of this node, or a candidate that has this node's promise.
@@ -477,22 +479,14 @@ void Group::share(const NodeId& with, ShareRequest request, cluster::PeerCalls::
   }
   if (request.ballot.node != with) {
     if (followers_ == nullptr) return respond(false);
-    request.slots.remove(caught_up_);
-    request.slots.for_each([this](uint16_t slot) { parts_.host().hurry(slot); });
     if (role_ == Role::proposed) tail_.share_with(with);
-    return respond(request.slots.empty());
+    return respond(request.slots.empty() || can_replace_tails());
   }
   if (tail_.is_frozen()) tail_.share_with(with);
-  last_resort_of_ = request.ballot;
-  if (request.sources.empty() || request.slots.empty()) return respond(true);
-  const auto missing = std::make_shared<size_t>(request.slots.size());
-  request.slots.for_each([&](uint16_t slot) {
-    parts_.shard.puller.pull(slot, request.sources, [missing, respond](const Status& status) {
-      if (*missing == 0) return;
-      *missing = status ? *missing - 1 : 0;
-      if (*missing == 0) respond(status.has_value());
-    });
-  });
+  voter_.note_source();
+  parts_.shard.puller.pull_urgently(
+      request.slots, request.sources,
+      [respond](const Status& status) { respond(status.has_value()); });
 }
 
 }  // namespace quorate::coordinator

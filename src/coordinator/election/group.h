@@ -87,12 +87,7 @@ class Group {
   bool may_order_writes() const;
   // Orders no writes until a further turn has shown that the served term is still the latest.
   void doubt_term();
-  struct Statistics {
-    uint64_t term = 0;  // the highest round that a group of the view has installed
-    uint64_t won = 0, discarded_keys = 0, rollbacks = 0;
-    uint64_t replaced_slots = 0, recovering_slots = 0, waiting_slots = 0;
-  };
-  void add_statistics(Statistics& stats) const;
+  void add_statistics(ElectionStats& stats) const;
 
   // ---- writes of both kinds
   // What a write must wait for, because its key has changes of the other kind that a majority
@@ -128,8 +123,6 @@ class Group {
 
   // ---- other replicas
   void confirm_term_with(const object::NodeId& node);
-  // This node has pulled the slot from a majority since it began to serve its term.
-  void note_caught_up(uint16_t slot) { caught_up_.add(slot); }
   void share(const object::NodeId& with, ShareRequest request, cluster::PeerCalls::Reply reply);
   // Whether the node may have this replica's keys, as far as damage is concerned.
   bool shares_with(const object::NodeId& node, uint16_t slot) const;
@@ -149,7 +142,7 @@ class Group {
   bool is_stuck() const;
   bool is_chosen() const;
   bool must_drain() const;
-  bool must_merge_tail() const;
+  bool must_keep_tail() const;
   void step_down(std::string_view reason);
   void request_barrier(const Ballot& term, ReplicaRecovery::BarrierDone done);
   runtime::Async<runtime::Status> campaign();
@@ -157,15 +150,16 @@ class Group {
   void on_promise();
   void on_followers_changed();
   void note_completeness();
+  bool can_replace_tails();
   void extend_turn(Durability durability);
 
   Tail tail_;
   ElectionParts parts_;
   const uint16_t first_slot_;
+  Receipts receipts_;
   TailRepair repair_;
   ReplicaRecovery recovery_;
   Divergence divergence_;
-  Receipts receipts_;
   Voter voter_;
   Candidate candidate_;
   Role role_ = Role::follower;
@@ -177,8 +171,6 @@ class Group {
   // These describe the last term that this node has won. Its turns may commit after it has ended.
   std::shared_ptr<TermLog> log_;
   std::shared_ptr<Followers> followers_;      // null unless the role is `proposed` or `established`
-  object::SlotSet caught_up_;                 // It has every committed change of these slots.
-  uint64_t catch_up_until_us_ = 0;            // Candidate::Victory::catch_up_until_us
   std::vector<ReceiptLog> adopted_receipts_;  // They are final once a term is established.
   std::optional<Durability> unopened_;  // the strictest change of the term that is not sent yet
   std::string unsent_records_, sent_records_;  // updates of IntentTable
@@ -191,8 +183,6 @@ class Group {
   GroupLease lease_;
   unsigned doubts_ = 0;  // the calls of doubt_term() whose turns are pending
   uint64_t won_ = 0;
-  // The election of this ballot has no better source than this damaged replica.
-  std::optional<Ballot> last_resort_of_;
 };
 
 }  // namespace quorate::coordinator

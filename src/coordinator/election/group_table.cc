@@ -176,7 +176,6 @@ Vote GroupTable::vote_for(const object::SlotSet& slots, uint64_t id,
   if (const Group* const own = find(id); own != nullptr && own->standing().is_active) {
     vote.standing = own->standing();
     vote.has_tail = !own->tail().empty();
-    vote.reach = own->tail().reach();
     if (parts_.has_recovery()) vote.history = own->parts().history();
   } else {
     vote.standing = inherited_standing(slots);

@@ -4,7 +4,6 @@
 
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
-#include "quorate/runtime/mutants.h"
 
 namespace quorate::coordinator {
 
@@ -41,6 +40,8 @@ void ReplicaRecovery::begin_following(uint64_t last_turn, const storage::Rollbac
   history.save(parts_.id(), next);
   has_installed_ = true;
   ++gaps_;
+  const storage::Standing& standing = parts_.standing();
+  if (is_new_term && standing.complete == standing.installed.ballot) closed_gaps_ = gaps_;
 }
 
 // The winner's state is what the term begins with.

@@ -8,12 +8,10 @@
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 
-#include "coordinator/election/term_log.h"
-
 namespace quorate::coordinator {
 namespace {
 
-constexpr uint8_t kLooseFlag = 1, kFlushFlag = 2, kOutcomeFlag = 4, kReachFlag = 8;
+constexpr uint8_t kLooseFlag = 1, kFlushFlag = 2, kOutcomeFlag = 4, kDiscardFlag = 8;
 
 object::Key key_of(const object::Change& change) {
   return {object::is_flush(change.kind) ? std::string_view() : change.key, 0, change.slot,
@@ -22,9 +20,8 @@ object::Key key_of(const object::Change& change) {
 
 // Returns an entry that names no key.
 std::string entry_of(uint8_t flag, uint16_t slot, std::string_view value) {
-  std::string entry;
+  std::string entry(1, static_cast<char>(flag));
   object::ByteWriter out(entry);
-  out.byte(flag);
   out.varint(slot);
   out.varint(0);
   out.sized(value);
@@ -48,11 +45,8 @@ bool TailKeys::add(std::string_view encoded, const storage::StoreShape& shape) {
       outcomes.insert({slot, storage::CommitId::decode(commit)});
       continue;
     }
-    if ((flags & kReachFlag) != 0) {
-      object::ByteReader fields(name);
-      reach = std::max(reach, Reach{fields.varint(), fields.varint()});
-      continue;
-    }
+    has_discards = has_discards || flags == kDiscardFlag;
+    if (flags == kDiscardFlag) continue;
     if (!is_flush && object::key_slot(name, static_cast<uint16_t>(db)) != slot) return false;
     (is_loose ? loose_slots : slots).add(slot);
     if (!is_flush) {
@@ -77,22 +71,10 @@ const TailKeys& Tail::keys() const {
   return keys_;
 }
 
-Reach Tail::reach() const {
-  if (empty() || !followers_have_tails(state_.group())) return {};
-  const uint64_t turn = state_.tail().back().number;
-  if (turn == 0) return keys().reach;
-  return std::max(keys().reach, Reach{state_.standing().tail_term.round, turn});
-}
-
 std::string Tail::encoded() const {
-  std::string all, fields;
+  std::string all;
   for (const storage::ElectionState::Turn& turn : state_.tail()) all += turn.keys;
-  const Reach last = reach();
-  if (all.empty() || last == Reach()) return all;
-  object::ByteWriter out(fields);
-  out.varint(last.round);
-  out.varint(last.turn);
-  return all + entry_of(kReachFlag, state_.group().slots.first(), fields);
+  return all;
 }
 
 std::string Tail::encoded(const object::SlotSet& slots) const {
@@ -100,11 +82,11 @@ std::string Tail::encoded(const object::SlotSet& slots) const {
   std::string part;
   for (object::ByteReader in(all); in.ok() && in.remaining() != 0;) {
     const size_t begin = all.size() - in.remaining();
-    const bool is_reach = (in.byte() & kReachFlag) != 0;
+    const bool names_nothing = in.byte() == kDiscardFlag;
     const uint64_t slot = in.varint();
     in.varint();
     in.sized();
-    if (in.ok() && !is_reach && slot < object::kSlots &&
+    if (in.ok() && !names_nothing && slot < object::kSlots &&
         slots.contains(static_cast<uint16_t>(slot))) {
       part.append(all, begin, all.size() - in.remaining() - begin);
     }
@@ -124,7 +106,7 @@ bool Tail::has_strict_change(const object::Key& key) const {
 
 bool Tail::is_stale(const object::Key& key) const { return !is_live_ && has_strict_change(key); }
 
-void Tail::label(const storage::Ballot& term, bool torn) {
+void Tail::label(storage::Ballot term, bool torn) {
   storage::Standing standing = state_.standing();
   standing.tail_term = term;
   standing.torn = torn;
@@ -140,6 +122,7 @@ void Tail::follow(const storage::Ballot& term) {
     label(term, false);
   }
   is_live_ = true;
+  has_copies_ = false;
   shared_with_.clear();
 }
 
@@ -179,7 +162,7 @@ void Tail::add(uint64_t turn, std::string_view keys) {
 
 void Tail::commit(const storage::Ballot& term, uint64_t turn) {
   const storage::Standing& standing = state_.standing();
-  if (standing.tail_term != term || standing.torn) return;
+  if (standing.tail_term != term || standing.torn || has_copies_) return;
   state_.retire(turn);
   while (!waiters_.empty() && waiters_.front().turn <= turn) {
     Shareable done = std::move(waiters_.front().done);
@@ -196,20 +179,22 @@ void Tail::freeze() {
 
 // ---- a frozen tail
 
+// The keys may have committed changes of any term that this replica has taken part in.
 void Tail::extend(std::string_view keys) {
   QUORATE_ASSERT(!is_live_);
+  const storage::Standing& standing = state_.standing();
+  label(std::max(standing.tail_term, standing.installed.ballot), standing.torn);
   allows_repairs_ = false;
-  if (!keys.empty() && !encoded().contains(keys)) add(0, keys);
+  has_copies_ = true;
+  if (!encoded().contains(keys)) add(0, keys);
 }
 
-// The keys may have committed changes of any term that this replica has taken part in.
-void Tail::tear(std::string_view keys, const storage::Ballot& valid_until) {
-  const storage::Standing& standing = state_.standing();
-  // The numbers of the turns belong to the present label.
-  if (valid_until > standing.tail_term && !empty()) state_.set_tail(encoded());
-  label(std::max({standing.tail_term, standing.installed.ballot, valid_until}), true);
-  extend(keys);
+void Tail::tear() {
+  extend({});
+  label(state_.standing().tail_term, true);
 }
+
+void Tail::note_discard() { extend(entry_of(kDiscardFlag, state_.group().slots.first(), {})); }
 
 void Tail::resolve(const storage::Ballot& term, std::string keys) {
   QUORATE_ASSERT(!is_live_);

@@ -8,7 +8,6 @@
 // *frozen*, and an election adopts or discards it. A key with a loose change is never discarded.
 //
 // A tail also names the outcomes of distributed transactions, which are discarded with their turns.
-// Keys that are copied to another tail end with their Reach.
 //
 //   keys = (flags u8, slot, database, name sized) …
 //
@@ -18,7 +17,6 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -53,7 +51,7 @@ struct TailKeys {
   object::SlotSet slots, loose_slots;  // with strict changes, and with loose ones
   object::SlotSet flushed;             // with a strict flush
   std::set<storage::RecordId> outcomes;
-  Reach reach;
+  bool has_discards = false;  // A merge of its keys would undo a part of another tail's turns.
 };
 
 class Tail {
@@ -67,9 +65,8 @@ class Tail {
 
   bool empty() const { return state_.tail().empty(); }
   const TailKeys& keys() const;
-  Reach reach() const;
   std::string encoded() const;
-  // Returns the keys of these slots, without a Reach.
+  // Returns the keys of these slots.
   std::string encoded(const object::SlotSet& slots) const;
   // Returns the keys of the last turn, if it has this number.
   std::string_view encoded(uint64_t turn) const;
@@ -93,9 +90,9 @@ class Tail {
   // ---- a frozen tail
   // Adds keys that are about to be copied.
   void extend(std::string_view keys);
-  // Does the same, and marks all keys as torn. The tail has no change that an election before
-  // `valid_until` has discarded.
-  void tear(std::string_view keys, const storage::Ballot& valid_until);
+  // The keys are about to change one by one, so no election may adopt them before resolve().
+  void tear();
+  void note_discard();
   // Makes `keys` the whole tail, as turn 0 of the term.
   void resolve(const storage::Ballot& term, std::string keys);
   // Removes the keys of these slots, because another tail has them now or the slots are dropped.
@@ -103,7 +100,7 @@ class Tail {
   // Lets the node fetch the tail's keys, until the next freeze() or follow(). REQUIRES: that node
   // has added them to its own tail.
   void share_with(const object::NodeId& node) { shared_with_.push_back(node); }
-  // Lets repairs reach the keys again, until the next freeze() or tear().
+  // Lets repairs reach the keys again, until the next freeze() or extend().
   void allow_repairs() { allows_repairs_ = true; }
 
   // ---- changes and requests of other nodes
@@ -123,12 +120,13 @@ class Tail {
     Shareable done;
   };
 
-  void label(const storage::Ballot& term, bool torn);
+  void label(storage::Ballot term, bool torn);
 
   storage::ElectionState& state_;
   const storage::StoreShape shape_;
   bool is_live_ = false;
   bool allows_repairs_ = false;
+  bool has_copies_ = false;  // It has keys of other tails, whose turns it does not know.
   std::vector<object::NodeId> shared_with_;
   std::deque<Waiter> waiters_;  // only while the tail is live
   uint64_t resolutions_ = 0;

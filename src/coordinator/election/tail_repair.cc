@@ -1,12 +1,9 @@
 #include "coordinator/election/tail_repair.h"
 
-#include <algorithm>
-#include <iterator>
-#include <memory>
 #include <utility>
 
 #include "quorate/repair/key_replacement.h"
-#include "quorate/runtime/log.h"
+#include "quorate/repair/key_staging.h"
 #include "quorate/runtime/mutants.h"
 
 namespace quorate::coordinator {
@@ -17,33 +14,27 @@ using runtime::Async;
 using runtime::Status;
 
 constexpr uint64_t kAccessTimeoutUs = 10'000'000;
-// The source drops responses if more than PeerLinksSettings::waiters_max wait for its link.
-constexpr size_t kReplacementsAtOnce = 48;
 
 }  // namespace
 
 Async<Status> TailRepair::run(Task task) {
   QUORATE_ASSERT(parts_.tail.is_frozen() && parts_.standing().promised == task.ballot);
-  TailKeys adopted;
-  if (!adopted.add(task.adopted, parts_.shape())) co_return runtime::fail("invalid keys of a tail");
-  object::SlotSet slots = task.more_slots;
-  slots.add(adopted.slots);
-  slots.add(adopted.loose_slots);
-  TailKeys own = parts_.tail.keys();
-  const bool is_copy = !task.discards_from && adopted.reach != Reach();
-  // A tail stays whole while it copies a shorter one.
-  if (is_copy && adopted.reach <= parts_.tail.reach()) {
-    parts_.tail.extend(task.adopted);
-  } else if (task.discards_from || !task.adopted.empty()) {
-    parts_.tail.tear(task.adopted, is_copy ? task.ballot : Ballot());
+  TailKeys own = parts_.tail.keys(), adopted;
+  // The keys are named before any source shares them, because other pulls may bring them too.
+  for (const AdoptedTail& tail : task.adopted) {
+    if (!adopted.add(tail.keys, parts_.shape())) co_return runtime::fail("invalid keys of a tail");
+    parts_.tail.extend(tail.keys);
   }
-  for (const NodeId& source : task.sources) {
-    if (task.adopted.empty() && !task.needs_access) break;
-    ShareRequest request{task.ballot, {}, {}};
-    Async<Status> access = request_access(source, std::move(request));
-    Status status = co_await access;
+  if (task.discards_from) parts_.tail.note_discard();
+  if (parts_.tail.keys().has_discards && (task.discards_from || !adopted.slots.empty()))
+    parts_.tail.tear();
+  for (const AdoptedTail& tail : task.adopted) {
+    Async<Status> copying = copy(task.ballot, tail);
+    Status status = co_await copying;
     if (!status) co_return status;
   }
+  object::SlotSet slots = adopted.slots;
+  slots.add(adopted.loose_slots);
   if (task.discards_from && !runtime::mutant(runtime::Mutant::tail_not_discarded)) {
     reach(runtime::Probe::tail_discarded);
     slots.add(own.slots);
@@ -52,9 +43,67 @@ Async<Status> TailRepair::run(Task task) {
     if (!status) co_return status;
   }
   parts_.tail.allow_repairs();
-  std::ranges::copy(task.previous_replicas, std::back_inserter(task.sources));
   Async<Status> pulling = pull(slots, task.sources);
   co_return co_await pulling;
+}
+
+// A torn tail gets the keys when their slots are pulled.
+Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
+  parts_.tail.extend({});
+  const uint64_t tail_version = parts_.state.tail_version();
+  ShareRequest request{ballot, {}, {}};
+  Async<Status> access = request_access(tail.source, std::move(request));
+  Status status = co_await access;
+  if (!status || parts_.standing().torn) co_return status;
+
+  TailKeys keys;
+  bool may_stage = keys.add(tail.keys, parts_.shape()) && keys.flushed.empty();
+  std::vector<repair::KeyName> names;
+  for (const TailKeys::Name& name : keys.strict) {
+    // Repair may change a key with a loose change at any time.
+    may_stage = may_stage && !parts_.tail.keys().loose.contains(name);
+    names.push_back({name.first, name.second});
+  }
+  runtime::Result<repair::StagedKeys> staged;
+  if (may_stage && !runtime::mutant(runtime::Mutant::copy_not_staged)) {
+    auto staging = repair::stage_keys(parts_.shard.repair, std::move(names), tail.source);
+    staged = co_await staging;
+  }
+  if (!staged) co_return std::unexpected(staged.error());
+  repair::StagedKeys batch = *std::move(staged);
+  if (!batch) {
+    parts_.tail.tear();
+  } else if (!batch->empty()) {
+    Async<bool> applying = apply_staged(std::move(tail), *std::move(batch), tail_version);
+    co_await applying;
+  }
+  co_return Status();
+}
+
+// The channel resumes this within the turn of the changes, so a failure tears the tail in their
+// journal batch. The tail has another version if a loose change has reached one of its keys.
+Async<bool> TailRepair::apply_staged(AdoptedTail tail, std::string batch, uint64_t tail_version) {
+  using Applied = repair::ReplicaAccess::Applied;
+  const runtime::Channel<Applied> result;
+  parts_.host().apply_whole(
+      tail.source, batch,
+      [&, report = result.sender()] {
+        if (!report.is_open()) return false;
+        if (parts_.state.tail_version() != tail_version) {
+          report(Applied::later);
+          return false;
+        }
+        reach(runtime::Probe::tail_staged);
+        receipts_.forget(parts_.standing().tail_term);
+        parts_.shard.store().update_intents(tail.records);
+        parts_.tail.allow_repairs();
+        return true;
+      },
+      result.sender());
+  const Applied applied = co_await result;
+  if (applied != Applied::yes) parts_.tail.tear();
+  Async<bool> next_turn = runtime::yield(parts_.loop());
+  co_return co_await next_turn;
 }
 
 Async<Status> TailRepair::request_access(NodeId source, ShareRequest request) {
@@ -68,22 +117,19 @@ Async<Status> TailRepair::request_access(NodeId source, ShareRequest request) {
   co_return Status();
 }
 
-// A flush names no keys, so its slot is dropped and pulled again. So are all slots if no single
-// source can get all their changes.
+// The source first catches up with the others. If their tails prevent that, the slots are dropped
+// and pulled again. So is the slot of a flush, which names no keys.
 Async<Status> TailRepair::discard(Task task, TailKeys own) {
   const NodeId source = task.discards_from.value_or(NodeId());
-  ShareRequest request{task.ballot, own.slots, {}};
-  if (!task.source_is_complete) {
-    request.sources = task.sources;
-    std::ranges::copy(task.previous_replicas, std::back_inserter(request.sources));
-    std::ranges::sort(request.sources);
-  }
+  ShareRequest request{task.ballot, own.slots, task.sources};
   std::erase(request.sources, source);
   const bool has_one_source = request.sources.empty();
   Async<Status> access = request_access(source, std::move(request));
   Status status = co_await access;
   if (!status && (has_one_source || task.adopted.empty())) co_return status;
 
+  // The source's keys may have turns that a rollback will undo.
+  own.slots.for_each([this](uint16_t slot) { parts_.shard.history().mark_repaired(slot); });
   std::string erased;
   for (const storage::RecordId& id : own.outcomes) storage::IntentTable::add_update(id, {}, erased);
   parts_.shard.store().update_intents(erased);
@@ -94,16 +140,20 @@ Async<Status> TailRepair::discard(Task task, TailKeys own) {
     parts_.host().on_replaced(slot);
   });
   const uint64_t discarded_before = std::exchange(discarded_, discarded_ + dropped.size());
-  std::vector<TailKeys::Name> remaining;
-  for (const TailKeys::Name& key : own.strict) {
-    const uint16_t slot = object::key_slot(key.second, key.first);
-    if (status && !own.flushed.contains(slot)) remaining.push_back(key);
+  repair::KeyReplacement replacement;
+  replacement.source = source;
+  for (const auto& [db, name] : own.strict) {
+    const bool is_flushed = own.flushed.contains(object::key_slot(name, db));
+    if (status && !is_flushed) replacement.keys.push_back({db, name});
   }
-  std::vector<Async<Status>> workers;
-  while (workers.size() < std::min(remaining.size(), kReplacementsAtOnce)) {
-    workers.push_back(replace_keys(source, remaining));
-  }
-  Async<Status> replacing = runtime::when_all(std::move(workers));
+  replacement.is_wanted = [this](const repair::KeyName& key) {
+    return !parts_.tail.keys().loose.contains({key.db, key.name});
+  };
+  replacement.on_changed = [this](const repair::KeyName& key) {
+    parts_.host().on_replaced(object::key_slot(key.name, key.db));
+    ++discarded_;
+  };
+  Async<Status> replacing = repair::replace_keys(parts_.shard.repair, std::move(replacement));
   status = co_await replacing;
   if (discarded_ != discarded_before) {
     spdlog::info("Shard {} has replaced {} keys that had uncommitted changes", parts_.shape().shard,
@@ -112,37 +162,11 @@ Async<Status> TailRepair::discard(Task task, TailKeys own) {
   co_return status;
 }
 
-Async<Status> TailRepair::replace_keys(NodeId source, std::vector<TailKeys::Name>& remaining) {
-  while (!remaining.empty()) {
-    const TailKeys::Name key = std::move(remaining.back());
-    remaining.pop_back();
-    const uint16_t slot = object::key_slot(key.second, key.first);
-    std::function<bool()> is_strict = [this, &key] {
-      return !parts_.tail.keys().loose.contains(key);
-    };
-    repair::KeyName name{key.first, key.second};
-    auto replacing =
-        repair::replace_key(parts_.shard.repair, std::move(name), source, std::move(is_strict));
-    const runtime::Result<bool> has_changed = co_await replacing;
-    parts_.host().on_replaced(slot);
-    if (!has_changed) co_return std::unexpected(has_changed.error());
-    if (*has_changed) ++discarded_;
-  }
-  co_return Status();
-}
-
 Async<Status> TailRepair::pull(object::SlotSet slots, std::vector<NodeId> sources,
                                std::optional<uint64_t> timeout_us) {
-  if (slots.empty()) co_return Status();
   runtime::Future<Status> pulled(parts_.loop());
   if (timeout_us) pulled.set_after(*timeout_us, runtime::fail("the catch-up has timed out"));
-  const auto missing = std::make_shared<size_t>(slots.size());
-  slots.for_each([&](uint16_t slot) {
-    parts_.shard.puller.pull(slot, sources, [missing, set = pulled.setter()](Status status) {
-      if (!status || --*missing == 0) set(std::move(status));
-    });
-  });
-  parts_.shard.puller.hurry(slots.first());
+  parts_.shard.puller.pull_urgently(slots, sources, pulled.setter());
   co_return co_await pulled;
 }
 

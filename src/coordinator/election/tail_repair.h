@@ -2,8 +2,9 @@
 // this replica's changes, and copies those that were adopted (docs/internals/elections.md,
 // "Tails").
 //
-// The tail is torn from the first change of a key until the caller resolves it. A repair that fails
-// or is cancelled can be repeated. Thread: the shard's.
+// A copy is staged, and takes effect in one journal batch, so the tail always has whole turns. The
+// tail is torn only while it is discarded, or while it copies a flush or too much to stage. A
+// repair that fails or is cancelled can be repeated. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -11,10 +12,11 @@
 #include <string>
 #include <vector>
 
+#include "quorate/coordinator/election/receipts.h"
 #include "quorate/runtime/async.h"
 
-#include "coordinator/election/election_messages.h"
 #include "coordinator/election/election_parts.h"
+#include "coordinator/election/election_plan.h"
 
 namespace quorate::coordinator {
 
@@ -22,20 +24,15 @@ class TailRepair {
  public:
   struct Task {
     Ballot ballot;
-    std::string adopted;                  // the keys to copy
-    std::vector<object::NodeId> sources;  // the replicas that have them, in ascending order
+    std::vector<AdoptedTail> adopted;
+    std::vector<object::NodeId>
+        sources;  // They have all changes together, and are in ascending order.
     // The source of the keys of this replica's own tail, if that is discarded.
     std::optional<object::NodeId> discards_from;
-    // If this is false, that source must first catch up with the others.
-    bool source_is_complete = true;
-    object::SlotSet more_slots = {};  // These are pulled from the sources, too.
-    // During a handover these nodes are no voters, but may have changes that all sources lack.
-    std::vector<object::NodeId> previous_replicas = {};
-    bool needs_access = false;  // A source may be damaged, and then shares nothing unless asked.
   };
 
-  // REQUIRES: the parts outlive it.
-  explicit TailRepair(const ElectionParts& parts) : parts_(parts) {}
+  // REQUIRES: both outlive it.
+  TailRepair(const ElectionParts& parts, Receipts& receipts) : parts_(parts), receipts_(receipts) {}
 
   // REQUIRES: the tail is frozen, and no other run() is under way.
   runtime::Async<runtime::Status> run(Task task);
@@ -47,11 +44,12 @@ class TailRepair {
 
  private:
   runtime::Async<runtime::Status> request_access(object::NodeId source, ShareRequest request);
+  runtime::Async<runtime::Status> copy(Ballot ballot, AdoptedTail tail);
+  runtime::Async<bool> apply_staged(AdoptedTail tail, std::string batch, uint64_t tail_version);
   runtime::Async<runtime::Status> discard(Task task, TailKeys own);
-  runtime::Async<runtime::Status> replace_keys(object::NodeId source,
-                                               std::vector<TailKeys::Name>& remaining);
 
   const ElectionParts& parts_;
+  Receipts& receipts_;
   uint64_t discarded_ = 0;
 };
 

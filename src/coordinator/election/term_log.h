@@ -8,8 +8,6 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
-#include <functional>
-#include <optional>
 #include <utility>
 #include <vector>
 

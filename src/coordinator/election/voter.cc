@@ -19,6 +19,9 @@ using runtime::Status;
 using storage::Memory;
 
 constexpr uint64_t kPollTimeoutUs = 1'000'000;
+// A replica that needs longer is far behind. It installs the term, and catches up while that
+// serves.
+constexpr uint64_t kCatchUpUs = 1'000'000;
 
 void respond(const cluster::PeerCalls::Reply& reply, Installation result) {
   const char byte = static_cast<char>(result);
@@ -74,7 +77,8 @@ void Voter::promise(const Ballot& ballot) {
   storage::Standing next = standing();
   next.promised = ballot;
   parts_.state.save(next);
-  position_ = 0;
+  position_ = catch_up_until_us_ = 0;
+  is_source_ = false;
   committed_.reset();
   parts_.tail.freeze();
   ++parts_.shard.promises;
@@ -208,37 +212,22 @@ bool Voter::must_drop_slots(const InstallRequest& request) const {
           request.rollback.ballot != parts_.history().rollback.ballot);
 }
 
+// Only a complete replica can replace the tail of an absent voter. So the majority that establishes
+// a term catches up first, in case the winner loses its disk.
 Async<Status> Voter::run_installation(InstallRequest request) {
   const Ballot ballot = request.term.ballot;
-  const bool drops_slots = must_drop_slots(request);
-  const bool discards =
-      !parts_.tail.empty() && (standing().torn || standing().tail_term != ballot || drops_slots);
-  if (discards || drops_slots || !request.tail.empty()) {
-    std::optional<ReplicaRecovery::Transfer> transfer;
-    if (drops_slots || recovery_.awaits_term())
-      transfer.emplace(recovery_, std::vector{ballot.node});
-    parts_.tail.freeze();
-    Status status;
-    if (drops_slots) {
-      Async<Status> dropping = divergence_.drop(ballot.node, request.rollback.end);
-      status = co_await dropping;
-    }
-    if (status) {
-      TailRepair::Task task{ballot, request.tail, {ballot.node}, std::nullopt};
-      if (discards && !parts_.tail.empty()) task.discards_from = ballot.node;
-      Async<Status> repairing = repair_.run(std::move(task));
-      status = co_await repairing;
-    }
-    if (!status) {
-      spdlog::debug("Term {} cannot be installed yet: {}", ballot.round, status.error().message);
-      respond_to_installation(Installation::failed);
-      co_return status;
-    }
-    // With the coordinator's copy, this one may already make a majority.
-    const bool is_committed = committed_ || !followers_have_tails(parts_.state.group());
-    parts_.tail.resolve(ballot, is_committed ? std::string() : request.tail);
+  if (catch_up_until_us_ == 0) catch_up_until_us_ = parts_.shard.now_us() + kCatchUpUs;
+  const bool catches_up = request.is_complete && !committed_ && parts_.is_current &&
+                          standing().installed.ballot != ballot &&
+                          parts_.shard.now_us() < catch_up_until_us_;
+  Async<Status> transferring = transfer(request, catches_up);
+  Status status = co_await transferring;
+  if (!status) {
+    spdlog::debug("Term {} cannot be installed yet: {}", ballot.round, status.error().message);
+    respond_to_installation(Installation::failed);
+    co_return status;
   }
-  finish_installation(request);
+  finish_installation(request, catches_up);
   runtime::Future<bool> is_synced(parts_.loop());
   parts_.shard.coordinator.when_synced([set = is_synced.setter()] { set(true); });
   co_await is_synced;
@@ -246,7 +235,44 @@ Async<Status> Voter::run_installation(InstallRequest request) {
   co_return Status();
 }
 
-void Voter::finish_installation(const InstallRequest& request) {
+// Makes this replica's state the one that the term begins with.
+Async<Status> Voter::transfer(const InstallRequest& request, bool catches_up) {
+  const Ballot ballot = request.term.ballot;
+  const bool drops_slots = must_drop_slots(request);
+  const bool has_old_tail =
+      !parts_.tail.empty() && (standing().torn || standing().tail_term != ballot);
+  if (!has_old_tail && !drops_slots && !catches_up && request.tail.empty()) co_return Status();
+  TailRepair::Task task{ballot, {}, {ballot.node}, std::nullopt};
+  std::optional<ReplicaRecovery::Transfer> exclusive;
+  if (drops_slots || recovery_.awaits_term() ||
+      parts_.history().rollback.quarantines(ballot.node)) {
+    exclusive.emplace(recovery_, task.sources);
+  }
+  parts_.tail.freeze();
+  Status status;
+  if (drops_slots) {
+    Async<Status> dropping = divergence_.drop(ballot.node, request.rollback.end);
+    status = co_await dropping;
+    if (!status) co_return status;
+  }
+  const bool is_adopted = !drops_slots && !standing().torn && (is_source_ || !has_old_tail);
+  if (!is_adopted && !parts_.tail.empty()) task.discards_from = ballot.node;
+  if (!request.tail.empty()) task.adopted.push_back({ballot.node, request.tail, request.records});
+  Async<Status> repairing = repair_.run(task);
+  status = co_await repairing;
+  if (status && catches_up) {
+    Async<Status> pulling = repair_.pull(parts_.slots(), task.sources, kCatchUpUs);
+    status = co_await pulling;
+  }
+  if (!status) co_return status;
+  // With the winner's copy, this one may already make a majority. Otherwise another election may
+  // still adopt what this one has discarded, so those keys stay in the tail.
+  const bool is_committed = committed_ || !followers_have_tails(parts_.state.group());
+  parts_.tail.resolve(ballot, is_committed ? std::string() : parts_.tail.encoded());
+  co_return status;
+}
+
+void Voter::finish_installation(const InstallRequest& request, bool is_complete) {
   const Ballot& term = request.term.ballot;
   QUORATE_ASSERT(standing().is_active && standing().promised == term);
   QUORATE_ASSERT(standing().installed.ballot <= term);
@@ -255,6 +281,7 @@ void Voter::finish_installation(const InstallRequest& request) {
   parts_.shard.store().update_intents(request.records);
   storage::Standing next = standing();
   const bool is_new_term = std::exchange(next.installed, request.term).ballot != term;
+  if (is_complete) next.complete = term;
   parts_.state.save(next);
   parts_.tail.follow(term);
   recovery_.begin_following(request.last_turn, request.rollback, is_new_term);

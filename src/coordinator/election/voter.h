@@ -48,6 +48,9 @@ class Voter {
   Acceptance check(const TurnHeader& header);
   // REQUIRES: check() has just accepted the turn, and its changes are applied at once.
   void accept(const TurnHeader& header);
+  // The candidate of the promised ballot has asked for this replica's keys, so it adopts them.
+  void note_source() { is_source_ = true; }
+  bool is_source() const { return is_source_; }
   bool is_installing() const { return installation_.is_running(); }
   // Ends the installation of a term and the catch-up that follows it.
   void stop();
@@ -65,8 +68,9 @@ class Voter {
   bool follows(const Ballot& term) const;
   bool must_drop_slots(const InstallRequest& request) const;
   runtime::Async<runtime::Status> run_installation(InstallRequest request);
+  runtime::Async<runtime::Status> transfer(const InstallRequest& request, bool catches_up);
   runtime::Async<runtime::Status> poll_voters();
-  void finish_installation(const InstallRequest& request);
+  void finish_installation(const InstallRequest& request, bool is_complete);
   void respond_to_installation(Installation result);
 
   const ElectionParts& parts_;
@@ -78,7 +82,8 @@ class Voter {
   uint64_t position_ = 0;
   std::optional<uint64_t> committed_;  // the last turn of that term that is known to be committed
   runtime::Async<runtime::Status> installation_, poll_;
-  bool has_polled_ = false;
+  uint64_t catch_up_until_us_ = 0;  // It is 0 until the promised term is proposed.
+  bool is_source_ = false, has_polled_ = false;
   // A replica that may have forgotten intents has refused an installation, so the next one has
   // them.
   bool has_requested_records_ = false;

@@ -30,11 +30,6 @@ constexpr uint64_t kLatelyUs = 1'000'000;
 constexpr uint64_t kReadRestartUs = 20'000;
 constexpr uint64_t kUnhealthyTimeoutUs = 400'000;
 
-bool is_healthy(const ClusterView& view, const NodeId& id) {
-  const ClusterView::Place place = view.find(id);
-  return place != ClusterView::kNobody && view.member(place).healthy();
-}
-
 }  // namespace
 
 // One attempt at the quorum read of one key.
@@ -78,7 +73,7 @@ QuorumReads::QuorumReads(Parts parts, QuorumReadSettings settings)
 
 void QuorumReads::set_view(std::shared_ptr<const ClusterView> view) {
   view_ = std::move(view);
-  response_times_.keep([this](const NodeId& id) { return is_healthy(*view_, id); });
+  response_times_.keep([this](const NodeId& id) { return view_->is_healthy(id); });
 }
 
 // ---- reading
@@ -167,7 +162,7 @@ bool QuorumReads::request_next(const CheckRef& check) {
 
 bool QuorumReads::next_is_healthy(const Check& check) const {
   return check.next < check.candidates.size() &&
-         is_healthy(*view_, check.view->member(check.candidates[check.next]).id);
+         view_->is_healthy(check.view->member(check.candidates[check.next]).id);
 }
 
 // Requires one more response, because the one that is being processed is from a replica that is
@@ -209,7 +204,7 @@ void QuorumReads::send(const BatchRef& batch) {
   batch->sent_us = parts_.coordinator.loop().clock().monotonic_us();
   // An unhealthy replica is used only for lack of others. It may still respond, but gets less time.
   const uint64_t timeout_us =
-      is_healthy(*view_, batch->to) ? settings_.response_timeout_us : kUnhealthyTimeoutUs;
+      view_->is_healthy(batch->to) ? settings_.response_timeout_us : kUnhealthyTimeoutUs;
   parts_.calls.call(
       batch->to, service, body, cluster::CallTimeout::while_healthy(timeout_us),
       [this, batch](cluster::PeerCalls::Response response) { on_response(*batch, response); });

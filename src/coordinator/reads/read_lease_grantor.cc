@@ -83,8 +83,7 @@ void ReadLeaseGrantor::serve(const NodeId& from, std::string_view body,
 bool ReadLeaseGrantor::may_grant(const NodeId& to, const LeaseRequest& request) const {
   if (!enabled_ || fenced_ || view_ == nullptr || !allows_read_leases(*view_)) return false;
   const auto holder = holders_.find(to);
-  return request.ring_digest == view_->ring_digest() && view_->find(to) != ClusterView::kNobody &&
-         view_->member(view_->find(to)).healthy() &&
+  return request.ring_digest == view_->ring_digest() && view_->is_healthy(to) &&
          (holder == holders_.end() || !holder->second.revoked) && !parts_.catch_up.behind() &&
          (parts_.replicator.keeps_up(to) || runtime::mutant(runtime::Mutant::slow_holder_kept));
 }

@@ -1,6 +1,5 @@
 #include "quorate/coordinator/replication/change_intake.h"
 
-#include <algorithm>
 #include <array>
 #include <boost/container/small_vector.hpp>
 #include <list>

@@ -35,6 +35,7 @@ class ChangeReceiver final : public repair::ReplicaAccess {
   void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done) override;
   bool admits(const object::NodeId& from, uint16_t slot) const override;
   uint64_t discards() const override;
+  ChangeIntake& intake() { return intake_; }
 
  private:
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);

@@ -354,13 +354,11 @@ std::vector<uint16_t> Replicator::one_of_each_group(const object::SlotSet& slots
   std::vector<uint16_t> chosen;
   // The last element stands for slots that are not stored here.
   std::vector<bool> known(tracker_.groups().size() + 1);
-  for (unsigned number = 0; number < object::kSlots; ++number) {
-    const auto slot = static_cast<uint16_t>(number);
-    if (!slots.contains(slot)) continue;
+  slots.for_each([&](uint16_t slot) {
     const size_t at = std::min<size_t>(widest_group(slot), tracker_.groups().size());
     if (!known[at]) chosen.push_back(slot);
     known[at] = true;
-  }
+  });
   return chosen;
 }
 
@@ -574,6 +572,8 @@ void Replicator::arm_deadline_timer() {
 // ---- anti-entropy and read repair
 
 repair::ReplicaAccess& Replicator::access() const { return *receiver_; }
+
+ChangeIntake& Replicator::intake() const { return receiver_->intake(); }
 
 bool Replicator::may_vouch(const NodeId& reader, const object::Key& key) const {
   return elections_ == nullptr || elections_->may_vouch(reader, key);

@@ -135,8 +135,11 @@ void SlotPromises::serve_leases(const object::NodeId& from, std::string_view bod
   in.fixed64();
   const auto kept = object::SlotSet::decode(in);
   if (!kept) return;
-  const object::SlotSet refused =
-      parts_.elections.grant_leases(from, kept->spread(parts_.shard, parts_.shards));
+  object::SlotSet refused = kept->spread(parts_.shard, parts_.shards);
+  for (Group* const group : parts_.elections.groups_.live()) {
+    const object::SlotSet& own = group->parts().slots();
+    if (own.overlaps(refused) && parts_.elections.leases_.grant(*group, from)) refused.remove(own);
+  }
   std::string response;
   refused.gathered(parts_.shard, parts_.shards).encode(response);
   reply(response);

@@ -29,7 +29,21 @@ constexpr uint64_t kProposalBackoffUsMin = 10'000, kProposalBackoffUsMax = 500'0
 // The message of an error with this code is the whole error reply.
 constexpr int kNotCommitted = 1'000'003;
 
-enum class ProposalPhase : uint8_t { prepare, accept };
+enum class ProposalPhase : uint8_t { prepare, accept, read };
+
+bool is_acceptor(const cluster::ClusterView::Node& member) {
+  return member.status >= cluster::MemberStatus::normal && !member.removed();
+}
+
+ptrdiff_t responding_acceptors(const cluster::ClusterView& view) {
+  return std::ranges::count_if(
+      view.members(), [](const auto& member) { return is_acceptor(member) && member.responds(); });
+}
+
+// A cluster whose writes need no majority stays available for definitions, too.
+ptrdiff_t needed_acceptors(const cluster::ClusterView& view) {
+  return view.may_discard_writes() ? std::ranges::count_if(view.members(), is_acceptor) / 2 + 1 : 0;
+}
 
 void encode_records(const Records& records, object::ByteWriter& out) {
   for (const Setting& record : records) record.encode(out);
@@ -63,28 +77,14 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
 
   void begin() {
     const cluster::ClusterView& view = engine_.cluster().view();
-    const auto responding = std::ranges::count_if(view.members(), [](const auto& member) {
-      return is_acceptor(member) && member.responds();
-    });
-    if (responding < needed()) return fail_without_majority(responding);
+    if (!has_definition_quorum(view)) return fail_without_majority(responding_acceptors(view));
     self_ = view.self_id();
     place_ = view.self() % (kVersionsPerRound / kVersionsPerBallot);
     step(ProposalPhase::prepare, &Proposal::choose_ballot);
   }
 
  private:
-  using Node = cluster::ClusterView::Node;
-
-  static bool is_acceptor(const Node& member) {
-    return member.status >= cluster::MemberStatus::normal && !member.removed();
-  }
-
-  // A cluster whose writes need no majority stays available for definitions, too.
-  ptrdiff_t needed() const {
-    const cluster::ClusterView& view = engine_.cluster().view();
-    return view.may_discard_writes() ? std::ranges::count_if(view.members(), is_acceptor) / 2 + 1
-                                     : 0;
-  }
+  ptrdiff_t needed() const { return needed_acceptors(engine_.cluster().view()); }
 
   // Changes this node's settings, and then has the other nodes follow.
   void step(ProposalPhase phase, Records (Proposal::*prepare)(const MemberList&)) {
@@ -214,10 +214,33 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
   Records written_;  // This node has stored them, so they may take effect.
 };
 
+std::string definitions_unless_equal(const MemberList& definitions, uint64_t digest) {
+  std::string response;
+  if (definitions.digest() == digest) return response;
+  object::ByteWriter out(response);
+  for (const auto& [name, record] : definitions.settings()) record.encode(out);
+  return response;
+}
+
+// Returns whether the response counts towards the majority. A node of release 0.13.0 commits
+// nothing.
+bool merge_definitions(const cluster::PeerCalls::Response& response, MemberList& into) {
+  if (!response) return response.error() == cluster::CallFailure::unknown_service;
+  for (object::ByteReader in(*response); !in.finished();) {
+    const Setting record = Setting::decode(in);
+    if (!in.ok()) return false;
+    into.merge(record);
+  }
+  return true;
+}
+
 // The response is empty if this node cannot store anything.
 void serve_proposal(ShardEngine& engine, std::string_view body, cluster::PeerCalls::Reply reply) {
   object::ByteReader in(body);
   const auto phase = static_cast<ProposalPhase>(in.byte());
+  if (phase == ProposalPhase::read) {
+    return reply(definitions_unless_equal(engine.cluster().view().definitions(), in.fixed64()));
+  }
   const auto kind = static_cast<TextKind>(in.byte());
   const uint64_t digest = in.fixed64();
   if (phase > ProposalPhase::accept || kind > TextKind::search_index) return;
@@ -265,6 +288,44 @@ void commit_texts(CommandContext& context, TextKind kind, TextChange change, std
 
 std::string error_reply_of(const runtime::Error& failure) {
   return failure.code == kNotCommitted ? failure.message : "ERR " + failure.message;
+}
+
+bool has_definition_quorum(const cluster::ClusterView& view) {
+  return responding_acceptors(view) >= needed_acceptors(view);
+}
+
+runtime::Async<bool> fetch_definitions(ShardEngine& engine) {
+  const auto view = engine.shard_cluster()->view();
+  const auto newest = std::make_shared<MemberList>(view->definitions());
+  std::string request(1, static_cast<char>(ProposalPhase::read));
+  object::ByteWriter(request).fixed64(newest->digest());
+  const runtime::Channel<bool> responses;
+  for (const cluster::ClusterView::Node& member : view->members()) {
+    if (!is_acceptor(member) || !member.responds()) continue;
+    if (member.id == view->self_id()) {
+      responses.sender()(true);
+      continue;
+    }
+    engine.shard_cluster()->calls().call(
+        member.id, cluster::PeerService::shared_definitions, request,
+        cluster::CallTimeout::while_healthy(kAcceptorTimeoutUs),
+        [newest, count = responses.sender()](cluster::PeerCalls::Response response) {
+          count(merge_definitions(response, *newest));
+        });
+  }
+  ptrdiff_t missing = needed_acceptors(*view);
+  for (ptrdiff_t open = responding_acceptors(*view); missing > 0 && open >= missing; --open) {
+    const bool counts = co_await responses;
+    if (counts) --missing;
+  }
+  const MemberList texts = all_texts_of(*newest);
+  if (texts.digest() == view->definitions().digest()) co_return missing == 0;
+  Records records;
+  for (const auto& [name, record] : texts.settings()) records.push_back(record);
+  runtime::Future<runtime::Status> storing(engine.loop());
+  change_settings(engine, [records](const auto&) { return records; }, storing.setter());
+  const runtime::Status stored = co_await storing;
+  co_return missing == 0 && stored.has_value();
 }
 
 void share_directives(ShardEngine& engine, std::vector<std::string> names, Finish finish) {

@@ -7,6 +7,8 @@
 #include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/runtime/log.h"
 
 namespace quorate::redis {
 
@@ -28,6 +30,20 @@ bool may_keep_topics(const AclUser& user, const ClientTopics& topics) {
   return allowed(Topic::channel, AclSelector::Name::channel) &&
          allowed(Topic::shard_channel, AclSelector::Name::channel) &&
          allowed(Topic::pattern, AclSelector::Name::pattern);
+}
+
+bool needs_definitions(const Request& request, const ClientState& client) {
+  if (request.spec == nullptr || client.is_internal) return false;
+  return request.spec->uses_data() || request.spec->has(command_flag::kNoAuth) ||
+         client.transaction != nullptr;
+}
+
+bool close_if_http(const Request& request, ClientState& client) {
+  if (request.spec != nullptr || !is_http(request.args)) return false;
+  spdlog::warn("Closing the connection of {}: it sent HTTP, which may be a cross-protocol attack",
+               client.peer_address);
+  client.close_after_reply = true;
+  return true;
 }
 
 }  // namespace quorate::redis

@@ -1,4 +1,4 @@
-// The ACL decisions about a connection that are made outside of any command.
+// The access decisions about a connection that are made outside of any command.
 //
 // Thread: the shard's.
 #pragma once
@@ -10,6 +10,7 @@
 namespace quorate::redis {
 
 class ShardEngine;
+struct Request;
 
 // Logs the client in as the user that its TLS certificate names; an empty name does nothing. If
 // there is no such enabled user, that goes to the ACL log and the client is not logged in.
@@ -17,5 +18,11 @@ void log_in_by_certificate(ShardEngine& engine, ClientState& client, const std::
 
 // Returns whether the user may still subscribe to all these topics.
 bool may_keep_topics(const AclUser& user, const ClientTopics& topics);
+
+// Returns whether the request waits for a DefinitionRefresh. Commands such as PING and INFO do not.
+bool needs_definitions(const Request& request, const ClientState& client);
+
+// Marks the connection to be closed if the request is a line of HTTP, and returns whether it is.
+bool close_if_http(const Request& request, ClientState& client);
 
 }  // namespace quorate::redis

@@ -521,7 +521,7 @@ bool ScriptRun::is_available_without_lock(const object::Key& key) {
   if (is_declared(key) && cluster.view()->self_coordinates(key.slot)) return true;
   if (may_wait() && speculation_ == nullptr) return false;
   if (!engine_.coordinator().ready({&key, 1}) || !admission.is_current(key, Certainty::to_change) ||
-      !admission.rely_on({&key.slot, 1})) {
+      !admission.rely_on({&key.slot, 1}) || admission.meets_other_kind(key, request_.quorums)) {
     return false;
   }
   if (speculation_ != nullptr && !admission.is_current(key, Certainty::to_read_after_commit)) {

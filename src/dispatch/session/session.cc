@@ -17,7 +17,6 @@
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/dispatch/session/session_table.h"
 #include "quorate/runtime/assert.h"
-#include "quorate/runtime/log.h"
 
 #include "dispatch/session/blocking_pop.h"
 #include "dispatch/session/client_user.h"
@@ -236,7 +235,10 @@ size_t Session::parse_requests(std::string_view input, RequestBatch& batch) {
 size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end, size_t parsed) {
   if (limits_.exceeded()) return parsed;
   size_t done = first == end ? parsed : 0;
-  if (engine_.clustered()) engine_.shard_cluster()->admission().on_requests_arrived();
+  if (engine_.clustered()) {
+    engine_.shard_cluster()->admission().on_requests_arrived();
+    table_.definitions().check();
+  }
   const size_t writes_end = engine_.clustered() ? batch.end_of_writes(first, end) : first;
   running_ = true;
   for (size_t i = first; i < end; ++i) {
@@ -371,6 +373,11 @@ size_t Session::run_batch(std::string_view input) {
 // ---- running
 
 Dispatch Session::run_request(const Request& request) {
+  if (table_.definitions().is_running() && needs_definitions(request, client_)) [[unlikely]] {
+    blocked_ = true;
+    table_.definitions().add(shared_from_this());
+    return Dispatch::stop;
+  }
   if (client_.transaction != nullptr) [[unlikely]]
     return MultiExec(*this).run(request);
   if (!check(request, replies_.tail())) return Dispatch::go_on;
@@ -431,12 +438,7 @@ bool Session::check(const Request& request, OutputBuffer& out) {
       !engine_.availability().refuses_some() && client_.topics == nullptr) [[likely]] {
     return true;
   }
-  if (request.spec == nullptr && is_http(request.args)) {
-    spdlog::warn("Closing the connection of {}: it sent HTTP, which may be a cross-protocol attack",
-                 client_.peer_address);
-    client_.close_after_reply = true;
-    return false;
-  }
+  if (close_if_http(request, client_)) return false;
   ReplyWriter reply(out, client_.protocol);
   return check_request(request, client_, engine_, reply);
 }

@@ -137,6 +137,7 @@ void SessionTable::close_all() {
 void SessionTable::run_parsed_requests() { turn_input_->run(); }
 
 void SessionTable::run_turn() {
+  if (engine_.clustered()) definitions_.check();
   turn_input_->run();
   turn_batches_->start();
 }

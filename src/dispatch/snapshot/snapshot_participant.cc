@@ -153,7 +153,7 @@ SnapshotResponse SnapshotParticipant::check_ready(const Part& part) {
     const std::string& reason = all.error().message;
     return {is_unsettled(reason) ? Kind::busy : Kind::unavailable, reason};
   }
-  if (cluster.has_undecided_changes()) return {Kind::busy, "some writes await an election"};
+  if (cluster.terms().has_frozen_tail()) return {Kind::busy, "some writes await an election"};
   if (!has_complete_copies(part)) return {Kind::busy, "a node is still receiving slots"};
   return {};
 }
@@ -206,7 +206,7 @@ SnapshotResponse SnapshotParticipant::capture(Part& part) {
   }
   if (part.snapshot != nullptr &&
       (!part.snapshot->has_changed() || runtime::mutant(runtime::Mutant::snapshot_unvalidated))) {
-    if (engine_.clustered() && engine_.shard_cluster()->has_uncommitted_changes()) {
+    if (engine_.clustered() && engine_.shard_cluster()->terms().has_tail()) {
       return {Kind::changed, "writes do not commit while the clients are paused"};
     }
     if (stream_lag(part) == StreamLag::none) return {};

@@ -142,7 +142,6 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() 
 
 std::shared_ptr<TransactionCoordinator> DistributedTransaction::make_coordinator() {
   auto transaction = std::make_shared<TransactionCoordinator>(origin_, request().keys, any_keys_);
-  if (needs_commit_record(request())) transaction->require_record();
   if (is_divisible()) {
     transaction->wait_out_contention([this](std::string_view refusal) {
       return !SplitRequest::may_retry(origin_, request(), refusal) ||

@@ -58,24 +58,9 @@ Async<StepOutcome> commit_one_phase(ShardEngine& origin, const CommitPlan& plan)
   co_return response.lost ? StepOutcome::uncertain : response.outcome;
 }
 
-void write_record(ShardEngine& origin, const CommitPlan& plan,
-                  TransactionRecords::Recorded recorded) {
-  TransactionChanges all;
-  std::vector<object::NodeId> others;
-  for (const Parcel& branch : plan.branches) {
-    if (branch.to.node) others.push_back(*branch.to.node);
-    std::ranges::copy(branch.changes, std::back_inserter(all));
-  }
-  std::ranges::sort(others);
-  others.erase(std::unique(others.begin(), others.end()), others.end());
-  origin.participant().records().record(plan.commit.transaction, std::move(all), std::move(others),
-                                        std::move(recorded));
-}
-
 }  // namespace
 
-Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan,
-                                  LooseCommitOptions options) {
+Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan, bool may_abort) {
   if (plan.locks == Locks::release) {
     Async<StepOutcome> ending = end_unchanged_branches(origin, plan);
     const StepOutcome outcome = co_await ending;
@@ -84,11 +69,9 @@ Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan,
   }
   std::erase_if(plan.branches, [](const Parcel& branch) { return branch.changes.empty(); });
   if (plan.branches.empty()) co_return StepOutcome::done;
-  if (options.may_abort && has_slot_moved(origin, plan)) co_return StepOutcome::refused;
-  const bool has_several_parts = plan.branches.size() > 1;
-  const bool needs_record = !origin.shard_cluster()->view()->has_elections() &&
-                            (options.requires_record || has_several_parts);
-  if (options.may_abort && !has_several_parts && !needs_record) {
+  if (may_abort && has_slot_moved(origin, plan)) co_return StepOutcome::refused;
+  const bool needs_record = !origin.shard_cluster()->view()->has_elections();
+  if (may_abort && plan.branches.size() == 1 && !needs_record) {
     Async<StepOutcome> committing = commit_one_phase(origin, plan);
     co_return co_await committing;
   }
@@ -97,7 +80,11 @@ Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan,
   std::vector<object::NodeId> copies;
   if (needs_record) {
     runtime::Future<std::vector<object::NodeId>> recorded(origin.loop());
-    write_record(origin, plan, recorded.setter());
+    TransactionChanges all;
+    for (const Parcel& branch : plan.branches)
+      std::ranges::copy(branch.changes, std::back_inserter(all));
+    origin.participant().records().record(plan.commit.transaction, std::move(all),
+                                          recorded.setter());
     copies = co_await recorded;
   }
   runtime::Future<bool> delivery(origin.loop());

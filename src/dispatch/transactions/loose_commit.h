@@ -12,14 +12,9 @@
 
 namespace quorate::redis {
 
-struct LooseCommitOptions {
-  // After an effect that cannot be undone, the rest is committed even if slots have moved.
-  bool may_abort = true;
-  bool requires_record = false;  // TransactionCoordinator::require_record()
-};
-
+// `may_abort` is false after an effect that cannot be undone. The rest then commits in any case.
 // If the commit is refused, the caller ends the branches. If it is uncertain, it may still go on.
 runtime::Async<TransactionParticipant::Outcome> commit_loosely(ShardEngine& origin, CommitPlan plan,
-                                                               LooseCommitOptions options);
+                                                               bool may_abort);
 
 }  // namespace quorate::redis

@@ -319,11 +319,10 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(L
   }
   Outcome outcome = Outcome::refused;
   if (!refused_) {
-    const LooseCommitOptions options{locks == Locks::release && effects_ == Effects::none,
-                                     requires_record_};
+    const bool may_abort = locks == Locks::release && effects_ == Effects::none;
     Async<Outcome> committing;
     if (is_loose_) {
-      committing = commit_loosely(origin_, std::move(plan), options);
+      committing = commit_loosely(origin_, std::move(plan), may_abort);
     } else {
       committing = commit_with_intents(origin_, std::move(plan));
     }

@@ -201,13 +201,13 @@ bool TransactionParticipant::has_slot_moved(const Branch& branch) const {
                              [&](uint16_t slot) { return !view.self_coordinates(slot); });
 }
 
-std::vector<uint16_t> TransactionParticipant::before_handover() {
+object::SlotSet TransactionParticipant::before_handover() {
   records_.apply_to_replicas();
-  std::vector<uint16_t> withheld;
+  object::SlotSet withheld;
   for (const auto& [transaction_id, branch] : branches_) {
     if (branch->protocol == Branch::Protocol::intents) continue;
     if (branch->prepared.empty() || !has_slot_moved(*branch)) continue;
-    withheld.insert(withheld.end(), branch->slots.begin(), branch->slots.end());
+    for (const uint16_t slot : branch->slots) withheld.add(slot);
   }
   return withheld;
 }

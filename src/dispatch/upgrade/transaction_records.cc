@@ -61,8 +61,13 @@ std::string record_request(uint8_t kind, uint64_t transaction_id) {
 
 // This node journals its own record last. If it were first, a crash could leave the only record on
 // a node that is down, while the others release the locks and go on without the transaction.
-void TransactionRecords::record(uint64_t transaction_id, Changes changes,
-                                std::vector<object::NodeId> first, Recorded recorded) {
+void TransactionRecords::record(uint64_t transaction_id, Changes changes, Recorded recorded) {
+  std::vector<object::NodeId> first;
+  for (const coordinator::SlotChanges& of : changes) {
+    const auto node = engine_.shard_cluster()->route(of.slot, coordinator::Access::change);
+    if (node && std::ranges::find(first, *node) == first.end()) first.push_back(*node);
+  }
+  std::ranges::sort(first);
   keep_record(transaction_id, engine_.shard_cluster()->view()->self_id(), std::move(changes));
   auto copied = [this, transaction_id, recorded = std::move(recorded)](auto nodes) mutable {
     commit(transaction_id);

@@ -47,7 +47,7 @@ const TypeOps& type_ops_in(const ShardEngine& engine, ElementType tag) {
 }
 
 bool awaits_election(ShardEngine& engine) {
-  return engine.clustered() && engine.shard_cluster()->has_undecided_changes();
+  return engine.clustered() && engine.shard_cluster()->terms().has_frozen_tail();
 }
 
 // Calls write(KeyCommands&) for the batch's commands of that database.
@@ -243,11 +243,12 @@ void ShardChanges::send() {
 
 void ShardChanges::send_when_committed(HeldBatch held) {
   held_ = std::make_shared<HeldBatch>(std::move(held));
-  engine_.shard_cluster()->when_committed([this, weak = std::weak_ptr(held_)](bool has_committed) {
-    if (weak.expired()) return;
-    if (!has_committed) return withdraw();
-    send_held();
-  });
+  engine_.shard_cluster()->terms().when_all_committed(
+      [this, weak = std::weak_ptr(held_)](bool has_committed) {
+        if (weak.expired()) return;
+        if (!has_committed) return withdraw();
+        send_held();
+      });
 }
 
 void ShardChanges::send_held() { send_(std::move(std::exchange(held_, nullptr)->batch)); }

@@ -369,6 +369,7 @@ void ClusterControlImpl::expect_data() {
 }
 
 void ClusterControlImpl::join() {
+  QUORATE_ASSERT(started_ && !leaving_ && members().size() > 1);
   announce_all(lasting_settings(members(), settings_.node));
   auto changed = record_among_others(members(), settings_.node);
   if (changed) gossip_->announce(*std::move(changed));
@@ -391,6 +392,7 @@ void ClusterControlImpl::advance_move() {
 }
 
 void ClusterControlImpl::transferred(unsigned shard, uint64_t ring_digest) {
+  QUORATE_ASSERT(shard < settings_.shards);
   if (ring_digest != transferred_ring_) transferred_.clear();
   transferred_ring_ = ring_digest;
   transferred_.insert(shard);
@@ -431,8 +433,7 @@ void ClusterControlImpl::removed() {
   }
   spdlog::warn(
       "This node was removed from its cluster: it serves no clients until its directory is "
-      "emptied, or "
-      "it is started without cluster-seeds");
+      "emptied, or it is started without cluster-seeds");
   replace_cluster_key();
   parts_.loop.post([this] { become_lone_node(); });
 }
@@ -449,6 +450,7 @@ void ClusterControlImpl::abandon_cluster(const std::string& reason) {
 }
 
 void ClusterControlImpl::become_lone_node() {
+  QUORATE_ASSERT(leaving_);
   const MemberList before = members();
   MemberList alone = list_alone(settings_, &before);
   // Keep the users, because clients are still logged in as them.
@@ -550,6 +552,7 @@ void ClusterControlImpl::watch_seeds() {
 }
 
 void ClusterControlImpl::watch_members() {
+  QUORATE_ASSERT(started_ && !leaving_);
   if (yet_to_join_ && (members().size() > 1 || !expelled_)) {
     awaited_founding_ = awaited_founding_ || (members().size() > 1 && !is_founded(members()));
     if (seed_wait_.may_serve(*gossip_)) begin_to_serve();
@@ -577,6 +580,7 @@ void ClusterControlImpl::end_turn() {
   cluster::MembershipNotes notes{.seeds = settings_.seeds.size()};
   if (yet_to_join_ && !expelled_) notes.awaited_seeds = seed_wait_.awaited_seeds();
   refusals_.add_to(notes);
+  notes.refutations = gossip_->statistics().refutations;
   if (started_ && stalls_.update(*view_)) gossip_->set_own_liveness(own_liveness());
   notes.has_stalled_disk = stalls_.is_stalled() && std::ranges::max(own_) == Liveness::alive;
   if (started_ && notes != view_->notes()) list_changed_ = true;

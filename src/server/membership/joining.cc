@@ -5,6 +5,7 @@
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/token_choice.h"
+#include "quorate/runtime/assert.h"
 
 namespace quorate::server {
 namespace {
@@ -52,6 +53,7 @@ bool must_back_off(const MemberList& members, const Member& own) {
 
 // Takes the next step for a joining member.
 void update_joining_tokens(const MemberList& members, Member& own) {
+  QUORATE_ASSERT(own.status == MemberStatus::joining);
   // All members may be about to join another cluster. If they took slots from each other meanwhile,
   // they would enter that cluster as owners of keys that they never fetched.
   const bool all_join = all_are_joining(members);
@@ -72,6 +74,7 @@ void update_joining_tokens(const MemberList& members, Member& own) {
 
 // Takes the next step for a member that wants to leave. A tie between two is broken as for joins.
 void leave_or_wait(const MemberList& members, Member& own, Leaves leaves) {
+  QUORATE_ASSERT(own.status != MemberStatus::joining && leaves != Leaves::no);
   if (own.status == MemberStatus::normal) {
     const bool last = !any_member(members, [&](const Member& member) {
       return member.id != own.id && member.has_tokens() && member.status == MemberStatus::normal;
@@ -107,6 +110,7 @@ void follow_the_driver(const MemberList& members, Member& own) {
 
 // Updates which moving member this slot owner admits.
 void admit(const MemberList& members, Member& own) {
+  QUORATE_ASSERT(own.status == MemberStatus::normal && own.has_tokens());
   const Member* const before = members.find(own.admitted);
   if (before != nullptr && awaits_removal(*before)) return follow_the_driver(members, own);
   if (before != nullptr && is_moving(*before)) return;
@@ -209,6 +213,7 @@ bool may_move(const MemberList& members,
 }
 
 std::optional<Member> joining_step(const MemberList& members, const NodeId& self, Leaves leaves) {
+  QUORATE_ASSERT(members.find(self) != nullptr);
   const Member& before = *members.find(self);
   // The empty owners that admitted this node may have become `joining` for another cluster since.
   const auto is_other_owner = [&](const Member& of) { return of.id != self && owns_slots(of); };
@@ -249,6 +254,7 @@ std::optional<Member> next_stage(const Member& own) {
 }
 
 const Member& stages_coordinated_by(const MemberList& members, const NodeId& self) {
+  QUORATE_ASSERT(members.find(self) != nullptr);
   const Member& own = *members.find(self);
   const Member* const mover = members.find(own.admitted);
   const bool coordinates_stages = mover != nullptr && is_moving(*mover) &&
@@ -272,8 +278,7 @@ runtime::Result<Member> removed_record(const MemberList& members, const Member& 
   if (!is_dead(member.id)) {
     return runtime::fail(
         "The node holds slots, and there are more members than copies of a key: it has to hand "
-        "them "
-        "to others first, by DYN.LEAVE");
+        "them to others first, by DYN.LEAVE");
   }
   const auto coordinates_stages = [&](const NodeId& node) {
     const Member* const of = members.find(node);

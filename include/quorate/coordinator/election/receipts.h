@@ -57,6 +57,8 @@ class Receipts {
   void attach(TurnHeader& header);
   // This replica has accepted the turn.
   void accept(const TurnHeader& header);
+  // This replica has copied turns of the term without their receipts.
+  void forget(const storage::Ballot& term) { log_ = ReceiptLog(term, UINT64_MAX); }
   // The coordinator of the term has opened no turn after this one before this node started.
   void note_last_turn(const storage::Ballot& term, uint64_t turn);
   const ReceiptLog& log() const { return log_; }

@@ -23,6 +23,16 @@ struct TermId {
   friend bool operator==(const TermId&, const TermId&) = default;
 };
 
+struct ElectionStats {
+  uint64_t term = 0;  // the highest round that a shard has installed, or 0 without elections
+  uint64_t elections_won = 0;
+  uint64_t discarded_keys = 0;    // keys whose uncommitted changes were discarded
+  uint64_t recovering_slots = 0;  // slots in which this replica may lack what it has acknowledged
+  uint64_t waiting_slots = 0;     // slots whose election waits for an absent replica
+  uint64_t rollbacks = 0;         // elections of this node that have given up unsynced turns
+  uint64_t replaced_slots = 0;    // slots that had such turns here, or that damage made unreliable
+};
+
 class Terms {
  public:
   virtual ~Terms() = default;
@@ -48,6 +58,11 @@ class Terms {
   // way.
   using Committed = std::move_only_function<void(bool)>;
   virtual void when_committed(const TermId& term, Committed done) = 0;
+  // Does the same for all present changes of the shard, without waiting for holders.
+  virtual void when_all_committed(Committed done) = 0;
+  // Whether the shard has uncommitted changes, and whether some of them need an election.
+  virtual bool has_tail() const = 0;
+  virtual bool has_frozen_tail() const = 0;
 
   // Returns null if this node has never been a voter of the group.
   virtual Receipts* receipts(uint64_t group) = 0;

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <vector>
 
+#include "quorate/coordinator/election/terms.h"
 #include "quorate/coordinator/replication/latency_histogram.h"
 #include "quorate/object/dot.h"
 #include "quorate/repair/slot_comparison.h"
@@ -12,7 +13,7 @@
 
 namespace quorate::coordinator {
 
-struct ClusterStats {
+struct ClusterStats : ElectionStats {
   // The state of replication to another member. `lag_us` is the age of the oldest change that it
   // has not acknowledged.
   struct Peer {
@@ -29,16 +30,9 @@ struct ClusterStats {
   LatencyHistogram read_latency, write_latency;       // until R or W replicas responded
   uint64_t uncertain_writes = 0;                      // turns that timed out
   uint64_t coordinated_slots = 0, settled_slots = 0;  // only coordinated slots can be settled
-  uint64_t term = 0;  // the highest round that a shard has installed, or 0 without elections
-  uint64_t elections_won = 0;
-  uint64_t discarded_keys = 0;    // keys whose uncommitted changes were discarded
-  uint64_t recovering_slots = 0;  // slots in which this replica may lack what it has acknowledged
-  uint64_t waiting_slots = 0;     // slots whose election waits for an absent replica
-  uint64_t rollbacks = 0;         // elections of this node that have given up unsynced turns
-  uint64_t replaced_slots = 0;    // slots that had such turns here, or that damage made unreliable
-  uint64_t read_lease_slots = 0;  // slots that this node may read under a read lease
-  uint64_t read_lease_revocations = 0;             // counts granted leases that were revoked
-  uint64_t slots_to_take = 0, slots_taken = 0;     // while the node joins
+  uint64_t read_lease_slots = 0;                // slots that this node may read under a read lease
+  uint64_t read_lease_revocations = 0;          // counts granted leases that were revoked
+  uint64_t slots_to_take = 0, slots_taken = 0;  // while the node joins
   uint64_t changes_sent = 0, changes_applied = 0;  // to and from other nodes
   repair::SlotComparison::Report compared;         // the results of comparisons with other replicas
   runtime::ProgressStats moving, catching_up, repair;

@@ -1,4 +1,4 @@
-// HintedHandoff hands the keys that this node stored as a stand-in back to their replicas.
+// Hinted handoff returns the keys that this node stored as a stand-in to their replicas.
 //
 // While too few replicas of a slot are healthy, other nodes stand in for them for keys with a
 // sloppy quorum (ClusterView::stand_ins). A hint is such a key: it is stored here in a slot of
@@ -15,21 +15,12 @@
 
 namespace quorate::coordinator {
 
-class HintedHandoff {
- public:
-  // REQUIRES: both outlive it.
-  HintedHandoff(const storage::ShardStore& store, Replicator& replicator)
-      : store_(store), replicator_(replicator) {}
-
-  // Returns how many keys are stored here for each member, indexed by its place in the view.
-  std::vector<uint64_t> count_hints(const cluster::ClusterView& view) const;
-  // Starts the handoff to each member that has become healthy and for which hints are stored.
-  // `before` is the previous view, or null if there is none.
-  void offer_hints(const cluster::ClusterView& view, const cluster::ClusterView* before);
-
- private:
-  const storage::ShardStore& store_;
-  Replicator& replicator_;
-};
+// Returns how many keys are stored here for each member, indexed by its place in the view.
+std::vector<uint64_t> count_hints(const storage::ShardStore& store,
+                                  const cluster::ClusterView& view);
+// Starts the handoff to each member that has become healthy and for which hints are stored.
+// `before` is the previous view, or null if there is none.
+void offer_hints(const storage::ShardStore& store, Replicator& replicator,
+                 const cluster::ClusterView& view, const cluster::ClusterView* before);
 
 }  // namespace quorate::coordinator

@@ -69,6 +69,7 @@ class ActorDirectory {
   virtual void intern(std::vector<object::Actor> actors, Done done) = 0;
 };
 
+class ChangeIntake;
 class ChangeReceiver;
 class Elections;
 class MessageMemory;
@@ -144,6 +145,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
 
   // This is how anti-entropy and read repair use the replica.
   repair::ReplicaAccess& access() const;
+  ChangeIntake& intake() const;
   // Whether this replica's state of the key may count in the node's quorum read.
   bool may_vouch(const object::NodeId& reader, const object::Key& key) const;
 

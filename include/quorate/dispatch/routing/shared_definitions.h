@@ -8,6 +8,8 @@
 //   request  = phase u8, kind u8, digest fixed64, ballot setting, setting …   (cluster/member.h)
 //   response = granted u8, setting …
 //
+// A read has only the phase and a digest. Its response has all definitions if the digests differ.
+//
 // Thread: the shard's.
 #pragma once
 
@@ -17,6 +19,7 @@
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/dispatch/engine/command_context.h"
 #include "quorate/dispatch/engine/text_changes.h"
+#include "quorate/runtime/async.h"
 
 namespace quorate::redis {
 
@@ -30,6 +33,11 @@ void commit_texts(CommandContext& context, cluster::TextKind kind, TextChange ch
                   std::string reply);
 // Returns the error reply for a failure of commit_texts().
 std::string error_reply_of(const runtime::Error& failure);
+
+// Whether enough members respond to change or to fetch the definitions.
+bool has_definition_quorum(const cluster::ClusterView& view);
+// Stores the newest definitions that a majority has. Returns false if no majority responds.
+runtime::Async<bool> fetch_definitions(ShardEngine& engine);
 
 // Commits the current values of the named directives, and replies. Local directives are ignored.
 void share_directives(ShardEngine& engine, std::vector<std::string> names, Finish finish);

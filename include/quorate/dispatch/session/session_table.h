@@ -18,6 +18,7 @@
 #include "quorate/dispatch/engine/connected_clients.h"
 #include "quorate/dispatch/session/client_pause.h"
 #include "quorate/dispatch/session/completed_scripts.h"
+#include "quorate/dispatch/session/definition_refresh.h"
 #include "quorate/dispatch/session/session.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/stream.h"
@@ -48,6 +49,7 @@ class SessionTable final : public ConnectedClients {
 
   ClientPause& pause() { return pause_; }
   const ClientPause& pause() const { return pause_; }
+  DefinitionRefresh& definitions() { return definitions_; }
 
   // ConnectedClients
   const ClientState* state_of(uint64_t id) const override;
@@ -114,6 +116,7 @@ class SessionTable final : public ConnectedClients {
   boost::unordered_flat_map<uint64_t, std::shared_ptr<Session>> sessions_;
   std::vector<std::shared_ptr<Session>> to_flush_, flushing_;
   ClientPause pause_;
+  DefinitionRefresh definitions_{engine_};
   CompletedScripts completed_scripts_;
   runtime::Task drained_;  // null unless a drain is under way
   std::unique_ptr<runtime::Timer> drain_deadline_;

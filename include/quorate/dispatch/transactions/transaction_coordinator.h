@@ -76,10 +76,6 @@ class TransactionCoordinator {
   // as `is_final` returns true for a refusal. REQUIRES: locking has not begun.
   using IsFinal = std::move_only_function<bool(std::string_view refusal)>;
   void wait_out_contention(IsFinal is_final) { is_final_ = std::move(is_final); }
-  // Writes a commit record even if only one participant has changes, where a cluster still has them
-  // (upgrade/transaction_records.h). The changes then take effect before anybody else uses the
-  // keys, or never, as they always do with intents.
-  void require_record() { requires_record_ = true; }
   // Locks the keys. On failure nothing is locked, and the error is the text of the client's reply.
   // REQUIRES: the keys and their names stay valid until it ends.
   runtime::Async<runtime::Status> lock();
@@ -168,7 +164,6 @@ class TransactionCoordinator {
   boost::unordered_flat_map<uint16_t, size_t> participant_of_slot_;
   std::unique_ptr<runtime::Timer> renewal_;
   bool prepares_ = true;
-  bool requires_record_ = false;
   bool refused_ = false;  // A step was refused, so the transaction cannot commit.
 };
 

@@ -39,7 +39,7 @@
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/dispatch/transactions/commit_plan.h"
 #include "quorate/dispatch/upgrade/transaction_records.h"
-#include "quorate/object/key.h"
+#include "quorate/object/slot_set.h"
 #include "quorate/runtime/async.h"
 #include "quorate/runtime/loop.h"
 
@@ -134,7 +134,7 @@ class TransactionParticipant {
   // to this shard's replicas, and returns the slots that must not be handed over yet: those of
   // loose branches that have prepared changes and have lost a slot. The new coordinator must find
   // these changes here, unless they are aborted.
-  std::vector<uint16_t> before_handover();
+  object::SlotSet before_handover();
   // Whether a branch is writing a large value in pieces, which take effect without a commit.
   bool has_unprepared_changes() const;
   size_t size() const { return branches_.size(); }

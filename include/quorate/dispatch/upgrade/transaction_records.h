@@ -62,10 +62,9 @@ class TransactionRecords {
 
   // Commits a transaction that this node coordinates. Calls `recorded` with the other nodes that
   // have a copy, once W nodes have journaled the changes or no other node is left to try. The
-  // nodes in `first` are tried first.
+  // coordinators of the changed slots are tried first.
   using Recorded = std::move_only_function<void(std::vector<object::NodeId>)>;
-  void record(uint64_t transaction_id, Changes changes, std::vector<object::NodeId> first,
-              Recorded recorded);
+  void record(uint64_t transaction_id, Changes changes, Recorded recorded);
   // Drops the record, here and on the nodes in `recorded`, after all changes have been applied.
   void forget(uint64_t transaction_id, const std::vector<object::NodeId>& recorded);
 

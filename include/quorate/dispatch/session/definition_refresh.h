@@ -1,0 +1,44 @@
+// DefinitionRefresh makes a shard's clients wait while a node that was away fetches the users,
+// functions, indexes and directives that a majority has changed meanwhile
+// (docs/internals/consensus.md, "Shared definitions").
+//
+// A node was away if it has just started, was paused, was suspected by others, or has lacked a
+// majority. No client waits while it still lacks one, so that an operator can log in there.
+// Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <vector>
+
+#include "quorate/runtime/async.h"
+
+namespace quorate::redis {
+
+class Session;
+class ShardEngine;
+
+class DefinitionRefresh {
+ public:
+  explicit DefinitionRefresh(ShardEngine& engine) : engine_(engine) {}
+
+  // Begins a refresh if one is due. Call it before requests run. REQUIRES: the node is in a
+  // cluster.
+  void check();
+  bool is_running() const { return timeout_ != nullptr; }
+  // Calls the session's unblock() when the refresh has ended. REQUIRES: is_running().
+  void add(std::shared_ptr<Session> session) { waiting_.push_back(std::move(session)); }
+
+ private:
+  runtime::Async<bool> refresh();
+  void release_sessions();
+
+  ShardEngine& engine_;
+  bool is_due_ = true;
+  uint64_t view_version_ = 0, absences_ = 0;  // as of the last check
+  runtime::Async<bool> refresh_;
+  std::unique_ptr<runtime::Timer> timeout_;
+  std::vector<std::shared_ptr<Session>> waiting_;
+};
+
+}  // namespace quorate::redis

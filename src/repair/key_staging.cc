@@ -1,0 +1,47 @@
+#include "quorate/repair/key_staging.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "repair/range_transfer.h"
+
+namespace quorate::repair {
+namespace {
+
+runtime::Async<runtime::Status> stage_each(const RepairParts& parts,
+                                           std::vector<KeyName>& remaining, object::NodeId source,
+                                           std::shared_ptr<RangeTransfer::Stage> stage) {
+  while (!remaining.empty() && stage->is_usable) {
+    const auto transfer =
+        std::make_shared<RangeTransfer>(parts, std::move(remaining.back()), source);
+    remaining.pop_back();
+    transfer->stage_into(stage);
+    runtime::Async<runtime::Status> running = transfer->run();
+    runtime::Status status = co_await running;
+    if (!status) co_return status;
+  }
+  co_return runtime::Status();
+}
+
+}  // namespace
+
+runtime::Async<runtime::Result<StagedKeys>> stage_keys(const RepairParts& parts,
+                                                       std::vector<KeyName> keys,
+                                                       object::NodeId source) {
+  if (keys.size() > kStagedKeysMax) co_return StagedKeys();
+  const auto stage = std::make_shared<RangeTransfer::Stage>(parts.actors, kStagedBytesMax);
+  std::vector<runtime::Async<runtime::Status>> workers;
+  while (workers.size() < std::min(keys.size(), RangeTransfer::kConcurrentMax)) {
+    workers.push_back(stage_each(parts, keys, source, stage));
+  }
+  runtime::Async<runtime::Status> staging = runtime::when_all(std::move(workers));
+  const runtime::Status status = co_await staging;
+  if (!status) co_return std::unexpected(status.error());
+  if (!stage->is_usable) co_return StagedKeys();
+  std::string batch;
+  if (!stage->changes.empty()) stage->changes.finish(batch);
+  co_return StagedKeys(std::move(batch));
+}
+
+}  // namespace quorate::repair

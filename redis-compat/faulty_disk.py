@@ -26,6 +26,8 @@ class FaultyDisk:
         (self._notes / "fault").write_bytes(bytes([Fault.NONE]))
         self._reboot()
         library = pathlib.Path(node.binary).resolve().parent / "redis-compat" / "libfaulty_disk.so"
+        if not library.exists():  # The loader would only warn, and lose_power() would erase synced writes.
+            raise FileNotFoundError(library)
         node.wrapper += ["env", f"LD_PRELOAD={library}", f"QUORATE_DISK={self._notes}"]
 
     def _reboot(self) -> None:

@@ -347,6 +347,25 @@ TEST_F(RowStoreTest, NoFlippedBitMakesARowAbsentOrWrong) {
   EXPECT_GT(damaged, 0U);
 }
 
+// The only leaf of free pages ends with a page number. A write would go to that page.
+TEST_F(RowStoreTest, AFreePageBeyondTheFileIsDamage) {
+  constexpr std::streamoff kPageBytes = 4096, kFreeRootOffset = 80, kTransactionOffset = 144;
+  put_all({{{1, 0, 1}, "value"}});
+  store_.reset();
+  std::fstream file(data_file(), std::ios::in | std::ios::out | std::ios::binary);
+  const auto number_at = [&file](std::streamoff offset) {
+    int64_t number = 0;
+    file.seekg(offset).read(reinterpret_cast<char*>(&number), sizeof(number));
+    return number;
+  };
+  const bool is_second = number_at(kPageBytes + kTransactionOffset) > number_at(kTransactionOffset);
+  const int64_t leaf = number_at((is_second ? kPageBytes : 0) + kFreeRootOffset);
+  file.seekp((leaf + 1) * kPageBytes - 1).put(1).flush();
+  const auto opened = RowStore::open(options_);
+  ASSERT_FALSE(opened.has_value());
+  EXPECT_EQ(opened.error().code, kDamaged);
+}
+
 TEST_F(RowStoreTest, AFileThatIsNoneOfLmdbIsDamage) {
   store_.reset();
   std::ofstream(data_file(), std::ios::binary) << std::string(20000, 'g');

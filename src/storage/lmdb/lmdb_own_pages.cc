@@ -7,6 +7,7 @@
 #include <optional>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "storage/lmdb/lmdb_page.h"
 #include "storage/lmdb/lost_pages.h"
@@ -75,7 +76,13 @@ class OwnPages {
     const TreeRecord free(header.substr(kFreeTreeOffset)), main(header.substr(kMainTreeOffset));
     return (free.flags & (MDB_INTEGERKEY | MDB_DUPSORT | MDB_REVERSEKEY)) == MDB_INTEGERKEY &&
            main.flags == 0 && is_whole(free, Tree::free) && is_whole(main, Tree::main) &&
-           (has_lost_page_ || last_page_ / 2 < counted_pages_ + kSparePages);
+           (has_lost_page_ || last_page_ / 2 < counted_pages_ + kSparePages) &&
+           are_pages_distinct();
+  }
+
+  bool are_pages_distinct() {
+    std::ranges::sort(pages_);
+    return pages_.back() <= last_page_ && std::ranges::adjacent_find(pages_) == pages_.end();
   }
 
   bool is_whole(const TreeRecord& record, Tree tree) {
@@ -94,6 +101,7 @@ class OwnPages {
 
   bool is_whole(uint64_t number, unsigned depth, Tree tree) {
     if (number > last_page_) return false;
+    pages_.push_back(number);
     const auto bytes = read_page(number);
     if (!bytes) return true;
     const LmdbPage page(*bytes);
@@ -104,9 +112,35 @@ class OwnPages {
       const LmdbPage::Node node = page.node(index);
       if (depth > 1 ? !is_whole(node.child(), depth - 1, tree) : !has_whole_value(node))
         return false;
-      if (depth == 1 && tree == Tree::free) counted_pages_ += node.value_bytes / sizeof(uint64_t);
+      if (depth == 1 && tree == Tree::free && !add_free_pages(node)) return false;
     }
     return true;
+  }
+
+  // The value is a count and that many page numbers, and may have room for more.
+  bool add_free_pages(const LmdbPage::Node& node) {
+    const size_t numbers = node.value_bytes / sizeof(uint64_t);
+    counted_pages_ += numbers;
+    const std::optional<std::string> list = read_value(node);
+    if (!list) return true;
+    const uint64_t count = numbers == 0 ? 0 : LmdbPage::number_at<uint64_t>(*list, 0);
+    if (count >= numbers) return false;
+    for (size_t index = 1; index <= count; ++index) {
+      pages_.push_back(LmdbPage::number_at<uint64_t>(*list, index * sizeof(uint64_t)));
+    }
+    return true;
+  }
+
+  // Returns nothing if one of its pages is lost.
+  std::optional<std::string> read_value(const LmdbPage::Node& node) {
+    if (!node.is_large()) return std::string(node.data);
+    std::string bytes;
+    while (bytes.size() < LmdbPage::kHeaderBytes + node.value_bytes) {
+      const auto page = read_page(node.value_page() + bytes.size() / page_bytes_);
+      if (!page) return std::nullopt;
+      bytes += *page;
+    }
+    return bytes.substr(LmdbPage::kHeaderBytes, node.value_bytes);
   }
 
   bool has_whole_value(const LmdbPage::Node& node) {
@@ -136,6 +170,7 @@ class OwnPages {
   bool has_whole_root(const TreeRecord& rows) {
     if (rows.depth == 0 || rows.root > last_page_)
       return rows.depth == 0 && rows.root == UINT64_MAX;
+    pages_.push_back(rows.root);
     const auto bytes = read_page(rows.root);
     return !bytes || rows.depth == 1 ||
            LmdbPage(*bytes).has_header(rows.root, LmdbPage::Kind::branch);
@@ -144,6 +179,7 @@ class OwnPages {
   std::ifstream file_;
   size_t page_bytes_ = 0;
   uint64_t last_page_ = 0, counted_pages_ = 0;
+  std::vector<uint64_t> pages_{0, 1};  // the headers, and the pages seen in trees and free lists
   bool has_lost_page_ = false;
 };
 

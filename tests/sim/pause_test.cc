@@ -52,9 +52,8 @@ class PausedCoordinator {
     ASSERT_EQ(cluster_.coordinator_of(other_, kKey), paused_);
     for (const auto& late : late_) ASSERT_NE(late->to_client, "");
   }
-  bool late_one_was_answered(const std::string& reply) const {
-    return late_[0]->to_client == reply || late_[1]->to_client == reply;
-  }
+  std::string reply_of_paused_node() const { return late_[0]->to_client; }
+  std::string reply_of_other_node() const { return late_[1]->to_client; }
   std::string value_at(unsigned node) { return cluster_.run(node, {"GET", kKey}); }
 
   static constexpr const char* kKey = "key";
@@ -106,11 +105,13 @@ TEST(Pause, LateSetNxLeavesTheLockToItsHolder) {
     SCOPED_TRACE(seed);
     PausedCoordinator cluster(seed);
     cluster.pause({"SET", cluster.kKey, "late", "NX"});
-    ASSERT_EQ(cluster.run({"SET", cluster.kKey, "holder", "NX"}), kOk);
+    // The other node sends its late request again, which may then come first.
+    const bool is_granted = cluster.run({"SET", cluster.kKey, "holder", "NX"}) == kOk;
     ASSERT_NO_FATAL_FAILURE(cluster.resume());
-    EXPECT_FALSE(cluster.late_one_was_answered(kOk));
+    EXPECT_EQ(cluster.reply_of_paused_node(), "$-1\r\n");
+    EXPECT_EQ(cluster.reply_of_other_node(), is_granted ? "$-1\r\n" : kOk);
     for (unsigned node = 0; node < 3; ++node) {
-      EXPECT_EQ(cluster.value_at(node), bulk("holder")) << node;
+      EXPECT_EQ(cluster.value_at(node), bulk(is_granted ? "holder" : "late")) << node;
     }
   }
 }

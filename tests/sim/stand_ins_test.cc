@@ -59,6 +59,7 @@ class StandIns : public testing::Test {
 
 TEST_F(StandIns, HelpAReplicaThatIsLeftAlone) {
   ASSERT_EQ(run(0, {"SET", "cart:{t}", "before"}), kOk);
+  wait_s(1);  // The reply has not waited for the third copy.
   crash({0, 2});
   EXPECT_THAT(run(others_[0], {"SET", "other:{t}", "x"}), StartsWith("-NOQUORUM"));
   for (const unsigned node : {others_[0], others_[1], replicas_[1]}) {

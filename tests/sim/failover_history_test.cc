@@ -109,7 +109,17 @@ TEST_F(MixedHistories, LoseNothingInBlackoutsUnderAlways) {
                                8);
 }
 
+// In this history a candidate discards a strict change of a key, and adopts a loose one.
+TEST_F(MixedHistories, DiscardAKeyThatIsLooseInTheAdoptedTail) {
+  EXPECT_EQ(FailoverHistory(7'100'282, {.is_mixed = true}).run(), "");
+}
+
 class DiskFaultHistories : public FailoverHistories {};
+
+TEST_F(DiskFaultHistories, ReplaceATailFromAVoterThatHasLostPower) {
+  const FailoverOptions options{.duration_us = 25 * kSecond, .disks = failing_in_a_minority};
+  EXPECT_EQ(FailoverHistory(7'100'098, options).run(), "");
+}
 
 TEST_F(DiskFaultHistories, LoseNothingWhileTheDiskOfOneOfThreeNodesFails) {
   expect_strictly_serializable({.duration_us = 25 * kSecond, .disks = failing_in_a_minority}, 24);

@@ -338,15 +338,6 @@ std::vector<Vote> without_damaged(std::span<const Vote> votes) {
   return others;
 }
 
-// All voters have responded, so no other replica can have more than they have together.
-runtime::Result<ElectionPlan> plan_unverified(std::vector<Vote> votes, Memory trusted,
-                                              const Electorate& electorate) {
-  for (Vote& vote : votes) {
-    if (vote.memory <= trusted) vote.memory = Memory::intact;
-  }
-  return Planner(votes, electorate, true).plan();
-}
-
 }  // namespace
 
 runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,
@@ -374,8 +365,12 @@ runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,
   if (!is_everyone) {
     return await_absent_voter("an absent replica may have the only copy of an acknowledged write");
   }
-  if (has_majority) return plan_unverified(std::move(counted), Memory::recovering, remaining);
-  return plan_unverified({votes.begin(), votes.end()}, Memory::damaged, electorate);
+  // All voters have responded, so no other replica can have more than they have together.
+  if (!has_majority) counted.assign(votes.begin(), votes.end());
+  for (Vote& vote : counted) {
+    if (!has_majority || vote.memory != Memory::damaged) vote.memory = Memory::intact;
+  }
+  return Planner(counted, has_majority ? remaining : electorate, true).plan();
 }
 
 }  // namespace quorate::coordinator

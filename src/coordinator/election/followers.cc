@@ -92,14 +92,6 @@ void Followers::send(size_t index) {
   parts_.call(follower.id, std::move(request), kInstallTimeoutUs, std::move(done));
 }
 
-// The other followers learn of it from their next request.
-void Followers::lift_quarantine(const object::NodeId& voter) {
-  storage::GroupHistory next = parts_.history();
-  if (std::erase(next.rollback.quarantined, voter) == 0) return;
-  parts_.shard.history().save(parts_.id(), next);
-  for (Follower& follower : followers_) follower.is_in_doubt = true;
-}
-
 void Followers::on_response(size_t index, std::optional<uint64_t> committed, Installation result) {
   Follower& follower = followers_[index];
   follower.has_request = false;
@@ -114,7 +106,11 @@ void Followers::on_response(size_t index, std::optional<uint64_t> committed, Ins
   follower.retry_at_us = parts_.loop().clock().monotonic_us() + delay_us;
   if (is_installed) {
     follower.committed = committed;
-    lift_quarantine(follower.id);
+    storage::GroupHistory next = parts_.history();
+    if (std::erase(next.rollback.quarantined, follower.id) != 0) {
+      parts_.shard.history().save(parts_.id(), next);
+      for (Follower& other : followers_) other.is_in_doubt = true;  // They learn of it then.
+    }
     parts_.host().on_installed(follower.id);
   }
   // The timer's turn ends with update().

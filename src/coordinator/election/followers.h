@@ -54,7 +54,6 @@ class Followers : public std::enable_shared_from_this<Followers> {
 
   bool is_due(const Follower& follower) const;
   void send(size_t index);
-  void lift_quarantine(const object::NodeId& voter);
   void on_response(size_t index, std::optional<uint64_t> committed, Installation result);
 
   const ElectionParts& parts_;

@@ -189,7 +189,11 @@ Async<Status> Group::campaign() {
     runtime::Result<ElectionPlan> victory = co_await attempt;
     if (victory) {
       installers = std::move(victory->installers);
-      adopt_receipts(std::move(victory->receipts));
+      // If this node has only proposed the previous term, its decisions are adopted with it.
+      std::optional<ReceiptLog>& receipts = victory->receipts;
+      if (!receipts || log_ == nullptr || receipts->term() != log_->term().ballot)
+        adopted_receipts_.clear();
+      if (receipts) adopted_receipts_.push_back(*std::move(receipts));
       break;
     }
     const uint64_t waited_us = parts_.shard.now_us() - role_since_us_;
@@ -210,13 +214,6 @@ Async<Status> Group::campaign() {
       std::make_shared<Followers>(parts_, log_, installers, [this] { on_followers_changed(); });
   if (standing().complete == standing().installed.ballot) followers_->announce_completeness();
   co_return Status();
-}
-
-// If the previous term is one that this node has only proposed, its decisions are adopted with it.
-void Group::adopt_receipts(std::optional<ReceiptLog> receipts) {
-  if (!receipts || log_ == nullptr || receipts->term() != log_->term().ballot)
-    adopted_receipts_.clear();
-  if (receipts) adopted_receipts_.push_back(*std::move(receipts));
 }
 
 void Group::on_followers_changed() {
@@ -484,6 +481,7 @@ void Group::share(const NodeId& with, ShareRequest request, cluster::PeerCalls::
   }
   if (tail_.is_frozen()) tail_.share_with(with);
   voter_.note_source();
+  recovery_.admit(request.sources);
   parts_.shard.puller.pull_urgently(
       request.slots, request.sources,
       [respond](const Status& status) { respond(status.has_value()); });

@@ -146,7 +146,6 @@ class Group {
   void step_down(std::string_view reason);
   void request_barrier(const Ballot& term, ReplicaRecovery::BarrierDone done);
   runtime::Async<runtime::Status> campaign();
-  void adopt_receipts(std::optional<ReceiptLog> receipts);
   void on_promise();
   void on_followers_changed();
   void note_completeness();

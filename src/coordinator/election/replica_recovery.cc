@@ -17,6 +17,7 @@ bool ReplicaRecovery::awaits_term() const {
 
 bool ReplicaRecovery::admits(const object::NodeId& from, uint16_t slot) const {
   if (sources_) return std::ranges::find(*sources_, from) != sources_->end();
+  if (std::ranges::find(admitted_, from) != admitted_.end()) return true;
   if (!has_installed_ && parts_.shard.history().memory_of(slot) != Memory::intact) return false;
   return !parts_.history().rollback.quarantines(from);
 }
@@ -95,6 +96,7 @@ void ReplicaRecovery::follow(const Ballot& term) {
 
 void ReplicaRecovery::stop() {
   catch_up_ = {};
+  admitted_.clear();
   followed_.reset();
   barrier_.reset();
 }

@@ -53,6 +53,8 @@ class ReplicaRecovery {
   bool awaits_term() const;
   bool accepts_turns() const { return !sources_ && !awaits_term(); }
   bool admits(const object::NodeId& from, uint16_t slot) const;
+  // A candidate asks this replica to catch up with these voters. That holds until stop().
+  void admit(std::vector<object::NodeId> voters) { admitted_ = std::move(voters); }
 
   // ---- what changes the state
   // The replica has installed a term, whose coordinator has had the turns up to `last_turn`.
@@ -90,6 +92,7 @@ class ReplicaRecovery {
   const RequestBarrier request_barrier_;
   bool has_installed_ = false;  // since the process started
   std::optional<std::vector<object::NodeId>> sources_;
+  std::vector<object::NodeId> admitted_;
   std::optional<Ballot> followed_;
   // A replica that is not whole at its start may have a gap, too.
   uint64_t gaps_ = parts_.history().is_whole ? 0 : 1, closed_gaps_ = 0;

@@ -28,14 +28,39 @@ std::string entry_of(uint8_t flag, uint16_t slot, std::string_view value) {
   return entry;
 }
 
+struct TailEntry {
+  uint8_t flags;
+  uint64_t slot, db;
+  std::string_view name;
+};
+
+TailEntry read_tail_entry(object::ByteReader& in) {
+  return {in.byte(), in.varint(), in.varint(), in.sized()};
+}
+
+std::string tail_entries_if(std::string_view all, const auto& is_kept) {
+  std::string kept;
+  for (object::ByteReader in(all); in.ok() && in.remaining() != 0;) {
+    const std::string_view rest = all.substr(all.size() - in.remaining());
+    const TailEntry entry = read_tail_entry(in);
+    if (in.ok() && is_kept(entry)) kept += rest.substr(0, rest.size() - in.remaining());
+  }
+  return kept;
+}
+
+// A loose change in one tail must not protect a strict change in another from being discarded.
+std::string entries_beside(const TailKeys& other, std::string_view entries, const TailKeys& keys) {
+  return tail_entries_if(entries, [&](const TailEntry& entry) {
+    const TailKeys::Name name(entry.db, entry.name);
+    return entry.flags != kLooseFlag || keys.strict.contains(name) || !other.strict.contains(name);
+  });
+}
+
 }  // namespace
 
 bool TailKeys::add(std::string_view encoded, const storage::StoreShape& shape) {
   for (object::ByteReader in(encoded); !in.finished();) {
-    const uint8_t flags = in.byte();
-    const uint64_t slot_number = in.varint();
-    const uint64_t db = in.varint();
-    const std::string_view name = in.sized();
+    const auto [flags, slot_number, db, name] = read_tail_entry(in);
     if (!in.ok() || slot_number >= object::kSlots || db >= shape.databases) return false;
     const auto slot = static_cast<uint16_t>(slot_number);
     const bool is_flush = (flags & kFlushFlag) != 0, is_loose = (flags & kLooseFlag) != 0;
@@ -78,20 +103,10 @@ std::string Tail::encoded() const {
 }
 
 std::string Tail::encoded(const object::SlotSet& slots) const {
-  const std::string all = encoded();
-  std::string part;
-  for (object::ByteReader in(all); in.ok() && in.remaining() != 0;) {
-    const size_t begin = all.size() - in.remaining();
-    const bool names_nothing = in.byte() == kDiscardFlag;
-    const uint64_t slot = in.varint();
-    in.varint();
-    in.sized();
-    if (in.ok() && !names_nothing && slot < object::kSlots &&
-        slots.contains(static_cast<uint16_t>(slot))) {
-      part.append(all, begin, all.size() - in.remaining() - begin);
-    }
-  }
-  return part;
+  return tail_entries_if(encoded(), [&](const TailEntry& entry) {
+    return entry.flags != kDiscardFlag && entry.slot < object::kSlots &&
+           slots.contains(static_cast<uint16_t>(entry.slot));
+  });
 }
 
 std::string_view Tail::encoded(uint64_t turn) const {
@@ -186,7 +201,12 @@ void Tail::extend(std::string_view keys) {
   label(std::max(standing.tail_term, standing.installed.ballot), standing.torn);
   allows_repairs_ = false;
   has_copies_ = true;
-  if (!encoded().contains(keys)) add(0, keys);
+  TailKeys added;
+  if (keys.empty() || !added.add(keys, shape_)) return;
+  const std::string own = entries_beside(added, encoded(), this->keys());
+  const std::string copied = entries_beside(this->keys(), keys, added);
+  if (own != encoded()) state_.set_tail(own);
+  if (!own.contains(copied)) add(0, std::string_view(copied));
 }
 
 void Tail::tear() {

@@ -90,20 +90,17 @@ void TermLeases::request(const object::NodeId& voter, std::vector<Entry> entries
                entries = std::move(entries)](cluster::PeerCalls::Response response) {
     if (!response || response->size() != entries.size()) return;
     for (size_t i = 0; i < entries.size(); ++i) {
-      on_response(voter, entries[i].term, requested_us, (*response)[i] == 1);
+      Group& group = *parts_.groups.find(entries[i].term.group);
+      if (has_given_up_ || group.served_term() != entries[i].term) continue;
+      if ((*response)[i] == 1) {
+        note_grant(group, voter, requested_us);
+      } else {
+        group.confirm_term_with(voter);  // Without writes, nothing else shows that it was deposed.
+      }
     }
   };
   parts_.repair.calls.call(voter, cluster::PeerService::term_lease, body,
                            cluster::CallTimeout::while_healthy(kLeaseUs), std::move(done));
-}
-
-// Without writes, a refusal is all that tells a coordinator that it may have been replaced.
-void TermLeases::on_response(const object::NodeId& voter, const TermId& term, uint64_t requested_us,
-                             bool is_granted) {
-  Group& group = *parts_.groups.find(term.group);
-  if (has_given_up_ || group.served_term() != term) return;
-  if (!is_granted) return group.confirm_term_with(voter);
-  note_grant(group, voter, requested_us);
 }
 
 void TermLeases::note_grant(Group& group, const object::NodeId& voter,

@@ -77,8 +77,6 @@ class TermLeases {
   unsigned grants_needed() const;
   void renew();
   void request(const object::NodeId& voter, std::vector<Entry> entries);
-  void on_response(const object::NodeId& voter, const TermId& term, uint64_t requested_us,
-                   bool is_granted);
   void note_grant(Group& group, const object::NodeId& voter, uint64_t requested_us) const;
   void update(Group& group) const;
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);

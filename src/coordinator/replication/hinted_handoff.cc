@@ -19,15 +19,12 @@ std::vector<uint64_t> count_hints(const storage::ShardStore& store, const Cluste
 
 void offer_hints(const storage::ShardStore& store, Replicator& replicator, const ClusterView& view,
                  const ClusterView* before) {
-  std::vector<object::NodeId> recovered;
+  std::vector<uint64_t> hints;
   for (const ClusterView::Node& node : view.members()) {
     const bool was_healthy = before != nullptr && before->is_healthy(node.id);
-    if (node.healthy() && !was_healthy && node.id != view.self_id()) recovered.push_back(node.id);
-  }
-  if (recovered.empty()) return;
-  const std::vector<uint64_t> hints = count_hints(store, view);
-  for (const object::NodeId& node : recovered) {
-    if (hints[view.find(node)] != 0) replicator.offer(node);
+    if (!node.healthy() || was_healthy || node.id == view.self_id()) continue;
+    if (hints.empty()) hints = count_hints(store, view);
+    if (hints[view.find(node.id)] != 0) replicator.offer(node.id);
   }
 }
 

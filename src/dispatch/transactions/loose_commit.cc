@@ -46,18 +46,6 @@ bool has_slot_moved(ShardEngine& origin, const CommitPlan& plan) {
   });
 }
 
-// The only participant with changes decides the outcome. It applies all of them in one turn if it
-// still has the keys locked and coordinates their slots, and otherwise applies none.
-Async<StepOutcome> commit_one_phase(ShardEngine& origin, const CommitPlan& plan) {
-  const uint8_t flags = TransactionParticipant::kEndBranch | TransactionParticipant::kOnePhase;
-  const Parcel& branch = plan.branches.front();
-  StepRequest step{branch.to, commit_step(plan.commit.transaction, branch.changes, flags)};
-  Async<StepResponse> committing = call_step(origin, std::move(step));
-  const StepResponse response = co_await committing;
-  if (response.lost) end_branches(origin, plan);
-  co_return response.lost ? StepOutcome::uncertain : response.outcome;
-}
-
 }  // namespace
 
 Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan, bool may_abort) {
@@ -72,8 +60,15 @@ Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan, bool may
   if (may_abort && has_slot_moved(origin, plan)) co_return StepOutcome::refused;
   const bool needs_record = !origin.shard_cluster()->view()->has_elections();
   if (may_abort && plan.branches.size() == 1 && !needs_record) {
-    Async<StepOutcome> committing = commit_one_phase(origin, plan);
-    co_return co_await committing;
+    // The only participant with changes decides the outcome. It applies all of them in one turn if
+    // it still has the keys locked and coordinates their slots, and otherwise applies none.
+    const uint8_t flags = TransactionParticipant::kEndBranch | TransactionParticipant::kOnePhase;
+    const Parcel& branch = plan.branches.front();
+    StepRequest step{branch.to, commit_step(plan.commit.transaction, branch.changes, flags)};
+    Async<StepResponse> committing = call_step(origin, std::move(step));
+    const StepResponse response = co_await committing;
+    if (response.lost) end_branches(origin, plan);
+    co_return response.lost ? StepOutcome::uncertain : response.outcome;
   }
 
   // Once the record exists, the changes take effect whichever node fails.

@@ -5,7 +5,7 @@
 // therefore merge whatever a replica sends them, provided that it sends no key of its tail.
 //
 // The tail is *live* while its term goes on, so that its turns commit soon. Otherwise it is
-// *frozen*, and an election adopts or discards it. A key with a loose change is never discarded.
+// *frozen*, and an election adopts or discards it. A key that it names as loose is not discarded.
 //
 // A tail also names the outcomes of distributed transactions, which are discarded with their turns.
 //

@@ -25,12 +25,11 @@ using runtime::Status;
 SlotSet Divergence::suspects(const storage::Position& end) const {
   const Ballot& term = parts_.standing().installed.ballot;
   if (term == Ballot() || term > end.term) return parts_.slots();
-  const storage::TurnHistory& history = parts_.shard.history();
-  SlotSet suspects = history.repaired();
+  SlotSet suspects = parts_.shard.history().repaired();
   suspects.keep(parts_.slots());
   if (term < end.term) return suspects;
   parts_.slots().for_each([&](uint16_t slot) {
-    if (history.mark_of(slot) > end.turn) suspects.add(slot);
+    if (parts_.shard.history().mark_of(slot) > end.turn) suspects.add(slot);
   });
   return suspects;
 }
@@ -75,14 +74,16 @@ Async<Status> Divergence::drop(object::NodeId source, storage::Position end) {
   co_return status;
 }
 
-// A key can have changes that its slot's clock does not show.
+// A key can have changes that its slot's clock does not show, as after a part of its ranges.
 Async<Status> Divergence::compare(object::NodeId source, std::vector<uint16_t> slots,
                                   SlotSet& diverged) {
   storage::ShardStore& store = parts_.shard.repair.store;
+  const SlotSet repaired = parts_.shard.history().repaired();
   std::vector<repair::SlotClock> clocks;
   for (const uint16_t slot : slots) {
     clocks.push_back({slot, store.clocks().clock(slot)});
-    if (store.contexts().keys_see_ahead(slot)) diverged.add(slot);
+    const bool may_be_partial = repaired.contains(slot) && store.clocks().ranges(slot) != 0;
+    if (may_be_partial || store.contexts().keys_see_ahead(slot)) diverged.add(slot);
   }
   runtime::Future<std::string> responded(parts_.loop());
   parts_.calls().call(

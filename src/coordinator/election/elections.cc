@@ -216,10 +216,6 @@ bool Elections::is_stale(const object::Key& key) const {
   return tail != nullptr && tail->is_stale(key);
 }
 
-void Elections::protect(const object::Change& change) {
-  if (Tail* const tail = tail_of(change.slot)) tail->protect(change);
-}
-
 void Elections::when_shareable(const NodeId& to, const object::Key& key, Tail::Shareable done) {
   const Group* const group = group_of(key.slot);
   if (group != nullptr && !group->shares_with(to, key.slot)) return done(false);
@@ -265,16 +261,16 @@ uint64_t Elections::resolutions() const {
 
 // A node applies the commit records of distributed transactions as repairs from itself.
 bool Elections::admit(const object::Change& change, const NodeId& from, bool is_repair) {
-  if (parts_.view == nullptr) return true;
-  Tail* const tail = tail_of(change.slot);
+  const Group* const group = parts_.view == nullptr ? nullptr : group_of(change.slot);
+  if (group == nullptr) return true;
   if (is_repair && from != parts_.view->self_id()) {
-    return admits(from, change.slot) && (tail == nullptr || !tail->refuses_repair(change));
+    return admits(from, change.slot) && !group->tail().refuses_repair(change, from);
   }
-  if (tail == nullptr || parts_.repair.store.clocks().covers(change.slot, change.dot)) return true;
+  if (parts_.repair.store.clocks().covers(change.slot, change.dot)) return true;
   if (!is_repair && durability_of(change.key, UINT8_MAX) == Durability::strict) {
-    return !tail->has_strict_change({change.key, 0, change.slot, change.db});
+    return group->voter().accepts_loose_change(change, from);
   }
-  tail->protect(change);
+  protect(change);
   return true;
 }
 

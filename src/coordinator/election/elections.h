@@ -98,7 +98,9 @@ class Elections final : public Terms {
   bool has_tail() const override;
   bool has_frozen_tail() const override { return groups_.has_frozen_tail(object::SlotSet::all()); }
   bool is_stale(const object::Key& key) const;
-  void protect(const object::Change& change);
+  void protect(const object::Change& change) {
+    if (Tail* const tail = tail_of(change.slot)) tail->protect(change);
+  }
   void when_shareable(const object::NodeId& to, const object::Key& key, Tail::Shareable done);
   void when_all_committed(Committed done) override;
   uint64_t resolutions() const;

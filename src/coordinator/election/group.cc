@@ -67,10 +67,6 @@ void Group::follow_view(bool is_current) {
 // The proposed term waits for voters that are gone now, so others must be asked.
 bool Group::is_stuck() const { return role_ == Role::proposed && !followers_->can_get_majority(); }
 
-bool Group::is_chosen() const {
-  return is_current() && parts_.view().self_coordinates(first_slot_);
-}
-
 bool Group::must_drain() const {
   if (is_current() || tail_.empty() || !parts_.takes_part() || voter_.is_installing()) return false;
   const auto rank = static_cast<uint64_t>(

@@ -140,7 +140,7 @@ class Group {
   // The turns of a single voter commit at once, so it has no tail.
   bool has_followers() const { return parts_.voters().size() > 1; }
   bool is_stuck() const;
-  bool is_chosen() const;
+  bool is_chosen() const { return is_current() && parts_.view().self_coordinates(first_slot_); }
   bool must_drain() const;
   bool must_keep_tail() const;
   void step_down(std::string_view reason);

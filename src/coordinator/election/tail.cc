@@ -187,8 +187,8 @@ void Tail::commit(const storage::Ballot& term, uint64_t turn) {
 }
 
 void Tail::freeze() {
-  is_live_ = allows_repairs_ = false;
-  shared_with_.clear();
+  is_live_ = false;
+  shared_with_ = repaired_by_ = {};
   for (Waiter& waiter : std::exchange(waiters_, {})) waiter.done(false);
 }
 
@@ -199,7 +199,7 @@ void Tail::extend(std::string_view keys) {
   QUORATE_ASSERT(!is_live_);
   const storage::Standing& standing = state_.standing();
   label(std::max(standing.tail_term, standing.installed.ballot), standing.torn);
-  allows_repairs_ = false;
+  repaired_by_.clear();
   has_copies_ = true;
   TailKeys added;
   if (keys.empty() || !added.add(keys, shape_)) return;
@@ -218,7 +218,7 @@ void Tail::note_discard() { extend(entry_of(kDiscardFlag, state_.group().slots.f
 
 void Tail::resolve(const storage::Ballot& term, std::string keys) {
   QUORATE_ASSERT(!is_live_);
-  allows_repairs_ = false;
+  repaired_by_.clear();
   if (!empty()) ++resolutions_;
   label(term, false);
   state_.set_tail(std::move(keys));
@@ -250,8 +250,8 @@ void Tail::protect(const object::Change& change) {
   }
 }
 
-bool Tail::refuses_repair(const object::Change& change) const {
-  return !allows_repairs_ && is_stale(key_of(change));
+bool Tail::refuses_repair(const object::Change& change, const object::NodeId& from) const {
+  return is_stale(key_of(change)) && std::ranges::find(repaired_by_, from) == repaired_by_.end();
 }
 
 void Tail::when_shareable(const object::NodeId& to, const object::Key& key, Shareable done) {

@@ -100,14 +100,14 @@ class Tail {
   // Lets the node fetch the tail's keys, until the next freeze() or follow(). REQUIRES: that node
   // has added them to its own tail.
   void share_with(const object::NodeId& node) { shared_with_.push_back(node); }
-  // Lets repairs reach the keys again, until the next freeze() or extend().
-  void allow_repairs() { allows_repairs_ = true; }
+  // Lets the repairs of these nodes reach the keys, until the next freeze() or extend().
+  void allow_repairs(std::vector<object::NodeId> from) { repaired_by_ = std::move(from); }
 
   // ---- changes and requests of other nodes
   // Exempts the key of a loose change from being discarded.
   void protect(const object::Change& change);
   // Whether a repair must not be merged, because its key may be replaced afterwards.
-  bool refuses_repair(const object::Change& change) const;
+  bool refuses_repair(const object::Change& change, const object::NodeId& from) const;
   // Calls `done`, perhaps at once, when the present state of the key has committed or cannot be
   // sent to the node. A key without a name stands for all keys of its slot.
   void when_shareable(const object::NodeId& to, const object::Key& key, Shareable done);
@@ -125,9 +125,8 @@ class Tail {
   storage::ElectionState& state_;
   const storage::StoreShape shape_;
   bool is_live_ = false;
-  bool allows_repairs_ = false;
   bool has_copies_ = false;  // It has keys of other tails, whose turns it does not know.
-  std::vector<object::NodeId> shared_with_;
+  std::vector<object::NodeId> shared_with_, repaired_by_;
   std::deque<Waiter> waiters_;  // only while the tail is live
   uint64_t resolutions_ = 0;
   size_t last_key_bytes_ = 0;  // the size of the key that add() has encoded last

@@ -35,14 +35,14 @@ Async<Status> TailRepair::run(Task task) {
   }
   object::SlotSet slots = adopted.slots;
   slots.add(adopted.loose_slots);
+  slots.add(own.slots);  // The sources may have loose changes of these keys.
   if (task.discards_from && !runtime::mutant(runtime::Mutant::tail_not_discarded)) {
     reach(runtime::Probe::tail_discarded);
-    slots.add(own.slots);
     Async<Status> discarding = discard(task, std::move(own));
     Status status = co_await discarding;
     if (!status) co_return status;
   }
-  parts_.tail.allow_repairs();
+  parts_.tail.allow_repairs(task.sources);
   Async<Status> pulling = pull(slots, task.sources);
   co_return co_await pulling;
 }
@@ -96,7 +96,7 @@ Async<bool> TailRepair::apply_staged(AdoptedTail tail, std::string batch, uint64
         reach(runtime::Probe::tail_staged);
         receipts_.forget(parts_.standing().tail_term);
         parts_.shard.store().update_intents(tail.records);
-        parts_.tail.allow_repairs();
+        parts_.tail.allow_repairs({tail.source});
         return true;
       },
       result.sender());

@@ -133,18 +133,14 @@ void Voter::note_committed(uint64_t turn) {
   parts_.tail.commit(standing().promised, turn);
 }
 
-bool Voter::follows(const Ballot& term) const {
-  return !parts_.shard.has_recovery() ||
-         (standing().installed.ballot == term && !installation_.is_running());
-}
-
 // Only the coordinator of an established term sends turns, so a higher ballot needs no vote.
 Voter::Acceptance Voter::check(const TurnHeader& header) {
   if (parts_.takes_part() && header.ballot > promised()) promise(header.ballot);
   const bool is_promised = standing().is_active && header.ballot == standing().promised;
   if (is_promised) note_committed(header.committed);
   if (header.ballot < parts_.history().rollback.ballot) return Acceptance::superseded;
-  if (!recovery_.accepts_turns() || (is_promised && !follows(header.ballot))) {
+  const bool follows = standing().installed.ballot == header.ballot && !installation_.is_running();
+  if (!recovery_.accepts_turns() || (is_promised && parts_.shard.has_recovery() && !follows)) {
     return Acceptance::not_yet;
   }
   if (header.turn <= header.committed) {
@@ -171,6 +167,14 @@ void Voter::accept(const TurnHeader& header) {
   if (header.ballot == standing().installed.ballot)
     recovery_.note_turn(header.turn, header.previous);
   receipts_.accept(header);
+}
+
+// The winner may replace this replica's keys, so it must have fetched all their loose changes.
+bool Voter::accepts_loose_change(const object::Change& change, const object::NodeId& from) const {
+  const Ballot& ballot = standing().promised;
+  const bool is_electing = ballot != standing().installed.ballot && ballot.node != from &&
+                           ballot.node != parts_.view().self_id() && parts_.is_healthy(ballot.node);
+  return !is_electing && !parts_.tail.has_strict_change({change.key, 0, change.slot, change.db});
 }
 
 // ---- terms

@@ -48,6 +48,7 @@ class Voter {
   Acceptance check(const TurnHeader& header);
   // REQUIRES: check() has just accepted the turn, and its changes are applied at once.
   void accept(const TurnHeader& header);
+  bool accepts_loose_change(const object::Change& change, const object::NodeId& from) const;
   // The candidate of the promised ballot has asked for this replica's keys, so it adopts them.
   void note_source() { is_source_ = true; }
   bool is_source() const { return is_source_; }
@@ -65,7 +66,6 @@ class Voter {
   void promise(const Ballot& ballot);
   bool has_foreign_tail() const;
   void note_committed(uint64_t turn);
-  bool follows(const Ballot& term) const;
   bool must_drop_slots(const InstallRequest& request) const;
   runtime::Async<runtime::Status> run_installation(InstallRequest request);
   runtime::Async<runtime::Status> transfer(const InstallRequest& request, bool catches_up);

@@ -366,10 +366,11 @@ class Replica:
         if changes <= state.keys[key]:
             return
         self.repairs += 1
+        is_winner = state.term == state.promised and state.term.node == self.id
         mark = REPAIRED if self.obeys("repair_marks_slot") else state.marks[key]
         self.write(keys=tuple(own | changes if at == key else own for at, own in enumerate(state.keys)),
                    marks=tuple(mark if at == key else own for at, own in enumerate(state.marks)),
-                   is_whole=state.is_whole and not self.obeys("repair_ends_whole"))
+                   is_whole=state.is_whole and (is_winner or not self.obeys("repair_ends_whole")))
 
     def vouches(self, reader, key):
         return self.may_share(reader, key) and (self.state.memory == INTACT or not self.obeys("recovering_is_not_read"))

@@ -71,10 +71,12 @@ void ReplicaRecovery::note_turn(uint64_t turn, uint64_t previous) {
   parts_.shard.history().advance(parts_.id(), turn);
 }
 
+// No other replica has a turn of a term that its winner lacks, so the winner stays whole.
 void ReplicaRecovery::note_repair(uint16_t slot) {
   ++repairs_;
   parts_.shard.history().mark_repaired(slot);
-  save(false);
+  const Ballot& term = parts_.standing().installed.ballot;
+  if (term.node != parts_.view().self_id() || term != parts_.standing().promised) save(false);
 }
 
 void ReplicaRecovery::note_dropped_slots() {

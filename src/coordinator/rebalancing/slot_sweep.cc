@@ -202,7 +202,8 @@ void SlotSweep::on_response(const std::shared_ptr<Round>& of, ClusterView::Place
     const uint16_t slot = round.slots[i].slot;
     const Compared result = decoded ? decoded->slots[i] : Compared::more;
     const bool holds = view_->holds(slot, member);
-    const bool harmless = !holds && (result == Compared::nothing || !is_replica_of(slot));
+    const bool is_dropped = !is_replica_of(slot) || store_.damage().is_damaged(slot);
+    const bool harmless = !holds && (result == Compared::nothing || is_dropped);
     round.may_sweep[i] = round.may_sweep[i] && (result == Compared::covered || harmless);
     lacks_hints = lacks_hints || (holds && !is_replica_of(slot) && result != Compared::covered);
     lacking += holds && result != Compared::covered ? 1 : 0;

@@ -202,6 +202,8 @@ Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task tas
   if (plan.rolls_back_to || plan.compares_with || recovery_.awaits_term() || has_quarantine) {
     exclusive.emplace(recovery_, task.sources);
   }
+  task.offers_own_changes = parts_.shard.has_recovery() && !plan.rolls_back_to &&
+                            !plan.compares_with && !plan.is_unverified;
   Status status;
   if (plan.compares_with) {
     storage::Rollback all = plan.rollback;

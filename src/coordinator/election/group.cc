@@ -475,7 +475,11 @@ void Group::share(const NodeId& with, ShareRequest request, cluster::PeerCalls::
     if (role_ == Role::proposed) tail_.share_with(with);
     return respond(request.slots.empty() || can_replace_tails());
   }
-  if (tail_.is_frozen()) tail_.share_with(with);
+  if (request.sources == std::vector{with}) {
+    tail_.allow_repairs(request.sources);  // The candidate has yet to name the tail's keys.
+  } else if (tail_.is_frozen()) {
+    tail_.share_with(with);
+  }
   voter_.note_source();
   recovery_.admit(request.sources);
   parts_.shard.puller.pull_urgently(

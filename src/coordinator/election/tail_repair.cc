@@ -20,11 +20,19 @@ constexpr uint64_t kAccessTimeoutUs = 10'000'000;
 Async<Status> TailRepair::run(Task task) {
   QUORATE_ASSERT(parts_.tail.is_frozen() && parts_.standing().promised == task.ballot);
   TailKeys own = parts_.tail.keys(), adopted;
-  // The keys are named before any source shares them, because other pulls may bring them too.
+  // If the copy is interrupted, its source will replace the keys. So that fetches their loose
+  // changes first.
   for (const AdoptedTail& tail : task.adopted) {
     if (!adopted.add(tail.keys, parts_.shape())) co_return runtime::fail("invalid keys of a tail");
-    parts_.tail.extend(tail.keys);
+    ShareRequest offer{task.ballot, adopted.slots, std::vector(1, parts_.view().self_id())};
+    offer.slots.remove(own.slots);
+    if (!task.offers_own_changes || offer.slots.empty()) continue;
+    Async<Status> offering = request_access(tail.source, std::move(offer));
+    Status status = co_await offering;
+    if (!status) co_return status;
   }
+  // The keys are named before any source shares them, because other pulls may bring them too.
+  for (const AdoptedTail& tail : task.adopted) parts_.tail.extend(tail.keys);
   if (task.discards_from) parts_.tail.note_discard();
   if (parts_.tail.keys().has_discards && (task.discards_from || !adopted.slots.empty()))
     parts_.tail.tear();

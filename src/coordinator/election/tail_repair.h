@@ -25,10 +25,10 @@ class TailRepair {
   struct Task {
     Ballot ballot;
     std::vector<AdoptedTail> adopted;
-    std::vector<object::NodeId>
-        sources;  // They have all changes together, and are in ascending order.
+    std::vector<object::NodeId> sources;  // Together they have all changes. They are sorted.
     // The source of the keys of this replica's own tail, if that is discarded.
     std::optional<object::NodeId> discards_from;
+    bool offers_own_changes = false;
   };
 
   // REQUIRES: both outlive it.

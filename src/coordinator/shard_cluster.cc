@@ -411,7 +411,7 @@ void ShardCluster::renew(uint16_t slot) {
   if (!store.damage().is_lost(slot)) {
     spdlog::warn("Slot {} has a damaged row: it is pulled from other nodes", slot);
     store.flusher().drop_slot(slot);
-    elections_->note_applied(slot, others.front(), false);  // The replica is no longer whole.
+    elections_->note_dropped(slot);
     settled_.doubt_all();  // this node must not serve the slot without a quorum
   }
   // Rotate through the sources, because one of them may be damaged, too.

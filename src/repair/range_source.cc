@@ -79,6 +79,10 @@ void RangeSource::serve(const object::NodeId& from, std::string_view body,
   ++statistics_.requests;
   statistics_.bytes += body.size();
   parts_.access.when_ready(key, [this, from, key, request, reply](const runtime::Status& status) {
+    // A damaged slot may lack any key or element, and a replacement would remove those.
+    if (request->replaces && parts_.store.damage().is_damaged(key.slot)) {
+      return reply(encode_range_response({}));
+    }
     std::string response;
     try {
       const bool is_here = status && parts_.store.find(key) != nullptr;

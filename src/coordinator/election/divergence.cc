@@ -58,7 +58,8 @@ Async<Status> Divergence::drop(object::NodeId source, storage::Position end) {
   parts_.shard.groups.erase_records(parts_.slots());
   if (diverged.empty()) co_return status;
 
-  recovery_.note_dropped_slots();
+  recovery_.note_incomplete();
+  parts_.shard.history().set_memory(parts_.slots(), storage::Memory::recovering);
   diverged.for_each([this](uint16_t slot) {
     parts_.shard.repair.store.flusher().drop_slot(slot);
     parts_.host().on_replaced(slot);

@@ -170,6 +170,15 @@ void Elections::note_applied(uint16_t slot, const NodeId& from, bool is_turn) {
   group->recovery().note_repair(slot);
 }
 
+void Elections::note_dropped(uint16_t slot) {
+  Group* const group = group_of(slot);
+  if (group == nullptr) return;
+  object::SlotSet slots;
+  slots.add(slot);
+  if (group->tail().is_frozen()) group->tail().remove(slots);
+  group->recovery().note_incomplete();
+}
+
 // ---- Terms
 
 std::optional<TermId> Elections::term_of(uint16_t slot) const {

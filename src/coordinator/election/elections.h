@@ -81,6 +81,8 @@ class Elections final : public Terms {
   bool admits(const object::NodeId& from, uint16_t slot) const;
   // A turn or a repair of the node has changed the slot.
   void note_applied(uint16_t slot, const object::NodeId& from, bool is_turn);
+  // This replica has dropped a damaged slot, whose changes all others have.
+  void note_dropped(uint16_t slot);
 
   // ---- Terms
   std::optional<TermId> term_of(uint16_t slot) const override;

@@ -261,7 +261,7 @@ void Group::tick() {
 }
 
 void Group::note_completeness() {
-  if (served() == nullptr || followers_->has_announced_completeness()) return;
+  if (served() == nullptr || standing().complete == standing().installed.ballot) return;
   if (!parts_.host().is_settled(parts_.slots())) return;
   storage::Standing next = standing();
   next.complete = next.installed.ballot;

@@ -79,10 +79,9 @@ void ReplicaRecovery::note_repair(uint16_t slot) {
   if (term.node != parts_.view().self_id() || term != parts_.standing().promised) save(false);
 }
 
-void ReplicaRecovery::note_dropped_slots() {
-  ++gaps_;
+void ReplicaRecovery::note_incomplete() {
+  if (parts_.standing().installed.ballot.node != parts_.view().self_id()) ++gaps_;
   save(false);
-  parts_.shard.history().set_memory(parts_.slots(), Memory::recovering);
   storage::Standing next = parts_.standing();
   next.complete = {};
   parts_.state.save(next);
@@ -156,7 +155,8 @@ Async<Status> ReplicaRecovery::catch_up(Ballot term) {
 void ReplicaRecovery::pass_barrier() {
   const uint64_t turn = parts_.history().turn;
   if (!barrier_ || turn < barrier_->turn) return;
-  const bool is_whole = barrier_->repairs == repairs_ && closed_gaps_ == gaps_;
+  const bool is_whole = barrier_->repairs == repairs_ && closed_gaps_ == gaps_ &&
+                        parts_.standing().complete == followed_;
   barrier_.reset();
   if (!is_whole) return;
   parts_.shard.history().resolve_repairs(parts_.slots(), turn);

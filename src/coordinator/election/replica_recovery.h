@@ -67,7 +67,7 @@ class ReplicaRecovery {
   void note_turn(uint64_t turn, uint64_t previous);
   void note_repair(uint16_t slot);
   // Some slots were dropped, so the replica lacks committed changes.
-  void note_dropped_slots();
+  void note_incomplete();
 
   // ---- catching up
   // The winner of the installed term has every committed change, so catching up can begin.

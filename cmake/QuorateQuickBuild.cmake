@@ -27,7 +27,7 @@ set(QUORATE_ENGINE_HEADERS ${QUORATE_LIBRARY_HEADERS} <quorate/dispatch/engine/s
 # <folder>=<n> divides it into n groups. Keep a group small enough to compile within a minute.
 set(QUORATE_UNITY_FOLDERS
   src/storage/store src/coordinator/election src/coordinator/reads src/dispatch/routing src/dispatch/scripts src/dispatch/session
-  src/dispatch/transactions src/tools/import src/types/json src/types/stream src/types/zset src/search/aggregate
+  src/dispatch/messages src/dispatch/transactions src/tools/import src/types/json src/types/stream src/types/zset src/search/aggregate
   src/commands/admin src/server/node tests/coordinator=2 tests/redis=3 tests/sim=2 tests/storage=2)
 
 # These folders get less optimization, except in builds with link-time optimization. Each is made of whole unity groups.

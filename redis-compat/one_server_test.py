@@ -317,6 +317,37 @@ class OtherShapes(Case):
         publisher = self.connect(first)
         self.assertEqual([publisher.call("PUBLISH", "news", i) for i in range(200)], [1] * 200)
 
+    def test_client_unblock_finds_a_client_of_another_node(self):
+        nodes = self.cluster().nodes
+        for node, other in zip(nodes, nodes[1:] + nodes[:1]):
+            worker = self.connect(node)
+            client_id = worker.call("CLIENT", "ID")
+            self.assertEqual(call(other, "CLIENT", "UNBLOCK", client_id), 0)
+            worker.send("BLPOP", "jobs", 0)
+            wait_for_blocked(node)
+            self.assertEqual(call(other, "CLIENT", "UNBLOCK", client_id, "ERROR"), 1)
+            self.assertRegex(worker.read(), "^UNBLOCKED")
+
+    def test_cluster_enabled_never_hides_the_cluster(self):
+        redis = self.start("redis-server")
+        nodes = [self.start(compat_case.binary(), options=[("cluster-enabled", "never")]) for _ in range(2)]
+        self.assertEqual(call(nodes[0], "SET", "key", "value"), b"OK")
+        cluster.meet(nodes[1], nodes[0], nodes[0].port + 10000)
+        wait_until("the join", lambda: call(nodes[1], "GET", "key") == b"value")
+        for node in nodes:
+            self.assertEqual(node.info("cluster")["cluster_enabled"], "0")
+            self.assertEqual(node.info("server")["redis_mode"], "standalone")
+            self.assertEqual(call(node, "HELLO", 3)[b"mode"], b"standalone")
+            for subcommand in ("INFO", "NODES", "SLOTS", "SHARDS"):
+                self.assertEqual(call(node, "CLUSTER", subcommand), call(redis, "CLUSTER", subcommand))
+
+    def test_listed_replicas_are_usable_for_replica_reads(self):
+        for enabled, role in (("no", "master"), ("yes", "slave")):
+            nodes = self.cluster(options=[("cluster-enabled", enabled)]).nodes
+            replicas = [node.info("replication") for node in nodes if b"myself,slave" in call(node, "CLUSTER", "NODES")]
+            self.assertEqual([(each["role"], int(each["master_repl_offset"]) > 0) for each in replicas],
+                             [(role, True)] * 2)
+
     def test_nodes_with_cluster_enabled_are_separate_servers(self):
         first, second, _ = self.cluster(options=[("cluster-enabled", "yes")]).nodes
         self.assertEqual(call(first, "CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), b"OK")

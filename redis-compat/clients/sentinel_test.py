@@ -62,8 +62,8 @@ def main():
         for each in sentinel.sentinels:
             check("all name the same master", each.sentinel_master(MASTER)["port"] == first)
             check("and all other Sentinels", len(each.sentinel_sentinels(MASTER)) == 2)
-            check("who reads from replicas reads there", each.sentinel_slaves(MASTER) == [])
         others = own_ports - {first}
+        check("the others are replicas", {port for _, port in sentinel.discover_slaves(MASTER)} == others)
         check("SET by who reads", sentinel.slave_for(MASTER).set("key", "old"))
         master = sentinel.master_for(MASTER, socket_timeout=2)
         check("SET", master.set("key", "value"))

@@ -12,7 +12,7 @@ that was answered -UNCERTAIN, or not at all, may take effect at any later time. 
 key is read through every node, and then from the copies of each node alone, while that is cut off.
 
 With --serializable the clients also share the keys of applications.py, whose invariants need
-elections.
+elections, and the clients of listeners.py run as well.
 
 The nodes are hosts of a network of this test's own (network.py): it exits with 77, skipped, where
 that is not allowed. --seed repeats the choice of faults; the timing differs.
@@ -39,6 +39,7 @@ import cluster as cluster_module
 import full_disk_test
 import join_test
 import leave_test
+import listeners as listeners_module
 import network as network_module
 import partition_test
 import server as server_module
@@ -512,7 +513,8 @@ def run(arguments, servers, network):
     clients = [
         Client(i, servers.nodes, faults, arguments.seed, applications) for i in range(CLIENTS)
     ]
-    with concurrent.futures.ThreadPoolExecutor(CLIENTS) as pool:
+    listeners = listeners_module.Listeners(servers.nodes, "listeners") if applications else None
+    with listeners or contextlib.nullcontext(), concurrent.futures.ThreadPoolExecutor(CLIENTS) as pool:
         running = [pool.submit(client.run) for client in clients]
         try:
             end = time.monotonic() + arguments.seconds
@@ -529,7 +531,7 @@ def run(arguments, servers, network):
     if not all(node.running() for node in servers.nodes):
         return [*faults.wrong, "a node is not running"]
     if applications:
-        faults.wrong += applications.check_final_state(clients[0].ask)
+        faults.wrong += applications.check_final_state(clients[0].ask) + listeners.wrong
     return judge(faults, clients, servers, network)
 
 

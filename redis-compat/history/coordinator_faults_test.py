@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Clients of the other nodes get no error while the coordinator is killed, paused and cut off.
 
-Each client increments a counter of its own, so every reply is known in advance. With --application,
-a job queue runs through the same nodes, and no job may be lost or run twice. The test prints how
-long each kind of fault has delayed the clients.
+Each client increments a counter of its own, so every reply is known in advance. The clients of
+listeners.py run beside them. With --application, a job queue runs through the same nodes, and no job
+may be lost or run twice. The test prints how long each kind of fault has delayed the clients.
 
 The nodes are hosts of a network of this test's own (network.py). It exits with 77, skipped, where
 that is not allowed, or if the machine was starved and only errors or delays were found.
@@ -23,13 +23,20 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 import application_loads
 import cluster as cluster_module
+import conda_forge
 import network as network_module
 import starvation
 import wire
 from deployment import Deployment
+from listeners import Listeners
 from waiting import wait_until
 
-APPLICATIONS = {"bullmq": application_loads.BULLMQ, "sidekiq": application_loads.SIDEKIQ}
+APPLICATIONS = {
+    "bullmq": lambda: application_loads.BULLMQ,
+    "sidekiq": lambda: application_loads.SIDEKIQ,
+    "arq": lambda: (conda_forge.program("arq", "python", "arq", "redis-py>=5.1", "python=3.11"),
+                    application_loads.CLIENTS / "arq_load.py"),
+}
 KINDS = ("kill", "pause", "partition")
 CLIENTS_PER_NODE = 3
 FAULT_S = 2
@@ -82,23 +89,32 @@ def inject(kind, servers, network, victim):
         network.heal()
 
 
-def elected_node(servers):
-    """Returns the coordinator, once all nodes have installed its term."""
+def elected_node(servers, key="key"):
+    """Returns the key's coordinator, once all nodes agree on the coordinators and these have settled their slots."""
+    maps = []
+    for node in servers.nodes:
+        with node.connect() as connection:
+            slot, ranges = connection.pipeline([("CLUSTER", "KEYSLOT", key), ("CLUSTER", "SLOTS")])
+        maps.append(sorted((last, master[1]) for _, last, master, *_ in ranges))
     infos = [node.info("quorum") for node in servers.nodes]
-    if len({(info["coordinator"], info["election_term"]) for info in infos}) != 1:
+    if maps.count(maps[0]) != len(maps) or sum(int(info["settled_slots"]) for info in infos) != 16384:
         return None
-    return next((node for node, info in zip(servers.nodes, infos) if info["settled_slots"] == "16384"), None)
+    if len(infos) == 3 and len({info["election_term"] for info in infos}) != 1:
+        return None
+    port = next(port for last, port in maps[0] if last >= slot)
+    return next(node for node in servers.nodes if node.port == port)
 
 
 def run_fault(arguments, servers, network, kind, name):
     """Returns the longest wait, the errors and the wrong results."""
-    victim = wait_until("an elected coordinator", lambda: elected_node(servers), WITHIN_S, 0.1, servers.log_tail)
+    victim = wait_until("a coordinator", lambda: elected_node(servers, name), WITHIN_S, 0.1, servers.log_tail)
     others = [node for node in servers.nodes if node is not victim]
     counters = [Counter(node, f"{name}:{i}") for i, node in enumerate(others * CLIENTS_PER_NODE)]
     errors, wrong = [], []
     with contextlib.ExitStack() as stack:
         if arguments.application:
-            stack.enter_context(jobs(APPLICATIONS[arguments.application], others, errors, wrong))
+            stack.enter_context(jobs(arguments.program, others, errors, wrong))
+        listeners = stack.enter_context(Listeners(others, name))
         for counter in counters:
             counter.start()
             stack.callback(counter.join)
@@ -106,9 +122,9 @@ def run_fault(arguments, servers, network, kind, name):
         wait_until("the clients run", lambda: all(counter.count > 20 or counter.errors for counter in counters))
         inject(kind, servers, network, victim)
         Deployment(servers.nodes).wait_until_healthy()
-    for counter in counters:
-        errors += counter.errors
-        wrong += counter.wrong
+    for client in (*counters, listeners):
+        errors += client.errors
+        wrong += client.wrong
     return max(counter.longest_wait_s for counter in counters), errors, wrong
 
 
@@ -140,6 +156,8 @@ def main():
     parser.add_argument("--application", choices=APPLICATIONS)
     parser.set_defaults(nodes=3)
     arguments = parser.parse_args()
+    if arguments.application:  # The test's own network cannot install anything.
+        arguments.program = APPLICATIONS[arguments.application]()
     if not network_module.enter():
         return network_module.SKIPPED
     network = network_module.Network(arguments.nodes)

@@ -84,6 +84,7 @@ DEL [x] k:none
 # Valkey. The others only prepare and show streams.
 WHOLE = {"SET", "HSETEX", "XADD", "XGROUP", "XREADGROUP", "XRANGE", "XPENDING", "XINFO", "XCLAIM", "XAUTOCLAIM"}
 LINES = [line for line in (STRINGS + COLLECTIONS + STREAMS).splitlines() if line]
+REFUSED_IN_MULTI = {"client|reply", "migrate"}
 NO_SYNC_DELAY = [("repl-diskless-sync-delay", 0)]
 
 
@@ -108,6 +109,22 @@ def keeps_idempotent_ids(node, reference):
         master.call("DEL", "once")
         is_exact = replica.pipeline(adds) == ids and replica.call("XLEN", "once") == len(adds)
         return None if is_exact else "the replica has added duplicates"
+
+
+def queues_differently(node, reference):
+    """Names the commands of both servers that only one of them queues in MULTI."""
+    def queued(server):
+        with server.connect() as connection:
+            commands = [each for command in connection.call("COMMAND") for each in command[9] or [command]]
+        return {name.decode(): is_queued(server, name.split(b"|"), abs(arity)) for name, arity, *_ in commands}
+
+    def is_queued(server, words, arity):
+        with server.connect() as connection:
+            return connection.pipeline([("MULTI",), (*words, *[1] * (arity - len(words)))])[1] == b"QUEUED"
+
+    ours, theirs = queued(node), queued(reference)
+    names = {name for name in ours.keys() & theirs.keys() if ours[name] != theirs[name]}
+    return [f"MULTI treats {name} differently" for name in sorted(names ^ REFUSED_IN_MULTI)]
 
 
 def send_batch(master, commands):
@@ -155,7 +172,7 @@ def main():
             count = arguments.count // len(runs)
             found = [random_test.compare(subject, reference, commands, count, resp, exact=True, depth=arguments.depth)
                      for commands, resp in runs]
-            found += prose.copied(node, reference)
+            found += prose.copied(node, reference) + queues_differently(node, reference)
             found.append(keeps_idempotent_ids(node, reference))
             found.append(follow(node, reference, families, arguments.count // 10))
         with server_module.Server(valkey, options=NO_SYNC_DELAY) as master:

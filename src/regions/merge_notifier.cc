@@ -22,10 +22,7 @@ MergeNotifier::KeyState MergeNotifier::state_of(const coordinator::KeyRef& ref) 
 }
 
 void MergeNotifier::before(const object::Change& change, const object::Key& key) {
-  if (object::is_flush(change.kind)) return;
-  coordinator::KeySpace& keys = engine_.coordinator().keys();
-  if (keys.counts_new_keys()) keys.note_if_new(find(key));
-  if (!engine_.key_events().is_enabled()) return;
+  if (object::is_flush(change.kind) || !engine_.key_events().is_enabled()) return;
   const coordinator::KeyRef ref = find(key);
   before_ = state_of(ref);
   before_.has_same_value = ref.exists && ref.entry->form() == storage::Form::raw &&

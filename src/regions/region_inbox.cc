@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "quorate/dispatch/listeners/subscriptions.h"
-#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/session/session_table.h"
 
 namespace quorate::redis {
@@ -57,13 +57,9 @@ void RegionInbox::receive_messages(std::string_view messages, LinkDone done) {
                   done = std::move(done)]() mutable {
     object::ByteReader in(messages);
     while (in.remaining() != 0) {
-      const bool is_shard_channel = in.byte() != 0;
-      const std::string_view command[] = {is_shard_channel ? "spublish" : "publish", in.sized(),
-                                          in.sized()};
+      const PubsubMessage message = PubsubMessage::decode(in);
       if (!in.ok()) break;
-      engine.subscriptions().publish(is_shard_channel ? Topic::shard_channel : Topic::channel,
-                                     command[1], command[2]);
-      broadcast_to_other_nodes(engine, command);
+      engine.effects().publish_in_region(message);
     }
     engine.subscriptions().deliver();
     done(in.ok() ? LinkResponse() : malformed_link_message());

@@ -42,7 +42,7 @@ FOLDERS = {
     ),
     "protocol": ("resp", "table"),
     "dispatch": (
-        *("engine", "acl", "scripts", "listeners", "routing", "upgrade", "transactions"),
+        *("engine", "acl", "scripts", "listeners", "messages", "routing", "upgrade", "transactions"),
         "notifications",
         "snapshot",
         "session",

@@ -425,7 +425,7 @@ TEST(ConfigOfTheCluster, EveryDirectiveArrivesInItsField) {
                      "cluster-name orders\ncluster-secret \"s e\"\nzone rack-1\nweight 20\n"
                      "replicas 5\nread-quorum 1\nwrite-quorum 4\nsiblings-max 9\n"
                      "conflict-policy session: lww\nconflict-policy * lww cart:* sloppy\n"));
-  EXPECT_TRUE(config.cluster_enabled);
+  EXPECT_EQ(config.cluster_enabled, Config::ClusterMode::yes);
   EXPECT_EQ(config.cluster_port, 7777);
   EXPECT_EQ(config.cluster_announce_ip, "10.1.1.5");
   EXPECT_EQ(config.cluster_announce_port, 7001);
@@ -465,7 +465,8 @@ TEST(ConfigOfTheCluster, WhatIsNoValueIsRefused) {
   EXPECT_EQ(reason_of("replicas 16"), "argument must be between 1 and 15 inclusive");
   EXPECT_EQ(reason_of("cluster-name " + std::string(256, 'n')),
             "argument must be at most 255 bytes long");
-  EXPECT_EQ(reason_of("cluster-enabled maybe"), "argument must be 'yes' or 'no'");
+  EXPECT_EQ(reason_of("cluster-enabled maybe"),
+            "argument(s) must be one of the following: no, yes, never");
   EXPECT_THAT(error_of(load("cluster-secret \"s3cret")), Not(HasSubstr("s3cret")));
 }
 

@@ -53,6 +53,7 @@ class SimClient {
     const Replies all = pipeline({request});
     return all.empty() ? "" : all.front();
   }
+  bool is_closed() const { return wire_->ended; }
   // Takes the messages that have arrived without a request.
   Replies messages() {
     has_all_replies();

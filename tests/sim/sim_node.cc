@@ -273,6 +273,7 @@ runtime::Status SimNode::open_shards(const Options& options) {
     redis::EngineSettings settings;
     settings.databases = kDatabases;
     settings.region = options.region;
+    settings.key_event_classes = options.key_event_classes;
     shard.assembly = std::make_unique<server::ShardAssembly>(
         redis::ShardEngine::Parts{*shard.loop, *shard.random, *shard.coordinator, commands_,
                                   *control_},

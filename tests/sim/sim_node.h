@@ -55,6 +55,7 @@ class SimNode : private coordinator::ActorDirectory {
     bool tls = false;
     // With I/O threads, the connections of clients move every few milliseconds.
     unsigned io_threads = 0;
+    std::string key_event_classes = {};
     repair::SlotSource::Settings source;
     repair::RangeSource::Settings ranges;
     cluster::RegionSettings region;

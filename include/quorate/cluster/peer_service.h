@@ -41,7 +41,7 @@ enum class PeerService : uint8_t {
   // A blocked client's node registers with a key's coordinator, and the coordinator wakes it.
   // PeerKeyWaits handles both directions.
   key_wait = 14,
-  // A client's node sends a command that runs on every node, such as PUBLISH.
+  // A client's node sends a command that runs on every node, such as SCRIPT LOAD.
   // serve_node_requests() handles it.
   node_command = 15,
   // A node with CLIENT TRACKING clients subscribes to invalidations, and its peers send them.
@@ -120,6 +120,11 @@ enum class PeerService : uint8_t {
   shared_definitions = 64,
   // A coordinator renews or releases the leases of its terms. TermLeases handles it.
   term_lease = 65,
+  // Shard 0 sends Pub/Sub messages and keyspace events. Broadcast handles it.
+  messages = 66,
+  // A client's node parks a blocking command at the coordinator of its keys, which reports when it
+  // has run. PopParking handles both directions.
+  parked_pop = 67,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

@@ -322,9 +322,20 @@ void client_unblock_command(CommandContext& context) {
         const auto session = engine.sessions().find(id);
         return session != nullptr && session->unblock_client(as_error);
       },
-      [finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& unblocked) {
-        const bool any = std::ranges::find(unblocked, true) != unblocked.end();
-        (*finish)([&](ReplyWriter& reply) { reply.integer(any ? 1 : 0); });
+      [&here = context.engine, id = std::string(args[2]), as_error,
+       asks_others = context.slots == nullptr &&
+                     context.engine.cluster().view().data_format() >= cluster::kRecoveryFormat,
+       finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& unblocked) {
+        const bool is_here = std::ranges::find(unblocked, true) != unblocked.end();
+        const auto send_reply = [finish, is_here](const NodeResponses& others) {
+          const auto has_unblocked = [](const NodeResponse& of) { return of.body == ":1\r\n"; };
+          const bool any = is_here || std::ranges::any_of(others, has_unblocked);
+          (*finish)([&](ReplyWriter& reply) { reply.integer(any ? 1 : 0); });
+        };
+        if (is_here || !asks_others) return send_reply({});
+        const std::string_view command[] = {"client", "unblock", id,
+                                            as_error ? "ERROR" : "TIMEOUT"};
+        run_admin_command(here, command, send_reply);
       });
 }
 
@@ -436,7 +447,7 @@ constexpr CommandSpec kClientSubcommands[] = {
                 "Labels this connection for CLIENT LIST.", {.tips = kAllNodesSucceedTips}),
     CommandSpec("unblock", -3, kAdmin | kNoScript | kLoading | kStale, {}, &client_unblock_command,
                 "client-id:integer unblock-type<TIMEOUT|ERROR>?", "5.0.0", "O(T) for T threads",
-                "Ends the wait of another client's blocking command."),
+                "Ends the wait of another client's blocking command.", {.everywhere = true}),
     CommandSpec("unpause", 2, kAdmin | kNoScript | kLoading | kStale, {}, &client_unpause_command,
                 "", "6.2.0", "O(N) for N waiting clients", "Ends a CLIENT PAUSE early.",
                 {.everywhere = true}),

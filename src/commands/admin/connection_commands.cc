@@ -88,7 +88,9 @@ void reply_hello(CommandContext& context) {
   reply.bulk("mode");
   reply.bulk(mode_for(context));
   reply.bulk("role");
-  reply.bulk(context.engine.role().is_replica() ? "replica" : "master");
+  const bool is_listed_as_replica = context.engine.settings().redirects &&
+                                    listed_master(context.engine.cluster().view()) != nullptr;
+  reply.bulk(context.engine.role().is_replica() || is_listed_as_replica ? "replica" : "master");
   reply.bulk("modules");
   reply_module_list(reply, context.engine.commands());
   if (zone.empty()) return;

@@ -371,19 +371,38 @@ void write_replicas(const ReplicationStreamStats& outgoing, InfoSection& out) {
   }
 }
 
+// Returns the node's offset. Cluster clients read only from a replica whose offset is above 0.
+// Health checks look for `role:master`, so the role changes only for a node that redirects its
+// clients.
+uint64_t write_role(const NodeStats& stats, const MasterLinkStats& master_link, InfoSection& out) {
+  if (stats.view.followed()) {
+    out.field("role", "slave");
+    write_master(stats, master_link, out);
+    return master_link.offset;
+  }
+  const auto* const master = stats.is_cluster ? listed_master(stats.view) : nullptr;
+  const bool is_replica = master != nullptr && stats.settings.redirects;
+  out.field("role", is_replica ? "slave" : "master");
+  if (is_replica) {
+    out.field("master_host", master->host_for(stats.settings.endpoint_type));
+    out.field("master_port", master->address.port);
+    out.field("master_link_status", master->healthy() ? "up" : "down");
+  }
+  return std::max<uint64_t>(master_link.offset, master == nullptr ? 0 : 1);
+}
+
 // A node that is both a replica and a master reports the ID and offset of the stream that it sends.
 void write_replication(const NodeStats& stats, InfoSection& out) {
   const MasterLinkStats& master_link = stats.other_streams.link_or(stats.shards.following);
   const auto outgoing = joined_streams(stats.shards.outgoing, stats.other_streams.outgoing);
   const bool sends = outgoing.running;
   const std::string& id = sends ? outgoing.replication_id : master_link.replication_id;
-  out.field("role", stats.view.followed() ? "slave" : "master");
-  if (stats.view.followed()) write_master(stats, master_link, out);
+  const uint64_t own_offset = write_role(stats, master_link, out);
   write_replicas(outgoing, out);
   out.field("master_failover_state", "no-failover");
   out.field("master_replid", id.empty() ? stats.server.run_id : id);
   out.field("master_replid2", kNoReplicationId);
-  out.field("master_repl_offset", sends ? outgoing.offset : master_link.offset);
+  out.field("master_repl_offset", sends ? outgoing.offset : own_offset);
   out.field("second_repl_offset", -1);
   out.field("repl_backlog_active", sends ? 1 : 0);
   out.field("repl_backlog_size", stats.settings.replication_backlog_bytes);

@@ -12,6 +12,7 @@
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/gathered_reply.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/protocol/table/command_table.h"
@@ -73,36 +74,27 @@ void unsubscribe(CommandContext& context, Topic topic, std::string_view kind) {
   if (names.empty()) send_reply(nullptr);
 }
 
-// How far a message is still to be sent.
-enum class Audience : uint8_t { this_node, this_node_and_regions, everywhere };
-
-// Returns the number of receivers on this node.
-size_t send_message(ShardEngine& engine, Topic topic, Args args, Audience audience) {
-  const size_t receivers = engine.subscriptions().publish(topic, args[1], args[2]);
-  if (audience == Audience::everywhere) broadcast_to_other_nodes(engine, args);
-  if (audience != Audience::this_node && engine.regions() != nullptr) {
-    engine.regions()->publish(topic == Topic::shard_channel, args[1], args[2]);
-  }
-  return receivers;
-}
-
+// With `slots`, each node gets the command itself, as release 0.13.0 needs it.
 void publish(CommandContext& context, Topic topic) {
+  using Kind = PubsubMessage::Kind;
   ShardEngine& engine = context.engine;
-  const Args args = context.args;
-  if (HeldMessages* const held = engine.subscriptions().held_messages()) {
-    held->emplace_back(
-        [&engine, topic, words = std::vector<std::string>(args.begin(), args.end())] {
-          const std::vector<std::string_view> views(words.begin(), words.end());
-          send_message(engine, topic, views, Audience::everywhere);
-        });
-    const size_t receivers = engine.subscriptions().receivers(topic, args[1]);
-    return context.reply.integer(static_cast<int64_t>(receivers));
+  const Kind kind = topic == Topic::channel ? Kind::publish : Kind::spublish;
+  const std::string_view channel = context.args[1], text = context.args[2];
+  Subscriptions& subscriptions = engine.subscriptions();
+  if (HeldMessages* const held = subscriptions.held_messages()) {
+    held->emplace_back([&engine, kind, channel = std::string(channel), text = std::string(text)] {
+      engine.effects().publish({kind, channel, text});
+    });
+  } else if (engine.clustered() && context.slots == nullptr) {
+    engine.effects().publish({kind, channel, text});
+  } else {
+    const bool is_from_other_node = context.slots != nullptr && context.client == nullptr;
+    if (!is_from_other_node && engine.regions() != nullptr) {
+      engine.regions()->publish(kind == Kind::spublish, channel, text);
+    }
+    return context.reply.integer(static_cast<int64_t>(subscriptions.publish(topic, channel, text)));
   }
-  Audience audience = Audience::everywhere;
-  if (context.slots != nullptr) {
-    audience = context.client == nullptr ? Audience::this_node : Audience::this_node_and_regions;
-  }
-  context.reply.integer(static_cast<int64_t>(send_message(engine, topic, args, audience)));
+  context.reply.integer(static_cast<int64_t>(subscriptions.receivers(topic, channel)));
 }
 
 // A cluster client adds up the subscribers that all nodes report. Without `cluster-enabled`, the

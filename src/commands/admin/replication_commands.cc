@@ -188,8 +188,17 @@ void reply_replicating_shards(CommandContext& context) {
 
 void role_command(CommandContext& context) {
   if (context.slots != nullptr) return reply_replicating_shards(context);
+  const cluster::ClusterView& view = context.engine.cluster().view();
+  const auto* const listed = context.engine.settings().redirects ? listed_master(view) : nullptr;
+  if (listed != nullptr && !view.followed()) {
+    ReplicatedMaster master;
+    master.host = listed->host_for(context.engine.settings().endpoint_type);
+    master.port = listed->address.port;
+    master.linked = listed->healthy();
+    return reply_as_replica(context.reply, master, {});
+  }
   using OwnStreams = std::pair<ReplicationStreamStats, MasterLinkStats>;
-  auto add_own = [&here = context.engine, master = context.engine.cluster().view().followed(),
+  auto add_own = [&here = context.engine, master = view.followed(),
                   finish = std::make_shared<Finish>(context.defer())](const OtherStreams& others) {
     here.on_every_shard<OwnStreams>(
         [](ShardEngine& each) {

@@ -2,8 +2,8 @@
 // at `sentinel-port`.
 //
 // Every node names the same member as the master until that member fails, because some clients
-// switch masters whenever two Sentinels disagree. No replicas are listed, since every node reports
-// the role master. Source: Redis 7.2 sentinel.c, which has more fields.
+// switch masters whenever two Sentinels disagree. The other healthy members are its replicas.
+// Source: Redis 7.2 sentinel.c, which has more fields.
 #include <algorithm>
 #include <fmt/format.h>
 #include <string>
@@ -55,13 +55,28 @@ bool serves(const ShardEngine& engine) {
   return !engine.availability().loading() && sees_quorum(engine.cluster().view());
 }
 
-// The first healthy member is presented as the master.
+bool takes_clients(const ClusterView::Node& node) {
+  return node.healthy() && node.status == cluster::MemberStatus::normal;
+}
+
+// The first member that coordinates is presented as the master.
 ClusterView::Place master_of(const ClusterView& view) {
-  for (ClusterView::Place place = 0; place < view.members().size(); ++place) {
-    const ClusterView::Node& node = view.member(place);
-    if (node.healthy() && node.status == cluster::MemberStatus::normal) return place;
+  ClusterView::Place fallback = ClusterView::kNobody;
+  for (ClusterView::Place place = 0; place < view.coordinated_slots().size(); ++place) {
+    if (!takes_clients(view.member(place))) continue;
+    if (!view.coordinated_slots()[place].empty()) return place;
+    fallback = std::min(fallback, place);
   }
-  return view.self();
+  return fallback == ClusterView::kNobody ? view.self() : fallback;
+}
+
+std::vector<ClusterView::Place> replicas_of_master(const ClusterView& view) {
+  std::vector<ClusterView::Place> places;
+  for (ClusterView::Place place = 0; place < view.members().size(); ++place) {
+    if (takes_clients(view.member(place))) places.push_back(place);
+  }
+  std::erase(places, master_of(view));
+  return places;
 }
 
 std::vector<ClusterView::Place> others(const ClusterView& view) {
@@ -79,16 +94,19 @@ void reply_node(CommandContext& context, ClusterView::Place place, std::string_v
   const std::string port =
       std::to_string(flags == "sentinel" ? settings.sentinel_port : client_port);
   const std::string number = std::to_string(others(view).size());
+  const cluster::NodeAddress master = address_of(context, master_of(view));
   const std::pair<std::string_view, std::string> fields[] = {
-      {"name", flags == "sentinel" ? ip + ":" + port : settings.sentinel_master},
+      {"name", flags.starts_with("master") ? settings.sentinel_master : ip + ":" + port},
       {"ip", ip},
       {"port", port},
       {"runid", object::node_id_text(view.member(place).id)},
       {"flags", std::string(flags)},
-      {"num-slaves", "0"},
+      {"num-slaves", std::to_string(replicas_of_master(view).size())},
       {"num-other-sentinels", number},
       {"quorum", "1"},
       {"master-link-status", "ok"},
+      {"master-host", master.ip},
+      {"master-port", std::to_string(master.port)},
   };
   context.reply.map(std::size(fields));
   for (const auto& [name, value] : fields) {
@@ -136,7 +154,10 @@ void sentinel_masters_command(CommandContext& context) {
 }
 
 void sentinel_replicas_command(CommandContext& context) {
-  if (is_about_master(context)) context.reply.array(0);
+  if (!is_about_master(context)) return;
+  const auto places = replicas_of_master(context.engine.cluster().view());
+  context.reply.array(places.size());
+  for (const ClusterView::Place place : places) reply_node(context, place, "slave");
 }
 
 void sentinel_sentinels_command(CommandContext& context) {
@@ -184,17 +205,17 @@ constexpr CommandSpec kSentinelCommands[] = {
 void publish_master_switch(ShardEngine& engine, const ClusterView& before) {
   const ClusterView& view = engine.cluster().view();
   const EngineSettings& settings = engine.settings();
-  const bool tells = settings.sentinel_port != 0 && engine.shard() == 0;
-  if (!tells || view.self() == ClusterView::kNobody || !serves(engine)) return;
+  if (settings.sentinel_port == 0 || view.self() == ClusterView::kNobody || !serves(engine)) return;
   if (before.self() == ClusterView::kNobody) return;
   const ClusterView::Node &was = before.member(master_of(before)),
                           &is = view.member(master_of(view));
   if (was.id == is.id) return;
-  const std::string message =
-      fmt::format("{} {} {} {} {}", settings.sentinel_master, was.host_for(settings.endpoint_type),
-                  was.address.port, is.host_for(settings.endpoint_type), is.address.port);
-  engine.subscriptions().publish(Topic::channel, "+switch-master", message);
-  engine.subscriptions().deliver();
+  for (const bool tls : {false, true}) {
+    const std::string message = fmt::format("{} {} {} {} {}", settings.sentinel_master,
+                                            was.host_for(settings.endpoint_type), was.port_for(tls),
+                                            is.host_for(settings.endpoint_type), is.port_for(tls));
+    engine.subscriptions().deliver_by_transport("+switch-master", message, tls);
+  }
 }
 
 void register_sentinel_commands(CommandTable& table) {

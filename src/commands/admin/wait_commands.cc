@@ -38,7 +38,8 @@ std::optional<uint64_t> milliseconds_argument(CommandContext& context, size_t in
 }
 
 bool may_wait(const CommandContext& context) {
-  return context.make_deferred && context.client != nullptr && context.client->id != 0;
+  return context.make_deferred && context.client != nullptr && context.client->id != 0 &&
+         context.transaction == nullptr;
 }
 
 // Calls `synced` when everything that this node has written so far is synced to disk.
@@ -72,7 +73,9 @@ constexpr uint64_t kSyncUs = 5'000'000;
 void sync_all(ShardEngine& engine, const Request& request, unsigned copies, Finish finish) {
   const auto synced = std::make_shared<SyncedCopies>(std::move(finish), copies);
   sync_node(engine, [synced] { synced->one_ended(); });
-  const size_t others = engine.clustered() ? engine.cluster().view().members().size() - 1 : 0;
+  // The copies are those of healthy nodes, so only such a node can fail to sync one.
+  const cluster::ClusterView& view = engine.cluster().view();
+  const size_t others = view.healthy_members() - (view.is_healthy(view.self_id()) ? 1 : 0);
   run_on_other_nodes(
       engine, request,
       [synced, others](const NodeReplies& replies) {

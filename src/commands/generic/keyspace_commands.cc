@@ -309,7 +309,7 @@ void flushdb_command(CommandContext& context) {
 void swapdb_command(CommandContext& context) {
   // A cluster still accepts SWAPDB from a load or from its master, which need not be a cluster.
   if (!context.engine.availability().loading() && !context.engine.role().is_replica()) {
-    if (context.engine.is_cluster()) {
+    if (context.engine.is_cluster() || context.engine.clustered()) {
       return context.reply.error("ERR SWAPDB is not allowed in cluster mode");
     }
     if (context.engine.is_region()) return context.reply.error(kNotWhileLinked);

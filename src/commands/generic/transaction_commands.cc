@@ -13,12 +13,6 @@
 namespace quorate::redis {
 namespace {
 
-uint64_t version_of(CommandContext& context, const object::Key& key) {
-  const coordinator::KeyRef ref = context.space.open(key, coordinator::KeySpace::Touch::no);
-  if (!ref.exists) return context.space.version(ref);
-  return context.engine.commands().types().of(ref).watch_version(context.space, ref);
-}
-
 void multi_command(CommandContext& context) {
   ClientState& client = *context.client;
   if (client.transaction != nullptr) {
@@ -45,7 +39,8 @@ void discard_command(CommandContext& context) {
 void watch_command(CommandContext& context) {
   ClientState& client = *context.client;
   for (const object::Key& key : context.keys) {
-    client.watched.push_back({key.db, std::string(key.name), version_of(context, key)});
+    client.watched.push_back(
+        {key.db, std::string(key.name), WatchVersion::of(context.engine, key)});
   }
   context.reply.ok();
 }
@@ -56,7 +51,12 @@ void unwatch_command(CommandContext& context) {
 }
 
 void dyn_version_command(CommandContext& context) {
-  context.reply.raw(version_reply(version_of(context, context.keys[0])));
+  if (context.args.size() > 2) {
+    const auto watched = WatchVersion::parse(context.args[2]);
+    if (!watched || context.args.size() > 3) return context.reply.error(kSyntaxError);
+    if (watched->holds(context.engine, context.keys[0])) return context.reply.bulk(context.args[2]);
+  }
+  context.reply.bulk(WatchVersion::of(context.engine, context.keys[0]).text());
 }
 
 void dyn_remote_key_command(CommandContext& context) {
@@ -71,7 +71,7 @@ void dyn_exec_command(CommandContext& context) {
   ExecPlan plan;
   if (!plan.parse(context.request(), context.engine)) return context.reply.error(kSyntaxError);
   for (const ExecPlan::Watched& of : plan.watched) {
-    if (!is_unchanged(version_of(context, of.key), of.version)) return context.reply.null_array();
+    if (!of.version.holds(context.engine, of.key)) return context.reply.null_array();
   }
   CommandRunner& runner = context.engine.runner();
   OutputBuffer& out = context.reply.buffer();
@@ -119,9 +119,9 @@ constexpr CommandSpec kTransactionCommands[] = {
         "Returns a copy of the key for a command that runs elsewhere. Sent by commands over "
         "several keys.",
         {.doc_flags = doc_flag::kSyscmd}),
-    CommandSpec("dyn.version", 2, command_flag::kReadonly | kNoScript | kConstantTime | kInternal,
-                kKeyExamined, &dyn_version_command, "key", "0.1.0", "O(1)",
-                "Returns a number that changes with the key. Sent by WATCH.",
+    CommandSpec("dyn.version", -2, command_flag::kReadonly | kNoScript | kConstantTime | kInternal,
+                kKeyExamined, &dyn_version_command, "key watched?", "0.1.0", "O(1)",
+                "Returns the key's version, or the given one if it still holds. Sent by WATCH.",
                 {.doc_flags = doc_flag::kSyscmd, .on_coordinator = true}),
     CommandSpec("exec", 1, kNoScript | kLoading | kStale | kSkipSlowlog, {}, &exec_command, "",
                 "1.2.0", "The sum over the queued commands",

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "quorate/cluster/cluster_view.h"
+#include "quorate/coordinator/election/terms.h"
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/repair/slot_puller.h"
@@ -63,6 +64,7 @@ struct ShardElectionParts {
   ShardCoordinator& coordinator;
   GroupTable& groups;
   std::shared_ptr<const cluster::ClusterView> view = nullptr;
+  TermObserver* observer = nullptr;
   // No promise is given before this, because the previous incarnation may have granted a lease.
   uint64_t leases_end_us = 0;
   // Replies wait for the turns from this one on.

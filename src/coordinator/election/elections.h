@@ -89,6 +89,7 @@ class Elections final : public Terms {
   bool serves(const TermId& term) const override;
   uint64_t promises() const override { return parts_.promises; }
   void on_change(std::function<void()> callback) override { on_change_ = std::move(callback); }
+  void set_observer(TermObserver& observer) override { parts_.observer = &observer; }
   void write(const storage::RecordId& id, std::string_view record) override;
   void confirm(uint16_t slot) override { groups_.current(slot)->confirm(); }
   void erase(const storage::RecordId& id) override;
@@ -115,6 +116,10 @@ class Elections final : public Terms {
     const bool is_strict = has_strict_writes() && 2 * copies > parts_.view->quorum().replicas &&
                            !parts_.view->conflict_policies().sloppy(key);
     return is_strict ? Durability::strict : Durability::loose;
+  }
+  // Whether the node has all that was committed in the slot before this node's term.
+  bool is_complete_follower(const object::NodeId& node, uint16_t slot) const {
+    return served_log(slot) != nullptr && groups_.current(slot)->followers().is_complete(node);
   }
   // Whether a repair or a loose change from the node may be merged now.
   bool admit(const object::Change& change, const object::NodeId& from, bool is_repair);

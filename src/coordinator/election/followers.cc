@@ -36,6 +36,11 @@ bool Followers::can_get_majority() const {
   return 1 + static_cast<size_t>(std::ranges::count_if(followers_, counts)) >= log_->majority();
 }
 
+bool Followers::is_complete(const object::NodeId& voter) const {
+  const auto at = std::ranges::find(followers_, voter, &Follower::id);
+  return at != followers_.end() && at->state == Installation::complete;
+}
+
 void Followers::doubt(const object::NodeId& voter) {
   const auto at = std::ranges::find(followers_, voter, &Follower::id);
   if (at != followers_.end()) at->is_in_doubt = true;

@@ -32,6 +32,7 @@ class Followers : public std::enable_shared_from_this<Followers> {
   bool can_get_majority() const;
   // Whether a voter has promised a higher ballot.
   bool is_superseded() const { return is_superseded_; }
+  bool is_complete(const object::NodeId& voter) const;
   void establish() { stage_ = InstallRequest::Stage::established; }
   // This node has every committed change, so the voters can catch up with it.
   void announce_completeness() { is_complete_ = true; }

@@ -124,6 +124,7 @@ void Group::step_down(std::string_view reason) {
     spdlog::log(parts_.log_level(), "Term {} of the group of slot {} ends here: {}",
                 log_->term().ballot.round, first_slot_, reason);
     recovery_.stop();
+    parts_.shard.observer->on_ended();
   } else if (role_ == Role::candidate) {
     spdlog::log(parts_.log_level(), "This node no longer stands in the group of slot {}: {}",
                 first_slot_, reason);
@@ -220,6 +221,9 @@ void Group::on_followers_changed() {
   }
   if (role_ != Role::proposed || !followers_->has_majority()) return;
   role_ = Role::established;
+  const auto committed = [log = log_] { return log->committed(); };
+  parts_.shard.observer->on_established({parts_.id(), log_->term().ballot, committed},
+                                        adopted_receipts_);
   for (ReceiptLog& log : std::exchange(adopted_receipts_, {}))
     receipts_.keep_decided(std::move(log));
   followers_->establish();
@@ -384,7 +388,7 @@ OpenedTurn Group::open(uint64_t turn) {
   if (followers_have_tails(log_->group())) header.keys = tail_.encoded(turn);
   sent_records_ = std::exchange(unsent_records_, {});
   header.records = sent_records_;
-  receipts_.attach(header);
+  receipts_.attach(header, is_strict);
   return {this, log_, header};
 }
 
@@ -419,8 +423,13 @@ void Group::on_turns_resolved() {
 
 // ---- other replicas
 
+// A voter that has restarted can vouch for no receipt until it has accepted a turn.
 void Group::confirm_term_with(const NodeId& node) {
-  if (followers_ != nullptr) followers_->doubt(node);
+  if (followers_ == nullptr || !std::ranges::binary_search(parts_.voters(), node)) return;
+  followers_->doubt(node);
+  parts_.loop().post([this] {
+    if (served() != nullptr && log_->last() != 0 && parts_.shard.has_recovery()) confirm();
+  });
 }
 
 void Group::commit_barrier(const Ballot& term, ReplicaRecovery::BarrierDone done) {

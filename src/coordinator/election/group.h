@@ -81,6 +81,8 @@ class Group {
   const object::NodeId& chosen_node() const {
     return parts_.view().member(parts_.view().coordinator(first_slot_)).id;
   }
+  // REQUIRES: served().
+  const Followers& followers() const { return *followers_; }
   GroupLease& lease() { return lease_; }
   const GroupLease& lease() const { return lease_; }
   // Whether this node may order writes, if its view names it. Without a term they must be loose.

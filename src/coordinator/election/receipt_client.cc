@@ -18,7 +18,7 @@ constexpr uint64_t kReceiptRetryUs = 20'000;
 constexpr uint64_t kTermRefreshUs = 1'000'000;
 // If the term stays unknown for this long, batches are sent without receipts, so that clients get
 // the coordinator's own replies.
-constexpr uint64_t kTermWaitUs = 2'000'000;
+constexpr uint64_t kTermWaitUs = 4'000'000;
 
 }  // namespace
 
@@ -36,6 +36,19 @@ std::optional<ReceiptClient::Claim> ReceiptClient::open(uint64_t group,
   return Claim{id, sender.term, sender.position};
 }
 
+std::optional<ReceiptClient::Claim> ReceiptClient::open_lasting(uint64_t group,
+                                                                const object::NodeId& coordinator) {
+  std::optional<Claim> claim = open(group, coordinator);
+  if (!claim) return claim;
+  close(*claim);
+  std::vector<ReceiptId>& reusable = senders_[group].reusable;
+  if (reusable.empty()) reusable.push_back({parts_.repair.random.next() | 1});
+  claim->id.sender = reusable.back().sender;
+  claim->id.number = claim->id.first_open = reusable.back().number + 1;
+  reusable.pop_back();
+  return claim;
+}
+
 bool ReceiptClient::update_term(uint64_t group, const object::NodeId& coordinator, Sender& sender) {
   Group* const own = parts_.groups.find(group);
   const bool has_promised =
@@ -44,12 +57,13 @@ bool ReceiptClient::update_term(uint64_t group, const object::NodeId& coordinato
     sender.term = own->standing().promised;
     sender.position = own->voter().position();
   }
+  const uint64_t now_us = parts_.now_us();
+  const bool was_idle = now_us > sender.asked_us + kTermWaitUs;
+  if (was_idle && !has_promised) sender.distrusted = sender.term;  // It may have ended long ago.
   const bool is_known = sender.term.node == coordinator && sender.term != sender.distrusted;
   if (is_known) sender.unknown_since_us.reset();
   if (is_known && has_promised) [[likely]]
     return true;
-  const uint64_t now_us = parts_.now_us();
-  const bool was_idle = now_us > sender.asked_us + kTermWaitUs;
   if (!is_known && (!sender.unknown_since_us || was_idle)) sender.unknown_since_us = now_us;
   if (now_us >= sender.asked_us + (is_known ? kTermRefreshUs : kReceiptRetryUs)) {
     ask_for_term(group, coordinator, [] {});
@@ -92,6 +106,7 @@ bool ReceiptClient::has_majority(uint64_t group) const {
 
 void ReceiptClient::close(const Claim& claim) {
   Sender& sender = senders_.at(claim.id.group);
+  if (claim.id.sender != sender.id) return sender.reusable.push_back(claim.id);
   sender.is_open[claim.id.number - sender.first_open] = false;
   for (; !sender.is_open.empty() && !sender.is_open.front(); ++sender.first_open) {
     sender.is_open.pop_front();

@@ -91,6 +91,13 @@ uint64_t ReceiptLog::find(uint64_t sender, uint64_t number, RecordedReplies& rep
   return last_turn;
 }
 
+std::vector<std::string_view> ReceiptLog::records_of(uint64_t sender) const {
+  std::vector<std::string_view> records;
+  if (!senders_.contains(sender)) return records;
+  for (const Chunk& chunk : senders_.at(sender)) records.emplace_back(chunk.records);
+  return records;
+}
+
 void ReceiptLog::encode(object::ByteWriter& out) const {
   term_.encode(out);
   for (const uint64_t turn : {from_, to_, forgotten_until_}) out.varint(turn);

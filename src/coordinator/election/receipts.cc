@@ -44,8 +44,7 @@ bool Receipts::is_of_term(const ReceiptId& id) const {
 
 Receipts::Sender& Receipts::sender_of(uint64_t id, uint64_t round) {
   if (std::exchange(round_, round) != round) senders_.clear();
-  const auto at = std::ranges::find(senders_, id, &Sender::id);
-  return at != senders_.end() ? *at : senders_.emplace_back(Sender{id});
+  return senders_[id];
 }
 
 bool Receipts::may_run(const ReceiptId& id) {
@@ -65,6 +64,7 @@ void Receipts::record(const ReceiptId& id, size_t index, std::string_view reply,
   Sender& sender = sender_of(id.sender, id.round);
   const size_t read_bytes_max = sender.records.size() > kUnsentBytesMax ? 0 : kReadReplyBytesMax;
   if (reply.size() > (is_write ? kWriteReplyBytesMax : read_bytes_max)) reply = {};
+  if (sender.last_number == 0) unsent_.push_back(id.sender);
   ReceiptRecord{id.number, index, reply}.encode(sender.records);
   sender.last_number = std::max(sender.last_number, id.number);
   if (sender.records.size() > std::max(sender.prune_at_bytes, kPrunedBytesMin)) prune(sender);
@@ -85,19 +85,21 @@ void Receipts::begin() {
   log_ = ReceiptLog(parts_.state.standing().promised, UINT64_MAX);
 }
 
-void Receipts::attach(TurnHeader& header) {
+void Receipts::attach(TurnHeader& header, bool is_strict) {
   if (sections_.capacity() > kPrunedBytesMin) sections_ = std::string();
   sections_.clear();
-  for (Sender& sender : senders_) {
+  for (const uint64_t id : unsent_) {
+    Sender& sender = senders_[id];
     if (sender.last_number >= sender.first_open && !sender.records.empty() &&
         round_ == header.ballot.round) {
-      ReceiptSection{sender.id, sender.first_open, sender.last_number, sender.records}.encode(
-          sections_);
+      ReceiptSection{id, sender.first_open, sender.last_number, sender.records}.encode(sections_);
     }
     if (sender.records.capacity() > 2 * kPrunedBytesMin) sender.records = std::string();
     sender.records.clear();
     sender.last_number = sender.prune_at_bytes = 0;
   }
+  unsent_.clear();
+  parts_.shard.observer->on_turn(header.group, header.turn, is_strict, sections_);
   header.receipts = sections_;
   accept(header);
 }
@@ -149,7 +151,8 @@ std::optional<ReceiptResponse> Receipts::answer(const ReceiptRequest& request,
                                                 uint64_t first_pending_turn) {
   using State = ReceiptResponse::State;
   const Ballot& term = served.term().ballot;
-  if (request.term > term) return std::nullopt;
+  const uint64_t undelivered = parts_.shard.observer->first_undelivered_turn(parts_.id());
+  if (request.term > term || undelivered == 0) return std::nullopt;
   ReceiptResponse response{State::known};
   if (request.term < term) {
     const auto log = std::ranges::find(decided_, request.term, &ReceiptLog::term);
@@ -163,7 +166,7 @@ std::optional<ReceiptResponse> Receipts::answer(const ReceiptRequest& request,
   if (log_.term() == term) {
     if (log_.from() > request.since) return ReceiptResponse{State::unknown};
     const uint64_t turn = log_.find(request.sender, request.number, response.replies);
-    if (turn > committed) return std::nullopt;
+    if (turn > committed || turn >= undelivered) return std::nullopt;
   }
   // These requests have changed nothing, but may have read the changes of any turn so far.
   const std::string_view unsent = sender_of(request.sender, term.round).records;

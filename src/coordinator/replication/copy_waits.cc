@@ -10,6 +10,7 @@ namespace quorate::coordinator {
 namespace {
 
 constexpr uint64_t kResponseTimeoutUs = 2'000'000;  // added to the request's own timeout
+constexpr unsigned kInTermFlag = 128;
 
 }  // namespace
 
@@ -64,7 +65,7 @@ void CopyWaits::wake_waiters(uint64_t first, uint64_t end) {
 std::string CopyWaits::encode(const CountRequest& request) {
   std::string bytes;
   object::ByteWriter out(bytes);
-  out.byte(static_cast<uint8_t>(request.wanted));
+  out.byte(static_cast<uint8_t>(request.wanted | (request.in_term ? kInTermFlag : 0)));
   out.varint(request.timeout_us);
   request.slots.encode(bytes);
   return bytes;
@@ -73,7 +74,9 @@ std::string CopyWaits::encode(const CountRequest& request) {
 std::optional<CopyWaits::CountRequest> CopyWaits::decode(std::string_view bytes) {
   object::ByteReader in(bytes);
   CountRequest request;
-  request.wanted = in.byte();
+  const uint8_t first = in.byte();
+  request.wanted = first & ~kInTermFlag;
+  request.in_term = (first & kInTermFlag) != 0;
   request.timeout_us = in.varint();
   const auto slots = object::SlotSet::decode(in);
   if (!slots || slots->empty() || !in.finished() || request.timeout_us > kRequestTimeoutUs)
@@ -89,12 +92,13 @@ void CopyWaits::count(const CountRequest& request, Counted done) {
   for (const uint16_t slot : replicator_.one_of_each_group(request.slots)) {
     needs.push_back({slot, request.wanted});
   }
-  wait(needs, turn, request.timeout_us, [this, needs, turn, done = std::move(done)](bool) mutable {
-    unsigned least = UINT8_MAX;
-    for (const Need& need : needs)
-      least = std::min(least, replicator_.write_quorum().copies(need.slot, turn));
-    done(least);
-  });
+  wait(needs, turn, request.timeout_us,
+       [this, needs, turn, in_term = request.in_term, done = std::move(done)](bool) mutable {
+         unsigned least = UINT8_MAX;
+         for (const Need& need : needs)
+           least = std::min(least, replicator_.live_copies(need.slot, turn, in_term));
+         done(least);
+       });
 }
 
 void CopyWaits::count_at(const object::NodeId& node, const CountRequest& request, Responded done) {

@@ -362,6 +362,17 @@ std::vector<uint16_t> Replicator::one_of_each_group(const object::SlotSet& slots
   return chosen;
 }
 
+unsigned Replicator::live_copies(uint16_t slot, uint64_t turn, bool in_term) const {
+  const unsigned copies = tracker_.copies(slot, turn);
+  if (copies == 0) return 0;
+  const auto counts = [&](PeerIndex index) {
+    return !tracker_.is_down(index) && peers_[index]->progress.has(turn) &&
+           (!in_term || elections_->is_complete_follower(peers_[index]->id, slot));
+  };
+  const auto live = std::ranges::count_if(tracker_.groups()[widest_group(slot)].peers, counts);
+  return std::min(copies, static_cast<unsigned>(live));
+}
+
 bool Replicator::has_delivered(uint64_t turn, uint64_t timeout_us) const {
   if (turn == 0) return true;
   if (tracker_.first_pending_turn() <= turn) return false;

@@ -17,9 +17,6 @@ using storage::Form;
 
 // A larger collection is written element by element, not as one journal record.
 constexpr size_t kRecordedWholeBytes = 64u << 20;
-// The number of buckets in `created_`. Creating another key in the same bucket makes a WATCH of a
-// missing key fail needlessly.
-constexpr size_t kCreatedBuckets = 65'536;
 
 }  // namespace
 
@@ -44,13 +41,6 @@ KeyRef KeySpace::open(const object::Key& key, Touch touch) {
     ref.entry = store_.find(key);
   }
   return ref;
-}
-
-uint64_t KeySpace::version_of_absent(const object::Key& key) {
-  // Starting from the time makes the numbers differ from those of another node, which may have
-  // coordinated the key before.
-  if (created_.empty()) created_.assign(kCreatedBuckets, static_cast<uint32_t>(now_ms()));
-  return std::max<uint32_t>(2, created_[place_of(key)]);
 }
 
 std::string_view KeySpace::text(const storage::EntryState& state, std::string& scratch) const {
@@ -113,7 +103,6 @@ void KeySpace::will_lose(const object::Key& key, storage::Loss loss) {
 
 void KeySpace::put(KeyRef& ref, std::string_view payload, uint64_t expiry_ms, Form form) {
   complete_expiry(ref);
-  note_if_new(ref);
   ref.entry = store_.put(ref.key, ref.entry, {form, expiry_ms, payload});
   ref.exists = true;
   notify(ref.key);
@@ -144,7 +133,6 @@ void KeySpace::copy(const KeyRef& from, KeyRef& to) {
   }
   if (!store_.replicated() && elements(from).full_bytes() <= kRecordedWholeBytes &&
       elements(from).is_simple()) {
-    note_if_new(to);
     refresh(to, store_.collections().put_copy(to.key, to.entry, elements(from), expiry_ms));
     return notify(to.key);
   }
@@ -159,7 +147,6 @@ void KeySpace::copy(const KeyRef& from, KeyRef& to) {
 }
 
 void KeySpace::rename(KeyRef& from, KeyRef& to) {
-  note_if_new(to);
   const storage::Collection* const moved = from.entry->collection();
   const bool at_once =
       !store_.replicated() && moved != nullptr && moved->full_bytes() <= kRecordedWholeBytes;
@@ -212,7 +199,6 @@ void KeySpace::put_beside(KeyRef& ref, std::string_view payload, uint64_t expiry
                           const object::CausalContext& seen) {
   complete_expiry(ref);
   join_unless_seen(ref, seen);
-  note_if_new(ref);
   ref.entry =
       store_.objects().put_beside(ref.key, ref.entry, {Form::raw, expiry_ms, payload}, seen);
   ref.exists = ref.entry->live_at(due_ms());
@@ -347,7 +333,6 @@ size_t KeySpace::live_size(const KeyRef& ref) const {
 // revive the others.
 void KeySpace::remove_if_expired(KeyRef& ref) {
   complete_expiry(ref);
-  note_if_new(ref);
   if (ref.exists || !storage::is_visible(ref.entry)) return;
   store_.remove(ref.key, ref.entry);
   ref.entry = store_.find(ref.key);

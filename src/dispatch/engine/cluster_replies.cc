@@ -180,6 +180,11 @@ std::string nodes_text(const ClusterView& view, const std::string& own_ip, bool 
 
 }  // namespace
 
+const ClusterView::Node* listed_master(const ClusterView& view) {
+  const MemberPlace master = master_of(view, view.self());
+  return master == ClusterView::kNobody ? nullptr : &view.member(master);
+}
+
 ClusterReplies::Text ClusterReplies::slots(const Requester& requester) const {
   return cached(Kind::slots, requester);
 }

@@ -15,6 +15,9 @@ namespace quorate::redis {
 namespace {
 
 void monitor_command(CommandContext& context) {
+  if (context.transaction != nullptr) {
+    return context.reply.error("ERR MONITOR isn't allowed for DENY BLOCKING client");
+  }
   context.engine.subscriptions().add(*context.client, Topic::requests, {});
   context.reply.ok();
 }

@@ -132,7 +132,7 @@ void Subscriptions::push(const Audience& audience, Topic topic, std::string_view
   std::array<OutputBuffer, 2> encoded;
   for (const uint64_t id : audience.here) {
     const ClientState* const client = engine_.clients().state_of(id);
-    if (client == nullptr) continue;
+    if (client == nullptr || message.tls == !client->encrypted) continue;
     if (topic == Topic::requests) {
       engine_.clients().push(id, message.text);
       continue;

@@ -189,11 +189,26 @@ void TrackingFeed::subscribe_to_nodes(bool anew, Done done) {
                          [this, round, id = node.id, anew](cluster::PeerCalls::Response response) {
                            object::ByteReader in(response ? *response : std::string_view());
                            const uint64_t number = in.fixed64();
-                           if (in.finished()) on_subscribed(id, number, anew);
+                           if (in.finished()) {
+                             on_subscribed(id, number, anew);
+                           } else {
+                             on_unreachable(id);
+                           }
                            round->one_ended();
                          });
   }
   round->one_ended();
+}
+
+void TrackingFeed::follow_view(const cluster::ClusterView& view) {
+  for (const auto& node : view.members()) {
+    if (!node.responds()) on_unreachable(node.id);
+  }
+}
+
+void TrackingFeed::on_unreachable(const object::NodeId& id) {
+  if (numbers_.erase(id) != 0)
+    send_to_shards(std::make_shared<ChangedKeys>(ChangedKeys{.all = true}));
 }
 
 void TrackingFeed::on_subscribed(const object::NodeId& id, uint64_t number, bool anew) {

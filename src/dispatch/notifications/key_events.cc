@@ -9,7 +9,7 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
-#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/protocol/table/command_table.h"
 
 #include "dispatch/notifications/field_changes.h"
@@ -275,8 +275,9 @@ void KeyEvents::lost(const object::Key& key, storage::Loss loss) {
 void KeyEvents::notify(const Changed& of, std::string_view event, char event_class) {
   if (!is_enabled(event_class)) return;
   const std::string db = std::to_string(engine_.databases().shown(of.key.db));
-  if (is_enabled('K')) publish("__keyspace@" + db + "__:" + of.name, event);
-  if (is_enabled('E')) publish("__keyevent@" + db + "__:" + std::string(event), of.name);
+  if (is_enabled('K')) publish(of.key.slot, "__keyspace@" + db + "__:" + of.name, event);
+  if (is_enabled('E'))
+    publish(of.key.slot, "__keyevent@" + db + "__:" + std::string(event), of.name);
   if (event_class == 'h') notify_fields(of, event);
 }
 
@@ -293,30 +294,31 @@ void KeyEvents::notify_fields(const Changed& of, std::string_view event) {
   for (const std::string& field : of.fields) list += fmt::format("{}:{},", field.size(), field);
   list.pop_back();
   if (is_enabled('S'))
-    publish(fmt::format("__subkeyspace@{}__:{}", db, of.name), fmt::format("{}|{}", event, list));
+    publish(of.key.slot, fmt::format("__subkeyspace@{}__:{}", db, of.name),
+            fmt::format("{}|{}", event, list));
   if (is_enabled('T')) {
-    publish(fmt::format("__subkeyevent@{}__:{}", db, event),
+    publish(of.key.slot, fmt::format("__subkeyevent@{}__:{}", db, event),
             fmt::format("{}:{}|{}", of.name.size(), of.name, list));
   }
   if (is_enabled('I') && !of.name.contains('\n')) {
     for (const std::string& field : of.fields) {
-      publish(fmt::format("__subkeyspaceitem@{}__:{}\n{}", db, of.name, field), event);
+      publish(of.key.slot, fmt::format("__subkeyspaceitem@{}__:{}\n{}", db, of.name, field), event);
     }
   }
   if (is_enabled('V'))
-    publish(fmt::format("__subkeyspaceevent@{}__:{}|{}", db, event, of.name), list);
+    publish(of.key.slot, fmt::format("__subkeyspaceevent@{}__:{}|{}", db, event, of.name), list);
 }
 
-void KeyEvents::publish(const std::string& channel, std::string_view message) {
+void KeyEvents::publish(uint16_t slot, const std::string& channel, std::string_view message) {
   if (HeldMessages* const held = engine_.subscriptions().held_messages()) {
-    held->emplace_back([this, channel, text = std::string(message)] { publish(channel, text); });
+    held->emplace_back(
+        [this, slot, channel, text = std::string(message)] { publish(slot, channel, text); });
     return;
   }
-  engine_.subscriptions().publish(Topic::channel, channel, message);
   // With redirects, clients subscribe on every node themselves.
-  if (engine_.settings().redirects) return;
-  const std::string_view request[] = {"publish", channel, message};
-  broadcast_to_other_nodes(engine_, request);
+  using Kind = PubsubMessage::Kind;
+  const Kind kind = engine_.settings().redirects ? Kind::local_event : Kind::event;
+  engine_.effects().publish({kind, channel, message}, slot);
 }
 
 }  // namespace quorate::redis

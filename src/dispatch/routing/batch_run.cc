@@ -1,7 +1,6 @@
 #include "quorate/dispatch/routing/batch_run.h"
 
 #include <algorithm>
-#include <array>
 #include <ranges>
 #include <utility>
 
@@ -10,11 +9,15 @@
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/speculation.h"
 #include "quorate/storage/store/element_prefetch.h"
+
+#include "dispatch/routing/single_key_pop.h"
 
 namespace quorate::redis {
 namespace {
@@ -36,36 +39,8 @@ constexpr std::string_view kSkipped =
     "-TRYAGAIN an earlier request of the connection could not run\r\n";
 // How many requests of a batch may wait for loads and quorum reads at the same time.
 constexpr size_t kLookAheadMax = 256;
-// Moving a collection to another key is about this many times faster than copying it.
-constexpr size_t kMovedFaster = 16;
-
-// Whether the reply holds whatever the keys contain. Any other error, such as WRONGTYPE or that of
-// a script, may result from a write that never commits.
-bool is_independent_of_data(std::string_view reply) {
-  constexpr std::array<std::string_view, 14> kRefusals{
-      "-TRYAGAIN ", "-NOQUORUM ", "-UNCERTAIN ", "-CLUSTERDOWN ", "-LOADING ",
-      "-MISCONF ",  "-OOM ",      "-READONLY ",  "-NOTOWNER ",    "-BUSY ",
-      "-NOSCRIPT ", "-MOVED ",    "-NOPERM ",    "-EXECABORT "};
-  return std::ranges::any_of(kRefusals, [reply](auto code) { return reply.starts_with(code); });
-}
 
 }  // namespace
-
-// A lone node copies any string at once. In a cluster a large one would delay the replication of
-// other writes.
-bool transfers_large_value(ShardEngine& engine, const Request& request) {
-  if (!request.spec->transfers_value) return false;
-  const storage::Entry* const entry = engine.store().find(request.keys[0]);
-  if (entry == nullptr) return false;
-  const bool moves = !engine.clustered() && request.spec->has(command_flag::kConstantTime);
-  const size_t bytes_max =
-      engine.store().settings().large_collection_bytes * (moves ? kMovedFaster : 1);
-  const storage::Collection* const elements = entry->collection();
-  const bool is_string =
-      elements == nullptr || storage::type_of(entry->state()) == storage::ElementType::string;
-  if (is_string) return engine.clustered() && entry->memory_bytes() > bytes_max;
-  return entry->memory_bytes() > bytes_max || elements->has_cold_segments();
-}
 
 void BatchRun::start() {
   seal();
@@ -219,15 +194,18 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
     if (full && is_refusable_read(*request(i).spec)) return reply.error(kReplyTooLarge);
     // In a cluster this precedes admission, so that another coordinator gets the request.
     if (!in_cluster_ && request(i).spec->may_write()) engine_.runner().prepare_journal(request(i));
-    if (in_cluster_ && (request(i).has_scripts || (has_receipt(i) && is_script(i)))) {
+    if (in_cluster_ && request(i).has_scripts) {
       Speculation speculation(engine_, request(i));
       engine_.runner().run(request(i), replies_, nullptr, {});
       abandoned_ = !speculation.end(request(i));
       return;
     }
-    std::function<Finish()> deferred;
-    if (is_script(i) && in_cluster_) deferred = [this, i] { return defer(i); };
-    engine_.runner().run(request(i), replies_, nullptr, std::move(deferred));
+    CommandRunner& runner = engine_.runner();
+    if (!is_script(i) || !in_cluster_) return runner.run(request(i), replies_, nullptr, {});
+    const BatchState& batch = batches_[states_[i].batch];
+    if (has_receipt(i)) runner.set_receipt(RequestReceipt{batch.receipt, batch.replies});
+    runner.run(request(i), replies_, nullptr, [this, i] { return defer(i); });
+    runner.set_receipt(std::nullopt);
   });
 }
 
@@ -297,10 +275,7 @@ void BatchRun::resume(size_t i, const Continuation& continuation) {
 }
 
 void BatchRun::try_request(size_t i) {
-  if (locks_its_keys(i)) {
-    if (has_receipt(i)) return demand_transaction(i);
-    return run_admitted(i, Need::read_and_change);
-  }
+  if (locks_its_keys(i)) return run_admitted(i, Need::read_and_change);
   const Need need = need_of(i);
   if (request(i).spec->may_write()) engine_.runner().prepare_journal(request(i));
   if (passes(i, need)) [[likely]]
@@ -410,11 +385,23 @@ void BatchRun::run_admitted(size_t i, Need admitted) {
     return demand_transaction(i);
   }
   if (has_id(i) && transfers_large_value(engine_, request(i))) return demand_transaction(i);
+  if (!may_publish(*request(i).spec)) [[likely]]
+    return run_checked(i, admitted);
+  TurnEffects& effects = engine_.effects();
+  const uint64_t published = effects.published();
+  effects.set_request(&request(i));
+  run_checked(i, admitted);
+  effects.set_request(nullptr);
+  std::optional<uint64_t>& failures = batches_[states_[i].batch].effect_failures;
+  if (effects.published() != published && !failures) failures = effects.failures();
+}
+
+void BatchRun::run_checked(size_t i, Need admitted) {
   const uint64_t position = engine_.store().journal().end_position();
   const size_t written = replies_.size();
   // A request that may have to run again must not publish its messages twice.
-  const bool may_publish = is_script(i) || request(i).spec->group.subject == Subject::transaction;
-  const bool holds_messages = may_publish && may_read_stale(i, admitted);
+  const bool has_commands = may_publish(*request(i).spec);
+  const bool holds_messages = has_commands && may_read_stale(i, admitted);
   HeldMessages messages;
   if (holds_messages) engine_.subscriptions().hold_messages(&messages);
   if (has_own_quorum(i)) {
@@ -431,7 +418,7 @@ void BatchRun::run_admitted(size_t i, Need admitted) {
   // A read moves the journal too if it removes an expired key.
   const bool has_written = engine_.store().journal().end_position() != position &&
                            access_of(request(i)) == coordinator::Access::change;
-  if (!has_written && (may_publish ? holds_messages : may_read_stale(i, admitted))) {
+  if (!has_written && (has_commands ? holds_messages : may_read_stale(i, admitted))) {
     drop_replies_from(written);
     return await_admission(i, Need::read_and_change);
   }
@@ -478,9 +465,10 @@ bool BatchRun::is_refusal(size_t i) const { return written_reply(i).starts_with(
 
 void BatchRun::step_past(size_t i, BatchEnding ending) {
   BatchState& batch = batches_[states_[i].batch];
-  if (has_receipt(i) && ending == BatchEnding::complete && receipts_for(i) != nullptr) {
+  if (has_receipt(i) && ending == BatchEnding::complete && receipts_for(i) != nullptr &&
+      (has_id(i) || !is_null_reply(written_reply(i)))) {
     const bool is_write = access_of(request(i)) == coordinator::Access::change;
-    receipts_for(i)->record(batch.receipt, batch.replies, written_reply(i),
+    receipts_for(i)->record(batch.receipt, batch.recorded_before + batch.replies, written_reply(i),
                             is_write || is_script(i));
   }
   count_reply(i);
@@ -506,6 +494,10 @@ Finish BatchRun::defer(size_t i) {
   return [self = shared_from_this(), i](const std::function<void(ReplyWriter&)>& write) {
     ReplyWriter reply(self->replies_, self->request(i).protocol);
     self->write_reply(i, [&] { write(reply); });
+    // The receipt may tell the outcome that the transaction has not learned.
+    if (self->has_receipt(i) && self->written_reply(i).starts_with("-UNCERTAIN ")) {
+      self->batches_[self->states_[i].batch].reads_uncertain = true;
+    }
     const BatchEnding after_reply = self->has_id(i) ? BatchEnding::skipped : BatchEnding::complete;
     self->resume(
         i, [&] { self->step_past(i, self->is_refusal(i) ? BatchEnding::refused : after_reply); });
@@ -573,15 +565,27 @@ void BatchRun::await_commit(Batch batch) {
 void BatchRun::committed(Batch batch, uint64_t end) {
   if (!in_cluster_) return end_batch(batch);
   BatchState& state = batches_[batch];
+  if (state.effect_failures) return await_messages(batch, end);
   const auto& write_quorum = engine_.shard_cluster()->replicator().write_quorum();
-  state.uncertain = write_quorum.timed_out(begin_, end);
-  state.reads_uncertain = write_quorum.timed_out(resolved_, end);
+  state.uncertain = state.uncertain || write_quorum.timed_out(begin_, end);
+  state.reads_uncertain = state.reads_uncertain || write_quorum.timed_out(resolved_, end);
   if (state.own != nullptr) return await_own_quorums(batch);
   if (receiver_ == &engine_.loop()) {
     end_batch(batch);
   } else {
     post_end(batch);
   }
+}
+
+// The client's next message may take another way, and must not overtake these.
+void BatchRun::await_messages(Batch batch, uint64_t end) {
+  engine_.effects().when_delivered([self = shared_from_this(), batch, end] {
+    BatchState& state = self->batches_[batch];
+    const auto failures = std::exchange(state.effect_failures, std::nullopt);
+    if (failures != self->engine_.effects().failures())
+      state.uncertain = state.reads_uncertain = true;
+    self->committed(batch, end);
+  });
 }
 
 void BatchRun::await_own_quorums(Batch batch) {

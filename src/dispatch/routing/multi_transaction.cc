@@ -7,7 +7,6 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/object/counter.h"
-#include "quorate/protocol/resp/reply_reader.h"
 
 namespace quorate::redis {
 namespace {
@@ -50,19 +49,11 @@ bool needs_no_data(const CommandSpec& spec) {
   return spec.keys.empty() && std::ranges::find(kCodes, spec.code) != std::end(kCodes);
 }
 
+// CLIENT REPLY would take replies out of the array that EXEC has announced.
 bool is_about_server(const CommandSpec& spec) {
-  // These change how later requests or replies are handled, which cannot apply to requests that
-  // were queued before they run.
-  constexpr CommandCode kOfTheConnection[] = {CommandCode::client_caching,
-                                              CommandCode::client_reply,
-                                              CommandCode::client_tracking, CommandCode::monitor};
   const bool about_keys = !spec.keys.empty() || spec.gather != Gather::none;
-  if (about_keys || needs_no_data(spec) || spec.has(command_flag::kNoMulti)) return false;
-  if (spec.code == CommandCode::select || spec.code == CommandCode::auth) return true;
-  if (spec.changes_subscriptions()) return true;
-  return (spec.group.subject == Subject::server || spec.container != nullptr) &&
-         spec.group.subject != Subject::cluster &&
-         std::ranges::find(kOfTheConnection, spec.code) == std::end(kOfTheConnection);
+  return !about_keys && !needs_no_data(spec) && !spec.has(command_flag::kNoMulti) &&
+         spec.group.subject != Subject::transaction && spec.code != CommandCode::client_reply;
 }
 
 }  // namespace
@@ -119,7 +110,9 @@ ExecRequest::ExecRequest(ClientState& client, const Request& exec, const ShardEn
   add_number(keys_.size());
   for (const object::Key& key : keys_) args_.push_back(key.name);
   add_number(client.watched.size());
-  for (const WatchedKey& of : client.watched) add_number(of.version);
+  for (const WatchedKey& of : client.watched) {
+    args_.push_back(numbers_.emplace_back(of.version.text()));
+  }
   add_number(queued.size());
   for (const Request* const command : commands) {
     add_number(command->args.size());
@@ -140,7 +133,10 @@ bool ExecPlan::parse(const Request& exec, const ShardEngine& engine) {
   const uint64_t watched_keys = args.number();
   if (!args.ok() || watched_keys > exec.keys.size()) return false;
   for (const object::Key& key : exec.keys.first(watched_keys)) {
-    watched.push_back({key, args.number()});
+    const Args text = args.take(1);
+    const auto version = args.ok() ? WatchVersion::parse(text[0]) : std::nullopt;
+    if (!version) return false;
+    watched.push_back({key, *version});
   }
   keys.assign(exec.keys.begin() + static_cast<ptrdiff_t>(watched_keys), exec.keys.end());
   commands.reserve(keys.size());
@@ -171,23 +167,6 @@ bool ExecPlan::parse(const Request& exec, const ShardEngine& engine) {
     }
   }
   return args.finished() && next_key == keys.size();
-}
-
-std::string version_reply(uint64_t version) {
-  const std::string text = std::to_string(version);
-  return "$" + std::to_string(text.size()) + "\r\n" + text + "\r\n";
-}
-
-bool is_unchanged(uint64_t version, uint64_t watched) {
-  const bool any_absent = watched == WatchedKey::kAbsent;
-  return any_absent ? version <= coordinator::KeySpace::kAbsentMax : version == watched;
-}
-
-bool is_unchanged(std::string_view version_reply, uint64_t watched) {
-  const std::string_view text = ReplyReader(version_reply).bulk();
-  uint64_t version = WatchedKey::kReplaced;
-  std::from_chars(text.data(), text.data() + text.size(), version);
-  return is_unchanged(version, watched);
 }
 
 }  // namespace quorate::redis

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/messages/message.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/protocol/resp/reply_reader.h"
@@ -98,8 +99,10 @@ void run_on_other_nodes(ShardEngine& engine, const Request& request,
                    });
 }
 
-void broadcast_to_other_nodes(ShardEngine& engine, Args args) {
+void publish_on_older_nodes(ShardEngine& engine, const PubsubMessage& message) {
   if (!engine.clustered()) return;
+  const std::string_view args[] = {message.topic() == Topic::channel ? "publish" : "spublish",
+                                   message.channel, message.text};
   Request request;
   request.spec = engine.commands().find(args);
   request.args = args;

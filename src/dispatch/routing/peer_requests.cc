@@ -8,6 +8,8 @@
 #include "quorate/coordinator/election/receipts.h"
 #include "quorate/coordinator/election/terms.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/messages/outbox.h"
+#include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/object/codec.h"
 
@@ -29,8 +31,17 @@ bool decode_peer_requests(std::string_view body, BatchRun& run,
   return in.ok() && !body.empty();
 }
 
+runtime::Async<bool> respond_after_messages(Outbox& outbox, object::NodeId from,
+                                            std::string response, cluster::PeerCalls::Reply reply) {
+  runtime::Async<bool> catching_up = outbox.await_catch_up(from);
+  co_await catching_up;
+  reply(response);
+  co_return true;
+}
+
 void respond_to_batch(BatchRun& run, BatchRun::Batch batch, size_t first,
-                      cluster::PeerService service, const cluster::PeerCalls::Reply& reply) {
+                      const object::NodeId& from, cluster::PeerService service,
+                      const cluster::PeerCalls::Reply& reply) {
   std::string response;
   object::ByteWriter out(response);
   uint8_t flags = 0;
@@ -43,6 +54,13 @@ void respond_to_batch(BatchRun& run, BatchRun::Batch batch, size_t first,
   out.byte(std::to_underlying(run.ending(batch)) | flags);
   const size_t end = first + run.replies(batch);
   for (size_t i = first; i < end; ++i) out.sized(run.reply(i));
+  Outbox& outbox = run.engine().outbox();
+  for (size_t i = first; outbox.is_behind(from) && i < end; ++i) {
+    if (!may_publish(*run.request(i).spec)) continue;
+    run.engine().coroutines().start(
+        respond_after_messages(outbox, from, std::move(response), reply));
+    return;
+  }
   reply(response);
 }
 
@@ -74,8 +92,8 @@ class BatchServer {
     engine_.statistics().peer_commands += run.size() - first;
     run.set_id(batch, id);
     run.set_receipt(batch, receipt);
-    run.on_ended(batch, [&run, batch, first, service = service_, reply] {
-      respond_to_batch(run, batch, first, service, reply);
+    run.on_ended(batch, [&run, batch, first, from, service = service_, reply] {
+      respond_to_batch(run, batch, first, from, service, reply);
     });
   }
 

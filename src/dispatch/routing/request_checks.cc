@@ -1,6 +1,7 @@
 #include "quorate/dispatch/routing/request_checks.h"
 
 #include <algorithm>
+#include <array>
 #include <string>
 
 #include "quorate/dispatch/acl/acl_users.h"
@@ -148,6 +149,32 @@ bool replies_anyway(const CommandSpec* spec, Replies replies) {
   return spec != nullptr &&
          (spec->code == CommandCode::client_reply || spec->changes_subscriptions() ||
           (spec->code == CommandCode::reset && replies == Replies::none));
+}
+
+bool is_independent_of_data(std::string_view reply) {
+  constexpr std::array<std::string_view, 14> kRefusals{
+      "-TRYAGAIN ", "-NOQUORUM ", "-UNCERTAIN ", "-CLUSTERDOWN ", "-LOADING ",
+      "-MISCONF ",  "-OOM ",      "-READONLY ",  "-NOTOWNER ",    "-BUSY ",
+      "-NOSCRIPT ", "-MOVED ",    "-NOPERM ",    "-EXECABORT "};
+  return std::ranges::any_of(kRefusals, [reply](auto code) { return reply.starts_with(code); });
+}
+
+// A lone node copies any string at once. In a cluster a large one would delay the replication of
+// other writes.
+bool transfers_large_value(ShardEngine& engine, const Request& request) {
+  if (!request.spec->transfers_value) return false;
+  const storage::Entry* const entry = engine.store().find(request.keys[0]);
+  if (entry == nullptr) return false;
+  // Moving a collection to another key is about this many times faster than copying it.
+  constexpr size_t kMovedFaster = 16;
+  const bool moves = !engine.clustered() && request.spec->has(command_flag::kConstantTime);
+  const size_t bytes_max =
+      engine.store().settings().large_collection_bytes * (moves ? kMovedFaster : 1);
+  const storage::Collection* const elements = entry->collection();
+  const bool is_string =
+      elements == nullptr || storage::type_of(entry->state()) == storage::ElementType::string;
+  if (is_string) return engine.clustered() && entry->memory_bytes() > bytes_max;
+  return entry->memory_bytes() > bytes_max || elements->has_cold_segments();
 }
 
 }  // namespace quorate::redis

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "quorate/dispatch/engine/request.h"
+#include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/protocol/resp/reply_writer.h"
 #include "quorate/protocol/table/command_table.h"
 
@@ -48,6 +49,12 @@ class SingleKeyPop {
   std::vector<std::string_view> args_;
   Request request_;
 };
+
+inline storage::ElementType awaited_type(const CommandSpec& spec) {
+  // XREADGROUP is also woken if the key is removed.
+  if (SingleKeyPop::reads_streams(spec) && spec.may_write()) return KeyWaits::kAnyChange;
+  return spec.type->tag;
+}
 
 inline bool is_null_reply(std::string_view reply) {
   return reply == reply::kNullBulk || reply == reply::kNullArray || reply == reply::kNull3;

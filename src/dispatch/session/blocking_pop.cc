@@ -14,21 +14,20 @@
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/peer_key_waits.h"
 #include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/session/session_table.h"
 #include "quorate/dispatch/session/stream_read.h"
 #include "quorate/protocol/resp/reply_sink.h"
 
 #include "dispatch/routing/single_key_pop.h"
 #include "dispatch/session/pipeline.h"
+#include "dispatch/session/pop_parking.h"
 
 namespace quorate::redis {
 namespace {
 
-storage::ElementType awaited_type(const CommandSpec& spec) {
-  // XREADGROUP is also woken if the key is removed.
-  if (SingleKeyPop::reads_streams(spec) && spec.may_write()) return KeyWaits::kAnyChange;
-  return spec.type->tag;
-}
+constexpr std::string_view kUncertainPop =
+    "-UNCERTAIN the coordinator of the key does not answer; it may have popped an element\r\n";
 
 std::expected<StreamReadOptions, std::string> stream_options(const Request& request) {
   return parse_stream_read(request.args, request.spec->has(command_flag::kWrite));
@@ -94,6 +93,7 @@ BlockingPop::BlockingPop(Session& session, const Request& request, bool tried)
   since_ms_ = engine_.loop().clock().wall_ms();
   timeout_ms_ = timeout_of(request, since_ms_);
   may_wait_ = timeout_ms_.has_value();
+  parks_ = may_wait_ && can_park();
   if (!reads_streams()) return;
   const auto options = stream_options(request);
   for (size_t i = 0; options && !request.spec->may_write() && i < keys_.size(); ++i) {
@@ -139,6 +139,12 @@ runtime::Async<std::string> BlockingPop::pop_or_wait() {
     has_waited_ = true;
     if (!timeout_ms_) co_return reply_to_timeout();
     start_timer();
+    if (parks_ && !is_paused()) {
+      runtime::Async<std::string> parking = park();
+      std::string found = co_await parking;
+      if (!found.empty()) co_return found;
+      continue;
+    }
     state_ = State::waiting;
     co_await woken_;
   }
@@ -193,6 +199,72 @@ runtime::Async<std::string> BlockingPop::try_due_keys() {
   co_return found;
 }
 
+// ---- waiting at the coordinator
+
+// A loose pop would have no receipt.
+bool BlockingPop::can_park() const {
+  const Destination at = owner_of(0);
+  const auto is_there = [&](const object::Key& key) {
+    return engine_.coordinator().shard_of(key.slot) == at.shard &&
+           !engine_.cluster().view().conflict_policies().sloppy(key.name);
+  };
+  if (!std::ranges::all_of(request().keys, is_there)) return false;
+  if (!engine_.clustered()) return at.shard != engine_.shard();
+  return engine_.cluster().view().data_format() >= cluster::kRecoveryFormat &&
+         request().quorums.empty() && fits_into_batch(engine_, request());
+}
+
+// Returns an empty string if the command has had no effect.
+runtime::Async<std::string> BlockingPop::park() {
+  PopParking::Result result{PopStatus::waiting};
+  const Destination at = owner_of(0);
+  if (can_park()) {
+    const runtime::Channel<PopParking::Result> ended;
+    start_parking(at, ended.sender());
+    result = co_await ended;
+  }
+  if (state_ == State::ended) co_return std::string();
+  state_ = State::trying;
+  if (result.status == PopStatus::waiting || result.status == PopStatus::released) {
+    parks_ = result.status == PopStatus::released;
+    for (KeyState& each : keys_) each.due = each.woken = timeout_ms_.has_value();
+    co_return std::string();
+  }
+  for (const object::Key& key : request().keys) {
+    if (spec().may_write())
+      session_.client().written.note(writer_for_wait(engine_, at.node, {}), key.slot);
+  }
+  if (result.status == PopStatus::unknown) result.reply = kUncertainPop;
+  co_return std::move(result.reply);
+}
+
+void BlockingPop::start_parking(const Destination& at,
+                                runtime::Channel<PopParking::Result>::Sender ended) {
+  state_ = State::parked;
+  parked_ = {at.shard, engine_.random().next()};
+  PopParking::Command command{parked_.id, at, key(0).slot, spec().may_write(), {}};
+  object::ByteWriter(command.fields).varint(since_ms_);
+  for (size_t i = 0; i < keys_.size(); ++i) {
+    encode_request(SingleKeyPop(request(), i, keys_[i].from).request(), command.fields);
+  }
+  auto start = [command = std::move(command), &origin = engine_.loop(),
+                ended = std::move(ended)](ShardEngine& there) mutable {
+    there.sessions().parking().start(
+        std::move(command), [&origin, ended](PopParking::Result result) {
+          origin.post([ended, result = std::move(result)]() mutable { ended(std::move(result)); });
+        });
+  };
+  if (at.shard == engine_.shard()) return start(engine_);
+  engine_.engine(at.shard).post(std::move(start));
+}
+
+void BlockingPop::stop_parking(PopRequest how) {
+  if (state_ != State::parked) return;
+  engine_.engine(parked_.shard).post([id = parked_.id, how](ShardEngine& there) {
+    there.sessions().parking().stop(id, how);
+  });
+}
+
 std::string BlockingPop::reply_to_timeout() {
   if (may_wait_) session_.waited_in_vain();
   if (is_uncounted_) engine_.statistics().count_call(spec());
@@ -203,6 +275,7 @@ std::string BlockingPop::reply_to_timeout() {
 
 // This may destroy the object, so it is the last statement of its callers.
 void BlockingPop::wake() {
+  stop_parking(PopRequest::collect);
   if (state_ == State::waiting) woken_.sender()();
 }
 
@@ -241,6 +314,7 @@ void BlockingPop::check_permissions() {
 
 void BlockingPop::drop() {
   const bool waits = state_ == State::waiting;
+  stop_parking(PopRequest::abandon);
   end_waits();
   finish_ = nullptr;
   if (waits) woken_.sender()();
@@ -339,6 +413,7 @@ Destination BlockingPop::owner_of(size_t i) const {
 }
 
 void BlockingPop::wait_for(size_t i) {
+  if (parks_) return;
   const Destination at = owner_of(i);
   keys_[i].waits_at = at;
   if (!at.node && at.shard == engine_.shard()) {

@@ -2,9 +2,10 @@
 // for one: BLPOP, LMPOP, BZPOPMIN, BLMOVE, XREAD and their relatives.
 //
 // The command's handler replies null if the key has nothing. Then the next key is tried. When all
-// have been tried, a blocking command registers a wait at the owner of each key, and tries a key
-// again when it is filled. Only one key is tried at a time, so that two never both give an element.
-// In a cluster the first attempt covers all keys if they have the same coordinator.
+// have been tried, a blocking command is parked at the owner of its keys (pop_parking.h). If they
+// have several owners, or are on this shard of a lone node, it registers a wait for each key, and
+// tries a key again when it is filled. Only one key is tried at a time, so that two never both give
+// an element. In a cluster the first attempt covers all keys if they have the same coordinator.
 //
 // Reading does not empty a stream, so all streams are tried together. The wait for a stream is
 // registered before the stream is read. For the id `$`, the id of the last entry is fetched first.
@@ -28,6 +29,8 @@
 #include "quorate/dispatch/session/session.h"
 #include "quorate/runtime/async.h"
 
+#include "dispatch/session/pop_parking.h"
+
 namespace quorate::redis {
 
 class BlockingPop {
@@ -47,7 +50,9 @@ class BlockingPop {
   // Whether an attempt to pop is in flight.
   bool is_trying() const { return state_ == State::trying; }
   // Tries the keys that were filled during a CLIENT PAUSE.
-  void end_pause() { wake(); }
+  void end_pause() {
+    if (state_ == State::waiting) wake();
+  }
   // Moves the waits on this node to the current owners of the keys. Other nodes end a wait by
   // themselves when they lose the key.
   void reroute();
@@ -63,7 +68,7 @@ class BlockingPop {
   void drop();
 
  private:
-  enum class State : uint8_t { trying, waiting, ended };
+  enum class State : uint8_t { trying, waiting, parked, ended };
   struct KeyState {
     bool due = false;    // the key is to be tried
     bool woken = false;  // it has waited before
@@ -82,6 +87,10 @@ class BlockingPop {
   runtime::Async<std::string> pop_or_wait();
   runtime::Async<std::string> check_groups();
   runtime::Async<std::string> try_due_keys();
+  bool can_park() const;
+  runtime::Async<std::string> park();
+  void start_parking(const Destination& at, runtime::Channel<PopParking::Result>::Sender ended);
+  void stop_parking(PopRequest how);
   bool can_try_all_at_once() const;
   void start_timer();
   std::string reply_to_timeout();
@@ -112,6 +121,11 @@ class BlockingPop {
   bool may_wait_ = false;               // timeout_ms_ had a value at the start
   const bool is_uncounted_;             // Its first attempt was taken out of the statistics.
   std::vector<KeyState> keys_;
+  bool parks_ = false;  // It registers no waits of its own.
+  struct {
+    unsigned shard = 0;
+    uint64_t id = 0;
+  } parked_;  // in State::parked
   bool has_waited_ = false;
   // The reply of fail() or pop_here(). An attempt in flight that finds an element takes precedence.
   // The reply is empty if it exceeds the client's output limit.

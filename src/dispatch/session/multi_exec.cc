@@ -25,7 +25,7 @@ bool is_queued(const CommandSpec& spec) {
   return std::ranges::find(kImmediate, spec.code) == kImmediate.end();
 }
 
-bool was_absent(const WatchedKey& key) { return key.version <= coordinator::KeySpace::kAbsentMax; }
+bool was_absent(const WatchedKey& key) { return key.version.is_absent(); }
 
 // Returns the text of an error reply in the form in which Redis quotes it within another error.
 std::string reason_in(std::string_view error) {
@@ -139,7 +139,7 @@ void MultiExec::swap_databases(const DatabaseMove& move) {
   for (WatchedKey& key : client_.watched) {
     const uint16_t before = std::exchange(key.db, move(key.db));
     if (key.db == before) continue;
-    key.version = was_absent(key) ? WatchedKey::kAbsent : WatchedKey::kReplaced;
+    key.version = {was_absent(key) ? WatchVersion::kAbsent : WatchVersion::kReplaced};
   }
   if (client_.transaction != nullptr) {
     client_.transaction->commands.follow(move);

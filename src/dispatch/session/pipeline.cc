@@ -70,6 +70,15 @@ bool fits_into_batch(ShardEngine& engine, const Request& request) {
   });
 }
 
+std::optional<object::NodeId> writer_for_wait(const ShardEngine& engine,
+                                              const std::optional<object::NodeId>& coordinator,
+                                              coordinator::QuorumChoice quorums) {
+  const cluster::ClusterView& view = engine.cluster().view();
+  const bool is_strict = view.has_recovery() && !view.conflict_policies().any_sloppy() &&
+                         (quorums.write == 0 || quorums.write >= view.quorum().write);
+  return is_strict ? WrittenSlots::kCoordinator : coordinator;
+}
+
 // Receives the reply to a request that was refused, and then ran as a distributed transaction.
 class Pipeline::TransactionSink final : public ReplySink {
  public:
@@ -116,6 +125,12 @@ bool Pipeline::must_precede(const Request& read) const {
       read, needs_coordinator ? coordinator_of(engine_, read) : Destination(), nullptr);
 }
 
+bool Pipeline::has_writes_before(const Request& request) const {
+  return request.spec->has(command_flag::kHandsOnWork) &&
+         std::ranges::any_of(unanswered_,
+                             [&](const auto& batch) { return batch.must_precede(*request.spec); });
+}
+
 // In a cluster every database but the first is one slot, and a script for Redis Cluster must keep
 // to one slot.
 bool Pipeline::leaves_its_group(const Request& request) const {
@@ -129,7 +144,9 @@ bool Pipeline::has_earlier_elsewhere(const Request& request, const Destination& 
   return std::ranges::any_of(unanswered_, [&](const RoutedBatch& batch) {
     if (to != nullptr && batch.destination() == *to) return false;
     if (batch.leaves_its_group || leaves_its_group(request)) return true;
-    if (request.spec->group.subject == Subject::transaction) return true;
+    if (request.spec->group.subject == Subject::transaction || batch.must_precede(*request.spec)) {
+      return true;
+    }
     if (session_->client().reads_replicas || reads_may_be_stale(engine_, request)) {
       return std::ranges::any_of(request.keys,
                                  [&](const auto& key) { return batch.may_name(key); });

@@ -3,7 +3,7 @@
 //
 // Requests for one destination leave in numbered batches without waiting for replies, and run there
 // in order. A request waits at this node only if it must follow one that went elsewhere: a script,
-// which may use any key, or a read at a replica.
+// which may use any key, or a read at a replica. A push also follows the writes before it.
 //
 // After a refusal, or a change of the view, the pipeline is stalled: it accepts no request until
 // all earlier ones have their replies. Requests that have not run are sent again in order, when no
@@ -35,6 +35,11 @@ Destination coordinator_of(ShardEngine& engine, const Request& request);
 // one coordinator. Otherwise it must run alone, as a distributed transaction or key by key.
 bool fits_into_batch(ShardEngine& engine, const Request& request);
 
+// Returns the node that WAIT must ask about a write that `coordinator` has made.
+std::optional<object::NodeId> writer_for_wait(const ShardEngine& engine,
+                                              const std::optional<object::NodeId>& coordinator,
+                                              coordinator::QuorumChoice quorums);
+
 class Pipeline : public std::enable_shared_from_this<Pipeline> {
  public:
   // A request that waits to be sent again.
@@ -60,6 +65,8 @@ class Pipeline : public std::enable_shared_from_this<Pipeline> {
   bool is_paused() const { return state_ == State::paused; }
   // Whether a read must not run now, because it would overtake a request in flight.
   bool must_precede(const Request& read) const;
+  // On a lone node, whether the request hands on work that depends on a write in flight.
+  bool has_writes_before(const Request& request) const;
 
   // Returns the batch to which the caller must add() the request now, or null if the request must
   // wait for earlier ones. REQUIRES: fits_into_batch(), and !is_stalled().

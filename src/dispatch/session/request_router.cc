@@ -1,7 +1,6 @@
 #include "quorate/dispatch/session/request_router.h"
 
 #include <algorithm>
-#include <charconv>
 #include <iterator>
 #include <optional>
 #include <string>
@@ -10,6 +9,7 @@
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/request_codec.h"
@@ -40,17 +40,11 @@ class WatchedVersions : public ReplySink {
   }
   void replied(std::string_view reply) override {
     if (reply.starts_with('-')) return place_->replied(reply);
-    const auto take_line = [&reply] {
-      const std::string_view line = reply.substr(0, reply.find('\r'));
-      reply.remove_prefix(line.size() + 2);
-      return line;
-    };
-    take_line();
+    ReplyReader in(reply);
+    in.number('*');
     for (WatchedKey& key : keys_) {
-      take_line();
-      const std::string_view version = take_line();
-      std::from_chars(version.data(), version.data() + version.size(), key.version);
-      if (client_.db != db_) key = {client_.db, std::move(key.name), WatchedKey::kReplaced};
+      key.version = WatchVersion::parse(in.bulk()).value_or(WatchVersion());
+      if (client_.db != db_) key = {client_.db, std::move(key.name)};
     }
     std::ranges::move(keys_, std::back_inserter(client_.watched));
     place_->replied(reply::kOk);
@@ -126,8 +120,9 @@ std::shared_ptr<Pipeline> RequestRouter::open_pipeline() {
 
 bool RequestRouter::is_paused() const { return pipeline_ != nullptr && pipeline_->is_paused(); }
 
-bool RequestRouter::has_requests_of_cluster() const {
-  return pipeline_ != nullptr && pipeline_->has_requests_of_cluster();
+bool RequestRouter::must_wait(const Request& request) const {
+  return pipeline_ != nullptr &&
+         (pipeline_->has_requests_of_cluster() || pipeline_->has_writes_before(request));
 }
 
 BatchId RequestRouter::next_batch_id() {
@@ -146,6 +141,10 @@ Dispatch RequestRouter::publish(const Request& request) {
   if (publishes_ == 0 ? replies_.has_pending() : flight_bytes_ != 0) return Dispatch::stop;
   ++publishes_;
   PendingReply& place = replies_.reserve();  // The client's own messages follow its reply.
+  if (engine_.outbox().is_usable()) {
+    publish_through_outbox(request, place);
+    return Dispatch::go_on;
+  }
   static const object::SlotSet kAllSlots = object::SlotSet::all();
   Request local = request;
   local.slots = &kAllSlots;  // This keeps the handler from broadcasting the message.
@@ -161,6 +160,31 @@ Dispatch RequestRouter::publish(const Request& request) {
         session->reply_done(place);
       });
   return Dispatch::go_on;
+}
+
+// A message needs as many copies as a write, or it could be lost with this node after its reply.
+void RequestRouter::publish_through_outbox(const Request& request, PendingReply& place) {
+  const cluster::ClusterView& view = engine_.cluster().view();
+  const cluster::Quorum quorum = request.quorums.in(view.quorum());
+  const unsigned copies = std::min(quorum.write, quorum.replicas / 2 + 1);
+  if (view.healthy_members() < copies &&
+      std::ranges::count_if(view.members(), &cluster::ClusterView::Node::responds) < copies) {
+    --publishes_;
+    return replied(place, "-NOQUORUM too few nodes can be reached to publish the message\r\n");
+  }
+  session_.run_here(request, place.bytes);
+  place.bytes.clear();
+  engine_.outbox().when_delivered([this, session = session_.shared_from_this(), &place, copies](
+                                      uint64_t receivers, unsigned nodes) {
+    --publishes_;
+    ReplyWriter reply(place.bytes, 2);
+    if (nodes < copies) {
+      reply.error("UNCERTAIN the message did not reach its quorum and may be delivered");
+    } else {
+      reply.integer(static_cast<int64_t>(receivers));
+    }
+    session->reply_done(place);
+  });
 }
 
 void RequestRouter::send_filled_batches() {
@@ -231,6 +255,7 @@ Dispatch RequestRouter::send_to_owners(const Request& request) {
     }
     return Dispatch::go_on;
   }
+  if (publishes_ != 0 && may_publish(*request.spec)) return Dispatch::stop;
   if (flight_bytes_ > kFlightBytesMax && replies_.has_pending()) return Dispatch::stop;
   const std::shared_ptr<Pipeline> owner = open_pipeline();
   RoutedBatch* const batch = pipeline_->batch_for(request);
@@ -252,8 +277,11 @@ void RequestRouter::send(const Request& request, std::shared_ptr<ReplySink> sink
 
 void RequestRouter::run_alone(const Request& request, std::shared_ptr<ReplySink> sink) {
   // A script goes to the coordinator of its first key, and locks the other keys from there.
+  // Release 0.13.0 refuses to do that for a script with a receipt.
   if (runs_script(*request.spec)) {
-    return send_separately(session_, request, std::move(sink), Pipeline::Receipts::none);
+    using enum Pipeline::Receipts;
+    const bool has_receipt = engine_.cluster().view().has_recovery();
+    return send_separately(session_, request, std::move(sink), has_receipt ? wanted : none);
   }
   if (engine_.clustered() && SplitRequest::divides(request)) {
     return run_divisible(request, std::move(sink));
@@ -279,7 +307,8 @@ void RequestRouter::run_divisible(const Request& request, std::shared_ptr<ReplyS
     const bool refused = replies[0].starts_with('-') && !replies[0].starts_with("-UNCERTAIN");
     for (size_t i = 0; !refused && i < keys.size(); ++i) {
       const uint16_t slot = keys[i].slot;
-      client_.written.note(cluster.route(slot, coordinator::Access::change), slot);
+      client_.written.note(
+          writer_for_wait(engine_, cluster.route(slot, coordinator::Access::change), {}), slot);
     }
     sink->replied(replies[0]);
   };

@@ -7,6 +7,7 @@
 
 #include "quorate/coordinator/election/terms.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_codec.h"
@@ -23,7 +24,7 @@ namespace quorate::redis {
 namespace {
 
 // A long script runs in slices, so its node is not silent meanwhile.
-constexpr uint64_t kScriptUs = 15'000'000;
+constexpr uint64_t kScriptUs = cluster::CallTimeout::kBusyUsMax;
 
 constexpr std::string_view kMayBeDone = "-UNCERTAIN ";
 constexpr std::string_view kNoResponse =
@@ -78,12 +79,19 @@ void RoutedBatch::add(const Request& request, Recipient recipient) {
   item.key = key_number(request.keys[0]);
   item.slot = request.keys[0].slot;
   item.changes = access_of(request) == coordinator::Access::change;
+  if (item.changes) {
+    if (!only_write_ || (request.quorums.write != 0 && writer_ != to_.node)) {
+      writer_ = writer_for_wait(origin_, to_.node, request.quorums);
+    }
+    only_write_ = only_write_.value_or(request.spec) == request.spec ? request.spec : nullptr;
+  }
   item.has_several_keys = request.keys.size() > 1;
   item.runs_scripts = runs_script(*request.spec) || request.has_scripts;
   for (const object::Key& key : request.keys) keys_[key_number(key) % keys_.size()] = true;
   for (const object::Key& key : request.keys.subspan(1)) other_slots_.push_back(key.slot);
   item.other_slots_end = static_cast<uint32_t>(other_slots_.size());
   if (to_.node) {
+    may_publish_ = may_publish_ || may_publish(*request.spec);
     if (item.runs_scripts) item.scripts = CompletedScripts::id_of(origin_, request);
     if (may_be_loose(origin_, request, item.runs_scripts)) may_have_receipt = false;
     item.position = message_.size();
@@ -138,7 +146,9 @@ void RoutedBatch::send(std::shared_ptr<RoutedBatch> batch) {
 }
 
 void RoutedBatch::send_from(ShardEngine& engine, std::shared_ptr<RoutedBatch> batch) {
-  if (batch->to_.node) {
+  if (batch->may_publish_ && engine.outbox().is_behind(batch->to_.node)) {
+    return_to_origin(std::move(batch), std::unexpected(cluster::CallFailure::not_sent));
+  } else if (batch->to_.node) {
     call_peer(*engine.shard_cluster(), std::move(batch));
   } else {
     start_run(std::move(batch));
@@ -360,10 +370,10 @@ void RoutedBatch::finish(size_t i, std::string_view reply) {
   const bool refused = reply.starts_with('-') && !reply.starts_with(kMayBeDone);
   WrittenSlots& written = pipeline_->session().client().written;
   if (item.changes && !refused && !written.everywhere()) {
-    written.note(to_.node, item.slot);
+    written.note(writer_, item.slot);
     const size_t first = i == 0 ? 0 : items_[i - 1].other_slots_end;
     for (size_t at = first; at < item.other_slots_end; ++at)
-      written.note(to_.node, other_slots_[at]);
+      written.note(writer_, other_slots_[at]);
     if (item.runs_scripts) written.note_everywhere();
   }
   if (item.scripts != 0 && !reply.starts_with('-')) {

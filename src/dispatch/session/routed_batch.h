@@ -70,6 +70,11 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   bool is_sent() const { return sent_; }
   // Whether a request names the key. It may also be true if none does.
   bool may_name(const object::Key& key) const { return keys_[key_number(key) % keys_.size()]; }
+  // Whether the command hands on work that may depend on these requests. A run of one command, as
+  // in a bulk load, does not depend on itself.
+  bool must_precede(const CommandSpec& later) const {
+    return later.has(command_flag::kHandsOnWork) && only_write_.value_or(&later) != &later;
+  }
   // The Pipeline sets these for a script that may use the keys of other destinations, and for a
   // read whose coordinator is not the destination.
   bool leaves_its_group = false;
@@ -141,6 +146,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   const Destination to_;
   const BatchId id_;
   const uint64_t began_us_;
+  bool may_publish_ = false;
   bool sent_ = false;
   bool is_overtaken_ = false, has_successor_ = false;
   std::shared_ptr<BatchRun> run_;  // for a shard of this node, until it is sent
@@ -148,6 +154,9 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   // The shard that calls the other node sets these two.
   std::optional<coordinator::ReceiptClient::Claim> claim_;
   std::optional<coordinator::RecordedReplies> receipt_;
+  // The command of all writes. It is empty without writes, and null if they differ.
+  std::optional<const CommandSpec*> only_write_;
+  std::optional<object::NodeId> writer_;  // for WrittenSlots
   std::bitset<kKeyFilterBits> keys_;
   std::vector<uint16_t> other_slots_;   // the slots of each request's further keys
   std::vector<Unfinished> unfinished_;  // while a response is processed

@@ -64,6 +64,7 @@ void ScriptRun::drop_thread() {
 
 bool ScriptRun::start(const Request& request, bool read_only) {
   request_ = request;
+  receipt_ = engine_.runner().receipt();
   read_only_ = read_only || script_->has(script_flag::kNoWrites);
   if (engine_.clustered()) {
     for (const object::Key& key : request.keys) declared_.emplace_back(key.slot, key.db, key.hash);
@@ -167,13 +168,11 @@ bool ScriptRun::run() {
     lua_->put_arguments("ARGV", std::exchange(arguments_, LUA_NOREF));
   }
   engine_.runner().begin_running();
-  const bool holds_messages = transaction_ != nullptr && !locked_by_caller_;
-  if (holds_messages) engine_.subscriptions().hold_messages(&messages_);
   if (transaction_ != nullptr) transaction_->begin_prepare(request_.origin);
   const bool ended = lua_->resume(*thread_, *this);
   if (transaction_ != nullptr) transaction_->end_prepare();
-  if (ended || slot_lock_ != nullptr) monitored_calls_.show(engine_);
-  if (holds_messages) engine_.subscriptions().hold_messages(nullptr);
+  const bool may_restart = transaction_ != nullptr && !locked_by_caller_;
+  if ((ended && !may_restart) || slot_lock_ != nullptr) monitored_calls_.show(engine_);
   engine_.runner().end_running(request_);
   if (!ended) {
     if (script_->is_function) return false;
@@ -234,13 +233,15 @@ Async<std::string> ScriptRun::run_and_commit() {
     if (locked_by_caller_ || transaction_ == nullptr) co_return std::string(reply_.view());
     if (script_->reach == Script::Reach::unknown) script_->reach = Script::Reach::declared;
 
+    if (receipt_) transaction_->decision().reply = reply_.view();
     Async<Outcome> committing = transaction_->end();
     const Outcome outcome = co_await committing;
     if (outcome != Outcome::refused) {
-      for (runtime::Task& publish : std::exchange(messages_, {})) publish();
+      monitored_calls_.show(engine_);
       engine_.subscriptions().deliver();
     }
-    if (outcome != Outcome::refused || restarts == kRestartsMax) {
+    if (outcome != Outcome::refused || restarts == kRestartsMax ||
+        (receipt_ && !receipt_->may_run(engine_))) {
       co_return std::string(TransactionCoordinator::reply_after(outcome, reply_.view()));
     }
 
@@ -292,6 +293,7 @@ Async<runtime::Status> ScriptRun::lock_in_cluster() {
   runtime::Status status = co_await locking;
   if (!status) co_return status;
   transaction_ = transaction;
+  transaction_->decision().receipt = receipt_;
   if (is_irrevocable()) transaction_->note_change();
   co_return status;
 }
@@ -324,7 +326,6 @@ Async<bool> ScriptRun::start_over() {
   drop_thread();
   state_ = State::awaits_keys;
   effects_ = Effects::none;
-  messages_.clear();
   const auto transaction = std::exchange(transaction_, nullptr);
   Async<TransactionCoordinator::Outcome> aborting = transaction->abort();
   co_await aborting;
@@ -346,7 +347,7 @@ Async<std::string> ScriptRun::call_elsewhere() {
 
 // Every node replies from its own data, so the script's changes so far are committed first.
 Async<std::string> ScriptRun::call_all_nodes() {
-  if (transaction_->has_changes()) {
+  if (transaction_->must_commit_first()) {
     note(Effects::irrevocable);  // A restart would repeat them.
     Async<bool> committing = transaction_->commit_so_far();
     const bool has_committed = co_await committing;
@@ -480,7 +481,8 @@ const char* ScriptRun::refusal(const CommandSpec* spec) const {
   return nullptr;
 }
 
-// Finds the call's keys, and loads those of this shard into memory. Returns an error, or null.
+// Finds the call's keys. A lone node loads those of this shard into memory. Returns an error, or
+// null.
 const char* ScriptRun::load_keys(const CommandSpec& spec) {
   const uint16_t db = engine_.databases().stored(db_);
   call_keys_.clear();
@@ -489,7 +491,7 @@ const char* ScriptRun::load_keys(const CommandSpec& spec) {
   (void)keys_of(spec, args_, indexes);
   for (size_t i = 0; i < indexes.size(); ++i) {
     const object::Key key = engine_.key_at(spec, args_, indexes, i, db);
-    const bool here = engine_.store().shape().owns(key.slot);
+    const bool here = !engine_.clustered() && engine_.store().shape().owns(key.slot);
     if (here && !engine_.store().load_blocking(key)) return "ERR a key could not be read from disk";
     call_keys_.push_back(key);
   }
@@ -503,6 +505,8 @@ bool ScriptRun::is_declared(const object::Key& key) const {
 bool ScriptRun::is_available(const object::Key& key) {
   const coordinator::SlotLockTable& lock_table = engine_.coordinator().lock_table();
   if (!engine_.store().shape().owns(key.slot)) return false;
+  // If this replica is damaged, a transaction finds the key at another one.
+  if (engine_.clustered() && !engine_.store().load_blocking(key)) return false;
   if (transaction_ != nullptr) {
     return (transaction_->is_here(key) || transaction_->try_lock_here(key)) &&
            engine_.shard_cluster()->admission().rely_on({&key.slot, 1});
@@ -599,12 +603,13 @@ void ScriptRun::run_call(const Request& request) {
   const bool writes = engine_.store().journal().end_position() != journal_end ||
                       (state_ == State::awaits_reply && spec.may_write());
   const bool publishes = spec.has(command_flag::kPubsub);
-  const bool has_published = publishes && engine_.subscriptions().held_messages() == nullptr;
+  const bool has_published =
+      publishes && transaction_ == nullptr && engine_.subscriptions().held_messages() == nullptr;
   if (publishes || (engine_.store().preparer().is_preparing() && spec.may_write())) {
     note(Effects::prepared);
   }
   if (writes || has_published) note(Effects::irrevocable);
-  if (transaction_ != nullptr && (writes || has_published)) transaction_->note_change();
+  if (transaction_ != nullptr && writes) transaction_->note_change();
 }
 
 // Defers the reply of a command that involves other shards. The reply may arrive before the

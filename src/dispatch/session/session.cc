@@ -408,7 +408,7 @@ Dispatch Session::run_admitted(const Request& request) {
   }
   if (engine_.clustered()) [[unlikely]]
     return router_.run_in_cluster(request);
-  if (replies_.has_pending() && router_.has_requests_of_cluster()) return Dispatch::stop;
+  if (replies_.has_pending() && router_.must_wait(request)) return Dispatch::stop;
   if (request.spec->restores && restores_.applies_to(request)) [[unlikely]]
     return restores_.run(request);
   if (request.spec->has(command_flag::kNoMandatoryKeys)) [[unlikely]] {

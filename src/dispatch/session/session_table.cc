@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/session/client_line.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
 
@@ -10,6 +11,7 @@
 #include "dispatch/routing/turn_batches.h"
 #include "dispatch/session/blocking_pop.h"
 #include "dispatch/session/client_memory.h"
+#include "dispatch/session/pop_parking.h"
 #include "dispatch/session/turn_input.h"
 
 namespace quorate::redis {
@@ -31,6 +33,7 @@ SessionTable::SessionTable(ShardEngine& engine,
       turn_input_(std::make_unique<TurnInput>(engine.store())),
       client_memory_(std::make_unique<ClientMemory>()),
       turn_batches_(std::make_unique<TurnBatches>()),
+      parking_(std::make_unique<PopParking>(engine)),
       pause_(engine) {}
 
 SessionTable::~SessionTable() = default;
@@ -115,6 +118,7 @@ void SessionTable::drain(runtime::Task done) {
     if (drained_) std::exchange(drained_, nullptr)();
   });
   if (engine_.shard_cluster() != nullptr) engine_.participant().close();
+  parking_->close();
   for (const auto& session : sessions_where(any_session)) session->drain();
   check_drained();
 }
@@ -134,6 +138,11 @@ void SessionTable::close_all() {
 
 // ---- turns and changes
 
+void SessionTable::serve_peers(cluster::PeerCalls& calls) {
+  serve_peer_requests(engine_, *turn_batches_, calls);
+  parking_->serve(calls);
+}
+
 void SessionTable::run_parsed_requests() { turn_input_->run(); }
 
 void SessionTable::run_turn() {
@@ -150,6 +159,7 @@ void SessionTable::flush() {
 }
 
 void SessionTable::check_timeouts() {
+  parking_->tick();
   const uint64_t now = engine_.loop().clock().wall_ms();
   const uint64_t timeout_s = engine_.settings().idle_timeout_s;
   std::vector<std::shared_ptr<Session>> idle;
@@ -183,6 +193,7 @@ void SessionTable::resume_blocking_pops() {
 }
 
 void SessionTable::reroute_blocking_pops() {
+  parking_->follow_view();
   for (const auto& session : sessions_where(has_blocking_pop)) {
     if (BlockingPop* const pop = session->blocking_pop()) pop->reroute();
   }

@@ -16,7 +16,7 @@ using coordinator::CopyWaits;
 
 constexpr uint64_t kUsPerMs = 1000;
 constexpr uint64_t kTimeoutMsMax = uint64_t{1} << 40;  // 34 years
-constexpr uint64_t kUnreachableUs = 200'000;           // the delay before a retry
+constexpr uint64_t kUnreachableUs = 50'000;            // the delay before a retry
 
 }  // namespace
 
@@ -39,9 +39,9 @@ WaitRequest::WaitRequest(ShardEngine& engine, ClientState& client, int64_t wante
       client_id_(client.id),
       wanted_(wanted),
       ended_(std::move(ended)),
+      written_(client.written),
       ending_(engine.loop()) {
   client.unblock = unblocks_.sender();
-  if (engine.clustered()) collect(client.written);
   if (timeout_ms == 0) return;
   const uint64_t timeout_us = std::min(timeout_ms, kTimeoutMsMax) * kUsPerMs;
   deadline_us_ = engine_.loop().clock().monotonic_us() + timeout_us;
@@ -51,8 +51,7 @@ WaitRequest::WaitRequest(ShardEngine& engine, ClientState& client, int64_t wante
 runtime::Async<bool> WaitRequest::run() {
   runtime::AsyncSet concurrent;
   concurrent.start(serve_client_unblock());
-  if (parts_.empty()) concurrent.start(poll_healthy_replicas());
-  for (Part& part : parts_) concurrent.start(count_copies(part));
+  concurrent.start(count_all());
   const Ending ending = co_await ending_;
   if (!is_connected()) co_return false;
   Session& session = *engine_.sessions().find(client_id_);
@@ -62,51 +61,76 @@ runtime::Async<bool> WaitRequest::run() {
   co_return true;
 }
 
-void WaitRequest::collect(const WrittenSlots& written) {
-  WrittenSlots all = written;
-  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
-  for (unsigned number = 0; written.everywhere() && number < object::kSlots; ++number) {
-    const auto slot = static_cast<uint16_t>(number);
-    const auto place = view.coordinator(slot);
-    if (place == cluster::ClusterView::kNobody) continue;
-    const bool own = place == view.self();
-    all.note(own ? std::nullopt : std::optional(view.member(place).id), slot);
-  }
-  const auto shards = static_cast<unsigned>(engine_.shards());
-  for (WrittenSlots::Place& place : all.places()) {
-    const object::SlotSet& slots = place.slots();
-    for (unsigned shard = 0; shard < shards; ++shard) {
-      Part part{place.node(), shard, {}};
-      for (unsigned slot = shard; slot < object::kSlots; slot += shards) {
-        const auto number = static_cast<uint16_t>(slot);
-        if (slots.contains(number)) part.slots.add(number);
-      }
-      if (!part.slots.empty()) parts_.push_back(part);
+// A failed node cannot confirm its loose writes, which matters only until the next write.
+void WaitRequest::collect() {
+  const coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  const cluster::ClusterView& view = *cluster.view();
+  object::SlotSet coordinated = written_.everywhere() ? object::SlotSet::all() : object::SlotSet();
+  for (WrittenSlots::Place& place : written_.places()) {
+    const std::optional<object::NodeId>& node = place.node();
+    const bool has_failed = node && !cluster.seems_reachable(*node);
+    if (node == WrittenSlots::kCoordinator || (has_failed && !written_.has_last_write(place))) {
+      coordinated.add(place.slots());
+    } else {
+      add_parts({node, 0, place.slots()});
     }
+  }
+  for (cluster::ClusterView::Place place = 0; place < view.coordinated_slots().size(); ++place) {
+    Part whole{{}, 0, view.coordinated_slots()[place], view.has_recovery()};
+    if (place != view.self()) whole.node = view.member(place).id;
+    whole.slots.keep(coordinated);
+    add_parts(whole);
   }
 }
 
-// Ends the request, unless this part has enough copies before the others.
-runtime::Async<bool> WaitRequest::count_copies(Part& part) {
-  const Counts counts;
+void WaitRequest::add_parts(const Part& whole) {
+  for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
+    Part part{whole.node, shard, {}, whole.in_term};
+    whole.slots.for_each([&](uint16_t slot) {
+      if (engine_.coordinator().shard_of(slot) == shard) part.slots.add(slot);
+    });
+    if (!part.slots.empty()) parts_.push_back(part);
+  }
+}
+
+runtime::Async<bool> WaitRequest::count_all() {
   for (;;) {
+    parts_.clear();
+    if (engine_.clustered()) collect();
+    const runtime::Future<bool> has_new_view(engine_.loop());
+    runtime::AsyncSet concurrent;
+    if (parts_.empty()) concurrent.start(poll_healthy_replicas());
+    for (Part& part : parts_) concurrent.start(count_copies(part, has_new_view));
+    co_await has_new_view;
+  }
+}
+
+// Ends the request, unless this part has enough copies before the others or the view changes.
+runtime::Async<bool> WaitRequest::count_copies(Part& part,
+                                               const runtime::Future<bool>& has_new_view) {
+  const Counts counts;
+  for (const uint64_t version = engine_.cluster().view().version();;) {
     send_request(part, counts.sender());
     const std::optional<unsigned> count = co_await counts;
+    const bool has_advanced = count && (!part.responded || *count > part.copies);
     part.responded = true;
     part.copies = std::max(part.copies, count.value_or(0));
     if (!is_connected() || (all_responded() && (are_enough(copies()) || is_unblocked_))) break;
     if (are_enough(part.copies)) co_return true;
-    if (count) continue;
+    if (has_advanced) continue;
     runtime::Async<bool> pause = runtime::delay(engine_.loop(), kUnreachableUs);
     co_await pause;
     if (is_unblocked_) break;
+    if (version == engine_.cluster().view().version()) continue;
+    has_new_view.setter()(true);
+    co_return false;
   }
   end(Ending::with_count);
   co_return true;
 }
 
 void WaitRequest::send_request(const Part& part, Counts::Sender respond) {
-  CopyWaits::CountRequest request{part.slots, 0, 0};
+  CopyWaits::CountRequest request{part.slots, 0, 0, part.in_term};
   if (part.responded) {
     const uint64_t now_us = std::min(engine_.loop().clock().monotonic_us(), deadline_us_);
     request.wanted = part.copies + 1;

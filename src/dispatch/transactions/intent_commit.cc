@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/messages/outbox.h"
 #include "quorate/object/codec.h"
 
 #include "dispatch/transactions/step_requests.h"
@@ -20,6 +21,7 @@ using CommitResponses = std::vector<TransactionParticipant::Response>;
 // After this long the client gets -UNCERTAIN, and the participants complete the transaction.
 constexpr uint64_t kCommitTimeoutUs = 5'000'000;
 constexpr uint64_t kCommitRetryUs = 20'000;
+constexpr uint8_t kHasEffects = 128;
 
 uint64_t commit_clock_us(ShardEngine& origin) { return origin.loop().clock().latest_us(); }
 
@@ -47,9 +49,10 @@ std::vector<uint16_t> changed_slots(const CommitPlan& plan, const Parcel* except
 }
 
 // A participant on this node saves a round trip. Returns null if no branch has changes.
-const Parcel* choose_decider(const CommitPlan& plan) {
+const Parcel* choose_decider(const CommitPlan& plan, unsigned shard) {
   const Parcel* decider = nullptr;
   for (const Parcel& branch : plan.branches) {
+    if (plan.receipt_slot && branch.to == Destination{{}, shard}) return &branch;
     if (!branch.changes.empty() && (decider == nullptr || !branch.to.node)) decider = &branch;
   }
   return decider;
@@ -71,6 +74,9 @@ Async<bool> prepare_branches(ShardEngine& origin, const CommitPlan& plan, const 
 
 // If the deciding participant fails, its successor says whether the decision was adopted.
 Async<CommitVerdict> decide(ShardEngine& origin, Destination decider, CommitRequest request) {
+  if (!request.effects.empty() && origin.outbox().is_behind(decider.node)) {
+    co_return CommitVerdict::aborted;
+  }
   const uint64_t began_us = commit_clock_us(origin);
   auto deciding = call_step(origin, request_to(decider, request));
   const TransactionParticipant::Response response = co_await deciding;
@@ -118,7 +124,8 @@ std::string CommitRequest::encode() const {
   out.byte(std::to_underlying(kind));
   commit.encode(out);
   out.varint(deciding_slot);
-  out.byte(std::to_underlying(locks));
+  out.byte(std::to_underlying(locks) | (effects.empty() ? 0 : kHasEffects));
+  if (!effects.empty()) out.sized(effects);
   for (const uint16_t slot : slots) out.varint(slot);
   return bytes;
 }
@@ -130,16 +137,19 @@ std::optional<CommitRequest> CommitRequest::decode(std::string_view bytes) {
     if (slot >= object::kSlots) in.reject();
     return static_cast<uint16_t>(slot);
   };
-  CommitRequest request{static_cast<Kind>(in.byte()), storage::CommitId::decode(in), read_slot(),
-                        static_cast<Locks>(in.byte())};
+  CommitRequest request{static_cast<Kind>(in.byte()), storage::CommitId::decode(in), read_slot()};
+  const uint8_t flags = in.byte();
+  request.locks = static_cast<Locks>(flags & ~kHasEffects);
+  if ((flags & kHasEffects) != 0) request.effects = in.sized();
   while (in.ok() && in.remaining() != 0) request.slots.push_back(read_slot());
   if (!in.ok() || request.kind > Kind::forget || request.locks > Locks::keep) return std::nullopt;
   return request;
 }
 
 Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
-  const Parcel* const decider = choose_decider(plan);
-  const uint16_t deciding_slot = decider == nullptr ? 0 : decider->changes.front().slot;
+  const Parcel* const decider = choose_decider(plan, origin.shard());
+  uint16_t deciding_slot = plan.receipt_slot.value_or(0);
+  if (decider != nullptr && !plan.receipt_slot) deciding_slot = decider->changes.front().slot;
   const CommitKind first = decider == nullptr ? CommitKind::validate : CommitKind::prepare;
   CommitRequest request{first, plan.commit, deciding_slot, plan.locks};
   Async<bool> preparing = prepare_branches(origin, plan, decider, request);
@@ -149,7 +159,9 @@ Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
 
   request.kind = CommitKind::decide;
   request.slots = changed_slots(plan, nullptr);
+  request.effects = std::move(plan.effects);
   Async<CommitVerdict> deciding = decide(origin, decider->to, request);
+  request.effects.clear();
   const CommitVerdict verdict = co_await deciding;
   if (verdict == CommitVerdict::aborted) co_return CommitOutcome::refused;
   if (verdict == CommitVerdict::unknown) co_return CommitOutcome::uncertain;

@@ -1,7 +1,8 @@
 // These functions commit a distributed transaction with intents
 // (docs/internals/distributed-transactions.md, "Commit"). intent_participant.h is the other side.
 //
-//   request  = kind u8, transaction fixed64, round, deciding slot, locks u8, slot …
+//   request  = kind u8, transaction fixed64, round, deciding slot, locks u8, effects, slot …
+//   effects  = nothing, or sized if `locks` has the flag 128
 //   response = 0 u8, verdict u8
 //
 // Thread: the shard of the sender.
@@ -38,6 +39,7 @@ struct CommitRequest {
   Locks locks = Locks::release;
   // With `decide` these are all slots with changes, and with `apply` those of the receiver.
   std::vector<uint16_t> slots = {};
+  std::string effects = {};  // DecisionEffects, with `decide`
 
   std::string encode() const;
   static std::optional<CommitRequest> decode(std::string_view bytes);

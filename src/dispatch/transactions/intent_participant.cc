@@ -8,6 +8,9 @@
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/messages/decision_effects.h"
+#include "quorate/dispatch/messages/outbox.h"
+#include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/store/election_store.h"
 
@@ -91,6 +94,9 @@ Async<IntentParticipant::Copies> IntentParticipant::commit_turns(std::vector<Ter
     const bool has_committed = co_await commit;
     if (!has_committed) co_return Copies::too_few;
   }
+  // Another node may send the next events of these keys.
+  Async<bool> delivering = engine_.effects().await_delivery();
+  co_await delivering;
   const cluster::Quorum& quorum = engine_.shard_cluster()->view()->quorum();
   const bool may_lack_copies = quorum.write > quorum.replicas / 2 + 1 &&
                                replicator.write_quorum().turns_timed_out() != timed_out;
@@ -135,6 +141,8 @@ Async<bool> IntentParticipant::prepare_groups(CommitRequest request, BranchRef b
       !engine_.shard_cluster()->admission().rely_on(branch->slots)) {
     co_return false;
   }
+  // The deciding slot has changed its coordinator, and an intent would pass for its outcome.
+  if (!deciding && std::ranges::count(branch->slots, request.deciding_slot) != 0) co_return false;
   branch->committing_round = request.commit.round;
   write_intents(request, *branch, deciding);
   std::vector<TermId> others = branch->terms;
@@ -183,13 +191,15 @@ void IntentParticipant::write_intents(const CommitRequest& request, TransactionB
 Async<CommitVerdict> IntentParticipant::decide(CommitRequest request) {
   const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
   const std::optional<TermId> term = terms().term_of(request.deciding_slot);
-  bool is_prepared = term && holds_locks(branch) && !branch->prepared.empty();
+  bool is_prepared =
+      term && holds_locks(branch) && (!branch->prepared.empty() || !request.effects.empty());
   if (is_prepared) {
     Async<bool> preparing = prepare_groups(request, branch, term);
     is_prepared = co_await preparing;
   }
   if (!is_prepared || !holds_locks(branch) || !terms().serves(*term) ||
-      !engine_.store().write_refusal().empty()) {
+      !engine_.store().write_refusal().empty() ||
+      !DecisionEffects::attach(engine_, request.deciding_slot, request.effects)) {
     engine_.participant().end(request.commit.transaction);
     co_return CommitVerdict::aborted;
   }
@@ -207,9 +217,14 @@ Async<CommitVerdict> IntentParticipant::decide(CommitRequest request) {
   std::erase_if(request.slots, [&](uint16_t slot) {
     return !std::ranges::binary_search(branch->intent_slots, slot);
   });
+  const bool has_effects = !request.effects.empty();
   const bool is_whole = branch->committing_round == request.commit.round;
   Async<CommitVerdict> applying = apply(std::move(request));
   const CommitVerdict applied = co_await applying;
+  if (has_effects) {
+    Async<bool> catching_up = engine_.outbox().await_catch_up(branch->from);
+    co_await catching_up;
+  }
   const bool is_done = is_whole && applied == CommitVerdict::done && copies == Copies::write_quorum;
   co_return is_done ? CommitVerdict::done : CommitVerdict::committed;
 }

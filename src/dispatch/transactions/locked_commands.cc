@@ -7,9 +7,12 @@
 #include <string_view>
 
 #include "quorate/dispatch/engine/reply_limit.h"
+#include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/assert.h"
 
 #include "dispatch/routing/single_key_pop.h"
@@ -80,14 +83,17 @@ Async<std::string> LockedCommands::run(const Request& request) {
 Async<bool> LockedCommands::are_watched_keys_unchanged(const Request& exec) {
   PendingReplies versions(plan_.watched.size());
   for (size_t i = 0; i < plan_.watched.size(); ++i) {
-    const object::Key& key = plan_.watched[i].key;
-    const std::string_view args[] = {"dyn.version", key.name};
-    add(derived_request(origin_, exec, args, {&key, 1}), versions.sink(i));
+    const auto& [key, version] = plan_.watched[i];
+    const std::string text = version.text();
+    const std::string_view args[] = {"dyn.version", key.name, text};
+    add(derived_request(origin_, exec, Args(args).first(version.moment ? 3 : 2), {&key, 1}),
+        versions.sink(i));
   }
   Async<bool> receiving = send_and_receive(versions);
   co_await receiving;
   for (size_t i = 0; i < plan_.watched.size(); ++i) {
-    if (!is_unchanged(versions.all()[i], plan_.watched[i].version)) co_return false;
+    const auto now = WatchVersion::parse(ReplyReader(versions.all()[i]).bulk());
+    if (!now || !plan_.watched[i].version.matches(*now)) co_return false;
   }
   co_return true;
 }
@@ -131,7 +137,7 @@ Async<bool> LockedCommands::run_in_order(PendingReplies& replies) {
 LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
   command.transaction = &transaction_;
   // Every node replies from its committed data, so the prepared changes must commit first.
-  if (transaction_ != nullptr && transaction_->has_changes() && is_gathered(*command.spec)) {
+  if (transaction_ != nullptr && transaction_->must_commit_first() && is_gathered(*command.spec)) {
     Async<bool> committing = transaction_->commit_so_far();
     const bool has_committed = co_await committing;
     if (!has_committed) co_return std::string(kNothingDone);
@@ -154,7 +160,23 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
   if (databases != origin_.databases()) {
     apply_swapdb({databases, origin_.databases(), origin_.hash_seed()});
   }
+  if (is_exec_ && command.client != nullptr) apply_client_options(command);
   co_return std::string(reply.view());
+}
+
+// HELLO, CLIENT TRACKING and CLIENT CACHING apply to the later commands of their transaction.
+void LockedCommands::apply_client_options(const Request& command) {
+  ClientState& client = *command.client;
+  const CommandCode code = command.spec->code;
+  const bool tracks = client.tracking != nullptr &&
+                      (code == CommandCode::client_tracking || code == CommandCode::client_caching);
+  if (!tracks && code != CommandCode::hello) return;
+  for (Request& later :
+       std::span(commands_).subspan(static_cast<size_t>(&command - commands_.data()) + 1)) {
+    later.protocol = client.protocol;
+    if (tracks) origin_.tracking().remember(client, later);
+  }
+  if (tracks) client.tracking->caching = false;
 }
 
 // After a SWAPDB inside the transaction, the later commands use the new mapping of databases.
@@ -202,7 +224,7 @@ Async<bool> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& r
       Async<bool> earlier = replies.receive();
       co_await earlier;
     }
-    if (!is_whole && transaction_ != nullptr && transaction_->has_changes()) {
+    if (!is_whole && transaction_ != nullptr && transaction_->must_commit_first()) {
       Async<bool> committing = transaction_->commit_so_far();
       const bool has_committed = co_await committing;
       if (!has_committed) {
@@ -303,9 +325,6 @@ size_t LockedCommands::target_of(const object::Key& key) const {
 }
 
 void LockedCommands::add(const Request& request, const std::shared_ptr<ReplySink>& sink) {
-  // An abort cannot undo a published message.
-  const bool publishes = request.spec->has(command_flag::kPubsub);
-  if (publishes && transaction_ != nullptr) transaction_->note_change();
   const size_t here = transaction_ != nullptr ? 0 : origin_.shard();
   const size_t target = request.keys.empty() ? here : target_of(request.keys[0]);
   if ((has_one_target(request) && !request.spec->on_connection_shard) ||
@@ -348,7 +367,9 @@ void LockedCommands::send_batches() {
     Batch batch = std::exchange(batches_[target], {});
     if (batch.run == nullptr) continue;
     if (transaction_ == nullptr || target == 0) {
+      if (transaction_ != nullptr) origin_.effects().capture(&transaction_->decision().messages);
       run_on_shard(shard_of_target(target), std::move(batch));
+      origin_.effects().capture(nullptr);
     } else {
       origin_.coroutines().start(run_at_participant(transaction_, target - 1, std::move(batch)));
     }

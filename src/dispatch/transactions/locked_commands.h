@@ -65,6 +65,7 @@ class LockedCommands {
   runtime::Async<bool> are_watched_keys_unchanged(const Request& exec);
   runtime::Async<bool> run_in_order(PendingReplies& replies);
   Reply run_at_origin(Request& command);
+  void apply_client_options(const Request& command);
   void apply_swapdb(const DatabaseMove& move);
   Reply pop_from_first_key(const Request& command);
   runtime::Async<bool> run_with_remote_keys(size_t index, PendingReplies& replies);

@@ -56,9 +56,12 @@ void send_step(ShardEngine& origin, StepRequest request,
   const auto decode = [](std::string_view bytes) {
     if (bytes.empty()) return Response{};
     const auto outcome = static_cast<uint8_t>(bytes.front());
-    return Response{.outcome = static_cast<Outcome>(outcome & ~TransactionParticipant::kPrepared),
-                    .body = std::string(bytes.substr(1)),
-                    .prepared = (outcome & TransactionParticipant::kPrepared) != 0};
+    using Flags = TransactionParticipant;
+    return Response{
+        .outcome = static_cast<Outcome>(outcome & ~(Flags::kPrepared | Flags::kHasMessages)),
+        .body = std::string(bytes.substr(1)),
+        .prepared = (outcome & Flags::kPrepared) != 0,
+        .has_messages = (outcome & Flags::kHasMessages) != 0};
   };
   auto send = [decode, request = std::move(request),
                respond_at_origin = std::move(respond_at_origin)](ShardEngine& via) mutable {

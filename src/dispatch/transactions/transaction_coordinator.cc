@@ -7,6 +7,8 @@
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/messages/outbox.h"
+#include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/object/codec.h"
 #include "quorate/runtime/assert.h"
@@ -268,6 +270,7 @@ Async<bool> TransactionCoordinator::run(size_t participant, std::shared_ptr<Batc
     co_return false;
   }
   object::ByteReader in(response.body);
+  if (response.has_messages) decision_.messages += in.sized();
   run->read_replies(in);
   if (response.prepared) {
     std::ranges::move(coordinator::decode_changes(in),
@@ -279,7 +282,13 @@ Async<bool> TransactionCoordinator::run(size_t participant, std::shared_ptr<Batc
   co_return true;
 }
 
+void TransactionCoordinator::begin_prepare(uint64_t request_origin) {
+  origin_.participant().begin_prepare(id_.transaction, request_origin);
+  origin_.effects().capture(&decision_.messages);
+}
+
 void TransactionCoordinator::end_prepare() {
+  origin_.effects().capture(nullptr);
   TransactionChanges changes = origin_.participant().end_prepare(id_.transaction);
   if (changes.empty()) return;
   std::ranges::move(changes, std::back_inserter(participants_[own_participant()].changes));
@@ -313,6 +322,12 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit(Locks lock
 
 Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(Locks locks) {
   CommitPlan plan{{id_.transaction, id_.round++}, locks, {}};
+  DecisionEffects effects = std::exchange(decision_, {});
+  const bool has_effect = has_changes() || !effects.messages.empty() || locks == Locks::keep;
+  if (effects.receipt && has_effect) plan.receipt_slot = keys_[0].slot;
+  if (plan.receipt_slot || (!is_loose_ && has_changes() && origin_.outbox().is_usable())) {
+    plan.effects = std::exchange(effects, {}).encode();
+  }
   for (Participant& participant : participants_) {
     TransactionChanges changes = std::exchange(participant.changes, {});
     if (participant.contacted) plan.branches.push_back({participant.at, std::move(changes)});
@@ -335,6 +350,10 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(L
   }
   if (locks == Locks::release) release_branches();
   refused_ = refused_ || is_over;
+  if (outcome == Outcome::refused || effects.messages.empty()) co_return outcome;
+  origin_.effects().publish_captured(std::move(effects.messages));  // No turn has decided them.
+  Async<bool> delivering = origin_.effects().await_delivery();
+  co_await delivering;
   co_return outcome;
 }
 

@@ -12,6 +12,8 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/remote_keys.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/messages/outbox.h"
+#include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
@@ -341,7 +343,9 @@ class TransactionStep {
     if (has(Participant::kPrepare) && run_->size() != 0) {
       branch_->origin = run_->request(0).origin;
       branch_->prepared.begin();
+      if (engine_.outbox().is_usable()) engine_.effects().capture(&messages_);
       run_->run_locked();
+      engine_.effects().capture(nullptr);
       branch_->prepared.end();
     } else {
       const uint64_t changes = cluster.replicator().changes_made();
@@ -436,7 +440,9 @@ class TransactionStep {
     std::string response;
     object::ByteWriter out(response);
     out.byte(static_cast<uint8_t>(outcome) |
-             (has(Participant::kPrepare) ? Participant::kPrepared : 0));
+             (has(Participant::kPrepare) ? Participant::kPrepared : 0) |
+             (messages_.empty() ? 0 : Participant::kHasMessages));
+    if (!messages_.empty()) out.sized(messages_);
     for (size_t i = 0; i < run_->size(); ++i) out.sized(run_->reply(i));
     if (has(Participant::kPrepare)) coordinator::encode_changes(branch_->take_new_changes(), out);
     if (remote_keys_ != nullptr) remote_keys_->encode_requests(out);
@@ -455,6 +461,7 @@ class TransactionStep {
   std::unique_ptr<RemoteKeys> remote_keys_;
   std::unique_ptr<ChangeApplier> applier_;
   std::shared_ptr<Branch> branch_;
+  std::string messages_;  // The transaction publishes them if it commits.
   Waiting waiting_ = Waiting::no;
   size_t unadmitted_ = 0;  // how many keys wait for their admission
   size_t locked_ = 0;      // how many of keys_to_lock_ are locked

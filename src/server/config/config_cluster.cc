@@ -142,8 +142,8 @@ runtime::Status set_availability_zone(Config& config, Words words) {
 void add_cluster_directives(std::vector<Directive>& table) {
   using C = Config;
   constexpr int64_t kReplicasMax = cluster::Ring::kReplicasMax;
-  table.push_back(yes_no("cluster-enabled", &C::cluster_enabled, 0,
-                         "Redirect clients with MOVED as Redis Cluster does, to test them"));
+  table.push_back(choice("cluster-enabled", &C::cluster_enabled, {"no", "yes", "never"}, 0,
+                         "yes redirects clients with MOVED; never hides the cluster from them"));
   table.push_back(integer("cluster-port", &C::cluster_port, 0, kPortMax, 0,
                           "TCP port for other nodes; 0 for port + 10000"));
   table.push_back(integer("http-port", &C::http_port, 0, kPortMax, 0,

@@ -42,7 +42,7 @@ using cluster::kDirectiveValuePrefix;
 // Clients of a Redis Cluster send CONFIG SET to each node themselves.
 bool is_shared(const Directive* directive, const Config& config) {
   if (directive == nullptr || !directive->has(kShared)) return false;
-  return !config.cluster_enabled || directive->has(kAlwaysShared);
+  return config.cluster_enabled != Config::ClusterMode::yes || directive->has(kAlwaysShared);
 }
 
 constexpr const char* kNoAclFile =

@@ -87,7 +87,8 @@ runtime::Status NodeImpl::open_shards() {
   info_.started_ms = clock_->wall_ms();
   info_.process_id = runtime::process_id();
   info_.tcp_port = client_port(config);
-  info_.cluster_enabled = config.cluster_enabled;
+  info_.cluster_enabled = config.cluster_enabled == Config::ClusterMode::yes;
+  info_.hides_cluster = config.cluster_enabled == Config::ClusterMode::never;
   info_.is_persistent = config.persistence;
   info_.threads = threads;
 

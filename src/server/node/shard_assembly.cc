@@ -13,10 +13,11 @@
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
+#include "quorate/dispatch/messages/outbox.h"
+#include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/notifications/key_events.h"
 #include "quorate/dispatch/routing/batch_order.h"
 #include "quorate/dispatch/routing/node_requests.h"
-#include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/dispatch/scripts/command_times.h"
@@ -58,6 +59,13 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
   make_service(scripts_, services.scripts, parts.control.info().redis_version, parts.random);
   make_service(functions_, services.functions, engine_);
   make_service(subscriptions_, services.subscriptions, engine_);
+  make_service(outbox_, services.outbox, engine_);
+  const auto to_regions = [this](const redis::PubsubMessage& message) {
+    const bool is_shard_channel = message.topic() == redis::Topic::shard_channel;
+    if (regions_ != nullptr) regions_->publish(is_shard_channel, message.channel, message.text);
+  };
+  make_service(effects_, services.effects, engine_, to_regions,
+               std::bind_front(&redis::publish_on_older_nodes, std::ref(engine_)));
   make_service(key_events_, services.key_events, engine_);
   make_service(tracking_, services.tracking, engine_);
   make_service(tracking_feed_, services.tracking_feed, engine_);
@@ -94,7 +102,9 @@ void ShardAssembly::serve_peers(coordinator::ShardCluster& cluster,
                                 redis::LinkConnector connector) {
   engine_.set_shard_cluster(&cluster);
   cluster::PeerCalls& calls = cluster.calls();
-  redis::serve_peer_requests(engine_, sessions_->turn_batches(), calls);
+  cluster.terms().set_observer(*effects_);
+  outbox_->serve_peers();
+  sessions_->serve_peers(calls);
   redis::serve_slot_requests(engine_, calls);
   redis::serve_node_requests(engine_, calls);
   redis::serve_shared_definitions(engine_, calls);
@@ -126,9 +136,25 @@ void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> clu
   search_->take(view.search_indexes());
   const bool was_alone = before == nullptr || before->view().alone();
   apply_users(&view, was_alone && !view.alone());
+  if (was_alone && !view.alone() && before != nullptr) advise_on_cluster_mode();
+  // This node may gain slots, and tombstones are kept from now on until it has them.
+  constexpr auto kNobody = cluster::ClusterView::kNobody;
+  if (before != nullptr &&
+      (was_alone || (before->view().mover() == kNobody && view.mover() != kNobody))) {
+    engine_.store().core().absent_keys().note_unknown_removals(engine_.store().now_ms());
+  }
   if (outgoing_ != nullptr) outgoing_->cluster_changed();
   // This is posted because the ShardCluster gets the view only after this call.
   if (engine_.shard_cluster() != nullptr) engine_.loop().post([this] { follow_view(); });
+}
+
+void ShardAssembly::advise_on_cluster_mode() {
+  const bool has_keys = engine_.store().core().counters().all_keys() != 0;
+  const bool changes_mode = engine_.is_cluster() && !engine_.settings().redirects;
+  if (engine_.shard() != 0 || !has_keys || !changes_mode) return;
+  spdlog::warn(
+      "This node now reports itself as a Redis Cluster. Programs that detect that may look for "
+      "their keys under other names: set 'cluster-enabled never' on all nodes to prevent it");
 }
 
 void ShardAssembly::apply(const redis::EngineSettings& settings) {
@@ -172,6 +198,9 @@ void ShardAssembly::follow_view() {
   const auto& view = engine_.shard_cluster()->view();
   if (view == nullptr) return;  // The node is still starting.
   participant_->check_branches();
+  outbox_->follow_view();
+  effects_->report_progress(redis::TurnEffects::Report::all);
+  tracking_feed_->follow_view(*view);
   peer_key_waits_->follow(*view);
   sessions_->reroute_blocking_pops();
   sessions_->pause().follow_view();
@@ -189,10 +218,14 @@ void ShardAssembly::end_turn() {
     if (search_->has_work()) search_->run_slice();
     if (auto* const cluster = engine_.shard_cluster())
       cluster->set_builds_indexes(search_->is_building());
+    effects_->release();
+    outbox_->flush();
     engine_.commit_turn();
+    effects_->end_turn();
     sessions_->pause().check_backlog();
     if (regions_ != nullptr) regions_->end_turn();
   }
+  if (outbox_->flush()) engine_.shard_cluster()->calls().flush();
   sessions_->flush();
   sessions_->pause().check_drains();
   if (recovered && search_->has_work()) engine_.loop().post([] {});  // continues in another turn
@@ -201,6 +234,7 @@ void ShardAssembly::end_turn() {
 
 void ShardAssembly::every_second() {
   sessions_->check_timeouts();
+  effects_->report_progress(redis::TurnEffects::Report::changes);
   batch_order_->forget_idle();
   engine_.statistics().sample_rates();
   // A key that other nodes filled while this one was down arrives by anti-entropy, which wakes no

@@ -119,8 +119,14 @@ Before StoreCore::before_of(const object::Key& key, const Entry* before) const {
   return found ? Before::unknown : Before::absent;
 }
 
+void StoreCore::note_removed(const object::Key& key, const EntryState& tombstone) {
+  if (replicated_ && !is_preparing())
+    absent_keys_.note_removed(key, tombstone.dot.actor, tombstone.hlc);
+}
+
 Entry* StoreCore::store(const object::Key& key, Entry* before, const EntryState& state) {
   count_change(key, before, state.form != Form::tombstone, state.expiry_ms);
+  if (state.form == Form::tombstone) note_removed(key, state);
   Entry* entry = before;
   if (before == nullptr || undo_ != nullptr || !table_.assign(before, state)) {
     entry = exchange(key, before, make_entry(key.name, state));
@@ -164,6 +170,7 @@ Entry* StoreCore::store_element(WriteTarget& at, const EntryState& state) {
   count_change(key, entry, visible, head.expiry_ms);
   counters_.note_element_expiry(slot, elements);
   if (!visible) {
+    note_removed(key, head);
     std::string scratch;
     const EntryState gone = entry_state_of(elements.object(), actors_, head.dot, head.hlc, scratch);
     entry = exchange(key, entry, Entry::make(key.name, gone));
@@ -254,6 +261,9 @@ void StoreCore::count_change(const object::Key& key, Entry* before, bool visible
   SlotCounts& slot = counts(key);
   const bool was_visible = is_visible(before);
   counters_.count_expiry(key, slot, was_visible ? before->expiry_ms() : 0, expiry_ms);
+  // A key that has expired is absent for clients before it is removed.
+  const bool may_be_new = visible && (!was_visible || before->expiry_ms() != 0);
+  if (may_be_new && !is_preparing()) absent_keys_.note_created(key);
   if (was_visible == visible) return;
   counters_.count_visible(key.db, slot, visible);
   if (!visible || is_preparing()) return;

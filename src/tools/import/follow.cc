@@ -162,7 +162,7 @@ runtime::Status Follow::check_source() {
   if (info_field(info, "backup_last_time").empty()) {
     return fatal_error(address + ": --follow needs Quorate 0.12.1 or later as its source");
   }
-  if (info_field(info, "role") != "master") {
+  if (!info_field(info, "slave_repl_offset").empty()) {
     return fatal_error(address + ": it is a replica; send it REPLICAOF NO ONE first");
   }
   return {};

@@ -357,6 +357,7 @@ using command_flag::kBlocking;
 using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kFast;
+using command_flag::kHandsOnWork;
 using command_flag::kReadonly;
 using command_flag::kWrite;
 
@@ -420,12 +421,12 @@ constexpr CommandSpec kListCommands[] = {
                 "key element RANK=rank:integer? COUNT=num-matches:integer? MAXLEN=len:integer?",
                 "6.0.6", "O(C) for C elements compared, which MAXLEN can limit.",
                 "Searches a list for a value and reports where it occurs."),
-    CommandSpec("lpush", -3, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended,
+    CommandSpec("lpush", -3, kWrite | kHandsOnWork | kDenyOom | kFast | kConstantTime, kKeyAppended,
                 &lpush_command, "key element*", "1.0.0", kPushComplexity,
                 "Pushes elements onto the head of a list and returns the new length.",
                 {.history = kPushHistory}),
-    CommandSpec("lpushx", -3, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended,
-                &lpushx_command, "key element*", "2.2.0", kPushComplexity,
+    CommandSpec("lpushx", -3, kWrite | kHandsOnWork | kDenyOom | kFast | kConstantTime,
+                kKeyAppended, &lpushx_command, "key element*", "2.2.0", kPushComplexity,
                 "Acts as LPUSH, but does not create a missing list.", {.history = kPushxHistory}),
     CommandSpec("lrange", 4, kReadonly, kKeyRead, &lrange_command, "key start:integer stop:integer",
                 "1.0.0", "O(log(N)+M) to read M of a list's N elements.",
@@ -451,12 +452,12 @@ constexpr CommandSpec kListCommands[] = {
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "6.2.0",
                  .replaced_by = "`LMOVE source destination RIGHT LEFT`"}),
-    CommandSpec("rpush", -3, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended,
+    CommandSpec("rpush", -3, kWrite | kHandsOnWork | kDenyOom | kFast | kConstantTime, kKeyAppended,
                 &rpush_command, "key element*", "1.0.0", kPushComplexity,
                 "Pushes elements onto the tail of a list and returns the new length.",
                 {.history = kPushHistory}),
-    CommandSpec("rpushx", -3, kWrite | kDenyOom | kFast | kConstantTime, kKeyAppended,
-                &rpushx_command, "key element*", "2.2.0", kPushComplexity,
+    CommandSpec("rpushx", -3, kWrite | kHandsOnWork | kDenyOom | kFast | kConstantTime,
+                kKeyAppended, &rpushx_command, "key element*", "2.2.0", kPushComplexity,
                 "Acts as RPUSH, but does not create a missing list.", {.history = kPushxHistory}),
 };
 

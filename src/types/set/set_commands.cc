@@ -227,6 +227,7 @@ void sintercard_command(CommandContext& context) {
 using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kFast;
+using command_flag::kHandsOnWork;
 using command_flag::kNamesElement;
 using command_flag::kReadonly;
 using command_flag::kWrite;
@@ -250,10 +251,10 @@ constexpr std::string_view kIntersectionComplexity =
     "O(S*K) lookups for K sets, the smallest of which has S members.";
 
 constexpr CommandSpec kSetCommands[] = {
-    CommandSpec("sadd", -3, kWrite | kDenyOom | kFast | kConstantTime | kNamesElement, kKeyAppended,
-                &sadd_command, "key member*", "1.0.0", "O(1) B+ tree insertions per member.",
-                "Inserts members into a set and returns how many were new.",
-                {.history = kMembersHistory}),
+    CommandSpec(
+        "sadd", -3, kWrite | kHandsOnWork | kDenyOom | kFast | kConstantTime | kNamesElement,
+        kKeyAppended, &sadd_command, "key member*", "1.0.0", "O(1) B+ tree insertions per member.",
+        "Inserts members into a set and returns how many were new.", {.history = kMembersHistory}),
     CommandSpec("scard", 2, kReadonly | kFast | kConstantTime, kKeyExamined, &scard_command, "key",
                 "1.0.0", "O(1)", "Reports a set's cardinality."),
     CommandSpec("sdiff", -2, kReadonly, kKeysRead, &sdiff_command, "key*", "1.0.0",

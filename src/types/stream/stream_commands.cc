@@ -291,6 +291,7 @@ using command_flag::kBlocking;
 using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kFast;
+using command_flag::kHandsOnWork;
 using command_flag::kReadonly;
 using command_flag::kWrite;
 
@@ -323,7 +324,8 @@ constexpr HistoryEntry kTrimHistory[] = {
 constexpr std::string_view kEntryRangeComplexity = "O(log(N)+M) to read M of a stream's N entries.";
 
 constexpr CommandSpec kStreamCommands[] = {
-    CommandSpec("xadd", -5, kWrite | kDenyOom | kFast | kConstantTime, kAdded, &xadd_command,
+    CommandSpec("xadd", -5, kWrite | kHandsOnWork | kDenyOom | kFast | kConstantTime, kAdded,
+                &xadd_command,
                 "key NOMKSTREAM?@6.2.0 condition<KEEPREF|DELREF|ACKED>? "
                 "idmp<IDMPAUTO=pid|IDMP=idmp(pid iid)>?@8.6.0 "
                 "trim(strategy<MAXLEN|MINID@6.2.0> operator<equal'='|approximately'~'>? threshold "

@@ -258,6 +258,7 @@ using command_flag::kBlocking;
 using command_flag::kConstantTime;
 using command_flag::kDenyOom;
 using command_flag::kFast;
+using command_flag::kHandsOnWork;
 using command_flag::kNamesElement;
 using command_flag::kReadonly;
 using command_flag::kWrite;
@@ -294,7 +295,7 @@ constexpr CommandSpec kSortedSetCommands[] = {
                 "O(K+log(N)) to check K keys and pop one of N members.",
                 "Pops the minimum of the first non-empty sorted set, waiting for one if necessary.",
                 {.history = kTimeoutHistory, .pops_first = true}),
-    CommandSpec("zadd", -4, kWrite | kDenyOom | kFast, kKeyUpdated, &zadd_command,
+    CommandSpec("zadd", -4, kWrite | kHandsOnWork | kDenyOom | kFast, kKeyUpdated, &zadd_command,
                 "key condition<NX|XX>?@3.0.2 comparison<GT|LT>?@6.2.0 CH=change:pure-token?@3.0.2 "
                 "INCR=increment:pure-token?@3.0.2 data(score:double member)*",
                 "1.2.0", "O(M*log(N)) to write M members to a sorted set of size N.",

@@ -12,6 +12,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <vector>
 
 #include "quorate/coordinator/election/receipt_id.h"
 #include "quorate/coordinator/election/receipt_log.h"
@@ -38,6 +39,9 @@ class ReceiptClient {
   // Returns nothing unless the node is known to have the group's latest ballot. Otherwise close()
   // or recover() must follow.
   std::optional<Claim> open(uint64_t group, const object::NodeId& coordinator);
+  // Like open(), for a request that may wait for long. It has a sender ID to itself, so that the
+  // receipts of other batches can be dropped meanwhile.
+  std::optional<Claim> open_lasting(uint64_t group, const object::NodeId& coordinator);
   // Whether open() has returned nothing only because it lacks a ballot that should be known soon.
   bool expects_term(uint64_t group) const;
   // Calls `done` when the coordinator has responded, or has failed to.
@@ -55,7 +59,8 @@ class ReceiptClient {
   struct Sender {
     uint64_t id = 0;
     uint64_t first_open = 1;
-    std::deque<bool> is_open = {};  // by number, from first_open on
+    std::deque<bool> is_open = {};         // by number, from first_open on
+    std::vector<ReceiptId> reusable = {};  // those of lasting claims that are closed
     storage::Ballot term = {}, distrusted = {};
     uint64_t position = 0;  // All turns of the term up to this one have been opened.
     uint64_t asked_us = 0;  // when this node has last asked for the term

@@ -18,7 +18,7 @@ struct ReceiptId {
   uint64_t round = 0;       // that of the only term in which the batch may run
   uint64_t group = 0;       // the ID of the group that has all keys of the batch
 
-  void encode(object::PlaceWriter& out) const {
+  void encode(auto& out) const {
     for (const uint64_t field : {sender, number, first_open, round, group}) out.fixed64(field);
   }
   static ReceiptId decode(object::ByteReader& in) {

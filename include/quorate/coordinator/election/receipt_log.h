@@ -46,7 +46,7 @@ struct ReceiptSection {
 class ReceiptLog {
  public:
   // Beyond this size the oldest receipts are dropped.
-  static constexpr size_t kBytesMax = size_t{8} << 20;
+  static constexpr size_t kBytesMax = size_t{32} << 20;
 
   ReceiptLog() = default;
   explicit ReceiptLog(const storage::Ballot& term, uint64_t forgotten_until = 0)
@@ -64,6 +64,8 @@ class ReceiptLog {
   void append(uint64_t turn, uint64_t previous, std::string_view sections);
   // Appends the batch's replies, and returns the last turn that has one, or 0.
   uint64_t find(uint64_t sender, uint64_t number, RecordedReplies& replies) const;
+  // Returns the sender's records of each turn, as they were sent.
+  std::vector<std::string_view> records_of(uint64_t sender) const;
 
   void encode(object::ByteWriter& out) const;
   static ReceiptLog decode(object::ByteReader& in);

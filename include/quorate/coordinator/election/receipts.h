@@ -9,6 +9,7 @@
 // asked for its receipt. So the response to that question is final. Thread: the shard's.
 #pragma once
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -33,7 +34,7 @@ class TermLog;
 class Receipts {
  public:
   // Longer replies are not recorded. A read can usually be repeated instead.
-  static constexpr size_t kWriteReplyBytesMax = size_t{256} << 10,
+  static constexpr size_t kWriteReplyBytesMax = size_t{8} << 20,
                           kReadReplyBytesMax = size_t{16} << 10;
 
   // REQUIRES: the parts outlive it.
@@ -54,7 +55,7 @@ class Receipts {
   // started. Only the first call counts. REQUIRES: recovery has ended, and nothing new is promised.
   void begin();
   // Adds the receipts since the previous turn to the header, which views them until the next call.
-  void attach(TurnHeader& header);
+  void attach(TurnHeader& header, bool is_strict);
   // This replica has accepted the turn.
   void accept(const TurnHeader& header);
   // This replica has copied turns of the term without their receipts.
@@ -74,7 +75,7 @@ class Receipts {
  private:
   // What the coordinator knows of one sender in the current term.
   struct Sender {
-    uint64_t id = 0, first_open = 0;
+    uint64_t first_open = 0;
     std::set<uint64_t> withdrawn = {};  // The sender has asked for these receipts.
     std::string records = {};           // not sent yet
     uint64_t last_number = 0;           // the highest in `records`
@@ -92,8 +93,9 @@ class Receipts {
   bool has_begun_ = false;
   std::deque<ReceiptLog> decided_;  // These logs are final, because their terms have ended.
   uint64_t round_ = 0;              // `senders_` is valid only for the ballot with this round.
-  std::vector<Sender> senders_;
-  std::string sections_;  // The header of the last turn points into this buffer.
+  boost::unordered_flat_map<uint64_t, Sender> senders_;
+  std::vector<uint64_t> unsent_;  // the senders that have had records since the last turn
+  std::string sections_;          // The header of the last turn points into this buffer.
   std::vector<Question> questions_;
 };
 

@@ -7,8 +7,11 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <span>
+#include <string>
 #include <string_view>
 
+#include "quorate/coordinator/election/receipt_log.h"
 #include "quorate/storage/store/intent_table.h"
 
 namespace quorate::coordinator {
@@ -33,6 +36,25 @@ struct ElectionStats {
   uint64_t replaced_slots = 0;    // slots that had such turns here, or that damage made unreliable
 };
 
+// Follows the terms of this node, and adds the messages of commands to their turns.
+class TermObserver {
+ public:
+  struct Established {
+    uint64_t group = 0;
+    storage::Ballot ballot;
+    std::function<uint64_t()> committed;  // returns the term's last committed turn
+  };
+
+  virtual ~TermObserver() = default;
+  // The logs have all turns that are kept of the previous terms, as far as those are known.
+  virtual void on_established(Established term, std::span<const ReceiptLog> adopted) = 0;
+  // It may append to the sections of ReceiptLog that travel with the turn.
+  virtual void on_turn(uint64_t group, uint64_t turn, bool is_strict, std::string& sections) = 0;
+  virtual void on_ended() = 0;
+  // No receipt of this turn or a later one is given out yet. 0 stands for the adopted turns.
+  virtual uint64_t first_undelivered_turn(uint64_t group) const = 0;
+};
+
 class Terms {
  public:
   virtual ~Terms() = default;
@@ -45,6 +67,9 @@ class Terms {
   // Sets a callback for when this node has begun or ceased to serve a term. It is also called ten
   // times a second while the IntentTable has records.
   virtual void on_change(std::function<void()> callback) = 0;
+
+  // REQUIRES: it is called before the first election, and `observer` outlives the last turn.
+  virtual void set_observer(TermObserver& observer) = 0;
 
   // These two add to the present turn of the slot's term. REQUIRES: term_of() returns one.
   // Stores an intent or an outcome. An election may discard an outcome along with its turn.

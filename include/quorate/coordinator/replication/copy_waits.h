@@ -37,6 +37,7 @@ class CopyWaits {
     object::SlotSet slots;
     unsigned wanted = 0;      // the response is delayed while there are fewer copies
     uint64_t timeout_us = 0;  // the limit of that delay
+    bool in_term = false;     // The writes may be those of an earlier coordinator.
   };
   static std::string encode(const CountRequest& request);
   static std::optional<CountRequest> decode(std::string_view bytes);

@@ -195,6 +195,9 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   bool has_delivered_timed_out() const;
   // Whether every healthy replica has the changes that this node stored before it started.
   bool has_delivered_earlier_incarnations() const;
+  // Counts the healthy replicas that have this node's turn. With `in_term` they must also have the
+  // changes of the slot's earlier coordinators.
+  unsigned live_copies(uint16_t slot, uint64_t turn, bool in_term) const;
   // Picks one of the slots for each distinct set of replicas.
   std::vector<uint16_t> one_of_each_group(const object::SlotSet& slots) const;
   // Receives the range [first, end) of turns that may have gained a copy.

@@ -73,11 +73,8 @@ class KeySpace final : private storage::StoreSubscriber {
   KeyRef open(const object::Key& key, Touch touch = Touch::yes);
 
   // Returns a number that changes whenever the key's visible value does, and that is the same on
-  // every node. For a key that does not exist the number is at most kAbsentMax, is local to this
-  // node, and changes when the key is created and removed again.
-  static constexpr uint64_t kAbsentMax = UINT32_MAX;
+  // every node. REQUIRES: the key exists.
   uint64_t version(const KeyRef& ref) {
-    if (!ref.exists) return version_of_absent(ref.key);
     const storage::Entry& entry = *ref.entry;
     // The digest alone would miss an element that was added and removed again.
     const bool of_elements = entry.form() == storage::Form::collection;
@@ -194,12 +191,6 @@ class KeySpace final : private storage::StoreSubscriber {
     has_notified_ = true;
     for (KeyListener* const listener : listeners_) listener->changed(key);
   }
-  // Must be called before every write to the key, so that WATCH notices a key that comes and goes.
-  void note_if_new(const KeyRef& ref) {
-    if (!ref.exists && !created_.empty()) [[unlikely]]
-      ++created_[place_of(ref.key)];
-  }
-  bool counts_new_keys() const { return !created_.empty(); }
   // Whether listeners were notified of a change since this flag was last cleared.
   bool has_notified() const { return has_notified_; }
   void clear_notified() { has_notified_ = false; }
@@ -214,8 +205,6 @@ class KeySpace final : private storage::StoreSubscriber {
   static bool is_packed(const KeyRef& ref) {
     return ref.entry->packed() && ref.unpacked == nullptr;
   }
-  uint64_t version_of_absent(const object::Key& key);
-  size_t place_of(const object::Key& key) const { return (key.hash + key.db) % created_.size(); }
   void refresh(KeyRef& ref, storage::Entry* entry) const;
   void element_written(KeyRef& ref, storage::Entry* entry);
   void repeat_expiry(KeyRef& ref);
@@ -228,9 +217,6 @@ class KeySpace final : private storage::StoreSubscriber {
   std::vector<KeyListener*> listeners_;
   bool has_notified_ = false, can_amend_ = false, has_elections_ = false;
   object::MayConflict may_conflict_ = object::MayConflict::no;
-  // Counts the created keys by hash bucket. It is allocated when the version of a missing key is
-  // first requested.
-  std::vector<uint32_t> created_;
   mutable uint64_t siblings_seen_ = 0;
 };
 

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "quorate/coordinator/leadership/quorum_choice.h"
+#include "quorate/dispatch/engine/watch_version.h"
 #include "quorate/dispatch/engine/written_slots.h"
 
 namespace quorate::redis {
@@ -25,13 +26,9 @@ struct Transaction;
 
 // A key with the version that WATCH has seen.
 struct WatchedKey {
-  // These replace the version when SWAPDB has exchanged the key's database.
-  static constexpr uint64_t kAbsent = 0;    // The key did not exist, and still must not.
-  static constexpr uint64_t kReplaced = 1;  // The key existed, so EXEC fails.
-
   uint16_t db = 0;
   std::string name;
-  uint64_t version = 0;  // coordinator::KeySpace::version()
+  WatchVersion version = {};
 };
 
 // The reply to a command that CLIENT UNBLOCK has ended.

@@ -25,6 +25,9 @@
 
 namespace quorate::redis {
 
+// Returns the member whose replica CLUSTER NODES shows this node to be, or null.
+const cluster::ClusterView::Node* listed_master(const cluster::ClusterView& view);
+
 class ClusterReplies {
  public:
   using View = std::shared_ptr<const cluster::ClusterView>;

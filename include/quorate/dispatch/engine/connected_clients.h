@@ -24,6 +24,8 @@ class ConnectedClients {
   virtual std::string describe(uint64_t id) const = 0;
   // Sends an out-of-band push message. REQUIRES: state_of(id) is not null.
   virtual void push(uint64_t id, std::string_view message) = 0;
+  // REQUIRES: state_of(id) is not null.
+  virtual void close(uint64_t id) = 0;
   // Keeps the connection away from I/O threads, so that its output is sent in order with that of
   // other such connections. Returns false if there is no such client.
   virtual bool pin(uint64_t id) = 0;

@@ -30,6 +30,7 @@ struct ServerInfo {
   int process_id = 0;
   uint16_t tcp_port = 0;
   bool cluster_enabled = false;  // Even a single node presents itself as a cluster.
+  bool hides_cluster = false;    // Even a member of a cluster presents itself as a single node.
   bool is_persistent = true;
   unsigned threads = 1, usable_cores = 1;
   uint64_t recovered_keys = 0;

@@ -58,6 +58,7 @@ class CommandTimes;
 class FunctionLibraries;
 class KeyEvents;
 class KeyWaits;
+class Outbox;
 class PeerKeyWaits;
 class RedirectTargets;
 class RemoteKeys;
@@ -72,6 +73,7 @@ class Subscriptions;
 class Tracking;
 class TrackingFeed;
 class TransactionParticipant;
+class TurnEffects;
 
 class ShardEngine {
  public:
@@ -91,6 +93,8 @@ class ShardEngine {
     ScriptLibrary* scripts = nullptr;
     FunctionLibraries* functions = nullptr;
     Subscriptions* subscriptions = nullptr;
+    Outbox* outbox = nullptr;
+    TurnEffects* effects = nullptr;
     KeyEvents* key_events = nullptr;
     Tracking* tracking = nullptr;
     TrackingFeed* tracking_feed = nullptr;
@@ -195,7 +199,10 @@ class ShardEngine {
   // Whether the cluster has other nodes than this one.
   bool clustered() const { return shard_cluster_ != nullptr && !shard_cluster_->alone(); }
   // Whether the node presents itself to clients as a Redis Cluster.
-  bool is_cluster() const { return control_.info().cluster_enabled || !cluster_->view().alone(); }
+  bool is_cluster() const {
+    const ServerInfo& server = control_.info();
+    return server.cluster_enabled || (!server.hides_cluster && !cluster_->view().alone());
+  }
   // Whether the store is linked to another region, or configured to be.
   bool is_region() const {
     return !settings_.region.links.empty() || cluster_->view().regions().is_linked();
@@ -245,6 +252,8 @@ class ShardEngine {
   ScriptLibrary& scripts() { return *services_.scripts; }
   FunctionLibraries& functions() { return *services_.functions; }
   Subscriptions& subscriptions() { return *services_.subscriptions; }
+  Outbox& outbox() { return *services_.outbox; }
+  TurnEffects& effects() { return *services_.effects; }
   Tracking& tracking() { return *services_.tracking; }
   TrackingFeed& tracking_feed() { return *services_.tracking_feed; }
   RedirectTargets& redirect_targets() { return *services_.redirect_targets; }

@@ -1,5 +1,6 @@
 // WrittenSlots records for WAIT which slots a connection has written, for each node that
-// coordinated some of its writes.
+// coordinated some of its loose writes. Strict writes pass to each later coordinator, so they need
+// no node.
 //
 // It takes at most 3 KiB for each such node. A slot is first appended to a short list, and only
 // later added to the set. With many connections the sets are not in the core's caches, so updating
@@ -19,6 +20,9 @@ namespace quorate::redis {
 
 class WrittenSlots {
  public:
+  // Stands for whichever node coordinates a slot now.
+  static constexpr object::NodeId kCoordinator{};
+
   class Place {
    public:
     explicit Place(const std::optional<object::NodeId>& node) : node_(node) {}
@@ -52,6 +56,7 @@ class WrittenSlots {
   bool everywhere() const { return everywhere_; }
 
   std::vector<Place>& places() { return places_; }
+  bool has_last_write(const Place& place) const { return &place == &places_[last_]; }
   size_t memory_bytes() const { return places_.capacity() * sizeof(Place); }
 
  private:

@@ -2,7 +2,7 @@
 //
 // Every shard knows how many clients of each shard of the process subscribe to each name. So the
 // publishing shard needs no round trip, and sends a message only to shards with subscribers. Other
-// nodes receive every message (node_requests.h). On the publishing shard, a message is delivered
+// nodes receive every message (outbox.h). On the publishing shard, a message is delivered
 // after the reply to the command that published it.
 //
 // Thread: the shard's. Source: Redis 7.2 pubsub.c.
@@ -13,9 +13,11 @@
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/dispatch/engine/client_state.h"
@@ -80,6 +82,10 @@ class Subscriptions {
   bool has_messages() const { return !messages_.empty(); }
   // Delivers the queued messages to this shard's clients. REQUIRES: no command is running.
   void deliver();
+  // Delivers a message to those subscribers of this shard that use TLS, or to the others.
+  void deliver_by_transport(std::string channel, std::string text, bool tls) {
+    deliver({Topic::channel, std::move(channel), std::move(text), tls});
+  }
 
   // These three cover the whole process.
   size_t subscribers(Topic topic, std::string_view name) const;
@@ -99,6 +105,7 @@ class Subscriptions {
   struct Message {
     Topic topic = Topic::channel;
     std::string channel, text;
+    std::optional<bool> tls = {};  // If it is set, only such connections get the message.
   };
 
   const Index& index(Topic topic) const { return index_[static_cast<size_t>(topic)]; }

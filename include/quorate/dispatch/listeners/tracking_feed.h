@@ -13,7 +13,8 @@
 //
 // A node drops a subscription if it fails to deliver a change, and loses all of them when it
 // restarts. The next renewal then returns a new number. From this the subscriber learns that it may
-// have missed changes, and invalidates all keys. Thread: the shard's.
+// have missed changes, and invalidates all keys. So it does when a renewal fails. Thread: the
+// shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -51,6 +52,8 @@ class TrackingFeed final : private coordinator::KeyListener {
   // has subscribed to every reachable node.
   void add_shard(unsigned shard, Done done);
   void remove_shard(unsigned shard);
+  // Invalidates all keys if a node has stopped responding.
+  void follow_view(const cluster::ClusterView& view);
 
   // Whether the running command has changed keys. command_ended() queues them for reporting.
   bool pending() const { return !changed_.empty(); }
@@ -89,6 +92,7 @@ class TrackingFeed final : private coordinator::KeyListener {
   void send_to_node(const object::NodeId& id, uint64_t number, std::string_view message);
   void subscribe_to_nodes(bool anew, Done done);
   void on_subscribed(const object::NodeId& id, uint64_t number, bool anew);
+  void on_unreachable(const object::NodeId& id);
   uint64_t renew_subscription(const object::NodeId& id);
   // Passes the keys to the shards of this process that have tracking clients.
   void send_to_shards(const Shared& keys);

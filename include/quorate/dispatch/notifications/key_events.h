@@ -1,8 +1,8 @@
 // KeyEvents publishes keyspace notifications (notify-keyspace-events).
 //
 // The changes of a command are collected while it runs and published when it ends, under the event
-// names that Redis uses for that command. In a cluster, the node that changes a key sends the event
-// to all other nodes, so a subscriber on any node receives the events of all keys. While the
+// names that Redis uses for that command. In a cluster, the event belongs to the turn of the change
+// (turn_effects.h), and a subscriber on any node receives the events of all keys. While the
 // directive is empty, this class does not listen for changes and costs nothing.
 //
 // Thread: the shard's. Source: Redis 7.2 notify.c.
@@ -74,7 +74,7 @@ class KeyEvents final : private coordinator::KeyListener {
   void notify(const Changed& of, std::string_view event, char event_class);
   void notify_overwritten(const Changed& of, const coordinator::KeyRef& now);
   void notify_fields(const Changed& of, std::string_view event);
-  void publish(const std::string& channel, std::string_view message);
+  void publish(uint16_t slot, const std::string& channel, std::string_view message);
   bool is_enabled(char event_class) const {
     return classes_.find(event_class) != std::string::npos;
   }

@@ -53,10 +53,6 @@ inline coordinator::Access access_of(const Request& request) {
   return request.spec->may_write() ? coordinator::Access::change : coordinator::Access::read;
 }
 
-// Whether the request moves or copies a value that is too large for one turn. REQUIRES: its keys
-// are ready on this shard.
-bool transfers_large_value(ShardEngine& engine, const Request& request);
-
 // Says how far a batch has run. Nodes send these numbers to each other.
 enum class BatchEnding : uint8_t {
   complete,           // All requests have run.
@@ -92,14 +88,13 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   }
   // Makes the batch run in order, even if the node has become a lone one meanwhile.
   void set_id(Batch batch, const BatchId& id) { batches_[batch].id = id; }
-  // Makes the batch record its replies (coordinator/election/receipts.h). Its scripts are refused
-  // if they need a distributed transaction, whose outcome no receipt would tell. REQUIRES: the
-  // batch has an id, unless `id` is empty.
-  void set_receipt(Batch batch, const coordinator::ReceiptId& id) {
-    QUORATE_ASSERT(id.sender == 0 || batches_[batch].id.connection != 0);
+  // Makes the batch record its replies (coordinator/election/receipts.h), behind those that were
+  // `recorded` before. A batch without an id is a parked pop, and records no null reply.
+  void set_receipt(Batch batch, const coordinator::ReceiptId& id, uint8_t recorded = 0) {
     batches_[batch].receipt = id;
+    batches_[batch].recorded_before = recorded;
   }
-  // REQUIRES: the request has one key, the batch has an id, or the caller locks the keys.
+  // REQUIRES: the request has one key, the node is in a cluster, or the caller locks the keys.
   void add(const Request& request, Batch batch = kSoleBatch) {
     requests_.add(request);
     states_.emplace_back().batch = batch;
@@ -199,6 +194,9 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     uint32_t requests = 0;
     uint32_t replies = 0;    // how many requests have their reply
     size_t reply_bytes = 0;  // the size of those replies
+    // If the batch has published messages, this is TurnEffects::failures() at that time.
+    std::optional<uint64_t> effect_failures;
+    uint8_t recorded_before = 0;
     Progress progress = Progress::idle;
     BatchEnding ending = BatchEnding::complete;
     bool all_have_lower_quorum = true;  // of the requests that have run
@@ -229,6 +227,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   template <class Continuation>
   void resume(size_t i, const Continuation& continuation);
   void run_admitted(size_t i, Need admitted);
+  void run_checked(size_t i, Need admitted);
   void refuse(size_t i, const runtime::Status& why, BatchEnding ending = BatchEnding::refused);
   void demand_transaction(size_t i);
   void drop_replies_from(size_t offset);
@@ -251,6 +250,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // `batch` is kNone for all batches that ran at once.
   void await_commit(Batch batch);
   void committed(Batch batch, uint64_t end);
+  void await_messages(Batch batch, uint64_t end);
   void await_own_quorums(Batch batch);
   void post_end(Batch batch);
   void end_batch(Batch batch);

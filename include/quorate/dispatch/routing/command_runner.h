@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -15,6 +16,7 @@
 #include "quorate/dispatch/engine/command_context.h"
 #include "quorate/dispatch/engine/request.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/messages/decision_effects.h"
 #include "quorate/protocol/resp/output_buffer.h"
 #include "quorate/runtime/async.h"
 
@@ -64,6 +66,9 @@ class CommandRunner {
   // The speculation within which commands run now, or null.
   Speculation* speculation() const { return speculation_; }
   void set_speculation(Speculation* speculation) { speculation_ = speculation; }
+  // The receipt of the forwarded script that runs now.
+  const std::optional<RequestReceipt>& receipt() const { return receipt_; }
+  void set_receipt(const std::optional<RequestReceipt>& receipt) { receipt_ = receipt; }
 
   // Call it before a client's request that may write. If the disk has no room for the request, the
   // store refuses writes from then on. Otherwise the replies of the turn would wait for space.
@@ -86,6 +91,7 @@ class CommandRunner {
   Subscriptions& subscriptions_;
   Notifier& notifier_;
   Speculation* speculation_ = nullptr;
+  std::optional<RequestReceipt> receipt_;
   bool observed_ = false;
   bool is_accepted_ = false;  // within run_accepted()
   unsigned depth_ = 0;        // the number of nested commands that are running

@@ -42,6 +42,11 @@ bool is_about_all(const CommandSpec& spec);
 // Whether a command runs a script or a function, which may use keys that it does not name.
 bool runs_script(const CommandSpec& spec);
 
+// Whether a command with keys may also publish messages, as a script and DYN.EXEC may.
+inline bool may_publish(const CommandSpec& spec) {
+  return spec.has(command_flag::kNoMandatoryKeys) || spec.code == CommandCode::dyn_exec;
+}
+
 // Whether a command may be queued in a transaction: it names all keys that it uses, needs no data,
 // or is about the server or all keys.
 bool may_be_queued(const CommandSpec& spec);
@@ -81,7 +86,7 @@ class ExecRequest {
 struct ExecPlan {
   struct Watched {
     object::Key key;
-    uint64_t version = 0;
+    WatchVersion version;
   };
   std::vector<Watched> watched;
   std::vector<Request> commands;
@@ -95,11 +100,5 @@ struct ExecPlan {
   // transaction, or do not list its keys first. Call it only once.
   bool parse(const Request& exec, const ShardEngine& engine);
 };
-
-// Encodes the reply of DYN.VERSION.
-std::string version_reply(uint64_t version);
-// Whether a key with this version is unchanged since WATCH saw the version `watched`.
-bool is_unchanged(uint64_t version, uint64_t watched);
-bool is_unchanged(std::string_view version_reply, uint64_t watched);
 
 }  // namespace quorate::redis

@@ -1,5 +1,5 @@
 // These functions broadcast a command that every node of a cluster runs, whatever keys it has, such
-// as PUBLISH or SCRIPT LOAD (CommandSpec::everywhere).
+// as SCRIPT LOAD (CommandSpec::everywhere).
 //
 //   request  = the command (request_codec.h)
 //   response = the node's own reply
@@ -22,6 +22,7 @@
 namespace quorate::redis {
 
 class ShardEngine;
+struct PubsubMessage;
 
 using NodeReplies = std::vector<std::string>;
 
@@ -55,8 +56,8 @@ void run_on_other_nodes(ShardEngine& engine, const Request& request,
                         std::move_only_function<void(const NodeReplies&)> done,
                         uint64_t timeout_us = kNodeResponseTimeoutUs);
 
-// Runs the command `args` on all other nodes, and ignores their replies.
-void broadcast_to_other_nodes(ShardEngine& engine, Args args);
+// Sends a message once to each other node, as release 0.13.0 expects it.
+void publish_on_older_nodes(ShardEngine& engine, const PubsubMessage& message);
 
 // Serves the requests of other nodes.
 void serve_node_requests(ShardEngine& engine, cluster::PeerCalls& calls);

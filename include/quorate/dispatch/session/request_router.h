@@ -66,8 +66,9 @@ class RequestRouter {
 
   // Whether the unanswered requests all wait at this node for the end of a ClientPause.
   bool is_paused() const;
-  // Whether a node that has become a lone node must still wait for requests that it has routed.
-  bool has_requests_of_cluster() const;
+  // Whether a request on a lone node must wait for earlier ones: for those that the node has routed
+  // while it was in a cluster, or for the writes that it hands on.
+  bool must_wait(const Request& request) const;
 
   // ---- for Pipeline
 
@@ -87,6 +88,7 @@ class RequestRouter {
   // Creates pipeline_ if necessary. The result owns a new one until a batch does, and is null
   // otherwise.
   std::shared_ptr<Pipeline> open_pipeline();
+  void publish_through_outbox(const Request& request, PendingReply& place);
   bool can_read_locally(const Request& request) const;
   Dispatch send_to_owners(const Request& request);
   void run_divisible(const Request& request, std::shared_ptr<ReplySink> sink);

@@ -33,6 +33,7 @@
 #include "quorate/dispatch/engine/client_state.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/monitor.h"
+#include "quorate/dispatch/messages/decision_effects.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/dispatch/routing/speculation.h"
 #include "quorate/dispatch/scripts/lua_state.h"
@@ -146,7 +147,7 @@ class ScriptRun final : public ScriptServer {
   const std::shared_ptr<LuaState> lua_;
   const Caller caller_;
   Speculation* speculation_ = nullptr;  // while the script runs within one
-  HeldMessages messages_;               // until a transaction in a cluster has committed
+  std::optional<RequestReceipt> receipt_;
   ScriptCalls monitored_calls_;
   bool locked_by_caller_ = false;  // by the enclosing transaction
   bool read_only_ = false;

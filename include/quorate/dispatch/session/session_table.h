@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/cluster/peer_calls.h"
 #include "quorate/dispatch/engine/connected_clients.h"
 #include "quorate/dispatch/session/client_pause.h"
 #include "quorate/dispatch/session/completed_scripts.h"
@@ -26,6 +27,7 @@
 namespace quorate::redis {
 
 class ClientMemory;
+class PopParking;
 class TurnBatches;
 class TurnInput;
 
@@ -56,6 +58,7 @@ class SessionTable final : public ConnectedClients {
   std::vector<uint64_t> ids() const override;
   std::string describe(uint64_t id) const override;
   void push(uint64_t id, std::string_view message) override;
+  void close(uint64_t id) override { find(id)->close(); }
   bool pin(uint64_t id) override;
   void check_drained() override;
 
@@ -72,6 +75,8 @@ class SessionTable final : public ConnectedClients {
 
   // ---- for the owner of the table
 
+  // Serves the requests that other nodes send for their clients. REQUIRES: `calls` outlives it.
+  void serve_peers(cluster::PeerCalls& calls);
   // Runs the requests that were parsed in this turn so far.
   void run_parsed_requests();
   // Does the same, and starts the requests that were routed to this shard in this turn.
@@ -94,7 +99,7 @@ class SessionTable final : public ConnectedClients {
 
   TurnInput& turn_input() { return *turn_input_; }
   TurnBatches& turn_batches() { return *turn_batches_; }
-  // The nodes that do not serve PeerService::forward_batch.
+  PopParking& parking() { return *parking_; }
   CompletedScripts& completed_scripts() { return completed_scripts_; }
   ClientMemory& client_memory() { return *client_memory_; }
   void flush_at_turn_end(std::shared_ptr<Session> session) {
@@ -113,6 +118,7 @@ class SessionTable final : public ConnectedClients {
   std::unique_ptr<TurnInput> turn_input_;
   std::unique_ptr<ClientMemory> client_memory_;
   std::unique_ptr<TurnBatches> turn_batches_;
+  std::unique_ptr<PopParking> parking_;
   boost::unordered_flat_map<uint64_t, std::shared_ptr<Session>> sessions_;
   std::vector<std::shared_ptr<Session>> to_flush_, flushing_;
   ClientPause pause_;

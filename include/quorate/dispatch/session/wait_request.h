@@ -1,11 +1,10 @@
 // WaitRequest runs one WAIT command (blockForReplication() in Redis).
 //
-// It sends a request to every shard of every node that coordinated some of the connection's writes.
-// Each responds with the number of other replicas that have all of its changes in those slots, and
-// the minimum is the reply. A shard that reports too few gets another request, to which it responds
-// when the number has grown (long polling). Only a node that does not respond is retried at
-// intervals. A closed connection is noticed when a request ends. The numbers only grow, because a
-// replica keeps what it has.
+// It asks the present coordinators of the slots that the connection has written, and the nodes that
+// have made its loose writes. Each responds with the number of other replicas that have all changes
+// of those slots, and the minimum is the reply. A shard that reports too few gets another request,
+// to which it responds when the number has grown (long polling). A request is retried at intervals
+// only during a failover. A closed connection is noticed when a request ends.
 //
 // Thread: the connection's shard.
 #pragma once
@@ -46,6 +45,7 @@ class WaitRequest {
     std::optional<object::NodeId> node;  // none: this node
     unsigned shard = 0;
     object::SlotSet slots;
+    bool in_term = false;  // as in CopyWaits::CountRequest
     unsigned copies = 0;
     bool responded = false;
   };
@@ -53,8 +53,10 @@ class WaitRequest {
   enum class Ending : uint8_t { with_count, with_error };
   using Counts = runtime::Channel<std::optional<unsigned>>;
 
-  void collect(const WrittenSlots& written);
-  runtime::Async<bool> count_copies(Part& part);
+  void collect();
+  void add_parts(const Part& whole);
+  runtime::Async<bool> count_all();
+  runtime::Async<bool> count_copies(Part& part, const runtime::Future<bool>& has_new_view);
   void send_request(const Part& part, Counts::Sender respond);
   runtime::Async<bool> poll_healthy_replicas();
   runtime::Async<bool> serve_client_unblock();
@@ -68,6 +70,7 @@ class WaitRequest {
   const uint64_t client_id_;
   const int64_t wanted_;
   Ended ended_;
+  WrittenSlots written_;
   std::vector<Part> parts_;
   uint64_t deadline_us_ = UINT64_MAX;
   runtime::Future<Ending> ending_;

@@ -3,6 +3,8 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
+#include <string>
 #include <vector>
 
 #include "quorate/coordinator/values/prepared_changes.h"
@@ -25,7 +27,9 @@ struct Parcel {
 struct CommitPlan {
   storage::CommitId commit;
   Locks locks = Locks::release;
-  std::vector<Parcel> branches;  // all that have locks
+  std::vector<Parcel> branches;               // all that have locks
+  std::string effects = {};                   // DecisionEffects
+  std::optional<uint16_t> receipt_slot = {};  // If it is set, this slot of the origin decides.
 };
 
 }  // namespace quorate::redis

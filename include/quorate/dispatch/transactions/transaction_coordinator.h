@@ -34,6 +34,7 @@
 
 #include "quorate/dispatch/engine/remote_keys.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/messages/decision_effects.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/destination.h"
 #include "quorate/dispatch/transactions/commit_plan.h"
@@ -88,12 +89,13 @@ class TransactionCoordinator {
 
   // These two enclose commands that run directly on the origin shard, within one turn and without
   // run(). Their changes are prepared like any others. `request_origin` is Request::origin.
-  void begin_prepare(uint64_t request_origin) {
-    origin_.participant().begin_prepare(id_.transaction, request_origin);
-  }
+  void begin_prepare(uint64_t request_origin);
   void end_prepare();
-  // Whether there are prepared changes that are not committed yet.
-  bool has_changes() const;
+  // The next commit publishes these messages, and records this receipt in the group of the first
+  // key.
+  DecisionEffects& decision() { return decision_; }
+  // Whether commit_so_far() must precede a command that an abort cannot undo.
+  bool must_commit_first() const { return has_changes() || decision_.receipt; }
   // Commits the changes prepared so far, and keeps the locks. This precedes a command that is about
   // all keys, or whose changes are too large to be prepared. Returns false if it aborts instead.
   // REQUIRES: no run() is in flight.
@@ -137,6 +139,7 @@ class TransactionCoordinator {
   };
 
   void note(Effects effects) { effects_ = std::max(effects_, effects); }
+  bool has_changes() const;
   void find_participants();
   bool must_be_loose() const;
   void begin_attempt();
@@ -157,6 +160,7 @@ class TransactionCoordinator {
   const bool script_lock_;
   State state_ = State::idle;
   Effects effects_ = Effects::none;
+  DecisionEffects decision_;
   storage::CommitId id_;
   bool is_loose_ = false;  // as decided when the attempt began
   IsFinal is_final_;       // null without wait_out_contention()

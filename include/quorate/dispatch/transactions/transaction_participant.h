@@ -89,6 +89,8 @@ class TransactionParticipant {
   enum class Outcome : uint8_t { done = 0, refused = 1, uncertain = 2 };
   // A flag in the outcome byte: the response carries prepared changes.
   static constexpr uint8_t kPrepared = 128;
+  // With this flag, the keyspace events of the prepared commands precede the replies.
+  static constexpr uint8_t kHasMessages = 64;
   using Done = std::move_only_function<void(std::string_view response)>;
 
   struct Response {
@@ -96,6 +98,7 @@ class TransactionParticipant {
     std::string body;
     bool lost = false;      // the response was lost, so the step may have run
     bool prepared = false;  // the response has kPrepared
+    bool has_messages = false;
     // The node has not responded, whether or not the step has reached it.
     bool call_failed = false;
   };

@@ -93,6 +93,8 @@ inline constexpr Bits kInternal = 1u << 26;
 // Its keys are found by MigrateOptions. The handler locks them itself, so it runs on the
 // connection's shard and without CommandContext::keys.
 inline constexpr Bits kMigrates = 1u << 27;
+// It adds to a queue or an index, so it waits for the connection's earlier writes of other keys.
+inline constexpr Bits kHandsOnWork = 1u << 28;
 }  // namespace command_flag
 
 namespace acl_category {

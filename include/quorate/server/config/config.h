@@ -189,7 +189,8 @@ struct Config {
 
   // Cluster
   // Enables redirections, and makes INFO report cluster mode on a lone node, too.
-  bool cluster_enabled = false;
+  enum class ClusterMode : uint8_t { no, yes, never };
+  ClusterMode cluster_enabled = ClusterMode::no;
   uint16_t cluster_port = 0;   // 0: port + 10000
   uint16_t http_port = 0;      // 0: none
   uint16_t sentinel_port = 0;  // 0: none
@@ -302,7 +303,7 @@ class ConfigStore final : public redis::Settings {
   // Updates Config::users from the cluster settings, without calling `on_change`.
   void update_users(const cluster::SharedTexts& users);
   // Applies the shared directives that have changed in the cluster settings since the last call.
-  // With `cluster-enabled`, no directive is shared.
+  // With `cluster-enabled yes`, no directive is shared.
   void adopt_shared(const cluster::MemberList& members);
   // Returns the shared texts that this node must change, once after its start, so that other
   // members inherit the directives of its region.

@@ -43,6 +43,7 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   // `reauthenticate` is for the users of a cluster that the node has only just joined.
   void apply_users(const cluster::ClusterView* view, bool reauthenticate);
   void apply_databases(const cluster::DatabaseMap& databases);
+  void advise_on_cluster_mode();
   void follow_view();
 
   // A member may use those before it in its destructor.
@@ -56,6 +57,8 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   std::unique_ptr<redis::ScriptLibrary> scripts_;
   std::unique_ptr<redis::FunctionLibraries> functions_;
   std::unique_ptr<redis::Subscriptions> subscriptions_;
+  std::unique_ptr<redis::Outbox> outbox_;
+  std::unique_ptr<redis::TurnEffects> effects_;
   std::unique_ptr<redis::KeyEvents> key_events_;
   std::unique_ptr<redis::Tracking> tracking_;
   std::unique_ptr<redis::TrackingFeed> tracking_feed_;

@@ -17,6 +17,7 @@
 #include "quorate/object/key.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/random.h"
+#include "quorate/storage/store/absent_keys.h"
 #include "quorate/storage/store/key_counters.h"
 #include "quorate/storage/store/slot_clocks.h"
 #include "quorate/storage/store/store_settings.h"
@@ -88,6 +89,7 @@ class StoreCore {
   object::HlcClock& hlc() { return hlc_; }
   KeyCounters& counters() { return counters_; }
   const KeyCounters& counters() const { return counters_; }
+  AbsentKeys& absent_keys() { return absent_keys_; }
   KeyUsage& usage() const { return *usage_; }
   ValueReader& values() { return values_; }
   const ValueReader& values() const { return values_; }
@@ -169,6 +171,7 @@ class StoreCore {
 
  private:
   Entry* store_element(WriteTarget& at, const EntryState& state);
+  void note_removed(const object::Key& key, const EntryState& tombstone);
   void replace(const object::Key& key, Entry* before, Entry* after, bool was_dirty);
 
   const StoreShape shape_;
@@ -187,6 +190,7 @@ class StoreCore {
   KeyCounters counters_;
   ValueReader values_;
   StoreStatistics statistics_;
+  AbsentKeys absent_keys_{actors_, now_ms()};
   const std::unique_ptr<KeyUsage> usage_;
 };
 

@@ -1,0 +1,41 @@
+// DecisionEffects are what the deciding turn of a distributed transaction carries besides its
+// changes, so that an election adopts or discards all of it together.
+//
+//   effects = messages sized, and for a receipt its ID, its index and the reply
+//
+// Thread: any; it is a plain value.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "quorate/coordinator/election/receipt_id.h"
+
+namespace quorate::redis {
+
+class ShardEngine;
+
+// Names the receipt of one request of a forwarded batch.
+struct RequestReceipt {
+  coordinator::ReceiptId batch;
+  uint64_t index = 0;
+
+  // Whether the request may still take effect on this shard.
+  bool may_run(ShardEngine& engine) const;
+};
+
+struct DecisionEffects {
+  std::string messages = {};  // as TurnEffects has captured them
+  std::optional<RequestReceipt> receipt = {};
+  std::string reply = {};  // It is empty if the request goes on after this commit.
+
+  // The result is empty if there are no effects.
+  std::string encode() const;
+  // Adds encoded effects to the present turn of the slot. Returns false, and adds nothing, if the
+  // transaction must abort. REQUIRES: this node serves a term for the slot.
+  static bool attach(ShardEngine& engine, uint16_t slot, std::string_view encoded);
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,84 @@
+// Outbox collects the messages that a shard sends to all nodes in one turn, and hands them to the
+// node's Broadcast together. Thread: the shard's.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "quorate/dispatch/messages/message.h"
+#include "quorate/runtime/async.h"
+
+namespace quorate::redis {
+
+class Broadcast;
+class ShardEngine;
+
+class Outbox {
+ public:
+  // Receives the number of subscribers that the last message has reached, unless it belongs to a
+  // turn, and the number of nodes that have delivered it.
+  using Delivered = std::move_only_function<void(uint64_t receivers, unsigned nodes)>;
+
+  explicit Outbox(ShardEngine& engine);
+  ~Outbox();
+  Outbox(const Outbox&) = delete;
+  Outbox& operator=(const Outbox&) = delete;
+
+  // REQUIRES: the engine has a ShardCluster.
+  void serve_peers();
+  void follow_view();
+  // Whether there are other members, and all of them know PeerService::messages.
+  bool is_usable() const;
+
+  void add(const PubsubMessage& message);
+  // REQUIRES: the record belongs to a term.
+  void add(const MessageRecord& record);
+  // Calls `done` when everything that was added so far is delivered, as in Broadcast::send().
+  void when_delivered(Delivered done);
+  // Returns whether there was anything to send. REQUIRES: no command is running.
+  bool flush();
+
+  // Whether the node lacks a message whose sender has its reply. That client's next message must
+  // not start there, or it would overtake this one.
+  bool is_behind(const std::optional<object::NodeId>& node) const {
+    return !behind_.empty() && node && behind_.contains(*node);
+  }
+  // Waits until that is no longer so. Returns false after a timeout.
+  runtime::Async<bool> await_catch_up(object::NodeId node);
+  // The Broadcast calls these on every shard.
+  void note_behind(const object::NodeId& node) { behind_.try_emplace(node); }
+  void note_caught_up(const object::NodeId& node);
+
+ private:
+  struct Waiter {
+    size_t counted = 0;  // the value of Bundle::counted when it was added
+    Delivered done;
+  };
+  // Becomes one entry of the node's stream.
+  struct Bundle {
+    std::string records;
+    std::string messages;  // They follow the records, and belong to no turn.
+    size_t counted = 0;    // how many messages of the bundle belong to no turn
+    std::vector<Waiter> waiters;
+
+    void seal_messages();
+  };
+
+  Bundle& open_bundle();
+  void send(Bundle bundle);
+
+  ShardEngine& engine_;
+  std::unique_ptr<Broadcast> broadcast_;  // null except on shard 0
+  std::map<object::NodeId, std::vector<std::function<void(bool)>>> behind_;  // with their waiters
+  std::vector<Bundle> bundles_;
+  std::deque<std::vector<Waiter>> waiters_;  // for each bundle that is on its way
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,117 @@
+// TurnEffects ties the messages of commands to the turn that has their changes: keyspace events,
+// and what scripts and transactions publish (docs/internals/connections.md, "Effects").
+//
+// The messages travel to the replicas beside the turn's receipts, and are broadcast when the turn
+// has committed. If the term ends first, the winner of the next election broadcasts those of the
+// turns that it has adopted. Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "quorate/coordinator/election/terms.h"
+#include "quorate/dispatch/engine/request.h"
+#include "quorate/dispatch/messages/message.h"
+#include "quorate/runtime/async.h"
+
+namespace quorate::redis {
+
+class ShardEngine;
+
+class TurnEffects final : public coordinator::TermObserver {
+ public:
+  using Forward = std::function<void(const PubsubMessage&)>;
+  // `to_older_nodes` replaces the Outbox while a member has the format of release 0.13.0.
+  TurnEffects(ShardEngine& engine, Forward to_regions, Forward to_older_nodes)
+      : engine_(engine),
+        to_regions_(std::move(to_regions)),
+        to_older_nodes_(std::move(to_older_nodes)) {}
+
+  // Publishes the event of a key in the slot.
+  void publish(const PubsubMessage& message, uint16_t slot);
+  // Publishes a message of the running command, in the turn of set_request() if there is one.
+  void publish(const PubsubMessage& message);
+  // Publishes a message on all nodes of this region, outside any turn.
+  void publish_in_region(const PubsubMessage& message);
+  // Names the script or transaction that runs now at the coordinator of its keys, or null.
+  void set_request(const Request* request) { request_ = request; }
+  // The number of messages that such requests have published.
+  uint64_t published() const { return published_; }
+  // While `messages` is not null, messages are appended to it instead, as for a prepare.
+  void capture(std::string* messages) { captured_ = messages; }
+  // Publishes captured messages outside any turn, behind those of earlier turns.
+  void publish_captured(std::string messages);
+
+  // Calls `done` in a later task, when the messages of earlier turns are delivered or have failed.
+  void when_delivered(runtime::Task done);
+  runtime::Async<bool> await_delivery();
+  // The number of turns with messages that have not committed in time.
+  uint64_t failures() const { return failures_; }
+
+  // Hands the messages of committed turns to the Outbox.
+  void release();
+  // Call it after the turn's changes were sent.
+  void end_turn();
+  // Tells the other nodes how far this node's terms have come.
+  enum class Report : uint8_t { changes, all };
+  void report_progress(Report report);
+
+  // coordinator::TermObserver
+  void on_established(Established term, std::span<const coordinator::ReceiptLog> adopted) override;
+  void on_turn(uint64_t group, uint64_t turn, bool is_strict, std::string& sections) override;
+  void on_ended() override { may_have_ended_terms_ = true; }
+  uint64_t first_undelivered_turn(uint64_t group) const override;
+
+ private:
+  // A term of this node.
+  struct Term {
+    Established established;
+    unsigned shard = 0;
+    uint64_t last_turn = 0;
+    uint64_t last_with_messages = 0;
+    std::optional<uint64_t> reported = {};  // The Outbox has the messages up to this turn.
+    std::deque<uint64_t> undelivered = {};  // turns with messages; 0 stands for the adopted ones
+    bool has_failed = false;                // Only an election can decide about its last turns.
+
+    MessageRecord record(uint64_t after, uint64_t turn, std::string_view messages = {}) const {
+      constexpr auto kSource = MessageRecord::Source::coordinator;
+      return {kSource, established.group, shard, established.ballot, after, turn, messages};
+    }
+  };
+  struct Batch {
+    std::shared_ptr<Term> term;  // null if no election can discard the changes
+    uint64_t turn = 0;
+    std::string messages;
+  };
+
+  bool is_strict(const Request& request) const;
+  void send_adopted(uint64_t group, const coordinator::ReceiptLog& log);
+  void send(const Batch& batch);
+  void note_sent(std::shared_ptr<Term> term);
+  // Whether all turns of the term have committed or failed, and their messages were released.
+  bool is_resolved(const Term& term) const;
+  void end(const Term& term);
+  uint64_t first_pending_turn() const;
+
+  ShardEngine& engine_;
+  const Forward to_regions_, to_older_nodes_;
+  const Request* request_ = nullptr;
+  std::string* captured_ = nullptr;
+  std::map<uint64_t, std::shared_ptr<Term>> terms_;  // by group
+  std::map<uint64_t, std::string> unopened_;         // this turn's messages, by group or else at 0
+  std::deque<Batch> queue_;
+  uint64_t sent_ = 0, delivered_ = 0;                       // These count batches.
+  std::deque<std::pair<uint64_t, runtime::Task>> waiters_;  // each for a value of `delivered_`
+  uint64_t published_ = 0, failures_ = 0;
+  bool may_have_ended_terms_ = false;
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,214 @@
+#include "dispatch/messages/broadcast.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/dispatch/messages/outbox.h"
+
+namespace quorate::redis {
+namespace {
+
+// A node keeps this much of its own stream for members that do not respond, and as much of all
+// other streams together.
+constexpr size_t kKeptStreamBytes = size_t{8} << 20;
+// The limit for entries that are on their way to responding members, or are held back.
+constexpr size_t kActiveStreamBytes = size_t{64} << 20;
+// A sender waits this long for all responding members, and longer for a write quorum.
+constexpr uint64_t kAllMembersUs = 1'000'000, kQuorumOfMembersUs = 5'000'000;
+constexpr uint64_t kHoldBackUs = 5'000'000;
+constexpr uint64_t kStalledUs = 200'000;
+constexpr uint64_t kBroadcastTickUs = 25'000;
+
+}  // namespace
+
+Broadcast::Broadcast(ShardEngine& engine) : engine_(engine), delivery_(engine) {
+  engine.shard_cluster()->calls().serve(cluster::PeerService::messages,
+                                        std::bind_front(&Broadcast::receive, this));
+}
+
+// ---- this node's stream
+
+void Broadcast::send(std::string records, Done done) {
+  if (own_ == nullptr) {
+    own_ = std::make_unique<MessageStream>(engine_, engine_.cluster().view().self_id(),
+                                           engine_.random().next(),
+                                           std::bind_front(&Broadcast::on_response, this));
+  }
+  Result result{delivery_.deliver(records, MessageDelivery::Sender::this_node, now_us())};
+  const uint64_t since_us =
+      engine_.loop().clock().latest_us() + cluster::CallTimeout::travel_us(records.size());
+  StreamEntry entry{now_us(), {}, std::move(records)};
+  pending_.push_back(
+      {own_->end(), since_us, entry.has_messages(), std::move(result), std::move(done)});
+  for (auto& [id, copy] : copies_) {
+    const uint64_t delivered = copy.stream->delivered();
+    if (std::exchange(copy.announced, delivered) != delivered) {
+      entry.dependencies.emplace_back(id, delivered);
+    }
+  }
+  own_->append(std::move(entry));
+  own_->note_delivered({});
+  advance_own();
+}
+
+void Broadcast::on_response(uint64_t number, std::string_view counts) {
+  if (!pending_.empty() && number >= pending_.front().number) {
+    object::ByteReader in(counts);
+    Result& result = pending_[number - pending_.front().number].result;
+    for (uint64_t& receivers : result.receivers) receivers += static_cast<uint32_t>(in.varint());
+  }
+  advance_own();
+}
+
+void Broadcast::advance_own() {
+  if (own_->send()) tick_later();
+  std::erase_if(behind_, [this](const auto& member) {
+    if (own_->is_lacked_by(member.first, member.second)) return false;
+    tell_outboxes(&Outbox::note_caught_up, member.first);
+    return true;
+  });
+  while (!pending_.empty()) {
+    const MessageStream::Coverage coverage = own_->coverage(pending_.front().number);
+    const bool has_quorum = 1 + coverage.have >= engine_.cluster().view().quorum().write;
+    const uint64_t timeout_us = has_quorum ? kAllMembersUs : kQuorumOfMembersUs;
+    if (coverage.lack != 0 && now_us() < pending_.front().since_us + timeout_us) break;
+    Pending ended = std::move(pending_.front());
+    pending_.pop_front();
+    ended.result.nodes += coverage.have;
+    if (ended.has_messages) note_skipped_members(ended.number);
+    ended.done(std::move(ended.result));
+  }
+  own_->trim(kActiveStreamBytes);
+  own_->trim(kKeptStreamBytes, pending_.empty() ? own_->end() : pending_.front().number);
+}
+
+void Broadcast::note_skipped_members(uint64_t number) {
+  for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
+    if (!own_->is_lacked_by(member.id, number)) continue;
+    const bool is_new = behind_.insert_or_assign(member.id, number).second;
+    if (is_new) tell_outboxes(&Outbox::note_behind, member.id);
+  }
+}
+
+void Broadcast::tell_outboxes(void (Outbox::*note)(const object::NodeId&),
+                              const object::NodeId& node) {
+  (engine_.outbox().*note)(node);
+  for (unsigned shard = 1; shard < engine_.shards(); ++shard) {
+    engine_.engine(shard).post([note, node](ShardEngine& there) { (there.outbox().*note)(node); });
+  }
+}
+
+// ---- the streams of other nodes
+
+void Broadcast::receive(const object::NodeId& from, std::string_view bytes,
+                        cluster::PeerCalls::Reply reply) {
+  auto packet = StreamPacket::decode(bytes, now_us());
+  if (!packet) return reply({});
+  Copy& copy = copy_for(*packet, from);
+  MessageStream& stream = *copy.stream;
+  if (packet->first > stream.end() || stream.bytes() > kActiveStreamBytes) give_up_order(copy);
+  if (packet->first > stream.end()) {
+    delivery_.report_gap(packet->lost_us, "another node no longer has them");
+    stream.skip_to(packet->first, packet->lost_us);
+  }
+  stream.note_stable(packet->stable);
+  if (packet->number == stream.end()) {
+    packet->entry.reply = reply;
+    stream.append(std::move(packet->entry));
+  } else {
+    reply(stream.response());
+  }
+  deliver_ready();
+  if (is_orphan(copy)) tick_later();
+}
+
+Broadcast::Copy& Broadcast::copy_for(const StreamPacket& packet, const object::NodeId& from) {
+  Copy& copy = copies_[packet.stream];
+  if (copy.stream == nullptr) {
+    copy.stream = std::make_unique<MessageStream>(engine_, packet.origin, packet.stream,
+                                                  [](uint64_t, std::string_view) {});
+  }
+  if (copy.is_latest || from != packet.origin) return copy;
+  for (auto& [id, other] : copies_) {
+    if (other.stream->origin() == from) other.is_latest = id == packet.stream;
+  }
+  tick_later();
+  return copy;
+}
+
+// A stream of which this node has no copy is its own, or has had no entry since this node started.
+bool Broadcast::is_deliverable(const StreamEntry& entry) const {
+  return std::ranges::all_of(entry.dependencies, [this](const auto& dependency) {
+    const auto copy = copies_.find(dependency.first);
+    return copy == copies_.end() || copy->second.stream->delivered() >= dependency.second;
+  });
+}
+
+void Broadcast::deliver_next(Copy& copy) {
+  const StreamEntry& entry = *copy.stream->undelivered();
+  copy.stream->note_delivered(
+      delivery_.deliver(entry.records, MessageDelivery::Sender::other_node, entry.sent_us));
+  copy.stream->trim(kKeptStreamBytes / engine_.cluster().view().members().size());
+  copy.held_since_us.reset();
+}
+
+void Broadcast::deliver_ready() {
+  for (bool has_delivered = true; std::exchange(has_delivered, false);) {
+    for (auto& [id, copy] : copies_) {
+      const StreamEntry* const entry = copy.stream->undelivered();
+      if (entry == nullptr) continue;
+      if (is_deliverable(*entry)) {
+        deliver_next(copy);
+        has_delivered = true;
+      } else if (!copy.held_since_us) {
+        copy.held_since_us = now_us();
+        tick_later();
+      }
+    }
+  }
+}
+
+void Broadcast::give_up_order(Copy& copy) {
+  while (const StreamEntry* const entry = copy.stream->undelivered()) {
+    delivery_.report_gap(entry->sent_us, "they have not arrived in time");
+    deliver_next(copy);
+  }
+}
+
+// Whether the origin may never send the stream's entries again.
+bool Broadcast::is_orphan(const Copy& copy) const {
+  const cluster::ClusterView& view = engine_.cluster().view();
+  const cluster::ClusterView::Place place = view.find(copy.stream->origin());
+  return place == cluster::ClusterView::kNobody || !view.member(place).responds() ||
+         !copy.is_latest;
+}
+
+// ---- retries and timeouts
+
+void Broadcast::follow_view() {
+  delivery_.follow_view(engine_.cluster().view());
+  tick();
+}
+
+void Broadcast::tick() {
+  if (own_ != nullptr) advance_own();
+  // A member may hold this node's entry back, because its link to a third node is broken.
+  const bool is_stalled = !pending_.empty() && now_us() > pending_.front().since_us + kStalledUs;
+  for (auto& [id, copy] : copies_) {
+    if (copy.held_since_us && now_us() > *copy.held_since_us + kHoldBackUs) give_up_order(copy);
+    const bool is_forwarding = (is_stalled || is_orphan(copy)) && copy.stream->send();
+    if (is_forwarding || copy.held_since_us) tick_later();
+    copy.stream->trim(kKeptStreamBytes);
+  }
+  deliver_ready();
+}
+
+void Broadcast::tick_later() {
+  if (timer_ != nullptr) return;
+  timer_ = engine_.loop().start_timer(kBroadcastTickUs, 0, [this] {
+    const auto timer = std::move(timer_);
+    tick();
+  });
+}
+
+}  // namespace quorate::redis

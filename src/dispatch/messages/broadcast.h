@@ -1,0 +1,81 @@
+// Broadcast delivers a node's messages on all members: once, and in causal order
+// (docs/internals/connections.md, "Messages").
+//
+// Each node sends a MessageStream, and keeps a copy of the others'. While the origin of a stream
+// does not respond, the nodes complete each other's copies. An entry is held back until the entries
+// that its sender had delivered before it are delivered here, too.
+//
+// Thread: that of shard 0, so that the subscribers of all shards see one order.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "dispatch/messages/message_delivery.h"
+#include "dispatch/messages/message_stream.h"
+
+namespace quorate::redis {
+
+class Broadcast {
+ public:
+  struct Result {
+    ReceiverCounts receivers;
+    unsigned nodes = 1;  // So many have delivered the messages, this one included.
+  };
+  using Done = std::move_only_function<void(Result)>;
+
+  // Serves PeerService::messages from now on. REQUIRES: the engine has a ShardCluster.
+  explicit Broadcast(ShardEngine& engine);
+
+  // Calls `done`, in the order of the calls, when all responding members have delivered the records
+  // or after a timeout. REQUIRES: no command is running.
+  void send(std::string records, Done done);
+  void follow_view();
+
+ private:
+  // The stream of another node.
+  struct Copy {
+    std::unique_ptr<MessageStream> stream;
+    bool is_latest = false;  // The origin has not restarted since it sent an entry of it.
+    uint64_t announced = 1;  // The dependencies of this node's entries have said so much.
+    std::optional<uint64_t> held_since_us = {};
+  };
+  struct Pending {
+    uint64_t number = 0;
+    uint64_t since_us = 0;
+    bool has_messages = false;
+    Result result;
+    Done done;
+  };
+
+  void receive(const object::NodeId& from, std::string_view bytes, cluster::PeerCalls::Reply reply);
+  Copy& copy_for(const StreamPacket& packet, const object::NodeId& from);
+  bool is_deliverable(const StreamEntry& entry) const;
+  void deliver_next(Copy& copy);
+  void deliver_ready();
+  void give_up_order(Copy& copy);
+  bool is_orphan(const Copy& copy) const;
+  void on_response(uint64_t number, std::string_view counts);
+  void advance_own();
+  void note_skipped_members(uint64_t number);
+  void tell_outboxes(void (Outbox::*note)(const object::NodeId&), const object::NodeId& node);
+  void tick();
+  void tick_later();
+  uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
+
+  ShardEngine& engine_;
+  MessageDelivery delivery_;
+  std::unique_ptr<MessageStream> own_;  // null before the first entry
+  std::map<uint64_t, Copy> copies_;     // by the ID of their stream
+  std::deque<Pending> pending_;
+  std::map<object::NodeId, uint64_t> behind_;  // the last entry that has not waited for each
+  std::unique_ptr<runtime::Timer> timer_;      // runs while entries are on their way
+};
+
+}  // namespace quorate::redis

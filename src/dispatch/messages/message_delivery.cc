@@ -1,0 +1,116 @@
+#include "dispatch/messages/message_delivery.h"
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/runtime/log.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr uint64_t kCutOffUs = 3'000'000;
+// A group that the view no longer has may hold no further election.
+constexpr uint64_t kLastRecordUs = 10'000'000;
+constexpr std::string_view kTurnsMissing = "the last turns of a coordinator are unknown";
+
+void close_subscribers(ShardEngine& engine, std::string_view reason) {
+  size_t closed = 0;
+  for (const uint64_t id : engine.clients().ids()) {
+    const ClientState* const client = engine.clients().state_of(id);
+    if (client == nullptr || !is_subscriber(*client) || engine.is_sentinel_for(*client)) continue;
+    engine.clients().close(id);
+    ++closed;
+  }
+  if (closed == 0) return;
+  spdlog::warn("Shard {} has closed {} subscribers, which may have missed messages: {}",
+               engine.shard(), closed, reason);
+}
+
+}  // namespace
+
+ReceiverCounts MessageDelivery::deliver(std::string_view records, Sender sender, uint64_t sent_us) {
+  ReceiverCounts counts;
+  Subscriptions& subscriptions = engine_.subscriptions();
+  decode_each<MessageRecord>(records, [&](const MessageRecord& record) {
+    const bool has_term = record.source != MessageRecord::Source::no_term;
+    if (has_term && !advance(record, sent_us)) return;
+    decode_each<PubsubMessage>(record.messages, [&](const PubsubMessage& message) {
+      const bool is_wanted =
+          sender == Sender::this_node ||
+          (sent_us >= listening_since_us_ && message.kind != PubsubMessage::Kind::local_event);
+      const size_t receivers =
+          is_wanted ? subscriptions.publish(message.topic(), message.channel, message.text) : 0;
+      if (!has_term) counts.push_back(receivers);
+      if (subscriptions.has_messages()) subscriptions.deliver();
+    });
+  });
+  return counts;
+}
+
+bool MessageDelivery::advance(const MessageRecord& record, uint64_t sent_us) {
+  const auto [at, is_first] = cursors_.try_emplace({record.group, record.shard});
+  Cursor& cursor = at->second;
+  if (!is_first && std::tie(record.term, record.turn) <= std::tie(cursor.term, cursor.turn)) {
+    return false;
+  }
+  const bool is_adopted = record.source == MessageRecord::Source::successor;
+  const bool is_new_term = record.term != cursor.term;
+  const bool lacks_end = is_new_term && !is_first && cursor.turn != MessageRecord::kEndOfTerm;
+  // The numbers of a coordinator's own stream show its gaps.
+  const bool lacks_turns = is_adopted && record.after > (is_new_term ? 0 : cursor.turn);
+  if (lacks_end || lacks_turns) report_gap(sent_us, kTurnsMissing);
+  // The invalidations of a coordinator that has not ended its term may be lost with it.
+  if (is_adopted || lacks_end) invalidate_caches();
+  cursor = {record.term, record.turn};
+  await_end(record.group, cursor);
+  return true;
+}
+
+void MessageDelivery::await_end(uint64_t group, Cursor& cursor) {
+  const bool is_current = engine_.cluster().view().groups().find(group) != nullptr;
+  if (is_current || cursor.turn == MessageRecord::kEndOfTerm) return cursor.end_timer.reset();
+  if (cursor.end_timer != nullptr) return;
+  cursor.end_timer = engine_.loop().start_timer(kLastRecordUs, 0, [this, &cursor, from = now_us()] {
+    cursor.turn = MessageRecord::kEndOfTerm;
+    invalidate_caches();
+    report_gap(from, kTurnsMissing);
+  });
+}
+
+void MessageDelivery::report_gap(uint64_t until_us, std::string_view reason) {
+  if (until_us <= listening_since_us_) return;
+  invalidate_caches();
+  listening_since_us_ = now_us();
+  close_subscribers(engine_, reason);
+  for (unsigned shard = 1; shard < engine_.shards(); ++shard) {
+    engine_.engine(shard).post([reason](ShardEngine& there) { close_subscribers(there, reason); });
+  }
+}
+
+// The groups of a failed node often end together, and one invalidation is enough for them.
+void MessageDelivery::invalidate_caches() {
+  if (std::exchange(is_invalidating_, true)) return;
+  engine_.loop().post([this] {
+    is_invalidating_ = false;
+    for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
+      engine_.engine(shard).post([](ShardEngine& there) {
+        if (there.tracking().clients() != 0) there.tracking().invalidate({.all = true});
+      });
+    }
+  });
+}
+
+void MessageDelivery::follow_view(const cluster::ClusterView& view) {
+  if (std::exchange(was_alone_, view.alone())) listening_since_us_ = now_us();
+  for (auto& [name, cursor] : cursors_) await_end(name.first, cursor);
+  const auto responding =
+      std::ranges::count_if(view.members(), &cluster::ClusterView::Node::responds);
+  if (2 * responding > std::ssize(view.members())) return cut_off_timer_.reset();
+  if (cut_off_timer_ != nullptr) return;
+  cut_off_timer_ = engine_.loop().start_timer(
+      kCutOffUs, 0, [this] { report_gap(now_us(), "this node is cut off from the majority"); });
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,58 @@
+// MessageDelivery hands the messages of all nodes to this node's subscribers. It delivers those of
+// a turn once, whether they come from the turn's coordinator or from its successor.
+//
+// If messages may be missing, it reports a *gap*: it closes the subscribers, and invalidates all
+// keys of tracking clients. Thread: that of shard 0. Times: this node's monotonic clock.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/messages/message.h"
+
+namespace quorate::redis {
+
+// The number of subscribers for each message that belongs to no turn.
+using ReceiverCounts = std::vector<uint64_t>;
+
+class MessageDelivery {
+ public:
+  explicit MessageDelivery(ShardEngine& engine) : engine_(engine) {}
+
+  enum class Sender : uint8_t { this_node, other_node };
+  // REQUIRES: no command is running.
+  ReceiverCounts deliver(std::string_view records, Sender sender, uint64_t sent_us);
+  // Messages that were sent until that time may be missing. REQUIRES: `reason` is a literal.
+  void report_gap(uint64_t until_us, std::string_view reason);
+  void follow_view(const cluster::ClusterView& view);
+
+ private:
+  // How far the messages of a group were delivered.
+  struct Cursor {
+    storage::Ballot term;
+    uint64_t turn = 0;
+    std::unique_ptr<runtime::Timer> end_timer = nullptr;  // runs while the view lacks the group
+  };
+
+  // Returns whether the record is new.
+  bool advance(const MessageRecord& record, uint64_t sent_us);
+  void await_end(uint64_t group, Cursor& cursor);
+  void invalidate_caches();
+  uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
+
+  ShardEngine& engine_;
+  std::map<std::pair<uint64_t, uint64_t>, Cursor> cursors_;  // by group and shard
+  // No subscriber expects a message of another node that was sent before this.
+  uint64_t listening_since_us_ = now_us();
+  bool was_alone_ = true;
+  bool is_invalidating_ = false;
+  std::unique_ptr<runtime::Timer> cut_off_timer_;  // null while this node has a majority
+};
+
+}  // namespace quorate::redis

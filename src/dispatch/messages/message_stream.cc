@@ -1,0 +1,183 @@
+#include "dispatch/messages/message_stream.h"
+
+#include <algorithm>
+
+namespace quorate::redis {
+namespace {
+
+constexpr uint64_t kPacketTimeoutUs = 2'000'000;
+constexpr uint64_t kPacketRetryUs = 20'000;
+
+// The result is never too early, even if the sender's clock runs faster.
+uint64_t time_of_age(uint64_t age_us, uint64_t now_us) {
+  return now_us - std::min(age_us - age_us / 32, now_us);
+}
+
+size_t memory_of(const StreamEntry& entry) { return sizeof entry + entry.records.capacity(); }
+
+}  // namespace
+
+bool StreamEntry::has_messages() const {
+  size_t bytes = 0;
+  decode_each<MessageRecord>(records, [&](const auto& record) { bytes += record.messages.size(); });
+  return bytes != 0;
+}
+
+std::optional<StreamPacket> StreamPacket::decode(std::string_view bytes, uint64_t now_us) {
+  object::ByteReader in(bytes);
+  StreamPacket packet;
+  std::ranges::copy(in.raw(packet.origin.size()), packet.origin.begin());
+  packet.stream = in.fixed64();
+  packet.first = in.varint();
+  packet.stable = in.varint();
+  packet.lost_us = time_of_age(in.varint(), now_us);
+  if (in.remaining() != 0) {
+    packet.number = in.varint();
+    packet.entry.sent_us = time_of_age(in.varint(), now_us);
+    for (uint64_t left = in.count(sizeof(uint64_t)); left > 0; --left) {
+      const uint64_t stream = in.fixed64();
+      packet.entry.dependencies.emplace_back(stream, in.varint());
+    }
+    packet.entry.records = in.raw(in.remaining());
+  }
+  if (!in.ok() || packet.first > INT64_MAX) return std::nullopt;
+  return packet;
+}
+
+std::string MessageStream::encode(uint64_t number) const {
+  std::string bytes(origin_.begin(), origin_.end());
+  object::ByteWriter out(bytes);
+  out.fixed64(id_);
+  out.varint(first_);
+  out.varint(stable_);
+  out.varint(lost_us_ == 0 ? UINT64_MAX : now_us() - lost_us_);
+  if (number == 0) return bytes;
+  const StreamEntry& entry = entries_[number - first_];
+  out.varint(number);
+  out.varint(now_us() - entry.sent_us);
+  out.varint(entry.dependencies.size());
+  for (const auto& [stream, delivered] : entry.dependencies) {
+    out.fixed64(stream);
+    out.varint(delivered);
+  }
+  out.raw(entry.records);
+  return bytes;
+}
+
+// ---- the entries
+
+void MessageStream::append(StreamEntry entry) {
+  bytes_ += memory_of(entries_.emplace_back(std::move(entry)));
+}
+
+void MessageStream::note_delivered(const ReceiverCounts& counts) {
+  QUORATE_ASSERT(delivered_ < end());
+  const auto reply = std::exchange(entries_[delivered_ - first_].reply, std::nullopt);
+  ++delivered_;
+  if (reply) (*reply)(response(counts));
+}
+
+std::string MessageStream::response(const ReceiverCounts& counts) const {
+  std::string bytes;
+  object::ByteWriter out(bytes);
+  out.varint(end());
+  out.varint(delivered_);
+  for (const uint64_t count : counts) out.varint(count);
+  return bytes;
+}
+
+void MessageStream::skip_to(uint64_t first, uint64_t lost_us) {
+  QUORATE_ASSERT(delivered_ == end() && first > end());
+  trim(0);
+  first_ = delivered_ = first;
+  lost_us_ = std::max(lost_us_, lost_us);
+}
+
+void MessageStream::trim(size_t bytes_max, uint64_t keep_from) {
+  keep_from = std::min(keep_from, delivered_);
+  for (; first_ < keep_from && (first_ < stable_ || bytes_ > bytes_max); ++first_) {
+    const StreamEntry& oldest = entries_.front();
+    if (oldest.has_messages()) lost_us_ = std::max(lost_us_, oldest.sent_us);
+    bytes_ -= memory_of(oldest);
+    entries_.pop_front();
+  }
+}
+
+// ---- sending
+
+bool MessageStream::is_receiver(const object::NodeId& node) const {
+  return node != origin_ && node != engine_.cluster().view().self_id();
+}
+
+bool MessageStream::send() {
+  if (stable_ >= end()) return false;
+  bool has_work = false;
+  uint64_t stable = end();
+  for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
+    if (!is_receiver(member.id)) continue;
+    Peer& peer = peers_[member.id];
+    stable = std::min(stable, peer.delivered);
+    if (peer.delivered >= end() || !member.responds()) continue;
+    has_work = true;
+    send_to(member.id, peer);
+  }
+  note_stable(stable);
+  return has_work;
+}
+
+void MessageStream::send_to(const object::NodeId& node, Peer& peer) {
+  if (peer.next != 0) peer.next = std::max(peer.next, first_);
+  while (peer.next != 0 && peer.next < end()) call(node, peer, peer.next++);
+  if (peer.calls != 0 || now_us() < peer.retry_us) return;
+  peer.retry_us = now_us() + kPacketRetryUs;
+  call(node, peer, 0);
+}
+
+// An entry that no link can carry is soon dropped, which makes it a gap.
+void MessageStream::call(const object::NodeId& node, Peer& peer, uint64_t number) {
+  const std::string packet = encode(number);
+  if (packet.size() > cluster::kMessageBodyBytesMax - 1024) return;
+  ++peer.calls;
+  engine_.shard_cluster()->calls().call(
+      node, cluster::PeerService::messages, packet,
+      cluster::CallTimeout::while_healthy(kPacketTimeoutUs),
+      [this, node, number, attempt = peer.attempt](cluster::PeerCalls::Response response) {
+        on_response(peers_.at(node), number, attempt, response.value_or(std::string_view()));
+      });
+}
+
+void MessageStream::on_response(Peer& peer, uint64_t number, uint64_t attempt,
+                                std::string_view response) {
+  object::ByteReader in(response);
+  const uint64_t expected = in.varint(), delivered = in.varint();
+  if (attempt == peer.attempt && in.ok() && expected > number) {
+    --peer.calls;
+    if (number == 0 && peer.calls == 0) peer.next = std::min(expected, end());
+  } else if (attempt == peer.attempt) {
+    peer = {.delivered = peer.delivered, .attempt = attempt + 1, .retry_us = peer.retry_us};
+  }
+  if (!in.ok()) return;
+  peer.delivered = std::max(peer.delivered, std::min(delivered, end()));
+  responded_(number, in.raw(in.remaining()));
+}
+
+bool MessageStream::is_lacked_by(const object::NodeId& node, uint64_t number) const {
+  const auto peer = peers_.find(node);
+  return peer != peers_.end() && peer->second.delivered <= number;
+}
+
+MessageStream::Coverage MessageStream::coverage(uint64_t number) const {
+  Coverage coverage;
+  for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
+    const auto peer = peers_.find(member.id);
+    if (peer == peers_.end()) continue;
+    if (peer->second.delivered > number) {
+      ++coverage.have;
+    } else if (member.responds()) {
+      ++coverage.lack;
+    }
+  }
+  return coverage;
+}
+
+}  // namespace quorate::redis

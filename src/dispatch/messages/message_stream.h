@@ -1,0 +1,120 @@
+// MessageStream is the numbered sequence of entries that one incarnation of a node broadcasts, or
+// another node's copy of it. It keeps the entries that some member may lack, and sends them.
+//
+//   packet   = origin, stream fixed64, first, stable, age of the last loss, entry
+//   entry    = nothing in a probe, or number, age, dependencies, records (message.h)
+//   dependencies = count, (stream fixed64, number) …
+//   response = the number that is expected next, the first that is not delivered, receivers …
+//
+// Nodes share no clock, so times travel as ages in microseconds. Thread: that of shard 0.
+#pragma once
+
+#include <boost/container/flat_map.hpp>
+#include <boost/container/small_vector.hpp>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+
+#include "dispatch/messages/message_delivery.h"
+
+namespace quorate::redis {
+
+struct StreamEntry {
+  uint64_t sent_us = 0;
+  // The sender had delivered the entries of each stream below this number. A stream is named only
+  // if that number has grown since the previous entry.
+  boost::container::small_vector<std::pair<uint64_t, uint64_t>, 2> dependencies = {};
+  std::string records = {};
+  std::optional<cluster::PeerCalls::Reply> reply = {};  // It is sent at the delivery.
+
+  bool has_messages() const;
+};
+
+struct StreamPacket {
+  object::NodeId origin{};
+  uint64_t stream = 0;
+  uint64_t first = 0;    // The sender no longer has the entries below this number.
+  uint64_t stable = 0;   // All members have those below this one.
+  uint64_t lost_us = 0;  // when the last message below `first` was sent, or 0
+  uint64_t number = 0;   // that of the entry, or 0 in a probe
+  StreamEntry entry = {};
+
+  static std::optional<StreamPacket> decode(std::string_view bytes, uint64_t now_us);
+};
+
+class MessageStream {
+ public:
+  // Receives the number of an entry, or 0 after a probe, and the encoded counts of its receivers.
+  using Responded = std::function<void(uint64_t number, std::string_view counts)>;
+
+  // REQUIRES: it lives as long as the engine's loop runs.
+  MessageStream(ShardEngine& engine, const object::NodeId& origin, uint64_t id, Responded responded)
+      : engine_(engine), origin_(origin), id_(id), responded_(std::move(responded)) {}
+  MessageStream(const MessageStream&) = delete;
+  MessageStream& operator=(const MessageStream&) = delete;
+
+  const object::NodeId& origin() const { return origin_; }
+  // The number of the next entry, and that of the first which this node has not delivered.
+  uint64_t end() const { return first_ + entries_.size(); }
+  uint64_t delivered() const { return delivered_; }
+  size_t bytes() const { return bytes_; }
+  // Returns null if all entries are delivered.
+  const StreamEntry* undelivered() const {
+    return delivered_ == end() ? nullptr : &entries_[delivered_ - first_];
+  }
+
+  void append(StreamEntry entry);
+  // Acknowledges the entry that undelivered() returns.
+  void note_delivered(const ReceiverCounts& counts);
+  std::string response(const ReceiverCounts& counts = {}) const;
+  // Continues after a gap. REQUIRES: all entries are delivered, and `first` is above end().
+  void skip_to(uint64_t first, uint64_t lost_us);
+  void note_stable(uint64_t stable) { stable_ = std::max(stable_, stable); }
+  // Drops the entries that are stable, and the oldest ones beyond the limit. It keeps those that
+  // are not delivered, and those from `keep_from` on.
+  void trim(size_t bytes_max, uint64_t keep_from = UINT64_MAX);
+
+  // Sends what the responding members lack. Returns false once they have everything.
+  bool send();
+  // Counts the other members that have delivered the entry, and the responding ones that have not.
+  struct Coverage {
+    unsigned have = 0, lack = 0;
+  };
+  Coverage coverage(uint64_t number) const;
+  bool is_lacked_by(const object::NodeId& node, uint64_t number) const;
+
+ private:
+  // What this node knows of another member's copy.
+  struct Peer {
+    uint64_t next = 0;  // the entry to send next, or 0 if a probe must find it
+    uint64_t delivered = 1;
+    uint64_t attempt = 0;  // It changes with each failure, and earlier calls no longer count.
+    unsigned calls = 0;
+    uint64_t retry_us = 0;
+  };
+
+  bool is_receiver(const object::NodeId& node) const;
+  void send_to(const object::NodeId& node, Peer& peer);
+  void call(const object::NodeId& node, Peer& peer, uint64_t number);
+  void on_response(Peer& peer, uint64_t number, uint64_t attempt, std::string_view response);
+  std::string encode(uint64_t number) const;
+  uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
+
+  ShardEngine& engine_;
+  const object::NodeId origin_;
+  const uint64_t id_;
+  const Responded responded_;
+  std::deque<StreamEntry> entries_;
+  uint64_t first_ = 1, delivered_ = 1, stable_ = 1;
+  uint64_t lost_us_ = 0;
+  size_t bytes_ = 0;
+  boost::container::flat_map<object::NodeId, Peer> peers_;
+};
+
+}  // namespace quorate::redis

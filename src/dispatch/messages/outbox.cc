@@ -1,0 +1,101 @@
+#include "quorate/dispatch/messages/outbox.h"
+
+#include <utility>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+
+#include "dispatch/messages/broadcast.h"
+
+namespace quorate::redis {
+
+Outbox::Outbox(ShardEngine& engine) : engine_(engine) {}
+
+Outbox::~Outbox() = default;
+
+void Outbox::serve_peers() {
+  if (engine_.shard() == 0) broadcast_ = std::make_unique<Broadcast>(engine_);
+}
+
+// An empty entry introduces this node's stream to the members that have just started.
+void Outbox::follow_view() {
+  if (broadcast_ == nullptr) return;
+  broadcast_->follow_view();
+  if (is_usable()) open_bundle();
+}
+
+bool Outbox::is_usable() const {
+  return engine_.clustered() && engine_.cluster().view().data_format() >= cluster::kRecoveryFormat;
+}
+
+void Outbox::Bundle::seal_messages() {
+  if (!messages.empty()) MessageRecord{.messages = messages}.encode(records);
+  messages.clear();
+}
+
+Outbox::Bundle& Outbox::open_bundle() {
+  constexpr size_t kBundleBytes = size_t{1} << 20;
+  const bool has_room =
+      !bundles_.empty() &&
+      bundles_.back().records.size() + bundles_.back().messages.size() < kBundleBytes;
+  return has_room ? bundles_.back() : bundles_.emplace_back();
+}
+
+void Outbox::add(const PubsubMessage& message) {
+  Bundle& bundle = open_bundle();
+  message.encode(bundle.messages);
+  ++bundle.counted;
+}
+
+void Outbox::add(const MessageRecord& record) {
+  QUORATE_ASSERT(record.source != MessageRecord::Source::no_term);
+  Bundle& bundle = open_bundle();
+  bundle.seal_messages();
+  record.encode(bundle.records);
+}
+
+void Outbox::when_delivered(Delivered done) {
+  Bundle& bundle = bundles_.empty() ? open_bundle() : bundles_.back();
+  bundle.waiters.push_back({bundle.counted, std::move(done)});
+}
+
+bool Outbox::flush() {
+  if (bundles_.empty()) [[likely]]
+    return false;
+  for (Bundle& bundle : std::exchange(bundles_, {})) send(std::move(bundle));
+  return true;
+}
+
+runtime::Async<bool> Outbox::await_catch_up(object::NodeId node) {
+  constexpr uint64_t kCatchUpUs = 2'000'000;
+  if (!is_behind(node)) co_return true;
+  runtime::Future<bool> has_caught_up(engine_.loop());
+  behind_[node].emplace_back(has_caught_up.setter());
+  has_caught_up.set_after(kCatchUpUs, false);
+  co_return co_await has_caught_up;
+}
+
+void Outbox::note_caught_up(const object::NodeId& node) {
+  for (const auto& resume : behind_[node]) resume(true);
+  behind_.erase(node);
+}
+
+void Outbox::send(Bundle bundle) {
+  bundle.seal_messages();
+  waiters_.push_back(std::move(bundle.waiters));
+  const auto notify = [this](const Broadcast::Result& result) {
+    std::vector<Waiter> waiters = std::move(waiters_.front());
+    waiters_.pop_front();
+    for (Waiter& waiter : waiters) {
+      waiter.done(waiter.counted == 0 ? 0 : result.receivers[waiter.counted - 1], result.nodes);
+    }
+  };
+  if (broadcast_ != nullptr) return broadcast_->send(std::move(bundle.records), notify);
+  engine_.engine(0).post([records = std::move(bundle.records), &origin = engine_.loop(),
+                          notify](ShardEngine& first) mutable {
+    first.outbox().broadcast_->send(std::move(records), [&origin, notify](auto result) {
+      origin.post(std::bind_front(notify, std::move(result)));
+    });
+  });
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,211 @@
+#include "quorate/dispatch/messages/turn_effects.h"
+
+#include <algorithm>
+
+#include "quorate/coordinator/election/receipts.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/messages/outbox.h"
+
+namespace quorate::redis {
+namespace {
+
+// The section of a ReceiptLog that has the messages. No sender of requests has this ID.
+constexpr uint64_t kEffectsSender = 0;
+
+}  // namespace
+
+// ---- messages of commands
+
+void TurnEffects::publish(const PubsubMessage& message, uint16_t slot) {
+  if (captured_ != nullptr) return message.encode(*captured_);
+  if (!engine_.outbox().is_usable()) return publish(message);
+  message.encode(unopened_[engine_.cluster().view().group_of(slot)]);
+}
+
+// A request that only publishes gets a turn too, so that its receipt prevents a repetition.
+void TurnEffects::publish(const PubsubMessage& message) {
+  if (captured_ != nullptr) return message.encode(*captured_);
+  if (request_ == nullptr || !engine_.outbox().is_usable()) {
+    publish_in_region(message);
+    if (!message.is_event()) to_regions_(message);
+    return;
+  }
+  const uint16_t slot = request_->keys[0].slot;
+  coordinator::Terms& terms = engine_.shard_cluster()->terms();
+  if (is_strict(*request_) && terms.term_of(slot)) terms.confirm(slot);
+  ++published_;
+  publish(message, slot);
+}
+
+bool TurnEffects::is_strict(const Request& request) const {
+  const cluster::ClusterView& view = engine_.cluster().view();
+  return view.has_recovery() && request.quorums.in(view.quorum()).write >= view.quorum().write &&
+         !view.conflict_policies().sloppy(request.keys[0].name);
+}
+
+void TurnEffects::publish_in_region(const PubsubMessage& message) {
+  if (engine_.outbox().is_usable()) return engine_.outbox().add(message);
+  engine_.subscriptions().publish(message.topic(), message.channel, message.text);
+  if (message.kind != PubsubMessage::Kind::local_event) to_older_nodes_(message);
+}
+
+void TurnEffects::publish_captured(std::string messages) {
+  if (engine_.outbox().is_usable()) return queue_.push_back({nullptr, 0, std::move(messages)});
+  decode_each<PubsubMessage>(messages, [this](const PubsubMessage& message) { publish(message); });
+  engine_.subscriptions().deliver();
+}
+
+// ---- turns
+
+// If the messages are too large for the log, its record says that they are missing.
+void TurnEffects::on_turn(uint64_t group, uint64_t turn, bool is_strict, std::string& sections) {
+  const auto at = terms_.find(group);
+  if (at == terms_.end()) return;
+  Term& term = *at->second;
+  term.last_turn = turn;
+  if (!is_strict || !unopened_.contains(group)) [[likely]]
+    return;
+  std::string messages = std::move(unopened_.extract(group).mapped());
+  const uint64_t after = std::exchange(term.last_with_messages, turn);
+  const bool fits = messages.size() <= coordinator::Receipts::kWriteReplyBytesMax;
+  std::string record;
+  (fits ? term.record(after, turn, messages) : term.record(turn, turn)).encode(record);
+  term.undelivered.push_back(turn);
+  coordinator::ReceiptSection{kEffectsSender, term.undelivered.front(), turn, record}.encode(
+      sections);
+  queue_.push_back({at->second, turn, std::move(messages)});
+}
+
+uint64_t TurnEffects::first_pending_turn() const {
+  return engine_.shard_cluster()->replicator().write_quorum().first_pending_turn();
+}
+
+void TurnEffects::release() {
+  for (; !queue_.empty() && queue_.front().turn < first_pending_turn(); queue_.pop_front()) {
+    send(queue_.front());
+    note_sent(queue_.front().term);
+  }
+}
+
+void TurnEffects::send(const Batch& batch) {
+  if (Term* const term = batch.term.get()) {
+    term->has_failed = term->has_failed || term->established.committed() < batch.turn;
+    if (term->has_failed) {
+      ++failures_;
+      return;
+    }
+    engine_.outbox().add(term->record(0, batch.turn, batch.messages));
+    term->reported = batch.turn;
+  }
+  decode_each<PubsubMessage>(batch.messages, [&](const PubsubMessage& message) {
+    if (batch.term == nullptr) engine_.outbox().add(message);
+    if (!message.is_event()) to_regions_(message);
+  });
+}
+
+void TurnEffects::note_sent(std::shared_ptr<Term> term) {
+  ++sent_;
+  engine_.outbox().when_delivered([this, term = std::move(term)](uint64_t, unsigned) {
+    if (term != nullptr && !term->has_failed) term->undelivered.pop_front();
+    for (++delivered_; !waiters_.empty() && waiters_.front().first <= delivered_;) {
+      engine_.loop().post(std::move(waiters_.front().second));
+      waiters_.pop_front();
+    }
+  });
+}
+
+// Changes that the journal could not take are sent in a later turn.
+void TurnEffects::end_turn() {
+  const storage::Journal& journal = engine_.store().journal();
+  if (!unopened_.empty() && (engine_.store().write_refusal().empty() ||
+                             journal.written_position() == journal.end_position())) {
+    for (auto& [group, messages] : std::exchange(unopened_, {})) {
+      queue_.push_back({nullptr, 0, std::move(messages)});
+    }
+  }
+  release();
+  if (!std::exchange(may_have_ended_terms_, false)) return;
+  std::erase_if(terms_, [this](const auto& of) {
+    const Term& term = *of.second;
+    if (engine_.shard_cluster()->terms().serves({of.first, term.established.ballot.round})) {
+      return false;
+    }
+    may_have_ended_terms_ = may_have_ended_terms_ || !is_resolved(term);
+    if (is_resolved(term)) end(term);
+    return is_resolved(term);
+  });
+}
+
+void TurnEffects::when_delivered(runtime::Task done) {
+  const uint64_t batches = sent_ + queue_.size();
+  if (delivered_ == batches) return engine_.loop().post(std::move(done));
+  waiters_.emplace_back(batches, std::move(done));
+}
+
+runtime::Async<bool> TurnEffects::await_delivery() {
+  if (delivered_ == sent_ + queue_.size()) co_return true;
+  const runtime::Signal delivered;
+  when_delivered(delivered.sender());
+  co_await delivered;
+  co_return true;
+}
+
+uint64_t TurnEffects::first_undelivered_turn(uint64_t group) const {
+  const auto at = terms_.find(group);
+  if (at == terms_.end() || at->second->undelivered.empty()) return UINT64_MAX;
+  return at->second->undelivered.front();
+}
+
+// ---- terms
+
+void TurnEffects::on_established(Established term,
+                                 std::span<const coordinator::ReceiptLog> adopted) {
+  const uint64_t group = term.group;
+  const auto own = std::make_shared<Term>(Term{std::move(term), engine_.shard()});
+  terms_[group] = own;
+  may_have_ended_terms_ = true;  // The winner in a group that is being drained serves nothing.
+  if (!engine_.outbox().is_usable() || !engine_.cluster().view().has_recovery()) return;
+  for (const coordinator::ReceiptLog& log : adopted) send_adopted(group, log);
+  engine_.outbox().add(own->record(0, 0));
+  own->reported = 0;
+  own->undelivered.push_back(0);
+  for (auto& [batches, done] : waiters_) batches += batches > sent_ ? 1 : 0;
+  note_sent(own);
+}
+
+void TurnEffects::send_adopted(uint64_t group, const coordinator::ReceiptLog& log) {
+  constexpr auto kSource = MessageRecord::Source::successor;
+  const MessageRecord last{kSource,    group,      engine_.shard(),
+                           log.term(), log.from(), MessageRecord::kEndOfTerm};
+  for (const std::string_view records : log.records_of(kEffectsSender)) {
+    decode_each<MessageRecord>(records, [&](MessageRecord record) {
+      record.source = kSource;
+      engine_.outbox().add(record);
+    });
+  }
+  engine_.outbox().add(last);
+}
+
+bool TurnEffects::is_resolved(const Term& term) const {
+  return term.last_turn < first_pending_turn();
+}
+
+void TurnEffects::end(const Term& term) {
+  if (!term.reported || term.has_failed || term.established.committed() < term.last_turn) return;
+  engine_.outbox().add(term.record(0, MessageRecord::kEndOfTerm));
+}
+
+// A successor's log may begin in the middle of the term. The other nodes then need to know that
+// they have all earlier messages.
+void TurnEffects::report_progress(Report report) {
+  if (!engine_.outbox().is_usable() || !engine_.cluster().view().has_recovery()) return;
+  release();
+  for (const auto& [group, term] : terms_) {
+    const uint64_t turn = std::min(term->established.committed(), first_pending_turn() - 1);
+    if (term->has_failed || (report == Report::changes && term->reported == turn)) continue;
+    engine_.outbox().add(term->record(0, turn));
+    term->reported = turn;
+  }
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,47 @@
+#include "quorate/storage/store/absent_keys.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace quorate::storage {
+
+uint64_t AbsentKeys::ticket_of(const object::Key& key) {
+  auto& [current, previous] = tickets_;
+  if (current.size() == kRemembered) previous = std::exchange(current, {});
+  const auto [at, is_new] = current.try_emplace(id_of(key));
+  if (!is_new) return at->second;
+  const auto old = previous.find(id_of(key));
+  at->second = old != previous.end() ? old->second : ++last_ticket_;
+  return at->second;
+}
+
+void AbsentKeys::note_removed(const object::Key& key, object::ActorId author, object::Hlc time) {
+  rings_.resize(kRings);
+  Ring& ring = rings_[id_of(key) % kRings];
+  const size_t place = ring.written++ % (kRemembered / kRings);
+  Removed& oldest =
+      place < ring.removals.size() ? ring.removals[place] : ring.removals.emplace_back();
+  ring.forgotten = std::max(ring.forgotten, oldest.time);
+  oldest = {id_of(key), time, author};
+}
+
+void AbsentKeys::note_unknown_removals(uint64_t now_ms) {
+  known_since_ = std::max(known_since_, object::hlc_at(now_ms));
+}
+
+bool AbsentKeys::may_follow(object::ActorId author, object::Hlc time, const Moment& moment) const {
+  const uint64_t skew_ms = clock_of(author) == moment.clock ? 0 : kSkewMs;
+  return time + object::hlc_at(skew_ms) > moment.time;
+}
+
+bool AbsentKeys::may_be_removed_since(const object::Key& key, const Moment& moment) const {
+  if (known_since_ > moment.time) return true;
+  if (rings_.empty()) return false;
+  const Ring& ring = rings_[id_of(key) % kRings];
+  return ring.forgotten + object::hlc_at(kSkewMs) > moment.time ||
+         std::ranges::any_of(ring.removals, [&](const Removed& removal) {
+           return removal.id == id_of(key) && may_follow(removal.author, removal.time, moment);
+         });
+}
+
+}  // namespace quorate::storage

@@ -1,0 +1,217 @@
+// Messages, watches and waits survive a failover, as keys do.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <string>
+#include <vector>
+
+#include "sim/cluster_setup_fixture.h"
+#include "sim/connection_history.h"
+#include "sim/seeds.h"
+
+namespace quorate::sim {
+namespace {
+
+using redis::array;
+using redis::bulk;
+using redis::integer;
+using redis::kNullArray;
+using redis::kOk;
+using redis::Words;
+using testing::ElementsAre;
+using testing::HasSubstr;
+using testing::StartsWith;
+
+class ConnectionHistories : public ClusterSetupFixture {
+ protected:
+  static void expect_no_violation(ConnectionHistory::Options options, uint64_t usual_seeds) {
+    const Seeds seeds = Seeds::from_environment(usual_seeds);
+    size_t messages = 0;
+    for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
+      ConnectionHistory history(seed, options);
+      EXPECT_EQ(history.run(), "") << "QUORATE_SEED=" << seed;
+      messages += history.checked_messages();
+    }
+    // The last faults of a single history may close all its subscribers.
+    if (seeds.count > 1 || options.has_single_fault) EXPECT_GT(messages, 50 * seeds.count);
+  }
+};
+
+TEST_F(ConnectionHistories, HoldOnThreeNodes) { expect_no_violation({}, 16); }
+
+TEST_F(ConnectionHistories, HoldWithTwoShards) { expect_no_violation({.shards = 2}, 8); }
+
+TEST_F(ConnectionHistories, HoldOnFiveNodes) { expect_no_violation({.nodes = 5}, 8); }
+
+TEST_F(ConnectionHistories, HideOneFaultOnThreeNodes) {
+  expect_no_violation({.has_single_fault = true}, 16);
+}
+
+TEST_F(ConnectionHistories, HideOneFaultOnFiveNodes) {
+  expect_no_violation({.nodes = 5, .has_single_fault = true}, 8);
+}
+
+// Node 0 coordinates at first, and node 1 takes over from it.
+class Connections : public ClusterSetupFixture {
+ protected:
+  void SetUp() override {
+    ClusterSetupFixture::SetUp();
+    cluster_.set_up({MembershipKind::gossip, 1, cluster::Coordinators::single});
+    cluster_.set_weights({3, 2, 1});
+    cluster_.start();
+    run_for(4 * kSecond);
+  }
+  void run_for(uint64_t us) { cluster_.world().run_for(us); }
+  SimClient blocked(unsigned node, const Words& request) {
+    SimClient client(cluster_, node);
+    client.send({request});
+    run_for(100 * kMs);
+    return client;
+  }
+  SimClient subscriber(unsigned node) {
+    SimClient client(cluster_, node);
+    client.run({"SUBSCRIBE", "news"});
+    return client;
+  }
+  // What the node has not delivered yet is lost.
+  void crash(unsigned node) {
+    cluster_.crash(node);
+    for (unsigned other = 1; other < 3; ++other) cluster_.cut(node, (node + other) % 3);
+    cluster_.heal();
+    run_for(3 * kSecond);
+  }
+  static std::string exec(SimClient& client) {
+    return client.pipeline({{"MULTI"}, {"PING"}, {"EXEC"}}).at(2);
+  }
+
+  SimCluster cluster_{9, 3, {}, {.delay = {100, 500}}};
+};
+
+TEST_F(Connections, ServeABlockedClientBeforeTheNextCommand) {
+  const std::vector<std::vector<Words>> cases{
+      {{"BLPOP", "other", "key", "0"}, {"RPUSH", "key", "job"}},
+      {{"BLMOVE", "key", "taken", "LEFT", "LEFT", "0"}, {"RPUSH", "key", "job"}},
+      {{"BZPOPMIN", "key", "0"}, {"ZADD", "key", "1", "job"}},
+      {{"XREAD", "BLOCK", "0", "STREAMS", "key", "$"}, {"XADD", "key", "*", "job", "1"}}};
+  for (const unsigned node : {0U, 1U}) {
+    for (const std::vector<Words>& requests : cases) {
+      SimClient worker = blocked(node, requests[0]);
+      SimClient(cluster_, 2).pipeline({requests[1], {"DEL", "key"}});
+      EXPECT_THAT(worker.replies(), ElementsAre(HasSubstr("job"))) << requests[0][0];
+    }
+  }
+}
+
+TEST_F(Connections, GetAPoppedElementFromItsReceipt) {
+  SimClient worker = blocked(2, {"BLPOP", "jobs", "0"});
+  cluster_.block(0, 2);
+  blocked(1, {"RPUSH", "jobs", "a", "b"});
+  crash(0);
+  EXPECT_THAT(worker.replies(), ElementsAre(array({bulk("jobs"), bulk("a")})));
+  EXPECT_EQ(cluster_.run(1, {"LRANGE", "jobs", "0", "-1"}), array({bulk("b")}));
+}
+
+TEST_F(Connections, PutBackElementsThatAreNotCollected) {
+  blocked(2, {"BLMPOP", "0", "1", "list", "RIGHT", "COUNT", "2"});
+  blocked(2, {"BZPOPMIN", "zset", "0"});
+  cluster_.block(0, 2);
+  SimClient(cluster_, 1).send({{"RPUSH", "list", "a", "b", "c"}, {"ZADD", "zset", "1.5", "a"}});
+  run_for(50 * kMs);
+  crash(2);
+  EXPECT_EQ(cluster_.run(1, {"LRANGE", "list", "0", "-1"}),
+            array({bulk("a"), bulk("b"), bulk("c")}));
+  EXPECT_EQ(cluster_.run(1, {"ZSCORE", "zset", "a"}), bulk("1.5"));
+}
+
+TEST_F(Connections, DeliverAnElementOnceAfterAPauseOfTheWorkersNode) {
+  SimClient worker = blocked(2, {"BLPOP", "jobs", "0"});
+  cluster_.pause(2, 4 * kSecond);
+  cluster_.run(1, {"RPUSH", "jobs", "a"});
+  run_for(2 * kSecond);
+  EXPECT_EQ(cluster_.run(1, {"LPOP", "jobs"}), bulk("a"));
+  run_for(5 * kSecond);
+  cluster_.run(1, {"RPUSH", "jobs", "b"});
+  EXPECT_THAT(worker.replies(), ElementsAre(array({bulk("jobs"), bulk("b")})));
+}
+
+TEST_F(Connections, KeepWaitingThroughAFailoverAfterAllFollowersHaveRestarted) {
+  cluster_.run(0, {"SET", "key", "value"});
+  for (const unsigned node : {1U, 2U}) {
+    crash(node);
+    cluster_.start(node);
+    run_for(5 * kSecond);
+  }
+  SimClient worker = blocked(2, {"BLPOP", "jobs", "0"});
+  const SimClient listener = subscriber(2);
+  crash(0);
+  cluster_.run(1, {"RPUSH", "jobs", "a"});
+  EXPECT_THAT(worker.replies(), ElementsAre(array({bulk("jobs"), bulk("a")})));
+  EXPECT_FALSE(listener.is_closed());
+}
+
+TEST_F(Connections, NoticeAWatchedKeyThatTheNextCoordinatorHasNeverSeen) {
+  SimClient changed(cluster_, 2), unchanged(cluster_, 2);
+  SimClient(cluster_, 0).pipeline({{"SET", "{k}gone", "v"}, {"DEL", "{k}gone"}});
+  changed.run({"WATCH", "{k}brief"});
+  unchanged.run({"WATCH", "{k}gone"});
+  cluster_.block(0, 1);
+  SimClient(cluster_, 0).pipeline({{"SET", "{k}brief", "v"}, {"DEL", "{k}brief"}});
+  crash(0);
+  EXPECT_EQ(exec(changed), kNullArray);
+  EXPECT_EQ(exec(unchanged), "*1\r\n+PONG\r\n");
+}
+
+TEST_F(Connections, GetAMessageFromAThirdNodeIfItsSenderHasCrashed) {
+  SimClient listener = subscriber(2);
+  cluster_.block(1, 2);
+  blocked(1, {"PUBLISH", "news", "first"});
+  blocked(0, {"PUBLISH", "news", "second"});
+  crash(1);
+  EXPECT_THAT(listener.messages(), ElementsAre(HasSubstr("first"), HasSubstr("second")));
+  EXPECT_FALSE(listener.is_closed());
+}
+
+TEST_F(Connections, CloseSubscribersOnceWhenTheirNodeIsCutOff) {
+  const SimClient first = subscriber(2), healthy = subscriber(1);
+  cluster_.part({2}, {0, 1});
+  run_for(8 * kSecond);
+  EXPECT_TRUE(first.is_closed());
+  EXPECT_THAT(cluster_.run(2, {"PUBLISH", "news", "lost"}), StartsWith("-NOQUORUM"));
+  SimClient second = subscriber(2);
+  EXPECT_EQ(cluster_.run(0, {"PUBLISH", "news", "late"}), integer(1));
+  run_for(8 * kSecond);
+  cluster_.heal();
+  run_for(8 * kSecond);
+  EXPECT_THAT(second.messages(), ElementsAre(HasSubstr("late")));
+  EXPECT_FALSE(second.is_closed() || healthy.is_closed());
+}
+
+TEST_F(Connections, CloseSubscribersThatHaveMissedMoreThanTheBuffer) {
+  const SimClient listener = subscriber(2);
+  cluster_.pause(2, 6 * kSecond);
+  run_for(3 * kSecond);
+  for (int i = 0; i < 10; ++i) cluster_.run(0, {"PUBLISH", "news", std::string(1 << 20, 'x')});
+  run_for(6 * kSecond);
+  EXPECT_TRUE(listener.is_closed());
+}
+
+TEST_F(Connections, GetALargeReplyFromItsReceipt) {
+  const std::string value(3 << 20, 'x');
+  ASSERT_EQ(cluster_.run(2, {"SET", "large", value}), kOk);
+  run_for(kSecond);
+  cluster_.block(0, 2);
+  SimClient client = blocked(2, {"GETDEL", "large"});
+  crash(0);
+  EXPECT_TRUE(client.replies() == SimClient::Replies{bulk(value)});
+}
+
+TEST_F(Connections, CountTheSurvivingReplicaAfterAFailover) {
+  SimClient client(cluster_, 2);
+  ASSERT_EQ(client.run({"SET", "lock", "1"}), kOk);
+  crash(0);
+  EXPECT_THAT(
+      client.pipeline({{"WAIT", "2", "300"}, {"SET", "other", "1"}, {"WAITAOF", "1", "1", "300"}}),
+      ElementsAre(integer(1), kOk, array({integer(1), integer(1)})));
+}
+
+}  // namespace
+}  // namespace quorate::sim

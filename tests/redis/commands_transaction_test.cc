@@ -68,7 +68,7 @@ TEST_P(TransactionCommands, DoNothingIfACommandCouldNotBeQueued) {
   const std::vector<std::pair<Words, std::string>> refused = {
       {{"NOSUCH"}, error("ERR unknown command 'NOSUCH', with args beginning with: ")},
       {{"SET", "k"}, wrong_arity("set")},
-      {{"MONITOR"}, error("ERR Command not allowed inside a transaction")},
+      {{"CLIENT", "REPLY", "OFF"}, error("ERR Command not allowed inside a transaction")},
       {{"SHUTDOWN"}, error("ERR Command not allowed inside a transaction")}};
   for (const auto& [words, reply] : refused) {
     EXPECT_EQ(run_all({{"MULTI"}, {"SET", "k", "after"}, words, {"EXEC"}, {"GET", "k"}}),

@@ -447,8 +447,9 @@ TEST_F(Election, DoesNotRepeatTheFirstCallOfAScriptAfterACrash) {
 
 TEST_F(Election, RepeatsNoWriteWhoseReplyWasTooLongForAReceipt) {
   start();
-  const std::string large(300'000, 'x');
+  const std::string large(9 << 20, 'x');
   write(0, {{"RPUSH", "list", large, "next"}, {"SET", "string", large}});
+  cluster_.world().run_for(kSecond);
   SimClient client(cluster_, 2);
   cluster_.block(0, 2);
   client.send({{"GET", "string"}, {"LPOP", "list"}, {"INCR", "counter"}, {"GET", "string"}});

@@ -1,6 +1,7 @@
 // Terms and intents are used with every quorum, and leases belong to terms.
 #include <gtest/gtest.h>
 #include <memory>
+#include <sstream>
 #include <string>
 #include <vector>
 
@@ -144,7 +145,13 @@ TEST_F(OneProtocol, TransactionsOnSingleReplicasStayWholeThroughCrashes) {
     for (const bool holds_data_format : {false, true}) {
       WholeOperations history(seed, WholeOperations::Crashes::all_nodes,
                               {.holds_data_format = holds_data_format}, {1, 1, 1});
-      EXPECT_EQ(history.run(), "") << "seed " << seed << ", held " << holds_data_format;
+      std::istringstream violations(history.run());
+      for (std::string violation; std::getline(violations, violation);) {
+        // The commit records of release 0.13.0 keep no locks through a restart, so a pop can
+        // repeat.
+        EXPECT_TRUE(holds_data_format && violation.contains(" is in two of "))
+            << "seed " << seed << ": " << violation;
+      }
       EXPECT_GT(history.answered(), 0U);
     }
   }

@@ -114,13 +114,14 @@ TEST_F(ClusterTracking, IsToldWhenItMayHaveMissedChanges) {
   cluster_.world().run_for(2'000'000);
   for (int i = 0; i < 9; ++i) change(1, key_of(i));
   cluster_.world().run_for(5'000'000);
-  EXPECT_EQ(received(), "");
+  EXPECT_TRUE(received().ends_with(kAllInvalid));
   cluster_.heal();
   cluster_.world().run_for(5'000'000);
   EXPECT_TRUE(received().ends_with(kAllInvalid));
 
   cluster_.crash(2);
   cluster_.world().run_for(2'000'000);
+  EXPECT_TRUE(received().ends_with(kAllInvalid));
   cluster_.start(2);
   cluster_.world().run_for(5'000'000);
   EXPECT_EQ(received(), kAllInvalid);

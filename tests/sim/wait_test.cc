@@ -87,10 +87,10 @@ TEST_F(Waiting, ForACoordinatorThatIsGone) {
   ASSERT_EQ(run(1, {"SET", key, "v"}), kOk);
   cluster_.crash(0);
   cluster_.world().run_for(2 * kSecond);
-  EXPECT_EQ(run(1, {"WAIT", "1", "500"}), integer(0)) << "nobody can say";
+  EXPECT_EQ(run(1, {"WAIT", "1", "500"}), integer(1)) << "The successor has one replica.";
   const auto wire = cluster_.connect(1);
   ASSERT_EQ(run(1, {"SET", key, "v"}), kOk);
-  EXPECT_EQ(run(1, {"WAIT", "0", "0"}), integer(0));
+  EXPECT_EQ(run(1, {"WAIT", "0", "0"}), integer(1));
   ASSERT_NO_FATAL_FAILURE(cluster_.start(0));
   EXPECT_EQ(run(1, {"WAIT", "2", "20000"}), integer(2)) << "once the others have caught up with it";
 }

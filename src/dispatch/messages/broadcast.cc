@@ -37,7 +37,7 @@ void Broadcast::send(std::string records, Done done) {
   Result result{delivery_.deliver(records, MessageDelivery::Sender::this_node, now_us())};
   const uint64_t since_us =
       engine_.loop().clock().latest_us() + cluster::CallTimeout::travel_us(records.size());
-  StreamEntry entry{now_us(), {}, std::move(records)};
+  BroadcastEntry entry{now_us(), {}, std::move(records)};
   pending_.push_back(
       {own_->end(), since_us, entry.has_messages(), std::move(result), std::move(done)});
   for (auto& [id, copy] : copies_) {
@@ -102,7 +102,7 @@ void Broadcast::tell_outboxes(void (Outbox::*note)(const object::NodeId&),
 
 void Broadcast::receive(const object::NodeId& from, std::string_view bytes,
                         cluster::PeerCalls::Reply reply) {
-  auto packet = StreamPacket::decode(bytes, now_us());
+  auto packet = BroadcastPacket::decode(bytes, now_us());
   if (!packet) return reply({});
   Copy& copy = copy_for(*packet, from);
   MessageStream& stream = *copy.stream;
@@ -122,7 +122,7 @@ void Broadcast::receive(const object::NodeId& from, std::string_view bytes,
   if (is_orphan(copy)) tick_later();
 }
 
-Broadcast::Copy& Broadcast::copy_for(const StreamPacket& packet, const object::NodeId& from) {
+Broadcast::Copy& Broadcast::copy_for(const BroadcastPacket& packet, const object::NodeId& from) {
   Copy& copy = copies_[packet.stream];
   if (copy.stream == nullptr) {
     copy.stream = std::make_unique<MessageStream>(engine_, packet.origin, packet.stream,
@@ -137,7 +137,7 @@ Broadcast::Copy& Broadcast::copy_for(const StreamPacket& packet, const object::N
 }
 
 // A stream of which this node has no copy is its own, or has had no entry since this node started.
-bool Broadcast::is_deliverable(const StreamEntry& entry) const {
+bool Broadcast::is_deliverable(const BroadcastEntry& entry) const {
   return std::ranges::all_of(entry.dependencies, [this](const auto& dependency) {
     const auto copy = copies_.find(dependency.first);
     return copy == copies_.end() || copy->second.stream->delivered() >= dependency.second;
@@ -145,7 +145,7 @@ bool Broadcast::is_deliverable(const StreamEntry& entry) const {
 }
 
 void Broadcast::deliver_next(Copy& copy) {
-  const StreamEntry& entry = *copy.stream->undelivered();
+  const BroadcastEntry& entry = *copy.stream->undelivered();
   copy.stream->note_delivered(
       delivery_.deliver(entry.records, MessageDelivery::Sender::other_node, entry.sent_us));
   copy.stream->trim(kKeptStreamBytes / engine_.cluster().view().members().size());
@@ -155,7 +155,7 @@ void Broadcast::deliver_next(Copy& copy) {
 void Broadcast::deliver_ready() {
   for (bool has_delivered = true; std::exchange(has_delivered, false);) {
     for (auto& [id, copy] : copies_) {
-      const StreamEntry* const entry = copy.stream->undelivered();
+      const BroadcastEntry* const entry = copy.stream->undelivered();
       if (entry == nullptr) continue;
       if (is_deliverable(*entry)) {
         deliver_next(copy);
@@ -169,7 +169,7 @@ void Broadcast::deliver_ready() {
 }
 
 void Broadcast::give_up_order(Copy& copy) {
-  while (const StreamEntry* const entry = copy.stream->undelivered()) {
+  while (const BroadcastEntry* const entry = copy.stream->undelivered()) {
     delivery_.report_gap(entry->sent_us, "they have not arrived in time");
     deliver_next(copy);
   }

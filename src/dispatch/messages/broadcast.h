@@ -55,8 +55,8 @@ class Broadcast {
   };
 
   void receive(const object::NodeId& from, std::string_view bytes, cluster::PeerCalls::Reply reply);
-  Copy& copy_for(const StreamPacket& packet, const object::NodeId& from);
-  bool is_deliverable(const StreamEntry& entry) const;
+  Copy& copy_for(const BroadcastPacket& packet, const object::NodeId& from);
+  bool is_deliverable(const BroadcastEntry& entry) const;
   void deliver_next(Copy& copy);
   void deliver_ready();
   void give_up_order(Copy& copy);

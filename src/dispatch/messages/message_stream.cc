@@ -13,19 +13,19 @@ uint64_t time_of_age(uint64_t age_us, uint64_t now_us) {
   return now_us - std::min(age_us - age_us / 32, now_us);
 }
 
-size_t memory_of(const StreamEntry& entry) { return sizeof entry + entry.records.capacity(); }
+size_t memory_of(const BroadcastEntry& entry) { return sizeof entry + entry.records.capacity(); }
 
 }  // namespace
 
-bool StreamEntry::has_messages() const {
+bool BroadcastEntry::has_messages() const {
   size_t bytes = 0;
   decode_each<MessageRecord>(records, [&](const auto& record) { bytes += record.messages.size(); });
   return bytes != 0;
 }
 
-std::optional<StreamPacket> StreamPacket::decode(std::string_view bytes, uint64_t now_us) {
+std::optional<BroadcastPacket> BroadcastPacket::decode(std::string_view bytes, uint64_t now_us) {
   object::ByteReader in(bytes);
-  StreamPacket packet;
+  BroadcastPacket packet;
   std::ranges::copy(in.raw(packet.origin.size()), packet.origin.begin());
   packet.stream = in.fixed64();
   packet.first = in.varint();
@@ -52,7 +52,7 @@ std::string MessageStream::encode(uint64_t number) const {
   out.varint(stable_);
   out.varint(lost_us_ == 0 ? UINT64_MAX : now_us() - lost_us_);
   if (number == 0) return bytes;
-  const StreamEntry& entry = entries_[number - first_];
+  const BroadcastEntry& entry = entries_[number - first_];
   out.varint(number);
   out.varint(now_us() - entry.sent_us);
   out.varint(entry.dependencies.size());
@@ -66,7 +66,7 @@ std::string MessageStream::encode(uint64_t number) const {
 
 // ---- the entries
 
-void MessageStream::append(StreamEntry entry) {
+void MessageStream::append(BroadcastEntry entry) {
   bytes_ += memory_of(entries_.emplace_back(std::move(entry)));
 }
 
@@ -96,7 +96,7 @@ void MessageStream::skip_to(uint64_t first, uint64_t lost_us) {
 void MessageStream::trim(size_t bytes_max, uint64_t keep_from) {
   keep_from = std::min(keep_from, delivered_);
   for (; first_ < keep_from && (first_ < stable_ || bytes_ > bytes_max); ++first_) {
-    const StreamEntry& oldest = entries_.front();
+    const BroadcastEntry& oldest = entries_.front();
     if (oldest.has_messages()) lost_us_ = std::max(lost_us_, oldest.sent_us);
     bytes_ -= memory_of(oldest);
     entries_.pop_front();

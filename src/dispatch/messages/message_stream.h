@@ -25,7 +25,7 @@
 
 namespace quorate::redis {
 
-struct StreamEntry {
+struct BroadcastEntry {
   uint64_t sent_us = 0;
   // The sender had delivered the entries of each stream below this number. A stream is named only
   // if that number has grown since the previous entry.
@@ -36,16 +36,16 @@ struct StreamEntry {
   bool has_messages() const;
 };
 
-struct StreamPacket {
+struct BroadcastPacket {
   object::NodeId origin{};
   uint64_t stream = 0;
   uint64_t first = 0;    // The sender no longer has the entries below this number.
   uint64_t stable = 0;   // All members have those below this one.
   uint64_t lost_us = 0;  // when the last message below `first` was sent, or 0
   uint64_t number = 0;   // that of the entry, or 0 in a probe
-  StreamEntry entry = {};
+  BroadcastEntry entry = {};
 
-  static std::optional<StreamPacket> decode(std::string_view bytes, uint64_t now_us);
+  static std::optional<BroadcastPacket> decode(std::string_view bytes, uint64_t now_us);
 };
 
 class MessageStream {
@@ -65,11 +65,11 @@ class MessageStream {
   uint64_t delivered() const { return delivered_; }
   size_t bytes() const { return bytes_; }
   // Returns null if all entries are delivered.
-  const StreamEntry* undelivered() const {
+  const BroadcastEntry* undelivered() const {
     return delivered_ == end() ? nullptr : &entries_[delivered_ - first_];
   }
 
-  void append(StreamEntry entry);
+  void append(BroadcastEntry entry);
   // Acknowledges the entry that undelivered() returns.
   void note_delivered(const ReceiverCounts& counts);
   std::string response(const ReceiverCounts& counts = {}) const;
@@ -110,7 +110,7 @@ class MessageStream {
   const object::NodeId origin_;
   const uint64_t id_;
   const Responded responded_;
-  std::deque<StreamEntry> entries_;
+  std::deque<BroadcastEntry> entries_;
   uint64_t first_ = 1, delivered_ = 1, stable_ = 1;
   uint64_t lost_us_ = 0;
   size_t bytes_ = 0;

@@ -82,7 +82,7 @@ void BatchRun::run_locked() {
       store.prefetch_ahead(i, size(), storage::ShardStore::For::change,
                            [this](size_t at) -> const object::Key& { return request(at).keys[0]; });
     }
-    run(i, load_blocking(request(i)));
+    run(i, load_keys_blocking(engine_, request(i)));
   }
 }
 
@@ -101,14 +101,6 @@ void BatchRun::fail_all(std::string_view text) {
 
 // Loads cold keys synchronously. That is needed only for a transaction that did not declare its
 // keys; declared keys are already in memory.
-runtime::Status BatchRun::load_blocking(const Request& request) {
-  for (const object::Key& key : request.keys) {
-    if (!engine_.store().shape().owns(key.slot)) continue;
-    if (auto loaded = engine_.store().load_blocking(key); !loaded) return loaded;
-  }
-  return {};
-}
-
 void BatchRun::prefetch() const {
   using For = storage::ShardStore::For;
   for (size_t i = 0; i < size(); ++i) {

@@ -151,6 +151,14 @@ bool replies_anyway(const CommandSpec* spec, Replies replies) {
           (spec->code == CommandCode::reset && replies == Replies::none));
 }
 
+runtime::Status load_keys_blocking(ShardEngine& engine, const Request& request) {
+  for (const object::Key& key : request.keys) {
+    if (!engine.store().shape().owns(key.slot)) continue;
+    if (auto loaded = engine.store().load_blocking(key); !loaded) return loaded;
+  }
+  return {};
+}
+
 bool is_independent_of_data(std::string_view reply) {
   constexpr std::array<std::string_view, 14> kRefusals{
       "-TRYAGAIN ", "-NOQUORUM ", "-UNCERTAIN ", "-CLUSTERDOWN ", "-LOADING ",

@@ -197,10 +197,12 @@ void RoutedBatch::call_peer(coordinator::ShardCluster& cluster,
   const std::string_view message(bytes.data(), bytes.size());
   // A batch also waits for those before it, which may have scripts.
   const bool may_wait_for_script = batch->id_.previous != 0 || has_scripts;
-  const auto timeout =
-      only_reads && !cluster.seems_healthy(node)
-          ? cluster::CallTimeout::while_healthy(kUnhealthyTimeoutUs)
-          : cluster::CallTimeout::while_working(may_wait_for_script ? kScriptUs : kTimeoutUs);
+  using cluster::CallTimeout;
+  auto timeout = may_wait_for_script ? CallTimeout::while_healthy(kScriptUs)
+                                     : CallTimeout::while_working(kTimeoutUs);
+  if (only_reads && !cluster.seems_healthy(node)) {
+    timeout = CallTimeout::while_healthy(kUnhealthyTimeoutUs);
+  }
   cluster.calls().call(
       node, service, message, timeout,
       [&cluster, self = std::move(batch)](cluster::PeerCalls::Response response) mutable {

@@ -77,20 +77,7 @@ runtime::Status NodeImpl::open_shards() {
   if (auto started = workers_.start(data_.rows(), config.cold_read_threads); !started)
     return started;
 
-  info_.version = start_.version;
-  info_.redis_version = kRedisVersion;
-  info_.node_id = object::node_id_text(data_.identity().node);
-  info_.run_id = cluster::random_hex(*random_, 20);
-  info_.executable = runtime::executable_path();
-  info_.config_file = start_.config_file;
-  info_.data_directory = data_.path();
-  info_.started_ms = clock_->wall_ms();
-  info_.process_id = runtime::process_id();
-  info_.tcp_port = client_port(config);
-  info_.cluster_enabled = config.cluster_enabled == Config::ClusterMode::yes;
-  info_.hides_cluster = config.cluster_enabled == Config::ClusterMode::never;
-  info_.is_persistent = config.persistence;
-  info_.threads = threads;
+  fill_info(threads);
 
   actors_ = std::make_unique<ActorRegistry>(*loop_, workers_.sync_thread(), data_.state_files(),
                                             data_.path("node.identity"), data_.identity());
@@ -140,6 +127,24 @@ runtime::Status NodeImpl::open_shards() {
   connect_shards(shards_, data_.identity().cluster_key);
   apply(config);
   return {};
+}
+
+void NodeImpl::fill_info(unsigned threads) {
+  const Config& config = start_.config;
+  info_.version = start_.version;
+  info_.redis_version = kRedisVersion;
+  info_.node_id = object::node_id_text(data_.identity().node);
+  info_.run_id = cluster::random_hex(*random_, 20);
+  info_.executable = runtime::executable_path();
+  info_.config_file = start_.config_file;
+  info_.data_directory = data_.path();
+  info_.started_ms = clock_->wall_ms();
+  info_.process_id = runtime::process_id();
+  info_.tcp_port = client_port(config);
+  info_.cluster_enabled = config.cluster_enabled == Config::ClusterMode::yes;
+  info_.hides_cluster = config.cluster_enabled == Config::ClusterMode::never;
+  info_.is_persistent = config.persistence;
+  info_.threads = threads;
 }
 
 runtime::Status NodeImpl::open_cluster() {

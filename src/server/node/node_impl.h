@@ -133,6 +133,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   void update_heartbeat();
   runtime::Status open_directory();
   runtime::Status open_shards();
+  void fill_info(unsigned threads);
   runtime::Status open_cluster();
   runtime::Status listen();
   runtime::Status recover();

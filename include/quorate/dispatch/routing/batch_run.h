@@ -205,7 +205,6 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     bool reads_uncertain = false;  // the same, also for writes that were uncommitted at the start
   };
 
-  runtime::Status load_blocking(const Request& request);
   void prefetch() const;
   void count_reply_bytes();
   bool is_congested();

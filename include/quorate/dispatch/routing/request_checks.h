@@ -33,6 +33,8 @@ inline constexpr std::string_view kNotWhileLinked =
     "ERR this store is linked to other regions, whose data would then differ: remove region-link, "
     "and run DYN.REGIONS FORGET for each of them first";
 
+// Reads this shard's keys of the request into memory, and blocks the thread meanwhile.
+runtime::Status load_keys_blocking(ShardEngine& engine, const Request& request);
 // The error for a key that could not be loaded from disk.
 inline std::string load_error_text(const runtime::Error& error) {
   return "ERR the key could not be read from disk: " + error.message;

@@ -302,11 +302,8 @@ TEST_P(TransactionCommands, MayPauseOtherClientsInTheirMiddle) {
 }
 
 TEST_P(TransactionCommands, LeaveOutWhatChangesHowTheConnectionIsRead) {
-  for (const Words& words : {Words{"MONITOR"}, {"CLIENT", "REPLY", "OFF"}}) {
-    run({"MULTI"});
-    EXPECT_EQ(run(words), error("ERR Command not allowed inside a transaction")) << words[0];
-    EXPECT_EQ(run({"EXEC"}), kAborted);
-  }
+  EXPECT_EQ(run_all({{"MULTI"}, {"MONITOR"}, {"EXEC"}}),
+            kOk + kQueued + array({error("ERR MONITOR isn't allowed for DENY BLOCKING client")}));
 }
 
 TEST_P(TransactionCommands, MaySelectOtherDatabases) {

@@ -186,6 +186,8 @@ Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan, std::vector<Vo
   Status status = co_await transferring;
   if (!status) co_return std::unexpected(status.error());
   install(ballot, plan);
+  if (!parts_.view().has_recovery()) plan.inherited_receipts.reset();  // 0.13.0 keeps its own log.
+  voter_.receipts().adopt(plan.inherited_receipts ? plan.inherited_receipts : plan.receipts);
   runtime::Future<bool> is_synced(parts_.loop());
   parts_.shard.coordinator.when_synced([set = is_synced.setter()] { set(true); });
   co_await is_synced;

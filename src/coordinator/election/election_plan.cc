@@ -279,6 +279,11 @@ class Planner {
     }
     for (const Vote* const vote : all_) {
       if (!may_have_diverged(*vote)) plan.records += vote->records;
+      const ReceiptLog& log = vote->receipts;
+      if (vote->voter == latest_.node && vote->standing.installed.ballot == latest_ &&
+          log.term() < latest_ && log.forgotten_until() <= log.to() && plan.receipts) {
+        plan.inherited_receipts = log;
+      }
     }
     for (const Vote* const vote : usable) {
       plan.records += vote->tail_records;

@@ -36,6 +36,8 @@ struct ElectionPlan {
   bool is_unverified = false;
   // The receipts of exactly those turns of the last term that are kept, if the voters know them.
   std::optional<ReceiptLog> receipts;
+  // What the winner of the last term has adopted, if it has opened no turn.
+  std::optional<ReceiptLog> inherited_receipts;
   std::string records;  // the updates of IntentTable that the new term begins with
 
   // ---- power loss and damage

@@ -356,7 +356,7 @@ void Elections::serve(const NodeId& from, std::string_view body, cluster::PeerCa
     return group->share(from, std::move(*access), reply);
   }
   if (const auto* const question = std::get_if<ReceiptRequest>(&request->fields)) {
-    return group->receipts().serve(*question, reply);
+    return group->receipts().serve(from, *question, reply);
   }
   if (const auto* const barrier = std::get_if<BarrierRequest>(&request->fields)) {
     return group->commit_barrier(barrier->term, [reply](std::optional<uint64_t> turn) {

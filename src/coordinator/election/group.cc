@@ -190,6 +190,8 @@ Async<Status> Group::campaign() {
       std::optional<ReceiptLog>& receipts = victory->receipts;
       if (!receipts || log_ == nullptr || receipts->term() != log_->term().ballot)
         adopted_receipts_.clear();
+      if (adopted_receipts_.empty() && victory->inherited_receipts)
+        adopted_receipts_.push_back(*victory->inherited_receipts);
       if (receipts) adopted_receipts_.push_back(*std::move(receipts));
       break;
     }

@@ -23,6 +23,7 @@ constexpr uint64_t kQuestionWaitUs = 500'000;
 }  // namespace
 
 struct Receipts::Question {
+  NodeId from;
   ReceiptRequest request;
   cluster::PeerCalls::Reply reply;
   uint64_t deadline_us = 0;
@@ -122,12 +123,14 @@ void Receipts::keep_decided(ReceiptLog log) {
   if (decided_.size() > kDecidedTermsMax) decided_.pop_front();
 }
 
-void Receipts::serve(const ReceiptRequest& request, cluster::PeerCalls::Reply reply) {
+void Receipts::serve(const NodeId& from, const ReceiptRequest& request,
+                     cluster::PeerCalls::Reply reply) {
   if (request.term == parts_.state.standing().promised &&
       is_of_term({.round = request.term.round})) {
     sender_of(request.sender, request.term.round).withdrawn.insert(request.number);
   }
-  questions_.push_back({request, reply, parts_.loop().clock().monotonic_us() + kQuestionWaitUs});
+  questions_.push_back(
+      {from, request, reply, parts_.loop().clock().monotonic_us() + kQuestionWaitUs});
 }
 
 void Receipts::end_turn(const TermLog* served, uint64_t first_pending_turn) {
@@ -136,7 +139,7 @@ void Receipts::end_turn(const TermLog* served, uint64_t first_pending_turn) {
   const uint64_t now_us = parts_.loop().clock().monotonic_us();
   for (const Question& question : std::exchange(questions_, {})) {
     const auto response =
-        served == nullptr ? std::nullopt : answer(question.request, *served, first_pending_turn);
+        served == nullptr ? std::nullopt : answer(question, *served, first_pending_turn);
     if (response || now_us >= question.deadline_us) {
       question.reply(encode_receipt_response(response.value_or(ReceiptResponse())));
     } else {
@@ -146,12 +149,13 @@ void Receipts::end_turn(const TermLog* served, uint64_t first_pending_turn) {
 }
 
 // Returns nothing while the answer depends on a turn that has not committed.
-std::optional<ReceiptResponse> Receipts::answer(const ReceiptRequest& request,
-                                                const TermLog& served,
+std::optional<ReceiptResponse> Receipts::answer(const Question& question, const TermLog& served,
                                                 uint64_t first_pending_turn) {
   using State = ReceiptResponse::State;
+  const ReceiptRequest& request = question.request;
   const Ballot& term = served.term().ballot;
-  const uint64_t undelivered = parts_.shard.observer->first_undelivered_turn(parts_.id());
+  const uint64_t undelivered =
+      parts_.shard.observer->first_undelivered_turn(parts_.id(), question.from);
   if (request.term > term || undelivered == 0) return std::nullopt;
   ReceiptResponse response{State::known};
   if (request.term < term) {

@@ -40,6 +40,7 @@ class Voter {
 
   // This replica has all turns of the promised term up to this one, or they are committed.
   uint64_t position() const { return position_; }
+  Receipts& receipts() { return receipts_; }
 
   // Returns the vote for this node or another one. If the request has a ballot and the vote is
   // granted, the caller must sync the journal before anyone relies on it.

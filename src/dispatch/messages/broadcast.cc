@@ -43,7 +43,7 @@ void Broadcast::send(std::string records, Done done) {
   for (auto& [id, copy] : copies_) {
     const uint64_t delivered = copy.stream->delivered();
     if (std::exchange(copy.announced, delivered) != delivered) {
-      entry.dependencies.emplace_back(id, delivered);
+      entry.dependencies.push_back({id, delivered, copy.last_sent_us});
     }
   }
   own_->append(std::move(entry));
@@ -136,16 +136,19 @@ Broadcast::Copy& Broadcast::copy_for(const BroadcastPacket& packet, const object
   return copy;
 }
 
-// A stream of which this node has no copy is its own, or has had no entry since this node started.
+// No node sends the entries that an earlier incarnation of this node has delivered.
 bool Broadcast::is_deliverable(const BroadcastEntry& entry) const {
   return std::ranges::all_of(entry.dependencies, [this](const auto& dependency) {
-    const auto copy = copies_.find(dependency.first);
-    return copy == copies_.end() || copy->second.stream->delivered() >= dependency.second;
+    const auto copy = copies_.find(dependency.stream);
+    if (copy != copies_.end()) return copy->second.stream->delivered() >= dependency.number;
+    return (own_ != nullptr && own_->id() == dependency.stream) ||
+           dependency.sent_us < delivery_.listening_since_us();
   });
 }
 
 void Broadcast::deliver_next(Copy& copy) {
   const BroadcastEntry& entry = *copy.stream->undelivered();
+  copy.last_sent_us = entry.sent_us;
   copy.stream->note_delivered(
       delivery_.deliver(entry.records, MessageDelivery::Sender::other_node, entry.sent_us));
   copy.stream->trim(kKeptStreamBytes / engine_.cluster().view().members().size());

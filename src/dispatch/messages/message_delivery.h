@@ -31,6 +31,7 @@ class MessageDelivery {
   // Messages that were sent until that time may be missing. REQUIRES: `reason` is a literal.
   void report_gap(uint64_t until_us, std::string_view reason);
   void follow_view(const cluster::ClusterView& view);
+  uint64_t listening_since_us() const { return listening_since_us_; }
 
  private:
   // How far the messages of a group were delivered.

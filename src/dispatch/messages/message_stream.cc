@@ -18,9 +18,11 @@ size_t memory_of(const BroadcastEntry& entry) { return sizeof entry + entry.reco
 }  // namespace
 
 bool BroadcastEntry::has_messages() const {
-  size_t bytes = 0;
-  decode_each<MessageRecord>(records, [&](const auto& record) { bytes += record.messages.size(); });
-  return bytes != 0;
+  bool has_any = false;
+  decode_each<MessageRecord>(records, [&](const MessageRecord& record) {
+    has_any |= !record.messages.empty() || record.source == MessageRecord::Source::successor;
+  });
+  return has_any;
 }
 
 std::optional<BroadcastPacket> BroadcastPacket::decode(std::string_view bytes, uint64_t now_us) {
@@ -35,8 +37,8 @@ std::optional<BroadcastPacket> BroadcastPacket::decode(std::string_view bytes, u
     packet.number = in.varint();
     packet.entry.sent_us = time_of_age(in.varint(), now_us);
     for (uint64_t left = in.count(sizeof(uint64_t)); left > 0; --left) {
-      const uint64_t stream = in.fixed64();
-      packet.entry.dependencies.emplace_back(stream, in.varint());
+      packet.entry.dependencies.push_back(
+          {in.fixed64(), in.varint(), time_of_age(in.varint(), now_us)});
     }
     packet.entry.records = in.raw(in.remaining());
   }
@@ -56,9 +58,10 @@ std::string MessageStream::encode(uint64_t number) const {
   out.varint(number);
   out.varint(now_us() - entry.sent_us);
   out.varint(entry.dependencies.size());
-  for (const auto& [stream, delivered] : entry.dependencies) {
+  for (const auto& [stream, delivered, sent_us] : entry.dependencies) {
     out.fixed64(stream);
     out.varint(delivered);
+    out.varint(now_us() - sent_us);
   }
   out.raw(entry.records);
   return bytes;
@@ -97,7 +100,9 @@ void MessageStream::trim(size_t bytes_max, uint64_t keep_from) {
   keep_from = std::min(keep_from, delivered_);
   for (; first_ < keep_from && (first_ < stable_ || bytes_ > bytes_max); ++first_) {
     const BroadcastEntry& oldest = entries_.front();
-    if (oldest.has_messages()) lost_us_ = std::max(lost_us_, oldest.sent_us);
+    decode_each<MessageRecord>(oldest.records, [&](const MessageRecord& record) {
+      if (!record.messages.empty()) lost_us_ = std::max(lost_us_, oldest.sent_us);
+    });
     bytes_ -= memory_of(oldest);
     entries_.pop_front();
   }

@@ -3,7 +3,7 @@
 //
 //   packet   = origin, stream fixed64, first, stable, age of the last loss, entry
 //   entry    = nothing in a probe, or number, age, dependencies, records (message.h)
-//   dependencies = count, (stream fixed64, number) …
+//   dependencies = count, (stream fixed64, number, age) …
 //   response = the number that is expected next, the first that is not delivered, receivers …
 //
 // Nodes share no clock, so times travel as ages in microseconds. Thread: that of shard 0.
@@ -26,13 +26,19 @@
 namespace quorate::redis {
 
 struct BroadcastEntry {
+  struct Dependency {
+    uint64_t stream = 0, number = 0;
+    uint64_t sent_us = 0;  // of the last entry below that number
+  };
+
   uint64_t sent_us = 0;
   // The sender had delivered the entries of each stream below this number. A stream is named only
   // if that number has grown since the previous entry.
-  boost::container::small_vector<std::pair<uint64_t, uint64_t>, 2> dependencies = {};
+  boost::container::small_vector<Dependency, 2> dependencies = {};
   std::string records = {};
   std::optional<cluster::PeerCalls::Reply> reply = {};  // It is sent at the delivery.
 
+  // The record of a successor stands for the messages of its predecessor.
   bool has_messages() const;
 };
 
@@ -59,6 +65,7 @@ class MessageStream {
   MessageStream(const MessageStream&) = delete;
   MessageStream& operator=(const MessageStream&) = delete;
 
+  uint64_t id() const { return id_; }
   const object::NodeId& origin() const { return origin_; }
   // The number of the next entry, and that of the first which this node has not delivered.
   uint64_t end() const { return first_ + entries_.size(); }

@@ -1,5 +1,6 @@
 #include "quorate/dispatch/messages/outbox.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
@@ -27,6 +28,11 @@ bool Outbox::is_usable() const {
   return engine_.clustered() && engine_.cluster().view().data_format() >= cluster::kRecoveryFormat;
 }
 
+unsigned Outbox::needed_copies(coordinator::QuorumChoice quorums) const {
+  const cluster::Quorum quorum = quorums.in(engine_.cluster().view().quorum());
+  return std::min(quorum.write, quorum.replicas / 2 + 1);
+}
+
 void Outbox::Bundle::seal_messages() {
   if (!messages.empty()) MessageRecord{.messages = messages}.encode(records);
   messages.clear();
@@ -44,6 +50,7 @@ void Outbox::add(const PubsubMessage& message) {
   Bundle& bundle = open_bundle();
   message.encode(bundle.messages);
   ++bundle.counted;
+  ++added_messages_;
 }
 
 void Outbox::add(const MessageRecord& record) {

@@ -150,7 +150,8 @@ runtime::Async<bool> TurnEffects::await_delivery() {
   co_return true;
 }
 
-uint64_t TurnEffects::first_undelivered_turn(uint64_t group) const {
+uint64_t TurnEffects::first_undelivered_turn(uint64_t group, const object::NodeId& node) const {
+  if (engine_.outbox().is_behind(node)) return 0;
   const auto at = terms_.find(group);
   if (at == terms_.end() || at->second->undelivered.empty()) return UINT64_MAX;
   return at->second->undelivered.front();

@@ -1,6 +1,7 @@
 #include "dispatch/session/keyless_request.h"
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 
@@ -12,6 +13,24 @@ namespace {
 bool may_overtake(const CommandSpec& spec, bool in_cluster) {
   if (spec.group.subject == Subject::transaction) return in_cluster && !spec.may_write();
   return spec.group.subject == Subject::connection && !spec.everywhere;
+}
+
+// If the script or transaction publishes, its reply waits like that of PUBLISH.
+void run_publishing(Session& session, const Request& request) {
+  Outbox& outbox = session.engine().outbox();
+  const uint64_t added = outbox.added_messages();
+  OutputBuffer out;
+  session.run_here(request, out);
+  if (out.size() == 0) return;  // The reply is deferred.
+  if (outbox.added_messages() == added) return session.replies().tail().append(out.view());
+  outbox.when_delivered(
+      [finish = session.defer(Session::Messages::behind_reply), text = std::string(out.view()),
+       copies = outbox.needed_copies(request.quorums)](uint64_t, unsigned nodes) mutable {
+        finish([&](ReplyWriter& reply) {
+          if (nodes < copies) return reply.error(Outbox::kTooFewCopies);
+          reply.raw(text);
+        });
+      });
 }
 
 }  // namespace
@@ -36,6 +55,9 @@ Dispatch run_keyless(Session& session, const Request& request) {
     Request with_client = request;
     with_client.client = &client;
     router.run_over_shards(with_client, true);
+  } else if (may_publish(spec) && !client.is_internal && engine.outbox().is_usable()) {
+    if (session.replies().has_pending()) return Dispatch::stop;
+    run_publishing(session, request);
   } else {
     session.run_here(request, session.replies().tail());
   }

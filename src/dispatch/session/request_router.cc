@@ -162,11 +162,9 @@ Dispatch RequestRouter::publish(const Request& request) {
   return Dispatch::go_on;
 }
 
-// A message needs as many copies as a write, or it could be lost with this node after its reply.
 void RequestRouter::publish_through_outbox(const Request& request, PendingReply& place) {
   const cluster::ClusterView& view = engine_.cluster().view();
-  const cluster::Quorum quorum = request.quorums.in(view.quorum());
-  const unsigned copies = std::min(quorum.write, quorum.replicas / 2 + 1);
+  const unsigned copies = engine_.outbox().needed_copies(request.quorums);
   if (view.healthy_members() < copies &&
       std::ranges::count_if(view.members(), &cluster::ClusterView::Node::responds) < copies) {
     --publishes_;
@@ -179,7 +177,7 @@ void RequestRouter::publish_through_outbox(const Request& request, PendingReply&
     --publishes_;
     ReplyWriter reply(place.bytes, 2);
     if (nodes < copies) {
-      reply.error("UNCERTAIN the message did not reach its quorum and may be delivered");
+      reply.error(Outbox::kTooFewCopies);
     } else {
       reply.integer(static_cast<int64_t>(receivers));
     }

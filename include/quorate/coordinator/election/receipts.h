@@ -60,13 +60,18 @@ class Receipts {
   void accept(const TurnHeader& header);
   // This replica has copied turns of the term without their receipts.
   void forget(const storage::Ballot& term) { log_ = ReceiptLog(term, UINT64_MAX); }
+  // This node has won an election. Until it opens a turn, its votes say what it has adopted.
+  void adopt(const std::optional<ReceiptLog>& log) {
+    log_ = log.value_or(ReceiptLog(log_.term(), UINT64_MAX));
+  }
   // The coordinator of the term has opened no turn after this one before this node started.
   void note_last_turn(const storage::Ballot& term, uint64_t turn);
   const ReceiptLog& log() const { return log_; }
   // This node has established a term, and the turns of `log` are all that is kept of an earlier
   // one.
   void keep_decided(ReceiptLog log);
-  void serve(const ReceiptRequest& request, cluster::PeerCalls::Reply reply);
+  void serve(const object::NodeId& from, const ReceiptRequest& request,
+             cluster::PeerCalls::Reply reply);
   // Responds to the requests that can be answered. `served` is null unless this node serves a term.
   // Replies wait for the turns from `first_pending_turn` on. REQUIRES: the turn's changes were
   // sent.
@@ -85,7 +90,7 @@ class Receipts {
 
   Sender& sender_of(uint64_t id, uint64_t round);
   static void prune(Sender& sender);
-  std::optional<ReceiptResponse> answer(const ReceiptRequest& request, const TermLog& served,
+  std::optional<ReceiptResponse> answer(const Question& question, const TermLog& served,
                                         uint64_t first_pending_turn);
 
   const ElectionParts& parts_;

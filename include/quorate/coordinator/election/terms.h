@@ -51,8 +51,8 @@ class TermObserver {
   // It may append to the sections of ReceiptLog that travel with the turn.
   virtual void on_turn(uint64_t group, uint64_t turn, bool is_strict, std::string& sections) = 0;
   virtual void on_ended() = 0;
-  // No receipt of this turn or a later one is given out yet. 0 stands for the adopted turns.
-  virtual uint64_t first_undelivered_turn(uint64_t group) const = 0;
+  // No receipt of this turn or a later one is given to the node yet. 0 stands for all.
+  virtual uint64_t first_undelivered_turn(uint64_t group, const object::NodeId& node) const = 0;
 };
 
 class Terms {

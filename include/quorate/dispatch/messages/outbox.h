@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "quorate/coordinator/leadership/quorum_choice.h"
 #include "quorate/dispatch/messages/message.h"
 #include "quorate/runtime/async.h"
 
@@ -26,6 +27,9 @@ class Outbox {
   // turn, and the number of nodes that have delivered it.
   using Delivered = std::move_only_function<void(uint64_t receivers, unsigned nodes)>;
 
+  static constexpr std::string_view kTooFewCopies =
+      "UNCERTAIN the message did not reach its quorum and may be delivered";
+
   explicit Outbox(ShardEngine& engine);
   ~Outbox();
   Outbox(const Outbox&) = delete;
@@ -37,7 +41,11 @@ class Outbox {
   // Whether there are other members, and all of them know PeerService::messages.
   bool is_usable() const;
 
+  // A message needs as many copies as a write, or it could be lost with this node after its reply.
+  unsigned needed_copies(coordinator::QuorumChoice quorums) const;
+
   void add(const PubsubMessage& message);
+  uint64_t added_messages() const { return added_messages_; }
   // REQUIRES: the record belongs to a term.
   void add(const MessageRecord& record);
   // Calls `done` when everything that was added so far is delivered, as in Broadcast::send().
@@ -77,6 +85,7 @@ class Outbox {
   ShardEngine& engine_;
   std::unique_ptr<Broadcast> broadcast_;  // null except on shard 0
   std::map<object::NodeId, std::vector<std::function<void(bool)>>> behind_;  // with their waiters
+  uint64_t added_messages_ = 0;
   std::vector<Bundle> bundles_;
   std::deque<std::vector<Waiter>> waiters_;  // for each bundle that is on its way
 };

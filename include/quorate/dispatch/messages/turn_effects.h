@@ -68,7 +68,7 @@ class TurnEffects final : public coordinator::TermObserver {
   void on_established(Established term, std::span<const coordinator::ReceiptLog> adopted) override;
   void on_turn(uint64_t group, uint64_t turn, bool is_strict, std::string& sections) override;
   void on_ended() override { may_have_ended_terms_ = true; }
-  uint64_t first_undelivered_turn(uint64_t group) const override;
+  uint64_t first_undelivered_turn(uint64_t group, const object::NodeId& node) const override;
 
  private:
   // A term of this node.

@@ -35,11 +35,19 @@ void Broadcast::send(std::string records, Done done) {
                                            std::bind_front(&Broadcast::on_response, this));
   }
   Result result{delivery_.deliver(records, MessageDelivery::Sender::this_node, now_us())};
+  append({now_us(), {}, std::move(records)}, std::move(result), std::move(done));
+  advance_own();
+}
+
+void Broadcast::append(BroadcastEntry entry, Result result, Done done) {
+  const bool has_messages = entry.has_messages();
+  for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
+    if (has_messages && !member.responds()) entry.skipped.push_back(member.id);
+  }
   const uint64_t since_us =
-      engine_.loop().clock().latest_us() + cluster::CallTimeout::travel_us(records.size());
-  BroadcastEntry entry{now_us(), {}, std::move(records)};
+      engine_.loop().clock().latest_us() + cluster::CallTimeout::travel_us(entry.records.size());
   pending_.push_back(
-      {own_->end(), since_us, entry.has_messages(), std::move(result), std::move(done)});
+      {own_->end(), since_us, has_messages, entry.skipped, std::move(result), std::move(done)});
   for (auto& [id, copy] : copies_) {
     const uint64_t delivered = copy.stream->delivered();
     if (std::exchange(copy.announced, delivered) != delivered) {
@@ -48,7 +56,7 @@ void Broadcast::send(std::string records, Done done) {
   }
   own_->append(std::move(entry));
   own_->note_delivered({});
-  advance_own();
+  if (own_->send()) tick_later();
 }
 
 void Broadcast::on_response(uint64_t number, std::string_view counts) {
@@ -75,19 +83,28 @@ void Broadcast::advance_own() {
     Pending ended = std::move(pending_.front());
     pending_.pop_front();
     ended.result.nodes += coverage.have;
-    if (ended.has_messages) note_skipped_members(ended.number);
-    ended.done(std::move(ended.result));
+    if (ended.has_messages) note_skipped_members(ended);
+    if (ended.done) ended.done(std::move(ended.result));
   }
   own_->trim(kActiveStreamBytes);
   own_->trim(kKeptStreamBytes, pending_.empty() ? own_->end() : pending_.front().number);
 }
 
-void Broadcast::note_skipped_members(uint64_t number) {
+// The client's node must know them too, because it may send the client's next script there.
+void Broadcast::note_skipped_members(const Pending& ended) {
+  BroadcastEntry notice{now_us()};
   for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
-    if (!own_->is_lacked_by(member.id, number)) continue;
-    const bool is_new = behind_.insert_or_assign(member.id, number).second;
-    if (is_new) tell_outboxes(&Outbox::note_behind, member.id);
+    if (!own_->is_lacked_by(member.id, ended.number)) continue;
+    note_behind(member.id, ended.number);
+    if (std::ranges::count(ended.skipped, member.id) == 0) notice.skipped.push_back(member.id);
   }
+  if (!notice.skipped.empty()) append(std::move(notice), {}, nullptr);
+}
+
+void Broadcast::note_behind(const object::NodeId& node, uint64_t number) {
+  const auto [at, is_new] = behind_.try_emplace(node);
+  at->second = std::max(at->second, number);
+  if (is_new) tell_outboxes(&Outbox::note_behind, node);
 }
 
 void Broadcast::tell_outboxes(void (Outbox::*note)(const object::NodeId&),
@@ -149,6 +166,12 @@ bool Broadcast::is_deliverable(const BroadcastEntry& entry) const {
 void Broadcast::deliver_next(Copy& copy) {
   const BroadcastEntry& entry = *copy.stream->undelivered();
   copy.last_sent_us = entry.sent_us;
+  // This node's next entry depends on that one. It is sent at once to a member that responds.
+  for (const object::NodeId& node : entry.skipped) {
+    if (own_ == nullptr || !own_->is_lacked_by(node, own_->end())) continue;
+    note_behind(node, own_->end());
+    if (responds(node)) engine_.outbox().when_delivered([](uint64_t, unsigned) {});
+  }
   copy.stream->note_delivered(
       delivery_.deliver(entry.records, MessageDelivery::Sender::other_node, entry.sent_us));
   copy.stream->trim(kKeptStreamBytes / engine_.cluster().view().members().size());
@@ -178,12 +201,15 @@ void Broadcast::give_up_order(Copy& copy) {
   }
 }
 
+bool Broadcast::responds(const object::NodeId& node) const {
+  const cluster::ClusterView& view = engine_.cluster().view();
+  const cluster::ClusterView::Place place = view.find(node);
+  return place != cluster::ClusterView::kNobody && view.member(place).responds();
+}
+
 // Whether the origin may never send the stream's entries again.
 bool Broadcast::is_orphan(const Copy& copy) const {
-  const cluster::ClusterView& view = engine_.cluster().view();
-  const cluster::ClusterView::Place place = view.find(copy.stream->origin());
-  return place == cluster::ClusterView::kNobody || !view.member(place).responds() ||
-         !copy.is_latest;
+  return !responds(copy.stream->origin()) || !copy.is_latest;
 }
 
 // ---- retries and timeouts

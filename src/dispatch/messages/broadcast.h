@@ -51,6 +51,7 @@ class Broadcast {
     uint64_t number = 0;
     uint64_t since_us = 0;
     bool has_messages = false;
+    std::vector<object::NodeId> skipped;  // as its entry says
     Result result;
     Done done;
   };
@@ -61,10 +62,13 @@ class Broadcast {
   void deliver_next(Copy& copy);
   void deliver_ready();
   void give_up_order(Copy& copy);
+  bool responds(const object::NodeId& node) const;
   bool is_orphan(const Copy& copy) const;
   void on_response(uint64_t number, std::string_view counts);
   void advance_own();
-  void note_skipped_members(uint64_t number);
+  void append(BroadcastEntry entry, Result result, Done done);
+  void note_skipped_members(const Pending& ended);
+  void note_behind(const object::NodeId& node, uint64_t number);
   void tell_outboxes(void (Outbox::*note)(const object::NodeId&), const object::NodeId& node);
   void tick();
   void tick_later();
@@ -75,7 +79,7 @@ class Broadcast {
   std::unique_ptr<MessageStream> own_;  // null before the first entry
   std::map<uint64_t, Copy> copies_;     // by the ID of their stream
   std::deque<Pending> pending_;
-  std::map<object::NodeId, uint64_t> behind_;  // the last entry that has not waited for each
+  std::map<object::NodeId, uint64_t> behind_;  // the entry with which each has caught up
   std::unique_ptr<runtime::Timer> timer_;      // runs while entries are on their way
 };
 

@@ -40,6 +40,8 @@ std::optional<BroadcastPacket> BroadcastPacket::decode(std::string_view bytes, u
       packet.entry.dependencies.push_back(
           {in.fixed64(), in.varint(), time_of_age(in.varint(), now_us)});
     }
+    packet.entry.skipped.resize(in.count(sizeof(object::NodeId)));
+    for (auto& node : packet.entry.skipped) std::ranges::copy(in.raw(node.size()), node.begin());
     packet.entry.records = in.raw(in.remaining());
   }
   if (!in.ok() || packet.first > INT64_MAX) return std::nullopt;
@@ -63,6 +65,8 @@ std::string MessageStream::encode(uint64_t number) const {
     out.varint(delivered);
     out.varint(now_us() - sent_us);
   }
+  out.varint(entry.skipped.size());
+  for (const object::NodeId& node : entry.skipped) bytes.append(node.begin(), node.end());
   out.raw(entry.records);
   return bytes;
 }

@@ -2,8 +2,9 @@
 // another node's copy of it. It keeps the entries that some member may lack, and sends them.
 //
 //   packet   = origin, stream fixed64, first, stable, age of the last loss, entry
-//   entry    = nothing in a probe, or number, age, dependencies, records (message.h)
+//   entry    = nothing in a probe, or number, age, dependencies, skipped, records (message.h)
 //   dependencies = count, (stream fixed64, number, age) …
+//   skipped  = count, node …
 //   response = the number that is expected next, the first that is not delivered, receivers …
 //
 // Nodes share no clock, so times travel as ages in microseconds. Thread: that of shard 0.
@@ -36,6 +37,8 @@ struct BroadcastEntry {
   // if that number has grown since the previous entry.
   boost::container::small_vector<Dependency, 2> dependencies = {};
   std::string records = {};
+  // The sender replies to its clients without waiting for these members.
+  std::vector<object::NodeId> skipped = {};
   std::optional<cluster::PeerCalls::Reply> reply = {};  // It is sent at the delivery.
 
   // The record of a successor stands for the messages of its predecessor.

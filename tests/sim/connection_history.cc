@@ -200,7 +200,7 @@ void ConnectionHistory::publish(Client& client) {
     } else {
       requests.push_back({"PUBLISH", "news", text});
     }
-    messages_.push_back({&client, now_us(), kind < 3});
+    messages_.push_back({&client, client.epoch, now_us(), kind < 3});
     ids[requests.size() - 1] = id;
   }
   call(client, requests, [this, ids](const Replies& replies) {
@@ -308,7 +308,7 @@ void ConnectionHistory::check_subscriber(const Client& client,
                                          const std::vector<bool>& is_committed) {
   std::multimap<std::string, size_t> positions;
   for (const std::string& text : client.received) positions.emplace(text, positions.size());
-  std::map<const Client*, size_t> last_positions;
+  std::map<std::pair<const Client*, uint64_t>, size_t> last_positions;  // by connection
   for (size_t id = 0; id < messages_.size(); ++id) {
     const Message& message = messages_[id];
     const std::string text = fmt::format("m{}", id);
@@ -324,7 +324,7 @@ void ConnectionHistory::check_subscriber(const Client& client,
     if (!is_due || !message.is_acknowledged) continue;
     ++checked_messages_;
     const size_t position = positions.find(text)->second;
-    if (std::exchange(last_positions[message.publisher], position) > position) {
+    if (std::exchange(last_positions[{message.publisher, message.epoch}], position) > position) {
       fail(fmt::format("{} overtakes an earlier one at node {}", name, client.node));
     }
   }

@@ -63,6 +63,7 @@ class ConnectionHistory {
   };
   struct Message {
     const Client* publisher = nullptr;
+    uint64_t epoch = 0;  // of the publisher's node
     uint64_t sent_us = 0;
     bool has_key = false;  // Its transaction creates a key, which raises an event too.
     bool is_acknowledged = false;

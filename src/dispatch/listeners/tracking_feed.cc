@@ -202,12 +202,17 @@ void TrackingFeed::subscribe_to_nodes(bool anew, Done done) {
 
 void TrackingFeed::follow_view(const cluster::ClusterView& view) {
   for (const auto& node : view.members()) {
-    if (!node.responds()) on_unreachable(node.id);
+    if (!node.responds() && numbers_.contains(node.id)) on_unreachable(node.id);
   }
 }
 
+// Until the node is dead it may coordinate for others, while quorum reads fill the caches here.
 void TrackingFeed::on_unreachable(const object::NodeId& id) {
-  if (numbers_.erase(id) != 0)
+  const cluster::ClusterView& view = engine_.cluster().view();
+  const cluster::ClusterView::Place place = view.find(id);
+  const bool may_coordinate = place != cluster::ClusterView::kNobody &&
+                              view.member(place).liveness != cluster::Liveness::dead;
+  if (numbers_.erase(id) != 0 || may_coordinate)
     send_to_shards(std::make_shared<ChangedKeys>(ChangedKeys{.all = true}));
 }
 

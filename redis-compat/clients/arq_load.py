@@ -14,6 +14,7 @@ import threading
 import time
 import uuid
 
+sys.modules["hiredis"] = None  # arq installs it, and the cache of redis-py 5 does not work beside it.
 import arq
 import redis
 from arq.connections import RedisSettings
@@ -38,10 +39,7 @@ async def enqueue(address):
 
 def use_cache(address, writer_address):
     """Each key changes only once, because a later write would hide a lost invalidation."""
-    # arq installs hiredis, whose parser the cache of redis-py 5 cannot use.
-    pool = redis.ConnectionPool(host=address[0], port=address[1], protocol=3, cache_config=CacheConfig(),
-                                parser_class=redis.connection._RESP3Parser)
-    reader, writer = redis.Redis(connection_pool=pool), redis.Redis(*writer_address)
+    reader, writer = redis.Redis(*address, protocol=3, cache_config=CacheConfig()), redis.Redis(*writer_address)
     keys = collections.deque()
     while not ends.wait(0.05):
         while len(keys) < 20:

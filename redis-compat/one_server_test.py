@@ -9,6 +9,7 @@ import select
 import signal
 import stat
 import threading
+import time
 
 import cluster
 import compat_case
@@ -316,6 +317,25 @@ class OtherShapes(Case):
         self.addCleanup(last.process.send_signal, signal.SIGCONT)
         publisher = self.connect(first)
         self.assertEqual([publisher.call("PUBLISH", "news", i) for i in range(200)], [1] * 200)
+
+    def test_watch_is_exact_at_a_coordinator_that_has_restarted(self):
+        first, _, last = self.cluster(options=[("coordinators", "spread")]).nodes
+        keys = [f"key:{number}" for number in range(40)]
+        clients = [self.connect(first) for _ in keys]
+        last.kill()
+        wait_until("the failover", lambda: call(first, "DEL", *keys) == 0)
+        began = time.monotonic()
+        for client, key in zip(clients, keys):
+            self.assertEqual(client.call("WATCH", key), b"OK")
+        for key in keys[20:]:
+            self.assertEqual([call(first, "SET", key, 1), call(first, "DEL", key)], [b"OK", 1])
+        last.start()
+        wait_until("the node coordinates", lambda: last.info("quorum")["settled_slots"] != "0")
+        replies = [client.pipeline([("MULTI",), ("INCR", key), ("EXEC",)])[-1] for client, key in zip(clients, keys)]
+        self.assertEqual(replies[20:], [None] * 20)
+        if time.monotonic() > began + 6:
+            self.skipTest("the restart took so long that any WATCH may abort")
+        self.assertEqual(replies[:20], [[1]] * 20)
 
     def test_client_unblock_finds_a_client_of_another_node(self):
         nodes = self.cluster().nodes

@@ -33,7 +33,9 @@ async def enqueue(address):
     pool = await arq.create_pool(RedisSettings(*address), default_queue_name=QUEUE)
     while not ends.is_set():
         added.append(number := len(added))
-        await pool.enqueue_job("count", number)
+        began = time.monotonic()
+        if await pool.enqueue_job("count", number) is None:
+            print(f"WATCH has aborted job {number} after {time.monotonic() - began:.2f} s", file=sys.stderr)
         await asyncio.sleep(0.02)
 
 
@@ -61,6 +63,7 @@ async def wait_for_runs(jobs):
 
 
 async def main(addresses):
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: errors.append(context.get("exception")))
     workers = [arq.Worker([count], queue_name=QUEUE, redis_settings=RedisSettings(*address), poll_delay=0.1,
                           keep_result=0, handle_signals=False) for address in addresses[:2]]
     working = [asyncio.create_task(worker.main()) for worker in workers]

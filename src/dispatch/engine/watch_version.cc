@@ -7,8 +7,21 @@
 
 #include "quorate/coordinator/election/terms.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/storage/store/cache_budget.h"
 
 namespace quorate::redis {
+namespace {
+
+// This node remembers no removal from before its start. But a recent one still has its tombstone,
+// which only a cache purges sooner than after 10 s.
+bool may_be_forgotten_in_restart(ShardEngine& engine, uint64_t watched_ms) {
+  constexpr uint64_t kRecentMs = 6000;  // The clocks of two coordinators may differ.
+  storage::ShardStore& store = engine.store();
+  return engine.control().info().started_ms > watched_ms &&
+         (storage::is_cache(store.settings()) || store.now_ms() > watched_ms + kRecentMs);
+}
+
+}  // namespace
 
 // This node may miss a key that comes and goes between two of its terms.
 WatchVersion WatchVersion::of(ShardEngine& engine, const object::Key& key) {
@@ -35,6 +48,7 @@ bool WatchVersion::holds(ShardEngine& engine, const object::Key& key) const {
   const WatchVersion now = of(engine, key);
   if (matches(now)) return true;
   if (!moment || !now.moment) return false;
+  if (may_be_forgotten_in_restart(engine, object::hlc_ms(moment->time))) return false;
   const storage::AbsentKeys& absent = engine.store().core().absent_keys();
   const storage::Entry* const entry = engine.store().find(key);
   return !absent.may_be_removed_since(key, *moment) &&

@@ -21,7 +21,7 @@ void run_publishing(Session& session, const Request& request) {
   const uint64_t added = outbox.added_messages();
   OutputBuffer out;
   session.run_here(request, out);
-  if (out.size() == 0) return;  // The reply is deferred.
+  if (out.empty()) return;  // The reply is deferred.
   if (outbox.added_messages() == added) return session.replies().tail().append(out.view());
   outbox.when_delivered(
       [finish = session.defer(Session::Messages::behind_reply), text = std::string(out.view()),

@@ -25,6 +25,8 @@ using runtime::Async;
 
 constexpr uint64_t kLockTimeoutUs = 5'000'000;
 constexpr uint64_t kContendedLockTimeoutUs = 30'000'000;
+// After this long a transaction keeps its place in the queue of a key, so that it does not starve.
+constexpr uint64_t kShortLockWaitsUs = 1'000'000;
 constexpr uint64_t kLockRetryUs = 5'000;  // the pause is random, up to four times as long
 constexpr uint64_t kLockRenewalUs = 1'000'000;
 
@@ -132,8 +134,8 @@ Async<runtime::Status> TransactionCoordinator::lock() {
 // A failed attempt releases all locks, so that other transactions can proceed.
 Async<runtime::Status> TransactionCoordinator::lock_all() {
   const runtime::Clock& clock = origin_.loop().clock();
-  uint64_t deadline_us = clock.monotonic_us() + kLockTimeoutUs;
-  const uint64_t contention_deadline_us = clock.monotonic_us() + kContendedLockTimeoutUs;
+  const uint64_t began_us = clock.monotonic_us();
+  uint64_t deadline_us = began_us + kLockTimeoutUs;
   begin_attempt();
   if (!script_lock_ && participants_.size() > 1) {
     Async<bool> locking = lock_in_parallel();
@@ -148,9 +150,11 @@ Async<runtime::Status> TransactionCoordinator::lock_all() {
     if (status) co_return status;
     release_branches();
     const std::string& why = status.error().message;
-    if (is_final_ && why == TransactionParticipant::kLockedByOthers) {
-      is_contended = true;
-      deadline_us = std::min(clock.monotonic_us() + kLockTimeoutUs, contention_deadline_us);
+    if (why == TransactionParticipant::kLockedByOthers) {
+      const uint64_t now_us = clock.monotonic_us();
+      is_contended = is_final_ || now_us > began_us + kShortLockWaitsUs;
+      if (is_final_)
+        deadline_us = std::min(now_us + kLockTimeoutUs, began_us + kContendedLockTimeoutUs);
     }
     const uint64_t pause_us = kLockRetryUs + origin_.random().below(3 * kLockRetryUs);
     if (clock.monotonic_us() + pause_us > deadline_us || (is_final_ && is_final_(why))) {

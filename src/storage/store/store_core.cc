@@ -31,6 +31,7 @@ StoreCore::StoreCore(runtime::Loop& loop, runtime::Random& random, const object:
       collections_{actors},
       counters_(shape.databases),
       values_(actors),
+      absent_keys_(actors, 0),
       usage_(std::make_unique<KeyUsage>(*this)) {}
 
 StoreCore::~StoreCore() = default;

@@ -44,7 +44,7 @@ class Broadcast {
     std::unique_ptr<MessageStream> stream;
     bool is_latest = false;     // The origin has not restarted since it sent an entry of it.
     uint64_t announced = 1;     // The dependencies of this node's entries have said so much.
-    uint64_t last_sent_us = 0;  // of the last entry that is delivered
+    uint64_t last_sent_us = 0;  // The last delivered entry was sent at this time.
     std::optional<uint64_t> held_since_us = {};
   };
   struct Pending {

@@ -29,7 +29,7 @@ namespace quorate::redis {
 struct BroadcastEntry {
   struct Dependency {
     uint64_t stream = 0, number = 0;
-    uint64_t sent_us = 0;  // of the last entry below that number
+    uint64_t sent_us = 0;  // The last entry below `number` was sent at this time.
   };
 
   uint64_t sent_us = 0;

@@ -16,7 +16,6 @@ namespace {
 using runtime::Async;
 using CommitKind = CommitRequest::Kind;
 using CommitOutcome = TransactionParticipant::Outcome;
-using CommitResponses = std::vector<TransactionParticipant::Response>;
 
 // After this long the client gets -UNCERTAIN, and the participants complete the transaction.
 constexpr uint64_t kCommitTimeoutUs = 5'000'000;
@@ -29,7 +28,7 @@ StepRequest request_to(const Destination& to, const CommitRequest& request) {
   return {to, request.encode(), cluster::PeerService::transaction_commit};
 }
 
-CommitVerdict verdict_in(const TransactionParticipant::Response& response) {
+CommitVerdict verdict_in(const StepResponse& response) {
   if (response.outcome != CommitOutcome::done || response.body.size() != 1) {
     return CommitVerdict::unknown;
   }
@@ -65,7 +64,7 @@ Async<bool> prepare_branches(ShardEngine& origin, const CommitPlan& plan, const 
     if (&branch != decider) requests.push_back(request_to(branch.to, request));
   }
   auto preparing = send_steps(origin, std::move(requests));
-  const CommitResponses responses = co_await preparing;
+  const std::vector<StepResponse> responses = co_await preparing;
   for (const auto& response : responses) {
     if (verdict_in(response) != CommitVerdict::done) co_return false;
   }
@@ -79,7 +78,7 @@ Async<CommitVerdict> decide(ShardEngine& origin, Destination decider, CommitRequ
   }
   const uint64_t began_us = commit_clock_us(origin);
   auto deciding = call_step(origin, request_to(decider, request));
-  const TransactionParticipant::Response response = co_await deciding;
+  const StepResponse response = co_await deciding;
   if (response.call_failed && !response.lost) co_return CommitVerdict::aborted;
   CommitVerdict verdict = verdict_in(response);
   const uint64_t deadline_us = commit_clock_us(origin) + kCommitTimeoutUs;
@@ -98,9 +97,7 @@ Async<CommitVerdict> decide(ShardEngine& origin, Destination decider, CommitRequ
 void release_readers(ShardEngine& origin, const CommitPlan& plan, CommitRequest request) {
   request.slots.clear();
   for (const Parcel& branch : plan.branches) {
-    if (!branch.changes.empty()) continue;
-    send_step(origin, request_to(branch.to, request),
-              [](const TransactionParticipant::Response&) {});
+    if (branch.changes.empty()) send_step(origin, request_to(branch.to, request));
   }
 }
 
@@ -175,8 +172,7 @@ Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
 
   request.kind = CommitKind::forget;
   request.slots.clear();
-  send_step(origin, request_to(coordinator_of_slot(origin, deciding_slot), request),
-            [](const TransactionParticipant::Response&) {});
+  send_step(origin, request_to(coordinator_of_slot(origin, deciding_slot), request));
   co_return CommitOutcome::done;
 }
 
@@ -184,7 +180,7 @@ Async<CommitVerdict> inquire_outcome(ShardEngine& origin, storage::CommitId comm
                                      uint16_t deciding_slot) {
   const CommitRequest request{CommitKind::inquire, commit, deciding_slot};
   auto inquiry = call_step(origin, request_to(coordinator_of_slot(origin, deciding_slot), request));
-  const TransactionParticipant::Response response = co_await inquiry;
+  const StepResponse response = co_await inquiry;
   co_return verdict_in(response);
 }
 
@@ -207,7 +203,7 @@ Async<std::vector<uint16_t>> apply_intents(ShardEngine& origin, CommitRequest re
     requests.push_back(request_to(destinations[i], request));
   }
   auto applying = send_steps(origin, std::move(requests));
-  const CommitResponses responses = co_await applying;
+  const std::vector<StepResponse> responses = co_await applying;
   std::vector<uint16_t> failed;
   for (size_t i = 0; i < responses.size(); ++i) {
     if (verdict_in(responses[i]) == CommitVerdict::done) continue;

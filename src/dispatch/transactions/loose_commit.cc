@@ -16,7 +16,6 @@ namespace {
 
 using runtime::Async;
 using StepOutcome = TransactionParticipant::Outcome;
-using StepResponse = TransactionParticipant::Response;
 
 // A branch without changes is refused if its reads may be stale.
 Async<StepOutcome> end_unchanged_branches(ShardEngine& origin, const CommitPlan& plan) {
@@ -33,7 +32,7 @@ Async<StepOutcome> end_unchanged_branches(ShardEngine& origin, const CommitPlan&
 
 void end_branches(ShardEngine& origin, const CommitPlan& plan) {
   for (const Parcel& branch : plan.branches) {
-    send_step(origin, {branch.to, end_step(plan.commit.transaction)}, [](const StepResponse&) {});
+    send_step(origin, {branch.to, end_step(plan.commit.transaction)});
   }
 }
 

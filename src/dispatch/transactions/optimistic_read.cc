@@ -106,7 +106,10 @@ Async<ReadResult> OptimisticRead::run_round(Round round, const KeyRead* except) 
   for (unsigned shard = 0; shard < shards.size(); ++shard) {
     if (shards[shard].keys.empty()) continue;
     ++pending;
-    read_on(origin_.engine(shard), std::move(shards[shard]), results.sender());
+    origin_.engine(shard).run_or_post([reads = std::move(shards[shard]), &origin = origin_.loop(),
+                                       send = results.sender()](ShardEngine& there) mutable {
+      there.coroutines().start(read_for_origin(there, std::move(reads), origin, std::move(send)));
+    });
   }
   ReadResult all;
   if (pending > 1) all.outcome = ReadResult::Outcome::read;
@@ -115,19 +118,6 @@ Async<ReadResult> OptimisticRead::run_round(Round round, const KeyRead* except) 
     all.add(std::move(result));
   }
   co_return all;
-}
-
-void OptimisticRead::read_on(ShardHandle shard, VersionedReads reads,
-                             runtime::Channel<ReadResult>::Sender send) {
-  auto read = [reads = std::move(reads), &origin = origin_.loop(),
-               send = std::move(send)](ShardEngine& there) mutable {
-    there.coroutines().start(read_for_origin(there, std::move(reads), origin, std::move(send)));
-  };
-  if (shard.is_own()) {
-    read(origin_);
-  } else {
-    shard.post(std::move(read));
-  }
 }
 
 // Locks need a write quorum. Keys that lack one cannot change, and must still be readable.

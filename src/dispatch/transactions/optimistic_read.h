@@ -16,7 +16,6 @@
 #include <vector>
 
 #include "quorate/dispatch/engine/request.h"
-#include "quorate/dispatch/engine/shard_handle.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/protocol/resp/reply_sink.h"
 #include "quorate/runtime/async.h"
@@ -44,7 +43,6 @@ class OptimisticRead {
   runtime::Async<ReadResult> read_and_validate();
   // `except` is a key that is left out, or null.
   runtime::Async<ReadResult> run_round(Round round, const KeyRead* except = nullptr);
-  void read_on(ShardHandle shard, VersionedReads reads, runtime::Channel<ReadResult>::Sender send);
   void lock();
   void reply();
   const Request& request() const { return request_.request(0); }

@@ -13,6 +13,45 @@ constexpr uint64_t kStepTimeoutUs = 5'000'000;
 constexpr const char* kNodeUnreachable =
     "TRYAGAIN a node that coordinates some of the keys cannot be reached";
 
+StepResponse decode_step_response(cluster::PeerCalls::Response bytes) {
+  using Participant = TransactionParticipant;
+  if (!bytes) {
+    const bool lost = bytes.error() == cluster::CallFailure::no_response;
+    return {.body = kNodeUnreachable, .lost = lost, .call_failed = true};
+  }
+  if (bytes->empty()) return {};
+  const auto first = static_cast<uint8_t>(bytes->front());
+  constexpr uint8_t kFlags = Participant::kPrepared | Participant::kHasMessages;
+  return {.outcome = static_cast<Participant::Outcome>(first & ~kFlags),
+          .body = std::string(bytes->substr(1)),
+          .prepared = (first & Participant::kPrepared) != 0,
+          .has_messages = (first & Participant::kHasMessages) != 0};
+}
+
+// Each shard has its own link to the same shard of another node, so the step travels through the
+// local shard with the participant's number. That shard owns objects of the origin only through
+// `responded`, which is posted back to the origin.
+void dispatch_step(ShardEngine& origin, StepRequest request,
+                   std::move_only_function<void(StepResponse)> responded) {
+  auto respond = [&loop = origin.loop(),
+                  responded = std::move(responded)](cluster::PeerCalls::Response bytes) mutable {
+    loop.post([responded = std::move(responded), response = decode_step_response(bytes)]() mutable {
+      responded(std::move(response));
+    });
+  };
+  const ShardHandle shard = origin.engine(request.to.shard);
+  auto send = [step = std::move(request), respond = std::move(respond)](ShardEngine& via) mutable {
+    if (!step.to.node) {
+      const object::NodeId& self = via.shard_cluster()->view()->self_id();
+      return via.participant().handle(step.service, self, step.body, std::move(respond));
+    }
+    via.shard_cluster()->calls().call(*step.to.node, step.service, step.body,
+                                      cluster::CallTimeout::while_working(kStepTimeoutUs),
+                                      std::move(respond));
+  };
+  shard.run_or_post(std::move(send));
+}
+
 }  // namespace
 
 Destination coordinator_of_slot(ShardEngine& origin, uint16_t slot) {
@@ -20,87 +59,43 @@ Destination coordinator_of_slot(ShardEngine& origin, uint16_t slot) {
           origin.coordinator().shard_of(slot)};
 }
 
-std::string end_step(uint64_t transaction_id) {
+std::string step_header(uint64_t transaction_id, uint8_t flags, std::span<const object::Key> keys) {
   std::string step;
   object::ByteWriter out(step);
   out.fixed64(transaction_id);
-  out.byte(TransactionParticipant::kEndBranch);
-  out.varint(0);
+  out.byte(flags);
+  out.varint(keys.size());
+  for (const object::Key& key : keys) {
+    out.varint(key.db);
+    out.sized(key.name);
+  }
   return step;
 }
 
+std::string end_step(uint64_t transaction_id) {
+  return step_header(transaction_id, TransactionParticipant::kEndBranch);
+}
+
 std::string commit_step(uint64_t transaction_id, const TransactionChanges& changes, uint8_t flags) {
-  std::string step;
+  std::string step = step_header(transaction_id, TransactionParticipant::kCommit | flags);
   object::ByteWriter out(step);
-  out.fixed64(transaction_id);
-  out.byte(TransactionParticipant::kCommit | flags);
-  out.varint(0);
   coordinator::encode_changes(changes, out);
   return step;
 }
 
-// Each shard has its own link to the same shard of another node, so the step travels through the
-// local shard with the participant's number. That shard owns objects of the origin only through
-// `responded`, which is posted back to the origin.
-void send_step(ShardEngine& origin, StepRequest request,
-               TransactionParticipant::Responded responded) {
-  using Response = TransactionParticipant::Response;
-  using Outcome = TransactionParticipant::Outcome;
-  const ShardHandle shard = origin.engine(request.to.shard);
-  auto respond_at_origin = [&origin = origin.loop(),
-                            responded = std::move(responded)](Response response) mutable {
-    origin.post([responded = std::move(responded), response = std::move(response)]() mutable {
-      responded(std::move(response));
-    });
-  };
-  const auto decode = [](std::string_view bytes) {
-    if (bytes.empty()) return Response{};
-    const auto outcome = static_cast<uint8_t>(bytes.front());
-    using Flags = TransactionParticipant;
-    return Response{
-        .outcome = static_cast<Outcome>(outcome & ~(Flags::kPrepared | Flags::kHasMessages)),
-        .body = std::string(bytes.substr(1)),
-        .prepared = (outcome & Flags::kPrepared) != 0,
-        .has_messages = (outcome & Flags::kHasMessages) != 0};
-  };
-  auto send = [decode, request = std::move(request),
-               respond_at_origin = std::move(respond_at_origin)](ShardEngine& via) mutable {
-    if (!request.to.node) {
-      return via.participant().handle(
-          request.service, via.shard_cluster()->view()->self_id(), request.body,
-          [decode, respond_at_origin = std::move(respond_at_origin)](
-              std::string_view response) mutable { respond_at_origin(decode(response)); });
-    }
-    via.shard_cluster()->calls().call(*request.to.node, request.service, request.body,
-                                      cluster::CallTimeout::while_working(kStepTimeoutUs),
-                                      [decode, respond_at_origin = std::move(respond_at_origin)](
-                                          cluster::PeerCalls::Response response) mutable {
-                                        if (response) return respond_at_origin(decode(*response));
-                                        const bool lost =
-                                            response.error() == cluster::CallFailure::no_response;
-                                        respond_at_origin({.outcome = Outcome::refused,
-                                                           .body = kNodeUnreachable,
-                                                           .lost = lost,
-                                                           .call_failed = true});
-                                      });
-  };
-  if (shard.is_own()) {
-    send(origin);
-  } else {
-    shard.post(std::move(send));
-  }
+void send_step(ShardEngine& origin, StepRequest request) {
+  dispatch_step(origin, std::move(request), [](const StepResponse&) {});
 }
 
-runtime::Async<TransactionParticipant::Response> call_step(ShardEngine& origin,
-                                                           StepRequest request) {
-  const runtime::Channel<TransactionParticipant::Response> response;
-  send_step(origin, std::move(request), response.sender());
+runtime::Async<StepResponse> call_step(ShardEngine& origin, StepRequest request) {
+  const runtime::Channel<StepResponse> response;
+  dispatch_step(origin, std::move(request), response.sender());
   co_return co_await response;
 }
 
-runtime::Async<std::vector<TransactionParticipant::Response>> send_steps(
-    ShardEngine& origin, std::vector<StepRequest> requests) {
-  std::vector<runtime::Async<TransactionParticipant::Response>> calls;
+runtime::Async<std::vector<StepResponse>> send_steps(ShardEngine& origin,
+                                                     std::vector<StepRequest> requests) {
+  std::vector<runtime::Async<StepResponse>> calls;
   calls.reserve(requests.size());
   for (StepRequest& request : requests) calls.push_back(call_step(origin, std::move(request)));
   return runtime::results_of(std::move(calls));

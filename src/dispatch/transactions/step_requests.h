@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -17,19 +18,21 @@ struct StepRequest {
   std::string body;
   cluster::PeerService service = cluster::PeerService::transaction_step;
 };
+using StepResponse = TransactionParticipant::Response;
 
-// `responded` is called on the thread of `origin`, in a task of its own. A request that cannot be
+// The coroutine resumes on the thread of `origin`, in a task of its own. A request that cannot be
 // delivered counts as refused.
-void send_step(ShardEngine& origin, StepRequest request,
-               TransactionParticipant::Responded responded);
-// The same for a coroutine.
-runtime::Async<TransactionParticipant::Response> call_step(ShardEngine& origin,
-                                                           StepRequest request);
+runtime::Async<StepResponse> call_step(ShardEngine& origin, StepRequest request);
+// Sends the request, and ignores its response.
+void send_step(ShardEngine& origin, StepRequest request);
 // Sends the requests in parallel, and returns their responses in the same order.
-runtime::Async<std::vector<TransactionParticipant::Response>> send_steps(
-    ShardEngine& origin, std::vector<StepRequest> requests);
+runtime::Async<std::vector<StepResponse>> send_steps(ShardEngine& origin,
+                                                     std::vector<StepRequest> requests);
 // Returns the shard and the node that coordinate the slot now.
 Destination coordinator_of_slot(ShardEngine& origin, uint16_t slot);
+// Encodes the beginning of a step, to which commands or changes may be appended.
+std::string step_header(uint64_t transaction_id, uint8_t flags,
+                        std::span<const object::Key> keys = {});
 // These encode the step that ends a branch, and the one that applies prepared changes.
 std::string end_step(uint64_t transaction_id);
 std::string commit_step(uint64_t transaction_id, const TransactionChanges& changes, uint8_t flags);

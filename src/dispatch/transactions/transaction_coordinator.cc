@@ -48,13 +48,6 @@ size_t TransactionCoordinator::participant_of(uint16_t slot) {
   return at->second;
 }
 
-size_t TransactionCoordinator::own_participant() const {
-  const auto here =
-      std::ranges::find(participants_, Destination{{}, origin_.shard()}, &Participant::at);
-  QUORATE_ASSERT(here != participants_.end());
-  return static_cast<size_t>(here - participants_.begin());
-}
-
 void TransactionCoordinator::find_participants() {
   if (!participants_.empty()) return;
   if (script_lock_) participant_of(0);
@@ -86,16 +79,9 @@ bool TransactionCoordinator::try_lock_here(const object::Key& key) {
 StepRequest TransactionCoordinator::step(size_t participant, uint8_t flags,
                                          std::span<const object::Key> keys) {
   Participant& to = participants_[participant];
-  StepRequest request{to.at, {}};
+  if (!std::exchange(to.contacted, true)) flags |= TransactionParticipant::kBeginBranch;
+  StepRequest request{to.at, step_header(id_.transaction, flags, keys)};
   if (!is_loose_) request.service = cluster::PeerService::transaction_step_in_term;
-  object::ByteWriter out(request.body);
-  out.fixed64(id_.transaction);
-  out.byte(flags | (std::exchange(to.contacted, true) ? 0 : TransactionParticipant::kBeginBranch));
-  out.varint(keys.size());
-  for (const object::Key& key : keys) {
-    out.varint(key.db);
-    out.sized(key.name);
-  }
   return request;
 }
 
@@ -234,7 +220,7 @@ Async<runtime::Status> TransactionCoordinator::lock_in_order(bool is_contended) 
 // A participant releases the locks of a transaction from which it receives nothing for a while.
 void TransactionCoordinator::renew_locks() {
   for (size_t i = 0; i < participants_.size(); ++i) {
-    if (participants_[i].contacted) send_step(origin_, step(i, 0), [](const Response&) {});
+    if (participants_[i].contacted) send_step(origin_, step(i, 0));
   }
 }
 
@@ -244,7 +230,7 @@ void TransactionCoordinator::release_branches() {
   for (Participant& participant : participants_) {
     participant.changes.clear();
     if (!std::exchange(participant.contacted, false)) continue;
-    send_step(origin_, {participant.at, end_step(id_.transaction)}, [](const Response&) {});
+    send_step(origin_, {participant.at, end_step(id_.transaction)});
   }
 }
 
@@ -295,7 +281,10 @@ void TransactionCoordinator::end_prepare() {
   origin_.effects().capture(nullptr);
   TransactionChanges changes = origin_.participant().end_prepare(id_.transaction);
   if (changes.empty()) return;
-  std::ranges::move(changes, std::back_inserter(participants_[own_participant()].changes));
+  const auto here =
+      std::ranges::find(participants_, Destination{{}, origin_.shard()}, &Participant::at);
+  QUORATE_ASSERT(here != participants_.end());
+  std::ranges::move(changes, std::back_inserter(here->changes));
 }
 
 // ---- commit and abort

@@ -24,6 +24,12 @@ class ShardHandle {
   void post(Work work) const {
     executor_->post([engine = engine_, work = std::move(work)]() mutable { work(*engine); });
   }
+  // Like post(), but calls `work` at once if is_own().
+  template <class Work>
+  void run_or_post(Work work) const {
+    if (is_own_) return work(*engine_);
+    post(std::move(work));
+  }
 
  private:
   friend class ShardEngine;

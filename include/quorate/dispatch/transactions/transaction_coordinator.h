@@ -150,7 +150,6 @@ class TransactionCoordinator {
   void renew_locks();
   // Returns the request with a step's header, to which commands may be appended.
   StepRequest step(size_t participant, uint8_t flags, std::span<const object::Key> keys = {});
-  size_t own_participant() const;
   runtime::Async<Outcome> commit(Locks locks);
   runtime::Async<Outcome> commit_branches(Locks locks);
   void release_branches();

@@ -102,7 +102,6 @@ class TransactionParticipant {
     // The node has not responded, whether or not the step has reached it.
     bool call_failed = false;
   };
-  using Responded = std::move_only_function<void(Response)>;
 
   explicit TransactionParticipant(ShardEngine& engine);
   ~TransactionParticipant();

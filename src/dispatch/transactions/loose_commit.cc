@@ -2,11 +2,11 @@
 
 #include <algorithm>
 #include <iterator>
+#include <memory>
 #include <utility>
 #include <vector>
 
 #include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/transactions/change_delivery.h"
 #include "quorate/dispatch/upgrade/transaction_records.h"
 
 #include "dispatch/transactions/step_requests.h"
@@ -16,6 +16,21 @@ namespace {
 
 using runtime::Async;
 using StepOutcome = TransactionParticipant::Outcome;
+
+constexpr uint64_t kDeliveryPauseUs = 20'000, kDeliveryPauseMaxUs = 1'000'000;
+constexpr uint64_t kChangeDeliveryTimeoutUs = 5'000'000;
+
+// Groups the changes by the shards and nodes that coordinate their slots now.
+std::vector<Parcel> route_changes(ShardEngine& origin, TransactionChanges changes) {
+  std::vector<Parcel> parcels;
+  for (coordinator::SlotChanges& slot_changes : changes) {
+    const Destination to = coordinator_of_slot(origin, slot_changes.slot);
+    auto parcel = std::ranges::find(parcels, to, &Parcel::to);
+    if (parcel == parcels.end()) parcel = parcels.insert(parcels.end(), Parcel{to, {}});
+    parcel->changes.push_back(std::move(slot_changes));
+  }
+  return parcels;
+}
 
 // A branch without changes is refused if its reads may be stale.
 Async<StepOutcome> end_unchanged_branches(ShardEngine& origin, const CommitPlan& plan) {
@@ -47,7 +62,79 @@ bool has_slot_moved(ShardEngine& origin, const CommitPlan& plan) {
 
 }  // namespace
 
+// ChangeDelivery runs the commit phase. It sends each parcel to its destination, and retries until
+// all changes are applied. The destination is normally the participant that has prepared the
+// changes and has their keys locked. If a slot gets a new coordinator meanwhile, its changes go to
+// that node.
+class ChangeDelivery {
+ public:
+  ChangeDelivery(ShardEngine& origin, CommitPlan plan, ChangesApplied applied)
+      : origin_(origin), plan_(std::move(plan)), applied_(std::move(applied)) {}
+
+  Async<bool> run() {
+    Async<runtime::Status> delivering = deliver_all(std::move(plan_.branches));
+    co_await delivering;
+    report(uncertain_);
+    co_return true;
+  }
+
+ private:
+  Async<runtime::Status> deliver_all(std::vector<Parcel> parcels) {
+    std::vector<Async<runtime::Status>> deliveries;
+    deliveries.reserve(parcels.size());
+    for (Parcel& parcel : parcels) deliveries.push_back(deliver(std::move(parcel)));
+    return runtime::when_all(std::move(deliveries));
+  }
+
+  // Retries after a pause, with exponential backoff. The changes are routed again, because another
+  // node may coordinate their slots by then. But a node that has not responded and is still
+  // reachable gets them again, because it may still have the keys locked.
+  Async<runtime::Status> deliver(Parcel parcel) {
+    const uint8_t flags = plan_.locks == Locks::release ? TransactionParticipant::kEndBranch : 0;
+    for (;;) {
+      StepRequest step{parcel.to, commit_step(plan_.commit.transaction, parcel.changes, flags)};
+      auto committing = call_step(origin_, std::move(step));
+      const StepResponse response = co_await committing;
+      if (response.outcome == StepOutcome::uncertain) uncertain_ = true;
+      if (response.outcome != StepOutcome::refused) co_return runtime::Status();
+
+      if (origin_.loop().clock().monotonic_us() > deadline_us_) report(true);
+      const uint64_t pause_us =
+          std::min(kDeliveryPauseUs << std::min(retries_++, 6U), kDeliveryPauseMaxUs);
+      Async<bool> pause = runtime::delay(origin_.loop(), pause_us);
+      co_await pause;
+      if (response.call_failed && origin_.shard_cluster()->seems_reachable(*parcel.to.node))
+        continue;
+      std::vector<Parcel> parcels = route_changes(origin_, std::move(parcel.changes));
+      if (parcels.size() != 1) {
+        Async<runtime::Status> delivering = deliver_all(std::move(parcels));
+        co_return co_await delivering;
+      }
+      parcel = std::move(parcels[0]);
+    }
+  }
+
+  void report(bool uncertain) {
+    if (applied_) std::exchange(applied_, nullptr)(uncertain);
+  }
+
+  ShardEngine& origin_;
+  CommitPlan plan_;
+  ChangesApplied applied_;  // null once it has been called
+  const uint64_t deadline_us_ = origin_.loop().clock().monotonic_us() + kChangeDeliveryTimeoutUs;
+  unsigned retries_ = 0;
+  bool uncertain_ = false;
+};
+
+void deliver_changes(ShardEngine& origin, uint64_t transaction_id, TransactionChanges changes,
+                     ChangesApplied applied) {
+  CommitPlan plan{{transaction_id, 0}, Locks::release, route_changes(origin, std::move(changes))};
+  origin.coroutines().start(
+      std::make_unique<ChangeDelivery>(origin, std::move(plan), std::move(applied)));
+}
+
 Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan, bool may_abort) {
+  const uint64_t transaction_id = plan.commit.transaction;
   if (plan.locks == Locks::release) {
     Async<StepOutcome> ending = end_unchanged_branches(origin, plan);
     const StepOutcome outcome = co_await ending;
@@ -63,7 +150,7 @@ Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan, bool may
     // it still has the keys locked and coordinates their slots, and otherwise applies none.
     const uint8_t flags = TransactionParticipant::kEndBranch | TransactionParticipant::kOnePhase;
     const Parcel& branch = plan.branches.front();
-    StepRequest step{branch.to, commit_step(plan.commit.transaction, branch.changes, flags)};
+    StepRequest step{branch.to, commit_step(transaction_id, branch.changes, flags)};
     Async<StepResponse> committing = call_step(origin, std::move(step));
     const StepResponse response = co_await committing;
     if (response.lost) end_branches(origin, plan);
@@ -77,16 +164,15 @@ Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan, bool may
     TransactionChanges all;
     for (const Parcel& branch : plan.branches)
       std::ranges::copy(branch.changes, std::back_inserter(all));
-    origin.participant().records().record(plan.commit.transaction, std::move(all),
-                                          recorded.setter());
+    origin.participant().records().record(transaction_id, std::move(all), recorded.setter());
     copies = co_await recorded;
   }
   runtime::Future<bool> delivery(origin.loop());
-  ChangeDelivery::start(origin, plan.commit.transaction, std::move(plan.branches), plan.locks,
-                        delivery.setter());
+  origin.coroutines().start(
+      std::make_unique<ChangeDelivery>(origin, std::move(plan), delivery.setter()));
   const bool is_uncertain = co_await delivery;
   if (is_uncertain) co_return StepOutcome::uncertain;
-  if (needs_record) origin.participant().records().forget(plan.commit.transaction, copies);
+  if (needs_record) origin.participant().records().forget(transaction_id, copies);
   co_return StepOutcome::done;
 }
 

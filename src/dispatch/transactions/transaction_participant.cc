@@ -8,12 +8,12 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/batch_run.h"
-#include "quorate/dispatch/transactions/change_delivery.h"
 #include "quorate/dispatch/transactions/key_lock.h"
 #include "quorate/runtime/log.h"
 
 #include "dispatch/transactions/intent_participant.h"
 #include "dispatch/transactions/intent_recovery.h"
+#include "dispatch/transactions/loose_commit.h"
 #include "dispatch/transactions/transaction_branch.h"
 #include "dispatch/transactions/transaction_step.h"
 #include "dispatch/transactions/versioned_reads.h"
@@ -27,12 +27,7 @@ constexpr uint64_t kBranchCheckUs = 500'000;
 
 TransactionParticipant::TransactionParticipant(ShardEngine& engine)
     : engine_(engine),
-      records_(engine,
-               [&engine](uint64_t transaction_id, TransactionChanges changes, auto applied) {
-                 ChangeDelivery::start(engine, transaction_id,
-                                       ChangeDelivery::route(engine, std::move(changes)),
-                                       Locks::release, std::move(applied));
-               }),
+      records_(engine, std::bind_front(&deliver_changes, std::ref(engine))),
       intents_(std::make_unique<IntentParticipant>(engine)),
       recovery_(std::make_unique<IntentRecovery>(engine, *intents_)) {}
 

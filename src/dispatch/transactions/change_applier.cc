@@ -89,22 +89,27 @@ void ChangeApplier::apply_as_replica(const std::function<bool(const object::Key&
   }
 }
 
-runtime::Status ChangeApplier::commit(uint64_t origin) {
-  return commit_changes(engine_, changes_, origin, [](uint16_t) { return true; });
+runtime::Status ChangeApplier::commit(uint64_t origin, Treatment treatment) {
+  return commit_changes(engine_, changes_, origin, treatment, [](uint16_t) { return true; });
 }
 
 runtime::Status commit_changes(ShardEngine& engine, const std::deque<object::OwnedChange>& changes,
-                               uint64_t origin,
+                               uint64_t origin, Treatment treatment,
                                const std::function<bool(uint16_t slot)>& is_selected) {
   storage::ShardStore& store = engine.store();
   std::vector<object::Key> keys;
+  runtime::Status status;
+  engine.shard_cluster()->replicator().set_treatment(treatment);
   for (const object::OwnedChange& of : changes) {
     if (!is_selected(of.change.slot)) continue;
-    if (auto applied = store.preparer().commit(of.change); !applied) return applied;
+    status = store.preparer().commit(of.change);
+    if (!status) break;
     if (keys.empty() || keys.back().name != of.change.key || keys.back().db != of.change.db) {
       keys.push_back(key_of(of.change, store.shape()));
     }
   }
+  engine.shard_cluster()->replicator().set_treatment(Treatment::by_quorum);
+  if (!status) return status;
   for (const object::Key& key : keys) {
     engine.key_waits().wake(key);
     engine.tracking_feed().note(key, origin);

@@ -10,6 +10,7 @@
 #include <span>
 #include <vector>
 
+#include "quorate/coordinator/replication/replicator.h"
 #include "quorate/dispatch/transactions/commit_plan.h"
 #include "quorate/object/change.h"
 #include "quorate/object/key.h"
@@ -19,12 +20,13 @@
 namespace quorate::redis {
 
 class ShardEngine;
+using Treatment = coordinator::Replicator::Treatment;
 
 // Applies and replicates the changes of the selected slots, and notifies blocked and tracking
 // clients. `origin` is Request::origin. REQUIRES: the keys are in memory, and no other command uses
 // them in this turn.
 runtime::Status commit_changes(ShardEngine& engine, const std::deque<object::OwnedChange>& changes,
-                               uint64_t origin,
+                               uint64_t origin, Treatment treatment,
                                const std::function<bool(uint16_t slot)>& is_selected);
 
 class ChangeApplier {
@@ -38,7 +40,7 @@ class ChangeApplier {
   std::span<const object::Key> keys() const { return keys_; }
   std::vector<uint16_t> slots() const;
   // Calls commit_changes() for all changes.
-  runtime::Status commit(uint64_t origin);
+  runtime::Status commit(uint64_t origin, Treatment treatment);
   // Applies the changes of the keys for which `is_locked` returns true, to this shard only and
   // without replicating them. REQUIRES: as for commit(), for those keys.
   void apply_as_replica(const std::function<bool(const object::Key&)>& is_locked);

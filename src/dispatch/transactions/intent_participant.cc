@@ -234,14 +234,11 @@ runtime::Status IntentParticipant::commit_decision(const CommitRequest& request,
   const std::optional<TermId> term = terms().term_of(request.deciding_slot);
   terms().write({request.deciding_slot, request.commit},
                 storage::TransactionOutcome{request.slots}.encode());
-  using Treatment = coordinator::Replicator::Treatment;
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-  if (!cluster.view()->has_strict_writes()) cluster.replicator().set_treatment(Treatment::strict);
-  runtime::Status status =
-      commit_changes(engine_, branch.prepared.all(), branch.origin,
-                     [&](uint16_t slot) { return terms().term_of(slot) == term; });
-  cluster.replicator().set_treatment(Treatment::by_quorum);
-  return status;
+  const Treatment treatment = engine_.shard_cluster()->view()->has_strict_writes()
+                                  ? Treatment::by_quorum
+                                  : Treatment::strict;
+  return commit_changes(engine_, branch.prepared.all(), branch.origin, treatment,
+                        [&](uint16_t slot) { return terms().term_of(slot) == term; });
 }
 
 // ---- apply
@@ -305,12 +302,8 @@ runtime::Status IntentParticipant::apply_prepared(const CommitRequest& request,
   for (const uint16_t slot : request.slots) {
     if (has_intent(slot, request.commit)) slots.add(slot);
   }
-  coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
-  replicator.set_treatment(coordinator::Replicator::Treatment::loose);
-  runtime::Status status = commit_changes(engine_, branch.prepared.all(), branch.origin,
-                                          [&](uint16_t slot) { return slots.contains(slot); });
-  replicator.set_treatment(coordinator::Replicator::Treatment::by_quorum);
-  return status;
+  return commit_changes(engine_, branch.prepared.all(), branch.origin, Treatment::loose,
+                        [&](uint16_t slot) { return slots.contains(slot); });
 }
 
 // Changes merge in any order, so this node need not have the earlier ones of the keys yet.
@@ -329,11 +322,7 @@ Async<runtime::Status> IntentParticipant::apply_orphans(CommitRequest request) {
   }
   if (!status) co_return status;
   if (!terms_of(request.slots)) co_return runtime::fail("the term has ended");
-  coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
-  replicator.set_treatment(coordinator::Replicator::Treatment::loose);
-  status = applier.commit(0);
-  replicator.set_treatment(coordinator::Replicator::Treatment::by_quorum);
-  co_return status;
+  co_return applier.commit(0, Treatment::loose);
 }
 
 // ---- inquire

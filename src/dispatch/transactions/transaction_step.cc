@@ -413,11 +413,8 @@ class TransactionStep {
 
     const uint64_t begin = engine_.store().journal().end_position();
     // Other groups may have applied their parts, so no election may discard these changes.
-    using Treatment = coordinator::Replicator::Treatment;
-    coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
-    if (!has(Participant::kOnePhase)) replicator.set_treatment(Treatment::loose);
-    status = applier_->commit(branch_ == nullptr ? 0 : branch_->origin);
-    replicator.set_treatment(Treatment::by_quorum);
+    const auto treatment = has(Participant::kOnePhase) ? Treatment::by_quorum : Treatment::loose;
+    status = applier_->commit(branch_ == nullptr ? 0 : branch_->origin, treatment);
     if (!status) co_return runtime::fail("ERR " + status.error().message);
     if (branch_ != nullptr) branch_->prepared.clear();
     if (has(Participant::kEndBranch)) participant_.end(transaction_id_);

@@ -124,6 +124,12 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   class Reply {
    public:
     void operator()(std::string_view body) const { calls_->respond(to_, id_, body); }
+    // Sends a response of one byte, which is an enumerator, a boolean or a small number.
+    template <class Value>
+    void with_byte(Value value) const {
+      const char byte = static_cast<char>(value);
+      (*this)({&byte, 1});
+    }
     // Defers a large response: calls `run`, which responds, when that will delay little other
     // traffic (see PeerLinks).
     void when_free(std::move_only_function<void()> run) const {

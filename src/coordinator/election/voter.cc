@@ -23,11 +23,6 @@ constexpr uint64_t kPollTimeoutUs = 1'000'000;
 // serves.
 constexpr uint64_t kCatchUpUs = 1'000'000;
 
-void respond(const cluster::PeerCalls::Reply& reply, Installation result) {
-  const char byte = static_cast<char>(result);
-  reply({&byte, 1});
-}
-
 }  // namespace
 
 Voter::Voter(const ElectionParts& parts, TailRepair& repair, ReplicaRecovery& recovery,
@@ -184,18 +179,18 @@ void Voter::install(const object::NodeId& from, InstallRequest request,
   const Ballot ballot = request.term.ballot;
   if (!parts_.takes_part() || ballot.node != from || may_have_forgotten_promises() ||
       (recovery_.awaits_term() && !std::exchange(has_requested_records_, true))) {
-    return respond(reply, Installation::failed);
+    return reply.with_byte(Installation::failed);
   }
   if (ballot > promised()) promise(ballot);
   if (!standing().is_active || ballot != standing().promised) {
-    return respond(reply, Installation::superseded);
+    return reply.with_byte(Installation::superseded);
   }
   receipts_.note_last_turn(ballot, request.last_turn);
   if (request.stage != InstallRequest::Stage::proposed) note_committed(request.committed);
   if (committed_) request.tail.clear();  // It has committed, and arrives like any other change.
   if (standing().installed.ballot != ballot || has_foreign_tail() || recovery_.awaits_term()) {
     if (must_drop_slots(request) && !request.is_complete) {
-      return respond(reply, Installation::failed);
+      return reply.with_byte(Installation::failed);
     }
     waiting_.push_back(reply);
     if (installation_.is_running()) return;
@@ -206,7 +201,7 @@ void Voter::install(const object::NodeId& from, InstallRequest request,
   if (request.is_complete) recovery_.follow(ballot);
   const bool is_complete = standing().complete == ballot;
   parts_.shard.coordinator.after_journal([reply, is_complete] {
-    respond(reply, is_complete ? Installation::complete : Installation::installed);
+    reply.with_byte(is_complete ? Installation::complete : Installation::installed);
   });
 }
 
@@ -295,7 +290,7 @@ void Voter::finish_installation(const InstallRequest& request, bool is_complete)
 void Voter::respond_to_installation(Installation result) {
   if (waiting_.empty()) return;
   parts_.shard.coordinator.after_journal([replies = std::exchange(waiting_, {}), result] {
-    for (const cluster::PeerCalls::Reply& reply : replies) respond(reply, result);
+    for (const cluster::PeerCalls::Reply& reply : replies) reply.with_byte(result);
   });
 }
 

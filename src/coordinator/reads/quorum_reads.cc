@@ -58,9 +58,7 @@ struct QuorumReads::Check {
 
 QuorumReads::QuorumReads(Parts parts, QuorumReadSettings settings)
     : parts_(parts), settings_(settings) {
-  parts_.calls.serve(cluster::PeerService::quorum_read,
-                     [this](const NodeId& from, std::string_view body,
-                            cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
+  parts_.calls.serve(cluster::PeerService::quorum_read, std::bind_front(&QuorumReads::serve, this));
   // The groups that follow those of the sender may have committed changes on other replicas.
   parts_.calls.serve(
       cluster::PeerService::quorum_read_in_groups,

@@ -26,8 +26,7 @@ constexpr uint64_t kRevokeAgainUs = 20'000;
 ReadLeaseGrantor::ReadLeaseGrantor(const ReadLeaseParts& parts)
     : parts_(parts), last_term_(parts.random.next() >> 1) {
   parts_.calls.serve(cluster::PeerService::read_lease,
-                     [this](const NodeId& from, std::string_view body,
-                            cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
+                     std::bind_front(&ReadLeaseGrantor::serve, this));
 }
 
 void ReadLeaseGrantor::set_view(std::shared_ptr<const ClusterView> view) {

@@ -61,8 +61,7 @@ struct ReadLeaseHolder::Lease {
 
 ReadLeaseHolder::ReadLeaseHolder(const ReadLeaseParts& parts) : parts_(parts) {
   parts_.calls.serve(cluster::PeerService::read_lease_notice,
-                     [this](const object::NodeId& from, std::string_view body,
-                            cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
+                     std::bind_front(&ReadLeaseHolder::serve, this));
 }
 
 ReadLeaseHolder::~ReadLeaseHolder() = default;

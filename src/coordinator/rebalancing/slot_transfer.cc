@@ -27,8 +27,7 @@ void SlotTransfer::serve(std::string_view body, cluster::PeerCalls::Reply reply)
   const bool all_here = progress_.stage == Stage::none || progress_.stage == Stage::done;
   const bool confirms =
       view_ != nullptr && view_->ring_digest() == digest && all_here && parts_.changes_delivered();
-  const char byte = confirms ? 1 : 0;
-  reply({&byte, 1});
+  reply.with_byte(confirms);
 }
 
 void SlotTransfer::set_view(std::shared_ptr<const ClusterView> view) {

@@ -25,9 +25,7 @@ bool joins(const ClusterView& view) {
 
 CatchUp::CatchUp(Parts parts, unsigned shard, unsigned shards)
     : loop_(parts.loop), puller_(parts.puller), shard_(shard), shards_(shards) {
-  parts.calls.serve(cluster::PeerService::catch_up,
-                    [this](const NodeId& from, std::string_view body,
-                           cluster::PeerCalls::Reply reply) { serve(from, body, reply); });
+  parts.calls.serve(cluster::PeerService::catch_up, std::bind_front(&CatchUp::serve, this));
 }
 
 // ---- the first rounds after a start
@@ -87,17 +85,10 @@ std::optional<CatchUp::Response> CatchUp::decode_response(std::string_view body)
 
 void CatchUp::serve(const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
   object::ByteReader in(body);
-  const uint8_t kind = in.byte();
-  Response response = Response::reachable;
-  if (kind == static_cast<uint8_t>(CatchUpRequest::catch_up)) {
-    const uint64_t round = in.fixed64();
-    if (!in.finished()) return;
-    response = handle_round(from, round);
-  } else if (kind != static_cast<uint8_t>(CatchUpRequest::probe) || !in.finished()) {
-    return;
-  }
-  const char byte = static_cast<char>(response);
-  reply({&byte, 1});
+  const auto kind = static_cast<CatchUpRequest>(in.byte());
+  if (kind == CatchUpRequest::probe && in.finished()) return reply.with_byte(Response::reachable);
+  const uint64_t round = in.fixed64();
+  if (kind == CatchUpRequest::catch_up && in.finished()) reply.with_byte(handle_round(from, round));
 }
 
 CatchUp::Response CatchUp::handle_round(const NodeId& from, uint64_t number) {

@@ -13,11 +13,6 @@ namespace {
 
 using Verdict = Replicator::Verdict;
 
-void send_verdict(const cluster::PeerCalls::Reply& reply, Verdict verdict) {
-  const char byte = static_cast<char>(verdict);
-  reply({&byte, 1});
-}
-
 using TurnHeaders = boost::container::small_vector<TurnHeader, 4>;
 
 TurnHeaders decode_headers(object::ByteReader& in) {
@@ -58,7 +53,7 @@ uint64_t ChangeReceiver::discards() const {
 void ChangeReceiver::serve(const object::NodeId& from, std::string_view body,
                            cluster::PeerCalls::Reply reply) {
   auto message = decode_message(body);
-  if (!message) return send_verdict(reply, Verdict::malformed);
+  if (!message) return reply.with_byte(Verdict::malformed);
   if (replicator_.leases_ != nullptr) replicator_.leases_->received(from, message->stamp);
   const ChangeSender sender{from, !message->is_copy, message->stamp};
   intake_.apply_batch(sender, message->batch, responder(message->is_copy, reply));
@@ -72,7 +67,7 @@ void ChangeReceiver::serve_turn(const object::NodeId& from, std::string_view bod
   std::string headers(body.substr(0, body.size() - in.remaining()));
   auto message = in.ok() ? decode_message(in.raw(in.remaining())) : std::nullopt;
   if (!message || !has_own_ballots || replicator_.elections_ == nullptr) {
-    return send_verdict(reply, Verdict::malformed);
+    return reply.with_byte(Verdict::malformed);
   }
   if (replicator_.leases_ != nullptr) replicator_.leases_->received(from, message->stamp);
   // The ballots are checked only when the keys are in memory, since they may be superseded
@@ -82,8 +77,8 @@ void ChangeReceiver::serve_turn(const object::NodeId& from, std::string_view bod
     const TurnHeaders decoded = decode_headers(kept);
     const auto acceptance = replicator_.elections_->accept({decoded.data(), decoded.size()});
     if (acceptance == Voter::Acceptance::accepted) return true;
-    send_verdict(
-        reply, acceptance == Voter::Acceptance::superseded ? Verdict::superseded : Verdict::later);
+    reply.with_byte(acceptance == Voter::Acceptance::superseded ? Verdict::superseded
+                                                                : Verdict::later);
     return false;
   };
   const ChangeSender sender{from, true, message->stamp, true};
@@ -93,12 +88,12 @@ void ChangeReceiver::serve_turn(const object::NodeId& from, std::string_view bod
 
 ChangeIntake::Done ChangeReceiver::responder(bool is_copy, cluster::PeerCalls::Reply reply) {
   return [this, is_copy, reply](Applied applied) {
-    if (applied == Applied::malformed) return send_verdict(reply, Verdict::malformed);
-    if (applied == Applied::later) return send_verdict(reply, Verdict::later);
-    if (replicator_.leases_ == nullptr) return send_verdict(reply, Verdict::applied);
+    if (applied == Applied::malformed) return reply.with_byte(Verdict::malformed);
+    if (applied == Applied::later) return reply.with_byte(Verdict::later);
+    if (replicator_.leases_ == nullptr) return reply.with_byte(Verdict::applied);
     // A read repair may return a change of this node that has not committed.
     const uint64_t turn = is_copy ? 0 : replicator_.tracker_.last_turn();
-    replicator_.leases_->after_holders(turn, [reply] { send_verdict(reply, Verdict::applied); });
+    replicator_.leases_->after_holders(turn, [reply] { reply.with_byte(Verdict::applied); });
   };
 }
 

@@ -21,10 +21,7 @@ CopyWaits::CopyWaits(runtime::Loop& loop, cluster::PeerCalls& calls, Replicator&
       [this](const object::NodeId&, std::string_view body, cluster::PeerCalls::Reply reply) {
         const auto request = decode(body);
         if (!request) return;
-        count(*request, [reply](unsigned copies) {
-          const char byte = static_cast<char>(copies);
-          reply({&byte, 1});
-        });
+        count(*request, [reply](unsigned copies) { reply.with_byte(copies); });
       });
   replicator_.on_acknowledged([this](uint64_t first, uint64_t end) { wake_waiters(first, end); });
 }

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <utility>
 
 #include "quorate/runtime/clock.h"
 #include "quorate/runtime/executor.h"
@@ -27,6 +28,16 @@ class Loop : public Executor {
   // Resolution: 1 ms in production.
   [[nodiscard]] virtual std::unique_ptr<Timer> start_timer(uint64_t delay_us, uint64_t repeat_us,
                                                            Task task) = 0;
+  // Starts a one-shot timer unless `timer` is running already. `timer` is null again when `work` is
+  // called. REQUIRES: `timer` is not moved while it runs.
+  template <class Work>
+  void start_once(std::unique_ptr<Timer>& timer, uint64_t delay_us, Work work) {
+    if (timer != nullptr) return;
+    timer = start_timer(delay_us, 0, [&timer, work = std::move(work)]() mutable {
+      const auto fired = std::move(timer);
+      work();
+    });
+  }
   virtual void set_turn_end(Task hook) = 0;
   // The time since the turn began. Work that can be spread over several turns checks this
   // periodically, because slow memory or a slow disk can make any fixed number of items take too

@@ -220,8 +220,7 @@ void QuorumReads::arm_hedge_timer() {
   const bool lately = hedged_us_ != 0 && now < hedged_us_ + kLatelyUs;
   const uint64_t delay_us =
       std::max(lately ? kHedgeTimerLatelyUs : kHedgeTimerUs, response_times_.hedge_delay_us());
-  hedge_ = parts_.coordinator.loop().start_timer(delay_us, 0, [this] {
-    const auto timer = std::move(hedge_);
+  parts_.coordinator.loop().start_once(hedge_, delay_us, [this] {
     hedge_late_batches();
     arm_hedge_timer();
   });
@@ -425,9 +424,7 @@ void QuorumReads::restart(const CheckRef& check) {
 // Gossip will soon correct one of the two views, so the read is retried after a delay.
 void QuorumReads::restart_later(const CheckRef& check) {
   later_.push_back(check);
-  if (restart_timer_ != nullptr) return;
-  restart_timer_ = parts_.coordinator.loop().start_timer(kReadRestartUs, 0, [this] {
-    const auto timer = std::move(restart_timer_);
+  parts_.coordinator.loop().start_once(restart_timer_, kReadRestartUs, [this] {
     for (const CheckRef& due : std::exchange(later_, {})) restart(due);
   });
 }

@@ -169,10 +169,8 @@ void ReadLeaseGrantor::send_revocation(const NodeId& node, uint64_t term) {
     Holder* const holder = find(node, term);
     if (holder == nullptr) return;
     if (response) return end_term(node);
-    holder->retry = parts_.loop.start_timer(kRevokeAgainUs, 0, [this, holder, node, term] {
-      const auto timer = std::move(holder->retry);
-      send_revocation(node, term);
-    });
+    parts_.loop.start_once(holder->retry, kRevokeAgainUs,
+                           [this, node, term] { send_revocation(node, term); });
   };
   parts_.calls.call(node, cluster::PeerService::read_lease_notice,
                     encode(LeaseNotice{LeaseNotice::Kind::revoke}), kReadLeaseUs, std::move(done));
@@ -204,10 +202,7 @@ void ReadLeaseGrantor::end_turn() {
     return !holder.second.revoked && holder.second.notified < sequence;
   };
   if (commit_timer_ == nullptr && std::ranges::any_of(holders_, needs_notice)) {
-    commit_timer_ = parts_.loop.start_timer(kCommitNoticeUs, 0, [this] {
-      const auto timer = std::move(commit_timer_);
-      notify_commit();
-    });
+    parts_.loop.start_once(commit_timer_, kCommitNoticeUs, [this] { notify_commit(); });
   }
   std::erase_if(waiters_, [this](Waiter& waiter) {
     if (must_wait(waiter.turn)) return false;

@@ -214,9 +214,7 @@ void SlotTransfer::finish() {
 }
 
 void SlotTransfer::retry_later() {
-  if (retry_ != nullptr) return;
-  retry_ = parts_.loop.start_timer(kRetryUs, 0, [this] {
-    const auto timer = std::move(retry_);
+  parts_.loop.start_once(retry_, kRetryUs, [this] {
     if (progress_.stage == Stage::confirming) return confirm();
     if (progress_.stage == Stage::electing) return pull_slots();
     ++retries_;

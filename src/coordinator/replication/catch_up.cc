@@ -138,11 +138,8 @@ void CatchUp::pulled(const RoundRef& round, const runtime::Status& status) {
   const auto level = round->failed == 0 ? spdlog::level::debug : spdlog::level::warn;
   spdlog::log(level, "Compared {} slots with node {}: {} could not be pulled", round->slots, name,
               round->failed);
-  if (round->number != 0 || round->failed == 0 || retry_ != nullptr) return;
-  retry_ = loop_.start_timer(kRetryUs, 0, [this] {
-    const auto timer = std::move(retry_);
-    start_first_rounds();
-  });
+  if (round->number != 0 || round->failed == 0) return;
+  loop_.start_once(retry_, kRetryUs, [this] { start_first_rounds(); });
 }
 
 }  // namespace quorate::coordinator

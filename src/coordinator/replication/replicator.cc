@@ -270,7 +270,8 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
       at->terms.on_refused(peer.id, TurnTerms::Refusal::not_yet);
       break;
   }
-  retry_later(index);
+  // Resending needs a timer, because a connection is only opened when there is something to send.
+  parts_.loop.start_once(peer.retry, settings_.retry_us, [this, index] { resend(index); });
 }
 
 // If an election adopts the turn, or it has loose changes, the replica gets them by catching up.
@@ -412,16 +413,6 @@ bool Replicator::has_delivered_earlier_incarnations() const {
   }
   earlier_incarnations_delivered_ = to_all;
   return true;
-}
-
-// Resending needs a timer, because a connection is only opened when there is something to send.
-void Replicator::retry_later(PeerIndex index) {
-  Peer& peer = *peers_[index];
-  if (peer.retry != nullptr) return;
-  peer.retry = parts_.loop.start_timer(settings_.retry_us, 0, [this, index] {
-    const auto timer = std::move(peers_[index]->retry);
-    resend(index);
-  });
 }
 
 void Replicator::resend(PeerIndex index) {
@@ -572,8 +563,7 @@ void Replicator::arm_deadline_timer() {
   const uint64_t due_us = std::max(tracker_.next_deadline_us(), grace_ends_us_);
   if (deadline_ != nullptr || due_us == UINT64_MAX) return;
   const uint64_t now = parts_.loop.clock().monotonic_us();
-  deadline_ = parts_.loop.start_timer(due_us - std::min(due_us, now), 0, [this] {
-    const auto timer = std::move(deadline_);
+  parts_.loop.start_once(deadline_, due_us - std::min(due_us, now), [this] {
     tracker_.expire(parts_.loop.clock().monotonic_us());
     release_replies();
     arm_deadline_timer();

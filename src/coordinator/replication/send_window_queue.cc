@@ -40,11 +40,7 @@ void SendWindowQueue::resume() {
 // event.
 void SendWindowQueue::arm_timer() {
   if (waiters_.empty()) return timer_.reset();
-  if (timer_ != nullptr) return;
-  timer_ = loop_.start_timer(kSendWindowCheckUs, 0, [this] {
-    const auto timer = std::move(timer_);
-    resume();
-  });
+  loop_.start_once(timer_, kSendWindowCheckUs, [this] { resume(); });
 }
 
 }  // namespace quorate::coordinator

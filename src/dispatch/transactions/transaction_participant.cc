@@ -256,9 +256,8 @@ void TransactionParticipant::check_branches() {
 }
 
 void TransactionParticipant::schedule_check() {
-  if (timer_ != nullptr || branches_.empty()) return;
-  timer_ = engine_.loop().start_timer(kBranchCheckUs, 0, [this] {
-    const auto timer = std::move(timer_);
+  if (branches_.empty()) return;
+  engine_.loop().start_once(timer_, kBranchCheckUs, [this] {
     check_branches();
     schedule_check();
   });

@@ -270,7 +270,6 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   void on_response(PeerIndex index, uint64_t turn, cluster::PeerCalls::Response response);
   void superseded(PeerIndex index, Message& message);
   void acknowledged(PeerIndex index, Message& message);
-  void retry_later(PeerIndex index);
   void fall_behind(PeerIndex index, const char* why);
   void resume_sending(PeerIndex index);
   void begin_round(PeerIndex index);

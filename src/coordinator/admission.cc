@@ -57,6 +57,11 @@ struct Admission::Ticket {
 
   bool changes() const { return need != Need::read; }
   bool looks_ahead() const { return run == nullptr; }
+  // Returns false, because a refused command does not wait.
+  bool refuse(std::string_view reply) {
+    status = runtime::fail(std::string(reply));
+    return false;
+  }
 };
 
 // A quorum read of a large collection, which may have to transfer all of it to a replica.
@@ -289,8 +294,7 @@ bool Admission::check_key(const TicketRef& ticket, Progress& at) {
   at.loaded = true;
   if (view_->alone()) return false;
   if (waits_for_intent(*ticket, key)) {
-    ticket->status = runtime::fail("TRYAGAIN a transaction on the key is not complete yet");
-    return false;
+    return ticket->refuse("TRYAGAIN a transaction on the key is not complete yet");
   }
   // Stand-ins hold no elections. Concurrent writes at other nodes become siblings.
   if (!ticket->changes() || has_stand_ins(*ticket, key)) return await_read(ticket, at);
@@ -334,9 +338,8 @@ bool Admission::await_load(const TicketRef& ticket, Progress& at) {
 
 bool Admission::await_claim(const TicketRef& ticket, Progress& at) {
   if (!parts_.settled.worth_waiting(at.key.slot)) {
-    ticket->status = runtime::fail(
+    return ticket->refuse(
         "TRYAGAIN a replica of the key has not accepted this node as its coordinator");
-    return false;
   }
   ++ticket->waits;
   at.loaded = false;
@@ -352,15 +355,15 @@ bool Admission::await_other_kind(const TicketRef& ticket, Progress& at) {
   if (std::exchange(at.is_spreading, false) && at.read) group->note_spread(at.key);
   const Durability durability = parts_.elections.durability_of(at.key.name, quorum.write);
   const auto obstacle = group->obstacle_to(at.key, durability, at.commit_awaited);
-  if (obstacle == election) ticket->status = runtime::fail(std::string(kAwaitsElection));
-  if (obstacle == none || obstacle == election) return false;
+  if (obstacle == election) return ticket->refuse(kAwaitsElection);
+  if (obstacle == none) return false;
   at.is_spreading = obstacle == quorum_read;
   if (at.is_spreading) return await_quorum(ticket, at, quorum.replicas / 2 + 1);
   ++ticket->waits;
   at.commit_awaited = true;
   at.loaded = false;
   group->await_commit(at.key, [this, ticket](bool has_committed) {
-    if (!has_committed) ticket->status = runtime::fail(std::string(kAwaitsElection));
+    if (!has_committed) ticket->refuse(kAwaitsElection);
     resume(ticket);
   });
   return true;
@@ -368,10 +371,7 @@ bool Admission::await_other_kind(const TicketRef& ticket, Progress& at) {
 
 bool Admission::await_read(const TicketRef& ticket, Progress& at) {
   const object::Key& key = at.key;
-  if (is_stale(*ticket, at)) {
-    ticket->status = runtime::fail(std::string(kAwaitsElection));
-    return false;
-  }
+  if (is_stale(*ticket, at)) return ticket->refuse(kAwaitsElection);
   const bool may_use_lease = ticket->own.empty() || is_collection(key);
   if (at.read) return false;
   if (may_use_lease && is_current(key, Certainty::to_read)) {
@@ -382,13 +382,10 @@ bool Admission::await_read(const TicketRef& ticket, Progress& at) {
   // Only the coordinator's copy stays current after a quorum read.
   if (ticket->looks_ahead() && !stands_in && !view_->self_coordinates(key.slot)) return false;
   if (!view_->self_coordinates(key.slot) && !stands_in && has_expired(key)) {
-    ticket->status =
-        runtime::fail("TRYAGAIN only the key's coordinator can decide whether it has expired");
-    return false;
+    return ticket->refuse("TRYAGAIN only the key's coordinator can decide whether it has expired");
   }
   if (!stands_in && belongs_to_coordinator(*ticket, key)) {
-    ticket->status = runtime::fail("TRYAGAIN only the coordinator can answer for the key now");
-    return false;
+    return ticket->refuse("TRYAGAIN only the coordinator can answer for the key now");
   }
   const unsigned read = read_quorum(*ticket, at);
   return (read > 1 && await_lease(ticket, at)) || await_quorum(ticket, at, read);

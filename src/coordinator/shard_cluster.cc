@@ -108,10 +108,6 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
           parts.loop, calls_, parts.coordinator.store(), parts.actors,
           [this](const NodeId& node) { replicator_.offer(node); },
           [this](uint16_t slot) { renew(slot); }) {
-  connect_parts();
-}
-
-void ShardCluster::connect_parts() {
   set_joining(true);
   replicator_.set_elections(*elections_);
   coordinator_.set_barrier(&replicator_);

@@ -203,7 +203,6 @@ class ShardCluster final : private cluster::PeerDirectory {
 
   using Removal = storage::Removal;
   bool may_remove(uint16_t slot, Removal why);
-  void connect_parts();
   void report_liveness();
   void set_joining(bool joining);
   bool recovers_transactions();

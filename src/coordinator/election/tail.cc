@@ -257,7 +257,7 @@ bool Tail::refuses_repair(const object::Change& change, const object::NodeId& fr
 void Tail::when_shareable(const object::NodeId& to, const object::Key& key, Shareable done) {
   if (!has_strict_change(key) || runtime::mutant(runtime::Mutant::tail_shared)) return done(true);
   if (!is_live_) return done(std::ranges::find(shared_with_, to) != shared_with_.end());
-  waiters_.push_back({state_.tail().back().number, std::move(done)});
+  when_committed(std::move(done));
 }
 
 void Tail::when_committed(Shareable done) {

@@ -26,16 +26,10 @@ SlotLock::SlotLock(ShardCoordinator& origin, std::span<const object::Key> keys,
     std::ranges::sort(visit.slots);
     visit.slots.erase(std::unique(visit.slots.begin(), visit.slots.end()), visit.slots.end());
   }
-  assign_transaction_id();
 }
 
 SlotLock::SlotLock(ShardCoordinator& origin) : origin_(origin), all_slots_(true) {
   for (ShardCoordinator* shard : origin.shards()) visits_.emplace_back().shard = shard;
-  assign_transaction_id();
-}
-
-void SlotLock::assign_transaction_id() {
-  if (origin_.may_undo_transactions()) transaction_id_ = origin_.next_transaction_id();
 }
 
 void SlotLock::take(bool writes, Taken taken, size_t bytes) {

@@ -401,9 +401,9 @@ void QuorumReads::after_repair(const CheckRef& check, uint64_t digest) {
     if (!status) return fail(check);
     const bool enough =
         check->missing == 1 && check->quorum <= 2 && two_copies_are_quorum(check->key.slot);
-    if (enough) check->digest = digest;
-    if (enough) return one_agrees(check);
-    restart(check);
+    if (!enough) return restart(check);
+    check->digest = digest;
+    one_agrees(check);
   });
 }
 
@@ -434,11 +434,8 @@ void QuorumReads::agreed(const CheckRef& check) {
   if (parts_.coordinator.ready({&check->key, 1})) return agreed_and_ready(check);
   parts_.coordinator.when_ready(check->key, [this, check](const runtime::Status& status) {
     if (!check->done) return;
-    if (status) {
-      agreed_and_ready(check);
-    } else {
-      fail(check);
-    }
+    if (!status) return fail(check);
+    agreed_and_ready(check);
   });
 }
 

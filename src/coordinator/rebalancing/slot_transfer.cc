@@ -32,22 +32,19 @@ void SlotTransfer::serve(std::string_view body, cluster::PeerCalls::Reply reply)
 
 void SlotTransfer::set_view(std::shared_ptr<const ClusterView> view) {
   const auto before = std::exchange(view_, std::move(view));
-  const bool was_in_charge = std::exchange(in_charge_, coordinates_stages());
+  const bool was_in_charge = in_charge_;
+  in_charge_ = view_->mover() != ClusterView::kNobody &&
+               view_->member(view_->mover()).move_driver == view_->self_id();
   const bool same_ring = before != nullptr && before->ring_digest() == view_->ring_digest();
-  if (same_ring && was_in_charge == in_charge_) return recheck_members();
+  if (same_ring && was_in_charge == in_charge_) return check_members();
   ++attempt_;
   progress_ = {.failed = progress_.failed};
   pulling_.end();
   retry_.reset();
   has_own_ = !view_->handing_over();
-  if (coordinates_stages() && has_own_) return begin();
+  if (in_charge_ && has_own_) return begin();
   // By the handover, all members have confirmed the join or leave.
   if (view_->handing_over() && view_->self() != ClusterView::kNobody) pull_slots();
-}
-
-bool SlotTransfer::coordinates_stages() const {
-  return view_->mover() != ClusterView::kNobody &&
-         view_->member(view_->mover()).move_driver == view_->self_id();
 }
 
 // ---- confirming the ring
@@ -56,14 +53,13 @@ void SlotTransfer::begin() {
   progress_.stage = Stage::confirming;
   confirmed_.clear();
   requested_.clear();
-  note_unconfirmed();
-  if (unconfirmed_.empty()) return all_confirmed();
-  confirm();
+  check_members();
 }
 
 // A dead member that is being removed need not confirm. Its connections are refused
 // (ShardCluster::judge) until it has come back and learned of its removal.
-void SlotTransfer::note_unconfirmed() {
+void SlotTransfer::check_members() {
+  if (progress_.stage != Stage::confirming) return;
   unconfirmed_.clear();
   for (const ClusterView::Node& node : view_->members()) {
     const bool other = node.id != view_->self_id();
@@ -71,16 +67,8 @@ void SlotTransfer::note_unconfirmed() {
     const bool holds = node.status != MemberStatus::joining && !node.removed();
     if (other && !is_confirmed && holds) unconfirmed_.push_back(node.id);
   }
-}
-
-void SlotTransfer::recheck_members() {
-  if (progress_.stage != Stage::confirming) return;
-  note_unconfirmed();
-  if (unconfirmed_.empty()) {
-    all_confirmed();
-  } else {
-    confirm();
-  }
+  if (unconfirmed_.empty()) return all_confirmed();
+  confirm();
 }
 
 void SlotTransfer::confirm() {
@@ -208,9 +196,9 @@ void SlotTransfer::pulled(uint16_t slot, const runtime::Status& status) {
 }
 
 void SlotTransfer::finish() {
-  if (coordinates_stages() && !std::exchange(has_own_, true)) return begin();
+  if (in_charge_ && !std::exchange(has_own_, true)) return begin();
   progress_.stage = Stage::done;
-  if (coordinates_stages() && parts_.done) parts_.done(view_->ring_digest());
+  if (in_charge_ && parts_.done) parts_.done(view_->ring_digest());
 }
 
 void SlotTransfer::retry_later() {

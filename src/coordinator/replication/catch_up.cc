@@ -48,15 +48,11 @@ void CatchUp::start_first_rounds() {
   }
 }
 
-bool CatchUp::waits_for(const ClusterView::Node& node) const {
-  const bool counts = node.healthy() && node.status != cluster::MemberStatus::joining;
-  const auto at = first_.find(node.id);
-  return counts && at != first_.end() && (at->second->missing != 0 || at->second->failed != 0);
-}
-
 void CatchUp::update_behind() {
-  behind_ = std::ranges::any_of(view_->members(),
-                                [this](const ClusterView::Node& node) { return waits_for(node); });
+  behind_ = std::ranges::any_of(view_->members(), [this](const ClusterView::Node& node) {
+    const bool counts = node.healthy() && node.status != cluster::MemberStatus::joining;
+    return counts && first_.contains(node.id) && !has_met(node.id);
+  });
 }
 
 bool CatchUp::has_met(const NodeId& node) const {

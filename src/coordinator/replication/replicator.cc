@@ -534,11 +534,6 @@ void Replicator::on_catch_up_response(PeerIndex index, uint64_t round,
   spdlog::info("Node {} has caught up", object::node_id_text(peer.id).substr(0, 12));
 }
 
-bool Replicator::behind(const NodeId& node) const {
-  return std::ranges::any_of(
-      peers_, [&](const auto& peer) { return peer->id == node && peer->progress.is_behind(); });
-}
-
 void Replicator::release_replies() {
   if (elections_ != nullptr) elections_->on_turns_resolved(tracker_.first_pending_turn());
   latency_.note_resolved(tracker_.first_pending_turn(), parts_.loop.clock().monotonic_us());

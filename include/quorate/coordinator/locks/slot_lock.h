@@ -70,7 +70,6 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
     SlotLockTable::KeyIds kept;  // after keep_keys(), these are locked instead of the slots
   };
 
-  void assign_transaction_id();
   // Runs on the thread of `from`.
   void visit_next(ShardCoordinator& from);
   void arrive(Visit& visit);
@@ -81,8 +80,10 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
 
   ShardCoordinator& origin_;
   const SlotLockTable::Stay stay_ = SlotLockTable::Stay::brief;
-  uint64_t transaction_id_ = 0;  // 0 in a cluster, where other nodes have the changes, too
-  bool all_slots_ = false;       // all slots are locked
+  // It is 0 in a cluster, where other nodes have the changes, too.
+  const uint64_t transaction_id_ =
+      origin_.may_undo_transactions() ? origin_.next_transaction_id() : 0;
+  bool all_slots_ = false;  // all slots are locked
   bool writes_ = false;
   size_t written_bytes_ = 0;
   Taken taken_;

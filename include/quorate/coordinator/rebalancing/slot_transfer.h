@@ -67,12 +67,10 @@ class SlotTransfer {
   void serve(std::string_view body, cluster::PeerCalls::Reply reply);
   void begin();
   bool is_current(uint64_t attempt) const { return attempt == attempt_; }
-  void note_unconfirmed();
-  void recheck_members();
+  void check_members();
   void confirm();
   void confirmed(const object::NodeId& member, bool has_confirmed);
   void all_confirmed();
-  bool coordinates_stages() const;  // whether this node is in charge of the join or leave
   std::span<const cluster::ClusterView::Place> holders(uint16_t slot) const;
   bool lacks(uint16_t slot) const;
   void pull_slots();
@@ -88,8 +86,8 @@ class SlotTransfer {
   std::shared_ptr<const cluster::ClusterView> view_;
   Progress progress_;
   runtime::Progress pulling_{parts_.loop.clock(), "Taking over slots", "slots"};
-  uint64_t attempt_ = 0;  // callbacks of earlier attempts are ignored
-  bool in_charge_ = false;
+  uint64_t attempt_ = 0;                     // callbacks of earlier attempts are ignored
+  bool in_charge_ = false;                   // whether this node is in charge of the join or leave
   std::vector<object::NodeId> confirmed_;    // members that have confirmed the ring
   std::vector<object::NodeId> unconfirmed_;  // members with slots that have not
   std::vector<object::NodeId> requested_;    // members with a request in flight

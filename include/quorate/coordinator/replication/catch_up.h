@@ -69,7 +69,6 @@ class CatchUp {
   void start_first_rounds();
   void start(const RoundRef& round);
   void pulled(const RoundRef& round, const runtime::Status& status);
-  bool waits_for(const cluster::ClusterView::Node& node) const;
   void update_behind();
 
   runtime::Loop& loop_;

@@ -172,7 +172,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   // Tells the node to catch up with this one, and repeats that until it has done so.
   void offer(const object::NodeId& node);
   // Whether the node missed changes that will not be sent again, and has not caught up since.
-  bool behind(const object::NodeId& node) const;
+  bool behind(const object::NodeId& node) const { return stats_of(node).behind; }
   // Whether every change so far was sent, and the node has acknowledged all that were sent to it.
   bool has_acknowledged_all(const object::NodeId& node) const {
     return turn_of_last_change() == tracker_.last_turn() &&

@@ -10,7 +10,6 @@
 // Thread: any.
 #pragma once
 
-#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>

@@ -16,7 +16,6 @@
 #include <memory>
 #include <optional>
 #include <set>
-#include <string_view>
 #include <vector>
 
 #include "quorate/coordinator/election/terms.h"

@@ -8,7 +8,6 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/batch_run.h"
-#include "quorate/dispatch/transactions/key_lock.h"
 #include "quorate/runtime/log.h"
 
 #include "dispatch/transactions/intent_participant.h"

@@ -25,7 +25,6 @@
 #include "quorate/coordinator/leadership/settled_slots.h"
 #include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/coordinator/replication/replicator.h"
-#include "quorate/object/key.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/repair/slot_puller.h"
 #include "quorate/runtime/loop.h"

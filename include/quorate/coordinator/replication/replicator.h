@@ -14,7 +14,6 @@
 // Thread: the shard's. Units: bytes, microseconds.
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -25,7 +24,6 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/rebalancing/linked_regions.h"

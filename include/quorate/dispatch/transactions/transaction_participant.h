@@ -40,7 +40,6 @@
 #include "quorate/dispatch/transactions/commit_plan.h"
 #include "quorate/dispatch/upgrade/transaction_records.h"
 #include "quorate/object/slot_set.h"
-#include "quorate/runtime/async.h"
 #include "quorate/runtime/loop.h"
 
 namespace quorate::redis {

@@ -295,7 +295,7 @@ void RequestRouter::run_divisible(const Request& request, std::shared_ptr<ReplyS
   };
   if (SplitRequest::must_run_per_key(engine_, request)) return send_parts(request, std::move(sink));
   if (!request.spec->may_write()) {
-    return OptimisticRead::start(engine_, request, std::move(sink), std::move(run_per_key));
+    return start_optimistic_read(engine_, request, std::move(sink), std::move(run_per_key));
   }
   // WAIT must ask the nodes that coordinate the slots when the write has ended, after any failover.
   // `sink` keeps the session alive, and with it this router.

@@ -4,13 +4,16 @@
 #include <functional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 
 #include "dispatch/transactions/distributed_transaction.h"
+#include "dispatch/transactions/versioned_reads.h"
 
 namespace quorate::redis {
 namespace {
@@ -32,114 +35,129 @@ runtime::Async<bool> read_for_origin(ShardEngine& shard, VersionedReads reads,
 
 using runtime::Async;
 
-void OptimisticRead::start(ShardEngine& origin, const Request& request,
+class OptimisticRead {
+ public:
+  OptimisticRead(ShardEngine& origin, const Request& request, std::shared_ptr<ReplySink> sink,
+                 RunPerKey run_per_key)
+      : origin_(origin), sink_(std::move(sink)), run_per_key_(std::move(run_per_key)) {
+    request_.add(request);
+    request_.seal();
+    keys_.reserve(request.keys.size());
+    for (const object::Key& key : request_.request(0).keys) keys_.push_back({key});
+  }
+
+  Async<bool> run() {
+    const runtime::Clock& clock = origin_.loop().clock();
+    const uint64_t deadline_us = clock.monotonic_us() + kOptimisticTimeoutUs;
+    for (;;) {
+      Async<ReadResult> reading = read_and_validate();
+      const ReadResult result = co_await reading;
+      const bool is_late = clock.monotonic_us() + kOptimisticRetryUs > deadline_us;
+      if (result.has_replies()) {
+        reply();
+      } else if (result.outcome == ReadResult::Outcome::needs_locks) {
+        lock();
+      } else if (SplitRequest::must_run_per_key(origin_, request())) {
+        run_per_key_(request(), sink_);
+      } else if (is_late || !SplitRequest::may_retry(origin_, request(), result.error)) {
+        sink_->replied("-" + result.error + "\r\n");
+      } else {
+        Async<bool> pause = runtime::delay(origin_.loop(), kOptimisticRetryUs);
+        co_await pause;
+        continue;
+      }
+      co_return true;
+    }
+  }
+
+ private:
+  enum class Round : uint8_t { read, validate };
+
+  const Request& request() const { return request_.request(0); }
+
+  Async<ReadResult> read_and_validate() {
+    using Outcome = ReadResult::Outcome;
+    Async<ReadResult> round = run_round(Round::read);
+    ReadResult result = co_await round;
+    if (result.outcome != Outcome::read || runtime::mutant(runtime::Mutant::reads_unvalidated)) {
+      co_return result;
+    }
+
+    round = run_round(Round::validate);
+    result = co_await round;
+    const auto changed = std::ranges::count_if(keys_, &KeyRead::changed);
+    if (result.outcome != Outcome::read || changed == 0) co_return result;
+
+    if (changed == 1) {
+      round = run_round(Round::validate, &*std::ranges::find_if(keys_, &KeyRead::changed));
+      result = co_await round;
+    }
+    if (result.has_replies() && std::ranges::any_of(keys_, &KeyRead::changed)) {
+      result.outcome = Outcome::needs_locks;
+    }
+    co_return result;
+  }
+
+  // `except` is a key that is left out, or null.
+  Async<ReadResult> run_round(Round round, const KeyRead* except = nullptr) {
+    std::vector<VersionedReads> shards(origin_.shards(), {request(), round == Round::validate});
+    for (KeyRead& key : keys_) {
+      key.changed = false;
+      if (&key != except) shards[origin_.coordinator().shard_of(key.key.slot)].keys.push_back(&key);
+    }
+    const runtime::Channel<ReadResult> results;
+    size_t pending = 0;
+    for (unsigned shard = 0; shard < shards.size(); ++shard) {
+      if (shards[shard].keys.empty()) continue;
+      ++pending;
+      origin_.engine(shard).run_or_post([reads = std::move(shards[shard]), &origin = origin_.loop(),
+                                         send = results.sender()](ShardEngine& there) mutable {
+        there.coroutines().start(read_for_origin(there, std::move(reads), origin, std::move(send)));
+      });
+    }
+    ReadResult all;
+    if (pending > 1) all.outcome = ReadResult::Outcome::read;
+    for (; pending > 0; --pending) {
+      ReadResult result = co_await results;
+      all.add(std::move(result));
+    }
+    co_return all;
+  }
+
+  // Locks need a write quorum. Keys that lack one cannot change, and must still be readable.
+  void lock() {
+    const cluster::ClusterView& view = *origin_.shard_cluster()->view();
+    const auto is_writable = [&](const object::Key& key) {
+      return view.healthy_replicas(key.slot) >= view.quorum().write;
+    };
+    if (!std::ranges::all_of(request().keys, is_writable)) return run_per_key_(request(), sink_);
+    DistributedTransaction::start_divisible(origin_, request(), sink_, run_per_key_);
+  }
+
+  void reply() {
+    CombinedReply combined(request().spec->combine, keys_.size());
+    for (const KeyRead& key : keys_) combined.add(key.reply);
+    const std::string all = std::move(combined).finish();
+    ReplyCharge charge;
+    charge.use(sink_->budget());
+    const bool over_budget = charge.budget() != nullptr && all.size() > charge.size_max(0);
+    if (over_budget) charge.budget()->exceed();
+    if (!over_budget && all.size() <= reply_bytes_max(origin_)) return sink_->replied(all);
+    sink_->replied("-" + std::string(kReplyTooLarge) + "\r\n");
+  }
+
+  ShardEngine& origin_;
+  RequestCopies request_;
+  const std::shared_ptr<ReplySink> sink_;
+  const RunPerKey run_per_key_;
+  std::vector<KeyRead> keys_;
+};
+
+void start_optimistic_read(ShardEngine& origin, const Request& request,
                            std::shared_ptr<ReplySink> sink, RunPerKey run_per_key) {
   QUORATE_ASSERT(!request.spec->may_write() && SplitRequest::divides(request));
   origin.coroutines().start(
       std::make_unique<OptimisticRead>(origin, request, std::move(sink), std::move(run_per_key)));
-}
-
-OptimisticRead::OptimisticRead(ShardEngine& origin, const Request& request,
-                               std::shared_ptr<ReplySink> sink, RunPerKey run_per_key)
-    : origin_(origin), sink_(std::move(sink)), run_per_key_(std::move(run_per_key)) {
-  request_.add(request);
-  request_.seal();
-  keys_.reserve(request.keys.size());
-  for (const object::Key& key : request_.request(0).keys) keys_.push_back({key});
-}
-
-Async<bool> OptimisticRead::run() {
-  const runtime::Clock& clock = origin_.loop().clock();
-  const uint64_t deadline_us = clock.monotonic_us() + kOptimisticTimeoutUs;
-  for (;;) {
-    Async<ReadResult> reading = read_and_validate();
-    const ReadResult result = co_await reading;
-    const bool is_late = clock.monotonic_us() + kOptimisticRetryUs > deadline_us;
-    if (result.has_replies()) {
-      reply();
-    } else if (result.outcome == ReadResult::Outcome::needs_locks) {
-      lock();
-    } else if (SplitRequest::must_run_per_key(origin_, request())) {
-      run_per_key_(request(), sink_);
-    } else if (is_late || !SplitRequest::may_retry(origin_, request(), result.error)) {
-      sink_->replied("-" + result.error + "\r\n");
-    } else {
-      Async<bool> pause = runtime::delay(origin_.loop(), kOptimisticRetryUs);
-      co_await pause;
-      continue;
-    }
-    co_return true;
-  }
-}
-
-Async<ReadResult> OptimisticRead::read_and_validate() {
-  using Outcome = ReadResult::Outcome;
-  Async<ReadResult> round = run_round(Round::read);
-  ReadResult result = co_await round;
-  if (result.outcome != Outcome::read || runtime::mutant(runtime::Mutant::reads_unvalidated)) {
-    co_return result;
-  }
-
-  round = run_round(Round::validate);
-  result = co_await round;
-  const auto changed = std::ranges::count_if(keys_, &KeyRead::changed);
-  if (result.outcome != Outcome::read || changed == 0) co_return result;
-
-  if (changed == 1) {
-    round = run_round(Round::validate, &*std::ranges::find_if(keys_, &KeyRead::changed));
-    result = co_await round;
-  }
-  if (result.has_replies() && std::ranges::any_of(keys_, &KeyRead::changed)) {
-    result.outcome = Outcome::needs_locks;
-  }
-  co_return result;
-}
-
-Async<ReadResult> OptimisticRead::run_round(Round round, const KeyRead* except) {
-  std::vector<VersionedReads> shards(origin_.shards(), {request(), round == Round::validate});
-  for (KeyRead& key : keys_) {
-    key.changed = false;
-    if (&key != except) shards[origin_.coordinator().shard_of(key.key.slot)].keys.push_back(&key);
-  }
-  const runtime::Channel<ReadResult> results;
-  size_t pending = 0;
-  for (unsigned shard = 0; shard < shards.size(); ++shard) {
-    if (shards[shard].keys.empty()) continue;
-    ++pending;
-    origin_.engine(shard).run_or_post([reads = std::move(shards[shard]), &origin = origin_.loop(),
-                                       send = results.sender()](ShardEngine& there) mutable {
-      there.coroutines().start(read_for_origin(there, std::move(reads), origin, std::move(send)));
-    });
-  }
-  ReadResult all;
-  if (pending > 1) all.outcome = ReadResult::Outcome::read;
-  for (; pending > 0; --pending) {
-    ReadResult result = co_await results;
-    all.add(std::move(result));
-  }
-  co_return all;
-}
-
-// Locks need a write quorum. Keys that lack one cannot change, and must still be readable.
-void OptimisticRead::lock() {
-  const cluster::ClusterView& view = *origin_.shard_cluster()->view();
-  const auto is_writable = [&](const object::Key& key) {
-    return view.healthy_replicas(key.slot) >= view.quorum().write;
-  };
-  if (!std::ranges::all_of(request().keys, is_writable)) return run_per_key_(request(), sink_);
-  DistributedTransaction::start_divisible(origin_, request(), sink_, run_per_key_);
-}
-
-void OptimisticRead::reply() {
-  CombinedReply combined(request().spec->combine, keys_.size());
-  for (const KeyRead& key : keys_) combined.add(key.reply);
-  const std::string all = std::move(combined).finish();
-  ReplyCharge charge;
-  charge.use(sink_->budget());
-  const bool over_budget = charge.budget() != nullptr && all.size() > charge.size_max(0);
-  if (over_budget) charge.budget()->exceed();
-  if (!over_budget && all.size() <= reply_bytes_max(origin_)) return sink_->replied(all);
-  sink_->replied("-" + std::string(kReplyTooLarge) + "\r\n");
 }
 
 }  // namespace quorate::redis

@@ -11,47 +11,19 @@
 // which is the connection's shard. During a round each KeyRead belongs to the shard of its key.
 #pragma once
 
-#include <cstdint>
 #include <memory>
-#include <vector>
 
 #include "quorate/dispatch/engine/request.h"
-#include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/protocol/resp/reply_sink.h"
-#include "quorate/runtime/async.h"
 
 #include "dispatch/routing/split_request.h"
-#include "dispatch/transactions/versioned_reads.h"
 
 namespace quorate::redis {
 
 class ShardEngine;
 
-class OptimisticRead {
- public:
-  // REQUIRES: the command does not write, and SplitRequest::divides(request).
-  static void start(ShardEngine& origin, const Request& request, std::shared_ptr<ReplySink> sink,
-                    RunPerKey run_per_key);
-
-  OptimisticRead(ShardEngine& origin, const Request& request, std::shared_ptr<ReplySink> sink,
-                 RunPerKey run_per_key);
-  runtime::Async<bool> run();
-
- private:
-  enum class Round : uint8_t { read, validate };
-
-  runtime::Async<ReadResult> read_and_validate();
-  // `except` is a key that is left out, or null.
-  runtime::Async<ReadResult> run_round(Round round, const KeyRead* except = nullptr);
-  void lock();
-  void reply();
-  const Request& request() const { return request_.request(0); }
-
-  ShardEngine& origin_;
-  RequestCopies request_;
-  const std::shared_ptr<ReplySink> sink_;
-  const RunPerKey run_per_key_;
-  std::vector<KeyRead> keys_;
-};
+// REQUIRES: the command does not write, and SplitRequest::divides(request).
+void start_optimistic_read(ShardEngine& origin, const Request& request,
+                           std::shared_ptr<ReplySink> sink, RunPerKey run_per_key);
 
 }  // namespace quorate::redis

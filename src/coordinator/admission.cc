@@ -608,8 +608,7 @@ bool Admission::leases_all_slots() {
   const uint64_t now = clock_.latest_us();
   object::SlotSet leased = parts_.replica_reads.leases().readable_slots(now);
   leased.add(leased_slots(now));
-  const storage::ShardStore::Shape& shape = store.shape();
-  return leased.size() == (object::kSlots - shape.shard + shape.shards - 1) / shape.shards;
+  return leased.size() == store.shape().slots();
 }
 
 runtime::Status Admission::may_change(const object::SlotSet& slots) const {

@@ -474,9 +474,8 @@ ClusterStats ShardCluster::stats() const {
   stats.read_lease_revocations = replica_reads_.grants().revocations();
   stats.slots_to_take = transfer_.progress().slots;
   stats.slots_taken = transfer_.progress().pulled;
-  for (unsigned slot = 0; slot < object::kSlots; ++slot) {
-    const bool here = coordinator_.store().shape().owns(static_cast<uint16_t>(slot));
-    stats.coordinated_slots += here && view_->self_coordinates(static_cast<uint16_t>(slot)) ? 1 : 0;
+  for (const uint16_t slot : object::slots_of_shard(repair_.store.shape().shard, shards_)) {
+    if (view_->self_coordinates(slot)) ++stats.coordinated_slots;
   }
   const std::vector<uint64_t> kept = count_hints(repair_.store, *view_);
   for (size_t place = 0; place < kept.size(); ++place) {

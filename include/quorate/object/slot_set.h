@@ -9,12 +9,20 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <ranges>
 #include <string>
 
 #include "quorate/object/codec.h"
 #include "quorate/object/key.h"
 
 namespace quorate::object {
+
+// Returns a range of the slots of shard number `shard` of `shards`, in ascending order.
+inline auto slots_of_shard(unsigned shard, unsigned shards) {
+  const unsigned count = (kSlots - shard + shards - 1) / shards;
+  const auto slot_at = [=](unsigned i) { return static_cast<uint16_t>(shard + i * shards); };
+  return std::views::iota(0U, count) | std::views::transform(slot_at);
+}
 
 class SlotSet {
  public:

@@ -48,8 +48,7 @@ void SettledSlots::set_view(std::shared_ptr<const ClusterView> view) {
   };
   std::vector<bool> doubtful(view_->members().size(), true);
   if (before != nullptr) doubtful = members_in_doubt(*view_, *before);
-  for (unsigned number = shard_; number < object::kSlots; number += shards_) {
-    const auto slot = static_cast<uint16_t>(number);
+  for (const uint16_t slot : object::slots_of_shard(shard_, shards_)) {
     const auto in_doubt = [&](auto place) { return doubtful[place]; };
     if (!kept(slot)) since_us_[slot] = 0;  // restart the wait: others are just learning the ring
     if (!kept(slot) || std::ranges::any_of(view_->replicas(slot), in_doubt)) unsettle(slot);
@@ -62,8 +61,7 @@ void SettledSlots::doubt(const object::NodeId& node) {
   const ClusterView::Place of = view_ == nullptr ? ClusterView::kNobody : view_->find(node);
   if (of == ClusterView::kNobody) return;
   ++statistics_.doubts;
-  for (unsigned number = shard_; number < object::kSlots; number += shards_) {
-    const auto slot = static_cast<uint16_t>(number);
+  for (const uint16_t slot : object::slots_of_shard(shard_, shards_)) {
     if (view_->holds(slot, of)) unsettle(slot);
   }
 }
@@ -71,8 +69,7 @@ void SettledSlots::doubt(const object::NodeId& node) {
 void SettledSlots::doubt_all(const object::SlotSet& slots) {
   if (view_ == nullptr || view_->alone()) return;
   ++statistics_.doubts;
-  for (unsigned number = shard_; number < object::kSlots; number += shards_) {
-    const auto slot = static_cast<uint16_t>(number);
+  for (const uint16_t slot : object::slots_of_shard(shard_, shards_)) {
     if (!slots.contains(slot)) continue;
     since_us_[slot] = 0;
     unsettle(slot);

@@ -72,9 +72,8 @@ void ReadLeaseHolder::set_view(std::shared_ptr<const cluster::ClusterView> view)
   by_place_.assign(view_->members().size(), nullptr);
   for (auto& [grantor, lease] : leases_) lease->eligible = {};
   const storage::ShardStore::Shape& shape = parts_.store.shape();
-  for (unsigned number = shape.shard; usable_ && number < object::kSlots; number += shape.shards) {
-    const auto slot = static_cast<uint16_t>(number);
-    if (view_->self_coordinates(slot) || !view_->holds(slot, view_->self())) continue;
+  for (const uint16_t slot : object::slots_of_shard(shape.shard, shape.shards)) {
+    if (!usable_ || view_->self_coordinates(slot) || !view_->holds(slot, view_->self())) continue;
     const cluster::ClusterView::Place place = view_->coordinator(slot);
     if (by_place_[place] == nullptr) {
       auto& lease = leases_[view_->member(place).id];

@@ -104,8 +104,7 @@ void SlotTransfer::pull_slots() {
   waiting_.clear();
   failed_.clear();
   pulls_in_flight_ = 0;
-  for (unsigned number = shard_; number < object::kSlots; number += shards_) {
-    const auto slot = static_cast<uint16_t>(number);
+  for (const uint16_t slot : object::slots_of_shard(shard_, shards_)) {
     if (lacks(slot)) waiting_.push_back(slot);
   }
   progress_.slots = waiting_.size();

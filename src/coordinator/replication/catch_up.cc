@@ -108,11 +108,8 @@ void CatchUp::start(const RoundRef& round) {
   // So it may have hints for any slot.
   const bool stands_in = view_->conflict_policies().any_sloppy();
   std::vector<uint16_t> slots;
-  for (unsigned slot = shard_; slot < object::kSlots; slot += shards_) {
-    const auto number = static_cast<uint16_t>(slot);
-    if (view_->holds(number, self) && (stands_in || view_->holds(number, other))) {
-      slots.push_back(number);
-    }
+  for (const uint16_t slot : object::slots_of_shard(shard_, shards_)) {
+    if (view_->holds(slot, self) && (stands_in || view_->holds(slot, other))) slots.push_back(slot);
   }
   round->slots = round->missing = slots.size();
   if (!slots.empty()) progress_.expect(slots.size());

@@ -7,9 +7,7 @@ using cluster::ClusterView;
 std::vector<uint64_t> count_hints(const storage::ShardStore& store, const ClusterView& view) {
   std::vector<uint64_t> hints(view.members().size());
   if (!view.conflict_policies().any_sloppy()) return hints;
-  for (unsigned number = store.shape().shard; number < object::kSlots;
-       number += store.shape().shards) {
-    const auto slot = static_cast<uint16_t>(number);
+  for (const uint16_t slot : object::slots_of_shard(store.shape().shard, store.shape().shards)) {
     const uint64_t keys = view.holds(slot, view.self()) ? 0 : store.core().count_keys(slot);
     if (keys == 0) continue;
     for (const ClusterView::Place place : view.replicas(slot)) hints[place] += keys;

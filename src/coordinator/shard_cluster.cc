@@ -105,8 +105,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
                     [this] { return may_pull_slots(*elections_, repair_.store, transfer_); }},
                 settings.shard, settings.shards),
       removals_(
-          parts.loop, calls_, parts.coordinator.store(), parts.actors,
-          [this](const NodeId& node) { replicator_.offer(node); },
+          repair_, [this](const NodeId& node) { replicator_.offer(node); },
           [this](uint16_t slot) { renew(slot); }) {
   set_joining(true);
   replicator_.set_elections(*elections_);
@@ -202,7 +201,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   transfer_.set_view(view_);
   removals_.set_view(view_);
   if (regions_ != nullptr) regions_->view_changed();
-  admission_.admit_send_window_waiters();
+  admission_.send_window().resume();
   report_liveness();
 }
 

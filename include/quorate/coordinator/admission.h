@@ -89,14 +89,9 @@ class Admission {
   explicit Admission(Parts parts);
 
   // Call it before the parts get the view, because they may wake waiters, and call
-  // admit_send_window_waiters() afterwards. REQUIRES: called before any of the methods below.
+  // send_window().resume() afterwards. REQUIRES: called before any of the methods below.
   void set_view(std::shared_ptr<const cluster::ClusterView> view) { view_ = std::move(view); }
-  // Calls `task`, at once or later, when the send window of the slot's replicas is open.
-  void when_send_window_opens(uint16_t slot, runtime::Task task) {
-    send_window_.when_open({slot}, std::move(task));
-  }
-  // Resumes the writes that wait for the send window, as far as it is open.
-  void admit_send_window_waiters() { send_window_.resume(); }
+  SendWindowQueue& send_window() { return send_window_; }
   // Refuses all commands from now on, because the node is shutting down.
   void close() { closed_ = true; }
   // Call it when new requests have arrived. A lease counts for them if it was valid at any time

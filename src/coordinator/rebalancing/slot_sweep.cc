@@ -24,20 +24,17 @@ constexpr uint64_t kSweepTurnUs = 1000;
 
 }  // namespace
 
-SlotSweep::SlotSweep(runtime::Loop& loop, PeerCalls& calls, storage::ShardStore& store,
-                     const object::ActorTable& actors,
+SlotSweep::SlotSweep(const repair::RepairParts& parts,
                      std::function<void(const object::NodeId&)> offer,
                      std::function<void(uint16_t slot)> renew)
-    : loop_(loop),
-      calls_(calls),
-      store_(store),
-      actors_(actors),
+    : parts_(parts),
+      store_(parts.store),
       offer_(std::move(offer)),
       renew_(std::move(renew)),
-      regular_{store.shape().shard},
-      cache_{store.shape().shard},
-      swept_(store.shape().slots()),
-      timer_(loop.start_timer(kEveryUs, kEveryUs, [this] { tick(); })) {}
+      regular_{store_.shape().shard},
+      cache_{store_.shape().shard},
+      swept_(store_.shape().slots()),
+      timer_(parts.loop.start_timer(kEveryUs, kEveryUs, [this] { tick(); })) {}
 
 void SlotSweep::set_view(std::shared_ptr<const ClusterView> view) {
   if (view_ == nullptr || view_->ring_digest() != view->ring_digest()) {
@@ -108,7 +105,7 @@ void SlotSweep::apply_settings() {
     cache_.noted.clear();
     cache_timer_.reset();
   } else if (cache_timer_ == nullptr) {
-    cache_timer_ = loop_.start_timer(kCacheTickUs, kCacheTickUs, [this] { tick_cache(); });
+    cache_timer_ = parts_.loop.start_timer(kCacheTickUs, kCacheTickUs, [this] { tick_cache(); });
   }
 }
 
@@ -170,7 +167,7 @@ void SlotSweep::send_round(Series& series) {
     // It must be current.
     if (store_.damage().is_damaged(of.slot)) of.clock = store_.clocks().clock(of.slot);
   }
-  const std::string request = encode_compare(slots, actors_, repair::Lacking::responder);
+  const std::string request = encode_compare(slots, parts_.actors, repair::Lacking::responder);
   const auto round = std::make_shared<Round>();
   series.round = round;
   round->of_cache = &series == &cache_;
@@ -182,10 +179,10 @@ void SlotSweep::send_round(Series& series) {
   for (const ClusterView::Node& node : view_->members()) {
     const ClusterView::Place place = view_->find(node.id);
     if (place == view_->self()) continue;
-    calls_.call(node.id, cluster::PeerService::pull_slot, request, kTimeoutUs,
-                [this, round, place](const PeerCalls::Response& response) {
-                  on_response(round, place, response);
-                });
+    parts_.calls.call(node.id, cluster::PeerService::pull_slot, request, kTimeoutUs,
+                      [this, round, place](const PeerCalls::Response& response) {
+                        on_response(round, place, response);
+                      });
   }
 }
 
@@ -241,7 +238,7 @@ void SlotSweep::end_queries(const std::shared_ptr<Round>& of) {
 
 // A change that was made without knowledge of a removal may still need its tombstone (counter.h).
 void SlotSweep::keep_slots_with_late_changes(Round& round, const repair::CompareRequest& ahead) {
-  const auto handles = repair::handles_of(ahead.actors, actors_);
+  const auto handles = repair::handles_of(ahead.actors, parts_.actors);
   for (const repair::SlotClock& of : ahead.slots) {
     const auto at = std::ranges::lower_bound(round.slots, of.slot, {}, &repair::SlotClock::slot);
     if (at == round.slots.end() || at->slot != of.slot) continue;
@@ -252,9 +249,9 @@ void SlotSweep::keep_slots_with_late_changes(Round& round, const repair::Compare
 }
 
 void SlotSweep::sweep_in_new_turn(const std::shared_ptr<Round>& round) {
-  loop_.post([this, round] {
+  parts_.loop.post([this, round] {
     round->turn_slots = kSweptSlotsPerTurn;
-    round->turn_until_us = loop_.turn_us() + kSweepTurnUs;
+    round->turn_until_us = parts_.loop.turn_us() + kSweepTurnUs;
     sweep(round);
   });
 }
@@ -282,7 +279,8 @@ void SlotSweep::sweep(const std::shared_ptr<Round>& round) {
           repair::dots_in(of.clock), static_cast<uint32_t>(*kept),
           static_cast<uint32_t>(store_.statistics().checkpoints_completed)};
     }
-    const bool turn_is_over = --round->turn_slots == 0 || loop_.turn_us() > round->turn_until_us;
+    const bool turn_is_over =
+        --round->turn_slots == 0 || parts_.loop.turn_us() > round->turn_until_us;
     if (turn_is_over) {
       sweep_in_new_turn(round);
     } else {

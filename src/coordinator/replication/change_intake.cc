@@ -379,11 +379,11 @@ runtime::Status ChangeIntake::apply(const ChangeSender& from, const object::Chan
 
 void ChangeIntake::queue_flush(Flush flush) {
   flushes_.push_back(std::make_unique<Flush>(std::move(flush)));
-  if (!std::exchange(flushing_, true)) next_flush();
+  if (flushes_.size() == 1) next_flush();
 }
 
 void ChangeIntake::next_flush() {
-  QUORATE_ASSERT(flushing_ && !flushes_.empty());
+  QUORATE_ASSERT(!flushes_.empty());
   store().pins().pin(flushes_.front()->kept->change.slot);
   load_for_flush(0);
 }
@@ -409,8 +409,7 @@ void ChangeIntake::flush_loaded(const runtime::Status& status) {
   flushes_.pop_front();
   // The next flush starts in a new turn, so that the keys loaded for this one can leave memory
   // first.
-  flushing_ = !flushes_.empty();
-  if (flushing_) coordinator_.loop().post([this] { next_flush(); });
+  if (!flushes_.empty()) coordinator_.loop().post([this] { next_flush(); });
 }
 
 }  // namespace quorate::coordinator

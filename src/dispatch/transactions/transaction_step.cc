@@ -378,7 +378,8 @@ class TransactionStep {
     co_await done;
     if (restores_piece()) {
       // The next piece also waits for the replicas that are not needed for the write quorum.
-      admission().when_send_window_opens(keys_[0].slot, done.sender());
+      admission().send_window().when_open(coordinator::SendWindowQueue::Slots(1, keys_[0].slot),
+                                          done.sender());
       co_await done;
     }
     co_return true;

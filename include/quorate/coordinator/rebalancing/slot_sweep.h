@@ -20,6 +20,7 @@
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/coordinator/rebalancing/linked_regions.h"
+#include "quorate/repair/replica_access.h"
 #include "quorate/repair/slot_messages.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/storage/store/shard_store.h"
@@ -31,9 +32,8 @@ class SlotSweep {
   static constexpr uint64_t kEveryUs = 10'000'000;
 
   // `offer` tells a node to catch up with this one. `renew` drops a slot and pulls it from the
-  // other replicas, which have all of it. REQUIRES: the references outlive it.
-  SlotSweep(runtime::Loop& loop, cluster::PeerCalls& calls, storage::ShardStore& store,
-            const object::ActorTable& actors, std::function<void(const object::NodeId&)> offer,
+  // other replicas, which have all of it. REQUIRES: the parts outlive it.
+  SlotSweep(const repair::RepairParts& parts, std::function<void(const object::NodeId&)> offer,
             std::function<void(uint16_t slot)> renew);
 
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
@@ -89,10 +89,8 @@ class SlotSweep {
   void sweep_in_new_turn(const std::shared_ptr<Round>& round);
   void sweep(const std::shared_ptr<Round>& round);
 
-  runtime::Loop& loop_;
-  cluster::PeerCalls& calls_;
+  const repair::RepairParts& parts_;
   storage::ShardStore& store_;
-  const object::ActorTable& actors_;
   const std::function<void(const object::NodeId&)> offer_;
   const std::function<void(uint16_t slot)> renew_;
   std::shared_ptr<const cluster::ClusterView> view_;

@@ -70,10 +70,9 @@ class ChangeIntake {
   ActorDirectory& directory_;
   const OnApplied on_applied_;
   Admit admit_;
-  std::unique_ptr<SlotQueues> slot_queues_;   // null unless the order within slots is kept
-  const std::unique_ptr<ChangeChunk> chunk_;  // scratch space for the batch that is being decoded
-  std::deque<std::unique_ptr<Flush>> flushes_;
-  bool flushing_ = false;                             // the first of flushes_ is running
+  std::unique_ptr<SlotQueues> slot_queues_;     // null unless the order within slots is kept
+  const std::unique_ptr<ChangeChunk> chunk_;    // scratch space for the batch that is being decoded
+  std::deque<std::unique_ptr<Flush>> flushes_;  // The first is running.
   std::deque<std::shared_ptr<Batch>> whole_batches_;  // those that are not applied yet, in order
   bool advancing_ = false;                            // advance_whole_batches() is on the stack
 };

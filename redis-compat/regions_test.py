@@ -146,6 +146,15 @@ class Applications(RegionCase):
             writer.pipeline([("SET", "fleeting", 1), ("DEL", "fleeting"), ("DYN.WAIT", 1, 0)])
             self.assertIsNone(reader.pipeline([("MULTI",), ("GET", "fleeting"), ("EXEC",)])[2])
 
+    def test_watch_notices_a_late_key_whose_changes_are_older_than_the_watch(self):
+        regions.cut(self.eu, self.us)
+        with self.us.node().connect() as writer, self.eu.node().connect() as reader:
+            writer.pipeline([("SET", "late", 1), ("DEL", "late"), ("SET", "clock skew", 1, "PX", 3200)])
+            wait_until("the changes are old", lambda: writer.call("EXISTS", "clock skew") == 0)
+            reader.call("WATCH", "late")
+            regions.heal(self.eu, self.us)
+            self.assertIsNone(reader.pipeline([("MULTI",), ("GET", "late"), ("EXEC",)])[2])
+
     def test_only_the_owner_writes_a_prefix(self):
         self.set_owners("own: owner=eu own:us: owner=us")
         for (writer, other, _), key in zip(self.directions(), ("own:1", "own:us:1")):

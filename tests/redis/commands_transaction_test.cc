@@ -151,6 +151,13 @@ TEST_P(TransactionCommands, WatchSeesEveryKindOfChange) {
   EXPECT_EQ(run_all({{"MULTI"}, {"EXEC"}}), kOk + "*0\r\n");
 }
 
+TEST_P(TransactionCommands, TheFirstWatchOfANodeSeesACreatedAndDeletedKey) {
+  ASSERT_EQ(run({"WATCH", "k"}), kOk);
+  other_->run({"SET", "k", "1"});
+  other_->run({"DEL", "k"});
+  EXPECT_EQ(run_all({{"MULTI"}, {"EXEC"}}), kOk + kNullArray);
+}
+
 TEST_P(TransactionCommands, WatchSeesWhatHasComeAndGone) {
   run({"RPUSH", "q", "b"});
   run({"SADD", "s", "a"});

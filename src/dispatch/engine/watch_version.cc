@@ -1,6 +1,5 @@
 #include "quorate/dispatch/engine/watch_version.h"
 
-#include <algorithm>
 #include <array>
 #include <charconv>
 #include <fmt/format.h>
@@ -39,7 +38,7 @@ WatchVersion WatchVersion::of(ShardEngine& engine, const object::Key& key) {
                         core.absent_keys().clock_of(core.shape().actor)};
     }
   }
-  version.number = std::max(kReplaced + 1, ticket & UINT32_MAX);
+  version.number = kReplaced + 1 + ticket % (UINT32_MAX - kReplaced);
   return version;
 }
 

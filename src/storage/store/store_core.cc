@@ -31,7 +31,6 @@ StoreCore::StoreCore(runtime::Loop& loop, runtime::Random& random, const object:
       collections_{actors},
       counters_(shape.databases),
       values_(actors),
-      absent_keys_(actors, 0),
       usage_(std::make_unique<KeyUsage>(*this)) {}
 
 StoreCore::~StoreCore() = default;
@@ -120,9 +119,17 @@ Before StoreCore::before_of(const object::Key& key, const Entry* before) const {
   return found ? Before::unknown : Before::absent;
 }
 
+// Repair may send only the tombstone of a key that has come and gone.
 void StoreCore::note_removed(const object::Key& key, const EntryState& tombstone) {
-  if (replicated_ && !is_preparing())
-    absent_keys_.note_removed(key, tombstone.dot.actor, tombstone.hlc);
+  if (!replicated_ || is_preparing()) return;
+  if (tombstone.dot.actor != shape_.actor) note_existed(key);
+  absent_keys_.note_removed(key, tombstone.dot.actor, tombstone.hlc);
+}
+
+// A change that arrives late may be older than the WATCH, so this records when it has arrived.
+void StoreCore::note_existed(const object::Key& key) {
+  if (absent_keys_.end_ticket(key) && replicated_)
+    absent_keys_.note_removed(key, shape_.actor, hlc_.next(now_ms()));
 }
 
 Entry* StoreCore::store(const object::Key& key, Entry* before, const EntryState& state) {
@@ -264,7 +271,7 @@ void StoreCore::count_change(const object::Key& key, Entry* before, bool visible
   counters_.count_expiry(key, slot, was_visible ? before->expiry_ms() : 0, expiry_ms);
   // A key that has expired is absent for clients before it is removed.
   const bool may_be_new = visible && (!was_visible || before->expiry_ms() != 0);
-  if (may_be_new && !is_preparing()) absent_keys_.note_created(key);
+  if (may_be_new && !is_preparing()) note_existed(key);
   if (was_visible == visible) return;
   counters_.count_visible(key.db, slot, visible);
   if (!visible || is_preparing()) return;

@@ -22,15 +22,15 @@ class AbsentKeys {
   static constexpr size_t kRemembered = 65'536;
 
   // REQUIRES: `actors` outlives it.
-  AbsentKeys(const object::ActorTable& actors, uint64_t now_ms)
-      : actors_(actors), last_ticket_(now_ms), known_since_(object::hlc_at(now_ms)) {}
+  explicit AbsentKeys(const object::ActorTable& actors) : actors_(actors) {}
 
   // Returns the same number until the key is created. REQUIRES: the key is absent.
   uint64_t ticket_of(const object::Key& key);
-  void note_created(const object::Key& key) {
+  // Returns whether the key had a ticket.
+  bool end_ticket(const object::Key& key) {
     if (tickets_[0].empty() && tickets_[1].empty()) [[likely]]
-      return;
-    for (Tickets& generation : tickets_) generation.erase(id_of(key));
+      return false;
+    return tickets_[0].erase(id_of(key)) + tickets_[1].erase(id_of(key)) != 0;
   }
 
   void note_removed(const object::Key& key, object::ActorId author, object::Hlc time);
@@ -71,9 +71,9 @@ class AbsentKeys {
 
   const object::ActorTable& actors_;
   std::array<Tickets, 2> tickets_;  // the current generation, and the previous one
-  uint64_t last_ticket_;
+  uint64_t last_ticket_ = 0;
   std::vector<Ring> rings_;  // empty before the first removal
-  object::Hlc known_since_;
+  object::Hlc known_since_ = 0;
 };
 
 }  // namespace quorate::storage

@@ -172,6 +172,7 @@ class StoreCore {
  private:
   Entry* store_element(WriteTarget& at, const EntryState& state);
   void note_removed(const object::Key& key, const EntryState& tombstone);
+  void note_existed(const object::Key& key);
   void replace(const object::Key& key, Entry* before, Entry* after, bool was_dirty);
 
   const StoreShape shape_;
@@ -190,7 +191,7 @@ class StoreCore {
   KeyCounters counters_;
   ValueReader values_;
   StoreStatistics statistics_;
-  AbsentKeys absent_keys_{actors_, now_ms()};
+  AbsentKeys absent_keys_{actors_};
   const std::unique_ptr<KeyUsage> usage_;
 };
 

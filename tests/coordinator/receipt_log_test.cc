@@ -45,6 +45,23 @@ TEST_F(ReceiptLogTest, JoinsTheRepliesOfABatchFromSeveralTurns) {
   EXPECT_EQ(log_.to(), 6U);
 }
 
+TEST_F(ReceiptLogTest, ClosesItsGapWithTheLogOfAnotherReplica) {
+  append(1, 0, {1, 0, "first"});
+  const ReceiptLog too_short = log_;
+  append(2, 1, {1, 1, "second"});
+  append(3, 2, {1, 2, "third"});
+  const ReceiptLog earlier = log_;
+  log_ = too_short;
+  append(3, 2, {1, 2, "third"});
+  append(4, 3, {1, 3, "fourth"});
+  log_.prepend(too_short);
+  EXPECT_EQ(log_.from(), 2U);
+  log_.prepend(earlier);
+  EXPECT_EQ(log_.from(), 0U);
+  EXPECT_THAT(replies_of(1), ElementsAre("first", "second", "third", "fourth"));
+  EXPECT_EQ(log_.records_of(kSender).size(), 4U);
+}
+
 TEST_F(ReceiptLogTest, ForgetsWhatTheSenderNoLongerNeeds) {
   append(1, 0, {1, 0, "first"});
   append(2, 1, {2, 0, "second"}, 2);

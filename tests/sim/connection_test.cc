@@ -1,8 +1,11 @@
 // Messages, watches and waits survive a failover, as keys do.
+#include <algorithm>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <string>
 #include <vector>
+
+#include "quorate/storage/store/election_store.h"
 
 #include "sim/cluster_setup_fixture.h"
 #include "sim/connection_history.h"
@@ -146,6 +149,46 @@ TEST_F(Connections, KeepWaitingThroughAFailoverAfterAllFollowersHaveRestarted) {
   cluster_.run(1, {"RPUSH", "jobs", "a"});
   EXPECT_THAT(worker.replies(), ElementsAre(array({bulk("jobs"), bulk("a")})));
   EXPECT_FALSE(listener.is_closed());
+}
+
+// A voter forwards the write under a ballot that never becomes a term.
+TEST(ForwardedWrite, GetsItsReplyIfTheCandidateCrashes) {
+  SimCluster cluster{9, 3, {}, {.delay = {100, 500}}};
+  cluster.start();
+  SimWorld& world = cluster.world();
+  const unsigned candidate = cluster.coordinator_of(0, "count"), voter = (candidate + 1) % 3;
+  ASSERT_EQ(cluster.run(voter, {"SET", "count", "0"}), kOk);
+  cluster.crash(candidate);
+  world.run_for(3 * kSecond);
+  cluster.start(candidate);
+  const uint16_t slot = cluster.slot_of("count");
+  const auto is_electing = [slot](const auto& group) {
+    const storage::Standing& standing = group.second.standing();
+    return group.second.group().slots.contains(slot) &&
+           standing.promised != standing.installed.ballot;
+  };
+  const auto& groups = cluster.node(voter).store_of(slot).elections().groups();
+  ASSERT_TRUE(world.run_until([&] { return std::ranges::any_of(groups, is_electing); },
+                              world.now_us() + 30 * kSecond));
+  SimClient client(cluster, voter);
+  client.send({{"INCR", "count"}});
+  world.run_for(100);
+  cluster.crash(candidate);
+  EXPECT_THAT(client.replies(), ElementsAre(integer(1)));
+}
+
+// Each of them holds the key for several round trips.
+TEST(ContendedTransactions, WaitForTheirKeyOnASlowLink) {
+  SimCluster cluster{9, 5, {}, {.delay = {10 * kMs, 12 * kMs}}};
+  cluster.start();
+  cluster.world().run_for(4 * kSecond);
+  std::vector<SimClient> clients;
+  for (unsigned i = 0; i < 80; ++i) {
+    clients.emplace_back(cluster, i % 5)
+        .send({{"MULTI"}, {"SET", std::to_string(i), "data"}, {"INCR", "jobs"}, {"EXEC"}});
+  }
+  for (SimClient& client : clients) EXPECT_THAT(client.replies().at(3), StartsWith("*2"));
+  EXPECT_EQ(cluster.run(0, {"GET", "jobs"}), bulk("80"));
 }
 
 TEST_F(Connections, NoticeAWatchedKeyThatTheNextCoordinatorHasNeverSeen) {

@@ -248,9 +248,7 @@ class Planner {
     const ReceiptLog* best = &none;
     for (const Vote* const vote : votes) {
       const ReceiptLog& log = vote->receipts;
-      const bool is_better =
-          log.to() > best->to() || (log.to() == best->to() && log.from() < best->from());
-      if (log.term() == latest_ && is_better) best = &log;
+      if (log.term() == latest_ && log.to() > best->to()) best = &log;
     }
     const auto knows_its_turns = [&](const Vote* vote) {
       const ReceiptLog& log = vote->receipts;
@@ -264,7 +262,9 @@ class Planner {
         std::ranges::any_of(votes, has_unknown_tail)) {
       return std::nullopt;
     }
-    return *best;
+    ReceiptLog joined = *best;
+    for (const Vote* const vote : votes) joined.prepend(vote->receipts);
+    return joined;
   }
 
   ElectionPlan plan_with(const Votes& votes) const {

@@ -62,6 +62,19 @@ void ReceiptLog::append(uint64_t turn, uint64_t previous, std::string_view secti
   while (bytes_ > kBytesMax) drop_oldest();
 }
 
+void ReceiptLog::prepend(const ReceiptLog& earlier) {
+  if (earlier.term_ != term_ || earlier.from_ >= from_ || earlier.to_ < from_) return;
+  for (const auto& [sender, theirs] : earlier.senders_) {
+    Chunks& chunks = senders_[sender];
+    while (!chunks.empty() && chunks.front().turn <= from_) pop(chunks);
+    for (const Chunk& chunk : theirs) {
+      if (chunk.turn <= from_) push(chunks, chunk);
+    }
+    std::ranges::sort(chunks, {}, &Chunk::turn);
+  }
+  from_ = earlier.from_;
+}
+
 void ReceiptLog::push(Chunks& chunks, Chunk chunk) {
   bytes_ += sizeof chunk + chunk.records.size();
   chunks.push_back(std::move(chunk));

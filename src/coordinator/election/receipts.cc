@@ -119,8 +119,8 @@ void Receipts::note_last_turn(const Ballot& term, uint64_t turn) {
 // ---- answering
 
 void Receipts::keep_decided(ReceiptLog log) {
-  decided_.push_back(std::move(log));
-  if (decided_.size() > kDecidedTermsMax) decided_.pop_front();
+  decided_.push_front({std::move(log), parts_.standing().promised});
+  if (decided_.size() > kDecidedTermsMax) decided_.pop_back();
 }
 
 void Receipts::serve(const NodeId& from, const ReceiptRequest& request,
@@ -159,10 +159,13 @@ std::optional<ReceiptResponse> Receipts::answer(const Question& question, const 
   if (request.term > term || undelivered == 0) return std::nullopt;
   ReceiptResponse response{State::known};
   if (request.term < term) {
-    const auto log = std::ranges::find(decided_, request.term, &ReceiptLog::term);
-    if (log == decided_.end() || log->from() > request.since)
+    const auto at = std::ranges::find_if(decided_, [&](const Decided& of) {
+      return of.log.term() <= request.term && request.term < of.next;
+    });
+    if (at != decided_.end() && at->log.term() != request.term) return response;
+    if (at == decided_.end() || at->log.from() > request.since)
       return ReceiptResponse{State::unknown};
-    log->find(request.sender, request.number, response.replies);
+    at->log.find(request.sender, request.number, response.replies);
     return response;
   }
   // A holder of a read lease may still lack a turn that a majority has.

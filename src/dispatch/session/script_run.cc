@@ -33,7 +33,7 @@ constexpr uint64_t kFirstSliceUs = 200'000;
 
 // The delay before a restart while a slot changes its coordinator.
 constexpr uint64_t kTryAgainUs = 100'000;
-constexpr unsigned kRestartsMax = 10;
+constexpr unsigned kRestartsMax = 50;
 
 constexpr const char* kKeyNotAvailable =
     "ERR the script uses a key of another thread or node, and cannot wait for it here: give the "

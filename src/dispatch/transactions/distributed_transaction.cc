@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "quorate/coordinator/locks/slot_lock.h"
-#include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/runtime/assert.h"
@@ -15,6 +14,9 @@
 namespace quorate::redis {
 
 using runtime::Async;
+
+// An aborted transaction is repeated for this long, with a pause that grows from zero.
+constexpr uint64_t kRepeatTimeoutUs = 5'000'000, kRepeatPauseUsMax = 50'000;
 
 void DistributedTransaction::start(ShardEngine& origin, const Request& request,
                                    std::shared_ptr<ReplySink> sink, bool any_keys) {
@@ -125,6 +127,8 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() 
   Async<std::string> running = commands.run(request());
   const std::string text = co_await running;
 
+  // If a node has failed, a script may be the cause, and would crash the next coordinator too.
+  const bool may_crash = commands.has_sent_script() && transaction->was_refused();
   // One shard may be out of memory, for example, while others have prepared their keys.
   const bool has_failed = is_divisible() && text.starts_with('-') && !transaction->was_refused();
   Async<Outcome> ending = has_failed ? transaction->abort() : transaction->end();
@@ -132,9 +136,12 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() 
 
   const bool only_reads = is_divisible() && !request().spec->may_write();
   const bool did_nothing = only_reads ? outcome != Outcome::done : outcome == Outcome::refused;
-  // If a node has failed, a script may be the cause, and would crash the next coordinator too.
-  if (did_nothing && !has_failed && !commands.has_sent_script() && retries_left_ > 0) {
-    --retries_left_;
+  const uint64_t now_us = origin_.loop().clock().latest_us();
+  if (first_abort_us_ == 0) first_abort_us_ = now_us;
+  const uint64_t waited_us = now_us - first_abort_us_;
+  if (did_nothing && !has_failed && !may_crash && waited_us < kRepeatTimeoutUs) {
+    Async<bool> pause = runtime::delay(origin_.loop(), std::min(waited_us, kRepeatPauseUsMax));
+    co_await pause;
     co_return Attempt::again;
   }
   co_return reply(TransactionCoordinator::reply_after(outcome, text));
@@ -143,7 +150,7 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() 
 std::shared_ptr<TransactionCoordinator> DistributedTransaction::make_coordinator() {
   auto transaction = std::make_shared<TransactionCoordinator>(origin_, request().keys, any_keys_);
   if (is_divisible()) {
-    transaction->wait_out_contention([this](std::string_view refusal) {
+    transaction->stop_locking_if([this](std::string_view refusal) {
       return !SplitRequest::may_retry(origin_, request(), refusal) ||
              SplitRequest::must_run_per_key(origin_, request());
     });

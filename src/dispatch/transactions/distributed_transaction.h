@@ -30,7 +30,7 @@ class DistributedTransaction {
   static void start(ShardEngine& origin, const Request& request, std::shared_ptr<ReplySink> sink,
                     bool any_keys = false);
   // Like start(), in a cluster, for MSET, DEL and the other commands that SplitRequest divides.
-  // Such a command waits longer for contended keys, changes nothing if it fails for one of them,
+  // Such a command changes nothing if it fails for one of its keys,
   // and is handed to `run_per_key` if it cannot be atomic any more.
   static void start_divisible(ShardEngine& origin, const Request& request,
                               std::shared_ptr<ReplySink> sink, RunPerKey run_per_key);
@@ -57,7 +57,7 @@ class DistributedTransaction {
   const RunPerKey run_per_key_;  // null unless it began with start_divisible()
   RequestCopies request_;
   cluster::DatabaseMap databases_;  // the mapping under which the request's keys were computed
-  unsigned retries_left_ = 10;
+  uint64_t first_abort_us_ = 0;
 };
 
 }  // namespace quorate::redis

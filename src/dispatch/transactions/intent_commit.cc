@@ -65,10 +65,7 @@ Async<bool> prepare_branches(ShardEngine& origin, const CommitPlan& plan, const 
   }
   auto preparing = send_steps(origin, std::move(requests));
   const std::vector<StepResponse> responses = co_await preparing;
-  for (const auto& response : responses) {
-    if (verdict_in(response) != CommitVerdict::done) co_return false;
-  }
-  co_return true;
+  co_return std::ranges::count(responses, CommitVerdict::done, verdict_in) == std::ssize(responses);
 }
 
 // If the deciding participant fails, its successor says whether the decision was adopted.

@@ -113,15 +113,10 @@ KeyLock::Reply KeyLock::release() {
 
 void KeyLock::release_on_lone_node() {
   if (crash_ == Crash::any_prefix) {
-    const auto pin_again = [slot = key_.slot](ShardEngine& there) {
+    owner().run_or_post([slot = key_.slot](ShardEngine& there) {
       there.store().pins().pin(slot);
       there.store().pins().release(slot);
-    };
-    if (owner().is_own()) {
-      pin_again(origin_);
-    } else {
-      owner().post(pin_again);
-    }
+    });
   }
   std::exchange(slot_lock_, nullptr)->end();
 }

@@ -11,7 +11,6 @@
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/gathered_request.h"
-#include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/assert.h"
 
@@ -394,11 +393,7 @@ void LockedCommands::run_on_shard(ShardHandle shard, Batch batch) {
       lock->work_on(engine.coordinator(), start);
     }
   };
-  if (shard.is_own()) {
-    work(origin_);
-  } else {
-    shard.post(std::move(work));
-  }
+  shard.run_or_post(std::move(work));
 }
 
 // The last reply may end the transaction, so this coroutine does not belong to the object.

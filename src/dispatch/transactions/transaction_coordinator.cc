@@ -139,8 +139,8 @@ Async<runtime::Status> TransactionCoordinator::lock_all() {
     if (why == TransactionParticipant::kLockedByOthers) {
       const uint64_t now_us = clock.monotonic_us();
       is_contended = is_final_ || now_us > began_us + kShortLockWaitsUs;
-      if (is_final_)
-        deadline_us = std::min(now_us + kLockTimeoutUs, began_us + kContendedLockTimeoutUs);
+
+      deadline_us = std::min(now_us + kLockTimeoutUs, began_us + kContendedLockTimeoutUs);
     }
     const uint64_t pause_us = kLockRetryUs + origin_.random().below(3 * kLockRetryUs);
     if (clock.monotonic_us() + pause_us > deadline_us || (is_final_ && is_final_(why))) {

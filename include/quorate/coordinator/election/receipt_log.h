@@ -62,6 +62,8 @@ class ReceiptLog {
 
   // `previous` is the term's turn before this one, or 0. A turn that comes late is ignored.
   void append(uint64_t turn, uint64_t previous, std::string_view sections);
+  // Takes the turns before from() that another replica's log of the term has, if no gap remains.
+  void prepend(const ReceiptLog& earlier);
   // Appends the batch's replies, and returns the last turn that has one, or 0.
   uint64_t find(uint64_t sender, uint64_t number, RecordedReplies& replies) const;
   // Returns the sender's records of each turn, as they were sent.

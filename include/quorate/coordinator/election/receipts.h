@@ -86,6 +86,12 @@ class Receipts {
     uint64_t last_number = 0;           // the highest in `records`
     size_t prune_at_bytes = 0;
   };
+  // The final log of a term that has ended. Later ballots below `next` have no kept turn, unless
+  // they have a log.
+  struct Decided {
+    ReceiptLog log;
+    storage::Ballot next;
+  };
   struct Question;
 
   Sender& sender_of(uint64_t id, uint64_t round);
@@ -96,8 +102,8 @@ class Receipts {
   const ElectionParts& parts_;
   ReceiptLog log_;  // It covers the last term in which this replica has accepted turns.
   bool has_begun_ = false;
-  std::deque<ReceiptLog> decided_;  // These logs are final, because their terms have ended.
-  uint64_t round_ = 0;              // `senders_` is valid only for the ballot with this round.
+  std::deque<Decided> decided_;  // The latest term is first.
+  uint64_t round_ = 0;           // `senders_` is valid only for the ballot with this round.
   boost::unordered_flat_map<uint64_t, Sender> senders_;
   std::vector<uint64_t> unsent_;  // the senders that have had records since the last turn
   std::string sections_;          // The header of the last turn points into this buffer.

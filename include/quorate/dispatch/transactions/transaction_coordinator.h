@@ -73,10 +73,10 @@ class TransactionCoordinator {
   // changed. REQUIRES: has_one_participant().
   runtime::Async<Ran> run_in_one_step(const Request& request);
 
-  // Makes locking wait longer for keys that others have locked, 30 s in all. It then fails as soon
-  // as `is_final` returns true for a refusal. REQUIRES: locking has not begun.
+  // Makes locking fail as soon as `is_final` returns true for a refusal.
+  // REQUIRES: locking has not begun.
   using IsFinal = std::move_only_function<bool(std::string_view refusal)>;
-  void wait_out_contention(IsFinal is_final) { is_final_ = std::move(is_final); }
+  void stop_locking_if(IsFinal is_final) { is_final_ = std::move(is_final); }
   // Locks the keys. On failure nothing is locked, and the error is the text of the client's reply.
   // REQUIRES: the keys and their names stay valid until it ends.
   runtime::Async<runtime::Status> lock();
@@ -162,7 +162,7 @@ class TransactionCoordinator {
   DecisionEffects decision_;
   storage::CommitId id_;
   bool is_loose_ = false;  // as decided when the attempt began
-  IsFinal is_final_;       // null without wait_out_contention()
+  IsFinal is_final_;       // null without stop_locking_if()
   std::vector<Participant> participants_;
   boost::unordered_flat_map<uint16_t, size_t> participant_of_slot_;
   std::unique_ptr<runtime::Timer> renewal_;

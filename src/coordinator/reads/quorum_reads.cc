@@ -526,7 +526,7 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
   }
   void compare_key(size_t i, bool loaded) {
     RequestedKey& requested = keys_[i];
-    failed_ = failed_ || !loaded;
+    is_withheld_ = is_withheld_ || !loaded;
     if (loaded) {
       requested.ours = reads_.digest_of(requested.key);
       requested.later =
@@ -545,7 +545,7 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
         });
   }
   void one_done() {
-    if (--missing_ != 0 || failed_) return;
+    if (--missing_ != 0) return;
     if (is_withheld_) return reply_({});  // The requester turns to another replica.
     // The response `same` vouches for a durable copy, so it waits for the journal.
     reads_.parts_.coordinator.after_journal([self = shared_from_this()] { self->await_holders(); });
@@ -579,7 +579,6 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
   std::vector<RequestedKey> keys_;
   object::ChangeWriter states_;
   size_t missing_ = 0;
-  bool failed_ = false;
   bool is_withheld_ = false;
 };
 

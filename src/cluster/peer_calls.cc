@@ -211,9 +211,7 @@ uint64_t PeerCalls::received_us(const NodeId& node) const {
 
 void PeerCalls::arm_silence_timer() {
   constexpr uint64_t kSilenceCheckUs = kSilenceUs / 4;
-  if (silence_timer_ != nullptr) return;
-  silence_timer_ = loop_.start_timer(kSilenceCheckUs, 0, [this] {
-    const auto timer = std::move(silence_timer_);
+  loop_.start_once(silence_timer_, kSilenceCheckUs, [this] {
     check_silence();
     if (!open_.empty()) arm_silence_timer();
   });

@@ -45,8 +45,7 @@ const SlotGroups::Group* SlotGroups::find(GroupId id) const {
 
 object::SlotSet SlotGroups::slots(GroupId id, unsigned shard, unsigned shards) const {
   object::SlotSet slots;
-  for (unsigned number = shard; number < object::kSlots; number += shards) {
-    const auto slot = static_cast<uint16_t>(number);
+  for (const uint16_t slot : object::slots_of_shard(shard, shards)) {
     if (of(slot).id == id) slots.add(slot);
   }
   return slots;

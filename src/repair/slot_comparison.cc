@@ -210,9 +210,7 @@ void SlotComparison::reconcile(const SlotRef& slot, size_t next) {
 void SlotComparison::retry_later(const SlotRef& slot) {
   if (++slot->attempts == kAttemptsMax) return skip(slot);
   retries_.push_back(slot);
-  if (retry_timer_ != nullptr) return;
-  retry_timer_ = parts_.loop.start_timer(kRetryDelayUs, 0, [this] {
-    const auto timer = std::move(retry_timer_);
+  parts_.loop.start_once(retry_timer_, kRetryDelayUs, [this] {
     for (const SlotRef& due : std::exchange(retries_, {})) request_sums(due);
   });
 }

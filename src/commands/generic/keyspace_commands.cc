@@ -128,8 +128,7 @@ void pick_anywhere(ShardEngine& engine, const Scope& scope, uint64_t keys,
   const auto& shape = store.shape();
   runtime::Random& random = engine.random();
   uint64_t rank = random.below(keys);
-  for (unsigned number = shape.shard; number < object::kSlots; number += shape.shards) {
-    const auto slot = static_cast<uint16_t>(number);
+  for (const uint16_t slot : object::slots_of_shard(shape.shard, shape.shards)) {
     if (scope.slots != nullptr && !scope.slots->contains(slot)) continue;
     const uint64_t live = store.table().counts(scope.db, slot).live;
     if (rank >= live) {

@@ -366,9 +366,7 @@ void Group::write(const storage::RecordId& id, std::string_view record) {
 
 void Group::replicate_erasure(const storage::RecordId& id) {
   storage::IntentTable::add_update(id, {}, unsent_records_);
-  if (erasure_timer_ != nullptr) return;
-  erasure_timer_ = parts_.loop().start_timer(kErasureDelayUs, 0, [this] {
-    const auto timer = std::move(erasure_timer_);
+  parts_.loop().start_once(erasure_timer_, kErasureDelayUs, [this] {
     if (served() != nullptr && !unsent_records_.empty()) confirm();
   });
 }

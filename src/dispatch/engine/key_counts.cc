@@ -20,8 +20,7 @@ KeyCounts count_keys(const storage::ShardStore& store, uint16_t db, const object
   KeyCounts counts;
   if (store.keys(db) == 0) return counts;
   const auto& shape = store.shape();
-  for (unsigned number = shape.shard; number < object::kSlots; number += shape.shards) {
-    const auto slot = static_cast<uint16_t>(number);
+  for (const uint16_t slot : object::slots_of_shard(shape.shard, shape.shards)) {
     if (!slots->contains(slot)) continue;
     const storage::SlotCounts& of = store.table().counts(db, slot);
     counts.add({of.live, of.volatile_keys});

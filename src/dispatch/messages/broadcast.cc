@@ -233,11 +233,7 @@ void Broadcast::tick() {
 }
 
 void Broadcast::tick_later() {
-  if (timer_ != nullptr) return;
-  timer_ = engine_.loop().start_timer(kBroadcastTickUs, 0, [this] {
-    const auto timer = std::move(timer_);
-    tick();
-  });
+  engine_.loop().start_once(timer_, kBroadcastTickUs, [this] { tick(); });
 }
 
 }  // namespace quorate::redis

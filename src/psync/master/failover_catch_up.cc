@@ -24,8 +24,7 @@ void FailoverCatchUp::start() {
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   const auto view = cluster.view();
   const auto& shape = engine_.store().shape();
-  for (unsigned number = shape.shard; number < object::kSlots; number += shape.shards) {
-    const auto slot = static_cast<uint16_t>(number);
+  for (const uint16_t slot : object::slots_of_shard(shape.shard, shape.shards)) {
     // A coordinator pulls its slots anyway when it settles them.
     if (!view->holds(slot, view->self()) || view->self_coordinates(slot)) continue;
     std::vector<object::NodeId> others;

@@ -144,8 +144,7 @@ bool ShardChanges::note_all(uint16_t db) {
   if (!store.table().has_database(db)) return true;
   const auto& shape = store.shape();
   bool all = true;
-  for (unsigned number = shape.shard; number < object::kSlots; number += shape.shards) {
-    const auto slot = static_cast<uint16_t>(number);
+  for (const uint16_t slot : object::slots_of_shard(shape.shard, shape.shards)) {
     if (!slots_.contains(slot)) continue;
     const storage::SlotCounts& counts = store.table().counts(db, slot);
     all = all && counts.cold == 0;

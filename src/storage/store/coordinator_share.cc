@@ -26,8 +26,7 @@ void CoordinatorShare::update(ShardStore& store, uint64_t now_us) {
     if (store.table().has_database(db)) databases.push_back(db);
   }
   uint64_t slots = 0, own_slots = 0, bytes = 0, own_bytes = 0, keys = 0, own_keys = 0;
-  for (unsigned number = shape.shard; number < object::kSlots; number += shape.shards) {
-    const auto slot = static_cast<uint16_t>(number);
+  for (const uint16_t slot : object::slots_of_shard(shape.shard, shape.shards)) {
     uint64_t slot_bytes = 0, slot_keys = 0;
     for (const uint16_t db : databases) {
       slot_bytes += store.table().counts(db, slot).entry_bytes;

@@ -18,6 +18,7 @@ namespace {
 // A gap between turns of this length counts as a pause. A shard runs a turn at least every 100 ms,
 // and no node takes over sooner than this.
 constexpr uint64_t kPauseUs = cluster::PeerCalls::kSilenceUs;
+constexpr std::string_view kNoReadQuorum = "NOQUORUM not enough replicas of the key answer";
 constexpr std::string_view kAwaitsElection =
     "TRYAGAIN the last write of the key is waiting for an election";
 
@@ -371,7 +372,10 @@ bool Admission::await_other_kind(const TicketRef& ticket, Progress& at) {
 
 bool Admission::await_read(const TicketRef& ticket, Progress& at) {
   const object::Key& key = at.key;
-  if (is_stale(*ticket, at)) return ticket->refuse(kAwaitsElection);
+  if (is_stale(*ticket, at)) {
+    const bool has_quorum = view_->healthy_replicas(key.slot) >= read_quorum(*ticket, at);
+    return ticket->refuse(has_quorum ? kAwaitsElection : kNoReadQuorum);
+  }
   const bool may_use_lease = ticket->own.empty() || is_collection(key);
   if (at.read) return false;
   if (may_use_lease && is_current(key, Certainty::to_read)) {
@@ -510,8 +514,7 @@ bool Admission::has_orphan_in(const object::SlotSet& slots) const {
 }
 
 // Whether the command would read a change that may be discarded, or miss one that this replica has
-// forgotten. That is allowed with quorums that need not overlap. If too few replicas are healthy,
-// the quorum read reports that instead.
+// forgotten. That is allowed with quorums that need not overlap.
 bool Admission::is_stale(const Ticket& ticket, const Progress& at) const {
   const cluster::Quorum quorum = ticket.own.in(view_->quorum());
   const bool overlaps =
@@ -520,7 +523,7 @@ bool Admission::is_stale(const Ticket& ticket, const Progress& at) const {
   if (!may_miss && !parts_.elections.is_stale(at.key)) return false;
   const unsigned read = read_quorum(ticket, at);
   if (read == 1) return read + quorum.write > quorum.replicas;
-  return view_->healthy_replicas(at.key.slot) >= read;
+  return view_->healthy_replicas(at.key.slot) >= read || !has_stand_ins(ticket, at.key);
 }
 
 // Commands on several keys do not use stand-ins.

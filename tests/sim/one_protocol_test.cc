@@ -69,6 +69,26 @@ class OneProtocol : public testing::Test {
   int appends_ = 0;
 };
 
+// A quorum read also asks replicas that count as failed, and one of them may respond.
+TEST_F(OneProtocol, ARecoveringReplicaFormsNoReadQuorumWithASuspectedOne) {
+  start(3, {});
+  const unsigned coordinator = cluster_->coordinator_of(0, "key");
+  const unsigned recovering = (coordinator + 1) % 3, suspected = (coordinator + 2) % 3;
+  ASSERT_EQ(cluster_->run(coordinator, {"SET", "key", "old"}), redis::kOk);
+  cluster_->part({suspected}, {coordinator, recovering});
+  pass(3 * kSecond);
+  ASSERT_EQ(cluster_->run(coordinator, {"SET", "key", "new"}), redis::kOk);
+  cluster_->crash(coordinator);
+  cluster_->crash(recovering);
+  cluster_->node(recovering).lose_power();
+  cluster_->start(recovering);
+  pass(3 * kSecond);
+  cluster_->unblock(recovering, suspected);
+  cluster_->unblock(suspected, recovering);
+  pass(3 * kSecond);
+  EXPECT_EQ(cluster_->run(recovering, {"GET", "key"}).substr(0, 9), "-NOQUORUM");
+}
+
 TEST_F(OneProtocol, EveryQuorumHasTermsAndNoCommitRecords) {
   for (const cluster::Quorum quorum : {cluster::Quorum{3, 1, 1}, {1, 1, 1}, {2, 2, 1}}) {
     start(3, quorum);

@@ -182,29 +182,25 @@ Async<CommitVerdict> inquire_outcome(ShardEngine& origin, storage::CommitId comm
 }
 
 Async<std::vector<uint16_t>> apply_intents(ShardEngine& origin, CommitRequest request) {
-  std::vector<Destination> destinations;
-  std::vector<std::vector<uint16_t>> slots;  // by destination
+  using Part = std::pair<Destination, std::vector<uint16_t>>;
+  std::vector<Part> parts;
   for (const uint16_t slot : request.slots) {
     const Destination to = coordinator_of_slot(origin, slot);
-    const auto index =
-        static_cast<size_t>(std::ranges::find(destinations, to) - destinations.begin());
-    if (index == destinations.size()) {
-      destinations.push_back(to);
-      slots.emplace_back();
-    }
-    slots[index].push_back(slot);
+    auto part = std::ranges::find(parts, to, &Part::first);
+    if (part == parts.end()) part = parts.insert(part, {to, {}});
+    part->second.push_back(slot);
   }
   std::vector<StepRequest> requests;
-  for (size_t i = 0; i < destinations.size(); ++i) {
-    request.slots = slots[i];
-    requests.push_back(request_to(destinations[i], request));
+  for (const auto& [to, slots] : parts) {
+    request.slots = slots;
+    requests.push_back(request_to(to, request));
   }
   auto applying = send_steps(origin, std::move(requests));
   const std::vector<StepResponse> responses = co_await applying;
   std::vector<uint16_t> failed;
   for (size_t i = 0; i < responses.size(); ++i) {
     if (verdict_in(responses[i]) == CommitVerdict::done) continue;
-    failed.insert(failed.end(), slots[i].begin(), slots[i].end());
+    std::ranges::copy(parts[i].second, std::back_inserter(failed));
   }
   co_return failed;
 }

@@ -233,6 +233,34 @@ class ThreeNodes(Case):
 
 
 class Restarts(Case):
+    def test_no_message_is_lost_while_a_node_loads(self):
+        first, _, last = self.cluster().nodes
+        for batch in range(20):
+            call(first, "MSET", *(word for i in range(10_000) for word in (f"{batch}:{i}", i)))
+        last.kill()
+        wait_until("the failover", lambda: call(first, "SET", "key", 1) == b"OK")
+        other_subscriber = self.connect(first)
+        other_subscriber.call("SUBSCRIBE", "other")
+        starting = threading.Thread(target=last.start)
+        starting.start()
+        self.addCleanup(starting.join)
+
+        def connection():
+            with contextlib.suppress(OSError):
+                return self.connect(last)
+            return None
+
+        subscriber = wait_until("the node listens", connection, pause_s=0.001)
+        reply = subscriber.call("PUBLISH", "other", "early")
+        subscriber.call("SUBSCRIBE", "news")
+        call(first, "PUBLISH", "news", "early")
+        starting.join()
+        call(first, "PUBLISH", "news", "late")
+        self.assertEqual(subscriber.read()[2], b"early")
+        if not isinstance(reply, wire.ReplyError):
+            call(last, "PUBLISH", "other", "late")
+            self.assertEqual(other_subscriber.read()[2], b"early")
+
     def test_shared_directives_reach_nodes_that_return_or_join_and_survive_a_restart(self):
         servers = self.cluster(options=[("maxmemory-policy", "volatile-lru"), ("masteruser", "configured")])
         wanted = {"maxmemory-policy": "allkeys-lfu", "masterauth": SECRET, "masteruser": "", "lua-time-limit": "77"}

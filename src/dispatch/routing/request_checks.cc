@@ -57,6 +57,14 @@ bool is_local(const ClientState& client) {
          client.peer_address.starts_with("/");
 }
 
+// A node that has not connected to its cluster yet would reach only its own subscribers.
+bool publishes_too_early(ShardEngine& engine, const CommandSpec& spec) {
+  if (!spec.has(command_flag::kPubsub) || !spec.has(command_flag::kMayReplicate)) return false;
+  const cluster::ClusterView& view = engine.cluster().view();
+  return engine.availability().loading_locally() && !engine.clustered() &&
+         (!view.alone() || view.yet_to_join());
+}
+
 }  // namespace
 
 bool is_http(Args args) { return same_name(args[0], "POST") || same_name(args[0], "Host:"); }
@@ -127,7 +135,8 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
   if (engine.role().is_read_only() && spec->has(command_flag::kWrite) && !client.is_internal) {
     return refuse(std::string(kReadOnlyReplica));
   }
-  if (engine.availability().refuses_as_loading(*spec, client.id,
+  if (publishes_too_early(engine, *spec) ||
+      engine.availability().refuses_as_loading(*spec, client.id,
                                                client.is_internal && !client.sees_stored)) {
     if (engine.cluster().view().load_interrupted()) {
       return refuse(

@@ -195,10 +195,10 @@ void ShardAssembly::apply_databases(const cluster::DatabaseMap& databases) {
 // Moves every wait for a key to the node that coordinates the key under the new view, and updates
 // the other services that depend on the shard's cluster.
 void ShardAssembly::follow_view() {
+  outbox_->follow_view();  // Clients can subscribe while the node loads.
   const auto& view = engine_.shard_cluster()->view();
   if (view == nullptr) return;  // The node is still starting.
   participant_->check_branches();
-  outbox_->follow_view();
   effects_->report_progress(redis::TurnEffects::Report::all);
   tracking_feed_->follow_view(*view);
   peer_key_waits_->follow(*view);

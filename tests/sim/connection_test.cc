@@ -45,6 +45,11 @@ TEST_F(ConnectionHistories, HoldWithTwoShards) { expect_no_violation({.shards = 
 
 TEST_F(ConnectionHistories, HoldOnFiveNodes) { expect_no_violation({.nodes = 5}, 8); }
 
+// A timer without a delay would keep the simulated time from advancing.
+TEST_F(ConnectionHistories, AdvanceWhileAnOverdueTurnWaitsForALeaseHolder) {
+  EXPECT_EQ(ConnectionHistory(9'100'541, {.nodes = 5}).run(), "");
+}
+
 TEST_F(ConnectionHistories, HideOneFaultOnThreeNodes) {
   expect_no_violation({.has_single_fault = true}, 16);
 }

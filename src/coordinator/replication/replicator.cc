@@ -558,7 +558,8 @@ void Replicator::arm_deadline_timer() {
   const uint64_t due_us = std::max(tracker_.next_deadline_us(), grace_ends_us_);
   if (deadline_ != nullptr || due_us == UINT64_MAX) return;
   const uint64_t now = parts_.loop.clock().monotonic_us();
-  parts_.loop.start_once(deadline_, due_us - std::min(due_us, now), [this] {
+  constexpr uint64_t kOverdueUs = 5000;  // A turn waits for a lease holder beyond its deadline.
+  parts_.loop.start_once(deadline_, due_us > now ? due_us - now : kOverdueUs, [this] {
     tracker_.expire(parts_.loop.clock().monotonic_us());
     release_replies();
     arm_deadline_timer();

@@ -127,8 +127,6 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() 
   Async<std::string> running = commands.run(request());
   const std::string text = co_await running;
 
-  // If a node has failed, a script may be the cause, and would crash the next coordinator too.
-  const bool may_crash = commands.has_sent_script() && transaction->was_refused();
   // One shard may be out of memory, for example, while others have prepared their keys.
   const bool has_failed = is_divisible() && text.starts_with('-') && !transaction->was_refused();
   Async<Outcome> ending = has_failed ? transaction->abort() : transaction->end();
@@ -139,7 +137,8 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() 
   const uint64_t now_us = origin_.loop().clock().latest_us();
   if (first_abort_us_ == 0) first_abort_us_ = now_us;
   const uint64_t waited_us = now_us - first_abort_us_;
-  if (did_nothing && !has_failed && !may_crash && waited_us < kRepeatTimeoutUs) {
+  // If a node has failed, a script may be the cause, and would crash the next coordinator too.
+  if (did_nothing && !has_failed && !commands.has_sent_script() && waited_us < kRepeatTimeoutUs) {
     Async<bool> pause = runtime::delay(origin_.loop(), std::min(waited_us, kRepeatPauseUsMax));
     co_await pause;
     co_return Attempt::again;

@@ -155,7 +155,8 @@ TEST_P(TransactionCommands, TheFirstWatchOfANodeSeesACreatedAndDeletedKey) {
   ASSERT_EQ(run({"WATCH", "k"}), kOk);
   other_->run({"SET", "k", "1"});
   other_->run({"DEL", "k"});
-  EXPECT_EQ(run_all({{"MULTI"}, {"EXEC"}}), kOk + kNullArray);
+  ASSERT_EQ(run({"MULTI"}), kOk);
+  EXPECT_EQ(run({"EXEC"}), kNullArray);
 }
 
 TEST_P(TransactionCommands, WatchSeesWhatHasComeAndGone) {

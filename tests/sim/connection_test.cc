@@ -50,6 +50,15 @@ TEST_F(ConnectionHistories, AdvanceWhileAnOverdueTurnWaitsForALeaseHolder) {
   EXPECT_EQ(ConnectionHistory(9'100'541, {.nodes = 5}).run(), "");
 }
 
+TEST_F(ConnectionHistories, HoldWhileANodeTakesTheCoordinatorForDead) {
+  EXPECT_EQ(ConnectionHistory(9'301'688, {.shards = 2}).run(), "");
+}
+
+TEST_F(ConnectionHistories, HoldWhileANodeLacksAnAcknowledgedMessage) {
+  EXPECT_EQ(ConnectionHistory(9'301'051, {.nodes = 5}).run(), "");  // It wins an election.
+  EXPECT_EQ(ConnectionHistory(9'301'801, {.nodes = 5}).run(), "");  // It can only receive.
+}
+
 TEST_F(ConnectionHistories, HideOneFaultOnThreeNodes) {
   expect_no_violation({.has_single_fault = true}, 16);
 }
@@ -206,6 +215,16 @@ TEST_F(Connections, NoticeAWatchedKeyThatTheNextCoordinatorHasNeverSeen) {
   crash(0);
   EXPECT_EQ(exec(changed), kNullArray);
   EXPECT_EQ(exec(unchanged), "*1\r\n+PONG\r\n");
+}
+
+TEST_F(Connections, KeepWatchesBesideAKeyThatIsRemovedOften) {
+  SimClient watcher(cluster_, 2), writer(cluster_, 0);
+  Words watch{"WATCH"};
+  for (int i = 0; i < 2000; ++i) watch.push_back("{k}" + std::to_string(i));
+  ASSERT_EQ(watcher.run(watch), kOk);
+  for (int i = 0; i < 300; ++i) writer.pipeline({{"LPUSH", "jobs", "a"}, {"RPOP", "jobs"}});
+  crash(0);
+  EXPECT_EQ(exec(watcher), "*1\r\n+PONG\r\n");
 }
 
 TEST_F(Connections, GetAMessageFromAThirdNodeIfItsSenderHasCrashed) {

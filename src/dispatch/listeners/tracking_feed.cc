@@ -41,6 +41,25 @@ std::optional<ChangedKeys> decode(std::string_view message) {
   return keys;
 }
 
+// Returns the IDs of the members that do not respond.
+std::string silent_members(const cluster::ClusterView& view) {
+  std::string ids;
+  if (view.data_format() < cluster::kRecoveryFormat) return ids;
+  for (const auto& node : view.members()) {
+    if (!node.responds()) ids.append(node.id.begin(), node.id.end());
+  }
+  return ids;
+}
+
+// Whether a member that is dead in this view still responds to the node that has sent `silent`.
+bool is_death_disputed(const cluster::ClusterView& view, std::string_view silent) {
+  return view.data_format() >= cluster::kRecoveryFormat &&
+         std::ranges::any_of(view.members(), [silent](const auto& node) {
+           return node.liveness == cluster::Liveness::dead &&
+                  !silent.contains(std::string(node.id.begin(), node.id.end()));
+         });
+}
+
 // One round of subscription requests to all other nodes.
 struct Round {
   TrackingFeed::Done done;
@@ -137,6 +156,7 @@ void TrackingFeed::serve(cluster::PeerCalls& calls) {
                 std::string response;
                 if (request.empty()) {
                   object::ByteWriter(response).fixed64(renew_subscription(from));
+                  response += silent_members(engine_.cluster().view());
                 } else {
                   auto keys = decode(request);
                   if (!keys) return;
@@ -189,7 +209,8 @@ void TrackingFeed::subscribe_to_nodes(bool anew, Done done) {
                          [this, round, id = node.id, anew](cluster::PeerCalls::Response response) {
                            object::ByteReader in(response ? *response : std::string_view());
                            const uint64_t number = in.fixed64();
-                           if (in.finished()) {
+                           const std::string_view silent = in.raw(in.remaining());
+                           if (in.ok() && !is_death_disputed(engine_.cluster().view(), silent)) {
                              on_subscribed(id, number, anew);
                            } else {
                              on_unreachable(id);

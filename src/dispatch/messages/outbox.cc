@@ -72,20 +72,6 @@ bool Outbox::flush() {
   return true;
 }
 
-runtime::Async<bool> Outbox::await_catch_up(object::NodeId node) {
-  constexpr uint64_t kCatchUpUs = 2'000'000;
-  if (!is_behind(node)) co_return true;
-  runtime::Future<bool> has_caught_up(engine_.loop());
-  behind_[node].emplace_back(has_caught_up.setter());
-  has_caught_up.set_after(kCatchUpUs, false);
-  co_return co_await has_caught_up;
-}
-
-void Outbox::note_caught_up(const object::NodeId& node) {
-  for (const auto& resume : behind_[node]) resume(true);
-  behind_.erase(node);
-}
-
 void Outbox::send(Bundle bundle) {
   bundle.seal_messages();
   waiters_.push_back(std::move(bundle.waiters));

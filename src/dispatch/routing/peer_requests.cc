@@ -31,36 +31,25 @@ bool decode_peer_requests(std::string_view body, BatchRun& run,
   return in.ok() && !body.empty();
 }
 
-runtime::Async<bool> respond_after_messages(Outbox& outbox, object::NodeId from,
-                                            std::string response, cluster::PeerCalls::Reply reply) {
-  runtime::Async<bool> catching_up = outbox.await_catch_up(from);
-  co_await catching_up;
-  reply(response);
-  co_return true;
-}
-
 void respond_to_batch(BatchRun& run, BatchRun::Batch batch, size_t first,
                       const object::NodeId& from, cluster::PeerService service,
                       const cluster::PeerCalls::Reply& reply) {
   std::string response;
   object::ByteWriter out(response);
+  const size_t end = first + run.replies(batch);
   uint8_t flags = 0;
   if (service == cluster::PeerService::forward_with_receipt) {
     if (run.is_uncertain(batch)) flags |= kBatchInDoubt;
+    // The sender then asks for the receipt, which it gets only after the messages.
+    for (size_t i = first; run.engine().outbox().is_behind(from) && i < end; ++i) {
+      if (may_publish(*run.request(i).spec)) flags |= kBatchInDoubt;
+    }
     const coordinator::ReceiptId& id = run.receipt(batch);
     const auto* const receipts = run.engine().shard_cluster()->terms().receipts(id.group);
     if (receipts == nullptr || !receipts->is_of_term(id)) flags |= kBatchOfOtherTerm;
   }
   out.byte(std::to_underlying(run.ending(batch)) | flags);
-  const size_t end = first + run.replies(batch);
   for (size_t i = first; i < end; ++i) out.sized(run.reply(i));
-  Outbox& outbox = run.engine().outbox();
-  for (size_t i = first; outbox.is_behind(from) && i < end; ++i) {
-    if (!may_publish(*run.request(i).spec)) continue;
-    run.engine().coroutines().start(
-        respond_after_messages(outbox, from, std::move(response), reply));
-    return;
-  }
   reply(response);
 }
 

@@ -35,7 +35,8 @@ bool IntentParticipant::is_valid(const CommitRequest& request) const {
   return request.kind <= CommitRequest::Kind::prepare || is_here(request.deciding_slot);
 }
 
-Async<bool> IntentParticipant::serve(CommitRequest request, TransactionParticipant::Done done) {
+Async<bool> IntentParticipant::serve(object::NodeId from, CommitRequest request,
+                                     TransactionParticipant::Done done) {
   using Kind = CommitRequest::Kind;
   CommitVerdict verdict = CommitVerdict::unknown;
   if (is_valid(request) && request.kind == Kind::forget) {
@@ -47,8 +48,10 @@ Async<bool> IntentParticipant::serve(CommitRequest request, TransactionParticipa
                                    &IntentParticipant::decide, &IntentParticipant::apply,
                                    &IntentParticipant::inquire};
     const auto handler = kHandlers.at(std::to_underlying(request.kind));
+    const bool may_follow_messages = request.kind == Kind::inquire || !request.effects.empty();
     Async<CommitVerdict> handling = (this->*handler)(std::move(request));
     verdict = co_await handling;
+    if (may_follow_messages && engine_.outbox().is_behind(from)) verdict = CommitVerdict::unknown;
   }
   const std::array<char, 2> response{0, static_cast<char>(verdict)};
   done({response.data(), response.size()});
@@ -217,14 +220,9 @@ Async<CommitVerdict> IntentParticipant::decide(CommitRequest request) {
   std::erase_if(request.slots, [&](uint16_t slot) {
     return !std::ranges::binary_search(branch->intent_slots, slot);
   });
-  const bool has_effects = !request.effects.empty();
   const bool is_whole = branch->committing_round == request.commit.round;
   Async<CommitVerdict> applying = apply(std::move(request));
   const CommitVerdict applied = co_await applying;
-  if (has_effects) {
-    Async<bool> catching_up = engine_.outbox().await_catch_up(branch->from);
-    co_await catching_up;
-  }
   const bool is_done = is_whole && applied == CommitVerdict::done && copies == Copies::write_quorum;
   co_return is_done ? CommitVerdict::done : CommitVerdict::committed;
 }

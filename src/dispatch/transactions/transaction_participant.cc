@@ -101,7 +101,7 @@ void TransactionParticipant::handle(cluster::PeerService service, const object::
   if (service == cluster::PeerService::transaction_commit) {
     auto decoded = CommitRequest::decode(request);
     if (!decoded) return done({});
-    return engine_.coroutines().start(intents_->serve(*std::move(decoded), std::move(done)));
+    return engine_.coroutines().start(intents_->serve(from, *std::move(decoded), std::move(done)));
   }
   const auto protocol = service == cluster::PeerService::transaction_step
                             ? Branch::Protocol::loose

@@ -15,10 +15,18 @@ uint64_t AbsentKeys::ticket_of(const object::Key& key) {
   return at->second;
 }
 
+// A key that is removed again and again, such as a queue, must not displace the others of its ring.
 void AbsentKeys::note_removed(const object::Key& key, object::ActorId author, object::Hlc time) {
+  constexpr size_t kPlaces = kRemembered / kRings, kRecent = 4;
   rings_.resize(kRings);
   Ring& ring = rings_[id_of(key) % kRings];
-  const size_t place = ring.written++ % (kRemembered / kRings);
+  for (size_t age = 1; age <= std::min(kRecent, ring.removals.size()); ++age) {
+    Removed& recent = ring.removals[(ring.written - age) % kPlaces];
+    if (recent.id != id_of(key) || recent.author != author) continue;
+    recent.time = std::max(recent.time, time);
+    return;
+  }
+  const size_t place = ring.written++ % kPlaces;
   Removed& oldest =
       place < ring.removals.size() ? ring.removals[place] : ring.removals.emplace_back();
   ring.forgotten = std::max(ring.forgotten, oldest.time);

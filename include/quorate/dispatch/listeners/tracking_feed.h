@@ -8,13 +8,13 @@
 // While a client of this process tracks keys, each feed subscribes to the same shard of every other
 // node, and renews the subscription every second:
 //
-//   subscribe:   request = empty                          response = number fixed64
+//   subscribe:   request = empty                          response = number fixed64, silent members
 //   invalidate:  request = all u8, origin fixed64, names  response = empty
 //
 // A node drops a subscription if it fails to deliver a change, and loses all of them when it
 // restarts. The next renewal then returns a new number. From this the subscriber learns that it may
-// have missed changes, and invalidates all keys. So it does when a renewal fails. Thread: the
-// shard's.
+// have missed changes, and invalidates all keys. So it does when a renewal fails, or shows that a
+// member that is dead in its view still responds to others. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>

@@ -6,15 +6,14 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "quorate/coordinator/leadership/quorum_choice.h"
 #include "quorate/dispatch/messages/message.h"
-#include "quorate/runtime/async.h"
 
 namespace quorate::redis {
 
@@ -58,11 +57,9 @@ class Outbox {
   bool is_behind(const std::optional<object::NodeId>& node) const {
     return !behind_.empty() && node && behind_.contains(*node);
   }
-  // Waits until that is no longer so. Returns false after a timeout.
-  runtime::Async<bool> await_catch_up(object::NodeId node);
   // The Broadcast calls these on every shard.
-  void note_behind(const object::NodeId& node) { behind_.try_emplace(node); }
-  void note_caught_up(const object::NodeId& node);
+  void note_behind(const object::NodeId& node) { behind_.insert(node); }
+  void note_caught_up(const object::NodeId& node) { behind_.erase(node); }
 
  private:
   struct Waiter {
@@ -84,7 +81,7 @@ class Outbox {
 
   ShardEngine& engine_;
   std::unique_ptr<Broadcast> broadcast_;  // null except on shard 0
-  std::map<object::NodeId, std::vector<std::function<void(bool)>>> behind_;  // with their waiters
+  std::set<object::NodeId> behind_;
   uint64_t added_messages_ = 0;
   std::vector<Bundle> bundles_;
   std::deque<std::vector<Waiter>> waiters_;  // for each bundle that is on its way

@@ -68,8 +68,8 @@ void SlotSweep::tick() {
 }
 
 bool SlotSweep::repair_damage() {
-  if (!all_healthy() || view_->quorum().replicas == 1) return false;
-  if (!damaged_.round.expired()) return true;
+  if (view_->alone() || view_->quorum().replicas == 1) return false;
+  if (!all_healthy() || !damaged_.round.expired()) return true;
   for (const auto& [slot, is_lost] : store_.damage().all()) {
     if (!is_lost && damaged_.noted.size() < repair::kComparedSlotsMax) {
       damaged_.noted.push_back({slot, {}});

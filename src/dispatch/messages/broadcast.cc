@@ -34,7 +34,7 @@ void Broadcast::send(std::string records, Done done) {
                                            engine_.random().next(),
                                            std::bind_front(&Broadcast::on_response, this));
   }
-  Result result{delivery_.deliver(records, own_->origin(), now_us())};
+  Result result{delivery_.deliver(records, MessageDelivery::Sender::this_node, now_us())};
   append({now_us(), {}, std::move(records)}, std::move(result), std::move(done));
   advance_own();
 }
@@ -83,6 +83,7 @@ void Broadcast::advance_own() {
     Pending ended = std::move(pending_.front());
     pending_.pop_front();
     ended.result.nodes += coverage.have;
+    if (ended.has_messages && has_quorum) own_->note_acknowledged(ended.number);
     if (ended.has_messages) note_skipped_members(ended);
     if (ended.done) ended.done(std::move(ended.result));
   }
@@ -166,7 +167,10 @@ bool Broadcast::is_deliverable(const BroadcastEntry& entry) const {
 void Broadcast::deliver_next(Copy& copy) {
   const BroadcastEntry& entry = *copy.stream->undelivered();
   copy.last_sent_us = entry.sent_us;
-  delivery_.check_order(entry.skipped, entry.sent_us);
+  // The winner of an election does not know which messages have preceded those that it adopts.
+  if (entry.is_acknowledged && entry.sent_us < delivery_.adopted_us()) {
+    delivery_.report_gap(entry.sent_us, "later ones have overtaken them");
+  }
   // This node's next entry depends on that one. It is sent at once to a member that responds.
   for (const object::NodeId& node : entry.skipped) {
     if (own_ == nullptr || !own_->is_lacked_by(node, own_->end())) continue;
@@ -174,7 +178,7 @@ void Broadcast::deliver_next(Copy& copy) {
     if (responds(node)) engine_.outbox().when_delivered([](uint64_t, unsigned) {});
   }
   copy.stream->note_delivered(
-      delivery_.deliver(entry.records, copy.stream->origin(), entry.sent_us));
+      delivery_.deliver(entry.records, MessageDelivery::Sender::other_node, entry.sent_us));
   copy.stream->trim(kKeptStreamBytes / engine_.cluster().view().members().size());
   copy.held_since_us.reset();
 }

@@ -30,20 +30,19 @@ void close_subscribers(ShardEngine& engine, std::string_view reason) {
 
 }  // namespace
 
-ReceiverCounts MessageDelivery::deliver(std::string_view records, const object::NodeId& origin,
-                                        uint64_t sent_us) {
-  const bool is_own = origin == engine_.cluster().view().self_id();
+ReceiverCounts MessageDelivery::deliver(std::string_view records, Sender sender, uint64_t sent_us) {
   ReceiverCounts counts;
   Subscriptions& subscriptions = engine_.subscriptions();
   decode_each<MessageRecord>(records, [&](const MessageRecord& record) {
     const bool has_term = record.source != MessageRecord::Source::no_term;
     if (has_term && !advance(record, sent_us)) return;
-    if (record.source == MessageRecord::Source::successor && !record.messages.empty()) {
-      adopted_us_[origin] = now_us();
-    }
+    const bool is_adopted =
+        sender == Sender::this_node && record.source == MessageRecord::Source::successor;
+    if (is_adopted && !record.messages.empty()) adopted_us_ = now_us();
     decode_each<PubsubMessage>(record.messages, [&](const PubsubMessage& message) {
-      const bool is_wanted = is_own || (sent_us >= listening_since_us_ &&
-                                        message.kind != PubsubMessage::Kind::local_event);
+      const bool is_wanted =
+          sender == Sender::this_node ||
+          (sent_us >= listening_since_us_ && message.kind != PubsubMessage::Kind::local_event);
       const size_t receivers =
           is_wanted ? subscriptions.publish(message.topic(), message.channel, message.text) : 0;
       if (!has_term) counts.push_back(receivers);
@@ -51,17 +50,6 @@ ReceiverCounts MessageDelivery::deliver(std::string_view records, const object::
     });
   });
   return counts;
-}
-
-// The winner of an election does not know which messages have preceded those that it adopts.
-void MessageDelivery::check_order(std::span<const object::NodeId> skipped, uint64_t sent_us) {
-  constexpr uint64_t kTransitUs = 2'000'000;  // `sent_us` is too late by the time in transit.
-  if (std::ranges::count(skipped, engine_.cluster().view().self_id()) == 0) return;
-  for (const object::NodeId& node : skipped) {
-    const auto at = adopted_us_.find(node);
-    if (at == adopted_us_.end() || at->second + kTransitUs < sent_us) continue;
-    report_gap(at->second, "later ones have overtaken them");
-  }
 }
 
 bool MessageDelivery::advance(const MessageRecord& record, uint64_t sent_us) {

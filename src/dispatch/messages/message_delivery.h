@@ -9,7 +9,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <span>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -26,14 +25,15 @@ class MessageDelivery {
  public:
   explicit MessageDelivery(ShardEngine& engine) : engine_(engine) {}
 
+  enum class Sender : uint8_t { this_node, other_node };
   // REQUIRES: no command is running.
-  ReceiverCounts deliver(std::string_view records, const object::NodeId& origin, uint64_t sent_us);
-  // Reports a gap if a message whose reply has not waited for these nodes may have been overtaken.
-  void check_order(std::span<const object::NodeId> skipped, uint64_t sent_us);
+  ReceiverCounts deliver(std::string_view records, Sender sender, uint64_t sent_us);
   // Messages that were sent until that time may be missing. REQUIRES: `reason` is a literal.
   void report_gap(uint64_t until_us, std::string_view reason);
   void follow_view(const cluster::ClusterView& view);
   uint64_t listening_since_us() const { return listening_since_us_; }
+  // When this node has last delivered a message that it knew only as the winner of an election.
+  uint64_t adopted_us() const { return adopted_us_; }
 
  private:
   // How far the messages of a group were delivered.
@@ -51,10 +51,9 @@ class MessageDelivery {
 
   ShardEngine& engine_;
   std::map<std::pair<uint64_t, uint64_t>, Cursor> cursors_;  // by group and shard
-  // When each node was last the first to bring a message of a turn that it had adopted.
-  std::map<object::NodeId, uint64_t> adopted_us_;
   // No subscriber expects a message of another node that was sent before this.
   uint64_t listening_since_us_ = now_us();
+  uint64_t adopted_us_ = 0;
   bool was_alone_ = true;
   bool is_invalidating_ = false;
   std::unique_ptr<runtime::Timer> cut_off_timer_;  // null while this node has a majority

@@ -42,6 +42,7 @@ std::optional<BroadcastPacket> BroadcastPacket::decode(std::string_view bytes, u
     }
     packet.entry.skipped.resize(in.count(sizeof(object::NodeId)));
     for (auto& node : packet.entry.skipped) std::ranges::copy(in.raw(node.size()), node.begin());
+    packet.entry.is_acknowledged = in.byte() != 0;
     packet.entry.records = in.raw(in.remaining());
   }
   if (!in.ok() || packet.first > INT64_MAX) return std::nullopt;
@@ -67,6 +68,7 @@ std::string MessageStream::encode(uint64_t number) const {
   }
   out.varint(entry.skipped.size());
   for (const object::NodeId& node : entry.skipped) bytes.append(node.begin(), node.end());
+  out.byte(entry.is_acknowledged ? 1 : 0);
   out.raw(entry.records);
   return bytes;
 }

@@ -4,7 +4,7 @@
 //   packet   = origin, stream fixed64, first, stable, age of the last loss, entry
 //   entry    = nothing in a probe, or number, age, dependencies, skipped, records (message.h)
 //   dependencies = count, (stream fixed64, number, age) …
-//   skipped  = count, node …
+//   skipped  = count, node …, acknowledged u8
 //   response = the number that is expected next, the first that is not delivered, receivers …
 //
 // Nodes share no clock, so times travel as ages in microseconds. Thread: that of shard 0.
@@ -39,6 +39,7 @@ struct BroadcastEntry {
   std::string records = {};
   // The sender replies to its clients without waiting for these members.
   std::vector<object::NodeId> skipped = {};
+  bool is_acknowledged = false;  // The publishers of its messages have their replies.
   std::optional<cluster::PeerCalls::Reply> reply = {};  // It is sent at the delivery.
 
   // The record of a successor stands for the messages of its predecessor.
@@ -82,6 +83,9 @@ class MessageStream {
   void append(BroadcastEntry entry);
   // Acknowledges the entry that undelivered() returns.
   void note_delivered(const ReceiverCounts& counts);
+  void note_acknowledged(uint64_t number) {
+    if (number >= first_) entries_[number - first_].is_acknowledged = true;
+  }
   std::string response(const ReceiverCounts& counts = {}) const;
   // Continues after a gap. REQUIRES: all entries are delivered, and `first` is above end().
   void skip_to(uint64_t first, uint64_t lost_us);

@@ -2,8 +2,11 @@
 // commit.
 #include "sim/interrupted_commit.h"
 
+#include <algorithm>
 #include <gtest/gtest.h>
 #include <string>
+
+#include "quorate/storage/store/election_store.h"
 
 #include "redis/reply_text.h"
 #include "sim/cluster_setup_fixture.h"
@@ -29,6 +32,36 @@ TEST_F(InterruptedCommits, SurviveTheDecidingParticipant) {
 
 TEST_F(InterruptedCommits, SurviveAnotherParticipant) {
   EXPECT_EQ(InterruptedCommit(1, Victim::other_participant, Fault::crash).run(), "");
+}
+
+// Node 2 decides. Before node 0 hears of it, node 1 takes over intents of node 3 beside its own.
+TEST_F(InterruptedCommits, SurviveAParticipantWhoseSuccessorIsAnotherOne) {
+  SimCluster cluster(1, 4, {}, {.delay = {kMs, kMs}});
+  cluster.start();
+  cluster.notice_liveness_after(10 * kMs);
+  cluster.world().run_for(3 * kSecond);
+  redis::Words write{"MSET"}, count{"EXISTS"};
+  for (const unsigned node : {2U, 1U, 3U}) {
+    for (int i = 0; i < 100; ++i) {
+      if (cluster.coordinator_of(0, key_of(i)) != node) continue;
+      write.insert(write.end(), {key_of(i), "v"});
+      count.push_back(key_of(i));
+    }
+  }
+  SimClient client(cluster, 0);
+  client.send({write});
+  const auto is_decided = [&] {
+    return std::ranges::any_of(cluster.node(2).shards()[0].store->elections().intents().all(),
+                               [](const auto& of) { return !storage::Intent::decode(of.second); });
+  };
+  ASSERT_TRUE(cluster.world().run_until(is_decided, cluster.world().now_us() + kSecond));
+  cluster.block(2, 0);
+  cluster.world().run_for(10 * kMs);
+  cluster.crash(3);
+  cluster.world().run_for(700 * kMs);
+  cluster.unblock(2, 0);
+  EXPECT_EQ(client.replies().at(0), redis::kOk);
+  EXPECT_EQ(cluster.run(0, count), redis::integer(std::ssize(count) - 1));
 }
 
 // The large value cannot be prepared, so the commands before it commit first.

@@ -270,7 +270,8 @@ Async<CommitVerdict> IntentParticipant::apply_once(CommitRequest request) {
   BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
   if (!holds_locks(branch) || branch->committing_round != request.commit.round) branch = nullptr;
   runtime::Status status;
-  if (branch != nullptr) {
+  // This node may also have taken over the intents of another participant.
+  if (branch != nullptr && std::ranges::includes(branch->intent_slots, request.slots)) {
     status = apply_prepared(request, *branch);
   } else {
     Async<runtime::Status> applying = apply_orphans(request);

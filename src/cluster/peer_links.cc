@@ -97,7 +97,7 @@ bool PeerLinks::send(const NodeId& to, uint8_t type, std::string_view head, std:
 
 void PeerLinks::when_free(const NodeId& to, std::move_only_function<void()> run) {
   Route* const route = connect(to, Need::awaited);
-  if (route == nullptr || route->waiters.size() >= settings_.waiters_max) return;
+  if (route == nullptr) return;
   route->waiters.push_back(std::move(run));
   run_waiters(to);
 }
@@ -108,7 +108,10 @@ void PeerLinks::run_waiters(const NodeId& to) {
     const auto at = routes_.find(to);
     if (at == routes_.end() || at->second.waiters.empty()) return;
     const PeerLink* const link = at->second.link;
-    if (link == nullptr || !link->ready() || link->queued_bytes() >= kFreeBytes) return;
+    if (link == nullptr || !link->ready()) return;
+    // Waiters beyond the limit run early, because a lost response would stall an election.
+    const bool may_wait = at->second.waiters.size() <= settings_.waiters_max;
+    if (may_wait && link->queued_bytes() >= kFreeBytes) return;
     auto run = std::move(at->second.waiters.front());
     at->second.waiters.pop_front();
     run();

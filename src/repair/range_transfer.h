@@ -29,7 +29,7 @@ namespace quorate::repair {
 
 class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
  public:
-  // The source drops responses if more than PeerLinksSettings::waiters_max wait for its link.
+  // The source's flow control covers only PeerLinksSettings::waiters_max responses.
   static constexpr size_t kConcurrentMax = 48;
 
   // The changes that some transfers have fetched and not applied.

@@ -64,6 +64,7 @@ node_modules(clients)
 node_modules(search)
 
 set(part short)
+compat_test(colocation 4 colocation_test.py Rules)
 # The manual and the generated pages
 compat_test(manual 1 manual_test.py)
 compat_test(cluster_tutorial 3 tutorial_test.py)
@@ -218,6 +219,8 @@ quorate_test(compat.latency LABELS compat ${part} SERIAL
 needs_node_modules(clients tls)
 
 set(part moving)
+compat_test(cluster_colocation_move 8 colocation_test.py Move)
+compat_test(cluster_colocation_of_a_million 8 colocation_test.py MoveOfAMillion)
 compat_test(dump 2 dump_test.py)
 compat_test(moving 2 moving_test.py)
 compat_test(follow 2 follow_test.py)
@@ -282,6 +285,8 @@ needs_node_modules(search cluster_search_frameworks)
 # The first test of each pair installs the Python that both use.
 set_compat_property(RESOURCE_LOCK newer_redis_py redis_py_cache cluster_redis_py_cache)
 set_compat_property(RESOURCE_LOCK redisvl redisvl cluster_redisvl)
+compat_test(cluster_colocated_queues 8 colocation_test.py Queues)
+needs_node_modules(clients cluster_colocated_queues)
 
 set(part browser)
 compat_test(cluster_watching_tools 4 watching_test.py MetricsInPrometheus Page)

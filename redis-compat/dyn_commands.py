@@ -53,6 +53,13 @@ DESCRIPTIONS = {
         found the cluster with it. The command fails on a node that does not wait.""",
         "`OK`.",
     ),
+    "dyn.colocate": Description(
+        "Adds, removes or lists the rules that [keep related keys together](../using/colocation.md).",
+        """`ADD` and `REMOVE` take one or more rules, and reply when all affected keys have moved. The move goes on if the
+        client disconnects. `REMOVE` also accepts the name of a rule. Both get `-TRYAGAIN` while a member is unhealthy
+        or another change is under way.""",
+        "`OK`, or for `LIST` an array of the rules in the order in which they apply.",
+    ),
     "dyn.del": Description(
         "Removes the values of a string key that a context covers.",
         """Values that were written concurrently, and that the context therefore does not cover, stay. Under the

@@ -7,15 +7,17 @@ namespace quorate::cluster {
 namespace {
 
 constexpr std::string_view kLibraryPrefix = "function-library/", kUserPrefix = "user/",
-                           kDirectivePrefix = "directive/", kSearchPrefix = "search/";
+                           kDirectivePrefix = "directive/", kSearchPrefix = "search/",
+                           kColocationPrefix = "colocation/";
 static_assert(std::max({kLibraryPrefix.size(), kUserPrefix.size(), kDirectivePrefix.size(),
-                        kSearchPrefix.size()}) +
+                        kSearchPrefix.size(), kColocationPrefix.size()}) +
                   kTextNameBytesMax <=
               Setting::kNameBytesMax);
 
 std::string_view prefix_of(TextKind kind) {
   if (kind == TextKind::directive) return kDirectivePrefix;
   if (kind == TextKind::search_index) return kSearchPrefix;
+  if (kind == TextKind::colocation) return kColocationPrefix;
   return kind == TextKind::user ? kUserPrefix : kLibraryPrefix;
 }
 
@@ -81,7 +83,7 @@ void copy_texts(const MemberList& from, MemberList& to, TextKind kind, uint64_t 
 MemberList all_texts_of(const MemberList& members) {
   using enum TextKind;
   MemberList texts;
-  for (const TextKind kind : {function_library, user, directive, search_index}) {
+  for (const TextKind kind : {function_library, user, directive, search_index, colocation}) {
     copy_texts(members, texts, kind);
   }
   return texts;

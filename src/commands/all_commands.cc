@@ -9,6 +9,8 @@ namespace quorate::redis {
 void register_acl_commands(CommandTable& table);
 void register_client_commands(CommandTable& table);
 void register_cluster_commands(CommandTable& table);
+void register_colocate_commands(CommandTable& table);
+void register_relocate_commands(CommandTable& table);
 void register_command_commands(CommandTable& table);
 void register_config_commands(CommandTable& table);
 void register_connection_commands(CommandTable& table);
@@ -80,6 +82,8 @@ void register_all_commands(CommandTable& table) {
   register_tracking_commands(table);
   register_object_commands(table);
   register_script_commands(table);
+  register_colocate_commands(table);
+  register_relocate_commands(table);
 }
 
 }  // namespace quorate::redis

@@ -505,11 +505,12 @@ bool Admission::waits_for_intent(const Ticket& ticket, const object::Key& key) c
 bool Admission::has_orphan_in(const object::SlotSet& slots) const {
   const uint64_t seed = parts_.coordinator.store().shape().hash_seed;
   return std::ranges::any_of(intents_.all(), [&](const auto& record) {
-    if (!slots.contains(record.first.slot)) return false;
-    const auto intent = storage::Intent::decode(record.second);
+    const uint16_t slot = record.first.slot;
+    const auto intent =
+        slots.contains(slot) ? storage::Intent::decode(record.second) : std::nullopt;
     if (!intent || intent->keys.empty() || intent->batch.empty()) return false;
     const auto& [db, name] = intent->keys.front();
-    return !parts_.coordinator.lock_table().kept(object::Key::of(name, db, seed));
+    return !parts_.coordinator.lock_table().kept(object::Key::in_slot(slot, name, db, seed));
   });
 }
 

@@ -1,7 +1,7 @@
 // The bytes of a batch. Format 2:
 //
 //   batch  = format, count, { node id, epoch } …, change …
-//   change = kind and flags, db, actor, n, hlc (fixed 64), [expiry],
+//   change = kind and flags, location, actor, n, hlc (fixed 64), [expiry],
 //            key, [element], [count, { actor, n } …], by kind: payload | total, since | nothing |
 //            slot, context
 #include "quorate/object/change.h"
@@ -30,6 +30,10 @@ constexpr std::size_t kMinDotBytes = 2;
 constexpr std::size_t kHeadBytesMax = 1 + 8 + 8 * PlaceWriter::kVarintBytesMax;
 
 bool is_translated(ChangeKind kind) { return kind >= ChangeKind::delta; }
+
+uint32_t location_of(const Change& change) {
+  return is_flush(change.kind) ? change.db : key_location(change.key, change.db, change.slot);
+}
 
 Version version_of(const Change& change) {
   Version version{.dot = change.dot,
@@ -66,8 +70,8 @@ bool read_head(ByteReader& in, std::span<const ActorId> handles, Change& change)
   } else if ((first & ~kChangeBits) != 0) {
     in.reject();
   }
-  const uint64_t db = in.varint();
-  change.db = static_cast<uint16_t>(db);
+  const uint64_t location = in.varint();
+  change.db = database_at(location);
   change.dot = read_dot(in, handles);
   change.hlc = in.fixed64();
   if ((first & kChangeHasExpiry) != 0) {
@@ -79,7 +83,9 @@ bool read_head(ByteReader& in, std::span<const ActorId> handles, Change& change)
     change.element = in.sized();
     if (change.element.empty() || change.kind >= ChangeKind::state) in.reject();
   }
-  if (db > UINT16_MAX || change.hlc > kMaxHlc) in.reject();
+  change.slot = slot_at(location, change.key);
+  if ((location != change.db && location != location_of(change)) || change.hlc > kMaxHlc)
+    in.reject();
   const bool supersedes = (first & kChangeHasSuperseded) != 0;
   if (supersedes && is_translated(change.kind)) in.reject();
   return supersedes;
@@ -90,8 +96,6 @@ void read_body(ByteReader& in, Change& change) {
     const uint64_t slot = in.varint();
     if (slot >= kSlots || !change.key.empty()) in.reject();
     change.slot = static_cast<uint16_t>(slot);
-  } else {
-    change.slot = key_slot(change.key, change.db);
   }
   if (change.kind == ChangeKind::counter) {
     change.total = in.signed128();
@@ -164,7 +168,7 @@ void ChangeWriter::add(const Change& change) {
       out.varint(of.n);
     };
     out.byte(static_cast<uint8_t>(kind));
-    out.varint(change.db);
+    out.varint(location_of(change));
     dot(change.dot);
     out.fixed64(change.hlc);
     if (change.expiry_ms != 0) out.varint(change.expiry_ms);

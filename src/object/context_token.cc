@@ -138,7 +138,7 @@ ContextSeal::ContextSeal(uint64_t cluster_key) {
 std::string ContextSeal::proof_of(std::string_view sealed, const Subject& of) const {
   std::string bytes;
   ByteWriter out(bytes);
-  out.varint(of.db);
+  out.varint(of.location);
   out.sized(of.key);
   out.raw(sealed);
   const runtime::Sha256 proof = runtime::hmac_sha256(bytes_of(key_), bytes);

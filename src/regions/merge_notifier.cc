@@ -42,7 +42,7 @@ void MergeNotifier::after(const object::Change& change, const object::Key& key) 
     return engine_.key_waits().wake_all();
   }
   if (engine_.key_waits().waiters() != 0) engine_.key_waits().wake(key);
-  if (std::exchange(turn_.key_id, key.hash + key.db) != key.hash + key.db) {
+  if (std::exchange(turn_.key_id, key.id()) != key.id()) {
     turn_.event = {};
     engine_.tracking_feed().note(key);
   }

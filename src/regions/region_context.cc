@@ -61,7 +61,8 @@ runtime::Result<RegionDescription> RegionContext::describe() {
       .routes = routes(),
       .data_format = view().data_format(),
       .users_digest = digest_of_texts(*view().users()),
-      .indexes_digest = digest_of_texts(*view().search_indexes())};
+      .indexes_digest = digest_of_texts(*view().search_indexes()),
+      .colocation = engine_.placement().state()};
 }
 
 LinkRequest RegionContext::request(LinkService service, std::string_view body) const {

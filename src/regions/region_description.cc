@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <utility>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
@@ -36,6 +37,13 @@ runtime::Status check_settings(const RegionDescription& one, const RegionDescrip
         "region {} is a cache and would evict the keys of region {}: set maxmemory and "
         "maxmemory-policy alike in both",
         one.name(), other.name());
+  }
+  if (one.colocation.is_changing()) {
+    return refuse_link("region {} is changing its colocation rules", one.name());
+  }
+  if (!one.colocation.rules.empty() && other.data_format < cluster::kRecoveryFormat) {
+    return refuse_link("region {} has colocation rules, for which region {} must be upgraded",
+                       one.name(), other.name());
   }
   if (one.databases != other.databases) {
     return refuse_link("region {} has {} databases and region {} has {}", one.name(), one.databases,
@@ -90,6 +98,7 @@ std::string RegionDescription::encode(uint64_t known_routes) const {
   out.varint(data_format);
   out.fixed64(users_digest);
   out.fixed64(indexes_digest);
+  out.sized(colocation.encode());
   return bytes;
 }
 
@@ -112,6 +121,11 @@ std::optional<RegionDescription> RegionDescription::decode(
   if (in.remaining() != 0) {
     other.users_digest = in.fixed64();
     other.indexes_digest = in.fixed64();
+  }
+  if (in.remaining() != 0) {
+    auto colocation = cluster::Colocation::decode(in.sized());
+    if (!colocation) return std::nullopt;
+    other.colocation = *std::move(colocation);
   }
   const bool valid = in.ok() && other.routes != nullptr && other.reverse <= ReverseLink::up &&
                      other.database_map.size() <= cluster::Setting::kValueBytesMax &&
@@ -137,7 +151,7 @@ runtime::Status check_link(const RegionDescription& own, const RegionDescription
   }
   if (own.state.identity.data_set != 0 && other.state.identity.data_set != 0) {
     if (own.state.identity.data_set != other.state.identity.data_set ||
-        own.database_map != other.database_map) {
+        own.database_map != other.database_map || own.colocation.rules != other.colocation.rules) {
       return refuse_link(
           "the regions {} and {} each have data of their own: one of them must start with empty "
           "directories",

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 
+#include "quorate/cluster/colocation.h"
 #include "quorate/cluster/region_state.h"
 
 #include "regions/region_routes.h"
@@ -36,6 +37,7 @@ struct RegionDescription {
   uint64_t data_format = 0;  // It is 0 if the description ends before this field.
   // Hashes of the users without their passwords, and of the indexes. Release 0.12.1 sends 0.
   uint64_t users_digest = 0, indexes_digest = 0;
+  cluster::Colocation colocation = {};
 
   const std::string& name() const { return state.identity.name; }
   bool is_complete() const {

@@ -81,10 +81,13 @@ void RegionRegistrar::join_data_set(const RegionDescription& other) {
   identity.stage = RegionStage::copying;
   identity.data_set = other.state.identity.data_set;
   identity.incarnation = other.state.record_of(identity.name).incarnation + 1;
-  store([identity, map = other.database_map](const cluster::MemberList& members) {
+  store([identity, map = other.database_map,
+         rules = other.colocation.rules](const cluster::MemberList& members) {
     std::vector settings{identity.setting(members)};
     cluster::Setting databases = cluster::DatabaseMap::of(members).setting(members);
     if (std::exchange(databases.value, map) != map) settings.push_back(std::move(databases));
+    const auto own = cluster::Colocation::of(members);
+    if (own.rules != rules) settings.push_back(own.closed_for(rules).completed().setting());
     return settings;
   });
 }

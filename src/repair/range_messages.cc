@@ -22,7 +22,7 @@ bool read_flag(object::ByteReader& in) {
 std::string encode_range_request(const RangeRequest& request) {
   std::string body;
   object::ByteWriter out(body);
-  out.varint(request.key.db);
+  out.varint(object::key_location(request.key.name, request.key.db, request.key.slot));
   out.sized(request.key.name);
   out.byte(request.replaces ? kReplacesByte : static_cast<uint8_t>(request.unites));
   out.varint(request.ranges.size());
@@ -37,13 +37,14 @@ std::string encode_range_request(const RangeRequest& request) {
 
 std::optional<RangeRequest> decode_range_request(std::string_view body) {
   object::ByteReader in(body);
-  const uint64_t db = in.varint();
-  RangeRequest request{{static_cast<uint16_t>(db), std::string(in.sized())}};
+  const uint64_t location = in.varint();
+  RangeRequest request{KeyName::of(object::Key::at(location, in.sized(), 0))};
   const uint8_t mode = in.byte();
   request.unites = mode == 1;
   request.replaces = mode == kReplacesByte;
   const uint64_t count = in.varint();
-  if (db > UINT16_MAX || mode > kReplacesByte || count > kRequestedRangesMax) return std::nullopt;
+  if (!object::is_location(location) || mode > kReplacesByte || count > kRequestedRangesMax)
+    return std::nullopt;
   request.ranges.resize(count);
   for (RangeRequest::Range& range : request.ranges) {
     range.ids.from = in.sized();
@@ -87,8 +88,7 @@ std::optional<RangeResponse> decode_range_response(std::string_view body) {
 std::vector<KeyName> announced_keys(std::string_view batch) {
   std::vector<KeyName> keys;
   visit_key_changes(batch, {}, [&keys](const object::Change& change, auto) {
-    if (change.kind == object::ChangeKind::range)
-      keys.push_back({change.db, std::string(change.key)});
+    if (change.kind == object::ChangeKind::range) keys.push_back(KeyName::of(change));
   });
   return keys;
 }

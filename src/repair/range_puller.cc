@@ -25,7 +25,7 @@ RangePuller::~RangePuller() { parts_.store.unsubscribe(storage::StoreEvent::merg
 
 void RangePuller::pull(const KeyName& key, const object::NodeId& from, Done done) {
   if (pulls_.empty()) parts_.store.subscribe(storage::StoreEvent::merge, *this);
-  const auto [at, is_first] = pulls_.try_emplace({key.db, key.name});
+  const auto [at, is_first] = pulls_.try_emplace(key);
   at->second.queued.push_back({from, std::move(done)});
   if (is_first) begin_transfer(at->first);
 }
@@ -43,28 +43,28 @@ void RangePuller::serve(const object::NodeId& from, std::string_view body,
                         cluster::PeerCalls::Reply reply) {
   const auto request = decode_range_request(body);
   const storage::StoreShape& shape = parts_.store.shape();
-  const bool is_here = request && request->key.db < shape.databases &&
-                       shape.owns(object::key_slot(request->key.name, request->key.db));
+  const bool is_here =
+      request && request->key.db < shape.databases && shape.owns(request->key.slot);
   if (!is_here) return reply({});
   pull(request->key, from,
        [reply](const auto& seen) { reply(seen ? kPulled : std::string_view()); });
 }
 
 // One transfer serves all queued pulls that have the same source as the first.
-void RangePuller::begin_transfer(const KeyId& id) {
+void RangePuller::begin_transfer(const KeyName& id) {
   Pulls& pulls = pulls_.at(id);
   const object::NodeId from = pulls.queued.front().from;
   for (Waiter& waiter : std::exchange(pulls.queued, {})) {
     (waiter.from == from ? pulls.served : pulls.queued).push_back(std::move(waiter));
   }
-  pulls.transfer = std::make_shared<RangeTransfer>(parts_, KeyName{id.first, id.second}, from);
+  pulls.transfer = std::make_shared<RangeTransfer>(parts_, id, from);
   ready_.push_back(id);
   parts_.loop.post([this] { take_steps(); });
 }
 
 void RangePuller::take_steps() {
   while (steps_ < kStepsAtOnce * parts_.window_factor() && !ready_.empty()) {
-    const KeyId id = std::move(ready_.front());
+    const KeyName id = std::move(ready_.front());
     ready_.pop_front();
     ++steps_;
     pulls_.at(id).transfer->step([this, id](const runtime::Result<bool>& complete) {
@@ -80,7 +80,7 @@ void RangePuller::take_steps() {
   }
 }
 
-void RangePuller::end_transfer(const KeyId& id, const runtime::Status& status) {
+void RangePuller::end_transfer(const KeyName& id, const runtime::Status& status) {
   Pulls& pulls = pulls_.at(id);
   std::vector<Waiter> served = std::exchange(pulls.served, {});
   const auto seen = status
@@ -96,7 +96,7 @@ void RangePuller::end_transfer(const KeyId& id, const runtime::Status& status) {
 
 void RangePuller::will_apply(const object::Change& change) {
   if (object::is_flush(change.kind)) return;
-  const auto at = pulls_.find({change.db, std::string(change.key)});
+  const auto at = pulls_.find(KeyName::of(change));
   if (at != pulls_.end()) at->second.transfer->will_apply(change);
 }
 

@@ -74,7 +74,7 @@ void RangeSource::serve(const object::NodeId& from, std::string_view body,
   const storage::StoreShape& shape = parts_.store.shape();
   if (!decoded || decoded->key.db >= shape.databases) return;
   const auto request = std::make_shared<const RangeRequest>(*std::move(decoded));
-  const auto key = object::Key::of(request->key.name, request->key.db, shape.hash_seed);
+  const auto key = request->key.key(shape.hash_seed);
   if (!shape.owns(key.slot)) return;
   ++statistics_.requests;
   statistics_.bytes += body.size();

@@ -29,7 +29,7 @@ RangeTransfer::RangeTransfer(const RepairParts& parts, KeyName name, const objec
     : parts_(parts),
       from_(from),
       request_{std::move(name)},
-      key_(object::Key::of(request_.key.name, request_.key.db, parts.store.shape().hash_seed)) {}
+      key_(request_.key.key(parts.store.shape().hash_seed)) {}
 
 void RangeTransfer::replace_while(std::function<bool()> is_wanted) {
   QUORATE_ASSERT(!source_ && done_ == nullptr);

@@ -163,7 +163,7 @@ TEST_F(SlotGatesTest, ALongOperationKeepsOnlyItsKeys) {
   gates_.acquire(7, {}, note("holder"));
   gates_.wait(kept, note("first on the key"));
   gates_.wait(other, note("other"));
-  gates_.keep({SlotLockTable::id_of(kept)});
+  gates_.keep({kept.id()});
   gates_.release(7);
   EXPECT_THAT(log_, ElementsAre("holder", "other"));
   EXPECT_FALSE(gates_.closed(other));
@@ -173,7 +173,7 @@ TEST_F(SlotGatesTest, ALongOperationKeepsOnlyItsKeys) {
   gates_.wait(kept, note("last on the key"));
   gates_.wait(other, note("other again"));
   EXPECT_THAT(log_, ElementsAre("holder", "other", "operation on the other"));
-  gates_.unlock({SlotLockTable::id_of(kept)});
+  gates_.unlock({kept.id()});
   gates_.release(7);
   EXPECT_THAT(log_, ElementsAre("holder", "other", "operation on the other", "first on the key",
                                 "operation on the key"));

@@ -63,8 +63,8 @@ int test_one_input(const uint8_t* data, size_t size) {
   const TurnHeader header = TurnHeader::decode(in);
   TailKeys keys;
   if (in.ok() && keys.add(header.keys.value_or(""), {.shards = 1, .databases = 16})) {
-    for (const auto& [db, name] : keys.strict) {
-      redis::require(keys.slots.contains(object::key_slot(name, db)));
+    for (const TailKeys::Name& key : keys.strict) {
+      redis::require(keys.slots.contains(key.slot));
     }
   }
   return 0;

@@ -43,6 +43,7 @@ FOLDERS = {
     "protocol": ("resp", "table"),
     "dispatch": (
         *("engine", "acl", "scripts", "listeners", "messages", "routing", "upgrade", "transactions"),
+        "colocation",
         "notifications",
         "snapshot",
         "session",

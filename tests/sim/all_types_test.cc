@@ -277,6 +277,26 @@ INSTANTIATE_TEST_SUITE_P(AllTypes, EveryType,
                            return name;
                          });
 
+TEST_P(EveryType, IsMovedByAColocationRule) {
+  SimCluster cluster(1, 3);
+  cluster.set_up({MembershipKind::gossip});
+  cluster.options().store.large_collection_bytes = kLargeSampleBytes;
+  cluster.start();
+  cluster.world().run_for(3 * kSecond);
+  fill_source();
+  for (const auto& [key, size] : kSampleSizes) {
+    create(std::bind_front(&SimCluster::run, &cluster, 0U), key);
+    for (int i = 1; i <= size; ++i) cluster.run(0, sample().add(key, i));
+    for (const Words& command : sample().add_details(key)) cluster.run(0, command);
+    ASSERT_EQ(cluster.run(1, {"DYN.COLOCATE", "ADD", key.substr(0, 1)}), "+OK\r\n");
+    EXPECT_EQ(cluster.run(2, sample().add(key, size + 1)),
+              source_.run(sample().add(key, size + 1)));
+    for (const Words& command : sample().read(key)) {
+      EXPECT_EQ(cluster.run(2, command), source_.run(command)) << command[0] << " " << key;
+    }
+  }
+}
+
 TEST_P(EveryType, SurvivesDumpAndRestore) {
   fill_source();
   for (const auto& [key, size] : kSampleSizes) {

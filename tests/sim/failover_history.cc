@@ -188,10 +188,12 @@ std::string FailoverHistory::run() {
   if (options_.is_mixed) mixed_.emplace(cluster_, *random_);
   for (unsigned i = 0; i < kFailoverClients; ++i) clients_.push_back({i % options_.nodes});
   std::vector<FaultSchedule> schedules = schedule_faults();
+  RuleChurn rules(cluster_, *random_);
   for (const uint64_t end_us = now_us() + options_.duration_us; now_us() < end_us;) {
     cluster_.world().run_for(500);
     for (Client& client : clients_) step(client);
     note_syncs();
+    if (options_.changes_rules) rules.step();
     for (FaultSchedule& schedule : schedules) schedule.step();
     if (now_us() >= next_operation_us_) operate();
     if (!violation_.empty()) return violation_;
@@ -211,6 +213,7 @@ std::string FailoverHistory::run() {
       cluster_.node(0).view()->has_one_coordinator()) {
     return "the groups have never split";
   }
+  if (options_.changes_rules) fail(rules.finish());
   check_final_state();
   if (mixed_) fail(mixed_->check_final_state());
   if (regions_ != nullptr) check_other_region();
@@ -228,6 +231,7 @@ std::vector<FaultSchedule> FailoverHistory::schedule_faults() {
   if (options_.disks == FailoverOptions::Disks::failing_in_a_minority) {
     first.allow_disk_faults((options_.quorum.replicas - 1) / 2);
   }
+  if (options_.disks == FailoverOptions::Disks::full) first.allow_full_disks();
   if (options_.operation == OperatorTask::restore_disks) {
     first.allow_restores();
   } else if (below(2) == 0) {
@@ -352,9 +356,10 @@ void FailoverHistory::end(Client& client, const std::string& reply) {
   // A script's error may come after some of its writes.
   const bool may_have_left = client.node == 0 && options_.operation == OperatorTask::join_and_leave;
   const bool is_starting = reply.starts_with("-LOADING") && (!client.was_served || may_have_left);
-  const bool has_failed_sync = options_.disks == FailoverOptions::Disks::failing_in_a_minority &&
+  const bool has_failed_disk = (options_.disks == FailoverOptions::Disks::failing_in_a_minority ||
+                                options_.disks == FailoverOptions::Disks::full) &&
                                reply.starts_with("-MISCONF");
-  const bool is_refusal = is_starting || has_failed_sync || reply.starts_with("-TRYAGAIN") ||
+  const bool is_refusal = is_starting || has_failed_disk || reply.starts_with("-TRYAGAIN") ||
                           reply.starts_with("-NOQUORUM") || (mixed_ && reply.starts_with("-OOM"));
   if (!is_refusal) fail("a client gets " + reply);
   ended(reply.contains("script:") ? Outcome::uncertain : Outcome::refused, {});

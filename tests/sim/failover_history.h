@@ -21,6 +21,7 @@
 #include "history/serializability.h"
 #include "sim/fault_schedule.h"
 #include "sim/mixed_workload.h"
+#include "sim/rule_churn.h"
 #include "sim/sim_client.h"
 #include "sim/sim_regions.h"
 
@@ -46,10 +47,11 @@ struct FailoverOptions {
   Operation operation = Operation::none;
   unsigned io_threads = 0;
   // See FaultSchedule. Without `always`, a blackout may undo a suffix of each group's history.
-  enum class Disks : uint8_t { sound, failing_in_a_minority, blackouts };
+  enum class Disks : uint8_t { sound, failing_in_a_minority, blackouts, full };
   Disks disks = Disks::sound;
   std::optional<storage::SyncPolicy> policy = {};  // By default the seed decides.
   bool is_mixed = false;                           // with a MixedWorkload
+  bool changes_rules = false;                      // with a RuleChurn
 };
 
 class FailoverHistory {

@@ -52,6 +52,27 @@ TEST_F(FailoverHistories, AreStrictlySerializableWithSpreadCoordinators) {
   expect_strictly_serializable({.coordinators = cluster::Coordinators::spread}, 8);
 }
 
+TEST_F(FailoverHistories, AreStrictlySerializableWhileRulesChange) {
+  expect_strictly_serializable({.changes_rules = true}, 8);
+}
+
+TEST_F(FailoverHistories, AreStrictlySerializableWhileRulesChangeOnTwoShards) {
+  expect_strictly_serializable({.shards = 2, .disks = failing_in_a_minority, .changes_rules = true},
+                               4);
+}
+
+TEST_F(FailoverHistories, AreStrictlySerializableWhileRulesAndMembersChange) {
+  expect_strictly_serializable({.nodes = 4,
+                                .duration_us = 30 * kSecond,
+                                .operation = Operation::join_and_leave,
+                                .changes_rules = true},
+                               4);
+}
+
+TEST_F(FailoverHistories, AreStrictlySerializableWithFullDisks) {
+  expect_strictly_serializable({.coordinators = cluster::Coordinators::spread, .disks = full}, 8);
+}
+
 // Most requests span groups and wait while any of their coordinators is down, so a history needs
 // more time to complete enough of them.
 TEST_F(FailoverHistories, AreStrictlySerializableOnFiveNodes) {

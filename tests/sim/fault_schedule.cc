@@ -67,6 +67,11 @@ void FaultSchedule::plan_fault() {
   }
   if (forgetful_max_ != 0 && below(3) != 0) {
     plan_disk_fault(victim, duration_us);
+  } else if (fills_disks_ && below(4) != 0) {
+    SimFileSystem& disk = cluster_.node(victim).disk();
+    add(0, fmt::format("the disk of node {} is full", victim),
+        [&disk] { disk.fail_next(FileOperation::write, ENOSPC, UINT32_MAX, 0, "journal"); });
+    add(duration_us, "the disk has room", [&disk] { disk.heal(); });
   } else if (on_blackout_ && below(2) == 0) {
     plan_blackout();
   } else if (kind == 0) {

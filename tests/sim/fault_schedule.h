@@ -29,6 +29,8 @@ class FaultSchedule {
   // Adds disks that hang, fail a sync, lose what was not synced, and flip bits. At most `minority`
   // nodes at a time have lost something and not recovered.
   void allow_disk_faults(unsigned minority) { forgetful_max_ = minority; }
+  // Adds disks that are full for a while.
+  void allow_full_disks() { fills_disks_ = true; }
   // Adds power cuts of all nodes. `on_blackout` runs when the last node has stopped.
   void allow_blackouts(std::function<void()> on_blackout) { on_blackout_ = std::move(on_blackout); }
   // Does what is due.
@@ -63,7 +65,7 @@ class FaultSchedule {
   runtime::Random& random_;
   const std::string key_;
   std::vector<Action> actions_;  // of the current fault; the last is due next
-  bool restores_ = false;
+  bool restores_ = false, fills_disks_ = false;
   unsigned forgetful_max_ = 0;
   std::set<unsigned> forgetful_;  // These nodes may not have recovered.
   std::function<void()> on_blackout_;

@@ -48,7 +48,7 @@ class SharedRuns : public testing::TestWithParam<unsigned> {
   }
 
   void lock(const std::string& key, bool locked) {
-    const uint64_t id = coordinator::SlotLockTable::id_of(cluster_.node(0).key(key));
+    const uint64_t id = cluster_.node(0).key(key).id();
     shard(0).loop->post([&lock_table = shard(0).coordinator->lock_table(), id, locked] {
       locked ? lock_table.keep({id}) : lock_table.unlock({id});
     });

@@ -125,6 +125,8 @@ enum class PeerService : uint8_t {
   // A client's node parks a blocking command at the coordinator of its keys, which reports when it
   // has run. PopParking handles both directions.
   parked_pop = 67,
+  // A node that changes the colocation rules has the others take a step. RuleChanges handles it.
+  colocation = 68,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

@@ -16,7 +16,7 @@
 
 namespace quorate::cluster {
 
-enum class TextKind : uint8_t { function_library, user, directive, search_index };
+enum class TextKind : uint8_t { function_library, user, directive, search_index, colocation };
 // Maps names to texts.
 using SharedTexts = std::map<std::string, std::string, std::less<>>;
 

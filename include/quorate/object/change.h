@@ -27,8 +27,7 @@
 // A batch begins with the list of its actors, and its dots refer to them by index, because actor
 // handles are local to a node (dot.h). The receiver interns the actors, and persists the new ones,
 // before it decodes the changes. Only the kinds from `delta` on need their payload re-encoded to
-// translate handles. A key's slot is computed rather than sent, so a peer cannot put a key into the
-// wrong slot.
+// translate handles. A key's slot is sent only if the key is colocated (key.h).
 //
 // Thread: values. Errors: the reader rejects anything that the writer cannot produce, and checks
 // every length. See docs/internals/merging.md.

@@ -59,8 +59,8 @@ class ContextSeal {
  public:
   static constexpr uint8_t kFormat = 1;
 
-  struct Subject {  // the key that a context belongs to
-    uint16_t db = 0;
+  struct Subject {          // the key that a context belongs to
+    uint32_t location = 0;  // Dots mean nothing in another slot.
     std::string_view key;
   };
 

@@ -6,7 +6,10 @@
 // first '{' and the next '}' if that is not empty, and otherwise the whole key. Every other
 // database, which Redis Cluster does not have, maps to a single slot, so transactions and scripts
 // may use any of its keys together. key_hash is XXH3-64 with a per-node seed. Both are inline
-// because they run for every request. Thread: pure functions.
+// because they run for every request.
+//
+// A colocation rule can put a key of database 0 into another slot (cluster/colocation.h). So a key
+// is its database, slot and name, and only commands derive the slot. Thread: pure functions.
 #pragma once
 
 #define XXH_INLINE_ALL
@@ -92,15 +95,44 @@ inline uint64_t key_hash(std::string_view key, uint64_t seed) {
   return collide ? hash & ~uint64_t{0} << 62 : hash;
 }
 
+// A *location* is the number that accompanies a key's name in messages. It is the database, or this
+// constant plus the slot if the key is colocated.
+inline constexpr uint32_t kColocatedLocation = 1 << 16;
+inline uint32_t key_location(std::string_view name, uint16_t db, uint16_t slot) {
+  return db != 0 || slot == key_slot(name) ? db : kColocatedLocation + slot;
+}
+constexpr bool is_location(uint64_t number) { return number < kColocatedLocation + kSlots; }
+// An invalid location has a database that no node has.
+constexpr uint16_t database_at(uint64_t location) {
+  if (!is_location(location)) return UINT16_MAX;
+  return static_cast<uint16_t>(location < kColocatedLocation ? location : 0);
+}
+inline uint16_t slot_at(uint64_t location, std::string_view name) {
+  if (location >= kColocatedLocation) return location % kSlots;
+  return key_slot(name, static_cast<uint16_t>(location));
+}
+
 struct Key {
   std::string_view name;  // not owned
   uint64_t hash = 0;
   uint16_t slot = 0;
   uint16_t db = 0;
 
+  // Ignores the colocation rules.
   static Key of(std::string_view name, uint16_t db, uint64_t seed) {
     return Key{name, key_hash(name, seed), key_slot(name, db), db};
   }
+  static Key at(uint64_t location, std::string_view name, uint64_t seed) {
+    return Key{name, key_hash(name, seed), slot_at(location, name), database_at(location)};
+  }
+  static Key in_slot(uint16_t slot, std::string_view name, uint16_t db, uint64_t seed) {
+    return Key{name, key_hash(name, seed), slot, db};
+  }
+
+  uint32_t location() const { return key_location(name, db, slot); }
+  bool is_colocated() const { return location() != db; }
+  // Identifies the key on one node, unless hashes collide.
+  uint64_t id() const { return hash + db + (uint64_t{slot} << 16); }
 
   // Compares in storage order. The order is weak: keys whose hashes collide are equivalent, and
   // must be distinguished by name.

@@ -44,7 +44,6 @@ class RangePuller final : private storage::StoreSubscriber {
             std::move_only_function<void(bool pulled)> done);
 
  private:
-  using KeyId = std::pair<uint16_t, std::string>;
   struct Waiter {
     object::NodeId from;
     Done done;
@@ -59,14 +58,14 @@ class RangePuller final : private storage::StoreSubscriber {
   void will_drop(const object::Key& key) override;
 
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
-  void begin_transfer(const KeyId& id);
+  void begin_transfer(const KeyName& id);
   void take_steps();
-  void end_transfer(const KeyId& id, const runtime::Status& status);
+  void end_transfer(const KeyName& id, const runtime::Status& status);
 
   const RepairParts parts_;
-  std::map<KeyId, Pulls> pulls_;
-  std::deque<KeyId> ready_;  // keys that are ready for their next step
-  unsigned steps_ = 0;       // steps in flight
+  std::map<KeyName, Pulls> pulls_;
+  std::deque<KeyName> ready_;  // keys that are ready for their next step
+  unsigned steps_ = 0;         // steps in flight
 };
 
 }  // namespace quorate::repair

@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "quorate/object/causal_context.h"
+#include "quorate/object/change.h"
 #include "quorate/object/dot.h"
 
 namespace quorate::repair {
@@ -74,8 +75,15 @@ struct Cursor {
 struct KeyName {
   uint16_t db = 0;
   std::string name;
+  uint16_t slot = object::key_slot(name, db);  // A FetchRequest has one for all its keys instead.
 
-  friend bool operator==(const KeyName&, const KeyName&) = default;
+  static KeyName of(const object::Key& key) { return {key.db, std::string(key.name), key.slot}; }
+  static KeyName of(const object::Change& change) {
+    return {change.db, std::string(change.key), change.slot};
+  }
+  object::Key key(uint64_t seed) const { return object::Key::in_slot(slot, name, db, seed); }
+
+  friend auto operator<=>(const KeyName&, const KeyName&) = default;
 };
 
 // What a fetch request selects.

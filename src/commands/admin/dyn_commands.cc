@@ -85,7 +85,7 @@ struct NodeReports {
       : finish(context.defer()),
         is_part(context.slots != nullptr),
         name(of),
-        key(object::Key::of(name, context.db, context.engine.hash_seed())),
+        key(context.engine.placement().key(name, context.db)),
         missing(is_part ? 1 : 2) {}
   // Sends the command to the other nodes, unless it has come from one.
   static std::shared_ptr<NodeReports> begin(CommandContext& context, std::string_view key = {},
@@ -295,7 +295,7 @@ void dyn_ring_command(CommandContext& context) {
 
 void dyn_preflist_command(CommandContext& context) {
   const ClusterView& view = context.engine.cluster().view();
-  const uint16_t slot = object::key_slot(context.args[1], context.db);
+  const uint16_t slot = context.engine.placement().key(context.args[1], context.db).slot;
   const auto coordinator = view.coordinator(slot);
   const auto list = view.preference_list(slot);
   ReplyWriter& reply = context.reply;

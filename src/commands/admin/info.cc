@@ -35,6 +35,8 @@ void add_counters(std::vector<uint64_t>& to, const std::vector<uint64_t>& from) 
 void add_statistics(EngineStatistics& to, const EngineStatistics& from) {
   to.commands += from.commands;
   to.forwarded_commands += from.forwarded_commands;
+  to.spanning_writes += from.spanning_writes;
+  to.relocated_keys += from.relocated_keys;
   to.peer_commands += from.peer_commands;
   to.keyspace_hits += from.keyspace_hits;
   to.keyspace_misses += from.keyspace_misses;
@@ -137,6 +139,18 @@ void count_client_buffers(const ShardEngine& engine, ShardStats& stats) {
   stats.blocking_keys = engine.key_waits().keys();
 }
 
+void describe_colocation(ShardEngine& engine, ShardStats& stats) {
+  stats.colocation_remedy = engine.spanning_writes().remedy();
+  stats.colocation_rules = engine.placement().state().rules.all().size();
+  stats.is_colocating = engine.placement().is_changing();
+  const storage::ShardStore& store = engine.store();
+  if (stats.colocation_rules == 0 || !store.table().has_database(0)) return;
+  for (const uint16_t slot : object::slots_of_shard(store.shape().shard, store.shape().shards)) {
+    stats.largest_slot_keys =
+        std::max<uint64_t>(stats.largest_slot_keys, store.table().counts(0, slot).live);
+  }
+}
+
 }  // namespace
 
 uint64_t last_save_ms(const ServerControl& control) {
@@ -155,6 +169,7 @@ ShardStats shard_stats(ShardEngine& engine) {
   stats.compression = store.compression_statistics();
   stats.map = engine.databases();
   count_all_keys(store, stats);
+  describe_colocation(engine, stats);
   count_client_buffers(engine, stats);
   count_threads(engine.relay().stats(), stats);
   if (engine.clustered()) stats.cluster = engine.shard_cluster()->stats();
@@ -198,6 +213,11 @@ ShardStats shard_stats(ShardEngine& engine) {
 
 void ShardStats::add(const ShardStats& other) {
   add_statistics(engine, other.engine);
+  if (other.colocation_remedy.writes > colocation_remedy.writes)
+    colocation_remedy = other.colocation_remedy;
+  colocation_rules = other.colocation_rules;
+  largest_slot_keys = std::max(largest_slot_keys, other.largest_slot_keys);
+  is_colocating = is_colocating || other.is_colocating;
   for (const auto& [id, latency] : other.latencies) latencies[id].add(latency);
   add_statistics(store, other.store);
   databases.resize(std::max(databases.size(), other.databases.size()));

@@ -242,6 +242,16 @@ void write_hit_rate_estimate(const NodeStats& stats, InfoSection& out) {
   out.ratio("hit_rate_at_double_size_perc", 100 * (1 - missed * (1 - saved)));
 }
 
+void write_colocation(InfoSection& out, const ShardStats& shards) {
+  out.field("spanning_writes", shards.engine.spanning_writes);
+  out.field("colocation_rules", shards.colocation_rules);
+  out.field("colocation_in_progress", shards.is_colocating ? 1 : 0);
+  out.field("colocation_moved_keys", shards.engine.relocated_keys);
+  out.field("colocation_largest_slot_keys", shards.largest_slot_keys);
+  if (shards.colocation_remedy.writes != 0)
+    out.field("colocation_suggested_rule", shards.colocation_remedy.rule);
+}
+
 void write_stats(const NodeStats& stats, InfoSection& out) {
   const EngineStatistics& engine = stats.shards.engine;
   const storage::StoreStatistics& store = stats.shards.store;
@@ -301,6 +311,7 @@ void write_stats(const NodeStats& stats, InfoSection& out) {
   out.field("io_threaded_writes_processed", stats.shards.relayed_writes);
   out.field("forwarded_commands", engine.forwarded_commands);
   out.field("peer_commands", engine.peer_commands);
+  write_colocation(out, stats.shards);
   out.field("demoted_keys", store.demoted_keys);
   out.field("demoted_segments", store.segments_released);
   out.field("loaded_segments", store.segments_loaded);

@@ -28,14 +28,14 @@ constexpr size_t kContextArgument = 2;
 
 std::string token_of(CommandContext& context, const CausalContext& seen) {
   return context.engine.context_seal().seal(object::NamedContext::of(seen, context.space.actors()),
-                                            {context.db, context.keys[0].name});
+                                            {context.keys[0].location(), context.keys[0].name});
 }
 
 // Decodes the context token. Dots of actors that this node does not know are dropped, because they
 // cover no version that it stores. Returns nothing after writing an error reply.
 std::optional<CausalContext> context_argument(CommandContext& context) {
-  const auto given = context.engine.context_seal().open(context.args[kContextArgument],
-                                                        {context.db, context.keys[0].name});
+  const auto given = context.engine.context_seal().open(
+      context.args[kContextArgument], {context.keys[0].location(), context.keys[0].name});
   if (given) return given->known_to(context.space.actors());
   context.reply.error("ERR " + given.error().message);
   return std::nullopt;

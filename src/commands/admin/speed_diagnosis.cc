@@ -19,6 +19,8 @@ constexpr double kSlowWriteS = 0.02;
 constexpr double kSlowCommandS = 0.001, kSlowCommandThreadShare = 0.1;
 constexpr double kSaturatedThreadShare = 0.9;
 constexpr double kDiskReadsPerSecondMax = 100;
+constexpr double kSpanningWritesPerSecondMax = 20;
+constexpr uint64_t kColocatedKeysMax = 1'000'000;
 
 // Returns the largest share of the window for which a thread of that kind was busy.
 double busiest_share(const NodeReport& report, std::string_view prefix) {
@@ -36,12 +38,16 @@ class SpeedDiagnosis {
   std::vector<Problem> run() && {
     for (const MemberReport& member : status_.members) check_latency(member);
     for (const MemberReport& member : status_.members) check_threads(member);
+    check_spanning_writes();
+    check_colocation();
     return std::move(problems_);
   }
 
  private:
   void check_latency(const MemberReport& member);
   void check_threads(const MemberReport& member);
+  void check_spanning_writes();
+  void check_colocation();
   void add(std::string headline, std::string advice, std::string command = {}) {
     problems_.push_back(
         {Problem::Severity::notice, std::move(headline), std::move(advice), std::move(command)});
@@ -120,6 +126,44 @@ void SpeedDiagnosis::check_threads(const MemberReport& member) {
         "Pipeline requests, and spread reads over the nodes. If most commands have one key, raise "
         "`threads`, as the manual's page on sizing describes.");
   }
+}
+
+// The cluster is not healthy if a rule would spare it these costs.
+void SpeedDiagnosis::check_spanning_writes() {
+  double rate = 0, highest = 0;
+  std::string_view rule;
+  for (const MemberReport& member : status_.members) {
+    const double own = member.report.rate("spanning_writes");
+    rate += own;
+    if (own <= highest || !member.report.has("colocation_suggested_rule")) continue;
+    highest = own;
+    rule = member.report.text("colocation_suggested_rule");
+  }
+  const size_t members = status_.members.size();
+  if (rate < kSpanningWritesPerSecondMax || members < std::max(status_.replicas, 2U)) return;
+  const bool is_distributed = members > status_.replicas;
+  add(fmt::format("{:.0f} writes a second have keys in several slots.", rate),
+      fmt::format("{} distributed transactions, which cost 10 to 20 times as much as writes in one "
+                  "slot. {}",
+                  is_distributed
+                      ? "They are"
+                      : "That is cheap with one coordinator. With another node they become",
+                  rule.empty() ? "A hash tag or DYN.COLOCATE keeps related keys together."
+                               : "This keeps their keys together, if those fit on one node:"),
+      rule.empty() ? "" : redis_cli(status_.own(), fmt::format("DYN.COLOCATE ADD '{}'", rule)));
+  if (is_distributed && !rule.empty()) problems_.back().severity = Problem::Severity::warning;
+}
+
+void SpeedDiagnosis::check_colocation() {
+  if (status_.largest("colocation_in_progress") != 0) {
+    add("A colocation rule is moving keys.",
+        "Their first use is slower, and dumps and restore points wait until all have moved.");
+  }
+  const uint64_t keys = status_.largest("colocation_largest_slot_keys");
+  if (keys <= kColocatedKeysMax || status_.members.size() <= status_.replicas) return;
+  add(fmt::format("One slot has {} keys.", runtime::readable_count(keys)),
+      "Further nodes take none of them. If a colocation rule is too broad, replace it:",
+      redis_cli(status_.own(), "DYN.COLOCATE LIST"));
 }
 
 }  // namespace

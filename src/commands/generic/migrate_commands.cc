@@ -83,7 +83,7 @@ class KeyMigration {
   }
 
   Async<Status> move_with_lock(std::string_view name) {
-    const object::Key key = object::Key::of(name, request_.db, engine_.hash_seed());
+    const object::Key key = engine_.placement().key(name, request_.db);
     Request request = request_;
     request.keys = {&key, 1};
     KeyLock lock(engine_, request, KeyLock::Crash::any_prefix);

@@ -14,6 +14,7 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/key_walk.h"
 #include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/scan_pass.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/cluster_scan.h"
 #include "quorate/dispatch/session/key_removal.h"
@@ -35,6 +36,8 @@ struct ScanRequest {
   std::optional<std::string> pattern, type;
   std::optional<uint16_t> slot;  // the option of CLUSTERSCAN
   std::shared_ptr<object::SlotSet> own_slots;
+  bool only_unmoved = false;  // DYN.UNMOVED
+  ScanPass pass;
 
   bool wants(std::string_view name, const TypeTable& types, storage::ElementType its_type) const {
     if (type && !same_name(*type, types.of(its_type).name)) return false;
@@ -88,10 +91,13 @@ void scan_shard(ShardEngine& engine, const ScanRequest& request,
   auto scan = std::make_shared<ShardScan>();
   const uint64_t places = std::min(request.count, UINT64_MAX / kPlacesPerKey) * kPlacesPerKey;
   KeyWalk::start(
-      engine, {request.db, request.from, request.count, places, request.slots},
-      [scan, request, types = engine.commands().types()](Position position, std::string_view name,
-                                                         storage::ElementType type) {
+      engine,
+      {request.db, request.from, request.count, places, request.slots,
+       request.only_unmoved && engine.clustered()},
+      [&placement = engine.placement(), scan, request, types = engine.commands().types()](
+          Position position, std::string_view name, storage::ElementType type) {
         scan->met.push_back(position);
+        if (request.only_unmoved && placement.new_copy(name).slot == slot_of(position)) return;
         if (request.wants(name, types, type)) scan->wanted.emplace_back(position, name);
       },
       [scan, finish = std::move(finish)](runtime::Result<Position> reached) mutable {
@@ -116,7 +122,7 @@ Position common_end(const std::vector<ShardScan>& shards, uint64_t count) {
 }
 
 Position begin_of(uint64_t cursor, uint64_t hash_seed) {
-  const Position position = place_in(cursor);
+  const Position position = position_in(cursor);
   if (position >= kWalkEnd || is_cursor_of(cursor, hash_seed)) return position;
   return slot_begin(slot_of(position));
 }
@@ -137,7 +143,8 @@ void reply_scan(ReplyWriter& reply, const ScanRequest& request, uint64_t hash_se
   }
   std::ranges::sort(found);
   reply.array(2);
-  reply.bulk(std::to_string(end == kWalkEnd ? 0 : cursor_at(end, hash_seed)));
+  const uint64_t cursor = end == kWalkEnd ? 0 : cursor_at(end << kScanPassBits, hash_seed);
+  reply.bulk(std::to_string(request.pass.reply_cursor(cursor)));
   reply.array(found.size());
   for (const auto& [position, name] : found) reply.bulk(name);
 }
@@ -151,7 +158,11 @@ void scan_command(CommandContext& context) {
   const uint64_t hash_seed = context.engine.hash_seed();
   request.from = begin_of(*cursor, hash_seed);
   request.slots = context.slots;
-  if (request.slot && request.db == 0) {  // Only database 0 is stored by the slots of its keys.
+  request.only_unmoved = context.spec.code == CommandCode::dyn_unmoved;
+  const KeyPlacement& placement = context.engine.placement();
+  if (context.slots == nullptr) request.pass = ScanPass(placement, context.request(), *cursor);
+  // Otherwise the keys are not stored by the slots of their names.
+  if (request.slot && request.db == 0 && !placement.has_rules()) {
     request.own_slots = std::make_shared<object::SlotSet>();
     request.own_slots->add(*request.slot);
     if (context.slots != nullptr) request.own_slots->keep(*context.slots);
@@ -238,6 +249,11 @@ constexpr CommandSpec kRemovalCommands[] = {
                 "O(N) for N keys in the database, in slices",
                 "Deletes the keys that match a pattern on all nodes, and returns their number.",
                 {.gather = Gather::by_handler}),
+    CommandSpec("dyn.unmoved", -2, kReadonly | command_flag::kNoScript | command_flag::kInternal,
+                {}, &scan_command, "cursor COUNT=count:integer?", "0.14.0",
+                "O(N) for N visited keys",
+                "Returns the next page of the keys that a colocation rule has yet to move.",
+                {.doc_flags = doc_flag::kSyscmd, .gather = Gather::pages}),
 };
 
 }  // namespace

@@ -87,7 +87,7 @@ class Patterns {
     const bool of_hash = arrow != std::string_view::npos && arrow + 2 < pattern.size();
     const std::string_view end = pattern.substr(star + 1, of_hash ? arrow - star - 1 : arrow);
     const std::string name = std::string(pattern.substr(0, star)) + element + std::string(end);
-    const object::Key key = object::Key::of(name, context_.db, context_.engine.hash_seed());
+    const object::Key key = context_.engine.placement().key(name, context_.db);
     storage::ShardStore& store = context_.engine.store();
     const coordinator::SlotLockTable& lock_table = context_.engine.coordinator().lock_table();
     // Access to the sorted key covers its whole slot, except for keys that are locked individually.

@@ -51,7 +51,8 @@ std::string tail_entries_if(std::string_view all, const auto& is_kept) {
 // A loose change in one tail must not protect a strict change in another from being discarded.
 std::string entries_beside(const TailKeys& other, std::string_view entries, const TailKeys& keys) {
   return tail_entries_if(entries, [&](const TailEntry& entry) {
-    const TailKeys::Name name(entry.db, entry.name);
+    const TailKeys::Name name{static_cast<uint16_t>(entry.db), std::string(entry.name),
+                              static_cast<uint16_t>(entry.slot)};
     return entry.flags != kLooseFlag || keys.strict.contains(name) || !other.strict.contains(name);
   });
 }
@@ -72,10 +73,9 @@ bool TailKeys::add(std::string_view encoded, const storage::StoreShape& shape) {
     }
     has_discards = has_discards || flags == kDiscardFlag;
     if (flags == kDiscardFlag) continue;
-    if (!is_flush && object::key_slot(name, static_cast<uint16_t>(db)) != slot) return false;
     (is_loose ? loose_slots : slots).add(slot);
     if (!is_flush) {
-      (is_loose ? loose : strict).emplace(db, name);
+      (is_loose ? loose : strict).insert({static_cast<uint16_t>(db), std::string(name), slot});
     } else if (!is_loose) {
       flushed.add(slot);
     }
@@ -83,9 +83,9 @@ bool TailKeys::add(std::string_view encoded, const storage::StoreShape& shape) {
   return true;
 }
 
-bool TailKeys::is_strict(uint16_t slot, const Name& name) const {
-  return flushed.contains(slot) ? !loose_slots.contains(slot)
-                                : strict.contains(name) && !loose.contains(name);
+bool TailKeys::is_strict(const Name& name) const {
+  return flushed.contains(name.slot) ? !loose_slots.contains(name.slot)
+                                     : strict.contains(name) && !loose.contains(name);
 }
 
 // Keys of a database that is no longer configured end the decoding, but recovery refuses those.
@@ -116,7 +116,7 @@ std::string_view Tail::encoded(uint64_t turn) const {
 
 bool Tail::has_strict_change(const object::Key& key) const {
   if (empty() || !keys().slots.contains(key.slot)) return false;
-  return key.name.empty() || keys().is_strict(key.slot, {key.db, std::string(key.name)});
+  return key.name.empty() || keys().is_strict(TailKeys::Name::of(key));
 }
 
 bool Tail::is_stale(const object::Key& key) const { return !is_live_ && has_strict_change(key); }
@@ -244,9 +244,8 @@ void Tail::protect(const object::Change& change) {
   if (!object::is_flush(change.kind)) return add(0, change, Durability::loose);
   // A replaced key would bring back versions that the flush covers.
   const std::set<TailKeys::Name> strict = keys().strict;
-  for (const auto& [db, name] : strict) {
-    if (db != change.db || object::key_slot(name, db) != change.slot) continue;
-    protect({.slot = change.slot, .db = db, .key = name});
+  for (const auto& [db, name, slot] : strict) {
+    if (db == change.db && slot == change.slot) protect({.slot = slot, .db = db, .key = name});
   }
 }
 

@@ -27,6 +27,7 @@
 #include "quorate/object/change.h"
 #include "quorate/object/key.h"
 #include "quorate/object/slot_set.h"
+#include "quorate/repair/slot_messages.h"
 #include "quorate/storage/store/election_state.h"
 #include "quorate/storage/store/intent_table.h"
 
@@ -40,12 +41,12 @@ enum class Durability : uint8_t { strict, loose };
 
 // The decoded keys of a tail.
 struct TailKeys {
-  using Name = std::pair<uint16_t, std::string>;  // with its database
+  using Name = repair::KeyName;
 
   // Adds encoded keys. Returns false if they are malformed, or not all of this shard.
   [[nodiscard]] bool add(std::string_view encoded, const storage::StoreShape& shape);
   // Whether the key would be discarded.
-  bool is_strict(uint16_t slot, const Name& name) const;
+  bool is_strict(const Name& name) const;
 
   std::set<Name> strict, loose;
   object::SlotSet slots, loose_slots;  // with strict changes, and with loose ones

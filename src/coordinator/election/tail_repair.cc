@@ -70,7 +70,7 @@ Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
   for (const TailKeys::Name& name : keys.strict) {
     // Repair may change a key with a loose change at any time.
     may_stage = may_stage && !parts_.tail.keys().loose.contains(name);
-    names.push_back({name.first, name.second});
+    names.push_back(name);
   }
   runtime::Result<repair::StagedKeys> staged;
   if (may_stage && !runtime::mutant(runtime::Mutant::copy_not_staged)) {
@@ -150,15 +150,14 @@ Async<Status> TailRepair::discard(Task task, TailKeys own) {
   const uint64_t discarded_before = std::exchange(discarded_, discarded_ + dropped.size());
   repair::KeyReplacement replacement;
   replacement.source = source;
-  for (const auto& [db, name] : own.strict) {
-    const bool is_flushed = own.flushed.contains(object::key_slot(name, db));
-    if (status && !is_flushed) replacement.keys.push_back({db, name});
+  for (const TailKeys::Name& key : own.strict) {
+    if (status && !own.flushed.contains(key.slot)) replacement.keys.push_back(key);
   }
   replacement.is_wanted = [this](const repair::KeyName& key) {
-    return !parts_.tail.keys().loose.contains({key.db, key.name});
+    return !parts_.tail.keys().loose.contains(key);
   };
   replacement.on_changed = [this](const repair::KeyName& key) {
-    parts_.host().on_replaced(object::key_slot(key.name, key.db));
+    parts_.host().on_replaced(key.slot);
     ++discarded_;
   };
   Async<Status> replacing = repair::replace_keys(parts_.shard.repair, std::move(replacement));

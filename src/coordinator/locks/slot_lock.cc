@@ -95,7 +95,7 @@ void SlotLock::load_all(Visit& visit) {
 void SlotLock::keep_keys() {
   for (Visit& visit : visits_) {
     const auto keep = [self = shared_from_this(), &visit] {
-      for (const object::Key& key : visit.keys) visit.kept.push_back(SlotLockTable::id_of(key));
+      for (const object::Key& key : visit.keys) visit.kept.push_back(key.id());
       SlotLockTable& lock_table = visit.shard->lock_table();
       lock_table.keep(visit.kept);
       for (const uint16_t slot : visit.slots) lock_table.release(slot);

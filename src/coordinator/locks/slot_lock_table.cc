@@ -21,7 +21,7 @@ void SlotLockTable::leave(uint16_t slot) {
 }
 
 void SlotLockTable::wait(const object::Key& key, runtime::Task command) {
-  Waiting waiting{.task = std::move(command), .slot = key.slot, .keys = {id_of(key)}};
+  Waiting waiting{.task = std::move(command), .slot = key.slot, .keys = {key.id()}};
   if (!blocks_all_) return queue(std::move(waiting));
   arrivals_.push_back(
       {[this, waiting = std::move(waiting)]() mutable { queue(std::move(waiting)); }});
@@ -60,7 +60,7 @@ void SlotLockTable::acquire(uint16_t slot, std::span<const object::Key> keys,
                             runtime::Task granted) {
   Waiting waiting{.task = std::move(granted), .exclusive = true, .slot = slot};
   for (const object::Key& key : keys) {
-    if (key.slot == slot) waiting.keys.push_back(id_of(key));
+    if (key.slot == slot) waiting.keys.push_back(key.id());
   }
   queue(std::move(waiting));
 }

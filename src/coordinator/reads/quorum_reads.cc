@@ -195,7 +195,7 @@ void QuorumReads::send(const BatchRef& batch) {
     out.fixed64(view_->groups().digest());
   }
   for (const CheckRef& check : batch->checks) {
-    out.varint(check->key.db);
+    out.varint(check->key.location());
     out.sized(check->key.name);
     out.fixed64(check->digest);
   }
@@ -292,7 +292,7 @@ void QuorumReads::merge_states(const NodeId& from, std::string_view states,
   };
   for (const repair::KeyName& large : repair::announced_keys(states)) {
     std::erase_if(differing, [&](const auto& of) {
-      if (of.first->key.db != large.db || of.first->key.name != large.name) return false;
+      if (repair::KeyName::of(of.first->key) != large) return false;
       parts_.range_puller.pull(large, from,
                                [=](const auto& status) { resume(of, status.has_value()); });
       return true;
@@ -374,7 +374,7 @@ void QuorumReads::write_back(const NodeId& to, const CheckRef& check, const obje
   if (state.kind == object::ChangeKind::range) {
     // The replica may lack much of it, while another has it all.
     if (next_is_healthy(*check)) request_next(check);
-    return parts_.range_puller.push({state.db, std::string(state.key)}, to, std::move(done));
+    return parts_.range_puller.push(repair::KeyName::of(state), to, std::move(done));
   }
   object::ChangeWriter writer(parts_.actors);
   writer.add(state);
@@ -489,13 +489,10 @@ class QuorumReads::Serving : public std::enable_shared_from_this<Serving> {
     object::ByteReader in(body_);
     const auto& shape = store().shape();
     while (in.ok() && in.remaining() > 0) {
-      const uint64_t db = in.varint();
-      const std::string_view name = in.sized();
-      const uint64_t digest = in.fixed64();
-      if (!in.ok() || db >= shape.databases) return;  // the request times out at its sender
-      const auto key = object::Key::of(name, static_cast<uint16_t>(db), shape.hash_seed);
-      if (!shape.owns(key.slot)) return;
-      keys_.push_back({.key = key, .digest = digest});
+      const uint64_t location = in.varint();
+      const auto key = object::Key::at(location, in.sized(), shape.hash_seed);
+      if (key.db >= shape.databases || !shape.owns(key.slot)) return;  // The request times out.
+      keys_.push_back({.key = key, .digest = in.fixed64()});
     }
     if (!in.ok()) return;
     missing_ = keys_.size() + 1;

@@ -65,9 +65,9 @@ void UseReports::used(const object::Key& key, uint32_t access_before, uint32_t a
 void UseReports::add(const object::Key& key, uint64_t uses) {
   if (key.name.size() > kKeyBytesMax || names_.size() > kUseBatchBytesMax) return;
   if (batch_.empty()) timer_ = loop_.start_timer(kBatchUs, 0, [this] { send_batch(); });
-  const auto [at, is_new] = indexes_.try_emplace(key.hash + key.db, batch_.size());
+  const auto [at, is_new] = indexes_.try_emplace(key.id(), batch_.size());
   if (is_new) {
-    batch_.push_back({names_.size(), key.name.size(), 0, key.slot, key.db});
+    batch_.push_back({names_.size(), key.name.size(), 0, key.slot, key.location()});
     names_.append(key.name);
   }
   batch_[at->second].uses += uses;
@@ -89,7 +89,7 @@ void UseReports::send_batch() {
   for (const Use& use : batch_) {
     report.clear();
     object::ByteWriter out(report);
-    out.varint(use.db);
+    out.varint(use.location);
     out.sized(std::string_view(names_).substr(use.name_offset, use.name_bytes));
     out.varint(use.uses);
     if (to_regions) regions_->report_use(use.slot, report);
@@ -117,12 +117,11 @@ void UseReports::receive(std::string_view request) {
   const storage::StoreShape& shape = store_.shape();
   std::vector<std::pair<object::Key, uint64_t>> reports;
   for (object::ByteReader in(request); in.remaining() != 0;) {
-    const uint64_t db = in.varint();
-    const std::string_view name = in.sized();
+    const uint64_t location = in.varint();
+    const auto key = object::Key::at(location, in.sized(), shape.hash_seed);
     const uint64_t uses = in.varint();
-    if (!in.ok() || db >= shape.databases) continue;
-    const auto key = object::Key::of(name, static_cast<uint16_t>(db), shape.hash_seed);
-    if (shape.owns(key.slot)) reports.emplace_back(key, uses);
+    if (in.ok() && key.db < shape.databases && shape.owns(key.slot))
+      reports.emplace_back(key, uses);
   }
   for (size_t i = 0; i < reports.size(); ++i) {
     store_.prefetch_ahead(i, reports.size(), storage::ShardStore::For::look_up,

@@ -27,7 +27,7 @@ std::vector<SlotChanges> decode_changes(object::ByteReader& in) {
 }
 
 void PreparedChanges::used(const object::Key& key) {
-  const auto at = keys_.find(key.hash + key.db);
+  const auto at = keys_.find(key.id());
   if (at == keys_.end() || std::exchange(at->second.step, steps_) == steps_) return;
   KeyState& of = at->second;
   if (of.kept != nullptr) return lend_kept(key, std::move(of.kept));
@@ -54,15 +54,15 @@ void PreparedChanges::lend_kept(const object::Key& key, storage::OwnedEntry entr
 }
 
 void PreparedChanges::changed(const object::Change& change) {
-  const uint64_t hash = object::key_hash(change.key, store_.shape().hash_seed);
-  KeyState& key = keys_[hash + change.db];
+  const uint64_t seed = store_.shape().hash_seed;
+  KeyState& key = keys_[object::Key::in_slot(change.slot, change.key, change.db, seed).id()];
   key.changes.push_back(changes_.size());
   key.step = steps_;
   changes_.emplace_back(change);
 }
 
 void PreparedChanges::rolled_back(const object::Key& key, storage::OwnedEntry entry) {
-  const auto at = keys_.find(key.hash + key.db);
+  const auto at = keys_.find(key.id());
   // The entry has none of the changes.
   if (at == keys_.end() || at->second.step != steps_) return;
   KeyState& of = at->second;

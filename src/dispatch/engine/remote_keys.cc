@@ -15,7 +15,7 @@ constexpr object::Dot kAnyDot{object::ActorId{0}, 1};
 // A part has this fraction of StoreSettings::large_collection_bytes: adding it takes milliseconds.
 constexpr size_t kPartsOfLarge = 64;
 
-// Calls visit(id, expiry_ms, value) for each element that RemoteKeys::list_elements() wrote.
+// Calls visit(id, expiry_ms, value) for each element that list_elements() wrote.
 template <class Visit>
 void visit_elements(std::string_view listed, Visit&& visit) {
   object::ByteReader in(listed);
@@ -76,7 +76,9 @@ std::string RemoteKeys::copy_of(coordinator::KeySpace& space, const object::Key&
   const bool one_by_one = elements != nullptr && content.what != What::type &&
                           (content.what == What::part || space.store().replicated());
   std::string scratch, next, listed;
-  if (one_by_one) next = list_elements(space, *elements, content, listed);
+  const size_t large = space.store().settings().large_collection_bytes;
+  const size_t bytes_max = content.what == What::part ? large / kPartsOfLarge : SIZE_MAX;
+  if (one_by_one) next = list_elements(space, *elements, content.from, bytes_max, listed);
   if (elements == nullptr) {
     state.form = storage::Form::raw;
     state.payload = content.what == What::type ? std::string_view() : space.text(ref, scratch);
@@ -97,14 +99,10 @@ std::string RemoteKeys::copy_of(coordinator::KeySpace& space, const object::Key&
   return copy;
 }
 
-// Returns where the next part begins. A block that has grown meanwhile may be listed twice.
-std::string RemoteKeys::list_elements(coordinator::KeySpace& space,
-                                      const storage::Collection& elements, const Content& content,
-                                      std::string& listed) {
+std::string list_elements(coordinator::KeySpace& space, const storage::Collection& elements,
+                          std::string_view from, size_t bytes_max, std::string& listed) {
   const storage::ElementTree& tree = elements.tree();
-  const size_t large = space.store().settings().large_collection_bytes;
-  const size_t bytes_max = content.what == Content::What::part ? large / kPartsOfLarge : SIZE_MAX;
-  const std::string first = content.from.empty() ? elements.first_id() : std::string(content.from);
+  const std::string first = from.empty() ? elements.first_id() : std::string(from);
   std::string scratch, next;
   object::ByteWriter out(listed);
   tree.visit_blocks_from(first, [&](const storage::ElementBlock& block) {
@@ -122,6 +120,15 @@ std::string RemoteKeys::list_elements(coordinator::KeySpace& space,
     return true;
   });
   return next;
+}
+
+void add_listed_elements(coordinator::KeySpace& space, std::string_view listed, uint64_t expiry_ms,
+                         coordinator::KeyRef& to) {
+  visit_elements(listed, [&](std::string_view id, uint64_t own_expiry_ms, std::string_view value) {
+    if (own_expiry_ms == 0 || own_expiry_ms > space.due_ms())
+      space.note_element(to, id, value, own_expiry_ms);
+  });
+  if (to.exists && to.expiry_ms() != expiry_ms) space.set_expiry(to, expiry_ms);
 }
 
 void RemoteKeys::accept(size_t i, std::string_view reply) {
@@ -160,18 +167,11 @@ coordinator::KeyRef RemoteKeys::open(size_t i, const object::Key& key,
 
 void RemoteKeys::give_part(const coordinator::KeyRef& from, coordinator::KeyRef& to,
                            coordinator::KeySpace& space) {
-  const uint64_t due_ms = space.due_ms(), key_expiry_ms = from.expiry_ms();
-  const auto is_due = [due_ms](uint64_t expiry_ms) {
-    return expiry_ms != 0 && expiry_ms <= due_ms;
-  };
-  wants_more_ = !next_part().empty() && !is_due(key_expiry_ms);
-  if (is_due(key_expiry_ms)) return;
+  const bool has_expired = from.expiry_ms() != 0 && from.expiry_ms() <= space.due_ms();
+  wants_more_ = !next_part().empty() && !has_expired;
+  if (has_expired) return;
   if (from.entry->collection() == nullptr) return space.copy(from, to);
-  visit_elements(keys_[0].elements,
-                 [&](std::string_view id, uint64_t expiry_ms, std::string_view value) {
-                   if (!is_due(expiry_ms)) space.note_element(to, id, value, expiry_ms);
-                 });
-  if (to.exists && to.expiry_ms() != key_expiry_ms) space.set_expiry(to, key_expiry_ms);
+  add_listed_elements(space, keys_[0].elements, from.expiry_ms(), to);
   if (!is_continuation()) space.notify(to.key);
 }
 

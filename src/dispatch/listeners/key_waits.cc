@@ -14,7 +14,7 @@ constexpr uint64_t kPromiseUs = 250'000;
 
 void KeyWaits::add(const object::Key& key, storage::ElementType type, uint64_t since_ms,
                    uint64_t id, Wake wake) {
-  Waited& waited = waited_[{key.db, std::string(key.name)}];
+  Waited& waited = waited_[Name(name_of(key))];
   waited.key = key;
   waited.key.name = {};
   const Place place{type, {since_ms, next_number_++}};
@@ -22,11 +22,11 @@ void KeyWaits::add(const object::Key& key, storage::ElementType type, uint64_t s
   waited.by_id.emplace(id, place);
   if (waiters_++ == 0) space_.add_listener(*this);
   // A stream's waiter checks the key itself after this call, and its read consumes nothing.
-  if (consumes_elements(type) && space_.store().find(key) != nullptr) mark({key.db, key.name});
+  if (consumes_elements(type) && space_.store().find(key) != nullptr) mark(name_of(key));
 }
 
 bool KeyWaits::remove(const object::Key& key, uint64_t id) {
-  const auto at = waited_.find(NameView(key.db, key.name));
+  const auto at = waited_.find(name_of(key));
   if (at == waited_.end()) return false;
   const Place lowest{storage::ElementType{std::numeric_limits<char>::min()}, {}};
   const auto found = at->second.by_id.lower_bound({id, lowest});
@@ -50,7 +50,7 @@ void KeyWaits::mark(const NameView& name) {
 }
 
 void KeyWaits::changed(const object::Key& key) {
-  const auto at = waited_.find(NameView(key.db, key.name));
+  const auto at = waited_.find(name_of(key));
   if (at == waited_.end()) return;
   at->second.modified = true;
   mark(at->first);
@@ -63,7 +63,7 @@ void KeyWaits::lost(const object::Key& key, storage::Loss /*loss*/) {
 }
 
 void KeyWaits::wake(const object::Key& key) {
-  const auto at = waited_.find(NameView(key.db, key.name));
+  const auto at = waited_.find(name_of(key));
   if (at == waited_.end()) return;
   if (at->second.promised != 0) --at->second.promised;
   mark(at->first);
@@ -78,7 +78,7 @@ void KeyWaits::wake_after(const object::Key& key, uint64_t delay_ms) {
   constexpr uint64_t kDelayMsMax = 60'000;  // This bounds how long a timer outlives its waiters.
   const uint64_t delay_us = std::min(delay_ms, kDelayMsMax) * 1000;
   const uint64_t due_us = loop_.clock().monotonic_us() + delay_us;
-  const auto at = wakeups_.try_emplace(Name(key.db, key.name)).first;
+  const auto at = wakeups_.try_emplace(Name(name_of(key))).first;
   if (at->second.due_us <= due_us) return;
   at->second.due_us = due_us;
   at->second.timer = loop_.start_timer(delay_us, 0, [this, at] {

@@ -31,7 +31,7 @@ struct PeerKeyWaits::WaitRequest {
     out.byte(static_cast<uint8_t>(kind));
     out.varint(id);
     out.byte(static_cast<uint8_t>(type));
-    out.varint(key.db);
+    out.varint(key.location());
     out.varint(since_ms);
     out.raw(key.name);
     return bytes;
@@ -43,11 +43,10 @@ struct PeerKeyWaits::WaitRequest {
     request.kind = static_cast<Kind>(in.byte());
     request.id = in.varint();
     request.type = static_cast<storage::ElementType>(in.byte());
-    const uint64_t db = in.varint();
+    const uint64_t location = in.varint();
     request.since_ms = in.varint();
-    const std::string_view name = in.raw(in.remaining());
-    if (!in.ok() || db >= engine.settings().databases) return std::nullopt;
-    request.key = object::Key::of(name, static_cast<uint16_t>(db), engine.hash_seed());
+    request.key = object::Key::at(location, in.raw(in.remaining()), engine.hash_seed());
+    if (!in.ok() || request.key.db >= engine.settings().databases) return std::nullopt;
     return request;
   }
 };

@@ -181,6 +181,7 @@ void KeyEvents::apply(const std::string& classes) {
 
 void KeyEvents::run(CommandContext& context) {
   const CommandSpec& spec = context.spec;
+  if (spec.code == CommandCode::dyn_relocate) return spec.handler(context);
   const auto open = [&](const object::Key& key) {
     return context.space.open(key, coordinator::KeySpace::Touch::no);
   };
@@ -226,6 +227,7 @@ void KeyEvents::changed(const object::Key& key) {
 
 void KeyEvents::notify(const CommandSpec& spec, Args args) {
   std::vector<Changed> changed = std::exchange(changed_, {});
+  if (spec.code == CommandCode::dyn_relocate) return;
   if (spec.code == CommandCode::dyn_restore && !same_name(args[4], "LAST")) return;
   // RENAME and MOVE create the new key first, but the old key's event must come first.
   if (event_of(spec, args, true).ends_with("_to")) std::ranges::reverse(changed);

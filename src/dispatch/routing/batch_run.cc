@@ -86,6 +86,11 @@ void BatchRun::run_locked() {
   }
 }
 
+bool BatchRun::has_obsolete_key() const {
+  return std::ranges::any_of(std::views::iota(size_t{0}, size()),
+                             [this](size_t i) { return engine_.placement().refuses(request(i)); });
+}
+
 void BatchRun::read_replies(object::ByteReader& in) {
   for (RequestState& reply : states_) {
     reply.begin = replies_.size();
@@ -366,6 +371,7 @@ coordinator::Receipts* BatchRun::receipts_for(size_t i) const {
 
 void BatchRun::run_admitted(size_t i, Need admitted) {
   if (is_congested()) return refuse(i, runtime::fail(std::string(kCongested)));
+  if (engine_.placement().refuses(request(i))) return refuse(i, runtime::fail(kKeysAreMoving));
   if (has_receipt(i)) {
     coordinator::Receipts* const receipts = receipts_for(i);
     if (receipts == nullptr || !receipts->may_run(receipt(states_[i].batch))) {

@@ -47,7 +47,7 @@ ClusterScan::ClusterScan(ShardEngine& engine, const Request& request, Finish fin
 
 runtime::Async<bool> ClusterScan::run() {
   const auto cursor = parse_cursor(request_.request(0).args[kCursorArg]);
-  if (!cursor || place_in(*cursor) >= kWalkEnd) {
+  if (!cursor || position_in(*cursor) >= kWalkEnd) {
     // No scan can have returned this cursor. Running SCAN over no slots gives the error, or the
     // empty last page, that Redis would return.
     const runtime::Channel<std::string_view> ran;
@@ -69,13 +69,15 @@ runtime::Async<bool> ClusterScan::run() {
 void ClusterScan::read_options(uint64_t cursor) {
   const Args args = request_.request(0).args;
   cursor_ = cursor;
+  pass_ = ScanPass(engine_.placement(), request_.request(0), cursor);
   wanted_ = scan_option(args, "COUNT", kScanCountUnlessGiven);
   const uint64_t slot = scan_option(args, "SLOT", object::kSlots);
-  is_of_one_slot_ = slot < object::kSlots && request_.request(0).db == 0;
+  is_of_one_slot_ =
+      slot < object::kSlots && request_.request(0).db == 0 && !engine_.placement().has_rules();
   if (is_of_one_slot_) {
     run_max_ = 1;
     const Position first = slot_begin(static_cast<unsigned>(slot));
-    if (place_in(cursor_) < first) cursor_ = cursor_at_beginning(first);
+    if (position_in(cursor_) < first) cursor_ = cursor_at_slot(static_cast<unsigned>(slot));
   }
 }
 
@@ -101,16 +103,16 @@ runtime::Async<runtime::Status> ClusterScan::scan() {
 bool ClusterScan::skip_slots_of_other_nodes() {
   if (!is_about_own_keys(engine_, request_.request(0))) return true;
   const ClusterView& view = *engine_.shard_cluster()->view();
-  const unsigned first = slot_of(place_in(cursor_));
+  const unsigned first = slot_of(position_in(cursor_));
   unsigned slot = first;
   while (slot < object::kSlots && !view.self_coordinates(static_cast<uint16_t>(slot))) ++slot;
-  if (slot != first) cursor_ = cursor_at_beginning(slot_begin(slot));
+  if (slot != first) cursor_ = cursor_at_slot(slot);
   return slot < object::kSlots;
 }
 
 runtime::Status ClusterScan::request_page(cluster::PeerCalls::Done done) {
   const ClusterView& view = *engine_.shard_cluster()->view();
-  run_begin_ = run_end_ = slot_of(place_in(cursor_));
+  run_begin_ = run_end_ = slot_of(position_in(cursor_));
   const auto place = view.coordinator(static_cast<uint16_t>(run_end_));
   const bool own = place == view.self();
   const bool down =
@@ -149,8 +151,8 @@ runtime::Result<ClusterScan::Next> ClusterScan::on_response(cluster::PeerCalls::
   const auto is_in_run = [this](Position position) {
     return position >= slot_begin(run_begin_) && position <= slot_begin(run_end_);
   };
-  const bool is_valid =
-      page && (page->cursor == 0 || (page->cursor != cursor_ && is_in_run(place_in(page->cursor))));
+  const bool is_valid = page && (page->cursor == 0 ||
+                                 (page->cursor != cursor_ && is_in_run(position_in(page->cursor))));
   if (!is_valid) return runtime::fail("ERR invalid response from another node");
   return add_page(*page);
 }
@@ -167,7 +169,7 @@ runtime::Result<ClusterScan::Next> ClusterScan::on_refusal(std::string_view why)
 ClusterScan::Next ClusterScan::add_page(const ScanPage& page) {
   const bool run_ended = page.cursor == 0;
   if (is_of_one_slot_) run_end_ = object::kSlots;
-  cursor_ = run_ended ? cursor_at_beginning(slot_begin(run_end_)) : page.cursor;
+  cursor_ = run_ended ? cursor_at_slot(run_end_) : page.cursor;
   count_ += page.count;
   pages_.emplace_back(page.keys);
   if (!run_ended || run_end_ == object::kSlots || count_ >= wanted_ || ++runs_ == kRunsMax) {
@@ -181,7 +183,7 @@ ClusterScan::Next ClusterScan::add_page(const ScanPage& page) {
 
 void ClusterScan::write_page(ReplyWriter& reply) const {
   reply.array(2);
-  reply.bulk(std::to_string(place_in(cursor_) == kWalkEnd ? 0 : cursor_));
+  reply.bulk(std::to_string(pass_.reply_cursor(position_in(cursor_) == kWalkEnd ? 0 : cursor_)));
   reply.array(count_);
   for (const std::string& keys : pages_) reply.raw(keys);
 }

@@ -12,7 +12,7 @@ std::optional<std::string> moved_reply(const coordinator::ShardCluster& cluster,
                                        cluster::EndpointType type) {
   const uint16_t slot = request.keys[0].slot;
   const auto elsewhere = [slot](const object::Key& key) { return key.slot != slot; };
-  if (std::ranges::any_of(request.keys, elsewhere)) return {};
+  if (std::ranges::any_of(request.keys, elsewhere) || request.keys[0].is_colocated()) return {};
   const auto access = client.reads_replicas ? access_of(request) : coordinator::Access::change;
   const auto to = cluster.route(request.keys[0], access, request.quorums);
   if (!to) return {};

@@ -56,6 +56,12 @@ bool is_about_server(const CommandSpec& spec) {
          spec.group.subject != Subject::transaction && spec.code != CommandCode::client_reply;
 }
 
+// A client can send DYN.EXEC itself, whose commands have not passed the checks of a connection.
+bool is_disabled(const CommandSpec& spec, const EngineSettings& settings) {
+  return spec.has(command_flag::kProtected) && !settings.debug_allowed &&
+         !settings.debug_allowed_local;
+}
+
 }  // namespace
 
 bool is_about_all(const CommandSpec& spec) {
@@ -87,7 +93,7 @@ ExecRequest::ExecRequest(ClientState& client, const Request& exec, const ShardEn
   request_.db = client.transaction->db;
   numbers_.reserve(3 + client.watched.size() + queued.size());
   for (const WatchedKey& of : client.watched) {
-    keys_.push_back(object::Key::of(of.name, of.db, engine.hash_seed()));
+    keys_.push_back(engine.placement().key(of.name, of.db));
   }
   boost::container::small_vector<const Request*, 8> commands;
   size_t words = 0;
@@ -153,7 +159,7 @@ bool ExecPlan::parse(const Request& exec, const ShardEngine& engine) {
                        may_be_queued(*command.spec) &&
                        (exec.client != nullptr || !redis::is_about_all(*command.spec));
     KeyIndexes indexes;  // stays empty for malformed arguments, which the handler reports
-    if (!known) return false;
+    if (!known || is_disabled(*command.spec, engine.settings())) return false;
     if (command.spec->code == CommandCode::select) {
       db = selected_database(engine, *exec.client, command.args[1]).value_or(db);
     }

@@ -9,9 +9,9 @@ namespace quorate::redis {
 namespace {
 
 constexpr uint8_t kResp3 = 1, kNoTouch = 2, kOwnQuorums = 4, kOrigin = 8, kMayExceedMemory = 16,
-                  kRestricted = 32, kHasScripts = 64;
-constexpr uint8_t kFlags =
-    kResp3 | kNoTouch | kOwnQuorums | kOrigin | kMayExceedMemory | kRestricted | kHasScripts;
+                  kRestricted = 32, kHasScripts = 64, kSlotsFollow = 128;
+
+using KeySlots = boost::container::small_vector<uint16_t, 16>;
 
 coordinator::QuorumChoice decode_quorums(object::ByteReader& in) {
   const uint8_t read = in.byte(), write = in.byte();
@@ -24,8 +24,9 @@ coordinator::QuorumChoice decode_quorums(object::ByteReader& in) {
 
 size_t request_bytes_max(const Request& request) {
   constexpr size_t kBytes = 3;  // flags and quorums
-  constexpr size_t kVarints = 4;
-  size_t bytes = kBytes + kVarints * object::PlaceWriter::kVarintBytesMax;
+  constexpr size_t kVarints = 5;
+  size_t bytes = kBytes + kVarints * object::PlaceWriter::kVarintBytesMax +
+                 request.keys.size() * sizeof(uint16_t);
   for (const std::string_view arg : request.args) {
     bytes += object::PlaceWriter::kVarintBytesMax + arg.size();
   }
@@ -33,18 +34,24 @@ size_t request_bytes_max(const Request& request) {
 }
 
 void encode_request_head(const Request& request, object::PlaceWriter& out) {
+  const bool has_slots = std::ranges::any_of(request.keys, &object::Key::is_colocated);
   out.varint(request.db);
   out.byte(static_cast<uint8_t>(
       (request.protocol == 3 ? kResp3 : 0) | (request.no_touch ? kNoTouch : 0) |
       (request.quorums.empty() ? 0 : kOwnQuorums) | (request.origin == 0 ? 0 : kOrigin) |
       (request.may_exceed_memory ? kMayExceedMemory : 0) |
-      (request.restricted_as == 0 ? 0 : kRestricted) | (request.has_scripts ? kHasScripts : 0)));
+      (request.restricted_as == 0 ? 0 : kRestricted) | (request.has_scripts ? kHasScripts : 0) |
+      (has_slots ? kSlotsFollow : 0)));
   if (!request.quorums.empty()) {
     out.byte(request.quorums.read);
     out.byte(request.quorums.write);
   }
   if (request.origin != 0) out.varint(request.origin);
   if (request.restricted_as != 0) out.varint(request.restricted_as);
+  if (has_slots) {
+    out.varint(request.keys.size());
+    for (const object::Key& key : request.keys) out.varint(key.slot);
+  }
   out.varint(request.args.size());
 }
 
@@ -64,18 +71,23 @@ void encode_request(const Request& request, std::string& out) {
   out.resize(static_cast<size_t>(writer.end() - out.data()));
 }
 
-std::optional<Request> decode_request(object::ByteReader& in, ShardEngine& engine,
-                                      std::vector<std::string_view>& args) {
+namespace {
+
+std::optional<Request> decode_with_slots(object::ByteReader& in, ShardEngine& engine,
+                                         std::vector<std::string_view>& args, KeySlots& slots) {
   const uint64_t db = in.varint();
   const uint8_t flags = in.byte();
   const bool own_quorums = (flags & kOwnQuorums) != 0;
   const auto quorums = own_quorums ? decode_quorums(in) : coordinator::QuorumChoice{};
   const uint64_t origin = (flags & kOrigin) != 0 ? in.varint() : 0;
   const uint64_t restricted_as = (flags & kRestricted) != 0 ? in.varint() : 0;
+  for (uint64_t left = (flags & kSlotsFollow) != 0 ? in.count(1) : 0; left > 0; --left) {
+    slots.push_back(in.varint() % object::kSlots);
+  }
   args.clear();
   for (uint64_t left = in.count(1); left > 0; --left) args.push_back(in.sized());
   const bool here = db < engine.store().shape().databases;
-  if (!in.ok() || args.empty() || !here || (flags & ~kFlags) != 0) return std::nullopt;
+  if (!in.ok() || args.empty() || !here) return std::nullopt;
   Request request;
   request.spec = engine.commands().find(args);
   request.args = args;
@@ -94,14 +106,24 @@ std::optional<Request> decode_request(object::ByteReader& in, ShardEngine& engin
   return request;
 }
 
-object::Key key_of_keyless_script(const ShardEngine& engine, Args args, uint16_t db) {
-  return object::Key::of(args[0], db, engine.hash_seed());
+}  // namespace
+
+std::optional<Request> decode_request(object::ByteReader& in, ShardEngine& engine,
+                                      std::vector<std::string_view>& args) {
+  KeySlots slots;
+  return decode_with_slots(in, engine, args, slots);
 }
 
+object::Key key_of_keyless_script(const ShardEngine& engine, Args args, uint16_t db) {
+  return engine.placement().key(args[0], db);
+}
+
+// The sender's rules decide the slots, because this node's may be at another stage of a change.
 std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEngine& engine,
                                             std::vector<std::string_view>& args,
                                             DecodedKeys& keys) {
-  auto request = decode_request(in, engine, args);
+  KeySlots slots;
+  auto request = decode_with_slots(in, engine, args, slots);
   KeyIndexes indexes;
   const bool keyed = request && request->spec->uses_data() && !request->spec->on_connection_shard &&
                      keys_of(*request->spec, args, indexes) &&
@@ -111,9 +133,13 @@ std::optional<Request> decode_keyed_request(object::ByteReader& in, ShardEngine&
     return request;
   }
   keys.clear();
-  if (indexes.empty()) keys.push_back(key_of_keyless_script(engine, args, request->db));
+  if (indexes.empty()) keys.push_back(object::Key::of(args[0], request->db, engine.hash_seed()));
   for (size_t i = 0; i < indexes.size(); ++i) {
-    keys.push_back(engine.key_at(*request->spec, args, indexes, i, request->db));
+    const uint16_t db = engine.database_of_key(*request->spec, args, i, request->db);
+    keys.push_back(object::Key::of(args[indexes[i]], db, engine.hash_seed()));
+  }
+  for (size_t i = 0; i < std::min(slots.size(), keys.size()); ++i) {
+    if (keys[i].db == 0) keys[i].slot = slots[i];
   }
   request->keys = keys;
   return request;

@@ -40,9 +40,13 @@ ptrdiff_t responding_acceptors(const cluster::ClusterView& view) {
       view.members(), [](const auto& member) { return is_acceptor(member) && member.responds(); });
 }
 
+ptrdiff_t majority_of_acceptors(const cluster::ClusterView& view) {
+  return std::ranges::count_if(view.members(), is_acceptor) / 2 + 1;
+}
+
 // A cluster whose writes need no majority stays available for definitions, too.
 ptrdiff_t needed_acceptors(const cluster::ClusterView& view) {
-  return view.may_discard_writes() ? std::ranges::count_if(view.members(), is_acceptor) / 2 + 1 : 0;
+  return view.may_discard_writes() ? majority_of_acceptors(view) : 0;
 }
 
 void encode_records(const Records& records, object::ByteWriter& out) {
@@ -77,14 +81,19 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
 
   void begin() {
     const cluster::ClusterView& view = engine_.cluster().view();
-    if (!has_definition_quorum(view)) return fail_without_majority(responding_acceptors(view));
+    if (responding_acceptors(view) < needed())
+      return fail_without_majority(responding_acceptors(view));
     self_ = view.self_id();
     place_ = view.self() % (kVersionsPerRound / kVersionsPerBallot);
     step(ProposalPhase::prepare, &Proposal::choose_ballot);
   }
 
  private:
-  ptrdiff_t needed() const { return needed_acceptors(engine_.cluster().view()); }
+  // Nodes that disagree on the colocation rules would lose keys.
+  ptrdiff_t needed() const {
+    const cluster::ClusterView& view = engine_.cluster().view();
+    return kind_ == TextKind::colocation ? majority_of_acceptors(view) : needed_acceptors(view);
+  }
 
   // Changes this node's settings, and then has the other nodes follow.
   void step(ProposalPhase phase, Records (Proposal::*prepare)(const MemberList&)) {
@@ -243,7 +252,7 @@ void serve_proposal(ShardEngine& engine, std::string_view body, cluster::PeerCal
   }
   const auto kind = static_cast<TextKind>(in.byte());
   const uint64_t digest = in.fixed64();
-  if (phase > ProposalPhase::accept || kind > TextKind::search_index) return;
+  if (phase > ProposalPhase::accept || kind > TextKind::colocation) return;
   Records records = decode_records(in, kind);
   if (!in.ok() || records.empty() || records.front().name != kBallotSetting) return;
   const auto response = std::make_shared<std::string>();

@@ -118,7 +118,7 @@ SortScript::SortScript(const Request& sort, const ShardEngine& engine) : request
   // Every database other than 0 is a single slot, so its keys are always together.
   if (!is_sort(*sort.spec) || sort.db != 0 || sort.keys.empty()) [[likely]]
     return;
-  if (engine.shards() == 1 && !engine.clustered()) return;
+  if (engine.shards() == 1 && !engine.clustered() && !engine.placement().is_changing()) return;
   const Args args = sort.args;
   std::string_view by, order, alpha, offset = "0", count = "-1";
   std::vector<std::string_view> get;

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/colocation/key_mover.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/engine/shard_engine.h"
@@ -129,6 +130,11 @@ runtime::Async<std::string> BlockingPop::pop_or_wait() {
     if (!error.empty()) co_return error;
   }
   while (state_ != State::ended && !reply_) {
+    if (is_leaving_keys_) {
+      runtime::Async<bool> following = follow_moving_keys();
+      co_await following;
+      continue;
+    }
     if (!is_paused() && std::ranges::any_of(keys_, &KeyState::due)) {
       state_ = State::trying;
       runtime::Async<std::string> trying = try_due_keys();
@@ -149,6 +155,22 @@ runtime::Async<std::string> BlockingPop::pop_or_wait() {
     co_await woken_;
   }
   co_return std::move(reply_).value_or("");
+}
+
+// A wait at another node may end meanwhile, and is then renewed in the old slot.
+runtime::Async<bool> BlockingPop::follow_moving_keys() {
+  state_ = State::trying;
+  is_leaving_keys_ = false;
+  for (size_t i = 0; i < keys_.size(); ++i) stop_waiting(i);
+  auto preparing = engine_.key_mover().prepare(request().keys, KeyMover::Caller::client);
+  const runtime::Status status = co_await preparing;
+  if (state_ == State::ended) co_return false;
+  if (!status) reply_ = "-" + status.error().message + "\r\n";
+  for (size_t i = 0; i < keys_.size(); ++i) stop_waiting(i);
+  copies_.follow_rules(engine_.placement());
+  for (KeyState& each : keys_) each.due = each.woken = true;
+  parks_ = may_wait_ && can_park();
+  co_return true;
 }
 
 // XREADGROUP must fail before it delivers the entries of any stream. Reading the consumer's history
@@ -301,6 +323,13 @@ void BlockingPop::swap_databases(const DatabaseMove& move) {
   wake();
 }
 
+void BlockingPop::leave_moving_keys() {
+  const auto moves = [this](const object::Key& key) { return engine_.placement().moves(key); };
+  if (std::ranges::none_of(request().keys, moves)) return;
+  is_leaving_keys_ = true;
+  wake();
+}
+
 void BlockingPop::time_out() {
   timeout_ms_.reset();
   wake();
@@ -437,7 +466,9 @@ void BlockingPop::wait_elsewhere(size_t i, const Destination& at) {
                         name = std::string(key(i).name)](bool filled) {
     origin.loop().post([this, pop, &origin, i, at, key, name, filled]() mutable {
       key.name = name;
-      if (pop.is_open() && state_ != State::ended) return on_remote_wait_ended(i, filled);
+      const bool is_awaited =
+          pop.is_open() && state_ != State::ended && key == this->key(i) && !parks_;
+      if (is_awaited) return on_remote_wait_ended(i, filled);
       if (filled) wake_next(origin, at, key);
     });
   };

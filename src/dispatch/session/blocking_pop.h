@@ -58,6 +58,9 @@ class BlockingPop {
   void reroute();
   // Applies SWAPDB: the names now mean other keys, so all are tried again.
   void swap_databases(const DatabaseMove& move);
+  // Ends the waits in the old slots if a colocation rule moves a key, and goes on in the new ones.
+  void leave_moving_keys();
+  bool is_leaving_keys() const { return is_leaving_keys_; }
   // Fails the command if its user may no longer run it.
   void check_permissions();
   // Ends the command with that error reply, as soon as it is certain that it has popped nothing.
@@ -85,6 +88,7 @@ class BlockingPop {
   bool is_paused() const;
 
   runtime::Async<std::string> pop_or_wait();
+  runtime::Async<bool> follow_moving_keys();
   runtime::Async<std::string> check_groups();
   runtime::Async<std::string> try_due_keys();
   bool can_park() const;
@@ -126,7 +130,7 @@ class BlockingPop {
     unsigned shard = 0;
     uint64_t id = 0;
   } parked_;  // in State::parked
-  bool has_waited_ = false;
+  bool has_waited_ = false, is_leaving_keys_ = false;
   // The reply of fail() or pop_here(). An attempt in flight that finds an element takes precedence.
   // The reply is empty if it exceeds the client's output limit.
   std::optional<std::string> reply_;

@@ -15,6 +15,13 @@ bool may_overtake(const CommandSpec& spec, bool in_cluster) {
   return spec.group.subject == Subject::connection && !spec.everywhere;
 }
 
+// Such a command takes the script lock, so that no key moves meanwhile. SCAN needs no lock, and the
+// writes with a handler of their own use internal clients.
+bool could_miss_moving_keys(const ShardEngine& engine, const CommandSpec& spec) {
+  return engine.placement().phase() == KeyPlacement::Phase::moving && is_gathered(spec) &&
+         spec.gather != Gather::pages && !(spec.gather == Gather::by_handler && spec.may_write());
+}
+
 // If the script or transaction publishes, its reply waits like that of PUBLISH.
 void run_publishing(Session& session, const Request& request) {
   Outbox& outbox = session.engine().outbox();
@@ -48,10 +55,11 @@ Dispatch run_keyless(Session& session, const Request& request) {
   if (session.replies().has_pending() && !may_overtake(spec, engine.clustered())) {
     return Dispatch::stop;
   }
-  if (engine.clustered() && is_gathered(spec)) [[unlikely]] {
+  const bool stops_moves = could_miss_moving_keys(engine, spec);
+  if (engine.clustered() && is_gathered(spec) && !stops_moves) [[unlikely]] {
     if (spec.has(command_flag::kWrite)) client.written.note_everywhere();
     reply_from_cluster(engine, request, &client, session.defer());
-  } else if (spec.changes_unnamed_keys()) {
+  } else if (spec.changes_unnamed_keys() || stops_moves) {
     Request with_client = request;
     with_client.client = &client;
     router.run_over_shards(with_client, true);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/colocation/spanning_writes.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/database_move.h"
 #include "quorate/dispatch/engine/promotion.h"
@@ -14,6 +15,7 @@
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/session/session_table.h"
 #include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
@@ -94,6 +96,13 @@ Dispatch MultiExec::exec(const Request& request) {
   }
   const ExecRequest whole(client_, request, engine_);
   if (!session_.passes_pause(whole.may_write())) return Dispatch::stop;
+  const bool are_keys_moving = engine_.placement().is_changing();
+  if (are_keys_moving) {
+    const auto next = engine_.sessions().gate().intercept(
+        session_, whole.request(), whole.request().has_scripts || whole.is_about_all());
+    if (next == Dispatch::go_on) end({});
+    if (next) return *next;
+  }
   // Scripts may use any keys. But in a cluster the keys of every database but the first are stored
   // together, and a script for Redis Cluster must keep to one slot. A master's scripts need not.
   const bool colocated = engine_.clustered() && !client_.is_internal &&
@@ -108,10 +117,12 @@ Dispatch MultiExec::exec(const Request& request) {
       (client_.is_internal || std::ranges::any_of(client_.watched, was_absent));
   if (whole.is_about_all() || cannot_speculate || (uses_any_keys && !is_routed)) {
     if (session_.replies().has_pending()) return Dispatch::stop;
-    session_.router().run_over_shards(whole.request(), uses_any_keys || !engine_.clustered());
+    session_.router().run_over_shards(whole.request(),
+                                      uses_any_keys || are_keys_moving || !engine_.clustered());
   } else if (session_.run_admitted(whole.request()) == Dispatch::stop) {
     return Dispatch::stop;
   }
+  if (whole.may_write()) engine_.spanning_writes().note(whole.request());
   const RequestCopies& commands = client_.transaction->commands;
   for (size_t i = 0; client_.tracking != nullptr && i < commands.size(); ++i) {
     engine_.tracking().remember(client_, commands.request(i));

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/colocation/key_mover.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/command_runner.h"
@@ -18,6 +19,7 @@
 
 #include "dispatch/scripts/lua_values.h"
 #include "dispatch/scripts/script_boundary.h"
+#include "dispatch/session/script_checks.h"
 #include "dispatch/transactions/locked_commands.h"
 
 namespace quorate::redis {
@@ -92,14 +94,16 @@ bool ScriptRun::start(const Request& request, bool read_only) {
 }
 
 bool ScriptRun::must_lock_first() const {
-  if (!engine_.clustered()) return script_->reach == Script::Reach::any;
+  const auto will_leave_slot = [this] {
+    return script_->reach == Script::Reach::any && !has_tag();
+  };
+  if (!engine_.clustered()) return will_leave_slot();
   const cluster::ClusterView& view = *engine_.shard_cluster()->view();
   const auto is_here = [&](const object::Key& key) {
     return engine_.store().shape().owns(key.slot) && view.self_coordinates(key.slot);
   };
   const bool has_one_group = view.has_one_coordinator() && engine_.shards() == 1;
-  const bool will_leave_group =
-      script_->reach == Script::Reach::any && request_.db == 0 && !has_one_group;
+  const bool will_leave_group = request_.db == 0 && !has_one_group && will_leave_slot();
   return caller_ == Caller::waits_without_keys || will_leave_group ||
          !std::ranges::all_of(request_.keys, is_here) || !view.are_in_one_group(request_.keys);
 }
@@ -107,7 +111,8 @@ bool ScriptRun::must_lock_first() const {
 // In a cluster a script without keys was not routed, so it gets no key without a lock anyway.
 bool ScriptRun::needs_speculation() const {
   if (engine_.clustered()) return !request_.keys.empty() || request_.db != 0;
-  return engine_.shards() > 1 || !engine_.coordinator().lock_table().idle();
+  return engine_.shards() > 1 || engine_.placement().is_changing() ||
+         !engine_.coordinator().lock_table().idle();
 }
 
 bool ScriptRun::speculate() {
@@ -132,7 +137,7 @@ bool ScriptRun::run_within(Speculation& speculation) {
 }
 
 bool ScriptRun::needs_script_lock() const {
-  return uses_undeclared_ || (request_.db == 0 && script_->reach != Script::Reach::declared);
+  return uses_undeclared_ || (request_.db == 0 && reach() != Script::Reach::declared);
 }
 
 void ScriptRun::begin() {
@@ -182,6 +187,7 @@ bool ScriptRun::run() {
   }
   reply_.clear();
   ReplyWriter reply(reply_, request_.protocol);
+  if (effects_ != Effects::none) engine_.spanning_writes().note_script(request_, used_keys_);
   write_script_outcome(*lua_, *thread_, script_->name, protocol_, reply);
   engine_.times().took(request_, nullptr, engine_.times().now_us() - began_us_, 1, reply_.size());
   drop_thread();
@@ -229,9 +235,9 @@ Async<std::string> ScriptRun::run_and_commit() {
     if (!locked && is_irrevocable()) co_return std::string(kUncertainTransaction);
     if (!locked) write_error(locked.error().message);
     if (slot_lock_ != nullptr) slot_lock_->end(is_irrevocable());
-    if (uses_undeclared_) script_->reach = Script::Reach::any;
+    if (uses_undeclared_ && engine_.clustered()) reach() = Script::Reach::any;
     if (locked_by_caller_ || transaction_ == nullptr) co_return std::string(reply_.view());
-    if (script_->reach == Script::Reach::unknown) script_->reach = Script::Reach::declared;
+    if (reach() == Script::Reach::unknown) reach() = Script::Reach::declared;
 
     if (receipt_) transaction_->decision().reply = reply_.view();
     Async<Outcome> committing = transaction_->end();
@@ -310,7 +316,7 @@ bool ScriptRun::call_leaves_shard() const {
 // A script that only met a locked key of this shard, or ran for long, need not lock all slots in
 // its next run.
 Async<runtime::Status> ScriptRun::lock_all_slots() {
-  if (engine_.shards() > 1 && call_leaves_shard()) script_->reach = Script::Reach::any;
+  if (engine_.shards() > 1 && call_leaves_shard()) reach() = Script::Reach::any;
   const uint16_t stored_db = engine_.databases().stored(db_);
   const auto lock = std::make_shared<coordinator::SlotLock>(engine_.coordinator());
   runtime::Future<bool> locked(engine_.loop());
@@ -335,6 +341,14 @@ Async<bool> ScriptRun::start_over() {
 Async<std::string> ScriptRun::call_elsewhere() {
   QUORATE_ASSERT(state_ == State::awaits_keys && has_locks());
   const Request& call = call_.request(0);
+  if (engine_.placement().is_changing()) {
+    if (transaction_ == nullptr) note(Effects::irrevocable);  // The move uses the script's lock.
+    auto preparing = engine_.key_mover().prepare(call.keys, KeyMover::Caller::script);
+    const runtime::Status prepared = co_await preparing;
+    if (!prepared && transaction_ != nullptr) transaction_->refuse_commit();
+    if (!prepared) co_return "-" + prepared.error().message + "\r\n";
+  }
+  call_.follow_rules(engine_.placement());
   if (engine_.clustered() && is_gathered(*call.spec)) {
     Async<std::string> calling = call_all_nodes();
     co_return co_await calling;
@@ -412,7 +426,8 @@ void ScriptRun::call(lua_State* lua) {
   if (const char* const why = read_call_arguments(*lua_, lua, args_))
     return push_call_error(lua, why);
   const CommandSpec* const spec = engine_.commands().find_for_client(args_, args_[0]);
-  if (const char* const why = refusal(spec)) return push_call_error(lua, why);
+  if (const char* const why = refusal_of_call(engine_, request_, read_only_, spec, args_))
+    return push_call_error(lua, why);
   const std::string denial = denial_in_script(engine_, request_.restricted_as, *spec, args_);
   if (!denial.empty()) return push_call_error(lua, denial);
   if (const char* const why = load_keys(*spec)) return push_call_error(lua, why);
@@ -421,8 +436,9 @@ void ScriptRun::call(lua_State* lua) {
   const bool may_suspend = may_wait() || speculation_ != nullptr;
   const bool uses_all_nodes = engine_.clustered() && is_gathered(*spec);
   if (uses_all_nodes && !may_suspend) return push_call_error(lua, kCannotWait);
-  const bool needs_lock =
-      (uses_all_nodes && transaction_ != nullptr) || (may_suspend && must_lock_for(*spec));
+  const bool needs_lock = (engine_.placement().is_changing() && meets_moving_keys(*spec)) ||
+                          (uses_all_nodes && transaction_ != nullptr) ||
+                          (may_suspend && must_lock_for(*spec));
   const Request request = request_for(*spec);
   if (is_monitored(engine_)) monitored_calls_.add(engine_, request);
   if (const SortScript sort(request, engine_); sort && may_suspend) {
@@ -445,6 +461,17 @@ void ScriptRun::call(lua_State* lua) {
   push_reply(lua, call_reply_);
 }
 
+// Keys move under the script lock. The declared ones have moved before the script began.
+bool ScriptRun::meets_moving_keys(const CommandSpec& spec) {
+  const bool meets =
+      is_gathered(spec) || std::ranges::any_of(call_keys_, [this](const object::Key& key) {
+        return (!is_declared(key) || engine_.placement().is_sealed()) &&
+               !engine_.key_mover().is_usable(key, KeyMover::Caller::script);
+      });
+  uses_undeclared_ = uses_undeclared_ || meets;
+  return meets;
+}
+
 void ScriptRun::wait_for_call(const Request& call) {
   call_ = RequestCopies();
   call_.add(call);
@@ -454,31 +481,7 @@ void ScriptRun::wait_for_call(const Request& call) {
 
 const char* ScriptRun::check_permission(lua_State* lua) {
   if (const char* const why = read_call_arguments(*lua_, lua, args_)) return why;
-  const CommandSpec* const spec = engine_.commands().find_for_client(args_, args_[0]);
-  if (spec == nullptr) return "ERR Invalid command passed to redis.acl_check_cmd()";
-  const auto user = engine_.users().find(request_.restricted_as);
-  const bool restricted = request_.restricted_as != 0;
-  lua_pushboolean(lua, !restricted || (user != nullptr && !user->denial(*spec, args_)) ? 1 : 0);
-  return nullptr;
-}
-
-// Returns an error, or null if the script may call the command.
-const char* ScriptRun::refusal(const CommandSpec* spec) const {
-  if (spec == nullptr) return "ERR Unknown Redis command called from script";
-  if (!spec->arity_fits(args_.size()) || spec->handler == nullptr) {
-    return "ERR Wrong number of args calling Redis command from script";
-  }
-  if (spec->has(command_flag::kNoScript | command_flag::kProtected)) {
-    return "ERR This Redis command is not allowed from script";
-  }
-  if (read_only_ && spec->has(command_flag::kWrite | command_flag::kMayReplicate)) {
-    return "ERR Write commands are not allowed from read-only scripts.";
-  }
-  if (engine_.role().is_read_only() && !request_.by_internal_client &&
-      spec->has(command_flag::kWrite)) {
-    return kReadOnlyReplica.data();
-  }
-  return nullptr;
+  return push_permission(engine_, request_, args_, lua);
 }
 
 // Finds the call's keys. A lone node loads those of this shard into memory. Returns an error, or
@@ -558,6 +561,7 @@ bool ScriptRun::is_slow_to_undo(const Request& call) const {
 }
 
 void ScriptRun::note_reach(const object::Key& key) {
+  used_keys_.note(request_.keys, key);
   const bool shares_the_slot = key.db != 0 && key.db == request_.db;
   if (uses_undeclared_ || !engine_.clustered() || shares_the_slot) return;
   const auto slot_of = [](const DeclaredKey& declared) { return std::get<0>(declared); };

@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/colocation/key_mover.h"
+#include "quorate/dispatch/colocation/spanning_writes.h"
 #include "quorate/dispatch/engine/database_move.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/monitor.h"
@@ -192,16 +194,6 @@ void Session::on_read(size_t size) {
   end_read();
 }
 
-// Returns whether the key can be used on this shard now, and so is worth prefetching. In a cluster
-// BatchRun prefetches the keys that are written, or read elsewhere.
-bool Session::may_run_here(const CommandSpec& spec, const object::Key& key) const {
-  if (engine_.shards() != 1 && !engine_.store().shape().owns(key.slot)) return false;
-  if (!engine_.clustered()) return true;
-  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-  return !spec.may_write() &&
-         (cluster.replica_reads().leases().usable() || cluster.view()->self_coordinates(key.slot));
-}
-
 size_t Session::parse_requests(std::string_view input, RequestBatch& batch) {
   if (blocked_) return 0;
   using For = storage::ShardStore::For;
@@ -222,7 +214,7 @@ size_t Session::parse_requests(std::string_view input, RequestBatch& batch) {
     item.bad_keys = !keys_of(*spec, args, indexes);
     for (size_t i = 0; i < indexes.size(); ++i) {
       const object::Key key = engine_.key_at(*spec, args, indexes, i, client_.db);
-      item.prefetched = (i == 0 || item.prefetched) && may_run_here(*spec, key);
+      item.prefetched = (i == 0 || item.prefetched) && may_run_here(engine_, *spec, key);
       if (item.prefetched) store.prefetch_slot(key, spec->may_write() ? For::change : For::look_up);
       batch.add_key(item, key);
     }
@@ -258,6 +250,7 @@ size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end
       // The command's handler reports what is wrong with the number of keys.
       if (check(request, replies_.tail())) run_here(request, replies_.tail());
     } else if (run_request(request) == Dispatch::stop) {
+      while (blocked_ && ++i < end) engine_.key_mover().expect(batch.keys(batch.item(i)));
       shown_to_monitor_ = is_monitored(engine_);
       replies_.set_muted(false);
       break;
@@ -381,7 +374,13 @@ Dispatch Session::run_request(const Request& request) {
   if (client_.transaction != nullptr) [[unlikely]]
     return MultiExec(*this).run(request);
   if (!check(request, replies_.tail())) return Dispatch::go_on;
-  return passes_pause(request.spec->may_write()) ? run_admitted(request) : Dispatch::stop;
+  if (!passes_pause(request.spec->may_write())) return Dispatch::stop;
+  if (engine_.placement().is_changing()) [[unlikely]] {
+    if (const std::optional<Dispatch> next = table_.gate().intercept(*this, request)) return *next;
+  }
+  const Dispatch next = run_admitted(request);
+  if (request.keys.size() > 1 && next != Dispatch::stop) engine_.spanning_writes().note(request);
+  return next;
 }
 
 bool Session::passes_pause(bool writes) {

@@ -14,6 +14,7 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/storage/store/element_prefetch.h"
 #include "quorate/storage/store/shard_store.h"
 
@@ -22,6 +23,16 @@
 namespace quorate::redis {
 
 class Session;
+
+// Returns whether the key can be used on this shard now, and so is worth prefetching. In a cluster
+// BatchRun prefetches the keys that are written, or read elsewhere.
+inline bool may_run_here(ShardEngine& engine, const CommandSpec& spec, const object::Key& key) {
+  if (engine.shards() != 1 && !engine.store().shape().owns(key.slot)) return false;
+  if (!engine.clustered()) return true;
+  coordinator::ShardCluster& cluster = *engine.shard_cluster();
+  return !spec.may_write() &&
+         (cluster.replica_reads().leases().usable() || cluster.view()->self_coordinates(key.slot));
+}
 
 class TurnInput {
  public:

@@ -196,14 +196,16 @@ runtime::Async<bool> ShardSnapshot::scan() {
   }
   captured_.erase(captured_.begin(), captured_.lower_bound({passed_, {}}));
   if (passed_.first == databases) co_return false;
-  KeyWalk walk(
-      engine_,
-      {.db = static_cast<uint16_t>(passed_.first),
-       .from = passed_.second,
-       .keys_max = kKeysPerScan,
-       .slots = &slots_,
-       .fails_on_damage = true},
-      [this](Position, std::string_view name, storage::ElementType) { found_.emplace_back(name); });
+  KeyWalk walk(engine_,
+               {.db = static_cast<uint16_t>(passed_.first),
+                .from = passed_.second,
+                .keys_max = kKeysPerScan,
+                .slots = &slots_,
+                .fails_on_damage = true},
+               [this](Position position, std::string_view name, storage::ElementType) {
+                 found_.push_back(
+                     {static_cast<uint16_t>(passed_.first), std::string(name), slot_of(position)});
+               });
   runtime::Async<runtime::Result<Position>> walking = walk.run();
   const runtime::Result<Position> reached = co_await walking;
   if (!reached) fail(Kind::failed, reached.error().message);
@@ -214,12 +216,11 @@ runtime::Async<bool> ShardSnapshot::scan() {
 
 // A loaded key may leave memory again after its callback, so it is captured within that call.
 runtime::Async<bool> ShardSnapshot::capture_found() {
-  using Loaded = std::pair<std::string, runtime::Status>;
-  const auto db = static_cast<uint16_t>(passed_.first);
+  using Loaded = std::pair<repair::KeyName, runtime::Status>;
   const runtime::Channel<Loaded> loads;
   size_t loading = 0;
   while (!found_.empty() && page_bytes_ < piece_bytes(engine_) && loading < kLoadsInFlightMax) {
-    const object::Key key = object::Key::of(found_.back(), db, engine_.hash_seed());
+    const object::Key key = found_.back().key(engine_.hash_seed());
     if (store_.needs_load(key)) {
       ++loading;
       store_.load(key, std::bind_front(loads.sender(), found_.back()));
@@ -231,7 +232,7 @@ runtime::Async<bool> ShardSnapshot::capture_found() {
   for (; loading > 0; --loading) {
     const Loaded loaded = co_await loads;
     if (!loaded.second) fail(Kind::failed, loaded.second.error().message);
-    if (!failure_) capture(object::Key::of(loaded.first, db, engine_.hash_seed()));
+    if (!failure_) capture(loaded.first.key(engine_.hash_seed()));
   }
   co_return true;
 }

@@ -83,7 +83,7 @@ class ShardSnapshot final : private storage::StoreSubscriber {
 
   // Every key before passed_ is captured. The scan has found the keys from there to scanned_.
   Place passed_, scanned_;
-  std::vector<std::string> found_;
+  std::vector<repair::KeyName> found_;
   std::set<KeyId> captured_;  // the keys from passed_ on that are captured or did not exist
   size_t flushed_keys_ = 0;   // captured for flushes since the last read()
 

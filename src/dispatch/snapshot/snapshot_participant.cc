@@ -137,6 +137,7 @@ SnapshotResponse SnapshotParticipant::check_ready(const Part& part) {
   if (engine_.clustered() && engine_.participant().is_recovering()) {
     return {Kind::busy, "a transaction is being recovered"};
   }
+  if (engine_.placement().is_changing()) return {Kind::busy, "a colocation rule is moving keys"};
   if (plan.coordinated.empty() && part.from) return {};
   if (engine_.availability().loading()) return {Kind::unavailable, "a node is loading its keys"};
   if (!engine_.availability().killer().empty()) return {Kind::busy, "a script is running"};

@@ -13,7 +13,7 @@ namespace quorate::redis {
 namespace {
 
 struct HashOfKey {
-  size_t operator()(const object::Key& key) const { return key.hash + key.db; }
+  size_t operator()(const object::Key& key) const { return key.id(); }
 };
 
 object::Key key_of(const object::Change& change, const storage::ShardStore::Shape& shape) {

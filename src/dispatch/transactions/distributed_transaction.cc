@@ -160,7 +160,7 @@ std::shared_ptr<TransactionCoordinator> DistributedTransaction::make_coordinator
 // Returns whether a SWAPDB came before the locks. The request then has other keys than were locked.
 bool DistributedTransaction::follow_swapdb() {
   if (databases_ == origin_.databases()) return false;
-  request_.follow({databases_, origin_.databases(), origin_.hash_seed()});
+  request_.follow({databases_, origin_.databases(), origin_.placement()});
   databases_ = origin_.databases();
   return true;
 }

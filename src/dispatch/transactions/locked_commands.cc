@@ -157,7 +157,7 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
   Async<bool> handler_returns = runtime::yield(origin_.loop());
   co_await handler_returns;
   if (databases != origin_.databases()) {
-    apply_swapdb({databases, origin_.databases(), origin_.hash_seed()});
+    apply_swapdb({databases, origin_.databases(), origin_.placement()});
   }
   if (is_exec_ && command.client != nullptr) apply_client_options(command);
   co_return std::string(reply.view());
@@ -290,7 +290,7 @@ LockedCommands::Reply LockedCommands::run_follow_ups(const Request& command,
   PendingReplies done(requests.size());
   for (size_t i = 0; i < requests.size(); ++i) {
     const std::vector<std::string_view> args(requests[i].begin(), requests[i].end());
-    const object::Key key = object::Key::of(args[1], command.db, origin_.hash_seed());
+    const object::Key key = origin_.placement().key(args[1], command.db);
     KeyIndexes indexes;
     (void)keys_of(*origin_.commands().find(args), args, indexes);
     const std::vector<object::Key> keys(indexes.size(), key);  // JSON.MSET may repeat its key.

@@ -49,6 +49,9 @@ class LockedCommands {
 
   // Returns the reply. REQUIRES: it is called once, and the request stays valid until it ends.
   runtime::Async<std::string> run(const Request& request);
+  // Adds the request to the batch of its target, or splits it by key over several batches.
+  void add(const Request& request, const std::shared_ptr<ReplySink>& sink);
+  runtime::Async<bool> send_and_receive(PendingReplies& replies);
   // Whether a script was sent to a participant.
   bool has_sent_script() const { return has_sent_script_; }
 
@@ -77,10 +80,7 @@ class LockedCommands {
   // A target is where a batch runs. On a lone node it is a shard number. In a cluster it is 1 plus
   // the index of a participant, and 0 is the origin, for commands without keys.
   size_t target_of(const object::Key& key) const;
-  // Adds the request to the batch of its target, or splits it by key over several batches.
-  void add(const Request& request, const std::shared_ptr<ReplySink>& sink);
   void add_to(size_t target, const Request& request, std::shared_ptr<ReplySink> sink);
-  runtime::Async<bool> send_and_receive(PendingReplies& replies);
   void send_batches();
   ShardHandle shard_of_target(size_t target) const;
   void run_on_shard(ShardHandle shard, Batch batch);

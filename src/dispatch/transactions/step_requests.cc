@@ -66,7 +66,7 @@ std::string step_header(uint64_t transaction_id, uint8_t flags, std::span<const 
   out.byte(flags);
   out.varint(keys.size());
   for (const object::Key& key : keys) {
-    out.varint(key.db);
+    out.varint(key.location());
     out.sized(key.name);
   }
   return step;

@@ -28,9 +28,7 @@ struct TransactionBranch {
         begin(engine.store().journal().end_position()),
         prepared(engine.store(), engine.coordinator().keys().actors()) {}
 
-  bool has_locked(const object::Key& key) const {
-    return keys.contains(coordinator::SlotLockTable::id_of(key));
-  }
+  bool has_locked(const object::Key& key) const { return keys.contains(key.id()); }
   // Returns the changes that were prepared since the last call, as the transaction coordinator
   // needs them.
   std::vector<coordinator::SlotChanges> take_new_changes() {
@@ -51,7 +49,7 @@ struct TransactionBranch {
   const object::NodeId from;  // the transaction coordinator's node
   const Protocol protocol;
   const uint64_t begin;                          // the journal position when the branch began
-  boost::unordered_flat_set<uint64_t> keys;      // locked, by SlotLockTable::id_of()
+  boost::unordered_flat_set<uint64_t> keys;      // locked, by Key::id()
   std::vector<uint16_t> slots;                   // the slots of these keys
   boost::unordered_flat_set<uint16_t> slot_set;  // the same, for lookups
   std::vector<object::Key>
@@ -72,8 +70,8 @@ struct TransactionBranch {
   std::optional<uint64_t> committing_round;  // The prepared changes are being committed in it.
   uint64_t next_round = 0;                   // The commits of all earlier rounds are complete here.
   std::vector<uint16_t> intent_slots;  // It has written intents for these, in ascending order.
-  // The database and name of a key that has received some pieces of DYN.RESTORE, but not the last.
-  std::optional<std::pair<uint16_t, std::string>> partial;
+  // A key that has received some pieces of DYN.RESTORE, but not the last.
+  std::optional<repair::KeyName> partial;
 };
 
 }  // namespace quorate::redis

@@ -63,7 +63,7 @@ bool TransactionParticipant::try_lock(uint64_t transaction_id, const object::Key
   Admission& admission = engine_.shard_cluster()->admission();
   const auto at = branches_.find(transaction_id);
   const bool is_free = at != branches_.end() && at->second->arrived && !at->second->locking &&
-                       !no_wait_steps_.contains(coordinator::SlotLockTable::id_of(key)) &&
+                       !no_wait_steps_.contains(key.id()) &&
                        admission.pass(key, Admission::Need::change, {}) &&
                        admission.is_current(key, Admission::Certainty::to_read) &&
                        at->second->join_term(engine_.shard_cluster()->terms(), key.slot);
@@ -74,7 +74,7 @@ bool TransactionParticipant::try_lock(uint64_t transaction_id, const object::Key
 void TransactionParticipant::lock(Branch& branch, std::span<const object::Key> keys) {
   new_ids_.clear();
   for (const object::Key& key : keys) {
-    const uint64_t id = coordinator::SlotLockTable::id_of(key);
+    const uint64_t id = key.id();
     if (!branch.keys.insert(id).second) continue;
     new_ids_.push_back(id);
     if (branch.protocol != Branch::Protocol::intents) continue;
@@ -137,8 +137,8 @@ void TransactionParticipant::end_abandoned_branch(uint64_t transaction_id) {
   if (at == branches_.end()) return;
   const Branch& branch = *at->second;
   if (branch.partial && engine_.shard_cluster()->admission().rely_on(branch.slots)) {
-    const auto& [db, name] = *branch.partial;
-    const object::Key key = object::Key::of(name, db, engine_.hash_seed());
+    const auto& [db, name, slot] = *branch.partial;
+    const object::Key key = object::Key::in_slot(slot, name, db, engine_.hash_seed());
     const std::string_view args[] = {"del", name};
     BatchRun removal(engine_);
     removal.add({.spec = engine_.commands().find(args), .args = args, .keys = {&key, 1}, .db = db});

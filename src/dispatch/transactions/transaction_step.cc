@@ -60,10 +60,9 @@ class TransactionStep {
     transaction_id_ = in.fixed64();
     flags_ = in.byte();
     for (uint64_t left = in.count(2); left > 0 && in.ok(); --left) {
-      const uint64_t db = in.varint();
-      const std::string_view name = in.sized();
-      if (db >= engine_.settings().databases) return false;
-      keys_.push_back(object::Key::of(name, static_cast<uint16_t>(db), engine_.hash_seed()));
+      const uint64_t location = in.varint();
+      keys_.push_back(object::Key::at(location, in.sized(), engine_.hash_seed()));
+      if (keys_.back().db >= engine_.settings().databases) return false;
     }
     if (has(Participant::kCommit)) {
       applier_ = std::make_unique<ChangeApplier>(engine_, coordinator::decode_changes(in));
@@ -179,8 +178,7 @@ class TransactionStep {
   bool is_contended() {
     return std::ranges::any_of(
         std::span(keys_to_lock_).subspan(locked_), [&](const object::Key& key) {
-          return lock_table().taken(key) ||
-                 participant_.no_wait_steps_.contains(coordinator::SlotLockTable::id_of(key));
+          return lock_table().taken(key) || participant_.no_wait_steps_.contains(key.id());
         });
   }
 
@@ -255,13 +253,11 @@ class TransactionStep {
   }
   void register_keys() {
     waiting_ = Waiting::registered;
-    for (const object::Key& key : keys_to_lock_)
-      participant_.no_wait_steps_[coordinator::SlotLockTable::id_of(key)] = this;
+    for (const object::Key& key : keys_to_lock_) participant_.no_wait_steps_[key.id()] = this;
   }
   void stop_waiting() {
     if (std::exchange(waiting_, Waiting::no) != Waiting::registered) return;
-    for (const object::Key& key : keys_to_lock_)
-      participant_.no_wait_steps_.erase(coordinator::SlotLockTable::id_of(key));
+    for (const object::Key& key : keys_to_lock_) participant_.no_wait_steps_.erase(key.id());
   }
 
   // Returns how often `admitted` is called. Each key is admitted separately, because there may
@@ -297,7 +293,7 @@ class TransactionStep {
   void lock(std::span<const object::Key> keys) {
     locked_ += keys.size();
     for (const object::Key& key : keys) {
-      const auto other = participant_.no_wait_steps_.find(coordinator::SlotLockTable::id_of(key));
+      const auto other = participant_.no_wait_steps_.find(key.id());
       if (other == participant_.no_wait_steps_.end() || other->second == this) continue;
       other->second->refuse(Participant::kLockedByOthers);
     }
@@ -331,7 +327,8 @@ class TransactionStep {
     // stale. For a branch with changes, their replication proves that.
     const bool must_lead =
         !keys_.empty() || (has(Participant::kEndBranch) && !branch_->has_unprepared_changes);
-    if (must_lead && (!admission().rely_on(branch_->slots) || !join_terms())) {
+    if (must_lead &&
+        (!admission().rely_on(branch_->slots) || !join_terms() || run_->has_obsolete_key())) {
       if (has(Participant::kEndBranch)) participant_.end(transaction_id_);
       return runtime::fail(std::string(kCoordinatorChanged));
     }
@@ -354,7 +351,7 @@ class TransactionStep {
           branch_->has_unprepared_changes || cluster.replicator().changes_made() != changes;
     }
     if (restores_piece() && run_->reply(0) == reply::kOk) {
-      branch_->partial.emplace(keys_[0].db, keys_[0].name);
+      branch_->partial = repair::KeyName::of(keys_[0]);
       if (same_name(run_->request(0).args[4], "LAST")) branch_->partial.reset();
     }
     return {};

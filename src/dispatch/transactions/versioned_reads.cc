@@ -195,7 +195,7 @@ struct PeerReads {
     if (spec.may_write() || spec.per_key != spec.full_name) return std::nullopt;
     VersionedReads reads{*command, in.byte() != 0};
     while (in.ok() && in.remaining() > 0) {
-      const auto key = object::Key::of(in.sized(), command->db, engine.hash_seed());
+      const auto key = engine.placement().key(in.sized(), command->db);
       if (!engine.store().shape().owns(key.slot)) return std::nullopt;
       keys.push_back({key, reads.validates ? in.fixed64() : 0});
     }
@@ -283,7 +283,9 @@ Async<bool> serve_reads(ShardEngine& engine, object::NodeId from, std::string re
   peer.request = std::move(request);
   std::optional<VersionedReads> reads = peer.decode(engine);
   ReadResult result;
-  if (!reads) {
+  if (engine.placement().is_sealed()) {
+    result = {ReadOutcome::needs_locks};  // The names do not show which rules the sender follows.
+  } else if (!reads) {
     result = read_failure(kReadMalformed);
   } else if (engine.shard_cluster()->calls().links().queued_bytes(from) > kVersionedQueueBytesMax) {
     result = read_failure(kReadCongested);

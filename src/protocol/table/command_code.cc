@@ -19,6 +19,8 @@ constexpr CodedCommand kCodedCommands[] = {
     {"dyn.dump", CommandCode::dyn_dump},
     {"dyn.exec", CommandCode::dyn_exec},
     {"dyn.guest", CommandCode::dyn_guest},
+    {"dyn.relocate", CommandCode::dyn_relocate},
+    {"dyn.unmoved", CommandCode::dyn_unmoved},
     {"dyn.remove", CommandCode::dyn_remove},
     {"dyn.restore", CommandCode::dyn_restore},
     {"dyn.version", CommandCode::dyn_version},

@@ -14,6 +14,7 @@ constexpr uint64_t kLongPollUs = 200'000;  // The longest time that a response w
 // A subscriber expires after this time without a request.
 constexpr uint64_t kSubscriberExpiryUs = 10'000'000;
 constexpr uint8_t kPiecesPaused = 2, kKeysFollow = 4;
+constexpr uint8_t kCopying = 1, kMovedKeysFollow = 2;
 
 std::optional<uint16_t> read_database(object::ByteReader& in, unsigned databases) {
   const uint64_t db = in.varint();
@@ -49,8 +50,8 @@ std::string ChangesRequest::encode() const {
   out.byte(keys.empty() ? state : static_cast<uint8_t>(state + kKeysFollow));
   write_databases(out, all);
   if (!keys.empty()) out.varint(keys.size());
-  for (const auto& [db, name] : keys) {
-    out.varint(db);
+  for (const auto& [location, name] : keys) {
+    out.varint(location);
     out.sized(name);
   }
   if (slots) slots->encode(bytes);
@@ -69,9 +70,9 @@ std::optional<ChangesRequest> ChangesRequest::decode(std::string_view bytes, uns
   if (!all) return std::nullopt;
   request.all = *std::move(all);
   for (uint64_t left = (flags & kKeysFollow) != 0 ? in.varint() : 0; left > 0; --left) {
-    const auto db = read_database(in, databases);
-    if (!db) return std::nullopt;
-    request.keys.emplace_back(*db, in.sized());
+    const uint64_t location = in.varint();
+    if (!in.ok() || object::database_at(location) >= databases) return std::nullopt;
+    request.keys.emplace_back(location, in.sized());
   }
   if (in.finished()) return request;
   request.slots = object::SlotSet::decode(in);
@@ -82,9 +83,12 @@ std::string ChangesResponse::encode() const {
   std::string bytes;
   object::ByteWriter out(bytes);
   out.byte(lost ? 1 : 0);
-  out.byte(copying ? 1 : 0);
+  const bool has_moved_keys = batch && !batch->moved.empty();
+  out.byte((copying ? kCopying : 0) | (has_moved_keys ? kMovedKeysFollow : 0));
   if (!batch) return bytes;
   write_databases(out, batch->flushed);
+  if (has_moved_keys) out.varint(batch->moved.size());
+  for (const std::string& name : batch->moved) out.sized(name);
   for (const auto& [db, commands] : batch->parts) {
     out.varint(db);
     out.varint(commands.count);
@@ -98,12 +102,16 @@ std::optional<ChangesResponse> ChangesResponse::decode(std::string_view bytes, u
   object::ByteReader in(bytes);
   ChangesResponse response;
   response.lost = in.byte() != 0;
-  response.copying = in.byte() != 0;
+  const uint8_t flags = in.byte();
+  response.copying = (flags & kCopying) != 0;
   if (!in.ok()) return std::nullopt;
   if (in.finished()) return response;
   auto flushed = read_databases(in, databases);
   if (!flushed) return std::nullopt;
   response.batch.emplace().flushed = *std::move(flushed);
+  for (uint64_t left = (flags & kMovedKeysFollow) != 0 ? in.count(1) : 0; left > 0; --left) {
+    response.batch->moved.emplace_back(in.sized());
+  }
   while (!in.finished()) {
     const auto db = read_database(in, databases);
     if (!db) return std::nullopt;
@@ -176,8 +184,8 @@ void ChangeFeeds::on_request(const object::NodeId& from, ChangesRequest request,
     return reply(ChangesResponse{.lost = true}.encode());
   }
   ShardChanges& changes = *subscriber.changes;
-  for (const auto& [db, name] : request.keys) {
-    changes.note_whole(object::Key::of(name, db, engine_.hash_seed()));
+  for (const auto& [location, name] : request.keys) {
+    changes.note_whole(object::Key::at(location, name, engine_.hash_seed()));
   }
   const bool toggled = changes.copying() != request.copying;
   if (toggled) {

@@ -46,7 +46,7 @@ class ChangeSources::Remote {
   void pause_pieces(bool paused) { next_.pieces_paused = paused; }
   void note_all(uint16_t db) { next_.all.push_back(db); }
   void note_whole(const object::Key& key) {
-    if (source_.slots.contains(key.slot)) next_.keys.emplace_back(key.db, key.name);
+    if (source_.slots.contains(key.slot)) next_.keys.emplace_back(key.location(), key.name);
   }
   // Whether the other node knows of all keys that it must send.
   bool is_informed() const { return !requests_keys_ && next_.all.empty() && next_.keys.empty(); }

@@ -111,12 +111,15 @@ void ReplicationStream::request_restore_point(uint64_t client, int64_t number) {
 }
 
 void ReplicationStream::resend(uint64_t client, uint16_t shown_db, std::string name) {
-  if (!replicas_.contains(client)) return;
-  const uint16_t db = databases_.stored(shown_db);
-  const ShardHandle owner = engine_.engine_of(object::key_slot(name, db));
-  on_shard(owner, [db, name = std::move(name)](ShardEngine& there) {
+  if (replicas_.contains(client)) send_whole(databases_.stored(shown_db), std::move(name));
+}
+
+void ReplicationStream::send_whole(uint16_t db, std::string name) {
+  const uint16_t slot = engine_.placement().key(name, db).slot;
+  on_shard(engine_.engine_of(slot), [slot, db, name = std::move(name)](ShardEngine& there) {
     const auto& sources = there.change_feeds().sources;
-    if (sources != nullptr) sources->note_whole(object::Key::of(name, db, there.hash_seed()));
+    if (sources != nullptr)
+      sources->note_whole(object::Key::in_slot(slot, name, db, there.hash_seed()));
   });
 }
 
@@ -257,6 +260,7 @@ void ReplicationStream::on_batch(unsigned shard, size_t source, const ShardChang
     if (sources != nullptr && sources->number() == number) sources->acknowledge_batch(source);
   });
   for (const uint16_t db : batch.flushed) note_flush(db);
+  for (const std::string& name : batch.moved) send_whole(0, name);
   append(batch);
   send_and_trim();
 }

@@ -28,26 +28,29 @@ constexpr size_t kBatchBytesMax = size_t{1} << 20;
 // A list or stream above this size is not sent until the RDB file for a replica is complete.
 constexpr size_t kSmallBytesMax = size_t{64} << 10;
 constexpr size_t kSmallLagKeysMax = 16'384;
-constexpr size_t kDbBytes = 2;
 // The delay before a shard whose changes await an election is checked again.
 constexpr uint64_t kUndecidedDelayUs = 100'000;
 
 void write_id(const object::Key& key, std::string& id) {
-  id.assign({static_cast<char>(key.db >> 8), static_cast<char>(key.db)});
+  id.clear();
+  object::ByteWriter(id).varint(key.location());
   id += key.name;
 }
 
 object::Key key_of(std::string_view id, uint64_t hash_seed) {
-  const auto high = static_cast<uint8_t>(id[0]), low = static_cast<uint8_t>(id[1]);
-  return object::Key::of(id.substr(kDbBytes), static_cast<uint16_t>(high << 8 | low), hash_seed);
+  object::ByteReader in(id);
+  const uint64_t location = in.varint();
+  return object::Key::at(location, in.raw(in.remaining()), hash_seed);
 }
 
 const TypeOps& type_ops_in(const ShardEngine& engine, ElementType tag) {
   return engine.commands().types().of(tag);
 }
 
-bool awaits_election(ShardEngine& engine) {
-  return engine.clustered() && engine.shard_cluster()->terms().has_frozen_tail();
+// An election decides which changes count, and a change of the rules which copy of a key does.
+bool awaits_decision(ShardEngine& engine) {
+  return engine.placement().is_sealed() ||
+         (engine.clustered() && engine.shard_cluster()->terms().has_frozen_tail());
 }
 
 // Calls write(KeyCommands&) for the batch's commands of that database.
@@ -192,7 +195,7 @@ void ShardChanges::pause_pieces(bool paused) {
 
 void ShardChanges::schedule_send() {
   if (sending_ || std::exchange(send_scheduled_, true)) return;
-  const uint64_t delay_us_min = awaits_election(engine_) ? kUndecidedDelayUs : kBatchDelayUs;
+  const uint64_t delay_us_min = awaits_decision(engine_) ? kUndecidedDelayUs : kBatchDelayUs;
   const uint64_t delay_us =
       std::clamp(repeated_bytes_ / kRepeatedBytesPerUs, delay_us_min, kRepeatDelayUsMax);
   engine_.run_after(delay_us, [this, alive = std::weak_ptr(alive_)] {
@@ -207,7 +210,7 @@ void ShardChanges::acknowledge_batch() {
 
 StreamLag ShardChanges::flush() {
   const auto has_large_key = [this] { return transfer_ || !postponed_.empty(); };
-  if (has_large_key() || order_.size() > kSmallLagKeysMax || awaits_election(engine_))
+  if (has_large_key() || order_.size() > kSmallLagKeysMax || awaits_decision(engine_))
     return StreamLag::large;
   send();
   if (has_large_key()) return StreamLag::large;
@@ -218,7 +221,7 @@ void ShardChanges::send() {
   send_scheduled_ = false;
   // Keys that expired while the batch in flight was built go into the next one.
   if (sending_) return;
-  if (awaits_election(engine_)) return schedule_send();
+  if (awaits_decision(engine_)) return schedule_send();
   HeldBatch held{{}, {}, transfer_ || has_piece_to_send()};
   Batch& batch = held.batch;
   repeated_bytes_ = 0;
@@ -283,6 +286,11 @@ void ShardChanges::write(Batch& batch, const std::string& id) {
       changes.make_whole();
     }
     if (postponed_.erase(id) != 0) changes.make_whole();
+    if (engine_.placement().is_obsolete(key) &&
+        !space.open(key, coordinator::KeySpace::Touch::no).exists) {
+      batch.bytes += batch.moved.emplace_back(key.name).size();
+      return;
+    }
     if (must_postpone(key, changes) ||
         !write_commands(commands, engine_.commands().types(), space, key, changes))
       postponed_.insert(id);

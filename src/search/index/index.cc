@@ -57,7 +57,6 @@ DocumentId Index::id_for(const object::Key& key) {
   const DocumentId id = free_ids_.back();
   free_ids_.pop_back();
   documents_[id].key = key.name;
-  documents_[id].slot = key.slot;
   ids_.emplace(documents_[id].key, id);
   document_bytes_ += key.name.size();
   return id;
@@ -75,6 +74,7 @@ void Index::put(const object::Key& key, const std::vector<FieldValues>& values, 
   const DocumentId id = id_for(key);
   Document& document = documents_[id];
   set_expiry(id, expiry_ms);
+  document.slot = key.slot;
   document.score = static_cast<float>(score);
   const uint64_t digest = digest_of(values);
   if (document.is_live && document.digest == digest) return;

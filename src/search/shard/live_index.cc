@@ -52,7 +52,7 @@ void LiveIndex::mark_keys_of_dirty_slots() {
     if (document.is_live && slots.contains(document.slot)) mark_dirty(document.key);
   }
   for (const std::string& key : failed_keys_) {
-    if (slots.contains(object::key_slot(key, db_))) mark_dirty(key);
+    if (slots.contains(key_of(key).slot)) mark_dirty(key);
     pace_.step();
   }
 }
@@ -70,10 +70,26 @@ void LiveIndex::set_failure(std::string_view key, const std::string& failure) {
   last_failed_key_ = key;
 }
 
+// While a colocation rule moves a key, this shard may have its old copy, its new one, both or none.
+std::vector<object::Key> LiveIndex::copies_of(std::span<const std::string> names) const {
+  const KeyPlacement& placement = worker_.engine().placement();
+  std::vector<object::Key> keys;
+  for (const std::string& name : names) {
+    const object::Key key = key_of(name);
+    if (placement.moves(key)) {
+      keys.insert(keys.end(), {placement.old_copy(name), placement.new_copy(name)});
+    } else {
+      keys.push_back(key);
+    }
+  }
+  const storage::StoreShape& shape = worker_.engine().store().shape();
+  std::erase_if(keys, [&](const object::Key& key) { return !shape.owns(key.slot); });
+  return keys;
+}
+
 // After a failed read, the keys that were not read are removed, and a new build finds them again.
 void LiveIndex::index_keys(std::span<const std::string> names) {
-  std::vector<object::Key> keys;
-  for (const std::string& name : names) keys.push_back(key_of(name));
+  const std::vector<object::Key> keys = copies_of(names);
   std::vector<KeyValues> read(keys.size());
   try {
     worker_.visit_keys(keys, pace_, [&](size_t i) {
@@ -91,13 +107,18 @@ void LiveIndex::index_keys(std::span<const std::string> names) {
     read_error_ = refusal.what();
     position_ = 0;
   }
-  for (size_t i = 0; i < keys.size(); ++i) {
-    if (read[i].values) {
+  size_t i = 0;
+  for (const std::string& name : names) {
+    bool is_indexed = false;
+    std::string failure;
+    for (; i < keys.size() && keys[i].name == name; ++i) {
+      if (!read[i].failure.empty()) failure = read[i].failure;
+      if (!read[i].values) continue;
       index_.put(keys[i], *read[i].values, read[i].expiry_ms, read[i].score, pace_);
-    } else {
-      index_.remove(keys[i].name, pace_);
+      is_indexed = true;
     }
-    set_failure(keys[i].name, read[i].failure);
+    if (!is_indexed) index_.remove(name, pace_);
+    set_failure(name, failure);
   }
 }
 

@@ -29,7 +29,10 @@ class LiveIndex {
   const std::shared_ptr<const Definition>& definition() const { return definition_; }
   Index& index() { return index_; }
   object::Key key_of(std::string_view name) const {
-    return object::Key::of(name, db_, worker_.engine().hash_seed());
+    return worker_.engine().placement().key(name, db_);
+  }
+  object::Key key_of(const Document& document) const {
+    return object::Key::in_slot(document.slot, document.key, db_, worker_.engine().hash_seed());
   }
 
   void mark_dirty(std::string_view key);
@@ -67,6 +70,7 @@ class LiveIndex {
   void index_dirty_keys();
   void mark_keys_of_dirty_slots();
   void build_some();
+  std::vector<object::Key> copies_of(std::span<const std::string> names) const;
   void index_keys(std::span<const std::string> names);
   void set_failure(std::string_view key, const std::string& failure);
 

@@ -130,7 +130,7 @@ class SelectionRun {
                  const std::function<void(size_t, KeyReader&)>& read) {
     std::vector<object::Key> keys;
     for (const Match& match : matches)
-      keys.push_back(scope_.live.key_of(index_.document(match.id).key));
+      keys.push_back(scope_.live.key_of(index_.document(match.id)));
     scope_.worker.visit_keys(keys, scope_.pace, [&](size_t i) {
       KeyReader reader(scope_.worker.engine().coordinator().keys(), keys[i], index_.definition());
       has_met_change_ = has_met_change_ || !reader.exists() || scope_.live.is_dirty(keys[i]);

@@ -1,8 +1,10 @@
 // This file defines the cluster directives.
 #include <array>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <ranges>
 
+#include "quorate/cluster/colocation.h"
 #include "quorate/cluster/member.h"
 #include "quorate/cluster/peer_handshake.h"
 #include "quorate/cluster/ring.h"
@@ -113,6 +115,27 @@ std::string get_conflict_rules(const Config& config) {
   return result;
 }
 
+runtime::Status set_colocation_rules(Config& config, Words words) {
+  if (words.empty()) config.colocation_rules.clear();
+  config.colocation_rules.insert(config.colocation_rules.end(), words.begin(), words.end());
+  const auto rules = cluster::ColocationRules().with(config.colocation_rules);
+  if (!rules) return std::unexpected(rules.error());
+  return {};
+}
+
+std::string get_colocation_rules(const Config& config) {
+  return fmt::to_string(fmt::join(config.colocation_rules, " "));
+}
+
+void add_colocation_directives(std::vector<Directive>& table) {
+  table.push_back({"colocate", "", "rule …", kWords | kAccumulates,
+                   "Rules that keep related keys in one slot", set_colocation_rules,
+                   get_colocation_rules});
+  table.push_back(yes_no(cluster::kAutoColocateDirective, &Config::auto_colocate,
+                         kMutable | kShared | kAlwaysShared,
+                         "The cluster adds colocation rules for job queues by itself"));
+}
+
 // Returns a text directive with a length limit, for values that are sent to other nodes.
 Directive name(std::string_view of, std::string Config::* field, size_t bytes_max,
                std::string_view summary) {
@@ -204,6 +227,7 @@ void add_cluster_directives(std::vector<Directive>& table) {
                    kWords | kAccumulates | kMutable | kShared,
                    "Whether keys keep siblings, or the last write wins", set_conflict_rules,
                    get_conflict_rules});
+  add_colocation_directives(table);
 }
 
 std::optional<Contradiction> contradiction_in(const Config& config) {
@@ -220,6 +244,10 @@ std::optional<Contradiction> contradiction_in(const Config& config) {
   if (config.write_quorum > config.replicas) return beyond("write-quorum", config.write_quorum);
   if (!config.replicaof.empty() && !config.region.links.empty()) {
     return Contradiction{{"replicaof", "region-link"}, "a linked region cannot be a replica"};
+  }
+  if (!config.colocation_rules.empty() && config.cluster_enabled == Config::ClusterMode::yes) {
+    return Contradiction{{"colocate", "cluster-enabled"},
+                         "the clients of a Redis Cluster know no colocation rules: use hash tags"};
   }
   return mutable_contradiction_in(config);
 }

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 #include <utility>
 
+#include "quorate/cluster/colocation.h"
 #include "quorate/cluster/data_format.h"
 #include "quorate/cluster/token_choice.h"
 #include "quorate/runtime/connector.h"
@@ -121,6 +122,7 @@ MemberList list_alone(const ClusterControlSettings& settings, const MemberList* 
   if (list_before != nullptr) {
     copy_texts(*list_before, list, cluster::TextKind::function_library);
     copy_texts(*list_before, list, cluster::TextKind::search_index);
+    copy_texts(*list_before, list, cluster::TextKind::colocation);
     copy_seed_marks(*list_before, list);
     for (const auto kind : {cluster::TextKind::user, cluster::TextKind::directive}) {
       copy_texts(*list_before, list, kind, cluster::kClusterTextVersion);
@@ -173,6 +175,8 @@ MemberList list_at_start(const ClusterControlSettings& settings, std::optional<M
     own.weight = before->weight;
     own.zone = before->zone;
     own.host = before->host;
+    const bool is_upgraded = data_format_of(*file, settings.node) < cluster::kRecoveryFormat;
+    if (is_upgraded) file->merge(cluster::no_automatic_rules_setting());
   }
   if (own.weight != before->weight && own.has_tokens()) {
     own.tokens = cluster::choose_tokens(file->on_ring(), own.on_ring(), quorum_of(*file).replicas);
@@ -200,6 +204,7 @@ Member rejoining_record(const ClusterControlSettings& settings, const Member& ow
 bool has_data_settings(const MemberList& members) {
   return knows_texts(members, cluster::TextKind::function_library) ||
          knows_texts(members, cluster::TextKind::search_index) ||
+         knows_texts(members, cluster::TextKind::colocation) ||
          members.setting(cluster::kDatabasesSetting) != nullptr ||
          members.setting(cluster::kReplicaOfSetting) != nullptr || cluster::LoadState::of(members);
 }

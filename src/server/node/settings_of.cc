@@ -119,6 +119,8 @@ redis::EngineSettings engine_settings(const Config& config) {
   settings.read_only_replica = config.replica_read_only;
   settings.replica_priority = config.replica_priority;
   settings.replica_announced = config.replica_announced;
+  settings.colocation_rules = config.colocation_rules;
+  settings.auto_colocate = config.auto_colocate;
   settings.redirects = config.cluster_enabled == Config::ClusterMode::yes;
   settings.debug_allowed = config.enable_debug_command == DebugCommand::yes;
   settings.debug_allowed_local = config.enable_debug_command == DebugCommand::local;

@@ -6,6 +6,9 @@
 #include "quorate/commands/admin/sentinel.h"
 #include "quorate/dispatch/acl/acl_log.h"
 #include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/colocation/key_mover.h"
+#include "quorate/dispatch/colocation/rule_changes.h"
+#include "quorate/dispatch/colocation/spanning_writes.h"
 #include "quorate/dispatch/engine/database_move.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/peer_key_waits.h"
@@ -86,6 +89,10 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
       [this](const object::Key& key) { change_feeds_->note_details(key); },
       [this](const auto& node) { return change_feeds_->flush(node); });
   make_service(search_, services.search, engine_);
+  make_service(key_mover_, services.key_mover, engine_);
+  make_service(rule_changes_, services.rule_changes, engine_,
+               [this] { return sessions_->gate().drain(); });
+  make_service(spanning_writes_, services.spanning_writes, engine_.statistics());
 
   apply_key_event_classes();
   times_->apply(engine_.settings());
@@ -113,6 +120,7 @@ void ShardAssembly::serve_peers(coordinator::ShardCluster& cluster,
   redirect_targets_->serve(calls);
   change_feeds_->serve(calls);
   snapshots_->serve(calls);
+  rule_changes_->serve(calls);
   make_service(peer_key_waits_, engine_.services().peer_key_waits, engine_, calls);
   make_service(participant_, engine_.services().participant, engine_);
   participant_->serve(calls);
@@ -129,6 +137,8 @@ void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> clu
   if (before != nullptr) redis::publish_master_switch(engine_, before->view());
   engine_.availability().read_view();
   apply_databases(view.databases());
+  sessions_->gate().follow(cluster::Colocation::of(view.definitions()),
+                           before != nullptr && !before->view().yet_to_join());
   // On a replica only the master may remove elements.
   if (engine_.role().apply_view()) engine_.loop().post([this] { sessions_->fail_blocking_pops(); });
   engine_.availability().update();
@@ -188,7 +198,7 @@ void ShardAssembly::apply_databases(const cluster::DatabaseMap& databases) {
   }
   sessions_->run_parsed_requests();  // Their keys were computed with the old map.
   const redis::DatabaseMove move(engine_.exchange_databases(databases), databases,
-                                 engine_.hash_seed());
+                                 engine_.placement());
   for (const auto& [id, session] : *sessions_) session->swap_databases(move);
 }
 
@@ -205,6 +215,14 @@ void ShardAssembly::follow_view() {
   sessions_->reroute_blocking_pops();
   sessions_->pause().follow_view();
   if (change_feeds_->sources != nullptr) change_feeds_->sources->cluster_changed();
+  check_colocation();
+}
+
+void ShardAssembly::check_colocation() {
+  coordinator::ShardCluster* const cluster = engine_.shard_cluster();
+  if (!has_view_ || (cluster != nullptr && cluster->view() == nullptr)) return;
+  rule_changes_->check();
+  automatic_rules_.check();
 }
 
 // ---- turns
@@ -228,6 +246,7 @@ void ShardAssembly::end_turn() {
   if (outbox_->flush()) engine_.shard_cluster()->calls().flush();
   sessions_->flush();
   sessions_->pause().check_drains();
+  engine_.conditions().end_turn();
   if (recovered && search_->has_work()) engine_.loop().post([] {});  // continues in another turn
   relay_->end_turn();
 }
@@ -237,6 +256,8 @@ void ShardAssembly::every_second() {
   effects_->report_progress(redis::TurnEffects::Report::changes);
   batch_order_->forget_idle();
   engine_.statistics().sample_rates();
+  spanning_writes_->each_second();
+  check_colocation();
   // A key that other nodes filled while this one was down arrives by anti-entropy, which wakes no
   // blocked client. So all of them retry from time to time.
   constexpr unsigned kWakeEveryS = 5;

@@ -8,9 +8,9 @@ namespace quorate::storage {
 uint64_t AbsentKeys::ticket_of(const object::Key& key) {
   auto& [current, previous] = tickets_;
   if (current.size() == kRemembered) previous = std::exchange(current, {});
-  const auto [at, is_new] = current.try_emplace(id_of(key));
+  const auto [at, is_new] = current.try_emplace(key.id());
   if (!is_new) return at->second;
-  const auto old = previous.find(id_of(key));
+  const auto old = previous.find(key.id());
   at->second = old != previous.end() ? old->second : ++last_ticket_;
   return at->second;
 }
@@ -19,10 +19,10 @@ uint64_t AbsentKeys::ticket_of(const object::Key& key) {
 void AbsentKeys::note_removed(const object::Key& key, object::ActorId author, object::Hlc time) {
   constexpr size_t kPlaces = kRemembered / kRings, kRecent = 4;
   rings_.resize(kRings);
-  Ring& ring = rings_[id_of(key) % kRings];
+  Ring& ring = rings_[key.id() % kRings];
   for (size_t age = 1; age <= std::min(kRecent, ring.removals.size()); ++age) {
     Removed& recent = ring.removals[(ring.written - age) % kPlaces];
-    if (recent.id != id_of(key) || recent.author != author) continue;
+    if (recent.id != key.id() || recent.author != author) continue;
     recent.time = std::max(recent.time, time);
     return;
   }
@@ -30,7 +30,7 @@ void AbsentKeys::note_removed(const object::Key& key, object::ActorId author, ob
   Removed& oldest =
       place < ring.removals.size() ? ring.removals[place] : ring.removals.emplace_back();
   ring.forgotten = std::max(ring.forgotten, oldest.time);
-  oldest = {id_of(key), time, author};
+  oldest = {key.id(), time, author};
 }
 
 void AbsentKeys::note_unknown_removals(uint64_t now_ms) {
@@ -45,10 +45,10 @@ bool AbsentKeys::may_follow(object::ActorId author, object::Hlc time, const Mome
 bool AbsentKeys::may_be_removed_since(const object::Key& key, const Moment& moment) const {
   if (known_since_ > moment.time) return true;
   if (rings_.empty()) return false;
-  const Ring& ring = rings_[id_of(key) % kRings];
+  const Ring& ring = rings_[key.id() % kRings];
   return ring.forgotten + object::hlc_at(kSkewMs) > moment.time ||
          std::ranges::any_of(ring.removals, [&](const Removed& removal) {
-           return removal.id == id_of(key) && may_follow(removal.author, removal.time, moment);
+           return removal.id == key.id() && may_follow(removal.author, removal.time, moment);
          });
 }
 

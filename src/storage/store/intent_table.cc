@@ -107,19 +107,20 @@ bool IntentTable::apply(std::string_view updates) {
     const auto [id, record] = read_update(in);
     auto at = records_.lower_bound(id);
     if (at != records_.end() && at->first == id) {
-      index(at->second, Change::removed);
+      index(id.slot, at->second, Change::removed);
       at = records_.erase(at);
     }
-    if (!record.empty()) index(records_.emplace_hint(at, id, record)->second, Change::added);
+    if (!record.empty())
+      index(id.slot, records_.emplace_hint(at, id, record)->second, Change::added);
   }
   return true;
 }
 
-void IntentTable::index(std::string_view record, Change change) {
+void IntentTable::index(uint16_t slot, std::string_view record, Change change) {
   const auto intent = Intent::decode(record);
   if (!intent) return;
   for (const auto& [db, name] : intent->keys) {
-    const uint64_t key = object::key_hash(name, shape_.hash_seed) + db;
+    const uint64_t key = object::Key::in_slot(slot, name, db, shape_.hash_seed).id();
     if (change == Change::added) {
       ++keys_[key];
     } else if (--keys_[key] == 0) {

@@ -24,7 +24,7 @@ UndoLog::Undo& UndoLog::undo(const object::Key& key) {
 }
 
 void UndoLog::note_replaced(const object::Key& key, OwnedEntry before, bool was_dirty) {
-  if (!replaced_.insert(key.hash + key.db).second) {
+  if (!replaced_.insert(key.id()).second) {
     // A snapshot may have asked the table to keep the entry's collection.
     if (before != nullptr) core_.table().discard(std::move(before));
     return;
@@ -36,7 +36,7 @@ void UndoLog::note_replaced(const object::Key& key, OwnedEntry before, bool was_
 
 void UndoLog::note_element(const object::Key& key, const Entry& entry, std::string_view id,
                            const EntryState* before) {
-  if (replaced_.contains(key.hash + key.db)) return;
+  if (replaced_.contains(key.id())) return;
   Undo& undo = this->undo(key);
   undo.of_element = true;
   undo.id = id;

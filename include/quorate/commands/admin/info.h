@@ -19,6 +19,7 @@
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/commands/admin/info_section.h"
 #include "quorate/coordinator/replication/cluster_stats.h"
+#include "quorate/dispatch/colocation/spanning_writes.h"
 #include "quorate/dispatch/engine/engine_settings.h"
 #include "quorate/dispatch/engine/engine_statistics.h"
 #include "quorate/dispatch/engine/key_counts.h"
@@ -48,6 +49,9 @@ struct ShardStats {
   std::vector<uint64_t> cells;  // By database: the keys in memory, including tombstones.
   uint64_t dirty_bytes = 0, cold_keys = 0, table_bytes = 0;
   uint64_t siblings_seen = 0;
+  SpanningWrites::Remedy colocation_remedy;
+  uint64_t colocation_rules = 0, largest_slot_keys = 0;  // The latter is 0 without rules.
+  bool is_colocating = false;
   std::vector<runtime::ThreadStats> shard_threads, io_threads;
   uint64_t relayed_reads = 0, relayed_writes = 0, connection_moves = 0;
   uint64_t journal_bytes = 0, journal_segments = 0, journal_memory_bytes = 0, journal_syncs = 0;

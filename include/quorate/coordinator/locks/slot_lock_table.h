@@ -58,11 +58,10 @@ class SlotLockTable {
   // keep() locks the keys until unlock(), even after their slots are released. REQUIRES: the caller
   // has locked their slots.
   using KeyIds = std::vector<uint64_t>;
-  static uint64_t id_of(const object::Key& key) { return key.hash + key.db; }
   void keep(const KeyIds& keys);
   void unlock(const KeyIds& keys);
   bool kept(const object::Key& key) const {
-    return !key_locks_.empty() && key_locks_.contains(id_of(key));
+    return !key_locks_.empty() && key_locks_.contains(key.id());
   }
   // Whether a transaction has locked the key or its slot.
   bool taken(const object::Key& key) const {
@@ -106,7 +105,7 @@ class SlotLockTable {
   bool should_block_all() const { return all_locked_ || (!arrivals_.empty() && long_inside_ == 0); }
 
   std::unordered_map<uint16_t, SlotState> slots_;
-  boost::unordered_flat_map<uint64_t, KeyLock> key_locks_;  // by id_of()
+  boost::unordered_flat_map<uint64_t, KeyLock> key_locks_;  // by Key::id()
   // The state of the lock on all slots.
   unsigned inside_ = 0;        // commands in flight, and transactions that have arrived
   unsigned transactions_ = 0;  // only those transactions

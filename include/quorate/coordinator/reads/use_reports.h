@@ -5,7 +5,7 @@
 // them may be the coordinator after a failover. So do the coordinators of linked caches, whose
 // evictions remove the key here too. Reports are best effort, and a lost one is not sent again.
 //
-//     request = (db varint, key sized, uses varint) …          response: empty
+//     request = (location varint, key sized, uses varint) …          response: empty
 //
 // `uses` is what the LFU counter has grown by, as a number of uses. Thread: the shard's. See
 // docs/internals/eviction.md, "In a cluster".
@@ -50,7 +50,8 @@ class UseReports final : private storage::UseObserver {
   struct Use {
     size_t name_offset = 0, name_bytes = 0;  // in names_
     uint64_t uses = 0;
-    uint16_t slot = 0, db = 0;
+    uint16_t slot = 0;
+    uint32_t location = 0;
   };
 
   // storage::UseObserver

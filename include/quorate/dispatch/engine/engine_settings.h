@@ -26,6 +26,8 @@ struct EngineSettings {
   bool users_by_certificate = false;  // log clients in by their TLS certificate
   unsigned databases = 16;
   cluster::RegionSettings region;
+  std::vector<std::string> colocation_rules;  // `colocate`
+  bool auto_colocate = true;
   uint16_t sentinel_port = 0;  // 0: none
   std::string sentinel_master;
   cluster::EndpointType endpoint_type = cluster::EndpointType::ip;

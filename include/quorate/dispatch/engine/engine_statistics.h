@@ -18,6 +18,7 @@ namespace quorate::redis {
 struct EngineStatistics {
   uint64_t commands = 0, forwarded_commands = 0;
   uint64_t peer_commands = 0;  // run for other nodes
+  uint64_t spanning_writes = 0, relocated_keys = 0;
   uint64_t keyspace_hits = 0, keyspace_misses = 0;
   uint64_t input_bytes = 0, output_bytes = 0;
   uint64_t reads = 0, writes = 0;  // on client connections

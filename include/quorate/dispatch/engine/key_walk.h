@@ -36,7 +36,8 @@ class ShardEngine;
 // The position of a key in the order. It fits into a cursor (scan_cursor.h).
 using Position = uint64_t;
 inline constexpr unsigned kSlotBits = 14;
-inline constexpr unsigned kPrefixBits = kCursorPlaceBits - kSlotBits;
+inline constexpr unsigned kScanPassBits = 5;  // They follow the position (scan_pass.h).
+inline constexpr unsigned kPrefixBits = kCursorPlaceBits - kSlotBits - kScanPassBits;
 inline constexpr unsigned kDroppedBits = 64 - kPrefixBits;
 inline constexpr Position kWalkEnd = static_cast<Position>(object::kSlots) << kPrefixBits;
 
@@ -46,6 +47,10 @@ constexpr Position position_of(uint16_t slot, uint64_t hash) {
 }
 constexpr uint16_t slot_of(Position position) {
   return static_cast<uint16_t>(position >> kPrefixBits);
+}
+constexpr Position position_in(uint64_t cursor) { return place_in(cursor) >> kScanPassBits; }
+constexpr uint64_t cursor_at_slot(unsigned slot) {
+  return cursor_at_beginning(slot_begin(slot) << kScanPassBits);
 }
 // The lowest hash at `position`.
 constexpr uint64_t hash_of(Position position) { return position << kDroppedBits; }

@@ -32,6 +32,15 @@
 
 namespace quorate::redis {
 
+// Appends about `bytes_max` of the elements to `listed`, beginning at the id `from`, or at the
+// first one. Returns where the next part begins. A block that has grown meanwhile may be listed
+// twice.
+std::string list_elements(coordinator::KeySpace& space, const storage::Collection& elements,
+                          std::string_view from, size_t bytes_max, std::string& listed);
+// Adds such a list to a key, and gives it that expiry. No listener is notified of the elements.
+void add_listed_elements(coordinator::KeySpace& space, std::string_view listed, uint64_t expiry_ms,
+                         coordinator::KeyRef& to);
+
 class RemoteKeys {
  public:
   using Words = std::vector<std::string>;
@@ -96,9 +105,6 @@ class RemoteKeys {
   };
 
   RemoteKeys() = default;
-  static std::string list_elements(coordinator::KeySpace& space,
-                                   const storage::Collection& elements, const Content& content,
-                                   std::string& listed);
 
   size_t host_ = 0;
   std::vector<RemoteKey> keys_;  // by key

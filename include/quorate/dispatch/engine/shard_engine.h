@@ -28,10 +28,12 @@
 #include "quorate/dispatch/engine/connected_clients.h"
 #include "quorate/dispatch/engine/engine_settings.h"
 #include "quorate/dispatch/engine/engine_statistics.h"
+#include "quorate/dispatch/engine/key_placement.h"
 #include "quorate/dispatch/engine/replication_role.h"
 #include "quorate/dispatch/engine/request.h"
 #include "quorate/dispatch/engine/server_control.h"
 #include "quorate/dispatch/engine/shard_handle.h"
+#include "quorate/dispatch/engine/turn_conditions.h"
 #include "quorate/object/context_token.h"
 #include "quorate/protocol/table/command.h"
 #include "quorate/protocol/table/command_table.h"
@@ -57,18 +59,21 @@ class CommandRunner;
 class CommandTimes;
 class FunctionLibraries;
 class KeyEvents;
+class KeyMover;
 class KeyWaits;
 class Outbox;
 class PeerKeyWaits;
 class RedirectTargets;
 class RemoteKeys;
 class ReplicationStream;
+class RuleChanges;
 class ScriptLibrary;
 class Session;
 class SessionTable;
 class ShardRegions;
 class ShardSearch;
 class SnapshotParticipant;
+class SpanningWrites;
 class Subscriptions;
 class Tracking;
 class TrackingFeed;
@@ -106,6 +111,9 @@ class ShardEngine {
     SessionTable* sessions = nullptr;
     ConnectedClients* clients = nullptr;
     SnapshotParticipant* snapshots = nullptr;
+    KeyMover* key_mover = nullptr;
+    RuleChanges* rule_changes = nullptr;
+    SpanningWrites* spanning_writes = nullptr;
     ShardSearch* search = nullptr;
     runtime::StreamRelay* relay = nullptr;
     runtime::Connector* connector = nullptr;  // for MIGRATE, which is refused without it
@@ -173,6 +181,7 @@ class ShardEngine {
 
   // Owns the coroutines of this shard that nothing awaits.
   runtime::AsyncSet& coroutines() { return coroutines_; }
+  TurnConditions& conditions() { return conditions_; }
   // Ends when replies may show all changes that this shard has made so far.
   runtime::Async<bool> await_commit();
   // Calls `task` once after the delay, unless the engine is destroyed first.
@@ -224,17 +233,22 @@ class ShardEngine {
   // Maps the database numbers that clients select to those under which keys are stored (SWAPDB).
   const cluster::DatabaseMap& databases() const { return databases_; }
   uint64_t hash_seed() const { return hash_seed_; }
+  KeyPlacement& placement() { return placement_; }
+  const KeyPlacement& placement() const { return placement_; }
   // Returns the i-th key of a command. `indexes` is the result of keys_of(), and `db` is the stored
   // number of the selected database.
   object::Key key_at(const CommandSpec& spec, Args args, const KeyIndexes& indexes, size_t i,
                      uint16_t db) const {
+    return placement_.key(args[indexes[i]], database_of_key(spec, args, i, db));
+  }
+  uint16_t database_of_key(const CommandSpec& spec, Args args, size_t i, uint16_t db) const {
     if (i == 1 && spec.second_database != nullptr) [[unlikely]] {
       const int64_t named = spec.second_database(args, databases_.shown(db));
       if (named >= 0 && named < static_cast<int64_t>(settings_.databases)) {
         db = static_cast<uint16_t>(databases_.stored(named));
       }
     }
-    return object::Key::of(args[indexes[i]], db, hash_seed_);
+    return db;
   }
 
   // ---- services
@@ -260,6 +274,9 @@ class ShardEngine {
   CommandTimes& times() { return *services_.times; }
   ChangeFeeds& change_feeds() { return *services_.change_feeds; }
   SnapshotParticipant& snapshots() { return *services_.snapshots; }
+  KeyMover& key_mover() { return *services_.key_mover; }
+  RuleChanges& rule_changes() { return *services_.rule_changes; }
+  SpanningWrites& spanning_writes() { return *services_.spanning_writes; }
   ShardSearch& search() { return *services_.search; }
   runtime::StreamRelay& relay() { return *services_.relay; }
   // REQUIRES, of both: shard_cluster() is not null.
@@ -282,6 +299,7 @@ class ShardEngine {
   coordinator::ShardCluster* shard_cluster_ = nullptr;
   unsigned shard_;
   uint64_t hash_seed_;
+  KeyPlacement placement_{hash_seed_};
   object::ContextSeal context_seal_{0};
   EngineSettings settings_;
   EngineStatistics statistics_;
@@ -297,6 +315,7 @@ class ShardEngine {
   std::unique_ptr<runtime::Timer> journal_retry_;
   boost::unordered_flat_map<uint64_t, std::unique_ptr<runtime::Timer>> delayed_;
   uint64_t next_delayed_ = 0;
+  TurnConditions conditions_{loop_};
   runtime::AsyncSet coroutines_;
 };
 

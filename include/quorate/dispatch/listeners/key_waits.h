@@ -65,8 +65,9 @@ class KeyWaits final : private coordinator::KeyListener {
   size_t keys() const { return waited_.size(); }
 
  private:
-  using Name = std::pair<uint16_t, std::string>;
-  using NameView = std::pair<uint16_t, std::string_view>;
+  using Name = std::pair<uint32_t, std::string>;
+  using NameView = std::pair<uint32_t, std::string_view>;
+  static NameView name_of(const object::Key& key) { return {key.slot << 16 | key.db, key.name}; }
   // The hash is transparent, so looking up a changed key does not copy its name.
   struct NameHash {
     using is_transparent = void;

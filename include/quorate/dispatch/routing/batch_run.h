@@ -146,6 +146,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   // Like start_locked(), but the caller must keep the replies back until the changes have
   // committed.
   void run_locked();
+  // Whether a request names a key in a slot that the colocation rules no longer give it.
+  bool has_obsolete_key() const;
   // For requests that have run elsewhere: these two set the replies from a response, in which each
   // is sized, or set one error for all requests.
   void read_replies(object::ByteReader& in);

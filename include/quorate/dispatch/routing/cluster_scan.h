@@ -18,6 +18,7 @@
 
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/dispatch/engine/key_walk.h"
+#include "quorate/dispatch/engine/scan_pass.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/gathered_reply.h"
 #include "quorate/dispatch/routing/request_copies.h"
@@ -57,6 +58,7 @@ class ClusterScan {
   ShardEngine& engine_;
   RequestCopies request_;
   Finish finish_;
+  ScanPass pass_;
   uint64_t wanted_ = 0;                   // the COUNT option
   uint64_t cursor_ = 0;                   // everything before it has been scanned
   unsigned run_begin_ = 0, run_end_ = 0;  // the slots of the current run

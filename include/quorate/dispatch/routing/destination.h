@@ -10,7 +10,7 @@
 namespace quorate::redis {
 
 // Returns a hash of the key and its database, which is the same for equal keys.
-inline uint64_t key_number(const object::Key& key) { return key.hash + key.db; }
+inline uint64_t key_number(const object::Key& key) { return key.id(); }
 
 struct Destination {
   std::optional<object::NodeId> node;  // empty for this node

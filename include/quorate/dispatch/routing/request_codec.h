@@ -1,9 +1,10 @@
 // This is the encoding of a request that is sent to another node, or kept to run later.
 //
-//   request = db varint, flags u8, quorums, origin, user, argc varint, length-prefixed arguments
+//   request = db varint, flags u8, quorums, origin, user, slots, argc varint, sized arguments
 //   quorums = nothing, or R u8, W u8 if a flag says so; 0 means the cluster's value
 //   origin  = nothing, or Request::origin as a varint if a flag says so
 //   user    = nothing, or Request::restricted_as as a varint if a flag says so
+//   slots   = nothing, or a count and the slot of each key if a flag says that one is colocated
 //
 // Decoding validates all input. Thread: any.
 #pragma once

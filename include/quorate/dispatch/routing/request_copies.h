@@ -75,6 +75,10 @@ class RequestCopies {
     for (Item& item : items_) item.request.db = move(item.request.db);
     for (object::Key& key : keys_) key = move(key);
   }
+  // The same after a change of the colocation rules.
+  void follow_rules(const KeyPlacement& placement) {
+    for (object::Key& key : keys_) key = placement.key(key.name, key.db);
+  }
 
   size_t size() const { return items_.size(); }
   size_t memory_bytes() const {

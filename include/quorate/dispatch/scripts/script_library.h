@@ -57,7 +57,8 @@ struct Script {
   // Which keys the script has used so far. `any` means that it has used keys other than its
   // declared keys and those stored together with them; later runs then lock more from the start.
   enum class Reach : uint8_t { unknown, declared, any };
-  Reach reach = Reach::unknown;
+  // Calls with a hash tag or a colocation rule have their own, because they usually keep to a slot.
+  Reach reach = Reach::unknown, reach_with_tag = Reach::unknown;
   // ScriptLibrary maintains these for an evictable script: its position in the LRU list, and how
   // many evictable scripts had been added when it was last sent to all shards.
   std::optional<std::list<Script*>::iterator> lru_place;

@@ -9,7 +9,7 @@
 // on the owners of their keys (LockedCommands). In a cluster it locks the declared keys on
 // their nodes (TransactionCoordinator), and each other key when it is first used. Two scripts with
 // undeclared keys could deadlock, so they run one at a time, under a cluster-wide script lock.
-// Later runs of a script that has left its shard lock from the start.
+// Later runs of a script that has left its shard lock from the start, unless they have a hash tag.
 //
 // A long script yields regularly, so that SCRIPT KILL can run. Once it exceeds
 // busy-reply-threshold, other clients get -BUSY.
@@ -30,6 +30,7 @@
 #include <vector>
 
 #include "quorate/coordinator/locks/slot_lock.h"
+#include "quorate/dispatch/colocation/spanning_writes.h"
 #include "quorate/dispatch/engine/client_state.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/monitor.h"
@@ -111,6 +112,8 @@ class ScriptRun final : public ScriptServer {
   }
   bool is_irrevocable() const { return effects_ == Effects::irrevocable; }
   void note(Effects effects) { effects_ = std::max(effects_, effects); }
+  bool has_tag() const { return !request_.keys.empty() && is_tagged(request_.keys[0]); }
+  Script::Reach& reach() const { return has_tag() ? script_->reach_with_tag : script_->reach; }
   bool must_lock_first() const;
   bool needs_script_lock() const;
   bool call_leaves_shard() const;
@@ -129,11 +132,11 @@ class ScriptRun final : public ScriptServer {
   runtime::Async<std::string> deferred_reply();
   runtime::Async<bool> await_slice();
 
-  const char* refusal(const CommandSpec* spec) const;
   const char* load_keys(const CommandSpec& spec);
   bool is_declared(const object::Key& key) const;
   bool is_available(const object::Key& key);
   bool is_available_without_lock(const object::Key& key);
+  bool meets_moving_keys(const CommandSpec& spec);
   void wait_for_call(const Request& call);
   bool must_lock_for(const CommandSpec& spec) const;
   bool is_slow_to_undo(const Request& call) const;
@@ -158,6 +161,7 @@ class ScriptRun final : public ScriptServer {
   int keys_ = LUA_NOREF, arguments_ = LUA_NOREF;      // KEYS and ARGV while the script waits
   std::shared_ptr<coordinator::SlotLock> slot_lock_;  // on a lone node
   std::shared_ptr<TransactionCoordinator> transaction_;
+  ScriptKeys used_keys_;
   bool has_script_lock_ = false;
   bool uses_undeclared_ = false;  // It has used keys outside the slots of its declared keys.
   State state_ = State::runnable;

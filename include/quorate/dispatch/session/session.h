@@ -144,7 +144,6 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   void release_idle_memory();
 
  private:
-  bool may_run_here(const CommandSpec& spec, const object::Key& key) const;
   void run_buffered_input();
   size_t run_batches(std::string_view input, size_t enough);
   size_t run_batch(std::string_view input);

@@ -20,6 +20,7 @@
 #include "quorate/dispatch/session/client_pause.h"
 #include "quorate/dispatch/session/completed_scripts.h"
 #include "quorate/dispatch/session/definition_refresh.h"
+#include "quorate/dispatch/session/placement_gate.h"
 #include "quorate/dispatch/session/session.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/stream.h"
@@ -52,6 +53,7 @@ class SessionTable final : public ConnectedClients {
   ClientPause& pause() { return pause_; }
   const ClientPause& pause() const { return pause_; }
   DefinitionRefresh& definitions() { return definitions_; }
+  PlacementGate& gate() { return gate_; }
 
   // ConnectedClients
   const ClientState* state_of(uint64_t id) const override;
@@ -123,6 +125,7 @@ class SessionTable final : public ConnectedClients {
   std::vector<std::shared_ptr<Session>> to_flush_, flushing_;
   ClientPause pause_;
   DefinitionRefresh definitions_{engine_};
+  PlacementGate gate_{engine_};
   CompletedScripts completed_scripts_;
   runtime::Task drained_;  // null unless a drain is under way
   std::unique_ptr<runtime::Timer> drain_deadline_;

@@ -119,8 +119,10 @@ class TransactionCoordinator {
     refused_ = true;
     return end();
   }
+  void refuse_commit() { refused_ = true; }
   // Whether a participant has refused a step, or has not responded.
   bool was_refused() const { return refused_; }
+  bool is_loose() const { return is_loose_; }
   // Notes an effect outside run() that an abort cannot undo.
   void note_change() { note(Effects::irrevocable); }
 

@@ -142,6 +142,7 @@ class TransactionParticipant {
   TransactionRecords& records() { return records_; }
   // Whether a transaction is being completed after a failure, which may take long.
   bool is_recovering() const;
+  const auto& branches() const { return branches_; }
 
  private:
   using Branch = TransactionBranch;

@@ -28,6 +28,8 @@ enum class CommandCode : uint8_t {
   dyn_dump,
   dyn_exec,
   dyn_guest,
+  dyn_relocate,
+  dyn_unmoved,
   dyn_remove,
   dyn_restore,
   dyn_version,

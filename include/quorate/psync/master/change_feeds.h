@@ -40,7 +40,7 @@ struct ChangesRequest {
   bool copying = false;
   bool pieces_paused = false;
   std::vector<uint16_t> all = {};
-  std::vector<std::pair<uint16_t, std::string>> keys = {};
+  std::vector<std::pair<uint64_t, std::string>> keys = {};  // with their locations
   std::optional<object::SlotSet> slots = {};
 
   std::string encode() const;

@@ -74,6 +74,7 @@ class ReplicationStream {
   void write_rdb();
   void on_rdb_written(runtime::Result<std::shared_ptr<runtime::File>> rdb);
 
+  void send_whole(uint16_t db, std::string name);
   void on_batch(unsigned shard, size_t source, const ShardChanges::Batch& batch);
   void append(const ShardChanges::Batch& batch);
   void append(std::initializer_list<std::string_view> command);

@@ -55,6 +55,8 @@ class ShardChanges {
     std::vector<uint16_t> flushed;  // The databases in which slots were flushed.
     bool lost = false;  // Changes are missing, for example because slots have moved to other nodes.
     size_t bytes = 0;
+    // These keys of database 0 have left their slots. The owners of the new slots must send them.
+    std::vector<std::string> moved = {};
   };
   using Send = std::function<void(Batch)>;
 

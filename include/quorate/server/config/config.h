@@ -212,6 +212,8 @@ struct Config {
   bool read_leases = true;
   uint32_t siblings_max = 64;
   std::vector<cluster::ConflictRule> conflict_rules;
+  std::vector<std::string> colocation_rules;
+  bool auto_colocate = true;
   cluster::RegionSettings region;
 
   // The values of known directives that have no effect here, by name. An absent one has Redis's

@@ -10,6 +10,7 @@
 
 #include <memory>
 
+#include "quorate/dispatch/colocation/automatic_rules.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/regions/link_connector.h"
@@ -45,6 +46,7 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   void apply_databases(const cluster::DatabaseMap& databases);
   void advise_on_cluster_mode();
   void follow_view();
+  void check_colocation();
 
   // A member may use those before it in its destructor.
   redis::ShardEngine engine_;
@@ -72,6 +74,10 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   std::unique_ptr<redis::SnapshotParticipant> snapshots_;
   std::unique_ptr<redis::ShardSearch> search_;
   std::unique_ptr<redis::ShardRegions> regions_;  // null before serve_peers()
+  std::unique_ptr<redis::KeyMover> key_mover_;
+  std::unique_ptr<redis::RuleChanges> rule_changes_;
+  std::unique_ptr<redis::SpanningWrites> spanning_writes_;
+  redis::AutomaticRules automatic_rules_{engine_};
   bool has_view_ = false;
   unsigned seconds_ = 0;
   std::unique_ptr<runtime::Timer> second_timer_;

@@ -30,7 +30,7 @@ class AbsentKeys {
   bool end_ticket(const object::Key& key) {
     if (tickets_[0].empty() && tickets_[1].empty()) [[likely]]
       return false;
-    return tickets_[0].erase(id_of(key)) + tickets_[1].erase(id_of(key)) != 0;
+    return tickets_[0].erase(key.id()) + tickets_[1].erase(key.id()) != 0;
   }
 
   void note_removed(const object::Key& key, object::ActorId author, object::Hlc time);
@@ -66,8 +66,6 @@ class AbsentKeys {
     uint64_t written = 0;
     object::Hlc forgotten = 0;  // the latest that it no longer has
   };
-
-  static uint64_t id_of(const object::Key& key) { return key.hash + key.db; }
 
   const object::ActorTable& actors_;
   std::array<Tickets, 2> tickets_;  // the current generation, and the previous one

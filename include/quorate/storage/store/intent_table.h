@@ -75,9 +75,7 @@ class IntentTable {
   const Records& all() const { return records_; }
   // Returns an empty text if there is no such record.
   std::string_view find(const RecordId& id) const;
-  bool names(const object::Key& key) const {
-    return !keys_.empty() && keys_.contains(key.hash + key.db);
-  }
+  bool names(const object::Key& key) const { return !keys_.empty() && keys_.contains(key.id()); }
   bool has_intent_in(uint16_t slot) const;
 
   // Appends the update that stores the record, or erases it if `record` is empty.
@@ -90,7 +88,7 @@ class IntentTable {
  private:
   enum class Change : uint8_t { added, removed };
 
-  void index(std::string_view record, Change change);
+  void index(uint16_t slot, std::string_view record, Change change);
 
   const StoreShape shape_;
   Records records_;

@@ -1,0 +1,35 @@
+// AutomaticRules adds the colocation rules that no client has asked for: those of the directive
+// `colocate`, once after each start, and those for job queues under `auto-colocate`. It also warns
+// when the cluster outgrows its replicas while writes span slots. Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+
+namespace quorate::redis {
+
+class AutomaticRules {
+ public:
+  explicit AutomaticRules(ShardEngine& engine) : engine_(engine) {}
+
+  // Call it for each view, and once a second.
+  void check();
+
+ private:
+  using Rules = std::vector<std::string>;
+
+  void warn_of_growth();
+  Rules missing_configured_rules();
+  Rules rules_for_queues();
+  bool is_small(const std::string& prefix);
+  runtime::Async<bool> add(Rules rules, std::string reason);
+
+  ShardEngine& engine_;
+  bool has_configured_rules_ = false, has_outgrown_replicas_ = false;
+  uint64_t next_attempt_us_ = 0, backoff_us_ = 0;
+};
+
+}  // namespace quorate::redis

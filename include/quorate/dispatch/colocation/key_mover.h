@@ -1,0 +1,59 @@
+// KeyMover makes requests wait while the colocation rules change, and moves each key before its
+// first use (docs/internals/colocation.md).
+//
+// No request writes an old copy once the keys are moving. So a key that has moved stays moved, and
+// any shard may remember that. Thread: the shard's.
+#pragma once
+
+#include <array>
+#include <boost/unordered/unordered_flat_set.hpp>
+#include <cstdint>
+#include <functional>
+#include <set>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+
+namespace quorate::redis {
+
+class KeyMover {
+ public:
+  using Names = std::vector<std::string>;
+  enum class Caller : uint8_t {
+    client,  // Its request has not begun, and holds no lock.
+    script,  // It is running, and holds the script lock or all slots of a lone node.
+  };
+
+  explicit KeyMover(ShardEngine& engine) : engine_(engine) {}
+
+  // Whether the caller may use the key without prepare().
+  bool is_usable(const object::Key& key, Caller caller);
+  // Ends when it may use these keys, whose slots it must then compute again. A client also waits
+  // while the rules are closed. An error is the text of the client's reply.
+  runtime::Async<runtime::Status> prepare(std::span<const object::Key> keys, Caller caller);
+  // Moves the keys of a pipelined request together with those of the next prepare().
+  void expect(std::span<const object::Key> keys);
+  // Moves all keys that remain. REQUIRES: the keys are moving.
+  runtime::Async<runtime::Status> sweep();
+
+ private:
+  bool must_wait(Caller caller) const;
+  bool has_moved(std::string_view name);
+  void note_moved(uint64_t change, const Names& names);
+  runtime::Async<runtime::Status> prepare_names(Names names, Caller caller);
+  runtime::Async<runtime::Status> move(Names names, Caller caller);
+  runtime::Async<runtime::Status> move_with_others(Names names);
+  runtime::Async<bool> move_wanted();
+
+  ShardEngine& engine_;
+  uint64_t change_ = 0;  // `moved_` belongs to this change of the rules.
+  std::array<boost::unordered_flat_set<uint64_t>, 2>
+      moved_;  // the hashes of keys, in two generations
+  std::set<std::string> wanted_;
+  std::vector<std::function<void(runtime::Status)>> waiters_;  // for the keys in `wanted_`
+  bool is_moving_wanted_ = false;
+};
+
+}  // namespace quorate::redis

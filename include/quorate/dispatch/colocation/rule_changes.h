@@ -1,0 +1,60 @@
+// RuleChanges takes a change of the colocation rules through its stages
+// (docs/internals/colocation.md, "Changing the rules").
+//
+// The shard that begins a change closes the rules on all members, and commits that the keys move.
+// Any node cancels a change that stays closed. The coordinator of slot 0 completes one that is
+// moving. So no change depends on the node that has begun it. Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+
+namespace quorate::redis {
+
+class MemberSteps;
+
+class RuleChanges {
+ public:
+  // Computes the new rules from the present ones. An error is the text after "ERR ".
+  using Edit =
+      std::function<runtime::Result<cluster::ColocationRules>(const cluster::ColocationRules&)>;
+  // Enters Phase::closed, and returns whether this shard's requests in flight have ended in time.
+  using Drain = std::function<runtime::Async<bool>()>;
+
+  RuleChanges(ShardEngine& engine, Drain drain);
+  ~RuleChanges();
+  RuleChanges(const RuleChanges&) = delete;
+  RuleChanges& operator=(const RuleChanges&) = delete;
+
+  // REQUIRES: `calls` outlives this object.
+  void serve(cluster::PeerCalls& calls);
+  // Continues an unfinished change. Call it for each view, and once a second.
+  void check();
+
+  // Fails if no change can begin now. An error of these two is the text of the client's reply.
+  runtime::Status may_begin() const;
+  // Ends when all keys have moved.
+  runtime::Async<runtime::Status> change(Edit edit);
+  // Ends when the responding members have synced their journals.
+  runtime::Async<bool> sync_members();
+  MemberSteps& steps() { return *steps_; }
+
+ private:
+  using Decision = runtime::Result<cluster::Colocation>;
+
+  runtime::Async<Decision> begin(cluster::ColocationRules next);
+  runtime::Async<Decision> decide(cluster::Colocation from, cluster::Colocation to);
+  runtime::Async<Decision> decide_and_publish(cluster::Colocation from, cluster::Colocation to);
+  runtime::Async<bool> await_later_than(uint64_t version, uint64_t timeout_us);
+  bool has_work() const;
+  runtime::Async<bool> finish_change();
+
+  ShardEngine& engine_;
+  const std::unique_ptr<MemberSteps> steps_;
+  bool is_finishing_ = false;
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,69 @@
+// SpanningWrites counts the writes whose keys are in several slots, and finds the colocation rules
+// that would keep them together. Its counts halve every ten seconds. Thread: the shard's.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/dispatch/engine/engine_statistics.h"
+#include "quorate/dispatch/engine/request.h"
+
+namespace quorate::redis {
+
+// Whether the key has a hash tag, its own or that of a rule.
+inline bool is_tagged(const object::Key& key) {
+  return key.name.contains('{') || key.is_colocated();
+}
+
+// What the keys that a script has used have in common with its declared keys.
+class ScriptKeys {
+ public:
+  void note(std::span<const object::Key> declared, const object::Key& used);
+
+ private:
+  friend class SpanningWrites;
+
+  size_t shared_bytes_ = SIZE_MAX;  // with the first declared key
+  bool spans_slots_ = false, has_undeclared_slot_ = false;
+};
+
+class SpanningWrites {
+ public:
+  struct Remedy {
+    uint64_t writes = 0;  // about so many have needed it recently
+    std::string rule = {};
+  };
+
+  explicit SpanningWrites(EngineStatistics& statistics) : statistics_(statistics) {}
+
+  // Ignores scripts, which note_script() counts where they run.
+  void note(const Request& request);
+  void note_script(const Request& request, const ScriptKeys& keys);
+  void each_second();
+
+  // Returns the rule that most writes need, which is empty if their keys are unrelated.
+  Remedy remedy() const;
+  // Returns the prefixes of the scripts that often use undeclared keys in other slots.
+  std::vector<std::string> queues() const;
+  // The rules have changed.
+  void forget() {
+    remedies_.clear();
+    queues_.clear();
+  }
+
+ private:
+  using Counts = std::map<std::string, uint64_t, std::less<>>;
+
+  bool count_and_sample();
+
+  EngineStatistics& statistics_;
+  Counts remedies_, queues_;
+  uint64_t seconds_ = 0, sample_ = 1;
+};
+
+}  // namespace quorate::redis

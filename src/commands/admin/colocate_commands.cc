@@ -1,0 +1,66 @@
+// DYN.COLOCATE adds, lists and removes colocation rules (docs/using/colocation.md).
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/colocation/rule_changes.h"
+#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/protocol/table/command_table.h"
+
+namespace quorate::redis {
+namespace {
+
+runtime::Async<bool> change_rules(ShardEngine& engine, RuleChanges::Edit edit, Finish finish) {
+  runtime::Async<bool> handler_returns = runtime::yield(engine.loop());
+  co_await handler_returns;
+  runtime::Async<runtime::Status> changing = engine.rule_changes().change(std::move(edit));
+  const runtime::Status status = co_await changing;
+  finish([&](ReplyWriter& reply) {
+    if (!status) return reply.error(status.error().message);
+    reply.ok();
+  });
+  co_return true;
+}
+
+void dyn_colocate_command(CommandContext& context) {
+  const Args args = context.args;
+  ShardEngine& engine = context.engine;
+  if (same_name(args[1], "LIST") && args.size() == 2) {
+    const cluster::Colocation& state = engine.placement().state();
+    const auto& rules =
+        (state.stage == cluster::Colocation::Stage::closed ? state.rules : state.next_rules).all();
+    context.reply.array(rules.size());
+    for (const std::string& rule : rules) context.reply.bulk(rule);
+    return;
+  }
+  const bool adds = same_name(args[1], "ADD");
+  if (args.size() == 2 || (!adds && !same_name(args[1], "REMOVE")))
+    return context.reply.error(kSyntaxError);
+  if (adds && engine.settings().redirects) {
+    return context.reply.error(
+        "ERR 'cluster-enabled yes' excludes colocation rules: use hash tags");
+  }
+  auto edit = [adds, words = std::vector<std::string>(args.begin() + 2, args.end())](
+                  const cluster::ColocationRules& rules) {
+    return adds ? rules.with(words) : rules.without(words);
+  };
+  engine.coroutines().start(change_rules(engine, std::move(edit), context.defer()));
+}
+
+// ---- the table's entries
+
+constexpr CommandSpec kColocateCommands[] = {
+    CommandSpec("dyn.colocate", -2,
+                command_flag::kAdmin | command_flag::kNoScript | command_flag::kNoMulti, {},
+                &dyn_colocate_command, "action<ADD|REMOVE|LIST> rule?*", "0.14.0",
+                "O(N) for N keys in database 0, in slices; LIST is O(1)",
+                "Adds, removes or lists the rules that keep related keys in one slot."),
+};
+
+}  // namespace
+
+void register_colocate_commands(CommandTable& table) {
+  table.add(command_group::kDynamo, 0, kColocateCommands);
+}
+
+}  // namespace quorate::redis

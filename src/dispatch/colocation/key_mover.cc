@@ -1,0 +1,176 @@
+#include "quorate/dispatch/colocation/key_mover.h"
+
+#include <utility>
+
+#include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/protocol/resp/reply_reader.h"
+
+#include "dispatch/colocation/move_transaction.h"
+
+namespace quorate::redis {
+namespace {
+
+using runtime::Async;
+using runtime::Status;
+using Phase = KeyPlacement::Phase;
+
+constexpr uint64_t kPrepareTimeoutUs = 5'000'000, kMoveRetryUs = 20'000;
+constexpr size_t kRememberedKeys = 32'768;
+
+// Appends a page of the keys that are still in their old slots, and returns the next cursor.
+Async<runtime::Result<uint64_t>> list_unmoved(ShardEngine& engine, uint64_t cursor,
+                                              KeyMover::Names& names) {
+  const std::string cursor_text = std::to_string(cursor);
+  const std::array<std::string_view, 4> args{"dyn.unmoved", cursor_text, "COUNT", "2048"};
+  const Request request{
+      .spec = engine.commands().find(args), .args = args, .keys = {}, .by_internal_client = true};
+  OutputBuffer reply;
+  if (engine.clustered()) {
+    const runtime::Signal replied;
+    reply_from_cluster(engine, request, nullptr,
+                       finish_into(reply, request.protocol, replied.sender()));
+    co_await replied;
+  } else {
+    Async<bool> scanning = engine.runner().run_to_end(request, reply, nullptr);
+    co_await scanning;
+  }
+  Async<bool> clients = runtime::yield(engine.loop());
+  co_await clients;
+  const auto page = ScanPage::parse(reply.view());
+  if (!page) co_return runtime::fail(std::string(reason_of(reply.view())));
+  for (ReplyReader keys(page->keys); !keys.finished();) names.emplace_back(keys.bulk());
+  co_return page->cursor;
+}
+
+}  // namespace
+
+// ---- what is known
+
+// A running script goes on with the old slots until all members have drained their requests.
+bool KeyMover::must_wait(Caller caller) const {
+  const KeyPlacement& placement = engine_.placement();
+  return caller == Caller::script ? placement.is_sealed() : placement.phase() < Phase::moving;
+}
+
+bool KeyMover::is_usable(const object::Key& key, Caller caller) {
+  const KeyPlacement& placement = engine_.placement();
+  if (!placement.moves(key) || placement.phase() == Phase::closing) return true;
+  return placement.phase() == Phase::moving ? has_moved(key.name) : !must_wait(caller);
+}
+
+// A shard that could reply to a read of the old copy needs no transaction to see that it is gone.
+bool KeyMover::has_moved(std::string_view name) {
+  const object::Key old_copy = engine_.placement().old_copy(name);
+  const bool is_remembered = moved_[0].contains(old_copy.hash) || moved_[1].contains(old_copy.hash);
+  if (is_remembered && change_ == engine_.placement().state().change) return true;
+  if (!engine_.coordinator().ready({&old_copy, 1})) return false;
+  constexpr auto kCertainty = coordinator::Admission::Certainty::to_reply;
+  return !storage::is_visible(engine_.store().find(old_copy)) &&
+         (!engine_.clustered() ||
+          engine_.shard_cluster()->admission().is_current(old_copy, kCertainty));
+}
+
+void KeyMover::note_moved(uint64_t change, const Names& names) {
+  if (std::exchange(change_, change) != change) moved_ = {};
+  for (const std::string& name : names) {
+    if (moved_[0].size() == kRememberedKeys) moved_[1] = std::exchange(moved_[0], {});
+    moved_[0].insert(object::key_hash(name, engine_.hash_seed()));
+  }
+}
+
+// ---- the keys of requests
+
+Async<Status> KeyMover::prepare(std::span<const object::Key> keys, Caller caller) {
+  std::set<std::string> names;
+  for (const object::Key& key : keys) {
+    if (key.db == 0) names.emplace(key.name);
+  }
+  return prepare_names({names.begin(), names.end()}, caller);
+}
+
+Async<Status> KeyMover::prepare_names(Names names, Caller caller) {
+  const KeyPlacement& placement = engine_.placement();
+  const runtime::Clock& clock = engine_.loop().clock();
+  Status status = runtime::fail(kKeysAreMoving);
+  for (const uint64_t deadline_us = clock.monotonic_us() + kPrepareTimeoutUs;;) {
+    Names unmoved = names;
+    std::erase_if(unmoved, [&](const std::string& name) {
+      return is_usable(placement.key(name, 0), caller);
+    });
+    if (unmoved.empty() && (caller == Caller::script || !must_wait(caller))) co_return Status();
+    if (clock.monotonic_us() >= deadline_us) co_return status;
+    if (must_wait(caller)) {
+      Async<bool> opening =
+          engine_.conditions().until([=, this] { return !must_wait(caller); }, kPrepareTimeoutUs);
+      co_await opening;
+      continue;
+    }
+    const uint64_t version = placement.state().version();
+    Async<Status> moving =
+        caller == Caller::script ? move(unmoved, caller) : move_with_others(unmoved);
+    Status moved = co_await moving;
+    if (version != placement.state().version()) continue;
+    if (moved) co_return moved;
+    status = std::move(moved);
+    Async<bool> pause = runtime::delay(engine_.loop(), kMoveRetryUs);
+    co_await pause;
+  }
+}
+
+void KeyMover::expect(std::span<const object::Key> keys) {
+  for (const object::Key& key : keys) {
+    if (wanted_.size() < kRememberedKeys && !is_usable(key, Caller::client))
+      wanted_.emplace(key.name);
+  }
+}
+
+Async<Status> KeyMover::move_with_others(Names names) {
+  const runtime::Future<Status> moved(engine_.loop());
+  wanted_.insert(names.begin(), names.end());
+  waiters_.emplace_back(moved.setter());
+  if (!std::exchange(is_moving_wanted_, true)) engine_.coroutines().start(move_wanted());
+  co_return co_await moved;
+}
+
+Async<bool> KeyMover::move_wanted() {
+  while (!waiters_.empty()) {
+    Async<bool> other_requests = runtime::yield(engine_.loop());
+    co_await other_requests;
+    const auto waiters = std::exchange(waiters_, {});
+    Async<Status> moving = move({wanted_.begin(), wanted_.end()}, Caller::client);
+    wanted_.clear();
+    const Status status = co_await moving;
+    for (const auto& resume : waiters) resume(status);
+  }
+  is_moving_wanted_ = false;
+  co_return true;
+}
+
+Async<Status> KeyMover::move(Names names, Caller caller) {
+  const uint64_t change = engine_.placement().state().change;
+  Async<Status> moving = move_keys(engine_, names, caller);
+  Status status = co_await moving;
+  if (status) note_moved(change, names);
+  co_return status;
+}
+
+// ---- all other keys
+
+Async<Status> KeyMover::sweep() {
+  QUORATE_ASSERT(engine_.placement().phase() == Phase::moving);
+  const uint64_t version = engine_.placement().state().version();
+  for (uint64_t cursor = 0; version == engine_.placement().state().version();) {
+    Names names;
+    auto listing = list_unmoved(engine_, cursor, names);
+    const runtime::Result<uint64_t> next = co_await listing;
+    if (!next) co_return std::unexpected(next.error());
+    Async<Status> moving = move_keys(engine_, std::move(names), Caller::client);
+    Status status = co_await moving;
+    cursor = *next;
+    if (!status || cursor == 0) co_return status;
+  }
+  co_return Status();  // Another node has completed the change.
+}
+
+}  // namespace quorate::redis

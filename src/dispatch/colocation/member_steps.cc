@@ -1,0 +1,141 @@
+#include "dispatch/colocation/member_steps.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/coordinator/locks/slot_lock.h"
+#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/dispatch/transactions/transaction_participant.h"
+
+#include "dispatch/transactions/transaction_branch.h"
+
+namespace quorate::redis {
+namespace {
+
+using cluster::Colocation;
+using runtime::Async;
+
+constexpr std::string_view kStepConfirmed = "1";
+constexpr uint64_t kSealTimeoutUs = 500'000, kStepTimeoutUs = 2'000'000;
+
+Async<bool> report_step(Async<bool> step, ShardEngine::Continuation<bool> done) {
+  const bool is_taken = co_await step;
+  done(is_taken);
+  co_return is_taken;
+}
+
+}  // namespace
+
+// A node that has just joined may be unknown to the sender, and would not be asked.
+void MemberSteps::serve(cluster::PeerCalls& calls) {
+  calls.serve(cluster::PeerService::colocation, [this](const object::NodeId&, std::string_view body,
+                                                       cluster::PeerCalls::Reply reply) {
+    object::ByteReader in(body);
+    const MemberStep step{in.byte()};
+    const uint64_t members = in.varint();
+    auto state = Colocation::decode(in.raw(in.remaining()));
+    if (!state || step > MemberStep::sync || engine_.availability().recovering()) return reply({});
+    engine_.coroutines().start(
+        report_step(take_on_node(step, *std::move(state)), [=, this](bool is_taken) {
+          reply(is_taken && members == engine_.cluster().view().members().size() ? kStepConfirmed
+                                                                                 : "");
+        }));
+  });
+}
+
+Async<bool> MemberSteps::take_everywhere(MemberStep step, Colocation state) {
+  std::string request(1, static_cast<char>(step));
+  object::ByteWriter(request).varint(engine_.cluster().view().members().size());
+  request += state.encode();
+  const runtime::Future<NodeResponses> responded(engine_.loop());
+  call_other_nodes(engine_, cluster::PeerService::colocation, request, kStepTimeoutUs,
+                   responded.setter());
+  Async<bool> taking = take_on_node(step, std::move(state));
+  const bool is_taken_here = co_await taking;
+  const NodeResponses responses = co_await responded;
+  const auto confirmations = std::ranges::count_if(
+      responses, [](const NodeResponse& of) { return of.body && *of.body == kStepConfirmed; });
+  co_return is_taken_here&& confirmations + 1 == std::ssize(engine_.cluster().view().members());
+}
+
+// A state that gossip has brought may not be on disk yet, and a node must stay sealed after a
+// crash.
+Async<bool> MemberSteps::take_on_node(MemberStep step, Colocation state) {
+  if (step == MemberStep::drain || state.version() > engine_.placement().state().version()) {
+    const runtime::Future<runtime::Status> storing(engine_.loop());
+    change_settings(
+        engine_, [setting = state.setting()](const auto&) { return std::vector{setting}; },
+        storing.setter());
+    const runtime::Status stored = co_await storing;
+    if (!stored) co_return false;
+  }
+  runtime::Future<std::vector<bool>> taken(engine_.loop());
+  taken.set_after(kStepTimeoutUs, std::vector<bool>(1, false));
+  engine_.on_every_shard_async<bool>(
+      [step, version = state.version()](ShardEngine& shard, ShardEngine::Continuation<bool> done) {
+        shard.coroutines().start(report_step(
+            shard.rule_changes().steps().take_on_shard(step, version), std::move(done)));
+      },
+      taken.setter(), ShardEngine::Shows::statistics);
+  const std::vector<bool> all = co_await taken;
+  co_return std::ranges::count(all, false) == 0;
+}
+
+Async<bool> MemberSteps::take_on_shard(MemberStep step, uint64_t version) {
+  if (step == MemberStep::learn) co_return true;
+  if (step == MemberStep::sync) {
+    const runtime::Future<bool> synced(engine_.loop());
+    engine_.store().syncs().when_synced(engine_.store().journal().end_position(),
+                                        std::bind_front(synced.setter(), true));
+    co_return co_await synced;
+  }
+  const Colocation& state = engine_.placement().state();
+  if (state.version() != version || state.stage != Colocation::Stage::closed) co_return false;
+  Async<bool> taking = step == MemberStep::drain ? drain_() : seal();
+  co_return co_await taking;
+}
+
+// The requests of connections that have closed were not drained, and may still hold locks.
+Async<bool> MemberSteps::seal() {
+  engine_.placement().advance_to(KeyPlacement::Phase::sealed);
+  if (engine_.clustered()) {
+    std::optional<uint64_t> last_turn;
+    Async<bool> settling = engine_.conditions().until(
+        [&] { return has_settled_old_slots(last_turn); }, kSealTimeoutUs);
+    co_return co_await settling;
+  }
+  const runtime::Future<bool> locked(engine_.loop());
+  const auto all_slots = std::make_shared<coordinator::SlotLock>(engine_.coordinator());
+  all_slots->take(false, [set = locked.setter()](const auto&, const auto&) { set(true); });
+  co_await locked;
+  all_slots->end();
+  co_return true;
+}
+
+// A loose write that reached the coordinator after the move would bring an old copy back.
+// `last_turn` is set once no transaction can change an old copy.
+bool MemberSteps::has_settled_old_slots(std::optional<uint64_t>& last_turn) const {
+  const coordinator::Replicator& replicator = engine_.shard_cluster()->replicator();
+  const auto is_obsolete = [this](const object::Key& key) {
+    return engine_.placement().is_obsolete(key);
+  };
+  const auto may_change_old_copy = [&](const auto& of) {
+    return of.second->protocol == TransactionBranch::Protocol::loose ||
+           std::ranges::any_of(of.second->named_keys, is_obsolete);
+  };
+  if (!last_turn) {
+    const TransactionParticipant& participant = engine_.participant();
+    if (participant.is_recovering() ||
+        std::ranges::any_of(participant.branches(), may_change_old_copy))
+      return false;
+    last_turn = replicator.turn_of_last_change();
+  }
+  const auto is_behind = [&](const cluster::ClusterView::Node& member) {
+    return member.status == cluster::MemberStatus::normal && replicator.behind(member.id);
+  };
+  return replicator.has_delivered(*last_turn) &&
+         std::ranges::none_of(engine_.cluster().view().members(), is_behind);
+}
+
+}  // namespace quorate::redis

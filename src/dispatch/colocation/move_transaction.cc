@@ -1,0 +1,202 @@
+#include "dispatch/colocation/move_transaction.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/dispatch/colocation/rule_changes.h"
+#include "quorate/protocol/resp/reply_reader.h"
+
+#include "dispatch/transactions/locked_commands.h"
+
+namespace quorate::redis {
+namespace {
+
+using runtime::Async;
+using runtime::Status;
+
+// Requests for other moving keys wait for a transaction, so it is short.
+constexpr size_t kMovedKeysMax = 512, kMovedBytesMax = size_t{256} << 10;
+
+}  // namespace
+
+class MoveTransaction {
+ public:
+  // REQUIRES: the names outlive it.
+  MoveTransaction(ShardEngine& engine, std::span<const std::string> names, KeyMover::Caller caller)
+      : engine_(engine),
+        caller_(caller),
+        change_(std::to_string(engine.placement().state().change)) {
+    for (const std::string& name : names) {
+      old_copies_.push_back(engine.placement().old_copy(name));
+      moves_.push_back({old_copies_.back(), engine.placement().new_copy(name)});
+    }
+  }
+
+  Async<Status> run() {
+    Async<Status> locking = lock();
+    Status status = co_await locking;
+    if (!status) co_return status;
+    for (const auto step : {&MoveTransaction::choose_keys, &MoveTransaction::copy,
+                            &MoveTransaction::remove_old_copies}) {
+      if (!status || moves_.empty()) break;
+      Async<Status> stepping = (this->*step)();
+      status = co_await stepping;
+    }
+    Async<Status> ending = end(std::move(status));
+    co_return co_await ending;
+  }
+  // So many of the first names have moved. REQUIRES: run() has succeeded.
+  size_t completed() const { return completed_; }
+
+ private:
+  using Outcome = TransactionCoordinator::Outcome;
+  struct Move {
+    object::Key from, to;
+    // The step of DYN.RELOCATE that runs next, its argument, and afterwards its result.
+    std::string_view step = "size";
+    std::string value = {};
+    std::string next_part = {};
+  };
+
+  // The script lock keeps commands over all keys from seeing a key twice, or not at all.
+  Async<Status> lock() {
+    const bool takes_script_lock = caller_ == KeyMover::Caller::client;
+    if (engine_.clustered()) {
+      locks_.transaction =
+          std::make_shared<TransactionCoordinator>(engine_, old_copies_, takes_script_lock);
+      Async<Status> locking = locks_.transaction->lock();
+      co_return co_await locking;
+    }
+    if (!takes_script_lock) co_return Status();
+    const runtime::Future<Status> locked(engine_.loop());
+    locks_.slots = std::make_shared<coordinator::SlotLock>(engine_.coordinator());
+    locks_.slots->take(false, [set = locked.setter()](const auto&, const auto&) { set(Status()); });
+    co_return co_await locked;
+  }
+
+  Async<Status> end(Status status) {
+    if (locks_.slots != nullptr) locks_.slots->end(!moves_.empty());
+    if (locks_.transaction != nullptr) {
+      Async<Outcome> ending = status ? locks_.transaction->end() : locks_.transaction->abort();
+      const Outcome outcome = co_await ending;
+      if (status && outcome != Outcome::done) status = runtime::fail(kKeysAreMoving);
+    }
+    if (!status || moves_.empty()) co_return status;
+    engine_.statistics().relocated_keys += moves_.size();
+    // An old copy that a power cut brought back would replace the new one.
+    Async<bool> syncing = engine_.rule_changes().sync_members();
+    co_await syncing;
+    co_return status;
+  }
+
+  // The new copy is not locked unless the old one exists, because the caller may have locked it.
+  Async<Status> choose_keys() {
+    if (locks_.transaction != nullptr && locks_.transaction->is_loose()) {
+      co_return runtime::fail("NOQUORUM a colocation rule cannot move the keys without a majority");
+    }
+    Async<Status> measuring = run_steps(moves_, &Move::from);
+    Status status = co_await measuring;
+    for (int64_t bytes = 0; status && completed_ < moves_.size(); ++completed_) {
+      bytes += object::parse_integer(moves_[completed_].value).value_or(0);
+      if (completed_ != 0 && std::cmp_greater(bytes, kMovedBytesMax)) break;
+    }
+    moves_.resize(completed_);
+    std::erase_if(moves_, [](const Move& move) { return move.value.empty(); });
+    co_return status;
+  }
+
+  // Each part is committed, which proves that the transaction still holds both locks.
+  Async<Status> copy() {
+    std::vector<Move> open = moves_;
+    for (std::string_view write = "replace"; !open.empty(); write = "extend") {
+      for (Move& move : open) move = {move.from, move.to, "read", move.next_part};
+      Async<Status> reading = run_steps(open, &Move::from);
+      Status status = co_await reading;
+      if (!status) co_return status;
+      for (Move& move : open) {
+        move.step = write;
+        move.next_part = object::ByteReader(move.value).sized();
+      }
+      Async<Status> writing = run_and_commit(open, &Move::to);
+      status = co_await writing;
+      if (!status) co_return status;
+      std::erase_if(open, [](const Move& move) { return move.next_part.empty(); });
+    }
+    co_return Status();
+  }
+
+  // The commit that ends a transaction releases the script lock before all changes are applied.
+  Async<Status> remove_old_copies() {
+    Async<bool> syncing = engine_.rule_changes().sync_members();
+    co_await syncing;
+    for (Move& move : moves_) move = {move.from, move.to, "replace"};
+    Async<Status> removing = run_and_commit(moves_, &Move::from);
+    co_return co_await removing;
+  }
+
+  Async<Status> run_and_commit(std::vector<Move>& moves, object::Key Move::* copy) {
+    Async<Status> running = run_steps(moves, copy);
+    Status status = co_await running;
+    if (!status || locks_.transaction == nullptr) co_return status;
+    Async<bool> committing = locks_.transaction->commit_so_far();
+    const bool has_committed = co_await committing;
+    if (!has_committed) status = runtime::fail(kKeysAreMoving);
+    co_return status;
+  }
+
+  Async<Status> run_steps(std::vector<Move>& moves, object::Key Move::* copy) {
+    std::vector<std::array<std::string_view, 5>> words;
+    words.reserve(moves.size());
+    std::vector<Request> commands;
+    for (const Move& move : moves) {
+      words.push_back({"dyn.relocate", move.from.name, change_, move.step, move.value});
+      commands.push_back({.spec = engine_.commands().find(words.back()),
+                          .args = words.back(),
+                          .keys = {&(move.*copy), 1},
+                          .by_internal_client = true});
+    }
+    LockedCommands locked(engine_, locks_, nullptr);
+    PendingReplies replies(moves.size());
+    for (size_t i = 0; i < moves.size(); ++i) locked.add(commands[i], replies.sink(i));
+    Async<bool> running = locked.send_and_receive(replies);
+    co_await running;
+    for (size_t i = 0; i < moves.size(); ++i) {
+      const std::string& reply = replies.all()[i];
+      ReplyReader result(reply);
+      moves[i].value = result.bulk();
+      if (!result.ok())
+        co_return runtime::fail(std::string(is_error(reply) ? reason_of(reply) : kKeysAreMoving));
+    }
+    co_return Status();
+  }
+
+  ShardEngine& engine_;
+  const KeyMover::Caller caller_;
+  const std::string change_;
+  std::vector<object::Key> old_copies_;
+  std::vector<Move> moves_;
+  LockedCommands::HeldLocks locks_;
+  size_t completed_ = 0;
+};
+
+Async<Status> move_keys(ShardEngine& engine, KeyMover::Names names, KeyMover::Caller caller) {
+  const KeyPlacement& placement = engine.placement();
+  const uint64_t change = placement.state().change;
+  std::erase_if(names,
+                [&](const std::string& name) { return !placement.moves(placement.key(name, 0)); });
+  size_t count = kMovedKeysMax;
+  for (std::span<const std::string> rest = names; !rest.empty();) {
+    if (placement.phase() != KeyPlacement::Phase::moving || placement.state().change != change) {
+      co_return runtime::fail(kKeysAreMoving);
+    }
+    MoveTransaction transaction(engine, rest.first(std::min(count, rest.size())), caller);
+    Async<Status> running = transaction.run();
+    Status status = co_await running;
+    if (!status) co_return status;
+    rest = rest.subspan(transaction.completed());
+    count = std::min(2 * transaction.completed(), kMovedKeysMax);
+  }
+  co_return Status();
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,17 @@
+// move_keys() takes keys from their old slots to their new ones, in transactions of bounded size
+// (docs/internals/colocation.md, "Moving a key").
+//
+// The old copy counts for as long as it exists. A transaction locks it, replaces the new copy, and
+// removes the old one only when the new one is on disk. So it can be repeated after any failure.
+// Thread: the shard's.
+#pragma once
+
+#include "quorate/dispatch/colocation/key_mover.h"
+
+namespace quorate::redis {
+
+// An error is the text of a client's reply. REQUIRES: the names are distinct.
+runtime::Async<runtime::Status> move_keys(ShardEngine& engine, KeyMover::Names names,
+                                          KeyMover::Caller caller);
+
+}  // namespace quorate::redis

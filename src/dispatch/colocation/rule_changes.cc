@@ -1,0 +1,180 @@
+#include "quorate/dispatch/colocation/rule_changes.h"
+
+#include <utility>
+
+#include "quorate/dispatch/colocation/key_mover.h"
+#include "quorate/dispatch/routing/shared_definitions.h"
+#include "quorate/runtime/log.h"
+
+#include "dispatch/colocation/member_steps.h"
+
+namespace quorate::redis {
+namespace {
+
+using cluster::Colocation;
+using runtime::Async;
+using runtime::Status;
+
+// The register on which the members agree. Gossip may spread a value of it that is never committed,
+// so only Colocation::setting() has an effect.
+constexpr const char* kProposedState = "proposed";
+constexpr uint64_t kClosedTimeoutUs = 1'000'000, kChangeRetryUs = 500'000;
+constexpr unsigned kChangeAttemptsMax = 3;
+
+// A newer state is written again, which commits it.
+cluster::SharedTexts compare_and_set(const Colocation& from, const Colocation& to,
+                                     cluster::SharedTexts now) {
+  const auto proposed = Colocation::decode(now[kProposedState]);
+  return {{kProposedState,
+           (proposed && proposed->version() > from.version() ? *proposed : to).encode()}};
+}
+
+}  // namespace
+
+RuleChanges::RuleChanges(ShardEngine& engine, Drain drain)
+    : engine_(engine), steps_(std::make_unique<MemberSteps>(engine, std::move(drain))) {}
+
+RuleChanges::~RuleChanges() = default;
+
+void RuleChanges::serve(cluster::PeerCalls& calls) { steps_->serve(calls); }
+
+Async<bool> RuleChanges::sync_members() { return steps_->take_everywhere(MemberStep::sync, {}); }
+
+// ---- decisions
+
+// Returns the committed state, which is another than `to` if another node has been first.
+Async<RuleChanges::Decision> RuleChanges::decide(Colocation from, Colocation to) {
+  const runtime::Future<runtime::Result<cluster::SharedTexts>> committing(engine_.loop());
+  commit_texts(engine_, cluster::TextKind::colocation, std::bind_front(&compare_and_set, from, to),
+               committing.setter());
+  const auto committed = co_await committing;
+  if (!committed) co_return runtime::fail(error_reply_of(committed.error()));
+  const auto state = Colocation::decode(committed->at(kProposedState));
+  QUORATE_ASSERT(state.has_value());
+  co_return *state;
+}
+
+Async<RuleChanges::Decision> RuleChanges::decide_and_publish(Colocation from, Colocation to) {
+  Async<Decision> deciding = decide(std::move(from), std::move(to));
+  Decision decided = co_await deciding;
+  if (!decided) co_return decided;
+  Async<bool> publishing = steps_->take_everywhere(MemberStep::learn, *decided);
+  co_await publishing;
+  co_return decided;
+}
+
+Async<bool> RuleChanges::await_later_than(uint64_t version, uint64_t timeout_us) {
+  return engine_.conditions().until(
+      [=, this] { return engine_.placement().state().version() > version; }, timeout_us);
+}
+
+// ---- beginning a change
+
+Status RuleChanges::may_begin() const {
+  const cluster::ClusterView& view = engine_.cluster().view();
+  if (engine_.is_region())
+    return runtime::fail("ERR the colocation rules of a linked region cannot change");
+  if (view.data_format() < cluster::kRecoveryFormat) {
+    return runtime::fail(
+        "ERR colocation rules need all nodes to be upgraded, and hold-data-format to be off");
+  }
+  if (engine_.availability().loading() || view.healthy_members() != view.members().size()) {
+    return runtime::fail(
+        "TRYAGAIN the colocation rules can change only while all nodes are healthy");
+  }
+  if (engine_.placement().is_changing()) {
+    return runtime::fail("TRYAGAIN another change of the colocation rules is under way");
+  }
+  return {};
+}
+
+Async<Status> RuleChanges::change(Edit edit) {
+  const Colocation& state = engine_.placement().state();
+  for (unsigned attempt = 0; attempt < kChangeAttemptsMax; ++attempt) {
+    const auto next = edit(state.rules);
+    if (!next) co_return runtime::fail("ERR " + next.error().message);
+    if (*next == state.rules && !state.is_changing()) co_return Status();
+    if (Status possible = may_begin(); !possible) co_return possible;
+    Async<Decision> beginning = begin(*next);
+    const Decision decided = co_await beginning;
+    if (!decided) co_return std::unexpected(decided.error());
+    if (decided->next_rules == *next && decided->stage != Colocation::Stage::closed) {
+      Async<bool> moving =
+          await_later_than(decided->moving().version(), TurnConditions::kNoTimeout);
+      co_await moving;
+      Async<bool> publishing = steps_->take_everywhere(MemberStep::learn, state);
+      co_await publishing;
+      co_return Status();
+    }
+    Async<bool> pause = runtime::delay(engine_.loop(), kChangeRetryUs);
+    co_await pause;
+  }
+  co_return runtime::fail(
+      "TRYAGAIN the change was cancelled, because a node has not ended its requests in time");
+}
+
+// Returns the state that follows the closed stage, or that of a change which has come between.
+Async<RuleChanges::Decision> RuleChanges::begin(cluster::ColocationRules next) {
+  const Colocation closed = engine_.placement().state().closed_for(next);
+  Async<Decision> closing = decide_and_publish(engine_.placement().state(), closed);
+  Decision decided = co_await closing;
+  if (!decided || *decided != closed) co_return decided;
+  Async<bool> draining = steps_->take_everywhere(MemberStep::drain, closed);
+  bool is_confirmed = co_await draining;
+  if (is_confirmed) {
+    Async<bool> sealing = steps_->take_everywhere(MemberStep::seal, closed);
+    is_confirmed = co_await sealing;
+  }
+  Async<Decision> opening =
+      decide_and_publish(closed, is_confirmed ? closed.moving() : closed.cancelled());
+  co_return co_await opening;
+}
+
+// ---- finishing a change
+
+bool RuleChanges::has_work() const {
+  const KeyPlacement& placement = engine_.placement();
+  if (engine_.shard() != 0 || !placement.is_changing() || engine_.availability().recovering())
+    return false;
+  const cluster::ClusterView& view = engine_.cluster().view();
+  return !view.yet_to_join() &&
+         (placement.phase() < KeyPlacement::Phase::moving || view.self_coordinates(0));
+}
+
+void RuleChanges::check() {
+  if (has_work() && !std::exchange(is_finishing_, true))
+    engine_.coroutines().start(finish_change());
+}
+
+Async<bool> RuleChanges::finish_change() {
+  std::string logged;
+  while (has_work()) {
+    const Colocation state = engine_.placement().state();
+    Decision next = state.cancelled();
+    if (state.stage == Colocation::Stage::closed) {
+      const uint64_t timeout_us = kClosedTimeoutUs + engine_.random().below(kClosedTimeoutUs / 4);
+      Async<bool> opening = await_later_than(state.version(), timeout_us);
+      co_await opening;
+    } else {
+      Async<Status> sweeping = engine_.key_mover().sweep();
+      const Status swept = co_await sweeping;
+      next = swept ? Decision(state.completed()) : std::unexpected(swept.error());
+      Async<bool> syncing = sync_members();  // Another node may have failed before its own sync.
+      co_await syncing;
+    }
+    if (state != engine_.placement().state()) continue;
+    if (next) {
+      Async<Decision> deciding = decide_and_publish(state, *next);
+      next = co_await deciding;
+    }
+    if (!next && std::exchange(logged, next.error().message) != next.error().message) {
+      spdlog::warn("The change of the colocation rules is delayed: {}", logged);
+    }
+    Async<bool> pause = await_later_than(state.version(), kChangeRetryUs);
+    co_await pause;
+  }
+  is_finishing_ = false;
+  co_return true;
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,39 @@
+#include "dispatch/session/script_checks.h"
+
+#include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/dispatch/routing/request_checks.h"
+
+#include "dispatch/scripts/script_boundary.h"
+
+namespace quorate::redis {
+
+const char* push_permission(ShardEngine& engine, const Request& script,
+                            std::vector<std::string_view>& args, lua_State* lua) {
+  const CommandSpec* const spec = engine.commands().find_for_client(args, args[0]);
+  if (spec == nullptr) return "ERR Invalid command passed to redis.acl_check_cmd()";
+  const auto user = engine.users().find(script.restricted_as);
+  const bool restricted = script.restricted_as != 0;
+  lua_pushboolean(lua, !restricted || (user != nullptr && !user->denial(*spec, args)) ? 1 : 0);
+  return nullptr;
+}
+
+const char* refusal_of_call(const ShardEngine& engine, const Request& script, bool is_read_only,
+                            const CommandSpec* spec, Args args) {
+  if (spec == nullptr) return "ERR Unknown Redis command called from script";
+  if (!spec->arity_fits(args.size()) || spec->handler == nullptr) {
+    return "ERR Wrong number of args calling Redis command from script";
+  }
+  if (spec->has(command_flag::kNoScript | command_flag::kProtected)) {
+    return "ERR This Redis command is not allowed from script";
+  }
+  if (is_read_only && spec->has(command_flag::kWrite | command_flag::kMayReplicate)) {
+    return "ERR Write commands are not allowed from read-only scripts.";
+  }
+  if (engine.role().is_read_only() && !script.by_internal_client &&
+      spec->has(command_flag::kWrite)) {
+    return kReadOnlyReplica.data();
+  }
+  return nullptr;
+}
+
+}  // namespace quorate::redis

@@ -61,7 +61,7 @@ CASES_BY_TYPE = {
     "suggestions": "FT.SUGADD k fresh 1; FT.SUGDEL k m1",
 }
 # Nodes send these to each other, and clients cannot.
-INTERNAL = {"DYN.EXEC", "DYN.REMOVE"}
+INTERNAL = {"DYN.EXEC", "DYN.RELOCATE", "DYN.REMOVE"}
 
 
 def name_of(words):

@@ -263,6 +263,15 @@ def lift_hold(nodes):
     assert "hold-data-format has no effect" in node.log()
 
 
+def check_automatic_colocation(nodes):
+    """An upgraded cluster with more nodes than replicas moves no key unless it is asked to."""
+    expected = [b"auto-colocate", b"no" if len(nodes.nodes) > 3 else b"yes"]
+    for node in nodes.nodes:
+        with node.connect() as connection:
+            wait_until(str(expected), lambda: connection.call("CONFIG", "GET", "auto-colocate") == expected, PATIENCE_S)
+            assert connection.call("DYN.COLOCATE", "LIST") == []
+
+
 def terms(nodes):
     return {int(node.info("quorum").get("election_term", 0)) for node in nodes.nodes}
 
@@ -303,6 +312,7 @@ def main():
                 lift_hold(nodes)
             if ("coordinators", "spread") not in options:
                 wait_until("an election", lambda: 0 not in terms(nodes), PATIENCE_S, details=nodes.log_tail)
+        check_automatic_colocation(nodes)
         failures = [failure for client in clients for failure in client.failures]
         for node in nodes.nodes:
             with node.connect() as connection:

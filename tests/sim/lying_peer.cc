@@ -73,6 +73,7 @@ LyingPeer::~LyingPeer() {
 void LyingPeer::start_node() {
   node_.plug_into(network_);
   if (!node_.start({}, [](unsigned, size_t) {})) std::abort();
+  node_.set_members({}, [](const cluster::MemberList&) {});  // The peer may change settings.
 }
 
 cluster::PeerLinksSettings LyingPeer::links(cluster::PeerLane lane) {

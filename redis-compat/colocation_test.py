@@ -76,7 +76,7 @@ class Rules(BackupCase):
             self.assertRegex(call(node, "DYN.COLOCATE", *words), "^ERR", words)
         step = ("DYN.RELOCATE", "k", 0, "replace", "")
         self.assertRegex(call(node, *step), "^ERR DYN.RELOCATE command not allowed")
-        self.assertEqual(call(node, "DYN.EXEC", 1, "k", 0, 1, 3, "SET", "k", "v"), ["OK"])
+        self.assertEqual(call(node, "DYN.EXEC", 1, "k", 0, 1, 3, "SET", "k", "v"), [b"OK"])
         self.assertRegex(call(node, "DYN.EXEC", 1, "k", 0, 1, len(step), *step), "^ERR")
         for option in ("cluster-enabled", "hold-data-format"):
             self.assertRegex(call(self.node(options=[(option, "yes")]), "DYN.COLOCATE", "ADD", RULE), option)

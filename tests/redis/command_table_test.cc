@@ -224,8 +224,9 @@ TEST_F(CommandTableTest, CommandsAboutAllKeysSayHowTheyAreGathered) {
     // What is run by other nodes is not run twice: what changes something may say only OK.
     if (!by_handler) EXPECT_EQ(of.has(command_flag::kWrite), of.gather == Gather::ok);
   });
-  EXPECT_EQ(gathered, (std::set<std::string_view>{"clusterscan", "dbsize", "flushall", "flushdb",
-                                                  "info", "keys", "randomkey", "scan"}));
+  EXPECT_EQ(gathered,
+            (std::set<std::string_view>{"clusterscan", "dbsize", "dyn.unmoved", "flushall",
+                                        "flushdb", "info", "keys", "randomkey", "scan"}));
 }
 
 TEST_F(CommandTableTest, FindsKeys) {

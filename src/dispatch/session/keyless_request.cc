@@ -19,7 +19,7 @@ bool may_overtake(const CommandSpec& spec, bool in_cluster) {
 // writes with a handler of their own use internal clients.
 bool could_miss_moving_keys(const ShardEngine& engine, const CommandSpec& spec) {
   return engine.placement().phase() == KeyPlacement::Phase::moving && is_gathered(spec) &&
-         spec.gather != Gather::pages && !(spec.gather == Gather::by_handler && spec.may_write());
+         spec.gather != Gather::pages && (spec.gather != Gather::by_handler || !spec.may_write());
 }
 
 // If the script or transaction publishes, its reply waits like that of PUBLISH.

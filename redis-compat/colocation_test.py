@@ -35,6 +35,11 @@ def suggested_command(node):
     return shlex.split(found[0])
 
 
+def rule_in_manual(application):
+    manual = (pathlib.Path(__file__).resolve().parents[1] / "docs/using/colocation.md").read_text()
+    return re.search(rf"^\| {application} \| `(.*?)`", manual, re.MULTILINE)[1]
+
+
 class Requests(Clients):
     """One client for each node repeats the pipeline that `pipeline` returns for a random number."""
 
@@ -178,23 +183,22 @@ class Queues(BackupCase):
         cluster = self.cluster()
         self.grow_and_shrink(cluster, self.run_jobs(application_loads.BULLMQ, cluster.nodes))
 
-    def test_sidekiq_with_the_command_that_the_status_prints(self):
+    def test_sidekiq_with_the_manuals_rule(self):
         cluster = self.cluster()
         jobs = self.run_jobs(application_loads.SIDEKIQ, cluster.nodes)
-        self.assertEqual(call(cluster.nodes[0], *suggested_command(cluster.nodes[0])), b"OK")
+        self.assertEqual(call(cluster.nodes[0], "DYN.COLOCATE", "ADD", rule_in_manual("Sidekiq")), b"OK")
         self.grow_and_shrink(cluster, jobs)
 
     def test_the_manuals_rules_for_celery_and_rq(self):
         sys.path.insert(0, str(application_loads.CLIENTS))
         from python_frameworks_test import Frameworks
 
-        manual = (pathlib.Path(__file__).resolve().parents[1] / "docs/using/colocation.md").read_text()
         Frameworks.server = cluster = self.cluster(4)
-        for name in ("Celery", "RQ"):
-            rule = re.search(rf"^\| {name} \| `(.*?)`", manual, re.MULTILINE)[1]
-            self.assertEqual(call(cluster.nodes[0], "DYN.COLOCATE", "ADD", rule), b"OK")
+        # A Celery worker deletes its control queues, which are named after its host, when it stops.
+        for name, expected in (("RQ", 0), ("Celery", 1)):
+            self.assertEqual(call(cluster.nodes[0], "DYN.COLOCATE", "ADD", rule_in_manual(name)), b"OK")
             Frameworks(f"test_{name.lower()}").debug()
-            self.assertEqual(spanning_writes(cluster.nodes), 0, name)
+            self.assertEqual(spanning_writes(cluster.nodes), expected, name)
 
 
 if __name__ == "__main__":

@@ -99,7 +99,7 @@ class Rules(BackupCase):
         cluster = self.cluster()
         node = cluster.nodes[0]
         slot = call(node, "CLUSTER", "KEYSLOT", "app:1:a")
-        with Requests([node], lambda n: [("MULTI",), ("INCR", f"app:{n}:a"), ("INCR", f"app:{n}:b"), ("EXEC",)]) as load:
+        with Requests([node], lambda n: [("MULTI",), *(("INCR", f"app:{n}:{k}") for k in "ab"), ("EXEC",)]) as load:
             self.assertEqual(suggested_command(node), ["DYN.COLOCATE", "ADD", RULE])
             cluster.join()
             wait_until("a warning", lambda: f"DYN.COLOCATE ADD '{RULE}'" in node.log())
@@ -134,7 +134,7 @@ class Move(BackupCase):
                 load.wait_for_writes()
                 began = time.monotonic()
                 self.assertEqual(admin.call("DYN.COLOCATE", action, RULE), b"OK")
-                print(f"{action} took {time.monotonic() - began:.1f} s; the longest wait was {load.longest_wait_s:.2f} s")
+                print(f"{action} took {time.monotonic() - began:.1f} s, longest wait {load.longest_wait_s:.2f} s")
                 load.wait_for_writes()
             self.assertEqual(load.errors, [])
             uses = admin.pipeline([("HGETDEL", f"app:q:{n % self.KEYS}", "FIELDS", 1, "uses") for n in load.numbers])
@@ -166,9 +166,9 @@ class Queues(BackupCase):
         return jobs
 
     def grow_and_shrink(self, cluster, jobs):
-        for _ in range(2):
+        for size in (4, 5):
             cluster.join()
-            wait_until("the join", lambda: str(call(cluster.nodes[0], "DYN.MEMBERS")).count("normal") == len(cluster.nodes), 120)
+            wait_until("the join", lambda: str(call(cluster.nodes[0], "DYN.MEMBERS")).count("normal") == size, 120)
         wait_until("a rule", lambda: cluster.nodes[0].info("stats")["colocation_rules"] == "1", 60)
         before = spanning_writes(cluster.nodes)
         time.sleep(3)

@@ -55,7 +55,7 @@ DESCRIPTIONS = {
     ),
     "dyn.colocate": Description(
         "Adds, removes or lists the rules that [keep related keys together](../using/colocation.md).",
-        """`ADD` and `REMOVE` take one or more rules, and reply when all affected keys have moved. The move goes on if the
+        """`ADD` and `REMOVE` take one or more rules, and reply when their keys have moved. The move goes on if the
         client disconnects. `REMOVE` also accepts the name of a rule. Both get `-TRYAGAIN` while a member is unhealthy
         or another change is under way.""",
         "`OK`, or for `LIST` an array of the rules in the order in which they apply.",

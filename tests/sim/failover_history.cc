@@ -163,7 +163,8 @@ FailoverHistory::FailoverHistory(uint64_t seed, FailoverOptions options)
   node.io_threads = options.io_threads;
   if (below(2) == 0) node.store.large_collection_bytes = 2048;
   if (below(2) == 0) node.store.checkpoint_bytes_min = 16 << 10;
-  if (below(3) == 0) node.replicator.unacknowledged_bytes_max = 32 << 10;
+  // One turn of a move is larger than this queue.
+  if (below(3) == 0 && !options_.changes_rules) node.replicator.unacknowledged_bytes_max = 32 << 10;
   for (unsigned i = 0; i < cluster_.size(); ++i) {
     if (below(2) == 0) cluster_.world().speed_up_clock(cluster_.node(i).number());
   }

@@ -57,6 +57,7 @@ TEST_F(ConnectionHistories, HoldWhileANodeTakesTheCoordinatorForDead) {
 TEST_F(ConnectionHistories, HoldWhileANodeLacksAnAcknowledgedMessage) {
   EXPECT_EQ(ConnectionHistory(9'301'051, {.nodes = 5}).run(), "");  // It wins an election.
   EXPECT_EQ(ConnectionHistory(9'301'801, {.nodes = 5}).run(), "");  // It can only receive.
+  EXPECT_EQ(ConnectionHistory(10'100'953, {}).run(), "");           // It loses the majority.
 }
 
 TEST_F(ConnectionHistories, HideOneFaultOnThreeNodes) {

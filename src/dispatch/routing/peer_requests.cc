@@ -31,17 +31,23 @@ bool decode_peer_requests(std::string_view body, BatchRun& run,
   return in.ok() && !body.empty();
 }
 
+constexpr std::string_view kMessagesDelayed =
+    "-UNCERTAIN this node lacks the messages of the request, which may have taken effect\r\n";
+
+// A sender that lacks a request's messages must ask for the receipt, which it gets only after them.
+// It uses this response if it cannot, so that must not report a success.
 void respond_to_batch(BatchRun& run, BatchRun::Batch batch, size_t first,
                       const object::NodeId& from, cluster::PeerService service,
                       const cluster::PeerCalls::Reply& reply) {
   std::string response;
   object::ByteWriter out(response);
   const size_t end = first + run.replies(batch);
+  const bool has_receipt = service == cluster::PeerService::forward_with_receipt;
+  const bool is_behind = has_receipt && run.engine().outbox().is_behind(from);
   uint8_t flags = 0;
-  if (service == cluster::PeerService::forward_with_receipt) {
+  if (has_receipt) {
     if (run.is_uncertain(batch)) flags |= kBatchInDoubt;
-    // The sender then asks for the receipt, which it gets only after the messages.
-    for (size_t i = first; run.engine().outbox().is_behind(from) && i < end; ++i) {
+    for (size_t i = first; is_behind && i < end; ++i) {
       if (may_publish(*run.request(i).spec)) flags |= kBatchInDoubt;
     }
     const coordinator::ReceiptId& id = run.receipt(batch);
@@ -49,7 +55,12 @@ void respond_to_batch(BatchRun& run, BatchRun::Batch batch, size_t first,
     if (receipts == nullptr || !receipts->is_of_term(id)) flags |= kBatchOfOtherTerm;
   }
   out.byte(std::to_underlying(run.ending(batch)) | flags);
-  for (size_t i = first; i < end; ++i) out.sized(run.reply(i));
+  for (size_t i = first; i < end; ++i) {
+    const std::string_view result = run.reply(i);
+    const bool is_withheld =
+        is_behind && may_publish(*run.request(i).spec) && !result.empty() && result[0] != '-';
+    out.sized(is_withheld ? kMessagesDelayed : result);
+  }
   reply(response);
 }
 

@@ -40,7 +40,7 @@ class SlotSweep {
   // REQUIRES: this is called before a view with linked regions is set.
   void set_regions(LinkedRegions* regions) { regions_ = regions; }
   // Sweeps the damaged slots now, because a command needs one. Returns false if no other replica
-  // can replace them at present.
+  // can ever replace them.
   bool repair_damage();
 
  private:

@@ -127,6 +127,10 @@ enum class PeerService : uint8_t {
   parked_pop = 67,
   // A node that changes the colocation rules has the others take a step. RuleChanges handles it.
   colocation = 68,
+  // Like transaction_step_in_term, but it locks only the keys that are free, and reports the
+  // others.
+  // TransactionParticipant handles it.
+  transaction_try_lock = 69,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

@@ -10,6 +10,7 @@
 #include "quorate/runtime/assert.h"
 
 #include "dispatch/transactions/locked_commands.h"
+#include "dispatch/transactions/shared_transactions.h"
 
 namespace quorate::redis {
 
@@ -47,7 +48,12 @@ DistributedTransaction::DistributedTransaction(ShardEngine& origin, Request requ
 
 Async<bool> DistributedTransaction::run() {
   Attempt attempt = Attempt::again;
-  if (is_divisible() && request().spec->may_write()) {
+  if (origin_.clustered() && !any_keys_ && sink_->budget() == nullptr) {
+    Async<Attempt> trying = try_with_others();
+    attempt = co_await trying;
+    if (attempt == Attempt::again) follow_swapdb();
+  }
+  if (attempt == Attempt::again && is_divisible() && request().spec->may_write()) {
     Async<Attempt> trying = try_in_one_step();
     attempt = co_await trying;
   }
@@ -66,6 +72,12 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_one_step()
   const TransactionCoordinator::Ran ran = co_await running;
   if (ran.outcome == TransactionCoordinator::Outcome::refused) co_return Attempt::again;
   co_return reply(TransactionCoordinator::reply_after(ran.outcome, ran.reply));
+}
+
+Async<DistributedTransaction::Attempt> DistributedTransaction::try_with_others() {
+  Async<SharedTransactions::Reply> sharing = origin_.participant().shared().run(request());
+  const SharedTransactions::Reply text = co_await sharing;
+  co_return text ? reply(*text) : Attempt::again;
 }
 
 Async<DistributedTransaction::Attempt> DistributedTransaction::try_on_lone_node() {

@@ -45,6 +45,7 @@ class DistributedTransaction {
   const Request& request() const { return request_.request(0); }
   bool is_divisible() const { return run_per_key_ != nullptr; }
   runtime::Async<Attempt> try_in_one_step();
+  runtime::Async<Attempt> try_with_others();
   runtime::Async<Attempt> try_on_lone_node();
   runtime::Async<Attempt> try_in_cluster();
   std::shared_ptr<TransactionCoordinator> make_coordinator();

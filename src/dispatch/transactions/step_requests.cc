@@ -9,7 +9,6 @@
 namespace quorate::redis {
 namespace {
 
-constexpr uint64_t kStepTimeoutUs = 5'000'000;
 constexpr const char* kNodeUnreachable =
     "TRYAGAIN a node that coordinates some of the keys cannot be reached";
 
@@ -45,8 +44,7 @@ void dispatch_step(ShardEngine& origin, StepRequest request,
       const object::NodeId& self = via.shard_cluster()->view()->self_id();
       return via.participant().handle(step.service, self, step.body, std::move(respond));
     }
-    via.shard_cluster()->calls().call(*step.to.node, step.service, step.body,
-                                      cluster::CallTimeout::while_working(kStepTimeoutUs),
+    via.shard_cluster()->calls().call(*step.to.node, step.service, step.body, step.timeout,
                                       std::move(respond));
   };
   shard.run_or_post(std::move(send));

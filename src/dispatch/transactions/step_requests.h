@@ -14,9 +14,12 @@
 namespace quorate::redis {
 
 struct StepRequest {
+  static constexpr uint64_t kTimeoutUs = 5'000'000;
+
   Destination to;
   std::string body;
   cluster::PeerService service = cluster::PeerService::transaction_step;
+  cluster::CallTimeout timeout = cluster::CallTimeout::while_working(kTimeoutUs);
 };
 using StepResponse = TransactionParticipant::Response;
 

@@ -28,6 +28,7 @@ constexpr uint64_t kContendedLockTimeoutUs = 30'000'000;
 // After this long a transaction keeps its place in the queue of a key, so that it does not starve.
 constexpr uint64_t kShortLockWaitsUs = 1'000'000;
 constexpr uint64_t kLockRetryUs = 5'000;  // the pause is random, up to four times as long
+constexpr uint64_t kTryLockTimeoutUs = 200'000;
 constexpr uint64_t kLockRenewalUs = 1'000'000;
 
 }  // namespace
@@ -115,6 +116,33 @@ Async<runtime::Status> TransactionCoordinator::lock() {
   runtime::Status status = co_await locking;
   state_ = status ? State::running : State::ended;
   co_return status;
+}
+
+Async<TransactionCoordinator::LockStates> TransactionCoordinator::try_lock() {
+  if (std::exchange(state_, State::locking) == State::idle) begin_attempt();
+  std::vector<StepRequest> steps;
+  for (size_t i = 0; i < participants_.size(); ++i) {
+    steps.push_back(step(i, TransactionParticipant::kPrepare, participants_[i].keys));
+    steps.back().service = cluster::PeerService::transaction_try_lock;
+    steps.back().timeout = cluster::CallTimeout::while_healthy(kTryLockTimeoutUs);
+  }
+  auto locking = send_steps(origin_, std::move(steps));
+  const std::vector<Response> responses = co_await locking;
+  LockStates states;
+  for (size_t i = 0; i < participants_.size(); ++i) {
+    Participant& of = participants_[i];
+    const std::string& body = responses[i].body;
+    of.contacted = responses[i].outcome == Outcome::done && body.size() == of.keys.size();
+    if (!of.contacted) send_step(origin_, {of.at, end_step(id_.transaction)});
+    for (size_t k = 0; k < of.keys.size(); ++k) {
+      const LockState state =
+          of.contacted ? static_cast<LockState>(body[k]) : LockState::unreachable;
+      if (state != LockState::locked)
+        states[of.keys[k].id()] = std::min(state, LockState::unreachable);
+    }
+  }
+  state_ = State::running;
+  co_return states;
 }
 
 // A failed attempt releases all locks, so that other transactions can proceed.

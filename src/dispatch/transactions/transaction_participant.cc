@@ -13,6 +13,7 @@
 #include "dispatch/transactions/intent_participant.h"
 #include "dispatch/transactions/intent_recovery.h"
 #include "dispatch/transactions/loose_commit.h"
+#include "dispatch/transactions/shared_transactions.h"
 #include "dispatch/transactions/transaction_branch.h"
 #include "dispatch/transactions/transaction_step.h"
 #include "dispatch/transactions/versioned_reads.h"
@@ -28,7 +29,8 @@ TransactionParticipant::TransactionParticipant(ShardEngine& engine)
     : engine_(engine),
       records_(engine, std::bind_front(&deliver_changes, std::ref(engine))),
       intents_(std::make_unique<IntentParticipant>(engine)),
-      recovery_(std::make_unique<IntentRecovery>(engine, *intents_)) {}
+      recovery_(std::make_unique<IntentRecovery>(engine, *intents_)),
+      shared_(std::make_unique<SharedTransactions>(engine)) {}
 
 TransactionParticipant::~TransactionParticipant() = default;
 
@@ -45,7 +47,8 @@ uint64_t TransactionParticipant::next_transaction_id() {
 
 void TransactionParticipant::serve(cluster::PeerCalls& calls) {
   using enum cluster::PeerService;
-  for (const auto service : {transaction_step, transaction_step_in_term, transaction_commit}) {
+  for (const auto service :
+       {transaction_step, transaction_step_in_term, transaction_try_lock, transaction_commit}) {
     calls.serve(service, std::bind_front(&TransactionParticipant::handle, this, service));
   }
   engine_.shard_cluster()->terms().on_change([this] { check_branches(); });
@@ -60,14 +63,19 @@ bool TransactionParticipant::has_locked(uint64_t transaction_id, const object::K
 
 bool TransactionParticipant::try_lock(uint64_t transaction_id, const object::Key& key) {
   using coordinator::Admission;
-  Admission& admission = engine_.shard_cluster()->admission();
+  const Admission& admission = engine_.shard_cluster()->admission();
   const auto at = branches_.find(transaction_id);
-  const bool is_free = at != branches_.end() && at->second->arrived && !at->second->locking &&
-                       !no_wait_steps_.contains(key.id()) &&
-                       admission.pass(key, Admission::Need::change, {}) &&
-                       admission.is_current(key, Admission::Certainty::to_read) &&
-                       at->second->join_term(engine_.shard_cluster()->terms(), key.slot);
-  if (is_free) lock(*at->second, {&key, 1});
+  return at != branches_.end() && at->second->arrived && !at->second->locking &&
+         engine_.store().shape().owns(key.slot) &&
+         admission.is_current(key, Admission::Certainty::to_read) && lock_if_free(*at->second, key);
+}
+
+bool TransactionParticipant::lock_if_free(Branch& branch, const object::Key& key) {
+  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  const bool is_free = !no_wait_steps_.contains(key.id()) &&
+                       cluster.admission().pass(key, coordinator::Admission::Need::change, {}) &&
+                       branch.join_term(cluster.terms(), key.slot);
+  if (is_free) lock(branch, {&key, 1});
   return is_free;
 }
 
@@ -103,10 +111,7 @@ void TransactionParticipant::handle(cluster::PeerService service, const object::
     if (!decoded) return done({});
     return engine_.coroutines().start(intents_->serve(from, *std::move(decoded), std::move(done)));
   }
-  const auto protocol = service == cluster::PeerService::transaction_step
-                            ? Branch::Protocol::loose
-                            : Branch::Protocol::intents;
-  handle_step(*this, from, protocol, request, std::move(done));
+  handle_step(*this, from, service, request, std::move(done));
 }
 
 std::shared_ptr<TransactionBranch> TransactionParticipant::find_branch(

@@ -12,6 +12,7 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/remote_keys.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/batch_run.h"
@@ -45,10 +46,10 @@ class TransactionStep {
 
  public:
   TransactionStep(TransactionParticipant& participant, const object::NodeId& from,
-                  Branch::Protocol protocol, Done done)
+                  cluster::PeerService service, Done done)
       : participant_(participant),
         from_(from),
-        protocol_(protocol),
+        service_(service),
         engine_(participant.engine_),
         run_(std::make_shared<BatchRun>(engine_)),
         done_(std::move(done)) {}
@@ -91,7 +92,7 @@ class TransactionStep {
   }
 
   Async<bool> run() {
-    Async<runtime::Status> running = has(Participant::kCommit) ? commit() : lock_and_run();
+    Async<runtime::Status> running = choose_handler();
     const runtime::Status status = co_await running;
     if (!status) refuse(status.error().message);
     co_return true;
@@ -112,6 +113,32 @@ class TransactionStep {
     for_locks,   // or for the admission of the keys
     registered,  // the same, and its keys are in no_wait_steps_
   };
+
+  Async<runtime::Status> choose_handler() {
+    if (service_ == cluster::PeerService::transaction_try_lock) return lock_free_keys();
+    return has(Participant::kCommit) ? commit() : lock_and_run();
+  }
+
+  // The keys need no lease and no quorum read, because the transaction commits a turn in each of
+  // their terms before it replies.
+  Async<runtime::Status> lock_free_keys() {
+    if (!open_branch() || branch_->locking) co_return runtime::fail(std::string(kLocksLost));
+    const std::vector<object::Key> keys = std::exchange(keys_, {});
+    Async<bool> arriving = lock_and_load();
+    const bool has_arrived = co_await arriving;
+    if (!has_arrived) co_return runtime::Status();
+    std::string response(1, static_cast<char>(Outcome::done));
+    for (const object::Key& key : keys) {
+      LockState state = LockState::busy;
+      if (branch_->has_locked(key) || participant_.lock_if_free(*branch_, key)) {
+        state = engine_.key_waits().has_waiters(key) ? LockState::has_blocked_clients
+                                                     : LockState::locked;
+      }
+      response += static_cast<char>(state);
+    }
+    std::exchange(done_, nullptr)(response);
+    co_return runtime::Status();
+  }
 
   Async<runtime::Status> lock_and_run() {
     if (!open_branch()) co_return runtime::fail(std::string(kLocksLost));
@@ -153,7 +180,9 @@ class TransactionStep {
       const bool is_closed =
           participant_.closed_ && from_ != engine_.shard_cluster()->view()->self_id();
       if (!has(Participant::kBeginBranch) || is_closed) return false;
-      branch_ = std::make_shared<Branch>(engine_, from_, protocol_);
+      const bool is_loose = service_ == cluster::PeerService::transaction_step;
+      branch_ = std::make_shared<Branch>(
+          engine_, from_, is_loose ? Branch::Protocol::loose : Branch::Protocol::intents);
       participant_.branches_[transaction_id_] = branch_;
       participant_.schedule_check();
     }
@@ -446,7 +475,7 @@ class TransactionStep {
 
   TransactionParticipant& participant_;
   const object::NodeId from_;
-  const Branch::Protocol protocol_;
+  const cluster::PeerService service_;
   ShardEngine& engine_;
   const std::shared_ptr<BatchRun> run_;
   Done done_;  // null after the response
@@ -463,9 +492,9 @@ class TransactionStep {
 };
 
 void handle_step(TransactionParticipant& participant, const object::NodeId& from,
-                 TransactionBranch::Protocol protocol, std::string_view step,
+                 cluster::PeerService service, std::string_view step,
                  TransactionParticipant::Done done) {
-  auto handler = std::make_unique<TransactionStep>(participant, from, protocol, std::move(done));
+  auto handler = std::make_unique<TransactionStep>(participant, from, service, std::move(done));
   if (!handler->decode(step)) return handler->refuse(kMalformed);
   ShardEngine& engine = handler->engine();
   engine.coroutines().start(std::move(handler));

@@ -14,10 +14,9 @@ namespace quorate::redis {
 // The script lock is the lock of this pseudo slot, to which no key belongs.
 inline constexpr uint16_t kScriptLockSlot = object::kSlots;
 
-// `protocol` is that of the branch, if the step begins one. `done` may be called before this
-// returns.
+// `done` may be called before this returns.
 void handle_step(TransactionParticipant& participant, const object::NodeId& from,
-                 TransactionBranch::Protocol protocol, std::string_view step,
+                 cluster::PeerService service, std::string_view step,
                  TransactionParticipant::Done done);
 
 }  // namespace quorate::redis

@@ -61,6 +61,9 @@ class KeyWaits final : private coordinator::KeyListener {
   // Whether serve() has something to do.
   bool ready() const { return !changed_.empty(); }
   void serve();
+  bool has_waiters(const object::Key& key) const {
+    return waiters_ != 0 && waited_.contains(name_of(key));
+  }
   size_t waiters() const { return waiters_; }
   size_t keys() const { return waited_.size(); }
 

@@ -80,6 +80,11 @@ class TransactionCoordinator {
   // Locks the keys. On failure nothing is locked, and the error is the text of the client's reply.
   // REQUIRES: the keys and their names stay valid until it ends.
   runtime::Async<runtime::Status> lock();
+  // Locks the keys that are free, instead of lock() or after it. The result has the state of each
+  // key for which that is not LockState::locked, by Key::id(). REQUIRES:
+  // ClusterView::has_recovery().
+  using LockStates = boost::unordered_flat_map<uint64_t, LockState>;
+  runtime::Async<LockStates> try_lock();
   // Returns the index of the participant for the slot, and adds that participant if it is new.
   size_t participant_of(uint16_t slot);
   // Whether the transaction has locked the key on the origin shard itself.

@@ -47,8 +47,13 @@ namespace quorate::redis {
 class IntentParticipant;
 class IntentRecovery;
 class ShardEngine;
+class SharedTransactions;
 class TransactionStep;
 struct TransactionBranch;
+
+// The response to PeerService::transaction_try_lock has one of these for each key, after the
+// outcome. Only the transaction coordinator uses the last.
+enum class LockState : uint8_t { locked, has_blocked_clients, busy, unreachable };
 
 class TransactionParticipant {
  public:
@@ -108,6 +113,7 @@ class TransactionParticipant {
   // Returns the id for a transaction that begins on this shard. Its upper half identifies the
   // incarnation of this node.
   uint64_t next_transaction_id();
+  SharedTransactions& shared() { return *shared_; }
   // Serves the steps of other nodes, and the other peer services of this folder. REQUIRES: the
   // engine and `calls` outlive this object.
   void serve(cluster::PeerCalls& calls);
@@ -150,6 +156,8 @@ class TransactionParticipant {
 
   // REQUIRES: the keys are of one slot, and no other command uses them.
   void lock(Branch& branch, std::span<const object::Key> keys);
+  // REQUIRES: the branch has arrived, and no step of it is locking.
+  bool lock_if_free(Branch& branch, const object::Key& key);
   bool is_abandoned(const Branch& branch, uint64_t now_us);
   void end_abandoned_branch(uint64_t transaction_id);
   bool has_slot_moved(const Branch& branch) const;
@@ -163,6 +171,7 @@ class TransactionParticipant {
   TransactionRecords records_;
   const std::unique_ptr<IntentParticipant> intents_;
   const std::unique_ptr<IntentRecovery> recovery_;
+  const std::unique_ptr<SharedTransactions> shared_;
   boost::unordered_flat_map<uint64_t, std::shared_ptr<Branch>> branches_;  // by transaction id
   std::unique_ptr<runtime::Timer> timer_;  // runs while there are branches
   // The kNoWait steps that are still being admitted, by SlotLockTable::id_of() of their keys. Such

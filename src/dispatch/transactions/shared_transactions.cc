@@ -1,0 +1,248 @@
+#include "dispatch/transactions/shared_transactions.h"
+
+#include <algorithm>
+#include <array>
+#include <boost/unordered/unordered_flat_set.hpp>
+#include <utility>
+#include <vector>
+
+#include "quorate/dispatch/engine/reply_limit.h"
+#include "quorate/dispatch/routing/request_codec.h"
+
+#include "dispatch/routing/split_request.h"
+#include "dispatch/transactions/locked_commands.h"
+
+namespace quorate::redis {
+namespace {
+
+using runtime::Async;
+
+constexpr size_t kPartKeysMax = 128, kPartBytesMax = size_t{32} << 10;
+constexpr size_t kSharedKeysMax = 512;
+constexpr size_t kConsideredPartsMax = 512;
+// While so many shared transactions run, new parts wait for one to end, or for kGatherUs.
+constexpr size_t kBusyTransactions = 2;
+constexpr uint64_t kGatherUs = 5'000;
+
+// Whether the command needs nothing from another participant, so that it can be pipelined.
+bool is_self_contained(const Request& command) {
+  const CommandSpec& spec = *command.spec;
+  return !is_about_all(spec) && !runs_script(spec) && !spec.transfers_value &&
+         (command.keys.size() <= 1 || SplitRequest::divides(command));
+}
+
+}  // namespace
+
+struct SharedTransactions::Part {
+  // What follows when the shared transaction has locked its keys.
+  enum class Next : uint8_t { run, wait, run_alone };
+
+  Part(const Request& whole, cluster::DatabaseMap map)
+      : request(whole), databases(std::move(map)) {}
+  bool is_exec() const { return request.spec->code == CommandCode::dyn_exec; }
+  std::span<const Request> commands() const {
+    return is_exec() ? std::span(plan.commands) : std::span(&request, 1);
+  }
+
+  const Request& request;
+  const cluster::DatabaseMap databases;  // under which its keys were computed
+  ExecPlan plan;
+  bool is_contended = false;  // It has found a key that it could not lock at once.
+  Next next = Next::run_alone;
+  Reply reply;
+  runtime::Signal ended;
+};
+
+struct SharedTransactions::Shared {
+  std::vector<Part*> parts, running;
+  std::vector<object::Key> keys;  // without duplicates
+  std::shared_ptr<TransactionCoordinator> transaction;
+};
+
+// A participant reports the keyspace events of all its commands together, so those of two parts
+// would interleave. Expiry and eviction belong to no command.
+bool SharedTransactions::may_share(const Request& request) const {
+  const cluster::ClusterView& view = *origin_.shard_cluster()->view();
+  const bool has_events =
+      origin_.settings().key_event_classes.find_first_not_of("KExe") != std::string::npos;
+  return view.has_recovery() && !view.conflict_policies().any_sloppy() && !has_events &&
+         request.spec->may_write() && request.quorums.empty() && request.origin == 0 &&
+         !request.by_internal_client && !request.keys.empty() &&
+         request.keys.size() <= kPartKeysMax && request_bytes_max(request) <= kPartBytesMax;
+}
+
+Async<SharedTransactions::Reply> SharedTransactions::run(const Request& request) {
+  if (!may_share(request)) co_return Reply();
+  Part part(request, origin_.databases());
+  if (part.is_exec() && (!part.plan.parse(request, origin_) || !part.plan.watched.empty())) {
+    co_return Reply();
+  }
+  if (!std::ranges::all_of(part.commands(), is_self_contained)) co_return Reply();
+  waiting_.push_back(&part);
+  schedule();
+  co_await part.ended;
+  co_return std::move(part.reply);
+}
+
+// ---- choosing the parts
+
+void SharedTransactions::schedule() {
+  const bool is_busy = running_ >= kBusyTransactions;
+  bool& is_scheduled = is_busy ? starts_after_delay_ : starts_next_turn_;
+  if (waiting_.empty() || std::exchange(is_scheduled, true)) return;
+  origin_.coroutines().start(start_after(is_busy ? kGatherUs : 0));
+}
+
+Async<bool> SharedTransactions::start_after(uint64_t delay_us) {
+  bool& is_scheduled = delay_us == 0 ? starts_next_turn_ : starts_after_delay_;
+  Async<bool> pause =
+      delay_us == 0 ? runtime::yield(origin_.loop()) : runtime::delay(origin_.loop(), delay_us);
+  co_await pause;
+  is_scheduled = false;
+  start_waiting_parts();
+  co_return true;
+}
+
+// No part overtakes an earlier one with the same key, so none starves.
+void SharedTransactions::start_waiting_parts() {
+  std::array next{std::make_unique<Shared>(), std::make_unique<Shared>()};
+  boost::unordered_flat_set<uint64_t> awaited;
+  const auto is_awaited = [&](const object::Key& key) { return awaited.contains(key.id()); };
+  std::vector<Part*> skipped;
+  bool is_full = false;
+  for (; !waiting_.empty() && !is_full && skipped.size() < kConsideredPartsMax;
+       waiting_.pop_front()) {
+    Part* const part = waiting_.front();
+    Shared* const shared = place_for(*part, *next[0], *next[1]);
+    if (shared == nullptr || std::ranges::any_of(part->request.keys, is_awaited)) {
+      for (const object::Key& key : part->request.keys) awaited.insert(key.id());
+      skipped.push_back(part);
+      continue;
+    }
+    shared->parts.push_back(part);
+    for (const object::Key& key : part->request.keys) {
+      if (users_.try_emplace(key.id(), shared).second) shared->keys.push_back(key);
+    }
+    is_full = std::max(shared->keys.size(), 2 * shared->parts.size()) >= kSharedKeysMax;
+  }
+  waiting_.insert(waiting_.begin(), skipped.begin(), skipped.end());
+  for (std::unique_ptr<Shared>& shared : next) {
+    if (!shared->parts.empty()) origin_.coroutines().start(run_shared(std::move(shared)));
+  }
+  if (is_full) schedule();
+}
+
+// Returns null if the part must wait for a shared transaction that has one of its keys.
+SharedTransactions::Shared* SharedTransactions::place_for(const Part& part, Shared& optimistic,
+                                                          Shared& contended) const {
+  Shared* place = part.is_contended ? &contended : nullptr;
+  for (const object::Key& key : part.request.keys) {
+    const auto user = users_.find(key.id());
+    if (user == users_.end() || user->second == place) continue;
+    if (place != nullptr || user->second->transaction != nullptr) return nullptr;
+    place = user->second;
+  }
+  return place == nullptr ? &optimistic : place;
+}
+
+// ---- running them
+
+Async<bool> SharedTransactions::run_shared(std::unique_ptr<Shared> shared) {
+  ++running_;
+  shared->transaction = std::make_shared<TransactionCoordinator>(origin_, shared->keys, false);
+  Async<bool> locking = lock(*shared);
+  const bool has_locks = co_await locking;
+  if (has_locks) {
+    Async<bool> committing = run_and_commit(*shared);
+    co_await committing;
+  }
+  --running_;
+  end(*shared);
+  co_return true;
+}
+
+// A blocked client must be served between two parts that use its key, so only the first one runs.
+Async<bool> SharedTransactions::lock(Shared& shared) {
+  const bool waits_for_locks = shared.parts.front()->is_contended;
+  if (!origin_.shard_cluster()->view()->has_recovery()) co_return false;
+  if (waits_for_locks) {
+    shared.transaction->stop_locking_if([](std::string_view) { return true; });
+    Async<runtime::Status> waiting = shared.transaction->lock();
+    const runtime::Status status = co_await waiting;
+    if (!status) co_return false;
+  }
+  Async<TransactionCoordinator::LockStates> trying = shared.transaction->try_lock();
+  const TransactionCoordinator::LockStates states = co_await trying;
+  boost::unordered_flat_set<uint64_t> used;  // the keys with blocked clients
+  for (Part* const part : shared.parts) {
+    LockState worst = LockState::locked;
+    for (const object::Key& key : part->request.keys) {
+      const auto at = states.find(key.id());
+      if (at == states.end()) continue;
+      if (at->second > LockState::has_blocked_clients || used.contains(key.id())) {
+        worst = std::max(worst, at->second);
+      }
+    }
+    if (worst == LockState::unreachable || part->databases != origin_.databases()) continue;
+    if (worst == LockState::busy && waits_for_locks) continue;
+    part->is_contended = worst == LockState::busy;
+    part->next = worst == LockState::locked ? Part::Next::run : Part::Next::wait;
+    if (part->next != Part::Next::run) continue;
+    shared.running.push_back(part);
+    for (const object::Key& key : part->request.keys) {
+      if (states.contains(key.id())) used.insert(key.id());
+    }
+  }
+  co_return true;
+}
+
+// An MSET that fails for one key must change none, and the limit on replies applies to each part.
+// In both cases the parts run again alone.
+Async<bool> SharedTransactions::run_and_commit(Shared& shared) {
+  using Outcome = TransactionCoordinator::Outcome;
+  size_t count = 0;
+  for (const Part* const part : shared.running) count += part->commands().size();
+  PendingReplies replies(count);
+  LockedCommands commands(origin_, {.transaction = shared.transaction}, nullptr);
+  size_t next = 0;
+  for (const Part* const part : shared.running) {
+    for (const Request& command : part->commands()) commands.add(command, replies.sink(next++));
+  }
+  Async<bool> receiving = commands.send_and_receive(replies);
+  co_await receiving;
+
+  bool must_abort = shared.running.empty();
+  size_t bytes = 0;
+  next = 0;
+  for (Part* const part : shared.running) {
+    std::string& reply = part->reply.emplace();
+    if (part->is_exec()) reply = "*" + std::to_string(part->commands().size()) + "\r\n";
+    for (size_t left = part->commands().size(); left > 0; --left) reply += replies.all()[next++];
+    bytes += reply.size();
+    must_abort = must_abort || reply.starts_with('-') || bytes > reply_bytes_max(origin_);
+  }
+  Async<Outcome> ending = must_abort ? shared.transaction->abort() : shared.transaction->end();
+  const Outcome outcome = co_await ending;
+  for (Part* const part : shared.running) {
+    if (outcome == Outcome::refused) part->reply.reset();
+    if (outcome == Outcome::uncertain) part->reply = kUncertainTransaction;
+  }
+  co_return true;
+}
+
+// A part is destroyed when its coroutine resumes.
+void SharedTransactions::end(const Shared& shared) {
+  for (const object::Key& key : shared.keys) users_.erase(key.id());
+  std::vector<Part*> repeated;
+  for (Part* const part : shared.parts) {
+    if (std::exchange(part->next, Part::Next::run_alone) == Part::Next::wait) {
+      repeated.push_back(part);
+    } else {
+      part->ended.sender()();
+    }
+  }
+  waiting_.insert(waiting_.begin(), repeated.begin(), repeated.end());
+  schedule();
+}
+
+}  // namespace quorate::redis

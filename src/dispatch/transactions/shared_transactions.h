@@ -1,0 +1,55 @@
+// SharedTransactions runs the small distributed transactions that begin together on a shard as one,
+// so that they share their messages, their locks and their commit
+// (docs/internals/distributed-transactions.md, "Shared transactions").
+//
+// A client's transaction is a *part* of the shared one. The parts run one after the other, in the
+// order of their arrival. A part whose keys cannot be locked at once is left out, so that it delays
+// no other. Such parts then wait for their locks together, and run alone if that fails too.
+//
+// Thread: the origin shard's.
+#pragma once
+
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/transactions/transaction_coordinator.h"
+
+namespace quorate::redis {
+
+class SharedTransactions {
+ public:
+  using Reply = std::optional<std::string>;
+
+  explicit SharedTransactions(ShardEngine& origin) : origin_(origin) {}
+
+  // Returns nothing if the request has had no effect, and must run as a transaction of its own.
+  // REQUIRES: the request stays valid until then, and ShardEngine::coroutines() owns the caller.
+  runtime::Async<Reply> run(const Request& request);
+
+ private:
+  struct Part;
+  struct Shared;
+
+  bool may_share(const Request& request) const;
+  void schedule();
+  runtime::Async<bool> start_after(uint64_t delay_us);
+  void start_waiting_parts();
+  Shared* place_for(const Part& part, Shared& optimistic, Shared& contended) const;
+  runtime::Async<bool> run_shared(std::unique_ptr<Shared> shared);
+  runtime::Async<bool> lock(Shared& shared);
+  runtime::Async<bool> run_and_commit(Shared& shared);
+  void end(const Shared& shared);
+
+  ShardEngine& origin_;
+  std::deque<Part*> waiting_;
+  boost::unordered_flat_map<uint64_t, Shared*> users_;  // by Key::id()
+  size_t running_ = 0;                                  // counts shared transactions
+  bool starts_next_turn_ = false, starts_after_delay_ = false;
+};
+
+}  // namespace quorate::redis

@@ -55,16 +55,22 @@ bool PeerCalls::send(const NodeId& to, Type type, uint64_t id, std::string_view 
 
 void PeerCalls::call(const NodeId& to, PeerService service, std::string_view body,
                      CallTimeout timeout, Done done) {
+  call_in_parts(to, service, body, timeout, nullptr, std::move(done));
+}
+
+void PeerCalls::call_in_parts(const NodeId& to, PeerService service, std::string_view body,
+                              CallTimeout timeout, OnPart on_part, Done done) {
   if (peers_[to].detour) [[unlikely]] {
     if (const auto via = choose_relay(to)) {
-      return relay(*via, to, service, body, timeout, std::move(done));
+      return relay(*via, to, service, body, timeout, std::move(done), std::move(on_part));
     }
   }
-  send_request(to, to, service, body, timeout, std::move(done));
+  send_request(to, to, service, body, timeout, std::move(done), std::move(on_part));
 }
 
 void PeerCalls::send_request(const NodeId& to, const NodeId& about, PeerService service,
-                             std::string_view body, CallTimeout timeout, Done done) {
+                             std::string_view body, CallTimeout timeout, Done done,
+                             OnPart on_part) {
   const uint64_t id = next_id_++;
   const char of = static_cast<char>(service);
   const bool up = links_.up(to);
@@ -75,7 +81,8 @@ void PeerCalls::send_request(const NodeId& to, const NodeId& about, PeerService 
   const uint64_t deadline_us = now + timeout.timeout_us + CallTimeout::travel_us(body.size());
   PeerState& state = peers_[to];
   if (state.open++ == 0) state.waiting_us = now;
-  open_.emplace(id, OpenCall{to, about, deadline_us, up, timeout, std::move(done)});
+  open_.emplace(id,
+                OpenCall{to, about, deadline_us, up, timeout, std::move(done), std::move(on_part)});
   arm_deadline_timer(deadline_us);
   arm_silence_timer();
 }
@@ -117,6 +124,14 @@ void PeerCalls::drain(std::function<void()> drained) {
     call(node, PeerService::drain, {}, kDrainUs, [one_less](const Response&) { one_less(); });
   }
   one_less();
+}
+
+// The callback is copied, because it may make further calls.
+void PeerCalls::receive_part(uint64_t id, std::string_view part) {
+  const auto at = open_.find(id);
+  if (at == open_.end() || !at->second.on_part) return;
+  const OnPart on_part = at->second.on_part;
+  on_part(part);
 }
 
 void PeerCalls::finish(uint64_t id, Response result) {
@@ -315,25 +330,26 @@ void PeerCalls::probe_broken_links() {
 // request  = target node, timeout varint, service u8, body
 // response = 0 followed by the body, or 1 + CallFailure
 void PeerCalls::relay(const NodeId& via, const NodeId& to, PeerService service,
-                      std::string_view body, CallTimeout timeout, Done done) {
+                      std::string_view body, CallTimeout timeout, Done done, OnPart on_part) {
   std::string request(to.begin(), to.end());
   object::ByteWriter out(request);
   out.varint(timeout.timeout_us);
   out.byte(std::to_underlying(service));
   out.raw(body);
-  send_request(via, to, PeerService::relay, request, timeout,
-               [this, to, done = std::move(done)](Response response) mutable {
-                 if (response && response->starts_with('\0')) return done(response->substr(1));
-                 auto failure = response ? CallFailure::no_response : response.error();
-                 if (!response && failure == CallFailure::unknown_service)
-                   failure = CallFailure::not_sent;
-                 const char outcome = response && !response->empty() ? response->front() : '\0';
-                 const bool has_failure = outcome > 0 && outcome <= kFailuresMax;
-                 if (has_failure) failure = static_cast<CallFailure>(outcome - 1);
-                 // Try another relay next time.
-                 if (failure != CallFailure::unknown_service) ++peers_[to].relay_choice;
-                 done(std::unexpected(failure));
-               });
+  send_request(
+      via, to, PeerService::relay, request, timeout,
+      [this, to, done = std::move(done)](Response response) mutable {
+        if (response && response->starts_with('\0')) return done(response->substr(1));
+        auto failure = response ? CallFailure::no_response : response.error();
+        if (!response && failure == CallFailure::unknown_service) failure = CallFailure::not_sent;
+        const char outcome = response && !response->empty() ? response->front() : '\0';
+        const bool has_failure = outcome > 0 && outcome <= kFailuresMax;
+        if (has_failure) failure = static_cast<CallFailure>(outcome - 1);
+        // Try another relay next time.
+        if (failure != CallFailure::unknown_service) ++peers_[to].relay_choice;
+        done(std::unexpected(failure));
+      },
+      std::move(on_part));
 }
 
 void PeerCalls::serve_relays() {
@@ -345,14 +361,15 @@ void PeerCalls::serve_relays() {
     if (!in.ok() || in.remaining() == 0) return;
     std::string request(from.begin(), from.end());
     request += body.substr(body.size() - in.remaining());
-    send_request(to, to, PeerService::relayed, request, std::min(timeout_us, kRelayedUsMax),
-                 [reply](const Response& response) {
-                   std::string outcome(1, '\0');
-                   if (!response)
-                     outcome[0] = static_cast<char>(1 + static_cast<uint8_t>(response.error()));
-                   if (response) outcome += *response;
-                   reply(outcome);
-                 });
+    send_request(
+        to, to, PeerService::relayed, request, std::min(timeout_us, kRelayedUsMax),
+        [reply](const Response& response) {
+          std::string outcome(1, '\0');
+          if (!response) outcome[0] = static_cast<char>(1 + static_cast<uint8_t>(response.error()));
+          if (response) outcome += *response;
+          reply(outcome);
+        },
+        [reply](std::string_view part) { reply.send_part(part); });
   });
   serve(PeerService::relayed, [this](const NodeId& from, std::string_view body, Reply reply) {
     NodeId origin{};
@@ -373,8 +390,7 @@ void PeerCalls::serve_relays() {
 // ---- handling requests
 
 void PeerCalls::on_message(const NodeId& from, uint8_t type, std::string_view body) {
-  if (type != request_message && type != response_message && type != unknown_service_message)
-    return;  // sent by a later release
+  if (type < request_message || type > part_message) return;  // sent by a later release
   peers_[from].received_us = loop_.clock().monotonic_us();
   object::ByteReader in(body);
   const uint64_t id = in.fixed64();
@@ -383,6 +399,7 @@ void PeerCalls::on_message(const NodeId& from, uint8_t type, std::string_view bo
   if (type == request_message) return serve_request(from, id, rest);
   peers_[from].responded_us = peers_[from].received_us;
   if (is_from_wrong_node(from, id)) return;
+  if (type == part_message) return receive_part(id, rest);
   // A prompt response shows that no other one is queued behind large messages. Overdue calls have
   // then lost theirs, and must not wait for as long as the node sends large requests.
   PeerState& state = peers_[from];

@@ -124,6 +124,8 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   class Reply {
    public:
     void operator()(std::string_view body) const { calls_->respond(to_, id_, body); }
+    // Sends a part of the response ahead of the rest, to a sender that uses call_in_parts().
+    void send_part(std::string_view body) const { calls_->send(to_, part_message, id_, {}, body); }
     // Sends a response of one byte, which is an enumerator, a boolean or a small number.
     template <class Value>
     void with_byte(Value value) const {
@@ -163,6 +165,11 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   void serve(PeerService service, Service handler);
   void call(const object::NodeId& to, PeerService service, std::string_view body,
             CallTimeout timeout, Done done) override;
+  // Like call(). `on_part` gets those parts of the response that arrive before `done` is called. A
+  // part may be lost although the rest arrives.
+  using OnPart = std::function<void(std::string_view part)>;
+  void call_in_parts(const object::NodeId& to, PeerService service, std::string_view body,
+                     CallTimeout timeout, OnPart on_part, Done done);
   // Calls a service of this node on behalf of another region. `done` may be called at once.
   void call_locally(PeerService service, std::string_view body, uint64_t timeout_us, Done done);
   // Fails the calls to or through the node that were made with CallTimeout::while_healthy(), with
@@ -172,7 +179,12 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   // `drained` is called once, when all their earlier requests have arrived or kDrainUs has passed.
   void drain(std::function<void()> drained);
   // Sends the buffered messages, with one write per node. Call it at the end of each turn.
-  void flush() { links_.flush(); }
+  void flush() {
+    if (before_flush_) before_flush_();
+    links_.flush();
+  }
+  // Sets a hook that sends the requests and responses which its owner has collected.
+  void before_flush(std::function<void()> hook) { before_flush_ = std::move(hook); }
 
   // When the last message from the node arrived, or 0 if none has.
   uint64_t received_us(const object::NodeId& node) const;
@@ -180,7 +192,12 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   uint64_t served() const { return served_; }  // requests handled for other nodes
 
  private:
-  enum Type : uint8_t { request_message = 1, response_message = 2, unknown_service_message = 3 };
+  enum Type : uint8_t {
+    request_message = 1,
+    response_message = 2,
+    unknown_service_message = 3,
+    part_message = 4
+  };
   struct OpenCall {
     object::NodeId to{};
     object::NodeId about{};  // the final target; it differs from `to` if `to` relays
@@ -188,6 +205,7 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
     bool sent = false;  // false while it waits for its connection
     CallTimeout timeout = 0;
     Done done;
+    OnPart on_part = nullptr;
   };
 
   // PeerLinksOwner
@@ -201,10 +219,11 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   void on_incoming_reset(const object::NodeId& node) override;
 
   void send_request(const object::NodeId& to, const object::NodeId& about, PeerService service,
-                    std::string_view body, CallTimeout timeout, Done done);
+                    std::string_view body, CallTimeout timeout, Done done,
+                    OnPart on_part = nullptr);
   std::optional<object::NodeId> choose_relay(const object::NodeId& node);
   void relay(const object::NodeId& via, const object::NodeId& to, PeerService service,
-             std::string_view body, CallTimeout timeout, Done done);
+             std::string_view body, CallTimeout timeout, Done done, OnPart on_part = nullptr);
   void serve_relays();
   void check_link(const object::NodeId& node);
   void start_relaying(const object::NodeId& node);
@@ -216,6 +235,7 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   // `service` is the service byte of a request, and empty for other types.
   bool send(const object::NodeId& to, Type type, uint64_t id, std::string_view service,
             std::string_view body);
+  void receive_part(uint64_t id, std::string_view part);
   void finish(uint64_t id, Response result);
   void expire_calls();
   void arm_deadline_timer(uint64_t deadline_us);
@@ -257,6 +277,7 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   std::unique_ptr<runtime::Timer> timer_;
   uint64_t timer_due_us_ = UINT64_MAX;  // when timer_ fires
   uint64_t served_ = 0;
+  std::function<void()> before_flush_;
   PeerLinks links_;  // declared last, so that it is destroyed first
 };
 

@@ -93,7 +93,7 @@ enum class PeerService : uint8_t {
   // lane). RegionRouter handles it.
   region = 55,
   // A client's node forwards a batch of a connection's requests to the coordinator of their keys.
-  // serve_peer_requests() handles it.
+  // PeerRequests handles it.
   forward_batch = 56,
   // A node looks for the target of CLIENT TRACKING REDIRECT, or sends it an invalidation.
   // RedirectTargets handles it.
@@ -103,7 +103,7 @@ enum class PeerService : uint8_t {
   election = 58,
   // An elected coordinator sends the changes of a turn. ChangeReceiver handles it.
   replicate_turn = 59,
-  // Like forward_batch, for an elected coordinator, which records a receipt. serve_peer_requests()
+  // Like forward_batch, for an elected coordinator, which records a receipt. PeerRequests
   // handles it.
   forward_with_receipt = 60,
   // Like quorum_read, while there are elections. It names the sender's groups. QuorumReads handles
@@ -131,6 +131,8 @@ enum class PeerService : uint8_t {
   // others.
   // TransactionParticipant handles it.
   transaction_try_lock = 69,
+  // A client's node forwards the batches of several connections. PeerRequests handles it.
+  forward_batches = 70,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

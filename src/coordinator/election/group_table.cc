@@ -19,13 +19,14 @@ GroupTable::GroupTable(ShardElectionParts& parts)
 GroupTable::~GroupTable() = default;
 
 Group* GroupTable::find(uint64_t id) const {
-  const auto at = groups_.find(id);
-  return at == groups_.end() ? nullptr : at->second.get();
+  const auto at = by_id_.find(id);
+  return at == by_id_.end() ? nullptr : at->second;
 }
 
 Group& GroupTable::open(storage::ElectionState& state) {
   std::unique_ptr<Group>& group = groups_[state.group().id];
   if (group == nullptr) group = std::make_unique<Group>(parts_, state);
+  by_id_[state.group().id] = group.get();
   return *group;
 }
 

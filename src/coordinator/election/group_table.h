@@ -9,6 +9,7 @@
 // shard's.
 #pragma once
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -83,6 +84,7 @@ class GroupTable {
 
   ShardElectionParts& parts_;
   std::map<uint64_t, std::unique_ptr<Group>> groups_;
+  boost::unordered_flat_map<uint64_t, Group*> by_id_;  // the same, for requests
   std::vector<Group*> live_, working_, unopened_;
   std::vector<Group*> current_, owner_;  // by slot
 };

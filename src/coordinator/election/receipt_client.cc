@@ -30,9 +30,9 @@ std::optional<ReceiptClient::Claim> ReceiptClient::open(uint64_t group,
   Sender& sender = senders_[group];
   if (!update_term(group, coordinator, sender)) return std::nullopt;
   while (sender.id == 0) sender.id = parts_.repair.random.next();
-  const ReceiptId id{sender.id, sender.first_open + sender.is_open.size(), sender.first_open,
-                     sender.term.round, group};
-  sender.is_open.push_back(true);
+  const ReceiptId id{sender.id, sender.first_open + sender.open.size() * kNumbersPerClaim,
+                     sender.first_open, sender.term.round, group};
+  sender.open.push_back(1);
   return Claim{id, sender.term, sender.position};
 }
 
@@ -107,10 +107,18 @@ bool ReceiptClient::has_majority(uint64_t group) const {
 void ReceiptClient::close(const Claim& claim) {
   Sender& sender = senders_.at(claim.id.group);
   if (claim.id.sender != sender.id) return sender.reusable.push_back(claim.id);
-  sender.is_open[claim.id.number - sender.first_open] = false;
-  for (; !sender.is_open.empty() && !sender.is_open.front(); ++sender.first_open) {
-    sender.is_open.pop_front();
+  --sender.open[(claim.id.number - sender.first_open) / kNumbersPerClaim];
+  for (; !sender.open.empty() && sender.open.front() == 0; sender.open.pop_front()) {
+    sender.first_open += kNumbersPerClaim;
   }
+}
+
+ReceiptClient::Claim ReceiptClient::split(Claim claim, uint64_t offset) {
+  Sender& sender = senders_.at(claim.id.group);
+  QUORATE_ASSERT(claim.id.sender == sender.id && offset < kNumbersPerClaim);
+  ++sender.open[(claim.id.number - sender.first_open) / kNumbersPerClaim];
+  claim.id.number += offset;
+  return claim;
 }
 
 void ReceiptClient::recover(const Claim& claim, Recovered done) {

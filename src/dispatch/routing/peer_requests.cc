@@ -20,6 +20,8 @@ namespace {
 
 // The memory for decoding a request with more arguments is not kept.
 constexpr size_t kKeptArgumentsMax = 1024;
+// So many bytes of responses are sent at once, because only the link counts them as congestion.
+constexpr size_t kCollectedBytesMax = size_t{64} << 10;
 
 // Adds the commands in `body` to the last batch of `run`. Returns false if it is malformed.
 bool decode_peer_requests(std::string_view body, BatchRun& run,
@@ -36,13 +38,10 @@ constexpr std::string_view kMessagesDelayed =
 
 // A sender that lacks a request's messages must ask for the receipt, which it gets only after them.
 // It uses this response if it cannot, so that must not report a success.
-void respond_to_batch(BatchRun& run, BatchRun::Batch batch, size_t first,
-                      const object::NodeId& from, cluster::PeerService service,
-                      const cluster::PeerCalls::Reply& reply) {
-  std::string response;
-  object::ByteWriter out(response);
+void write_response(BatchRun& run, BatchRun::Batch batch, size_t first, const object::NodeId& from,
+                    object::ByteWriter out) {
   const size_t end = first + run.replies(batch);
-  const bool has_receipt = service == cluster::PeerService::forward_with_receipt;
+  const bool has_receipt = run.receipt(batch).sender != 0;
   const bool is_behind = has_receipt && run.engine().outbox().is_behind(from);
   uint8_t flags = 0;
   if (has_receipt) {
@@ -50,6 +49,8 @@ void respond_to_batch(BatchRun& run, BatchRun::Batch batch, size_t first,
     for (size_t i = first; is_behind && i < end; ++i) {
       if (may_publish(*run.request(i).spec)) flags |= kBatchInDoubt;
     }
+  }
+  if (has_receipt && (flags != 0 || run.ending(batch) != BatchEnding::complete)) {
     const coordinator::ReceiptId& id = run.receipt(batch);
     const auto* const receipts = run.engine().shard_cluster()->terms().receipts(id.group);
     if (receipts == nullptr || !receipts->is_of_term(id)) flags |= kBatchOfOtherTerm;
@@ -61,48 +62,7 @@ void respond_to_batch(BatchRun& run, BatchRun::Batch batch, size_t first,
         is_behind && may_publish(*run.request(i).spec) && !result.empty() && result[0] != '-';
     out.sized(is_withheld ? kMessagesDelayed : result);
   }
-  reply(response);
 }
-
-// Serves one of the two services.
-class BatchServer {
- public:
-  BatchServer(ShardEngine& engine, TurnBatches& batches, cluster::PeerService service)
-      : engine_(engine), batches_(batches), service_(service) {}
-
-  void operator()(const object::NodeId& from, std::string_view body,
-                  cluster::PeerCalls::Reply reply) {
-    using coordinator::ReceiptId;
-    ReceiptId receipt;
-    if (service_ == cluster::PeerService::forward_with_receipt) {
-      if (body.size() < ReceiptId::kBytes) return;
-      object::ByteReader trailer(body.substr(body.size() - ReceiptId::kBytes));
-      receipt = ReceiptId::decode(trailer);
-      body.remove_suffix(ReceiptId::kBytes);
-    }
-    object::ByteReader in(body);
-    const BatchId id{in.varint(), in.varint(), in.varint()};
-    if (!in.ok() || id.connection == 0) return;
-    BatchRun& run = *batches_.open(engine_, from);
-    const size_t first = run.size();
-    const BatchRun::Batch batch = run.add_batch();
-    const bool decoded = decode_peer_requests(in.raw(in.remaining()), run, args_);
-    if (args_.capacity() > kKeptArgumentsMax) args_ = std::vector<std::string_view>();
-    if (!decoded) return run.truncate(first);
-    engine_.statistics().peer_commands += run.size() - first;
-    run.set_id(batch, id);
-    run.set_receipt(batch, receipt);
-    run.on_ended(batch, [&run, batch, first, from, service = service_, reply] {
-      respond_to_batch(run, batch, first, from, service, reply);
-    });
-  }
-
- private:
-  ShardEngine& engine_;
-  TurnBatches& batches_;
-  cluster::PeerService service_;
-  std::vector<std::string_view> args_;  // scratch
-};
 
 }  // namespace
 
@@ -123,11 +83,98 @@ size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
   return request->keys.size();
 }
 
-void serve_peer_requests(ShardEngine& engine, TurnBatches& batches, cluster::PeerCalls& calls) {
-  using enum cluster::PeerService;
-  for (const auto service : {forward_batch, forward_with_receipt}) {
-    calls.serve(service, BatchServer(engine, batches, service));
+struct PeerRequests::Call {
+  struct Place {
+    BatchRun* run = nullptr;
+    BatchRun::Batch batch = 0;
+    size_t first = 0;  // the index of its first request in the run
+  };
+
+  void send_responses() {
+    if (responses.empty()) return;
+    if (open == 0) return reply(std::exchange(responses, {}));
+    reply.send_part(std::exchange(responses, {}));
   }
+
+  PeerRequests& owner;
+  const cluster::PeerService service;
+  const object::NodeId from;
+  const cluster::PeerCalls::Reply reply;
+  size_t open = 0;  // counts the batches that have not ended
+  std::string responses = {};
+  boost::container::small_vector<Place, 8> places = {};
+};
+
+void PeerRequests::serve(cluster::PeerCalls& calls) {
+  using enum cluster::PeerService;
+  for (const auto service : {forward_batch, forward_with_receipt, forward_batches}) {
+    calls.serve(service, std::bind_front(&PeerRequests::receive, this, service));
+  }
+}
+
+void PeerRequests::receive(cluster::PeerService service, const object::NodeId& from,
+                           std::string_view body, cluster::PeerCalls::Reply reply) {
+  using coordinator::ReceiptId;
+  const auto call = std::make_shared<Call>(Call{*this, service, from, reply});
+  if (service == cluster::PeerService::forward_batch) return add_batch(call, body, {});
+  object::ByteReader in(body);
+  if (service == cluster::PeerService::forward_with_receipt) {
+    if (body.size() < ReceiptId::kBytes) return;
+    const std::string_view request = in.raw(body.size() - ReceiptId::kBytes);
+    return add_batch(call, request, ReceiptId::decode(in));
+  }
+  boost::container::small_vector<ReceiptId, 8> claims(1);
+  while (in.remaining() != 0) {
+    const uint64_t claim = in.varint();
+    if (claim == claims.size()) claims.push_back(ReceiptId::decode(in));
+    const std::string_view request = in.sized();
+    if (!in.ok() || claim >= claims.size()) return;
+    ReceiptId receipt = claims[claim];
+    receipt.number += call->places.size();
+    add_batch(call, request, receipt);
+  }
+}
+
+void PeerRequests::add_batch(const std::shared_ptr<Call>& call, std::string_view request,
+                             const coordinator::ReceiptId& receipt) {
+  const size_t index = call->places.size();
+  Call::Place& place = call->places.emplace_back();
+  object::ByteReader in(request);
+  const BatchId id{in.varint(), in.varint(), in.varint()};
+  if (!in.ok() || id.connection == 0) return;
+  BatchRun& run = *batches_.open(engine_, call->from);
+  place = {&run, run.add_batch(), run.size()};
+  const bool decoded = decode_peer_requests(in.raw(in.remaining()), run, args_);
+  if (args_.capacity() > kKeptArgumentsMax) args_ = std::vector<std::string_view>();
+  if (!decoded) return run.truncate(place.first);
+  engine_.statistics().peer_commands += run.size() - place.first;
+  ++call->open;
+  run.set_id(place.batch, id);
+  run.set_receipt(place.batch, receipt);
+  run.on_ended(place.batch, [of = call, index] { of->owner.respond(of, index); });
+}
+
+// The size of a response is known only afterwards, and is inserted before it.
+void PeerRequests::respond(const std::shared_ptr<Call>& call, size_t index) {
+  std::string& responses = call->responses;
+  if (responses.empty()) responding_.push_back(call);
+  const size_t begin = responses.size();
+  const auto [run, batch, first] = call->places[index];
+  constexpr size_t kFieldBytes = object::PlaceWriter::kVarintBytesMax;
+  responses.reserve(begin + run->reply_bytes(batch) + (3 + run->replies(batch)) * kFieldBytes);
+  write_response(*run, batch, first, call->from, object::ByteWriter(responses));
+  if (call->service == cluster::PeerService::forward_batches) {
+    std::string head;
+    object::ByteWriter(head).varint(index);
+    object::ByteWriter(head).varint(responses.size() - begin);
+    responses.insert(begin, head);
+  }
+  if (--call->open == 0 || responses.size() > kCollectedBytesMax) call->send_responses();
+}
+
+void PeerRequests::flush() {
+  for (const std::shared_ptr<Call>& call : responding_) call->send_responses();
+  responding_.clear();
 }
 
 }  // namespace quorate::redis

@@ -141,13 +141,18 @@ bool Pipeline::leaves_its_group(const Request& request) const {
 // Whether the request must follow one in a batch whose destination is not `to`, which may be null.
 bool Pipeline::has_earlier_elsewhere(const Request& request, const Destination& coordinator,
                                      const Destination* to) const {
+  const bool is_only_batch = to != nullptr && !unanswered_.empty() &&
+                             &unanswered_.front() == &unanswered_.back() &&
+                             unanswered_.front().destination() == *to;
+  if (unanswered_.empty() || is_only_batch) return false;
+  const bool follows_all =
+      leaves_its_group(request) || request.spec->group.subject == Subject::transaction;
+  const bool orders_only_keys =
+      session_->client().reads_replicas || reads_may_be_stale(engine_, request);
   return std::ranges::any_of(unanswered_, [&](const RoutedBatch& batch) {
     if (to != nullptr && batch.destination() == *to) return false;
-    if (batch.leaves_its_group || leaves_its_group(request)) return true;
-    if (request.spec->group.subject == Subject::transaction || batch.must_precede(*request.spec)) {
-      return true;
-    }
-    if (session_->client().reads_replicas || reads_may_be_stale(engine_, request)) {
+    if (follows_all || batch.leaves_its_group || batch.must_precede(*request.spec)) return true;
+    if (orders_only_keys) {
       return std::ranges::any_of(request.keys,
                                  [&](const auto& key) { return batch.may_name(key); });
     }

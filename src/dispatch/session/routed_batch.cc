@@ -5,7 +5,6 @@
 #include <string>
 #include <utility>
 
-#include "quorate/coordinator/election/terms.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
@@ -18,13 +17,11 @@
 #include "quorate/runtime/prefetch.h"
 
 #include "dispatch/routing/turn_batches.h"
+#include "dispatch/session/forwarder.h"
 #include "dispatch/session/pipeline.h"
 
 namespace quorate::redis {
 namespace {
-
-// A long script runs in slices, so its node is not silent meanwhile.
-constexpr uint64_t kScriptUs = cluster::CallTimeout::kBusyUsMax;
 
 constexpr std::string_view kMayBeDone = "-UNCERTAIN ";
 constexpr std::string_view kNoResponse =
@@ -74,6 +71,10 @@ RoutedBatch::RoutedBatch(std::shared_ptr<Pipeline> pipeline, const Destination& 
 void RoutedBatch::add(const Request& request, Recipient recipient) {
   QUORATE_ASSERT(!sent_);
   const bool has_sink = recipient.place == nullptr;
+  if (items_.size() == kInlineItems) {
+    items_.reserve(kUsualItems);
+    if (to_.node) message_.reserve(kUsualBytes);
+  }
   Item& item = items_.emplace_back();
   item.recipient = std::move(recipient);
   item.key = key_number(request.keys[0]);
@@ -92,6 +93,7 @@ void RoutedBatch::add(const Request& request, Recipient recipient) {
   item.other_slots_end = static_cast<uint32_t>(other_slots_.size());
   if (to_.node) {
     may_publish_ = may_publish_ || may_publish(*request.spec);
+    has_scripts_ = has_scripts_ || item.runs_scripts;
     if (item.runs_scripts) item.scripts = CompletedScripts::id_of(origin_, request);
     if (may_be_loose(origin_, request, item.runs_scripts)) may_have_receipt = false;
     item.position = message_.size();
@@ -149,7 +151,7 @@ void RoutedBatch::send_from(ShardEngine& engine, std::shared_ptr<RoutedBatch> ba
   if (batch->may_publish_ && engine.outbox().is_behind(batch->to_.node)) {
     return_to_origin(std::move(batch), std::unexpected(cluster::CallFailure::not_sent));
   } else if (batch->to_.node) {
-    call_peer(*engine.shard_cluster(), std::move(batch));
+    engine.sessions().forwarder().add(std::move(batch));
   } else {
     start_run(std::move(batch));
   }
@@ -163,71 +165,21 @@ void RoutedBatch::start_run(std::shared_ptr<RoutedBatch> batch) {
   if (in_run == BatchRun::kSoleBatch) run->start();
 }
 
-void RoutedBatch::call_peer(coordinator::ShardCluster& cluster,
-                            std::shared_ptr<RoutedBatch> batch) {
-  using cluster::PeerService;
-  const object::NodeId node = *batch->to_.node;
-  const bool only_reads = std::ranges::none_of(batch->items_, &Item::changes);
-  // A write that is not sent has certainly not been applied.
-  if (!only_reads && !cluster.seems_reachable(node)) {
-    return return_to_origin(std::move(batch), std::unexpected(cluster::CallFailure::not_sent));
-  }
-  const bool has_scripts = std::ranges::any_of(batch->items_, &Item::runs_scripts);
-  if (batch->may_have_receipt) {
-    coordinator::ReceiptClient& receipts = cluster.terms().receipt_client();
-    const uint64_t group = batch->to_.group;
-    batch->claim_ = receipts.open(group, node);
-    // Without a receipt, a lost response or a commit that times out would make the batch uncertain,
-    // even if it only reads. So it is retried instead.
-    if (!batch->claim_ && receipts.expects_term(group)) {
-      return receipts.ask_for_term(group, node, [self = std::move(batch)]() mutable {
-        return_to_origin(std::move(self), std::unexpected(cluster::CallFailure::not_sent));
-      });
-    }
-  }
-  auto service = PeerService::forward_batch;
-  auto& bytes = batch->message_;
-  if (const auto& claim = batch->claim_) {
-    service = PeerService::forward_with_receipt;
-    const size_t end = bytes.size();
-    bytes.resize(end + coordinator::ReceiptId::kBytes, boost::container::default_init);
-    object::PlaceWriter trailer(bytes.data() + end);
-    claim->id.encode(trailer);
-  }
-  const std::string_view message(bytes.data(), bytes.size());
-  // A batch also waits for those before it, which may have scripts.
-  const bool may_wait_for_script = batch->id_.previous != 0 || has_scripts;
-  using cluster::CallTimeout;
-  auto timeout = may_wait_for_script ? CallTimeout::while_healthy(kScriptUs)
-                                     : CallTimeout::while_working(kTimeoutUs);
-  if (only_reads && !cluster.seems_healthy(node)) {
-    timeout = CallTimeout::while_healthy(kUnhealthyTimeoutUs);
-  }
-  cluster.calls().call(
-      node, service, message, timeout,
-      [&cluster, self = std::move(batch)](cluster::PeerCalls::Response response) mutable {
-        on_call_ended(cluster, std::move(self), response);
-      });
+void RoutedBatch::append_to_message(const coordinator::ReceiptId& id) {
+  const size_t end = message_.size();
+  message_.resize(end + coordinator::ReceiptId::kBytes, boost::container::default_init);
+  object::PlaceWriter trailer(message_.data() + end);
+  id.encode(trailer);
 }
 
-void RoutedBatch::on_call_ended(coordinator::ShardCluster& cluster,
-                                std::shared_ptr<RoutedBatch> batch,
-                                cluster::PeerCalls::Response response) {
-  const auto claim = batch->claim_;
-  if (!claim) return return_to_origin(std::move(batch), response);
-  coordinator::ReceiptClient& receipts = cluster.terms().receipt_client();
-  const uint8_t flags = response ? object::ByteReader(*response).byte() : 0;
-  if ((flags & kBatchOfOtherTerm) != 0) receipts.distrust(*claim);
-  const bool is_lost = !response && response.error() == cluster::CallFailure::no_response;
-  if (!is_lost && (flags & kBatchInDoubt) == 0) [[likely]] {
-    receipts.close(*claim);
-    return return_to_origin(std::move(batch), response);
-  }
-  receipts.recover(*claim, [self = std::move(batch), kept = copy_of(response)](
-                               std::optional<coordinator::RecordedReplies> replies) mutable {
-    self->receipt_ = std::move(replies);
+coordinator::ReceiptClient::Recovered RoutedBatch::receipt_handler(
+    std::shared_ptr<RoutedBatch> batch, cluster::PeerCalls::Response response) {
+  using coordinator::RecordedReplies;
+  return [self = std::move(batch),
+          kept = copy_of(response)](std::optional<RecordedReplies> replies) mutable {
+    if (replies) self->receipt_ = std::make_unique<RecordedReplies>(*std::move(replies));
     return_to_origin(std::move(self), view_of(kept));
-  });
+  };
 }
 
 void RoutedBatch::return_to_origin(std::shared_ptr<RoutedBatch> batch,
@@ -252,7 +204,7 @@ void RoutedBatch::on_run_ended(const BatchRun& run) {
 }
 
 void RoutedBatch::on_response(cluster::PeerCalls::Response response) {
-  if (receipt_) [[unlikely]] {
+  if (receipt_ != nullptr) [[unlikely]] {
     on_receipt(*receipt_, response.has_value());
   } else if (response) {
     on_replies(*response);
@@ -390,7 +342,7 @@ void RoutedBatch::skip_from(size_t first) {
 
 void RoutedBatch::end(const BatchRun* run) {
   const bool has_run = unfinished_.size() < items_.size();
-  if (to_.node && has_run && std::ranges::any_of(items_, &Item::changes)) {
+  if (to_.node && has_run && has_writes() && id_.previous != 0) {
     pipeline_->note_writes_of(*this);
   }
   unlink();

@@ -1,10 +1,10 @@
 // RoutedBatch has the requests of one connection that go to the same destination together: to a
 // shard of this node, possibly the connection's own, or to another node.
 //
-// One message goes each way, whatever the number of requests. The replies return together when the
+// The replies return together when the
 // last request has run and the journal and the replicas allow it. Requests for another node are
-// kept only as the bytes of that message. Those for the connection's own shard usually join a run
-// that all its connections share (TurnBatches).
+// kept only as the message that the Forwarder sends. Those for the connection's own shard usually
+// join a run that all its connections share (TurnBatches).
 //
 // A request that has not run, or that was certainly not delivered, goes back to the Pipeline. If a
 // batch for an elected coordinator gets no response, its receipt says which requests those are, and
@@ -94,6 +94,18 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   // Notes that a later batch has the same destination.
   void note_successor() { has_successor_ = true; }
 
+  // ---- for the Forwarder, on its shard
+  std::string_view message() const { return {message_.data(), message_.size()}; }
+  void append_to_message(const coordinator::ReceiptId& id);
+  bool has_writes() const { return only_write_.has_value(); }
+  // A batch also waits for those before it, which may have scripts.
+  bool may_wait_for_script() const { return has_scripts_ || id_.previous != 0; }
+  static void return_to_origin(std::shared_ptr<RoutedBatch> batch,
+                               cluster::PeerCalls::Response response);
+  // Returns a callback that ends the batch with its receipt, or with `response` if there is none.
+  static coordinator::ReceiptClient::Recovered receipt_handler(
+      std::shared_ptr<RoutedBatch> batch, cluster::PeerCalls::Response response);
+
  private:
   // What is needed of a request when its reply comes.
   struct Item {
@@ -114,18 +126,16 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
     std::string_view reply = {};
   };
 
-  // A short pipeline of small values fits into the object itself.
-  static constexpr size_t kInlineItems = 16, kInlineBytes = 1024;
+  // In a large cluster most batches have one request, which fits into the object itself. Any other
+  // batch gets room for a short pipeline at once.
+  static constexpr size_t kInlineItems = 2, kInlineBytes = 320;
+  static constexpr size_t kUsualItems = 16, kUsualBytes = 2560;
   static constexpr size_t kKeyFilterBits = 512;
 
   void choose_run(bool has_sink);
   static void send_from(ShardEngine& engine, std::shared_ptr<RoutedBatch> batch);
   static void start_run(std::shared_ptr<RoutedBatch> batch);
-  static void call_peer(coordinator::ShardCluster& cluster, std::shared_ptr<RoutedBatch> batch);
-  static void on_call_ended(coordinator::ShardCluster& cluster, std::shared_ptr<RoutedBatch> batch,
-                            cluster::PeerCalls::Response response);
-  static void return_to_origin(std::shared_ptr<RoutedBatch> batch,
-                               cluster::PeerCalls::Response response);
+
   void on_run_ended(const BatchRun& run);
   void on_response(cluster::PeerCalls::Response response);
   void on_replies(std::string_view response);
@@ -146,14 +156,12 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   const Destination to_;
   const BatchId id_;
   const uint64_t began_us_;
-  bool may_publish_ = false;
+  bool may_publish_ = false, has_scripts_ = false;
   bool sent_ = false;
   bool is_overtaken_ = false, has_successor_ = false;
   std::shared_ptr<BatchRun> run_;  // for a shard of this node, until it is sent
   BatchRun::Batch in_run_ = BatchRun::kSoleBatch;
-  // The shard that calls the other node sets these two.
-  std::optional<coordinator::ReceiptClient::Claim> claim_;
-  std::optional<coordinator::RecordedReplies> receipt_;
+  std::unique_ptr<coordinator::RecordedReplies> receipt_;
   // The command of all writes. It is empty without writes, and null if they differ.
   std::optional<const CommandSpec*> only_write_;
   std::optional<object::NodeId> writer_;  // for WrittenSlots

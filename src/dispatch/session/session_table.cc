@@ -11,6 +11,7 @@
 #include "dispatch/routing/turn_batches.h"
 #include "dispatch/session/blocking_pop.h"
 #include "dispatch/session/client_memory.h"
+#include "dispatch/session/forwarder.h"
 #include "dispatch/session/pop_parking.h"
 #include "dispatch/session/turn_input.h"
 
@@ -34,6 +35,8 @@ SessionTable::SessionTable(ShardEngine& engine,
       client_memory_(std::make_unique<ClientMemory>()),
       turn_batches_(std::make_unique<TurnBatches>()),
       parking_(std::make_unique<PopParking>(engine)),
+      forwarder_(std::make_unique<Forwarder>(engine)),
+      peer_requests_(std::make_unique<PeerRequests>(engine, *turn_batches_)),
       pause_(engine) {}
 
 SessionTable::~SessionTable() = default;
@@ -139,7 +142,11 @@ void SessionTable::close_all() {
 // ---- turns and changes
 
 void SessionTable::serve_peers(cluster::PeerCalls& calls) {
-  serve_peer_requests(engine_, *turn_batches_, calls);
+  peer_requests_->serve(calls);
+  calls.before_flush([this] {
+    forwarder_->flush();
+    peer_requests_->flush();
+  });
   parking_->serve(calls);
 }
 
@@ -149,6 +156,7 @@ void SessionTable::run_turn() {
   if (engine_.clustered()) definitions_.check();
   turn_input_->run();
   turn_batches_->start();
+  forwarder_->flush();  // A node that has become a lone one no longer flushes its links.
 }
 
 void SessionTable::flush() {

@@ -1,6 +1,7 @@
 #include "quorate/storage/store/turn_history.h"
 
 #include <iterator>
+#include <map>
 #include <utility>
 
 namespace quorate::storage {
@@ -121,7 +122,7 @@ void TurnHistory::reset_marks(const SlotSet& slots) {
 // ---- what may be forgotten
 
 Memory TurnHistory::memory_of(const SlotSet& slots) const {
-  if (!forgetful_.overlaps(slots)) return Memory::intact;
+  if (is_intact_ || !forgetful_.overlaps(slots)) return Memory::intact;
   return damaged_.overlaps(slots) ? Memory::damaged : Memory::recovering;
 }
 
@@ -131,6 +132,7 @@ void TurnHistory::set_memory(const SlotSet& slots, Memory memory) {
   damaged_.remove(slots);
   if (memory != Memory::intact) forgetful_.add(slots);
   if (memory == Memory::damaged) damaged_.add(slots);
+  is_intact_ = forgetful_.empty();
   begin(Code::memory).byte(std::to_underlying(memory));
   slots.encode(updates_);
 }
@@ -161,7 +163,8 @@ std::string_view TurnHistory::take_updates() {
 
 std::string TurnHistory::encoded() const {
   TurnHistory copy;
-  for (const auto& [group, history] : groups_) copy.save(group, history);
+  for (const auto& [group, history] : std::map(groups_.begin(), groups_.end()))
+    copy.save(group, history);
   for (size_t slot = 0; slot < marks_.size(); ++slot) {
     copy.mark(static_cast<uint16_t>(slot), marks_[slot]);
   }

@@ -10,8 +10,8 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
-#include <map>
 #include <optional>
+#include <unordered_map>
 #include <vector>
 
 #include "quorate/coordinator/election/receipt_id.h"
@@ -25,6 +25,9 @@ struct ShardElectionParts;
 
 class ReceiptClient {
  public:
+  // A claim of open() has so many numbers, from that of its ID on.
+  static constexpr uint64_t kNumbersPerClaim = 256;
+
   struct Claim {
     ReceiptId id;
     storage::Ballot term;
@@ -47,6 +50,8 @@ class ReceiptClient {
   // Calls `done` when the coordinator has responded, or has failed to.
   void ask_for_term(uint64_t group, const object::NodeId& coordinator,
                     std::move_only_function<void()> done);
+  // Returns a claim on one of the numbers of an open claim. Both must be closed or recovered.
+  Claim split(Claim claim, uint64_t offset);
   // The batch has its response, or was not sent.
   void close(const Claim& claim);
   // The coordinator has another ballot than the claim's.
@@ -58,8 +63,9 @@ class ReceiptClient {
   // The state for one group.
   struct Sender {
     uint64_t id = 0;
-    uint64_t first_open = 1;
-    std::deque<bool> is_open = {};         // by number, from first_open on
+    uint64_t first_open = kNumbersPerClaim;
+    std::deque<uint16_t> open =
+        {};  // counts the claims on each range of numbers from first_open on
     std::vector<ReceiptId> reusable = {};  // those of lasting claims that are closed
     storage::Ballot term = {}, distrusted = {};
     uint64_t position = 0;  // All turns of the term up to this one have been opened.
@@ -75,7 +81,7 @@ class ReceiptClient {
   bool ask_for_receipt(const Claim& claim, const runtime::Future<ReceiptResponse>& response);
 
   const ShardElectionParts& parts_;
-  std::map<uint64_t, Sender> senders_;  // by group
+  std::unordered_map<uint64_t, Sender> senders_;  // by group
   runtime::AsyncSet recoveries_;
 };
 

@@ -154,9 +154,10 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   void fail_all(std::string_view text);
   // For a request that was skipped, this is a -TRYAGAIN.
   std::string_view reply(size_t i) const;
-  // REQUIRES, of these three: the batch has ended. The replies are those of its first requests.
+  // REQUIRES, of these four: the batch has ended. The replies are those of its first requests.
   BatchEnding ending(Batch batch) const { return batches_[batch].ending; }
   size_t replies(Batch batch) const { return batches_[batch].replies; }
+  size_t reply_bytes(Batch batch) const { return batches_[batch].reply_bytes; }
   bool is_uncertain(Batch batch) const { return batches_[batch].reads_uncertain; }
   const coordinator::ReceiptId& receipt(Batch batch) const { return batches_[batch].receipt; }
 

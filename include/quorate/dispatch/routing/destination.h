@@ -19,7 +19,10 @@ struct Destination {
   // each group has its own receipts. Otherwise it is 0.
   uint64_t group = 0;
 
-  friend bool operator==(const Destination&, const Destination&) = default;
+  // The groups differ most often, and are cheapest to compare.
+  friend bool operator==(const Destination& a, const Destination& b) {
+    return a.group == b.group && a.shard == b.shard && a.node == b.node;
+  }
 };
 
 }  // namespace quorate::redis

@@ -1,5 +1,5 @@
-// These are the peer services that forward a batch of commands to the node that coordinates their
-// keys, and return their replies (docs/internals/cluster.md, "Pipelines").
+// PeerRequests runs the batches of commands that other nodes forward to the coordinator of their
+// keys, and returns their replies (docs/internals/cluster.md, "Pipelines").
 //
 //   request  = connection varint, sequence varint, previous varint, command … (request_codec.h)
 //   response = ending u8, reply …      reply = the bytes that the client gets, sized
@@ -8,10 +8,19 @@
 // order of the commands. With PeerService::forward_with_receipt a ReceiptId follows the request,
 // and `ending` may have the flags below.
 //
-// Decoding validates all input. The whole request is malformed, and gets no response, if a command
+// PeerService::forward_batches has several such requests. The responses of each turn are a part of
+// its response, in any order.
+//
+//   requests  = (claim varint, ReceiptId if the claim is new, request sized) …
+//   responses = (index of the request varint, response sized) …
+//
+// Claims count from 1, and 0 means no receipt. A receipt has its claim's number plus the index.
+//
+// Decoding validates all input. A whole batch is malformed, and gets no response, if a command
 // is unknown, has no key, or belongs to another shard. Thread: the shard's.
 #pragma once
 
+#include <memory>
 #include <string_view>
 #include <vector>
 
@@ -38,8 +47,29 @@ inline constexpr uint8_t kBatchInDoubt = 0x80;
 size_t decode_peer_request(object::ByteReader& in, BatchRun& run,
                            std::vector<std::string_view>& args, RemoteKeys* remote_keys);
 
-// Serves the requests of other nodes. Each becomes a batch in a run of `batches`. REQUIRES: the
-// engine and `batches` live as long as requests arrive.
-void serve_peer_requests(ShardEngine& engine, TurnBatches& batches, cluster::PeerCalls& calls);
+class PeerRequests {
+ public:
+  // Each request becomes a batch in a run of `batches`. REQUIRES: both outlive it.
+  PeerRequests(ShardEngine& engine, TurnBatches& batches) : engine_(engine), batches_(batches) {}
+
+  // REQUIRES: this object lives as long as requests arrive.
+  void serve(cluster::PeerCalls& calls);
+  // Sends the responses of this turn.
+  void flush();
+
+ private:
+  struct Call;
+
+  void receive(cluster::PeerService service, const object::NodeId& from, std::string_view body,
+               cluster::PeerCalls::Reply reply);
+  void add_batch(const std::shared_ptr<Call>& call, std::string_view request,
+                 const coordinator::ReceiptId& receipt);
+  void respond(const std::shared_ptr<Call>& call, size_t index);
+
+  ShardEngine& engine_;
+  TurnBatches& batches_;
+  std::vector<std::shared_ptr<Call>> responding_;  // These have responses that are not sent yet.
+  std::vector<std::string_view> args_;             // scratch
+};
 
 }  // namespace quorate::redis

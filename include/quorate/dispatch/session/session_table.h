@@ -28,6 +28,8 @@
 namespace quorate::redis {
 
 class ClientMemory;
+class Forwarder;
+class PeerRequests;
 class PopParking;
 class TurnBatches;
 class TurnInput;
@@ -101,6 +103,7 @@ class SessionTable final : public ConnectedClients {
 
   TurnInput& turn_input() { return *turn_input_; }
   TurnBatches& turn_batches() { return *turn_batches_; }
+  Forwarder& forwarder() { return *forwarder_; }
   PopParking& parking() { return *parking_; }
   CompletedScripts& completed_scripts() { return completed_scripts_; }
   ClientMemory& client_memory() { return *client_memory_; }
@@ -123,6 +126,8 @@ class SessionTable final : public ConnectedClients {
   std::unique_ptr<PopParking> parking_;
   boost::unordered_flat_map<uint64_t, std::shared_ptr<Session>> sessions_;
   std::vector<std::shared_ptr<Session>> to_flush_, flushing_;
+  std::unique_ptr<Forwarder> forwarder_;
+  std::unique_ptr<PeerRequests> peer_requests_;
   ClientPause pause_;
   DefinitionRefresh definitions_{engine_};
   PlacementGate gate_{engine_};

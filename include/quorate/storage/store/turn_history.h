@@ -13,9 +13,9 @@
 #include <algorithm>
 #include <compare>
 #include <cstdint>
-#include <map>
 #include <string>
 #include <string_view>
+#include <unordered_map>
 #include <vector>
 
 #include "quorate/object/slot_set.h"
@@ -100,7 +100,7 @@ class TurnHistory {
 
   // ---- what may be forgotten
   Memory memory_of(uint16_t slot) const {
-    if (!forgetful_.contains(slot)) return Memory::intact;
+    if (is_intact_ || !forgetful_.contains(slot)) return Memory::intact;
     return damaged_.contains(slot) ? Memory::damaged : Memory::recovering;
   }
   // Returns the worst memory of these slots.
@@ -133,10 +133,11 @@ class TurnHistory {
   void begin_marks(uint64_t turn);
   void replay_one(Code code, object::ByteReader& in);
 
-  std::map<uint64_t, GroupHistory> groups_;
+  std::unordered_map<uint64_t, GroupHistory> groups_;
   std::vector<uint64_t> advanced_;  // the groups whose turns the journal lacks
   std::vector<uint64_t> marks_;     // by slot; empty until the first mark
   object::SlotSet repaired_, forgetful_, damaged_;
+  bool is_intact_ = true;      // It caches forgetful_.empty().
   uint64_t last_loss_ = 0;     // the `start` of the last note_loss()
   uint64_t marking_turn_ = 0;  // the last `turn` code in updates_, or 0
   uint16_t marked_slot_ = 0;   // the last slot after that code

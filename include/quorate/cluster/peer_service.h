@@ -133,6 +133,10 @@ enum class PeerService : uint8_t {
   transaction_try_lock = 69,
   // A client's node forwards the batches of several connections. PeerRequests handles it.
   forward_batches = 70,
+  // A node that publishes often asks which messages a member wants. InterestGrantor handles it.
+  interest_lease = 71,
+  // That member is about to want others, too. Broadcast handles it.
+  interest_revocation = 72,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

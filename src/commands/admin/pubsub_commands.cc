@@ -12,6 +12,7 @@
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/gathered_reply.h"
 #include "quorate/dispatch/routing/node_requests.h"
@@ -40,14 +41,36 @@ size_t count_of(const ClientState& client, Topic topic) {
   return client.topics == nullptr ? 0 : client.topics->count(topic);
 }
 
-void subscribe(CommandContext& context, Topic topic, std::string_view kind) {
-  for (const std::string_view name : context.args.subspan(1)) {
-    context.engine.subscriptions().add(*context.client, topic, name);
-    context.reply.push(3);
-    context.reply.bulk(kind);
-    context.reply.bulk(name);
-    context.reply.integer(static_cast<int64_t>(count_of(*context.client, topic)));
+void add_subscriptions(ShardEngine& engine, ClientState& client, Topic topic, std::string_view kind,
+                       const std::vector<std::string>& names, ReplyWriter& reply) {
+  for (const std::string& name : names) {
+    engine.subscriptions().add(client, topic, name);
+    reply.push(3);
+    reply.bulk(kind);
+    reply.bulk(name);
+    reply.integer(static_cast<int64_t>(count_of(client, topic)));
   }
+}
+
+// The connection may close, or its user may lose permissions, while it waits for the other nodes.
+void subscribe(CommandContext& context, Topic topic, std::string_view kind) {
+  ShardEngine& engine = context.engine;
+  ClientState& client = *context.client;
+  std::vector<std::string> names(context.args.begin() + 1, context.args.end());
+  object::SlotSet slots = topic == Topic::pattern ? object::SlotSet::all() : object::SlotSet();
+  for (const std::string& name : names) slots.add(object::key_slot(name));
+  if (engine.outbox().receives(slots)) {
+    return add_subscriptions(engine, client, topic, kind, names, context.reply);
+  }
+  auto complete = [&engine, &client, topic, kind, id = client.id, user = client.user,
+                   names = std::move(names), finish = context.defer()]() mutable {
+    finish([&](ReplyWriter& reply) {
+      if (engine.clients().state_of(id) == nullptr) return;
+      if (client.user != user && client.restricted_as != 0) return engine.clients().close(id);
+      add_subscriptions(engine, client, topic, kind, names, reply);
+    });
+  };
+  engine.coroutines().start(engine.outbox().request_messages(slots, std::move(complete)));
 }
 
 // Without names, it unsubscribes the client from everything of that topic.

@@ -47,6 +47,17 @@ void Subscriptions::count(Topic topic, std::string_view name, unsigned shard, in
   clients.resize(engine_.shards());
   clients[shard] += static_cast<uint32_t>(change);
   if (std::ranges::all_of(clients, [](uint32_t of) { return of == 0; })) index.erase(at);
+  count_in_slot(topic, name, change);
+}
+
+void Subscriptions::count_in_slot(Topic topic, std::string_view name, int change) {
+  if (topic != Topic::channel && topic != Topic::shard_channel) return;
+  const uint16_t slot = object::key_slot(name);
+  int64_t& subscribers = subscribers_by_slot_[slot];
+  subscribers += change;
+  if (subscribers != 0) return slots_.add(slot);
+  subscribers_by_slot_.erase(slot);
+  slots_.remove(slot);
 }
 
 void Subscriptions::notify_other_shards(Topic topic, std::string_view name, int change) {
@@ -75,7 +86,7 @@ void Subscriptions::visit(Topic topic,
 
 std::vector<size_t> Subscriptions::receivers_by_shard(Topic topic, std::string_view channel) const {
   std::vector<size_t> receivers(engine_.shards());
-  const auto note = [&](const Audience& audience) {
+  const auto note = [&](const Subscribers& audience) {
     for (size_t i = 0; i < audience.clients.size(); ++i) receivers[i] += audience.clients[i];
   };
   if (const auto at = index(topic).find(channel); at != index(topic).end()) note(at->second);
@@ -126,7 +137,7 @@ void Subscriptions::deliver(const Message& message) {
   }
 }
 
-void Subscriptions::push(const Audience& audience, Topic topic, std::string_view pattern,
+void Subscriptions::push(const Subscribers& audience, Topic topic, std::string_view pattern,
                          const Message& message) {
   // The message is encoded on demand, once for RESP2 and once for RESP3.
   std::array<OutputBuffer, 2> encoded;

@@ -11,6 +11,11 @@ namespace {
 
 constexpr std::string_view kInvalidationChannel = "__redis__:invalidate";
 
+// Only the shard that runs a script knows what it reads, so all its declared keys count as read.
+bool reads_its_keys(const CommandSpec& spec) {
+  return spec.has(command_flag::kReadonly | command_flag::kNoMandatoryKeys);
+}
+
 // `redirected` means that `client` is a redirect target, which may use RESP2 if it is a subscriber.
 void push_invalidation(ShardEngine& engine, const ClientState& client,
                        std::span<const std::string_view> names, bool redirected) {
@@ -44,13 +49,40 @@ void Tracking::start(ClientState& client, ClientTracking wanted, TrackingFeed::D
   for (const std::string& prefix : wanted.prefixes) prefixes_[prefix].insert(client.id);
   client.origin = wanted.no_loop ? engine_.random().next() : 0;
   client.tracking = std::make_shared<ClientTracking>(std::move(wanted));
+  if (covered_ == nullptr) covered_ = std::make_shared<object::SlotSet>();
+  const cluster::ClusterView& view = engine_.cluster().view();
+  const bool needs_all = client.tracking->broadcast || view.alone() || view.has_one_coordinator() ||
+                         view.self() >= view.coordinated_slots().size();
+  subscribe(needs_all ? object::SlotSet::all() : view.coordinated_slots()[view.self()],
+            std::move(done));
+}
+
+void Tracking::subscribe(const object::SlotSet& slots, TrackingFeed::Done done) {
   engine_.on_every_shard_async<bool>(
-      [client_shard = engine_.shard()](ShardEngine& each,
-                                       ShardEngine::Continuation<bool> subscribed) {
+      [slots, client_shard = engine_.shard()](ShardEngine& each,
+                                              ShardEngine::Continuation<bool> subscribed) {
         each.tracking_feed().add_shard(
-            client_shard, [subscribed = std::move(subscribed)]() mutable { subscribed(true); });
+            client_shard, slots,
+            [subscribed = std::move(subscribed)]() mutable { subscribed(true); });
       },
-      [done = std::make_shared<TrackingFeed::Done>(std::move(done))](const auto&) { (*done)(); });
+      [slots, covered = covered_,
+       done = std::make_shared<TrackingFeed::Done>(std::move(done))](const auto&) {
+        covered->add(slots);
+        (*done)();
+      });
+}
+
+// Invalidations name no database, and must outlast a change of the colocation rules. So only the
+// name decides the slot.
+bool Tracking::covers(const Request& request) const {
+  return std::ranges::all_of(request.keys, [&](const object::Key& key) {
+    return !reads_its_keys(*request.spec) || covered_->contains(object::key_slot(key.name));
+  });
+}
+
+void Tracking::cover_all(runtime::Task done) {
+  subscribe(object::SlotSet::all(),
+            [this, done = std::move(done)]() mutable { engine_.loop().post(std::move(done)); });
 }
 
 void Tracking::stop(ClientState& client) {
@@ -63,6 +95,7 @@ void Tracking::stop(ClientState& client) {
   client.tracking = nullptr;
   client.origin = 0;
   if (--clients_ != 0) return;
+  covered_ = nullptr;
   readers_.clear();
   readers_count_ = 0;
   for (unsigned i = 0; i < engine_.shards(); ++i) {
@@ -91,10 +124,12 @@ void Tracking::remember(const ClientState& client, const Request& request) {
   const ClientTracking& tracking = *client.tracking;
   const CommandSpec& spec = *request.spec;
   if (spec.may_write() && engine_.clustered()) invalidate_own(client, request);
-  // Only the shard that runs a script knows what it reads, so all its declared keys count as read.
-  const bool reads = spec.has(command_flag::kReadonly | command_flag::kNoMandatoryKeys);
   const bool wanted = tracking.opt_in ? tracking.caching : !(tracking.opt_out && tracking.caching);
-  if (!reads || !wanted || tracking.broadcast) return;
+  if (!reads_its_keys(spec) || !wanted || tracking.broadcast) return;
+  if (!covers(request)) {  // Its own transaction has turned tracking on.
+    for (const object::Key& key : request.keys) send_invalidation(client.id, {&key.name, 1});
+    return;
+  }
   for (const object::Key& key : request.keys) {
     auto at = readers_.find(key.name);
     if (at == readers_.end()) at = readers_.try_emplace(std::string(key.name)).first;

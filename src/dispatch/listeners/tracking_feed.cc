@@ -19,15 +19,17 @@ constexpr uint64_t kFeedTimeoutUs = 1'000'000;
 // The maximum size of the key names in one message. Beyond it, the message invalidates all keys.
 constexpr size_t kNamesBytesMax = size_t{256} << 10;
 
-std::string encode(const ChangedKeys& keys) {
+constexpr char kSubscribesToSlots = 2;
+
+std::string encode(const ChangedKeys& keys, std::span<const std::string_view> names) {
   size_t bytes = 0;
-  for (const std::string& name : keys.names) bytes += name.size();
+  for (const std::string_view name : names) bytes += name.size();
   const bool all = keys.all || bytes > kNamesBytesMax;
   std::string message;
   object::ByteWriter out(message);
   out.byte(all ? 1 : 0);
   out.fixed64(keys.origin);
-  for (size_t i = 0; !all && i < keys.names.size(); ++i) out.sized(keys.names[i]);
+  for (size_t i = 0; !all && i < names.size(); ++i) out.sized(names[i]);
   return message;
 }
 
@@ -39,6 +41,14 @@ std::optional<ChangedKeys> decode(std::string_view message) {
   while (in.ok() && !in.finished()) keys.names.emplace_back(in.sized());
   if (!in.ok()) return std::nullopt;
   return keys;
+}
+
+// Returns nothing unless the request is a subscription.
+std::optional<object::SlotSet> subscribed_slots(std::string_view request) {
+  if (request.empty()) return object::SlotSet::all();
+  object::ByteReader in(request);
+  if (in.byte() != kSubscribesToSlots) return std::nullopt;
+  return object::SlotSet::decode(in);
 }
 
 // Returns the IDs of the members that do not respond.
@@ -74,8 +84,9 @@ struct Round {
 
 // ---- local subscribers
 
-void TrackingFeed::add_shard(unsigned shard, Done done) {
+void TrackingFeed::add_shard(unsigned shard, const object::SlotSet& slots, Done done) {
   const bool anew = !has_shards_;
+  slots_.add(slots);
   shards_.resize(engine_.shards());
   shards_[shard] = has_shards_ = true;
   listen();
@@ -91,6 +102,7 @@ void TrackingFeed::remove_shard(unsigned shard) {
   if (has_shards_) return;
   renewal_ = nullptr;
   numbers_.clear();
+  slots_ = {};
   listen();
 }
 
@@ -154,8 +166,8 @@ void TrackingFeed::serve(cluster::PeerCalls& calls) {
               [this](const object::NodeId& from, std::string_view request,
                      cluster::PeerCalls::Reply reply) {
                 std::string response;
-                if (request.empty()) {
-                  object::ByteWriter(response).fixed64(renew_subscription(from));
+                if (const auto slots = subscribed_slots(request)) {
+                  object::ByteWriter(response).fixed64(renew_subscription(from, *slots));
                   response += silent_members(engine_.cluster().view());
                 } else {
                   auto keys = decode(request);
@@ -166,9 +178,12 @@ void TrackingFeed::serve(cluster::PeerCalls& calls) {
               });
 }
 
-uint64_t TrackingFeed::renew_subscription(const object::NodeId& id) {
+uint64_t TrackingFeed::renew_subscription(const object::NodeId& id, const object::SlotSet& slots) {
+  if (nodes_.empty()) wanted_ = {};
+  wanted_.add(slots);
   Node& node = nodes_[id];
   if (node.until_us < now_us()) node.number = engine_.random().next();
+  node.slots.add(slots);
   node.until_us = now_us() + kSubscriptionUs;
   listen();
   return node.number;
@@ -178,10 +193,21 @@ void TrackingFeed::send_to_nodes(const ChangedKeys& keys) {
   const uint64_t now = now_us();
   boost::unordered::erase_if(nodes_, [now](const auto& of) { return of.second.until_us < now; });
   listen();
-  const std::string message = encode(keys);
-  // This is a copy, because a failed call may erase its node immediately.
-  const auto nodes = nodes_;
-  for (const auto& [id, node] : nodes) send_to_node(id, node.number, message);
+  std::vector<std::pair<uint16_t, std::string_view>> wanted;
+  for (const std::string& name : keys.names) {
+    const uint16_t slot = object::key_slot(name);
+    if (wanted_.contains(slot)) wanted.emplace_back(slot, name);
+  }
+  std::vector<std::string_view> names;
+  for (auto at = nodes_.begin(); at != nodes_.end();) {
+    const auto& [id, node] = *at++;  // A call that fails at once erases its node.
+    names.clear();
+    for (const auto& [slot, name] : wanted) {
+      if (node.slots.contains(slot)) names.push_back(name);
+    }
+    if (keys.all || !names.empty())
+      send_to_node(object::NodeId(id), node.number, encode(keys, names));
+  }
 }
 
 void TrackingFeed::send_to_node(const object::NodeId& id, uint64_t number,
@@ -201,10 +227,15 @@ void TrackingFeed::subscribe_to_nodes(bool anew, Done done) {
   if (!engine_.clustered()) return round->one_ended();
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   const auto view = cluster.view();
+  std::string request;
+  if (view->data_format() >= cluster::kRecoveryFormat) {
+    request = kSubscribesToSlots;
+    slots_.encode(request);
+  }
   for (const auto& node : view->members()) {
     if (node.id == view->self_id()) continue;
     ++round->missing;
-    cluster.calls().call(node.id, cluster::PeerService::tracking, {},
+    cluster.calls().call(node.id, cluster::PeerService::tracking, request,
                          cluster::CallTimeout::while_healthy(kFeedTimeoutUs),
                          [this, round, id = node.id, anew](cluster::PeerCalls::Response response) {
                            object::ByteReader in(response ? *response : std::string_view());

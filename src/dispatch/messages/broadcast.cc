@@ -24,6 +24,9 @@ constexpr uint64_t kBroadcastTickUs = 25'000;
 Broadcast::Broadcast(ShardEngine& engine) : engine_(engine), delivery_(engine) {
   engine.shard_cluster()->calls().serve(cluster::PeerService::messages,
                                         std::bind_front(&Broadcast::receive, this));
+  engine.shard_cluster()->calls().serve(cluster::PeerService::interest_revocation,
+                                        [this](const object::NodeId& from, std::string_view,
+                                               auto reply) { on_revocation(from, reply); });
 }
 
 // ---- this node's stream
@@ -35,25 +38,38 @@ void Broadcast::send(std::string records, Done done) {
                                            std::bind_front(&Broadcast::on_response, this));
   }
   Result result{delivery_.deliver(records, MessageDelivery::Sender::this_node, now_us())};
-  append({now_us(), {}, std::move(records)}, std::move(result), std::move(done));
+  Audience wanted_by = interests_.audience_of(records);
+  append({now_us(), {}, std::move(records), std::move(wanted_by)}, std::move(result),
+         std::move(done));
   advance_own();
 }
 
+// The new subscriber begins after an entry of its own, so that it gets none of the earlier messages
+// instead of some. That entry also makes up for the records of terms that its node has skipped.
+void Broadcast::on_revocation(const object::NodeId& from, cluster::PeerCalls::Reply reply) {
+  interests_.give_up(from);
+  if (own_ == nullptr) return reply({});
+  BroadcastEntry barrier{now_us(), {}, delivery_.own_progress(), Audience()};
+  barrier.wanted_by.add(from);
+  append(std::move(barrier), {}, [reply](const Result&) { reply({}); });
+}
+
 void Broadcast::append(BroadcastEntry entry, Result result, Done done) {
-  const bool has_messages = entry.has_messages();
+  if (std::exchange(has_new_view_, false) || !behind_.empty())
+    entry.wanted_by = Audience::everyone();
+  entry.recipients = own_->recipients_for(entry.wanted_by);
+  const bool has_messages = entry.has_messages(), is_for_everyone = entry.wanted_by.is_everyone();
   for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
     if (has_messages && !member.responds()) entry.skipped.push_back(member.id);
   }
   const uint64_t since_us =
       engine_.loop().clock().latest_us() + cluster::CallTimeout::travel_us(entry.records.size());
-  pending_.push_back(
-      {own_->end(), since_us, has_messages, entry.skipped, std::move(result), std::move(done)});
-  for (auto& [id, copy] : copies_) {
-    const uint64_t delivered = copy.stream->delivered();
-    if (std::exchange(copy.announced, delivered) != delivered) {
-      entry.dependencies.push_back({id, delivered, copy.last_sent_us});
-    }
+  pending_.push_back({own_->end(), since_us, has_messages, is_for_everyone, entry.skipped,
+                      std::move(result), std::move(done)});
+  if (!entry.wanted_by.empty()) {
+    for (const auto& [stream, dependency] : dependencies_) entry.dependencies.push_back(dependency);
   }
+  if (is_for_everyone) dependencies_.clear();
   own_->append(std::move(entry));
   own_->note_delivered({});
   if (own_->send()) tick_later();
@@ -75,20 +91,36 @@ void Broadcast::advance_own() {
     tell_outboxes(&Outbox::note_caught_up, member.first);
     return true;
   });
-  while (!pending_.empty()) {
-    const MessageStream::Coverage coverage = own_->coverage(pending_.front().number);
-    const bool has_quorum = 1 + coverage.have >= engine_.cluster().view().quorum().write;
-    const uint64_t timeout_us = has_quorum ? kAllMembersUs : kQuorumOfMembersUs;
-    if (coverage.lack != 0 && now_us() < pending_.front().since_us + timeout_us) break;
+  while (!pending_.empty() && has_ended(pending_.front())) {
     Pending ended = std::move(pending_.front());
     pending_.pop_front();
-    ended.result.nodes += coverage.have;
-    if (ended.has_messages && has_quorum) own_->note_acknowledged(ended.number);
-    if (ended.has_messages) note_skipped_members(ended);
+    if (ended.has_messages && ended.awaits_everyone) note_skipped_members(ended);
     if (ended.done) ended.done(std::move(ended.result));
   }
   own_->trim(kActiveStreamBytes);
   own_->trim(kKeptStreamBytes, pending_.empty() ? own_->end() : pending_.front().number);
+}
+
+// If a node that wants the entry is late, everyone gets it: the others keep copies for that node,
+// and their later entries must not overtake this one there.
+bool Broadcast::has_ended(Pending& first) {
+  const cluster::ClusterView& view = engine_.cluster().view();
+  if (!first.awaits_everyone) {
+    first.result.nodes = static_cast<unsigned>(view.members().size());
+    if (first.number < own_->stable()) return true;
+    tick_later();
+    if (now_us() < first.since_us + kStalledUs) return false;
+    first.awaits_everyone = true;
+    own_->address_everyone();
+    own_->send();
+  }
+  const MessageStream::Coverage coverage = own_->coverage(first.number);
+  first.result.nodes = 1 + coverage.have;
+  const bool has_quorum = first.result.nodes >= view.quorum().write;
+  const uint64_t timeout_us = has_quorum ? kAllMembersUs : kQuorumOfMembersUs;
+  if (coverage.lack != 0 && now_us() < first.since_us + timeout_us) return false;
+  if (first.has_messages && has_quorum) own_->note_acknowledged(first.number);
+  return true;
 }
 
 // The client's node must know them too, because it may send the client's next script there.
@@ -125,11 +157,13 @@ void Broadcast::receive(const object::NodeId& from, std::string_view bytes,
   Copy& copy = copy_for(*packet, from);
   MessageStream& stream = *copy.stream;
   if (packet->first > stream.end() || stream.bytes() > kActiveStreamBytes) give_up_order(copy);
+  stream.note_stable(packet->stable);
   if (packet->first > stream.end()) {
-    delivery_.report_gap(packet->lost_us, "another node no longer has them");
+    if (packet->lost_end > stream.end()) {
+      delivery_.report_gap(packet->lost_us, "another node no longer has them");
+    }
     stream.skip_to(packet->first, packet->lost_us);
   }
-  stream.note_stable(packet->stable);
   if (packet->number == stream.end()) {
     packet->entry.reply = reply;
     stream.append(std::move(packet->entry));
@@ -156,7 +190,10 @@ Broadcast::Copy& Broadcast::copy_for(const BroadcastPacket& packet, const object
 
 // No node sends the entries that an earlier incarnation of this node has delivered.
 bool Broadcast::is_deliverable(const BroadcastEntry& entry) const {
-  return std::ranges::all_of(entry.dependencies, [this](const auto& dependency) {
+  const object::NodeId& self = engine_.cluster().view().self_id();
+  if (!entry.wanted_by.contains(self)) return true;
+  return std::ranges::all_of(entry.dependencies, [&](const auto& dependency) {
+    if (!dependency.recipients.contains(self)) return true;
     const auto copy = copies_.find(dependency.stream);
     if (copy != copies_.end()) return copy->second.stream->delivered() >= dependency.number;
     return (own_ != nullptr && own_->id() == dependency.stream) ||
@@ -164,9 +201,24 @@ bool Broadcast::is_deliverable(const BroadcastEntry& entry) const {
   });
 }
 
+void Broadcast::note_dependency(const BroadcastEntry::Dependency& dependency) {
+  const auto copy = copies_.find(dependency.stream);
+  const bool is_stable =
+      copy != copies_.end() && dependency.number <= copy->second.stream->stable();
+  if (is_stable || (own_ != nullptr && own_->id() == dependency.stream)) return;
+  BroadcastEntry::Dependency& known = dependencies_[dependency.stream];
+  if (known.number < dependency.number) known = dependency;
+}
+
 void Broadcast::deliver_next(Copy& copy) {
   const BroadcastEntry& entry = *copy.stream->undelivered();
-  copy.last_sent_us = entry.sent_us;
+  note_dependency(
+      {copy.stream->id(), copy.stream->delivered() + 1, entry.sent_us, entry.recipients});
+  // A node that skips this entry must still wait for what precedes it.
+  for (const BroadcastEntry::Dependency& earlier : entry.dependencies) {
+    if (!entry.wanted_by.is_everyone() && now_us() < earlier.sent_us + kHoldBackUs)
+      note_dependency(earlier);
+  }
   // The winner of an election does not know which messages have preceded those that it adopts.
   if (entry.is_acknowledged && entry.sent_us < delivery_.adopted_us()) {
     delivery_.report_gap(entry.sent_us, "later ones have overtaken them");
@@ -220,6 +272,7 @@ bool Broadcast::is_orphan(const Copy& copy) const {
 // ---- retries and timeouts
 
 void Broadcast::follow_view() {
+  has_new_view_ = true;
   delivery_.follow_view(engine_.cluster().view());
   tick();
 }

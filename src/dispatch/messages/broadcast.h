@@ -1,4 +1,4 @@
-// Broadcast delivers a node's messages on all members: once, and in causal order
+// Broadcast delivers a node's messages on the members that want them: once, and in causal order
 // (docs/internals/connections.md, "Messages").
 //
 // Each node sends a MessageStream, and keeps a copy of the others'. While the origin of a stream
@@ -17,6 +17,7 @@
 #include <string>
 #include <string_view>
 
+#include "dispatch/messages/interest_leases.h"
 #include "dispatch/messages/message_delivery.h"
 #include "dispatch/messages/message_stream.h"
 
@@ -26,15 +27,15 @@ class Broadcast {
  public:
   struct Result {
     ReceiverCounts receivers;
-    unsigned nodes = 1;  // So many have delivered the messages, this one included.
+    unsigned nodes = 1;  // So many have delivered the messages or do not want them.
   };
   using Done = std::move_only_function<void(Result)>;
 
   // Serves PeerService::messages from now on. REQUIRES: the engine has a ShardCluster.
   explicit Broadcast(ShardEngine& engine);
 
-  // Calls `done`, in the order of the calls, when all responding members have delivered the records
-  // or after a timeout. REQUIRES: no command is running.
+  // Calls `done`, in the order of the calls, when all responding members that want the records
+  // have delivered them, or after a timeout. REQUIRES: no command is running.
   void send(std::string records, Done done);
   void follow_view();
 
@@ -42,15 +43,14 @@ class Broadcast {
   // The stream of another node.
   struct Copy {
     std::unique_ptr<MessageStream> stream;
-    bool is_latest = false;     // The origin has not restarted since it sent an entry of it.
-    uint64_t announced = 1;     // The dependencies of this node's entries have said so much.
-    uint64_t last_sent_us = 0;  // The last delivered entry was sent at this time.
+    bool is_latest = false;  // The origin has not restarted since it sent an entry of it.
     std::optional<uint64_t> held_since_us = {};
   };
   struct Pending {
     uint64_t number = 0;
     uint64_t since_us = 0;
     bool has_messages = false;
+    bool awaits_everyone = false;
     std::vector<object::NodeId> skipped;  // as its entry says
     Result result;
     Done done;
@@ -65,7 +65,10 @@ class Broadcast {
   bool responds(const object::NodeId& node) const;
   bool is_orphan(const Copy& copy) const;
   void on_response(uint64_t number, std::string_view counts);
+  void on_revocation(const object::NodeId& from, cluster::PeerCalls::Reply reply);
+  void note_dependency(const BroadcastEntry::Dependency& dependency);
   void advance_own();
+  bool has_ended(Pending& first);
   void append(BroadcastEntry entry, Result result, Done done);
   void note_skipped_members(const Pending& ended);
   void note_behind(const object::NodeId& node, uint64_t number);
@@ -78,6 +81,9 @@ class Broadcast {
   MessageDelivery delivery_;
   std::unique_ptr<MessageStream> own_;  // null before the first entry
   std::map<uint64_t, Copy> copies_;     // by the ID of their stream
+  InterestHolder interests_{engine_};
+  bool has_new_view_ = false;                                    // The next entry goes to everyone.
+  std::map<uint64_t, BroadcastEntry::Dependency> dependencies_;  // of the next entry, by stream
   std::deque<Pending> pending_;
   std::map<object::NodeId, uint64_t> behind_;  // the entry with which each has caught up
   std::unique_ptr<runtime::Timer> timer_;      // runs while entries are on their way

@@ -35,7 +35,7 @@ ReceiverCounts MessageDelivery::deliver(std::string_view records, Sender sender,
   Subscriptions& subscriptions = engine_.subscriptions();
   decode_each<MessageRecord>(records, [&](const MessageRecord& record) {
     const bool has_term = record.source != MessageRecord::Source::no_term;
-    if (has_term && !advance(record, sent_us)) return;
+    if (has_term && !advance(record, sender, sent_us)) return;
     const bool is_adopted =
         sender == Sender::this_node && record.source == MessageRecord::Source::successor;
     if (is_adopted && !record.messages.empty()) adopted_us_ = now_us();
@@ -52,7 +52,7 @@ ReceiverCounts MessageDelivery::deliver(std::string_view records, Sender sender,
   return counts;
 }
 
-bool MessageDelivery::advance(const MessageRecord& record, uint64_t sent_us) {
+bool MessageDelivery::advance(const MessageRecord& record, Sender sender, uint64_t sent_us) {
   const auto [at, is_first] = cursors_.try_emplace({record.group, record.shard});
   Cursor& cursor = at->second;
   if (!is_first && std::tie(record.term, record.turn) <= std::tie(cursor.term, cursor.turn)) {
@@ -66,9 +66,19 @@ bool MessageDelivery::advance(const MessageRecord& record, uint64_t sent_us) {
   if (lacks_end || lacks_turns) report_gap(sent_us, kTurnsMissing);
   // The invalidations of a coordinator that has not ended its term may be lost with it.
   if (is_adopted || lacks_end) invalidate_caches();
-  cursor = {record.term, record.turn};
+  cursor = {record.term, record.turn, sender == Sender::this_node && !is_adopted};
   await_end(record.group, cursor);
   return true;
+}
+
+std::string MessageDelivery::own_progress() const {
+  constexpr auto kSource = MessageRecord::Source::coordinator;
+  std::string records;
+  for (const auto& [name, cursor] : cursors_) {
+    if (!cursor.is_own || cursor.turn == MessageRecord::kEndOfTerm) continue;
+    MessageRecord{kSource, name.first, name.second, cursor.term, 0, cursor.turn}.encode(records);
+  }
+  return records;
 }
 
 void MessageDelivery::await_end(uint64_t group, Cursor& cursor) {

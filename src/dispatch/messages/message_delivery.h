@@ -31,6 +31,8 @@ class MessageDelivery {
   // Messages that were sent until that time may be missing. REQUIRES: `reason` is a literal.
   void report_gap(uint64_t until_us, std::string_view reason);
   void follow_view(const cluster::ClusterView& view);
+  // Returns records that say how far the messages of this node's terms were delivered.
+  std::string own_progress() const;
   uint64_t listening_since_us() const { return listening_since_us_; }
   // When this node has last delivered a message that it knew only as the winner of an election.
   uint64_t adopted_us() const { return adopted_us_; }
@@ -40,11 +42,12 @@ class MessageDelivery {
   struct Cursor {
     storage::Ballot term;
     uint64_t turn = 0;
+    bool is_own = false;  // This node has sent the last record, as the coordinator.
     std::unique_ptr<runtime::Timer> end_timer = nullptr;  // runs while the view lacks the group
   };
 
   // Returns whether the record is new.
-  bool advance(const MessageRecord& record, uint64_t sent_us);
+  bool advance(const MessageRecord& record, Sender sender, uint64_t sent_us);
   void await_end(uint64_t group, Cursor& cursor);
   void invalidate_caches();
   uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }

@@ -32,13 +32,16 @@ std::optional<BroadcastPacket> BroadcastPacket::decode(std::string_view bytes, u
   packet.stream = in.fixed64();
   packet.first = in.varint();
   packet.stable = in.varint();
+  packet.lost_end = in.varint();
   packet.lost_us = time_of_age(in.varint(), now_us);
   if (in.remaining() != 0) {
     packet.number = in.varint();
     packet.entry.sent_us = time_of_age(in.varint(), now_us);
+    packet.entry.wanted_by = Audience::decode(in);
+    packet.entry.recipients = Audience::decode(in);
     for (uint64_t left = in.count(sizeof(uint64_t)); left > 0; --left) {
       packet.entry.dependencies.push_back(
-          {in.fixed64(), in.varint(), time_of_age(in.varint(), now_us)});
+          {in.fixed64(), in.varint(), time_of_age(in.varint(), now_us), Audience::decode(in)});
     }
     packet.entry.skipped.resize(in.count(sizeof(object::NodeId)));
     for (auto& node : packet.entry.skipped) std::ranges::copy(in.raw(node.size()), node.begin());
@@ -49,22 +52,26 @@ std::optional<BroadcastPacket> BroadcastPacket::decode(std::string_view bytes, u
   return packet;
 }
 
-std::string MessageStream::encode(uint64_t number) const {
+std::string MessageStream::encode(const object::NodeId& to, uint64_t number) const {
   std::string bytes(origin_.begin(), origin_.end());
   object::ByteWriter out(bytes);
   out.fixed64(id_);
   out.varint(first_);
   out.varint(stable_);
+  out.varint(lost_.of(to));
   out.varint(lost_us_ == 0 ? UINT64_MAX : now_us() - lost_us_);
   if (number == 0) return bytes;
   const BroadcastEntry& entry = entries_[number - first_];
   out.varint(number);
   out.varint(now_us() - entry.sent_us);
+  entry.wanted_by.encode(out);
+  entry.recipients.encode(out);
   out.varint(entry.dependencies.size());
-  for (const auto& [stream, delivered, sent_us] : entry.dependencies) {
+  for (const auto& [stream, delivered, sent_us, recipients] : entry.dependencies) {
     out.fixed64(stream);
     out.varint(delivered);
     out.varint(now_us() - sent_us);
+    recipients.encode(out);
   }
   out.varint(entry.skipped.size());
   for (const object::NodeId& node : entry.skipped) bytes.append(node.begin(), node.end());
@@ -75,7 +82,19 @@ std::string MessageStream::encode(uint64_t number) const {
 
 // ---- the entries
 
+Audience MessageStream::recipients_for(Audience wanted_by) const {
+  if (wanted_by.is_everyone() || stable_ >= end()) return wanted_by;
+  for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
+    const auto peer = peers_.find(member.id);
+    const uint64_t delivered = peer == peers_.end() ? 1 : peer->second.delivered;
+    if (is_receiver(member.id) && delivered < wanted_.of(member.id)) wanted_by.add(member.id);
+  }
+  return wanted_by;
+}
+
 void MessageStream::append(BroadcastEntry entry) {
+  wanted_.note(entry.wanted_by, end() + 1);
+  addressed_.note(entry.recipients, end() + 1);
   bytes_ += memory_of(entries_.emplace_back(std::move(entry)));
 }
 
@@ -99,6 +118,7 @@ void MessageStream::skip_to(uint64_t first, uint64_t lost_us) {
   QUORATE_ASSERT(delivered_ == end() && first > end());
   trim(0);
   first_ = delivered_ = first;
+  if (first > stable_) lost_.note(Audience::everyone(), first);
   lost_us_ = std::max(lost_us_, lost_us);
 }
 
@@ -107,7 +127,9 @@ void MessageStream::trim(size_t bytes_max, uint64_t keep_from) {
   for (; first_ < keep_from && (first_ < stable_ || bytes_ > bytes_max); ++first_) {
     const BroadcastEntry& oldest = entries_.front();
     decode_each<MessageRecord>(oldest.records, [&](const MessageRecord& record) {
-      if (!record.messages.empty()) lost_us_ = std::max(lost_us_, oldest.sent_us);
+      if (record.messages.empty()) return;
+      lost_us_ = std::max(lost_us_, oldest.sent_us);
+      lost_.note(oldest.wanted_by, first_ + 1);
     });
     bytes_ -= memory_of(oldest);
     entries_.pop_front();
@@ -120,15 +142,34 @@ bool MessageStream::is_receiver(const object::NodeId& node) const {
   return node != origin_ && node != engine_.cluster().view().self_id();
 }
 
+// The origin has not asked a new member which of the earlier entries it wants.
+MessageStream::Peer& MessageStream::peer_of(const object::NodeId& node) {
+  const auto [at, is_new] = peers_.try_emplace(node);
+  if (is_new && origin_ == engine_.cluster().view().self_id()) {
+    Audience member;
+    member.add(node);
+    lost_.note(member, first_);
+  }
+  return at->second;
+}
+
+// Returns the first unstable entry that the node may want and has not delivered, or end().
+uint64_t MessageStream::first_lacked_by(const object::NodeId& node, const Peer& peer) const {
+  uint64_t number = std::max(peer.delivered, stable_);
+  if (number >= std::max(wanted_.of(node), lost_.of(node))) return end();
+  while (number >= first_ && number < end() && !entries_[number - first_].wanted_by.contains(node))
+    ++number;
+  return number;
+}
+
 bool MessageStream::send() {
-  if (stable_ >= end()) return false;
   bool has_work = false;
   uint64_t stable = end();
   for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
     if (!is_receiver(member.id)) continue;
-    Peer& peer = peers_[member.id];
-    stable = std::min(stable, peer.delivered);
-    if (peer.delivered >= end() || !member.responds()) continue;
+    Peer& peer = peer_of(member.id);
+    stable = std::min(stable, first_lacked_by(member.id, peer));
+    if (peer.delivered >= addressed_.of(member.id) || !member.responds()) continue;
     has_work = true;
     send_to(member.id, peer);
   }
@@ -138,7 +179,7 @@ bool MessageStream::send() {
 
 void MessageStream::send_to(const object::NodeId& node, Peer& peer) {
   if (peer.next != 0) peer.next = std::max(peer.next, first_);
-  while (peer.next != 0 && peer.next < end()) call(node, peer, peer.next++);
+  while (peer.next != 0 && peer.next < addressed_.of(node)) call(node, peer, peer.next++);
   if (peer.calls != 0 || now_us() < peer.retry_us) return;
   peer.retry_us = now_us() + kPacketRetryUs;
   call(node, peer, 0);
@@ -146,7 +187,7 @@ void MessageStream::send_to(const object::NodeId& node, Peer& peer) {
 
 // An entry that no link can carry is soon dropped, which makes it a gap.
 void MessageStream::call(const object::NodeId& node, Peer& peer, uint64_t number) {
-  const std::string packet = encode(number);
+  const std::string packet = encode(node, number);
   if (packet.size() > cluster::kMessageBodyBytesMax - 1024) return;
   ++peer.calls;
   engine_.shard_cluster()->calls().call(

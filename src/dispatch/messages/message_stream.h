@@ -1,17 +1,21 @@
 // MessageStream is the numbered sequence of entries that one incarnation of a node broadcasts, or
 // another node's copy of it. It keeps the entries that some member may lack, and sends them.
 //
-//   packet   = origin, stream fixed64, first, stable, age of the last loss, entry
-//   entry    = nothing in a probe, or number, age, dependencies, skipped, records (message.h)
-//   dependencies = count, (stream fixed64, number, age) …
+// An entry is *stable* once all nodes that want it have delivered it. A node that is sent an entry
+// also gets the unstable ones before it, so its copy has no holes, and skips the stable ones.
+//
+//   packet   = origin, stream fixed64, first, stable, lost end, age of the last loss, entry
+//   entry    = nothing in a probe, or number, age, wanted by, recipients, dependencies, skipped,
+//              records (message.h)
+//   dependencies = count, (stream fixed64, number, age, recipients) …
 //   skipped  = count, node …, acknowledged u8
 //   response = the number that is expected next, the first that is not delivered, receivers …
 //
 // Nodes share no clock, so times travel as ages in microseconds. Thread: that of shard 0.
 #pragma once
 
-#include <boost/container/flat_map.hpp>
 #include <boost/container/small_vector.hpp>
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -22,6 +26,7 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 
+#include "dispatch/messages/audience.h"
 #include "dispatch/messages/message_delivery.h"
 
 namespace quorate::redis {
@@ -30,13 +35,17 @@ struct BroadcastEntry {
   struct Dependency {
     uint64_t stream = 0, number = 0;
     uint64_t sent_us = 0;  // The last entry below `number` was sent at this time.
+    Audience recipients;   // those of that entry; other nodes have all that they want
   };
 
   uint64_t sent_us = 0;
-  // The sender had delivered the entries of each stream below this number. A stream is named only
-  // if that number has grown since the previous entry.
+  // The entries of each stream below this number precede this entry. A stream is left out if an
+  // earlier entry that everyone wants has said as much.
   boost::container::small_vector<Dependency, 2> dependencies = {};
   std::string records = {};
+  Audience wanted_by = Audience::everyone();
+  // In addition, these are the nodes that have not acknowledged an earlier entry which they want.
+  Audience recipients = Audience::everyone();
   // The sender replies to its clients without waiting for these members.
   std::vector<object::NodeId> skipped = {};
   bool is_acknowledged = false;  // The publishers of its messages have their replies.
@@ -49,10 +58,11 @@ struct BroadcastEntry {
 struct BroadcastPacket {
   object::NodeId origin{};
   uint64_t stream = 0;
-  uint64_t first = 0;    // The sender no longer has the entries below this number.
-  uint64_t stable = 0;   // All members have those below this one.
-  uint64_t lost_us = 0;  // when the last message below `first` was sent, or 0
-  uint64_t number = 0;   // that of the entry, or 0 in a probe
+  uint64_t first = 0;     // The sender no longer has the entries below this number.
+  uint64_t stable = 0;    // Those below this one are stable.
+  uint64_t lost_end = 0;  // The receiver wants none of the entries from this number up to `first`.
+  uint64_t lost_us = 0;   // when the last message below `first` was sent, or 0
+  uint64_t number = 0;    // that of the entry, or 0 in a probe
   BroadcastEntry entry = {};
 
   static std::optional<BroadcastPacket> decode(std::string_view bytes, uint64_t now_us);
@@ -74,27 +84,32 @@ class MessageStream {
   // The number of the next entry, and that of the first which this node has not delivered.
   uint64_t end() const { return first_ + entries_.size(); }
   uint64_t delivered() const { return delivered_; }
+  uint64_t stable() const { return stable_; }
   size_t bytes() const { return bytes_; }
   // Returns null if all entries are delivered.
   const BroadcastEntry* undelivered() const {
     return delivered_ == end() ? nullptr : &entries_[delivered_ - first_];
   }
 
+  // Returns the recipients of the next entry, if these nodes want it.
+  Audience recipients_for(Audience wanted_by) const;
   void append(BroadcastEntry entry);
+  // Makes everyone a recipient of the entries so far.
+  void address_everyone() { addressed_.note(Audience::everyone(), end()); }
   // Acknowledges the entry that undelivered() returns.
   void note_delivered(const ReceiverCounts& counts);
   void note_acknowledged(uint64_t number) {
     if (number >= first_) entries_[number - first_].is_acknowledged = true;
   }
   std::string response(const ReceiverCounts& counts = {}) const;
-  // Continues after a gap. REQUIRES: all entries are delivered, and `first` is above end().
+  // Continues at a later entry. REQUIRES: all entries are delivered, and `first` is above end().
   void skip_to(uint64_t first, uint64_t lost_us);
   void note_stable(uint64_t stable) { stable_ = std::max(stable_, stable); }
   // Drops the entries that are stable, and the oldest ones beyond the limit. It keeps those that
   // are not delivered, and those from `keep_from` on.
   void trim(size_t bytes_max, uint64_t keep_from = UINT64_MAX);
 
-  // Sends what the responding members lack. Returns false once they have everything.
+  // Sends what the responding recipients lack. Returns false once they have everything.
   bool send();
   // Counts the other members that have delivered the entry, and the responding ones that have not.
   struct Coverage {
@@ -114,10 +129,12 @@ class MessageStream {
   };
 
   bool is_receiver(const object::NodeId& node) const;
+  Peer& peer_of(const object::NodeId& node);
+  uint64_t first_lacked_by(const object::NodeId& node, const Peer& peer) const;
   void send_to(const object::NodeId& node, Peer& peer);
   void call(const object::NodeId& node, Peer& peer, uint64_t number);
   void on_response(Peer& peer, uint64_t number, uint64_t attempt, std::string_view response);
-  std::string encode(uint64_t number) const;
+  std::string encode(const object::NodeId& to, uint64_t number) const;
   uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
 
   ShardEngine& engine_;
@@ -127,8 +144,11 @@ class MessageStream {
   std::deque<BroadcastEntry> entries_;
   uint64_t first_ = 1, delivered_ = 1, stable_ = 1;
   uint64_t lost_us_ = 0;
+  // For each node, the end of the entries that it wants, that are sent to it, and that had messages
+  // for it and were dropped.
+  AudienceEnds wanted_, addressed_, lost_;
   size_t bytes_ = 0;
-  boost::container::flat_map<object::NodeId, Peer> peers_;
+  boost::unordered_flat_map<object::NodeId, Peer, cluster::NodeIdHash> peers_;
 };
 
 }  // namespace quorate::redis

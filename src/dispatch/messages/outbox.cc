@@ -14,7 +14,9 @@ Outbox::Outbox(ShardEngine& engine) : engine_(engine) {}
 Outbox::~Outbox() = default;
 
 void Outbox::serve_peers() {
-  if (engine_.shard() == 0) broadcast_ = std::make_unique<Broadcast>(engine_);
+  if (engine_.shard() != 0) return;
+  broadcast_ = std::make_unique<Broadcast>(engine_);
+  interest_ = std::make_unique<InterestGrantor>(engine_);
 }
 
 // An empty entry introduces this node's stream to the members that have just started.
@@ -31,6 +33,24 @@ bool Outbox::is_usable() const {
 unsigned Outbox::needed_copies(coordinator::QuorumChoice quorums) const {
   const cluster::Quorum quorum = quorums.in(engine_.cluster().view().quorum());
   return std::min(quorum.write, quorum.replicas / 2 + 1);
+}
+
+bool Outbox::receives(const object::SlotSet& slots) const {
+  if (engine_.shard_cluster() == nullptr || engine_.cluster().view().alone()) return true;
+  return interest_ != nullptr && interest_->receives(slots);
+}
+
+// Shard 0 counts the subscription before the release, because the tasks of one sender are ordered.
+runtime::Async<bool> Outbox::request_messages(object::SlotSet slots, runtime::Task subscribe) {
+  const runtime::Signal reserved;
+  engine_.engine(0).post(
+      [slots, &origin = engine_.loop(), signal = reserved.sender()](ShardEngine& first) {
+        first.outbox().interest_->reserve(slots, [&origin, signal] { origin.post(signal); });
+      });
+  co_await reserved;
+  subscribe();
+  engine_.engine(0).post([](ShardEngine& first) { first.outbox().interest_->release(); });
+  co_return true;
 }
 
 void Outbox::Bundle::seal_messages() {

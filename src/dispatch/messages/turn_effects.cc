@@ -95,7 +95,7 @@ void TurnEffects::send(const Batch& batch) {
       return;
     }
     engine_.outbox().add(term->record(0, batch.turn, batch.messages));
-    term->reported = batch.turn;
+    term->reported = term->reported.value_or(0);  // Only nodes with subscribers get this record.
   }
   decode_each<PubsubMessage>(batch.messages, [&](const PubsubMessage& message) {
     if (batch.term == nullptr) engine_.outbox().add(message);

@@ -371,6 +371,11 @@ Dispatch Session::run_request(const Request& request) {
     table_.definitions().add(shared_from_this());
     return Dispatch::stop;
   }
+  if (client_.tracking != nullptr && !engine_.tracking().covers(request)) [[unlikely]] {
+    blocked_ = true;
+    engine_.tracking().cover_all([self = shared_from_this()] { self->unblock(); });
+    return Dispatch::stop;
+  }
   if (client_.transaction != nullptr) [[unlikely]]
     return MultiExec(*this).run(request);
   if (!check(request, replies_.tail())) return Dispatch::go_on;

@@ -1,8 +1,8 @@
 // Subscriptions implements Pub/Sub for one shard: it tracks subscribers and delivers messages.
 //
 // Every shard knows how many clients of each shard of the process subscribe to each name. So the
-// publishing shard needs no round trip, and sends a message only to shards with subscribers. Other
-// nodes receive every message (outbox.h). On the publishing shard, a message is delivered
+// publishing shard needs no round trip, and sends a message only to shards with subscribers. The
+// Outbox sends it to other nodes. On the publishing shard, a message is delivered
 // after the reply to the command that published it.
 //
 // Thread: the shard's. Source: Redis 7.2 pubsub.c.
@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "quorate/dispatch/engine/client_state.h"
+#include "quorate/object/slot_set.h"
 #include "quorate/runtime/executor.h"
 
 namespace quorate::redis {
@@ -87,13 +88,16 @@ class Subscriptions {
     deliver({Topic::channel, std::move(channel), std::move(text), tls});
   }
 
-  // These three cover the whole process.
+  // These four cover the whole process. A pattern counts as a channel in every slot.
+  object::SlotSet slots() const {
+    return names(Topic::pattern) == 0 ? slots_ : object::SlotSet::all();
+  }
   size_t subscribers(Topic topic, std::string_view name) const;
   size_t names(Topic topic) const { return index(topic).size(); }
   void visit(Topic topic, const std::function<void(std::string_view name)>& visitor) const;
 
  private:
-  struct Audience {
+  struct Subscribers {
     std::vector<uint32_t> clients;  // the number of subscribers on each shard
     std::vector<uint64_t> here;     // the IDs of the subscribers on this shard
   };
@@ -101,7 +105,7 @@ class Subscriptions {
     using is_transparent = void;
     size_t operator()(std::string_view name) const { return std::hash<std::string_view>()(name); }
   };
-  using Index = boost::unordered_flat_map<std::string, Audience, Hash, std::equal_to<>>;
+  using Index = boost::unordered_flat_map<std::string, Subscribers, Hash, std::equal_to<>>;
   struct Message {
     Topic topic = Topic::channel;
     std::string channel, text;
@@ -112,13 +116,16 @@ class Subscriptions {
   // Returns the number of the channel's subscribers on each shard.
   std::vector<size_t> receivers_by_shard(Topic topic, std::string_view channel) const;
   void count(Topic topic, std::string_view name, unsigned shard, int change);
+  void count_in_slot(Topic topic, std::string_view name, int change);
   void notify_other_shards(Topic topic, std::string_view name, int change);
   void deliver(const Message& message);
-  void push(const Audience& audience, Topic topic, std::string_view pattern,
+  void push(const Subscribers& audience, Topic topic, std::string_view pattern,
             const Message& message);
 
   ShardEngine& engine_;
   std::array<Index, kTopics> index_;
+  boost::unordered_flat_map<uint16_t, int64_t> subscribers_by_slot_;
+  object::SlotSet slots_;  // those that have subscribers
   std::vector<Message> messages_;
   HeldMessages* held_ = nullptr;
 };

@@ -4,7 +4,12 @@
 // A key is recorded when the request that reads it is dispatched, wherever the key is stored.
 // Changes arrive from the TrackingFeed of every shard (tracking_feed.h). An invalidation is queued
 // after all outstanding replies, so a client never keeps a stale value. The key is then forgotten
-// until the client reads it again. Thread: the shard's. Source: Redis 7.2 tracking.c.
+// until the client reads it again.
+//
+// Cluster clients read only the keys that their node coordinates, so a shard first subscribes only
+// to those slots. It subscribes to all before a client reads another key.
+//
+// Thread: the shard's. Source: Redis 7.2 tracking.c.
 #pragma once
 
 #include <boost/container/flat_set.hpp>
@@ -55,6 +60,10 @@ class Tracking {
   // report their changes to it.
   void start(ClientState& client, ClientTracking wanted, TrackingFeed::Done done);
   void stop(ClientState& client);
+  // Whether the changes of all keys that a tracking client's request reads are reported here.
+  bool covers(const Request& request) const;
+  // `done` is called in a later task, when those of all keys are.
+  void cover_all(runtime::Task done);
 
   // Records the keys of a tracking client's request, after the request has been dispatched.
   void sent(ClientState& client, const Request& request);
@@ -88,6 +97,7 @@ class Tracking {
     size_t operator()(std::string_view name) const { return std::hash<std::string_view>()(name); }
   };
 
+  void subscribe(const object::SlotSet& slots, TrackingFeed::Done done);
   void invalidate_own(const ClientState& client, const Request& request);
   void invalidate(std::string_view name, uint64_t origin);
   void broadcast(const ChangedKeys& changed);
@@ -99,6 +109,8 @@ class Tracking {
 
   ShardEngine& engine_;
   size_t clients_ = 0;
+  // The slots to which the feeds have subscribed. It is null without clients.
+  std::shared_ptr<object::SlotSet> covered_;
   // The clients that have read each key name, in any database. A client that turns tracking off is
   // not removed from it.
   std::unordered_map<std::string, Ids, Hash, std::equal_to<>> readers_;

@@ -6,9 +6,9 @@
 // changes and costs nothing.
 //
 // While a client of this process tracks keys, each feed subscribes to the same shard of every other
-// node, and renews the subscription every second:
+// node, and renews the subscription every second. An empty request subscribes to all slots:
 //
-//   subscribe:   request = empty                          response = number fixed64, silent members
+//   subscribe:   request = empty, or 2 u8, slots          response = number fixed64, silent members
 //   invalidate:  request = all u8, origin fixed64, names  response = empty
 //
 // A node drops a subscription if it fails to deliver a change, and loses all of them when it
@@ -48,9 +48,9 @@ class TrackingFeed final : private coordinator::KeyListener {
   // Registers the service for other nodes. REQUIRES: `calls` outlives this object.
   void serve(cluster::PeerCalls& calls);
 
-  // Registers a shard of this process that has tracking clients. `done` is called once this feed
-  // has subscribed to every reachable node.
-  void add_shard(unsigned shard, Done done);
+  // Registers a shard of this process whose clients track names that hash to these slots. `done` is
+  // called once this feed has subscribed to every reachable node.
+  void add_shard(unsigned shard, const object::SlotSet& slots, Done done);
   void remove_shard(unsigned shard);
   // Invalidates all keys if a node has stopped responding.
   void follow_view(const cluster::ClusterView& view);
@@ -77,6 +77,7 @@ class TrackingFeed final : private coordinator::KeyListener {
   struct Node {
     uint64_t number = 0;
     uint64_t until_us = 0;
+    object::SlotSet slots;
   };
   using Shared = std::shared_ptr<const ChangedKeys>;
 
@@ -93,18 +94,20 @@ class TrackingFeed final : private coordinator::KeyListener {
   void subscribe_to_nodes(bool anew, Done done);
   void on_subscribed(const object::NodeId& id, uint64_t number, bool anew);
   void on_unreachable(const object::NodeId& id);
-  uint64_t renew_subscription(const object::NodeId& id);
+  uint64_t renew_subscription(const object::NodeId& id, const object::SlotSet& slots);
   // Passes the keys to the shards of this process that have tracking clients.
   void send_to_shards(const Shared& keys);
   uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
 
   ShardEngine& engine_;
   std::vector<bool> shards_;  // whether each shard of the process has tracking clients
+  object::SlotSet slots_;     // in which they track names
   bool has_shards_ = false;
   bool listening_ = false;
   std::vector<std::string> changed_;  // keys that the running command has changed
   std::vector<ChangedKeys> turn_;
   boost::unordered_flat_map<object::NodeId, Node, cluster::NodeIdHash> nodes_;
+  object::SlotSet wanted_;  // It includes the slots of all those nodes.
   // The number of this feed's subscription at each other node.
   boost::unordered_flat_map<object::NodeId, uint64_t, cluster::NodeIdHash> numbers_;
   std::unique_ptr<runtime::Timer> renewal_;

@@ -1,4 +1,4 @@
-// Outbox collects the messages that a shard sends to all nodes in one turn, and hands them to the
+// Outbox collects the messages that a shard sends to other nodes in one turn, and hands them to the
 // node's Broadcast together. Thread: the shard's.
 #pragma once
 
@@ -14,16 +14,19 @@
 
 #include "quorate/coordinator/leadership/quorum_choice.h"
 #include "quorate/dispatch/messages/message.h"
+#include "quorate/object/slot_set.h"
+#include "quorate/runtime/async.h"
 
 namespace quorate::redis {
 
 class Broadcast;
+class InterestGrantor;
 class ShardEngine;
 
 class Outbox {
  public:
   // Receives the number of subscribers that the last message has reached, unless it belongs to a
-  // turn, and the number of nodes that have delivered it.
+  // turn, and the number of nodes that have delivered it or do not want it.
   using Delivered = std::move_only_function<void(uint64_t receivers, unsigned nodes)>;
 
   static constexpr std::string_view kTooFewCopies =
@@ -51,6 +54,11 @@ class Outbox {
   void when_delivered(Delivered done);
   // Returns whether there was anything to send. REQUIRES: no command is running.
   bool flush();
+
+  // Whether a client can subscribe to channels of these slots at once, and miss no later message.
+  bool receives(const object::SlotSet& slots) const;
+  // Otherwise this calls `subscribe` in a later task, when it can.
+  runtime::Async<bool> request_messages(object::SlotSet slots, runtime::Task subscribe);
 
   // Whether the node lacks a message whose sender has its reply. That client's next message must
   // not start there, or it would overtake this one.
@@ -80,7 +88,8 @@ class Outbox {
   void send(Bundle bundle);
 
   ShardEngine& engine_;
-  std::unique_ptr<Broadcast> broadcast_;  // null except on shard 0
+  std::unique_ptr<Broadcast> broadcast_;       // null except on shard 0
+  std::unique_ptr<InterestGrantor> interest_;  // likewise
   std::set<object::NodeId> behind_;
   uint64_t added_messages_ = 0;
   std::vector<Bundle> bundles_;

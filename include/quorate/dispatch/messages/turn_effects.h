@@ -77,7 +77,7 @@ class TurnEffects final : public coordinator::TermObserver {
     unsigned shard = 0;
     uint64_t last_turn = 0;
     uint64_t last_with_messages = 0;
-    std::optional<uint64_t> reported = {};  // The Outbox has the messages up to this turn.
+    std::optional<uint64_t> reported = {};  // All nodes were told of the turns up to this one.
     std::deque<uint64_t> undelivered = {};  // turns with messages; 0 stands for the adopted ones
     bool has_failed = false;                // Only an election can decide about its last turns.
 

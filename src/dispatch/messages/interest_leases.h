@@ -1,0 +1,82 @@
+// A node's *interest* is the slots of the channels in which it has subscribers. A node that
+// publishes often takes a lease on the interest of each member, and sends it no other messages
+// while that lasts (docs/internals/connections.md, "Interest").
+//
+//   PeerService::interest_lease       request = empty   response = the slots, or empty if refused
+//   PeerService::interest_revocation  request = empty   response = empty
+//
+// Invariant: a subscription takes effect only when no valid lease omits its slot.
+// Thread: that of shard 0.
+#pragma once
+
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string_view>
+#include <vector>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+
+#include "dispatch/messages/audience.h"
+
+namespace quorate::redis {
+
+// The side of the publishers.
+class InterestHolder {
+ public:
+  explicit InterestHolder(ShardEngine& engine) : engine_(engine) {}
+
+  // Returns the other nodes that may want some of the records, and renews the leases if it is due.
+  Audience audience_of(std::string_view records);
+  void give_up(const object::NodeId& grantor);
+
+ private:
+  struct Lease {
+    uint64_t until_us = 0;
+    uint64_t revocations = 0;  // A response to a request before the last one is ignored.
+    std::unique_ptr<object::SlotSet> slots;  // null if the node has no subscriber
+  };
+
+  void renew_if_busy(uint64_t now_us);
+  void request(const object::NodeId& grantor, uint64_t now_us);
+
+  ShardEngine& engine_;
+  boost::unordered_flat_map<object::NodeId, Lease, cluster::NodeIdHash> leases_;
+  uint64_t counted_since_us_ = 0, entries_ = 0;
+};
+
+// The side of the subscribers.
+class InterestGrantor {
+ public:
+  // Serves PeerService::interest_lease from now on. REQUIRES: the engine has a ShardCluster.
+  explicit InterestGrantor(ShardEngine& engine);
+
+  // Whether all members send the messages of these slots here.
+  bool receives(const object::SlotSet& slots) const;
+  // Calls `done` when they do. They go on until release(), and then while there is a subscriber.
+  void reserve(const object::SlotSet& slots, runtime::Task done);
+  void release();
+
+ private:
+  struct Grant {
+    uint64_t until_us = 0;
+    object::SlotSet omitted;
+    bool is_revoked = false;
+  };
+
+  void serve(const object::NodeId& from, cluster::PeerCalls::Reply reply);
+  void revoke(const object::NodeId& holder, uint64_t until_us);
+  void release_waiters();
+  uint64_t now_us() const { return engine_.loop().clock().latest_us(); }
+
+  ShardEngine& engine_;
+  const uint64_t earlier_leases_end_us_;  // The previous incarnation may have granted some.
+  std::map<object::NodeId, Grant> grants_;
+  object::SlotSet reserved_;
+  size_t reservations_ = 0;
+  std::vector<runtime::Task> waiters_;
+  std::unique_ptr<runtime::Timer> expiry_;
+};
+
+}  // namespace quorate::redis

@@ -51,6 +51,9 @@ class ShardCluster::ElectionEvents final : public ElectionHost {
     return unsettled.empty();
   }
   uint64_t last_turn() const override { return of_.replicator_.turn_of_last_change(); }
+  uint64_t first_pending_turn(uint16_t slot) const override {
+    return of_.replicator_.first_pending_turn(slot);
+  }
   void send_turn(uint16_t slot, size_t bytes) override { of_.replicator_.send_turn(slot, bytes); }
   unsigned copies(uint16_t slot, uint64_t turn) const override {
     return of_.replicator_.write_quorum().copies(slot, turn);

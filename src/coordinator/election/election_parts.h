@@ -48,6 +48,8 @@ class ElectionHost {
   virtual bool is_settled(const object::SlotSet& slots) const = 0;
   // The number of the last turn that was sent to the replicas, or is about to be.
   virtual uint64_t last_turn() const = 0;
+  // Replies about the slot wait for the turns from this one on.
+  virtual uint64_t first_pending_turn(uint16_t slot) const = 0;
   // Sends the present turn to the slot's replicas, even if it has no changes.
   virtual void send_turn(uint16_t slot, size_t header_bytes) = 0;
   // How many other replicas of the slot have all changes of this node up to the turn.
@@ -67,8 +69,6 @@ struct ShardElectionParts {
   TermObserver* observer = nullptr;
   // No promise is given before this, because the previous incarnation may have granted a lease.
   uint64_t leases_end_us = 0;
-  // Replies wait for the turns from this one on.
-  uint64_t first_pending_turn = 1;
   uint64_t promises = 0;  // how many this process has given
 
   runtime::Loop& loop() const { return repair.loop; }

@@ -298,8 +298,7 @@ Elections::OpenedTurns Elections::open(uint64_t turn) {
   return opened;
 }
 
-void Elections::on_turns_resolved(uint64_t first_pending_turn) {
-  parts_.first_pending_turn = first_pending_turn;
+void Elections::on_turns_resolved() {
   for (Group* const group : groups_.working()) group->on_turns_resolved();
 }
 

@@ -128,8 +128,8 @@ class Elections final : public Terms {
   using OpenedTurns = boost::container::small_vector<OpenedTurn, 4>;
   // Returns the groups that have something in the turn.
   OpenedTurns open(uint64_t turn);
-  // Replies no longer wait for the turns before this one. REQUIRES: they are not released yet.
-  void on_turns_resolved(uint64_t first_pending_turn);
+  // Replies no longer wait for some turns. REQUIRES: they are not released yet.
+  void on_turns_resolved();
   // Accepts the turn of another node in all its groups or in none. REQUIRES: an accepted turn is
   // applied at once.
   Voter::Acceptance accept(std::span<const TurnHeader> headers);

@@ -170,7 +170,7 @@ void Group::end_turn() {
   // The other voters of a group that is being drained may all have been removed.
   if (role_ == Role::proposed && followers_->has_majority()) on_followers_changed();
   if (followers_ != nullptr) followers_->update();
-  receipts_.end_turn(served(), parts_.shard.first_pending_turn);
+  receipts_.end_turn(served());
 }
 
 Async<Status> Group::campaign() {
@@ -242,7 +242,7 @@ void Group::on_followers_changed() {
 void Group::tick() {
   parts_.state.flush();
   on_turns_resolved();
-  receipts_.end_turn(served(), parts_.shard.first_pending_turn);
+  receipts_.end_turn(served());
   const bool is_delivered =
       !loose_keys_.empty() &&
       2 * (1 + parts_.host().copies(first_slot_, last_loose_turn_)) > parts_.voters().size();
@@ -374,7 +374,7 @@ void Group::replicate_erasure(const storage::RecordId& id) {
 // Nothing waits for the majority of a turn whose writes have lowered W, so another one follows it.
 void Group::when_committed(Terms::Committed done) {
   QUORATE_ASSERT(served() != nullptr);
-  const uint64_t first_pending_turn = parts_.shard.first_pending_turn;
+  const uint64_t first_pending_turn = parts_.host().first_pending_turn(first_slot_);
   if (unopened_ || log_->has_uncommitted_loose_turn()) confirm();
   const uint64_t turn = unopened_ ? parts_.host().last_turn() : log_->last();
   if (turn < first_pending_turn) return done(log_->committed() >= turn);
@@ -405,7 +405,8 @@ void Group::on_refused(const TermLog& log, const NodeId& voter, bool is_supersed
 }
 
 void Group::on_turns_resolved() {
-  const uint64_t first_pending_turn = parts_.shard.first_pending_turn;
+  if (commit_waiters_.empty() && (log_ == nullptr || !log_->has_uncommitted())) return;
+  const uint64_t first_pending_turn = parts_.host().first_pending_turn(first_slot_);
   std::erase_if(commit_waiters_, [&](CommitWaiter& waiter) {
     if (waiter.turn >= first_pending_turn) return false;
     parts_.loop().post([done = std::move(waiter.done),

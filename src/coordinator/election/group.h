@@ -120,7 +120,7 @@ class Group {
   void acknowledge(TermLog& log, const object::NodeId& voter, uint64_t turn);
   // The voter has refused a turn of the term. It has promised a higher ballot, or is not ready.
   void on_refused(const TermLog& log, const object::NodeId& voter, bool is_superseded);
-  // ShardElectionParts::first_pending_turn has advanced. REQUIRES: no reply is released yet.
+  // Replies no longer wait for some turns. REQUIRES: no reply is released yet.
   void on_turns_resolved();
 
   // ---- other replicas

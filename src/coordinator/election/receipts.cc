@@ -133,10 +133,11 @@ void Receipts::serve(const NodeId& from, const ReceiptRequest& request,
       {from, request, reply, parts_.loop().clock().monotonic_us() + kQuestionWaitUs});
 }
 
-void Receipts::end_turn(const TermLog* served, uint64_t first_pending_turn) {
+void Receipts::end_turn(const TermLog* served) {
   if (questions_.empty()) [[likely]]
     return;
   const uint64_t now_us = parts_.loop().clock().monotonic_us();
+  const uint64_t first_pending_turn = parts_.host().first_pending_turn(parts_.slots().first());
   for (const Question& question : std::exchange(questions_, {})) {
     const auto response =
         served == nullptr ? std::nullopt : answer(question, *served, first_pending_turn);

@@ -1,5 +1,6 @@
 #include "quorate/coordinator/locks/shard_coordinator.h"
 
+#include <bit>
 #include <utility>
 
 namespace quorate::coordinator {
@@ -45,6 +46,35 @@ void ShardCoordinator::after_turn(runtime::Executor& receiver, runtime::Task tas
   deferred_replies_.push_back({store_.journal().end_position(), &receiver, std::move(task)});
 }
 
+void ShardCoordinator::after_turn_in(ReplicaSets sets, runtime::Task task) {
+  if (sets == kAllReplicaSets || runtime::mutant(runtime::Mutant::reply_before_quorum)) {
+    return after_turn(loop_, std::move(task));
+  }
+  queue({store_.journal().end_position(), sets, std::move(task)});
+}
+
+void ShardCoordinator::queue(SetWaiter waiter) {
+  const auto bit = static_cast<unsigned>(std::countr_zero(waiter.sets));
+  set_waiters_.at(bit).push_back(std::move(waiter));
+  awaited_sets_ |= ReplicaSets{1} << bit;
+}
+
+void ShardCoordinator::release_set_waiters(unsigned bit) {
+  const ReplicaSets set = ReplicaSets{1} << bit;
+  const uint64_t position = std::min(journaled(), barrier_->pending_in(set));
+  std::list<SetWaiter>& waiters = set_waiters_[bit];
+  for (; !waiters.empty() && waiters.front().position <= position; waiters.pop_front()) {
+    SetWaiter& first = waiters.front();
+    first.sets &= ~set;
+    if (first.sets == 0) {
+      loop_.post(std::move(first.task));
+    } else {
+      queue(std::move(first));
+    }
+  }
+  if (waiters.empty()) awaited_sets_ &= ~set;
+}
+
 void ShardCoordinator::after_journal(runtime::Task task) {
   journal_waiters_.emplace_back(store_.journal().end_position(), std::move(task));
 }
@@ -64,7 +94,8 @@ runtime::Status ShardCoordinator::end_turn() {
   disk_waits_.write.end();
   // Changes that could not be written must not reach other nodes either. A later turn sends them.
   if (barrier_ != nullptr && status) barrier_->end_turn(store_.journal().written_position());
-  if (!deferred_replies_.empty() || !journal_waiters_.empty()) release_waiters();
+  if (!deferred_replies_.empty() || !journal_waiters_.empty() || awaited_sets_ != 0)
+    release_waiters();
   note_awaited_sync();
   return status;
 }
@@ -91,6 +122,9 @@ void ShardCoordinator::release(Waiters& waiters, uint64_t position) {
 void ShardCoordinator::release_waiters() {
   release(journal_waiters_, journaled());
   if (!sync_waiters_.empty()) release(sync_waiters_, store_.journal().synced_position());
+  for (unsigned bit = 0; bit < kReplicaSetBits && awaited_sets_ >> bit != 0; ++bit) {
+    if (!set_waiters_[bit].empty() && barrier_ != nullptr) release_set_waiters(bit);
+  }
   const uint64_t position = releasable_position();
   while (!deferred_replies_.empty() && deferred_replies_.front().position <= position) {
     deferred_replies_.front().receiver->post(std::move(deferred_replies_.front().task));

@@ -93,6 +93,7 @@ void Replicator::add_quorums(uint16_t number, std::vector<Requirement>& quorums)
   const ReplicaMap::Group& group = tracker_.groups()[number];
   for (const ReplicaMap::Quorum& quorum : group.quorums) {
     quorums.push_back(group.for_copies(quorum, in_turn_[number]));
+    quorums.back().sets = tracker_.set_of_group(number);
   }
 }
 
@@ -165,7 +166,7 @@ void Replicator::end_turn(uint64_t position) {
     queue_turn(index, std::move(message));
   }
   if (!has_receivers && elections_ != nullptr) {
-    elections_->on_turns_resolved(tracker_.first_pending_turn());
+    elections_->on_turns_resolved();
   }
   arm_deadline_timer();
 }
@@ -442,7 +443,9 @@ void Replicator::update_holder_limit() {
 void Replicator::after_holders(std::span<const uint16_t> slots, runtime::Task task) {
   if (leases_ == nullptr) return task();
   uint64_t turn = 0;
-  for (const uint16_t slot : slots) turn = std::max(turn, turn_of_slot_[slot]);
+  for (const uint16_t slot : slots) {
+    if (has_pending_changes(slot)) turn = std::max(turn, turn_of_slot_[slot]);
+  }
   leases_->after_holders(std::min(turn, tracker_.last_turn()), std::move(task));
 }
 
@@ -535,7 +538,7 @@ void Replicator::on_catch_up_response(PeerIndex index, uint64_t round,
 }
 
 void Replicator::release_replies() {
-  if (elections_ != nullptr) elections_->on_turns_resolved(tracker_.first_pending_turn());
+  if (elections_ != nullptr) elections_->on_turns_resolved();
   latency_.note_resolved(tracker_.first_pending_turn(), parts_.loop.clock().monotonic_us());
   parts_.coordinator.release_waiters();
 }

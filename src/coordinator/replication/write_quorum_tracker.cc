@@ -1,6 +1,7 @@
 #include "quorate/coordinator/replication/write_quorum_tracker.h"
 
 #include <algorithm>
+#include <bit>
 #include <climits>
 #include <utility>
 
@@ -14,8 +15,28 @@ namespace quorate::coordinator {
 void WriteQuorumTracker::set_groups(std::shared_ptr<const ReplicaMap> map,
                                     std::vector<ReplicaMap::Group> groups) {
   QUORATE_ASSERT(groups.size() == map->groups.size());
+  const auto have_same_peers = [](const ReplicaMap::Group& one, const ReplicaMap::Group& other) {
+    return one.peers == other.peers;
+  };
+  const bool keeps_sets = is_divided_ && map->view == nullptr &&
+                          map->group_of_slot == map_->group_of_slot &&
+                          std::ranges::equal(groups, groups_, have_same_peers);
   map_ = std::move(map);
   groups_ = std::move(groups);
+  if (!keeps_sets) renumber_sets();
+}
+
+// With stand-ins, the keys of a slot go to different groups.
+void WriteQuorumTracker::renumber_sets() {
+  is_divided_ = groups_.size() > 1 && map_->view == nullptr;
+  renumbered_turn_ = last_turn() + 1;
+  const uint64_t timed_out_end =
+      std::ranges::max_element(sets_, {}, &SetState::timed_out_end)->timed_out_end;
+  for (SetState& set : sets_) set = {{}, 0, timed_out_end};
+  for (size_t number = 0; number < groups_.size(); ++number) {
+    std::ranges::copy(groups_[number].peers,
+                      std::back_inserter(sets_[number % kReplicaSetBits].peers));
+  }
 }
 
 WriteQuorumTracker::Replica& WriteQuorumTracker::replica(Peer peer) {
@@ -40,7 +61,8 @@ uint64_t WriteQuorumTracker::open(uint64_t end, std::span<const Requirement> req
   Turn turn{std::exchange(end_, end), end, deadline_us, {}};
   for (const Requirement& required : requirements) {
     QUORATE_ASSERT(required.needed <= required.peers.size());
-    if (required.needed != 0) turn.quorums.push_back({required.peers, required.needed});
+    if (required.needed != 0)
+      turn.quorums.push_back({required.peers, required.needed, required.sets});
   }
   turns_.push_back(std::move(turn));
   advance();
@@ -75,6 +97,26 @@ void WriteQuorumTracker::advance() {
     ++first_;
   }
   QUORATE_ASSERT(begin_ == (turns_.empty() ? end_ : turns_.front().begin));
+}
+
+uint64_t WriteQuorumTracker::first_pending_turn_in(ReplicaSets set) const {
+  if (set == kAllReplicaSets || turns_.empty() || first_ <= renumbered_turn_) return first_;
+  QUORATE_ASSERT(std::has_single_bit(set));
+  const SetState& state = sets_[static_cast<size_t>(std::countr_zero(set))];
+  uint64_t limit = last_turn() + 1;
+  for (const Peer peer : state.peers) {
+    if (peer < replicas_.size()) limit = std::min(limit, replicas_[peer].first_lacked);
+  }
+  const auto is_of_set = [set](const OpenQuorum& quorum) { return (quorum.sets & set) != 0; };
+  uint64_t& turn = state.first_pending;
+  turn = std::max(turn, first_);
+  while (turn < limit && std::ranges::none_of(turns_[turn - first_].quorums, is_of_set)) ++turn;
+  return turn;
+}
+
+uint64_t WriteQuorumTracker::pending_in(ReplicaSets set) const {
+  const uint64_t turn = first_pending_turn_in(set);
+  return turn > last_turn() ? kNothingPending : turns_[turn - first_].begin;
 }
 
 bool WriteQuorumTracker::is_committed(std::span<const Need> needs, uint64_t turn) const {
@@ -139,6 +181,12 @@ void WriteQuorumTracker::expire(uint64_t now_us) {
 
 void WriteQuorumTracker::time_out(Turn& turn) {
   QUORATE_ASSERT(!turn.quorums.empty());  // a turn that has its quorum never times out
+  ReplicaSets failed = first_ <= renumbered_turn_ ? kAllReplicaSets : 0;
+  for (const OpenQuorum& quorum : turn.quorums) failed |= quorum.sets;
+  for (; failed != 0; failed &= failed - 1) {
+    uint64_t& end = sets_[static_cast<size_t>(std::countr_zero(failed))].timed_out_end;
+    end = std::max(end, turn.end);
+  }
   turn.quorums.clear();
   ++turns_timed_out_;
   last_timed_out_ = last_turn();
@@ -152,9 +200,14 @@ void WriteQuorumTracker::time_out(Turn& turn) {
   if (timed_out_.size() > kRemembered) timed_out_.pop_front();
 }
 
-bool WriteQuorumTracker::timed_out(uint64_t after, uint64_t end) const {
-  return std::ranges::any_of(
-      timed_out_, [&](const Range& range) { return after < range.end && range.begin < end; });
+bool WriteQuorumTracker::timed_out(uint64_t after, uint64_t end, ReplicaSets sets) const {
+  if (timed_out_.empty()) return false;
+  while (sets != 0 && sets_[static_cast<size_t>(std::countr_zero(sets))].timed_out_end <= after) {
+    sets &= sets - 1;
+  }
+  return sets != 0 && std::ranges::any_of(timed_out_, [&](const Range& range) {
+           return after < range.end && range.begin < end;
+         });
 }
 
 }  // namespace quorate::coordinator

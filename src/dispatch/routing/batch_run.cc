@@ -57,7 +57,7 @@ void BatchRun::start() {
     for (size_t i = 0; i < size(); ++i) run_one(i);
   }
   starting_ = false;
-  if (std::ranges::any_of(batches_, &BatchState::ran_at_once)) await_commit(kNone);
+  await_first_commits();
 }
 
 void BatchRun::start_locked(runtime::Executor& receiver, runtime::Task ended) {
@@ -470,6 +470,7 @@ void BatchRun::step_past(size_t i, BatchEnding ending) {
                             is_write || is_script(i));
   }
   count_reply(i);
+  if (batch.sets != coordinator::kAllReplicaSets) batch.sets |= sets_of(i);
   batch.next = states_[i].next;
   if (ending != BatchEnding::complete) skip_rest(batch, ending);
 }
@@ -539,24 +540,46 @@ void BatchRun::count_reply(size_t i) {
 void BatchRun::batch_ran(Batch batch) {
   BatchState& state = batches_[batch];
   state.ran_at_once = starting_ && state.own == nullptr;
-  if (!state.ran_at_once) await_commit(batch);
+  if (state.sets == 0) state.sets = coordinator::kAllReplicaSets;
+  if (!state.ran_at_once) await_commit(batch, state.sets);
+}
+
+// Only elections keep a request within the group of its first key. Keyspace events are released for
+// whole turns, and the client's next write must not overtake them.
+coordinator::ReplicaSets BatchRun::sets_of(size_t i) const {
+  const coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  if (!cluster.view()->may_discard_writes() || engine_.effects().has_unopened()) {
+    return coordinator::kAllReplicaSets;
+  }
+  return cluster.replicator().write_quorum().set_of_slot(request(i).keys[0].slot);
+}
+
+void BatchRun::await_first_commits() {
+  boost::container::small_vector<coordinator::ReplicaSets, 8> awaited;
+  for (const BatchState& batch : batches_) {
+    if (!batch.ran_at_once || std::ranges::find(awaited, batch.sets) != awaited.end()) continue;
+    awaited.push_back(batch.sets);
+    await_commit(kNone, batch.sets);
+  }
 }
 
 // The waiting task keeps the run alive. The receiver must not own the run, or both would leak if
 // the run never ends.
-void BatchRun::await_commit(Batch batch) {
+void BatchRun::await_commit(Batch batch, coordinator::ReplicaSets sets) {
   coordinator::ShardCoordinator& coordinator = engine_.coordinator();
-  auto task = [self = shared_from_this(), batch, end = engine_.store().journal().end_position()] {
+  auto task = [self = shared_from_this(), batch, sets,
+               end = engine_.store().journal().end_position()] {
     if (batch != kNone) return self->committed(batch, end);
     for (Batch each = 0; each < self->batches_.size(); ++each) {
-      if (self->batches_[each].ran_at_once) self->committed(each, end);
+      const BatchState& state = self->batches_[each];
+      if (state.ran_at_once && state.sets == sets) self->committed(each, end);
     }
   };
   if (!in_cluster_) return coordinator.after_turn(*receiver_, std::move(task));
   if (batch != kNone && batches_[batch].all_have_lower_quorum) {
     return coordinator.after_journal(std::move(task));
   }
-  coordinator.after_turn(engine_.loop(), std::move(task));
+  coordinator.after_turn_in(sets, std::move(task));
 }
 
 // In a cluster the commit may also have timed out.
@@ -565,8 +588,9 @@ void BatchRun::committed(Batch batch, uint64_t end) {
   BatchState& state = batches_[batch];
   if (state.effect_failures) return await_messages(batch, end);
   const auto& write_quorum = engine_.shard_cluster()->replicator().write_quorum();
-  state.uncertain = state.uncertain || write_quorum.timed_out(begin_, end);
-  state.reads_uncertain = state.reads_uncertain || write_quorum.timed_out(resolved_, end);
+  state.uncertain = state.uncertain || write_quorum.timed_out(begin_, end, state.sets);
+  state.reads_uncertain =
+      state.reads_uncertain || write_quorum.timed_out(resolved_, end, state.sets);
   if (state.own != nullptr) return await_own_quorums(batch);
   if (receiver_ == &engine_.loop()) {
     end_batch(batch);

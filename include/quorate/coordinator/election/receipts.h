@@ -73,9 +73,8 @@ class Receipts {
   void serve(const object::NodeId& from, const ReceiptRequest& request,
              cluster::PeerCalls::Reply reply);
   // Responds to the requests that can be answered. `served` is null unless this node serves a term.
-  // Replies wait for the turns from `first_pending_turn` on. REQUIRES: the turn's changes were
-  // sent.
-  void end_turn(const TermLog* served, uint64_t first_pending_turn);
+  // REQUIRES: the turn's changes were sent.
+  void end_turn(const TermLog* served);
 
  private:
   // What the coordinator knows of one sender in the current term.

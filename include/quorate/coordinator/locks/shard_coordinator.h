@@ -13,12 +13,15 @@
 #pragma once
 
 #include <algorithm>
+#include <array>
 #include <deque>
 #include <functional>
+#include <list>
 #include <span>
 #include <utility>
 #include <vector>
 
+#include "quorate/coordinator/locks/replica_sets.h"
 #include "quorate/coordinator/locks/slot_lock_table.h"
 #include "quorate/coordinator/values/key_space.h"
 #include "quorate/object/dot.h"
@@ -40,6 +43,8 @@ class WriteBarrier {
   // Returns the journal position from which changes still wait for their write quorum. Every change
   // before it has committed or timed out.
   virtual uint64_t pending_from() const = 0;
+  // The same for the changes in one replica set.
+  virtual uint64_t pending_in(ReplicaSets set) const = 0;
 };
 
 class ShardCoordinator {
@@ -83,6 +88,9 @@ class ShardCoordinator {
 
   // Posts `task` to `receiver` once replies may show everything that this shard has changed so far.
   void after_turn(runtime::Executor& receiver, runtime::Task task);
+  // Posts `task` to this shard once replies may show its changes so far in those replica sets.
+  // REQUIRES: `sets` is not 0.
+  void after_turn_in(ReplicaSets sets, runtime::Task task);
   // Calls `task` on this shard once the journal has everything that was changed so far, as durably
   // as appendfsync demands. It does not wait for other nodes.
   void after_journal(runtime::Task task);
@@ -128,12 +136,23 @@ class ShardCoordinator {
     runtime::Task task;
   };
 
+  // It waits for its replica sets one after the other, in the queue of the lowest that is left.
+  struct SetWaiter {
+    uint64_t position = 0;
+    ReplicaSets sets = 0;
+    runtime::Task task;
+  };
+  void queue(SetWaiter waiter);
+  void release_set_waiters(unsigned bit);
+
   runtime::Loop& loop_;
   storage::ShardStore& store_;
   KeySpace keys_;
   SlotLockTable lock_table_;
   std::vector<ShardCoordinator*> shards_;
   std::deque<DeferredReply> deferred_replies_;
+  std::array<std::list<SetWaiter>, kReplicaSetBits> set_waiters_;
+  ReplicaSets awaited_sets_ = 0;  // those whose queues are not empty
   using Waiters = std::deque<std::pair<uint64_t, runtime::Task>>;  // ordered by journal position
   void release(Waiters& waiters, uint64_t position);
   Waiters journal_waiters_, sync_waiters_;

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "quorate/cluster/cluster_view.h"
+#include "quorate/coordinator/locks/replica_sets.h"
 #include "quorate/object/change.h"
 #include "quorate/object/dot.h"
 
@@ -25,7 +26,8 @@ struct ReplicaMap {
   // A write needs acknowledgements from `needed` of these peers.
   struct Requirement {
     boost::container::small_vector<Peer, 4> peers;
-    unsigned needed = 0;  // W - 1 if the local copy counts
+    unsigned needed = 0;                 // W - 1 if the local copy counts
+    ReplicaSets sets = kAllReplicaSets;  // Their replies wait for it.
 
     friend bool operator==(const Requirement&, const Requirement&) = default;
   };

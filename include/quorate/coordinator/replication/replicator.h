@@ -108,7 +108,12 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   void send_turn(uint16_t slot, size_t bytes);
   // Whether a local change in the slot may still lack its quorum.
   bool has_pending_changes(uint16_t slot) const {
-    return turn_of_slot_[slot] >= tracker_.first_pending_turn();
+    return turn_of_slot_[slot] >= tracker_.first_pending_turn() &&
+           turn_of_slot_[slot] >= first_pending_turn(slot);
+  }
+  // Replies about the slot wait for the turns from this one on.
+  uint64_t first_pending_turn(uint16_t slot) const {
+    return tracker_.first_pending_turn_in(tracker_.set_of_slot(slot));
   }
   // Whether the slot's last local change was made with a lowered W (lower_write_quorum), so that it
   // may not have the cluster's W copies any time soon.
@@ -140,6 +145,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   // WriteBarrier
   void end_turn(uint64_t position) override;
   uint64_t pending_from() const override { return tracker_.pending_from(); }
+  uint64_t pending_in(ReplicaSets set) const override { return tracker_.pending_in(set); }
 
   // This is how anti-entropy and read repair use the replica.
   repair::ReplicaAccess& access() const;

@@ -13,6 +13,9 @@
 //              is pointless. Its changes are not undone: they may be on some replicas and may still
 //              reach the others, so the client gets -UNCERTAIN.
 //
+// A reply does not wait for the whole turn, but for its quorums and lease holders in the replica
+// sets of the reply's keys. So a failed node delays only the keys that it stores.
+//
 // Invariants: turns leave the pending state in order, and never return to it. A turn stays pending
 // while a holder of a read lease lacks it, even after its deadline. A late acknowledgement does not
 // commit a turn that has timed out.
@@ -22,6 +25,7 @@
 #pragma once
 
 #include <algorithm>
+#include <array>
 #include <boost/container/small_vector.hpp>
 #include <cstddef>
 #include <cstdint>
@@ -54,6 +58,14 @@ class WriteQuorumTracker {
   // Pending turns keep the requirements that they were opened with.
   void set_groups(std::shared_ptr<const ReplicaMap> map, std::vector<ReplicaMap::Group> groups);
   const std::vector<ReplicaMap::Group>& groups() const { return groups_; }
+  // Returns the bit of the group, or all bits if replies cannot be released separately.
+  ReplicaSets set_of_group(uint16_t number) const {
+    if (!is_divided_ || number == ReplicaMap::kNoGroup) return kAllReplicaSets;
+    return ReplicaSets{1} << number % kReplicaSetBits;
+  }
+  ReplicaSets set_of_slot(uint16_t slot) const {
+    return is_divided_ ? set_of_group(map_->group_of_slot[slot]) : kAllReplicaSets;
+  }
   // Adds the peer if it is new. The reference stays valid as long as the tracker.
   ReplicaProgress& progress(Peer peer) { return replica(peer).progress; }
   // A peer is down while the failure detector does not expect it to respond. A turn that another
@@ -86,12 +98,14 @@ class WriteQuorumTracker {
   void update_holder_limit(HasUnsentChanges has_unsent_changes) {
     holder_limit_ = UINT64_MAX;
     Peer next = 0;
-    for (const Replica& holder : replicas_) {
+    for (Replica& holder : replicas_) {
       const Peer peer = next++;
+      uint64_t& limit = holder.first_lacked;
+      limit = UINT64_MAX;
       if (!holder.holds_lease) continue;
-      if (holder.progress.has_missed_turns()) holder_limit_ = 1;
-      holder_limit_ = std::min(holder_limit_, holder.progress.first_unacknowledged());
-      if (has_unsent_changes(peer)) holder_limit_ = std::min(holder_limit_, last_turn() + 1);
+      limit = holder.progress.has_missed_turns() ? 1 : holder.progress.first_unacknowledged();
+      if (has_unsent_changes(peer)) limit = std::min(limit, last_turn() + 1);
+      holder_limit_ = std::min(holder_limit_, limit);
     }
     advance();
   }
@@ -109,9 +123,12 @@ class WriteQuorumTracker {
   uint64_t pending_from() const { return turns_.empty() ? kNothingPending : begin_; }
   // Whether a change at a position in (after, end] has timed out. Only the last kRemembered runs of
   // such turns are remembered.
-  bool timed_out(uint64_t after, uint64_t end) const;
+  bool timed_out(uint64_t after, uint64_t end, ReplicaSets sets = kAllReplicaSets) const;
   // If no turn is pending, this is the number that the next turn will get.
   uint64_t first_pending_turn() const { return first_; }
+  // These are like first_pending_turn() and pending_from(), for a result of set_of_slot().
+  uint64_t first_pending_turn_in(ReplicaSets set) const;
+  uint64_t pending_in(ReplicaSets set) const;
   // The turn that was opened last, or 0 if none was.
   uint64_t last_turn() const { return first_ + turns_.size() - 1; }
   // Whether every holder of a read lease has all turns up to this one.
@@ -139,23 +156,32 @@ class WriteQuorumTracker {
     uint64_t acknowledged = 0;  // the highest turn that it has acknowledged
     bool down = false;
     bool holds_lease = false;
+    uint64_t first_lacked = UINT64_MAX;  // as of update_holder_limit(), if it holds a lease
   };
   // A requirement that is not met yet.
   struct OpenQuorum {
     boost::container::small_vector<Peer, 4> awaited;  // peers whose acknowledgement would count
     unsigned missing = 0;                             // acknowledgements still needed
-    bool rejected = false;                            // by at least one peer
+    ReplicaSets sets = kAllReplicaSets;
+    bool rejected = false;  // by at least one peer
   };
   struct Turn {
     uint64_t begin = 0, end = 0, deadline_us = 0;
     // Empty once all requirements are met, or the turn has timed out.
     boost::container::small_vector<OpenQuorum, 2> quorums;
   };
+  // The state of one bit of ReplicaSets.
+  struct SetState {
+    boost::container::small_vector<Peer, 4> peers;
+    mutable uint64_t first_pending = 0;  // No earlier turn is pending in it.
+    uint64_t timed_out_end = 0;          // No change behind this position has timed out in it.
+  };
   struct Range {
     uint64_t begin = 0, end = 0;
   };
 
   Replica& replica(Peer peer);
+  void renumber_sets();
   bool cannot_reach_quorum(const Turn& turn) const;
   void time_out(Turn& turn);
   void advance();
@@ -168,6 +194,10 @@ class WriteQuorumTracker {
   uint64_t begin_ = 0;            // the position at which it begins
   uint64_t end_ = 0;              // the position at which the last opened turn ends
   uint64_t holder_limit_ = UINT64_MAX;
+  bool is_divided_ = false;
+  std::array<SetState, kReplicaSetBits> sets_;
+  // The bits had other meanings up to this turn, so all replies wait for those turns.
+  uint64_t renumbered_turn_ = 0;
   std::deque<Range> timed_out_;
   uint64_t turns_timed_out_ = 0, last_timed_out_ = 0;
 };

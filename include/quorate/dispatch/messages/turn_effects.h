@@ -43,6 +43,8 @@ class TurnEffects final : public coordinator::TermObserver {
   void publish_in_region(const PubsubMessage& message);
   // Names the script or transaction that runs now at the coordinator of its keys, or null.
   void set_request(const Request* request) { request_ = request; }
+  // Whether the present turn has messages.
+  bool has_unopened() const { return !unopened_.empty(); }
   // The number of messages that such requests have published.
   uint64_t published() const { return published_; }
   // While `messages` is not null, messages are appended to it instead, as for a prepare.

@@ -11,9 +11,10 @@
 // read or a lease, and then changed nothing, runs again after such a read. When a request is
 // refused, the rest of its batch is skipped.
 //
-// Replies wait for the write quorum. The cluster's W is tracked as one journal position for all
-// requests. A request's own W is tracked by CopyWaits, and replaces the cluster's if it is lower.
-// While the link to a peer is congested, a request of that peer is refused before it runs.
+// Replies wait for the write quorum in the replica sets of their batch. The cluster's W is tracked
+// as one journal position for all requests. A request's own W is tracked by CopyWaits, and replaces
+// the cluster's if it is lower. While the link to a peer is congested, a request of that peer is
+// refused before it runs.
 //
 // Thread: the sender's while it adds requests, and the shard's from start() on. After a sole batch
 // has ended, the run belongs to the receiver.
@@ -199,6 +200,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     size_t reply_bytes = 0;  // the size of those replies
     // If the batch has published messages, this is TurnEffects::failures() at that time.
     std::optional<uint64_t> effect_failures;
+    coordinator::ReplicaSets sets = 0;  // those that the replies wait for
     uint8_t recorded_before = 0;
     Progress progress = Progress::idle;
     BatchEnding ending = BatchEnding::complete;
@@ -249,8 +251,10 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   bool has_own_quorum(size_t i) const;
   void count_reply(size_t i);
   void batch_ran(Batch batch);
-  // `batch` is kNone for all batches that ran at once.
-  void await_commit(Batch batch);
+  coordinator::ReplicaSets sets_of(size_t i) const;
+  void await_first_commits();
+  // `batch` is kNone for all batches with these sets that ran at once.
+  void await_commit(Batch batch, coordinator::ReplicaSets sets);
   void committed(Batch batch, uint64_t end);
   void await_messages(Batch batch, uint64_t end);
   void await_own_quorums(Batch batch);

@@ -15,7 +15,7 @@ namespace {
 using Place = Ring::Place;
 
 constexpr unsigned kCandidates = 4096;
-constexpr unsigned kTokensMin = 8, kTokensMax = 512;
+constexpr unsigned kTokensMin = 2, kTokensMax = 512;
 // The weight of an imbalance in first places, relative to an imbalance in replicas.
 constexpr double kFirstWeight = 2;
 
@@ -173,6 +173,12 @@ unsigned tokens_wanted(const std::vector<RingMember>& members, const RingMember&
 }
 
 }  // namespace
+
+bool has_surplus_tokens(const std::vector<RingMember>& members, const RingMember& member) {
+  constexpr size_t kSurplusFactor = 4;
+  return !member.tokens.empty() && !members.empty() &&
+         member.tokens.size() >= kSurplusFactor * tokens_wanted(members, member);
+}
 
 std::vector<TokenIndex> choose_tokens(const std::vector<RingMember>& members,
                                       const RingMember& joining, unsigned replicas) {

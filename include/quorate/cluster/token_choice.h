@@ -15,12 +15,16 @@
 
 namespace quorate::cluster {
 
-// The number of tokens of a member of average weight.
-inline constexpr unsigned kTokensOfAverage = 32;
+// The number of tokens of a member of average weight. Each token adds about one group.
+inline constexpr unsigned kTokensOfAverage = 4;
 
 // Returns at least one token, without duplicates. `joining` need not be in `members`; if it is, its
 // old tokens are ignored.
 std::vector<TokenIndex> choose_tokens(const std::vector<RingMember>& members,
                                       const RingMember& joining, unsigned replicas);
+
+// Whether the member has several times the tokens that choose_tokens() would give it, as one of
+// release 0.13.0 has. REQUIRES: it is among `members` if it has tokens.
+bool has_surplus_tokens(const std::vector<RingMember>& members, const RingMember& member);
 
 }  // namespace quorate::cluster

@@ -207,6 +207,8 @@ void add_cluster_directives(std::vector<Directive>& table) {
                    [](const Config& config) { return config.availability_zone; }});
   table.push_back(integer("weight", &C::weight, 1, cluster::Member::kWeightMax, 0,
                           "The node's share of the data, relative to the others'"));
+  table.push_back(yes_no("reduce-tokens", &C::reduce_tokens, 0,
+                         "An upgraded node takes as few positions on the ring as a new one"));
   table.push_back(integer("replicas", &C::replicas, 1, kReplicasMax, 0, "Replicas of each key: N"));
   table.push_back(
       integer("read-quorum", &C::read_quorum, 1, kReplicasMax, 0, "Replicas that a read needs: R"));

@@ -159,7 +159,7 @@ class ClusterControlImpl final : public ClusterControl,
     for (const cluster::Setting& setting : settings) gossip_->announce(setting);
   }
   bool wants_to_move() {
-    return started_ && (needs_ring_move(settings_, own()) || all_are_joining(members()));
+    return started_ && (needs_ring_move(settings_, members(), own()) || all_are_joining(members()));
   }
   void wait_to_move() { move_.begin(members(), wants_to_move()); }
   void advance_move();

@@ -177,8 +177,8 @@ MemberList list_at_start(const ClusterControlSettings& settings, std::optional<M
     own.host = before->host;
     const bool is_upgraded = data_format_of(*file, settings.node) < cluster::kRecoveryFormat;
     if (is_upgraded) file->merge(cluster::no_automatic_rules_setting());
-  }
-  if (own.weight != before->weight && own.has_tokens()) {
+  } else if (own.has_tokens() &&
+             (own.weight != before->weight || needs_ring_move(settings, *file, own))) {
     own.tokens = cluster::choose_tokens(file->on_ring(), own.on_ring(), quorum_of(*file).replicas);
   }
   if (own != *before) {
@@ -189,8 +189,10 @@ MemberList list_at_start(const ClusterControlSettings& settings, std::optional<M
   return *std::move(file);
 }
 
-bool needs_ring_move(const ClusterControlSettings& settings, const Member& own) {
-  return own.weight != settings.weight || own.zone != settings.zone;
+bool needs_ring_move(const ClusterControlSettings& settings, const MemberList& members,
+                     const Member& own) {
+  return own.weight != settings.weight || own.zone != settings.zone ||
+         (settings.reduces_tokens && cluster::has_surplus_tokens(members.on_ring(), own.on_ring()));
 }
 
 Member rejoining_record(const ClusterControlSettings& settings, const Member& own) {

@@ -42,10 +42,11 @@ cluster::MemberList list_at_start(const ClusterControlSettings& settings,
 cluster::MemberList list_alone(const ClusterControlSettings& settings,
                                const cluster::MemberList* before);
 
-// Whether the configured weight or zone differs from the record. If so, the node leaves in stages
-// and rejoins with the record from rejoining_record(). A different machine does not justify moving
-// slots.
-bool needs_ring_move(const ClusterControlSettings& settings, const cluster::Member& own);
+// Whether the configured weight or zone differs from the record, or tokens are to be reduced. If
+// so, the node leaves in stages and rejoins with the record from rejoining_record(). A different
+// machine does not justify moving slots.
+bool needs_ring_move(const ClusterControlSettings& settings, const cluster::MemberList& members,
+                     const cluster::Member& own);
 cluster::Member rejoining_record(const ClusterControlSettings& settings,
                                  const cluster::Member& own);
 

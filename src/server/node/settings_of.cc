@@ -300,6 +300,7 @@ ClusterControlSettings cluster_settings(const Config& config) {
   settings.address.peer_port = or_else(config.cluster_announce_bus_port, peer_port(config));
   settings.zone = config.zone;
   settings.weight = config.weight;
+  settings.reduces_tokens = config.reduce_tokens;
   settings.candidacy = candidacy(config);
   settings.data_format = data_format(config);
   settings.coordinators = config.coordinators;

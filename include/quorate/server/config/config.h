@@ -206,6 +206,7 @@ struct Config {
   std::string zone;
   std::string availability_zone;  // empty: the same as `zone`
   uint32_t weight = 1;
+  bool reduce_tokens = false;
   uint32_t replicas = 3, read_quorum = 2, write_quorum = 2;
   cluster::Coordinators coordinators = cluster::kDefaultCoordinators;
   uint32_t coordinator_priority = 0;  // 0: the same as `weight`

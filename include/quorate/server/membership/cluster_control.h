@@ -103,6 +103,7 @@ struct ClusterControlSettings {
   cluster::NodeAddress address;
   std::string zone, machine;  // replicas are spread over zones, then over machines
   uint32_t weight = 1;
+  bool reduces_tokens = false;
   std::optional<cluster::Candidacy> candidacy = cluster::Candidacy();
   uint64_t data_format = cluster::kNewestDataFormat;
   uint16_t shards = 1;

@@ -95,12 +95,24 @@ class Cluster:
             for other, peer_port in list(zip(self.nodes, self._peer_ports))[1:]:
                 meet(self.nodes[0], other, peer_port)
             self._joined = True
-        self.wait_until_agreed()
-        wait_until("all members are up", self._all_are_up, AGREE_WITHIN_S, details=self.log_tail)
+        self.wait_until_up()
         if self._is_founding:
             wait_until("all members serve", self._all_have_joined, AGREE_WITHIN_S, details=self.log_tail)
             self._is_founding = False
         return self
+
+    def wait_until_up(self, within_s=AGREE_WITHIN_S):
+        self.wait_until_agreed(within_s)
+        wait_until("all members are up", self._all_are_up, within_s, details=self.log_tail)
+
+    def grow_to(self, size):
+        """Starts further nodes, and returns when all have joined. They do so one at a time."""
+        added = [self.join(seeded=True) for _ in range(size - len(self.nodes))]
+        for node in added:
+            wait_until("a join", lambda: node.info("progress").get("readiness") != "joining",
+                       AGREE_WITHIN_S * len(added), 0.5, node.log_tail)
+        wait_until("all joins", self._all_are_up, AGREE_WITHIN_S * size, 0.5, self.log_tail)
+        self.wait_until_up()
 
     def _all_have_joined(self):
         """A seeded node replies -LOADING until it has the cluster's key, which arrives after the ring."""

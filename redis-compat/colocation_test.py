@@ -13,6 +13,7 @@ import time
 
 import application_loads
 import compat_case
+import starvation
 import wire
 from backup_test import Backup, BackupCase
 from replication_case import Clients, call, url
@@ -40,17 +41,23 @@ def rule_in_manual(application):
     return re.search(rf"^\| {application} \| `(.*?)`", manual, re.MULTILINE)[1]
 
 
+def check_wait(verdict, wait_s, limit_s, probe):
+    delays = [f"a client has waited {wait_s:.2f} s"] if wait_s > limit_s else []
+    verdict.record(wrong_data=[], errors_and_delays=delays, stall=probe.longest_stall())
+
+
 class Requests(Clients):
     """One client for each node repeats the pipeline that `pipeline` returns for a random number."""
 
-    def __init__(self, nodes, pipeline):
+    def __init__(self, nodes, pipeline, pause_s=0.002):
+        self._pause_s = pause_s
         self.errors, self.longest_wait_s, self.numbers, self._pipeline = [], 0.0, [], pipeline
         super().__init__(enumerate(nodes))
 
     def work(self, seed, node):
         choose = random.Random(seed)
         with node.connect() as connection:
-            while not self.ended.wait(0.002):
+            while not self.ended.wait(self._pause_s):
                 number, began = choose.randrange(10**9), time.monotonic()
                 replies = connection.pipeline(self._pipeline(number))
                 self.longest_wait_s = max(self.longest_wait_s, time.monotonic() - began)
@@ -129,14 +136,16 @@ class Move(BackupCase):
         wait_until("the backup's base", backup.seconds, 300)
         blocked = self.enterContext(nodes[3].connect())
         blocked.send_raw(wire.encode("BLPOP", "app:q:idle", 0))
+        verdict = starvation.Verdict()
         for action in ("ADD", "REMOVE"):
-            with Requests(nodes, self.load) as load:
+            with starvation.Probe() as probe, Requests(nodes, self.load) as load:
                 load.wait_for_writes()
                 began = time.monotonic()
                 self.assertEqual(admin.call("DYN.COLOCATE", action, RULE), b"OK")
                 print(f"{action} took {time.monotonic() - began:.1f} s, longest wait {load.longest_wait_s:.2f} s")
                 load.wait_for_writes()
             self.assertEqual(load.errors, [])
+            check_wait(verdict, load.longest_wait_s, 1, probe)
             uses = admin.pipeline([("HGETDEL", f"app:q:{n % self.KEYS}", "FIELDS", 1, "uses") for n in load.numbers])
             self.assertEqual(sum(int(use or 0) for use, in uses), len(load.numbers))
             self.assertEqual(admin.call("FT.SEARCH", "all", "@n:[0 inf]", "LIMIT", 0, 0), [self.KEYS])
@@ -146,6 +155,7 @@ class Move(BackupCase):
         self.assertTrue(self.is_equal(nodes[0], restored), self.difference)
         admin.call("LPUSH", "app:q:idle", "job")
         self.assertEqual(blocked.read(), [b"app:q:idle", b"job"])
+        verdict.end_case()
 
     def is_equal(self, one, other):
         compared = run_tool("--compare", url(one), url(other))
@@ -165,10 +175,8 @@ class Queues(BackupCase):
         jobs.stdout.readline()
         return jobs
 
-    def grow_and_shrink(self, cluster, jobs):
-        for size in (4, 5):
-            cluster.join()
-            wait_until("the join", lambda: str(call(cluster.nodes[0], "DYN.MEMBERS")).count("normal") == size, 120)
+    def grow_and_shrink(self, cluster):
+        cluster.grow_to(5)
         wait_until("a rule", lambda: cluster.nodes[0].info("stats")["colocation_rules"] == "1", 60)
         before = spanning_writes(cluster.nodes)
         time.sleep(3)
@@ -176,18 +184,26 @@ class Queues(BackupCase):
         for node in cluster.nodes[3:]:
             call(node, "DYN.LEAVE")
             node.process.wait(120)
-        result = json.loads(jobs.communicate(timeout=120)[0])
+
+    def check_jobs(self, cluster, jobs):
+        with starvation.Probe() as probe:
+            self.grow_and_shrink(cluster)
+            result = json.loads(jobs.communicate(timeout=120)[0])
+        print(result)
         self.assertEqual((result["lost"], result["repeated"], result["errors"]), (0, 0, []))
+        verdict = starvation.Verdict()
+        check_wait(verdict, result["longest_wait_s"], 1.5, probe)
+        verdict.end_case()
 
     def test_bullmq_needs_no_setting(self):
         cluster = self.cluster()
-        self.grow_and_shrink(cluster, self.run_jobs(application_loads.BULLMQ, cluster.nodes))
+        self.check_jobs(cluster, self.run_jobs(application_loads.BULLMQ, cluster.nodes))
 
     def test_sidekiq_with_the_manuals_rule(self):
         cluster = self.cluster()
         jobs = self.run_jobs(application_loads.SIDEKIQ, cluster.nodes)
         self.assertEqual(call(cluster.nodes[0], "DYN.COLOCATE", "ADD", rule_in_manual("Sidekiq")), b"OK")
-        self.grow_and_shrink(cluster, jobs)
+        self.check_jobs(cluster, jobs)
 
     def test_the_manuals_rules_for_celery_and_rq(self):
         sys.path.insert(0, str(application_loads.CLIENTS))

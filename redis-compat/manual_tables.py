@@ -11,12 +11,14 @@ import shlex
 import subprocess
 from collections.abc import Callable, Sequence
 
+import growth_plot
 import measure
 import peer_table
 from peer_table import Table
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 PERFORMANCE = ROOT / "docs/reference/performance.md"
+GROWTH_PLOT = ROOT / "docs/reference/growth.svg"
 README = ROOT / "README.md"
 
 
@@ -37,6 +39,7 @@ SECTIONS = {
     "latency": Section("--only tail --seconds 3 --rounds 3", r"^p(50|99|99\.9)$"),
     "threads": Section("--only threads --rows get-1,set-1,mget,job,get-tls,set-3 --rounds 3"
                        " --peer-option appendonly=no"),
+    "growth": Section("--only growth --rounds 3"),
     "memory": Section("--only memory"),
     "compression": Section("--only compression --keys 500000 --maxmemory-mb 256 --rounds 3", "CPU|MiB|kept"),
 }
@@ -93,5 +96,6 @@ def write(arguments: argparse.Namespace, run_groups: Callable[[list[str]], int])
                     *(word for peer in peers for word in ("--peer", *peer))])
         tables[name] = [for_manual(table, section) for table in peer_table.printed_tables]
         replace_block(PERFORMANCE, name, "\n".join(map(peer_table.markdown, tables[name])))
+    GROWTH_PLOT.write_text(growth_plot.draw(tables["growth"][0]))
     replace_block(PERFORMANCE, "setting", setting(arguments.server))
     replace_block(README, "headlines", peer_table.markdown(headlines(tables, [name for name, _ in arguments.peer])))

@@ -43,7 +43,7 @@ async function rate(jobs, port) {
 async function steady(addresses) {
   const added = new Set(), completed = new Set(), started = new Set(), errors = [];
   const note = (error) => errors.push(error.message);
-  let running = true, repeated = 0;
+  let running = true, repeated = 0, longestMs = 0;
   const work = async ({ data }) => {
     if (started.has(data.number)) ++repeated;
     started.add(data.number);
@@ -55,7 +55,12 @@ async function steady(addresses) {
     new Worker(NAME, work, { ...node, concurrency: CONCURRENCY })
       .on("completed", (job) => completed.add(job.id))
       .on("error", note);
-    while (running) await add(queue, { number: ++jobs }).then((job) => added.add(job.id), note);
+    await queue.waitUntilReady();
+    while (running) {
+      const start = performance.now();
+      await add(queue, { number: ++jobs }).then((job) => added.add(job.id), note);
+      longestMs = Math.max(longestMs, performance.now() - start);
+    }
   });
   while (completed.size < FIRST_JOBS) await sleep(10);
   console.log("running");
@@ -65,7 +70,7 @@ async function steady(addresses) {
   await Promise.all(producers);
   const lost = () => [...added].filter((id) => !completed.has(id)).length;
   for (let waited = 0; lost() > 0 && waited < DRAIN_MS; waited += 50) await sleep(50);
-  return { added: added.size, lost: lost(), repeated, errors };
+  return { added: added.size, lost: lost(), repeated, errors, longest_wait_s: longestMs / 1000 };
 }
 
 const [mode, ...rest] = process.argv.slice(2);

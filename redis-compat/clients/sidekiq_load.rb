@@ -50,11 +50,13 @@ def rate(jobs, port)
   { added:, processed: }
 end
 
-def add_jobs_until_input_ends(errors)
+def add_jobs_until_input_ends(errors, waits)
   input = Thread.new { $stdin.read }
   added = 0
   while input.alive?
+    start = now
     Job.perform_async(added)
+    waits << (now - start)
     added += 1
   end
   added
@@ -69,11 +71,13 @@ def steady(address)
   Sidekiq.error_handlers.replace([->(error, _context) { errors << error.message }])
   start_workers
   puts "running"
-  added = add_jobs_until_input_ends(errors)
+  waits = []
+  added = add_jobs_until_input_ends(errors, waits)
   deadline = now + DRAIN_S
   sleep 0.05 while COMPLETED.size < added && now < deadline
   runs = Array.new(COMPLETED.size) { COMPLETED.pop }
-  { added:, lost: ((0...added).to_a - runs).size, repeated: runs.size - runs.uniq.size, errors: }
+  { added:, lost: ((0...added).to_a - runs).size, repeated: runs.size - runs.uniq.size, errors:,
+    longest_wait_s: waits.max }
 end
 
 $stdout.sync = true

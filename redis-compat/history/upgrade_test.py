@@ -11,6 +11,7 @@ With --take-back the nodes first upgrade under `hold-data-format`, and return to
 which must be 0.13.0. They then upgrade under that directive again, and CONFIG SET lifts it.
 With --full-stop all nodes stop before the first one upgrades, as releases before 0.13.0 require. Clients
 then work before the stop, and others after the start. With --refuses, a node first refuses to upgrade alone.
+More than three nodes must keep their keys in the upgrade, and then restart with `reduce-tokens`.
 """
 
 import argparse
@@ -272,6 +273,26 @@ def check_automatic_colocation(nodes):
             assert connection.call("DYN.COLOCATE", "LIST") == []
 
 
+def placement(nodes):
+    """The replicas of each range of slots."""
+    with nodes.connect() as connection:
+        ring = connection.call("DYN.RING")
+    return [(first, last, sorted(replicas)) for first, last, replicas in ring[ring.index(b"ranges") + 1]]
+
+
+def reduce_tokens(nodes):
+    """Restarts one node after the other with `reduce-tokens`, and waits for its keys to move."""
+    for node in nodes.nodes:
+        before = placement(nodes)
+        node.stop()
+        node.options.append(("reduce-tokens", "yes"))
+        node.start()
+        wait_until("other tokens", lambda: placement(nodes) != before, 120, 0.2, node.log_tail)
+        nodes.wait_until_up()
+        print(f"the node at {node.port} has fewer tokens: {len(before)} ranges are now {len(placement(nodes))}")
+    assert len(placement(nodes)) <= 4 * len(nodes.nodes) + 1
+
+
 def terms(nodes):
     return {int(node.info("quorum").get("election_term", 0)) for node in nodes.nodes}
 
@@ -293,7 +314,7 @@ def main():
     arguments.server = arguments.old or build(arguments.commit)
     with cluster.start_server(arguments, password=PASSWORD) as nodes:
         options = server_module.parse_options(arguments.new_option)
-        clients = []
+        clients, placed = [], placement(nodes)
         if arguments.full_stop:
             with working(nodes, clients):
                 time.sleep(arguments.seconds)
@@ -312,13 +333,16 @@ def main():
                 lift_hold(nodes)
             if ("coordinators", "spread") not in options:
                 wait_until("an election", lambda: 0 not in terms(nodes), PATIENCE_S, details=nodes.log_tail)
+            if arguments.nodes > 3:
+                assert placement(nodes) == placed, "the upgrade has moved keys"
+                reduce_tokens(nodes)
         check_automatic_colocation(nodes)
         failures = [failure for client in clients for failure in client.failures]
         for node in nodes.nodes:
             with node.connect() as connection:
                 failures += [wrong for client in clients for wrong in client.check(connection)]
         doubts = sum(client.doubts for client in clients)
-        restarts = len(nodes.nodes) * (3 if arguments.take_back else 1)
+        restarts = len(nodes.nodes) * ((3 if arguments.take_back else 1) + (arguments.nodes > 3))
         if doubts > 2 * CLIENTS * restarts:  # each has one command under way at a time
             failures.append(f"{doubts} commands were in doubt")
         commands = sum(client.commands for client in clients)

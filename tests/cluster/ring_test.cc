@@ -150,6 +150,13 @@ TEST(TokenChoice, OfTheFirstMemberIsFixed) {
   EXPECT_EQ(std::set<TokenIndex>(tokens.begin(), tokens.end()).size(), tokens.size());
 }
 
+TEST(TokenChoice, FindsASurplusOnlyInTheTokensOfTheLastRelease) {
+  std::vector<RingMember> members = equal_members(5, 9);
+  EXPECT_FALSE(has_surplus_tokens(members, members[0]));
+  members[0].tokens.resize(32);
+  EXPECT_TRUE(has_surplus_tokens(members, members[0]));
+}
+
 TEST(TokenChoice, ForgetsTheMembersOldTokens) {
   const std::vector<RingMember> members = equal_members(4, 9);
   const std::vector<RingMember> others(members.begin(), members.end() - 1);

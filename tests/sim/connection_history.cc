@@ -56,7 +56,10 @@ std::string ConnectionHistory::run() {
     for (const auto role : {&Self::subscribe, &Self::publish, &Self::publish, &Self::subscribe,
                             &Self::read_through_cache, &Self::write_cached_key, &Self::watch,
                             &Self::watch, &Self::watch, &Self::produce, &Self::work, &Self::work}) {
+      const bool is_rare = role == &Self::subscribe && options_.has_few_subscribers;
+      if (is_rare && node >= 2) continue;
       clients_.push_back({node, role});
+      if (is_rare) clients_.back().next_us = now_us() + below(3 * kSecond);
     }
   }
   if (options_.has_single_fault) {

@@ -32,6 +32,8 @@ class ConnectionHistory {
     // With a single fault, the clients of the other nodes must notice nothing but a delay.
     // Otherwise the faults are those of FaultSchedule, and may overlap.
     bool has_single_fault = false;
+    // Only two nodes have subscribers, which begin at a random time.
+    bool has_few_subscribers = false;
   };
 
   ConnectionHistory(uint64_t seed, Options options);

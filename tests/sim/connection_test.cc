@@ -68,6 +68,15 @@ TEST_F(ConnectionHistories, HideOneFaultOnFiveNodes) {
   expect_no_violation({.nodes = 5, .has_single_fault = true}, 8);
 }
 
+TEST_F(ConnectionHistories, HoldWithFewSubscribers) {
+  expect_no_violation({.nodes = 5, .has_few_subscribers = true}, 8);
+}
+
+TEST_F(ConnectionHistories, HideOneFaultFromFewSubscribers) {
+  expect_no_violation(
+      {.nodes = 5, .shards = 2, .has_single_fault = true, .has_few_subscribers = true}, 8);
+}
+
 // Node 0 coordinates at first, and node 1 takes over from it.
 class Connections : public ClusterSetupFixture {
  protected:

@@ -143,7 +143,7 @@ void SpeedDiagnosis::check_spanning_writes() {
   if (rate < kSpanningWritesPerSecondMax || members < std::max(status_.replicas, 2U)) return;
   const bool is_distributed = members > status_.replicas;
   add(fmt::format("{:.0f} writes a second have keys in several slots.", rate),
-      fmt::format("{} distributed transactions, which cost 10 to 20 times as much as writes in one "
+      fmt::format("{} distributed transactions, which cost several times as much as writes in one "
                   "slot. {}",
                   is_distributed
                       ? "They are"

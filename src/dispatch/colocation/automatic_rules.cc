@@ -43,7 +43,7 @@ void AutomaticRules::warn_of_growth() {
   const std::string rule = engine_.spanning_writes().remedy().rule;
   spdlog::warn(
       "Shard {} has had {} writes with keys in several slots. With more nodes than replicas, such "
-      "writes are distributed transactions, which cost 10 to 20 times as much. Keep related keys "
+      "writes are distributed transactions, which cost several times as much. Keep related keys "
       "together with a hash tag, or with DYN.COLOCATE ADD '{}'",
       engine_.shard(), writes, rule.empty() ? "RULE" : rule);
 }

@@ -56,7 +56,12 @@ Async<bool> MemberSteps::take_everywhere(MemberStep step, Colocation state) {
   const NodeResponses responses = co_await responded;
   const auto confirmations = std::ranges::count_if(
       responses, [](const NodeResponse& of) { return of.body && *of.body == kStepConfirmed; });
-  co_return is_taken_here&& confirmations + 1 == std::ssize(engine_.cluster().view().members());
+  const cluster::ClusterView& view = engine_.cluster().view();
+  const auto missing = std::ssize(view.members()) - confirmations - (is_taken_here ? 1 : 0);
+  if (step != MemberStep::sync) co_return missing == 0;
+  const bool have_all_responding = is_taken_here && confirmations == std::ssize(responses);
+  co_return have_all_responding ||
+      2 * missing < std::min<int64_t>(view.quorum().replicas, std::ssize(view.members()));
 }
 
 // A state that gossip has brought may not be on disk yet, and a node must stay sealed after a

@@ -85,7 +85,8 @@ class MoveTransaction {
     engine_.statistics().relocated_keys += moves_.size();
     // An old copy that a power cut brought back would replace the new one.
     Async<bool> syncing = engine_.rule_changes().sync_members();
-    co_await syncing;
+    const bool is_synced = co_await syncing;
+    if (!is_synced) status = runtime::fail(kKeysAreMoving);
     co_return status;
   }
 
@@ -128,7 +129,8 @@ class MoveTransaction {
   // The commit that ends a transaction releases the script lock before all changes are applied.
   Async<Status> remove_old_copies() {
     Async<bool> syncing = engine_.rule_changes().sync_members();
-    co_await syncing;
+    const bool is_synced = co_await syncing;
+    if (!is_synced) co_return runtime::fail(kKeysAreMoving);
     for (Move& move : moves_) move = {move.from, move.to, "replace"};
     Async<Status> removing = run_and_commit(moves_, &Move::from);
     co_return co_await removing;

@@ -19,6 +19,7 @@ using runtime::Status;
 // so only Colocation::setting() has an effect.
 constexpr const char* kProposedState = "proposed";
 constexpr uint64_t kClosedTimeoutUs = 1'000'000, kChangeRetryUs = 500'000;
+constexpr uint64_t kMemberSyncTimeoutUs = 2'000'000, kMemberSyncRetryUs = 50'000;
 constexpr unsigned kChangeAttemptsMax = 3;
 
 // A newer state is written again, which commits it.
@@ -38,7 +39,16 @@ RuleChanges::~RuleChanges() = default;
 
 void RuleChanges::serve(cluster::PeerCalls& calls) { steps_->serve(calls); }
 
-Async<bool> RuleChanges::sync_members() { return steps_->take_everywhere(MemberStep::sync, {}); }
+Async<bool> RuleChanges::sync_members() {
+  const runtime::Clock& clock = engine_.loop().clock();
+  for (const uint64_t deadline_us = clock.monotonic_us() + kMemberSyncTimeoutUs;;) {
+    Async<bool> syncing = steps_->take_everywhere(MemberStep::sync, {});
+    const bool is_synced = co_await syncing;
+    if (is_synced || clock.monotonic_us() >= deadline_us) co_return is_synced;
+    Async<bool> pause = runtime::delay(engine_.loop(), kMemberSyncRetryUs);
+    co_await pause;
+  }
+}
 
 // ---- decisions
 
@@ -160,7 +170,8 @@ Async<bool> RuleChanges::finish_change() {
       const Status swept = co_await sweeping;
       next = swept ? Decision(state.completed()) : std::unexpected(swept.error());
       Async<bool> syncing = sync_members();  // Another node may have failed before its own sync.
-      co_await syncing;
+      const bool is_synced = co_await syncing;
+      if (!is_synced) next = runtime::fail("too few nodes have synced their journals");
     }
     if (state != engine_.placement().state()) continue;
     if (next) {

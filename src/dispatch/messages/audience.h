@@ -6,8 +6,8 @@
 
 #include <algorithm>
 #include <boost/container/flat_map.hpp>
-#include <boost/container/small_vector.hpp>
 #include <cstdint>
+#include <vector>
 
 #include "quorate/cluster/node_id.h"
 #include "quorate/object/codec.h"
@@ -52,7 +52,7 @@ class Audience {
   }
 
   bool is_everyone_ = false;
-  boost::container::small_vector<uint32_t, 2> nodes_;
+  std::vector<uint32_t> nodes_;
 };
 
 // Remembers for each node the highest number that was noted with an audience which contains it.

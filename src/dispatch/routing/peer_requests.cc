@@ -90,6 +90,10 @@ struct PeerRequests::Call {
     size_t first = 0;  // the index of its first request in the run
   };
 
+  Call(PeerRequests& server, cluster::PeerService kind, const object::NodeId& sender,
+       cluster::PeerCalls::Reply to)
+      : owner(server), service(kind), from(sender), reply(to) {}
+
   void send_responses() {
     if (responses.empty()) return;
     if (open == 0) return reply(std::exchange(responses, {}));
@@ -101,8 +105,8 @@ struct PeerRequests::Call {
   const object::NodeId from;
   const cluster::PeerCalls::Reply reply;
   size_t open = 0;  // counts the batches that have not ended
-  std::string responses = {};
-  boost::container::small_vector<Place, 8> places = {};
+  std::string responses;
+  boost::container::small_vector<Place, 8> places;
 };
 
 void PeerRequests::serve(cluster::PeerCalls& calls) {
@@ -115,7 +119,7 @@ void PeerRequests::serve(cluster::PeerCalls& calls) {
 void PeerRequests::receive(cluster::PeerService service, const object::NodeId& from,
                            std::string_view body, cluster::PeerCalls::Reply reply) {
   using coordinator::ReceiptId;
-  const auto call = std::make_shared<Call>(Call{*this, service, from, reply});
+  const auto call = std::make_shared<Call>(*this, service, from, reply);
   if (service == cluster::PeerService::forward_batch) return add_batch(call, body, {});
   object::ByteReader in(body);
   if (service == cluster::PeerService::forward_with_receipt) {

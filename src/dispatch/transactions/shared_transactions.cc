@@ -20,9 +20,9 @@ using runtime::Async;
 constexpr size_t kPartKeysMax = 128, kPartBytesMax = size_t{32} << 10;
 constexpr size_t kSharedKeysMax = 512;
 constexpr size_t kConsideredPartsMax = 512;
-// While so many shared transactions run, new parts wait for one to end, or for kGatherUs.
-constexpr size_t kBusyTransactions = 2;
-constexpr uint64_t kGatherUs = 5'000;
+// Fewer concurrent parts start at once, and so do this many waiting ones.
+constexpr size_t kBusyParts = 4, kFullParts = 64;
+constexpr uint64_t kWaitForEndUs = 10'000, kWaitForClientsUs = 2'000;
 
 // Whether the command needs nothing from another participant, so that it can be pipelined.
 bool is_self_contained(const Request& command) {
@@ -79,26 +79,35 @@ Async<SharedTransactions::Reply> SharedTransactions::run(const Request& request)
   }
   if (!std::ranges::all_of(part.commands(), is_self_contained)) co_return Reply();
   waiting_.push_back(&part);
-  schedule();
+  schedule(gathering_us());
   co_await part.ended;
   co_return std::move(part.reply);
 }
 
 // ---- choosing the parts
 
-void SharedTransactions::schedule() {
-  const bool is_busy = running_ >= kBusyTransactions;
-  bool& is_scheduled = is_busy ? starts_after_delay_ : starts_next_turn_;
-  if (waiting_.empty() || std::exchange(is_scheduled, true)) return;
-  origin_.coroutines().start(start_after(is_busy ? kGatherUs : 0));
+// Under load, new parts wait for the running ones, and then for the next requests of their clients.
+uint64_t SharedTransactions::gathering_us() const {
+  if (waiting_.size() >= kFullParts) return 0;
+  if (running_parts_ >= kBusyParts) return kWaitForEndUs;
+  return expected_parts_ >= kBusyParts && waiting_.size() < expected_parts_ ? kWaitForClientsUs : 0;
+}
+
+void SharedTransactions::schedule(uint64_t delay_us) {
+  if (waiting_.empty() || delay_us >= scheduled_delay_us_) return;
+  scheduled_delay_us_ = delay_us;
+  origin_.coroutines().start(start_after(delay_us));
 }
 
 Async<bool> SharedTransactions::start_after(uint64_t delay_us) {
-  bool& is_scheduled = delay_us == 0 ? starts_next_turn_ : starts_after_delay_;
+  const uint64_t starts = starts_;
   Async<bool> pause =
       delay_us == 0 ? runtime::yield(origin_.loop()) : runtime::delay(origin_.loop(), delay_us);
   co_await pause;
-  is_scheduled = false;
+  if (starts != starts_) co_return false;
+  ++starts_;
+  scheduled_delay_us_ = UINT64_MAX;
+  expected_parts_ = 0;
   start_waiting_parts();
   co_return true;
 }
@@ -129,7 +138,7 @@ void SharedTransactions::start_waiting_parts() {
   for (std::unique_ptr<Shared>& shared : next) {
     if (!shared->parts.empty()) origin_.coroutines().start(run_shared(std::move(shared)));
   }
-  if (is_full) schedule();
+  if (is_full) schedule(0);
 }
 
 // Returns null if the part must wait for a shared transaction that has one of its keys.
@@ -148,7 +157,7 @@ SharedTransactions::Shared* SharedTransactions::place_for(const Part& part, Shar
 // ---- running them
 
 Async<bool> SharedTransactions::run_shared(std::unique_ptr<Shared> shared) {
-  ++running_;
+  running_parts_ += shared->parts.size();
   shared->transaction = std::make_shared<TransactionCoordinator>(origin_, shared->keys, false);
   Async<bool> locking = lock(*shared);
   const bool has_locks = co_await locking;
@@ -156,7 +165,7 @@ Async<bool> SharedTransactions::run_shared(std::unique_ptr<Shared> shared) {
     Async<bool> committing = run_and_commit(*shared);
     co_await committing;
   }
-  --running_;
+  running_parts_ -= shared->parts.size();
   end(*shared);
   co_return true;
 }
@@ -233,6 +242,7 @@ Async<bool> SharedTransactions::run_and_commit(Shared& shared) {
 // A part is destroyed when its coroutine resumes.
 void SharedTransactions::end(const Shared& shared) {
   for (const object::Key& key : shared.keys) users_.erase(key.id());
+  expected_parts_ = waiting_.size() + shared.parts.size();
   std::vector<Part*> repeated;
   for (Part* const part : shared.parts) {
     if (std::exchange(part->next, Part::Next::run_alone) == Part::Next::wait) {
@@ -242,7 +252,7 @@ void SharedTransactions::end(const Shared& shared) {
     }
   }
   waiting_.insert(waiting_.begin(), repeated.begin(), repeated.end());
-  schedule();
+  schedule(repeated.empty() ? gathering_us() : 0);
 }
 
 }  // namespace quorate::redis

@@ -36,7 +36,8 @@ class SharedTransactions {
   struct Shared;
 
   bool may_share(const Request& request) const;
-  void schedule();
+  uint64_t gathering_us() const;
+  void schedule(uint64_t delay_us);
   runtime::Async<bool> start_after(uint64_t delay_us);
   void start_waiting_parts();
   Shared* place_for(const Part& part, Shared& optimistic, Shared& contended) const;
@@ -48,8 +49,9 @@ class SharedTransactions {
   ShardEngine& origin_;
   std::deque<Part*> waiting_;
   boost::unordered_flat_map<uint64_t, Shared*> users_;  // by Key::id()
-  size_t running_ = 0;                                  // counts shared transactions
-  bool starts_next_turn_ = false, starts_after_delay_ = false;
+  size_t running_parts_ = 0, expected_parts_ = 0;
+  uint64_t starts_ = 0;                       // counts the calls of start_waiting_parts()
+  uint64_t scheduled_delay_us_ = UINT64_MAX;  // the shortest one for the next call
 };
 
 }  // namespace quorate::redis

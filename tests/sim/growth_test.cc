@@ -137,27 +137,42 @@ TEST_F(SixNodes, ForwardTheRequestsOfATurnTogether) {
 
 // The parameter is how many followers of one key are paused. One holds a read lease, and two leave
 // the key without a majority.
-class PausedFollowers : public SixNodes, public testing::WithParamInterface<size_t> {};
+class PausedFollowers : public SixNodes, public testing::WithParamInterface<size_t> {
+ protected:
+  // Returns that key, and another one of its coordinator that these followers do not store.
+  std::pair<std::string, std::string> pause_followers() {
+    std::string affected, apart;
+    std::vector<unsigned> followers;
+    for (unsigned coordinator = 1; apart.empty(); coordinator = 1 + coordinator % 5) {
+      affected = key_at(coordinator, {0});
+      followers.clear();
+      for (unsigned node = 1; node < cluster_.size(); ++node) {
+        if (node != coordinator && stores(node, affected)) followers.push_back(node);
+      }
+      if (!affected.empty()) apart = key_at(coordinator, followers);
+    }
+    SimClient(cluster_, 0).pipeline({{"SET", affected, "0"}, {"DEL", apart}});
+    cluster_.run(followers[0], {"GET", affected});
+    run_for(500 * kMs);
+    cluster_.notice_liveness_after(kSecond);
+    for (size_t i = 0; i < GetParam(); ++i) cluster_.pause(followers[i], 4 * kSecond);
+    return {affected, apart};
+  }
+};
 
 INSTANTIATE_TEST_SUITE_P(Count, PausedFollowers, testing::Values(1, 2));
 
+TEST_P(PausedFollowers, KeepAJobOfTheSameCoordinatorBehindItsData) {
+  const auto [data, queue] = pause_followers();
+  SimClient producer(cluster_, cluster_.coordinator_of(0, data));
+  producer.send({{"SET", data, "new"}, {"LPUSH", queue, "job"}});
+  run_for(50 * kMs);
+  EXPECT_EQ(cluster_.run(0, {"LLEN", queue}), integer(0));
+}
+
 TEST_P(PausedFollowers, DelayOnlyTheirOwnKeys) {
-  std::string affected, apart;
-  std::vector<unsigned> followers;
-  for (unsigned coordinator = 1; apart.empty(); coordinator = 1 + coordinator % 5) {
-    affected = key_at(coordinator, {0});
-    followers.clear();
-    for (unsigned node = 1; node < cluster_.size(); ++node) {
-      if (node != coordinator && stores(node, affected)) followers.push_back(node);
-    }
-    if (!affected.empty()) apart = key_at(coordinator, followers);
-  }
+  const auto [affected, apart] = pause_followers();
   SimClient waiting(cluster_, 0), undisturbed(cluster_, 0);
-  waiting.pipeline({{"SET", affected, "0"}, {"SET", apart, "0"}});
-  cluster_.run(followers[0], {"GET", affected});
-  run_for(500 * kMs);
-  cluster_.notice_liveness_after(kSecond);
-  for (size_t i = 0; i < GetParam(); ++i) cluster_.pause(followers[i], 4 * kSecond);
   waiting.send({{"INCR", affected}});
   for (int count = 1; count <= 60; ++count, run_for(50 * kMs)) {
     const uint64_t began_us = now_us();
@@ -337,27 +352,27 @@ TEST_F(GrowthHistories, KeepSharedTransactionsAtomicAndSerial) {
   }
 }
 
-TEST_F(GrowthHistories, HideJoinsAndFailuresAmongAHundredNodes) {
-  if (!Seeds::is_full_size()) GTEST_SKIP() << "It runs with QUORATE_SEEDS.";
+TEST_F(GrowthHistories, HideJoinsAndFailuresAmongManyNodes) {
+  const unsigned nodes = Seeds::is_full_size() ? 100 : 8, entries = 2 + nodes / 10;
   const uint64_t seed = Seeds::from_environment(1).first;
   const auto random = runtime::make_seeded_random(seed);
-  SimCluster cluster(seed, 98, {}, {{0, kMs}}, 2);
+  SimCluster cluster(seed, nodes - 2, {}, {{0, kMs}}, 2);
   cluster.start();
   cluster.world().run_for(5 * kSecond);
-  PairedPushes pushes(cluster, 10, 60, 2000);
+  PairedPushes pushes(cluster, entries, size_t{5} * entries, uint64_t{20} * nodes);
   const auto run_for = [&](uint64_t duration_us) {
     for (uint64_t us = 0; us < duration_us; us += 100 * kMs) pushes.step(*random, 100 * kMs);
   };
-  for (const unsigned joining : {98U, 99U}) {
+  for (const unsigned joining : {nodes - 2, nodes - 1}) {
     cluster.join(joining);
     for (int seconds = 0; seconds < 60 && !cluster.joined(joining); ++seconds) run_for(kSecond);
     ASSERT_TRUE(cluster.joined(joining));
-    const auto victim = static_cast<unsigned>(10 + random->below(40));
+    const auto victim = static_cast<unsigned>(entries + random->below(nodes - entries - 3));
     cluster.crash(victim);
     run_for(3 * kSecond);
     cluster.start(victim);
     run_for(3 * kSecond);
-    cluster.pause(victim + 40, 2 * kSecond);
+    cluster.pause(victim + 1, 2 * kSecond);
     run_for(5 * kSecond);
   }
   cluster.world().run_for(5 * kSecond);

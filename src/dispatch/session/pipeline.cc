@@ -23,8 +23,7 @@ Destination coordinator_of(ShardEngine& engine, const object::Key& key,
                            coordinator::QuorumChoice quorums) {
   const coordinator::ShardCluster& cluster = *engine.shard_cluster();
   const auto node = cluster.route(key, coordinator::Access::change, quorums);
-  return {node, engine.coordinator().shard_of(key.slot),
-          node ? cluster.view()->group_of(key.slot) : 0};
+  return {node, engine.coordinator().shard_of(key.slot), cluster.view()->group_of(key.slot)};
 }
 
 // Whether reads need not see the latest writes, so that nothing is gained by ordering them across
@@ -165,7 +164,8 @@ bool Pipeline::has_earlier_elsewhere(const Request& request, const Destination& 
 // successors a round trip each: a write would have to wait for it, and so would a quorum read.
 Destination Pipeline::destination_of(const Request& request, const Destination& coordinator) const {
   const CommandSpec& spec = *request.spec;
-  if (spec.may_write() || spec.on_coordinator || runs_script(spec) || request.keys.size() > 1) {
+  if (!coordinator.node || spec.may_write() || spec.on_coordinator || runs_script(spec) ||
+      request.keys.size() > 1) {
     return coordinator;
   }
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();

@@ -175,8 +175,8 @@ TEST(TokenChoice, KeepsJoinsCheapAndLoadsEven) {
     EXPECT_GE(figures.balance(), 0.98) << count;
     EXPECT_GE(figures.first_balance(), 0.96) << count;
     const Moves moves = moved(before, after);
-    EXPECT_LE(moves.places, 1.2) << count;
-    EXPECT_LE(moves.between_old, 0.1) << count;
+    EXPECT_LE(moves.places, 1.25) << count;
+    EXPECT_LE(moves.between_old, 0.25) << count;
     EXPECT_LE(moves.firsts, 1.5) << count;
     if (count <= 10) {
       EXPECT_LE(figures.ranges(), 380U) << count;

@@ -140,14 +140,14 @@ TEST_F(SettledSlotsTest, PullsFromAFailedNodeHoldUpNoSlot) {
 }
 
 TEST_F(SettledSlotsTest, GivesUpTheSlotsOfAnotherCoordinator) {
-  fail(2);
+  fail(3);
   auto late = std::exchange(pulls_, {});
-  const size_t with_those_of_node_2 = coordinated().size();
-  recover(2);
+  const size_t with_those_of_node_3 = coordinated().size();
+  recover(3);
   for (auto& done : late) done({});
   finish_pulls();
   EXPECT_EQ(settled(), coordinated());
-  EXPECT_LT(settled().size(), with_those_of_node_2);
+  EXPECT_LT(settled().size(), with_those_of_node_3);
 }
 
 TEST_F(SettledSlotsTest, RetriesFailedPulls) {
@@ -207,7 +207,7 @@ TEST_F(SettledSlotsTest, SlotsThatComeFromAnotherNodeAreWorthWaitingFor) {
   const auto before = coordinated();
   without_term_ = slots_where([&](uint16_t slot) { return !before.contains(slot); });
   world_.run_for(2 * SettledSlots::kWaitUs);
-  fail(2);
+  fail(3);
   EXPECT_GT(coordinated().size(), before.size());
   for (const uint16_t slot : coordinated()) {
     ASSERT_EQ(slots_.worth_waiting(slot), !before.contains(slot)) << slot;

@@ -325,7 +325,9 @@ TEST(Cluster, ReadsOfAllReplicasSeeThroughAFlushThatOneMissed) {
     cluster.options().replicator.unacknowledged_bytes_max = 4096;
     cluster.options().replicator.catch_up_us = 3'600'000'000;
     ASSERT_NO_FATAL_FAILURE(cluster.start());
-    ASSERT_EQ(cluster.run(0, {"SET", "k{a}", "v"}), kOk);
+    std::string key = "k";  // An election would repair the key of a coordinator that returns.
+    while (cluster.coordinator_of(0, key) == away) key += "k";
+    ASSERT_EQ(cluster.run(0, {"SET", key, "v"}), kOk);
     cluster.world().run_for(1'000'000);
     cluster.part({away}, {(away + 1) % 3, (away + 2) % 3});
     cluster.world().run_for(1'000'000);
@@ -339,11 +341,11 @@ TEST(Cluster, ReadsOfAllReplicasSeeThroughAFlushThatOneMissed) {
     cluster.world().run_for(1'000'000);
     cluster.heal();
     cluster.world().run_for(5'000'000);
-    ASSERT_TRUE(holds(cluster, away, "k{a}"));
+    ASSERT_TRUE(holds(cluster, away, key));
     for (unsigned node = 0; node < 3; ++node) {
-      EXPECT_EQ(cluster.run(node, {"GET", "k{a}"}), redis::kNull) << node;
+      EXPECT_EQ(cluster.run(node, {"GET", key}), redis::kNull) << node;
     }
-    EXPECT_FALSE(holds(cluster, away, "k{a}"));
+    EXPECT_FALSE(holds(cluster, away, key));
   }
 }
 

@@ -30,7 +30,7 @@ class FailoverHistories : public ClusterSetupFixture {
       acknowledged += history.acknowledged();
       evictions += history.evictions();
     }
-    EXPECT_GT(acknowledged, 100 * seeds.count);
+    EXPECT_GT(acknowledged, 100 * seeds.count) << options.quorum.replicas << " replicas";
     // A single history may have too few requests between its faults to fill the cache.
     if (seeds.count > 1) EXPECT_EQ(evictions != 0, options.is_mixed);
   }

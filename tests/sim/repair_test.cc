@@ -363,18 +363,18 @@ TEST_F(RepairTest, ADamagedRowOfARecentChangeProvesNothing) {
   ASSERT_NO_FATAL_FAILURE(start(6, 3));
   use(1, 2);
   const uint16_t slot = *slots_.begin();
-  cluster().part({2}, {0, 1});
+  const unsigned from = cluster().coordinator_of(0, names_[0]), away = (from + 1) % 3;
+  cluster().part({away}, {from, (from + 2) % 3});
   pass(1'000'000);
   for (const std::string& name : names_) {
-    ASSERT_EQ(cluster().run(0, {"SET", name, std::string(800, 'v')}), redis::kOk);
+    ASSERT_EQ(cluster().run(from, {"SET", name, std::string(800, 'v')}), redis::kOk);
   }
-  const unsigned from = cluster().coordinator_of(0, names_[0]);
   ASSERT_NO_FATAL_FAILURE(squeeze(from));
   cluster().node(from).rows().faults().damaged.insert(
       {slot, 0, cluster().node(from).key(names_[1]).hash});
   cluster().heal();
   std::string outcome;
-  pull(2, from, slot,
+  pull(away, from, slot,
        [&](const runtime::Status& status) { outcome = status ? "done" : status.error().message; });
   ASSERT_TRUE(wait_until([&] { return !outcome.empty(); }));
   EXPECT_GT(part(from).source().statistics().recent_pages, 0U);

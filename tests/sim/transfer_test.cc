@@ -90,6 +90,7 @@ TEST_F(Transfer, WhatOthersHoldIsDropped) {
     }
     return true;
   };
+  cluster_.world().run_for(kSecond);  // The last SET has not waited for its third copy.
   ASSERT_TRUE(have_only_their_own());
   ASSERT_NO_FATAL_FAILURE(cluster_.join(kFounders));
   cluster_.world().run_until([&] { return cluster_.joined(kFounders); },

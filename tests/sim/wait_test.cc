@@ -53,13 +53,13 @@ TEST_F(Waiting, CountsTheOtherReplicas) {
 
 // The node that forwards is not the one whose replicas count.
 TEST_F(Waiting, IsTheLeastOverAllThatWasWritten) {
+  const std::string of_0 = key_of(0), of_1 = key_of(1);
   cluster_.part({0}, {2});
   cluster_.world().run_for(kSecond);
-  ASSERT_EQ(run(1, {"SET", key_of(1), "v"}), kOk);
+  ASSERT_EQ(run(1, {"SET", of_1, "v"}), kOk);
   EXPECT_EQ(run(1, {"WAIT", "2", "1000"}), integer(2)) << "node 1 reaches both";
   const auto wire = cluster_.connect(1);
-  SimNode::send(*wire, encode_request({"SET", key_of(1), "v"}) +
-                           encode_request({"SET", key_of(0), "v"}) +
+  SimNode::send(*wire, encode_request({"SET", of_1, "v"}) + encode_request({"SET", of_0, "v"}) +
                            encode_request({"WAIT", "1", "0"}) +
                            encode_request({"WAIT", "2", "5000"}) + encode_request({"PING"}));
   cluster_.world().run_for(2 * kSecond);

@@ -149,6 +149,8 @@ class GossipOfMembers final : public Gossip {
   boost::unordered_flat_map<uint64_t, Relay> relays_;  // by the sequence number of our probe
   boost::unordered_flat_map<NodeId, Doubt, NodeIdHash> doubts_;
   boost::unordered_flat_map<NodeId, Suspicion, NodeIdHash> suspicions_;
+  // When this node learned of each member that has sent it nothing since.
+  boost::unordered_flat_map<NodeId, uint64_t, NodeIdHash> unheard_since_us_;
   uint64_t list_changed_us_ = 0;
   uint64_t compared_us_ = 0;
   bool list_changed_ = false;  // the observer has yet to be notified of a change
@@ -171,6 +173,7 @@ void GossipOfMembers::track_member(const Member& member) {
   beliefs_.forget(member.id);
   suspicions_.erase(member.id);
   doubts_.erase(member.id);
+  unheard_since_us_.erase(member.id);
   if (probe_.target == member.id) probe_.sequence = 0;
 }
 
@@ -217,6 +220,7 @@ void GossipOfMembers::merge_member(const Member& record) {
   if (!list_.merge(record)) return;
   list_changed_us_ = now_us();
   list_changed_ = true;
+  if (known == nullptr && record.belongs()) unheard_since_us_[record.id] = now_us();
   track_member(record);
   rumors_.add(record);
   if (record.id == self_) parts_.observer.removed();
@@ -310,11 +314,13 @@ void GossipOfMembers::conclude_probe(bool stalled) {
   accuse(failed.target);
 }
 
-// A node that has left suspects no member, because members stop responding to it. If they were
+// Members do not respond to a node that has left, or that they do not know yet. If they were
 // suspected for that, other members would abandon the writes that they have sent to them.
 void GossipOfMembers::accuse(const NodeId& member) {
   const Member* const own = list_.find(self_);
   if (own != nullptr && !own->belongs()) return;
+  const auto unheard = unheard_since_us_.find(member);
+  if (unheard != unheard_since_us_.end() && now_us() < unheard->second + kIntroductionUs) return;
   apply_rumor(
       LivenessRumor{member, Liveness::suspected, beliefs_.belief(member).incarnation, self_});
   schedule_round();
@@ -465,6 +471,7 @@ void GossipOfMembers::receive(const NodeId& from, std::string_view bytes) {
     return;
   }
   ++statistics_.received;
+  unheard_since_us_.erase(from);
   const auto doubted = doubts_.find(from);
   if (doubted != doubts_.end()) doubted->second.sequence = 0;
   handle_message(from, *message);

@@ -16,6 +16,8 @@ inline constexpr uint64_t kLatenessUs = 100'000;
 inline constexpr uint64_t kBriefSuspicionUs = 2'000'000;
 // A doubted member is probed this many times before it is suspected.
 inline constexpr unsigned kDoubtProbes = 4;
+// A member that this node has just learned of may need this long to learn of this node in turn.
+inline constexpr uint64_t kIntroductionUs = 2'000'000;
 // If two member lists still differ this long after the last local change, rumors will not make them
 // converge, so the nodes exchange their full lists.
 inline constexpr uint64_t kDigestTimeoutUs = 3'000'000;

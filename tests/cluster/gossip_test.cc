@@ -232,6 +232,22 @@ TEST(Gossip, ANodeThatHasLeftSuspectsNoMember) {
   }
 }
 
+TEST(Gossip, ANewNodeSuspectsNoMemberThatDoesNotKnowItYet) {
+  GossipCluster cluster(3, false, 12);
+  cluster.start_all();
+  cluster.gossip(1).exchange_with(GossipCluster::id(0));
+  cluster.world().run_for(5 * kSecond);
+  cluster.gossip(2).exchange_with(GossipCluster::id(0));
+  cluster.world().run_for(kSecond / 100);
+  ASSERT_EQ(cluster.gossip(2).members().size(), 3U);
+  cluster.set_side(2, 1);
+  cluster.gossip(2).doubt(GossipCluster::id(1));
+  cluster.world().run_for(kSecond);
+  EXPECT_EQ(cluster.gossip(2).liveness(GossipCluster::id(1)), Liveness::alive);
+  cluster.world().run_for(30 * kSecond);
+  EXPECT_GE(cluster.gossip(2).liveness(GossipCluster::id(1)), Liveness::suspected);
+}
+
 // Told directly, or it would find the member dead for as long as nobody gossips of it.
 TEST(Gossip, WhoMissedARefutationHearsItFromTheMemberItself) {
   GossipCluster cluster(5, true, 12);

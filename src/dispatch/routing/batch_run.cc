@@ -17,15 +17,12 @@
 #include "quorate/dispatch/routing/speculation.h"
 #include "quorate/storage/store/element_prefetch.h"
 
+#include "dispatch/routing/commit_wait.h"
 #include "dispatch/routing/single_key_pop.h"
 
 namespace quorate::redis {
 namespace {
 
-constexpr std::string_view kUncertain =
-    "-UNCERTAIN the write did not reach its quorum and may take effect\r\n";
-constexpr std::string_view kUncertainRead =
-    "-UNCERTAIN the read saw a write of the key that may not have committed\r\n";
 constexpr std::string_view kCongested = "TRYAGAIN the link to the requesting node is congested";
 constexpr uint64_t kOwnQuorumUs = 2'000'000;
 // When more bytes of replies than this wait for a peer, requests that have not run are refused with
@@ -210,8 +207,7 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
 
 void BatchRun::start_in_cluster() {
   engine_.shard_cluster()->admission().on_requests_arrived();
-  resolved_ = std::min(engine_.store().journal().written_position(),
-                       engine_.shard_cluster()->replicator().pending_from());
+  resolved_ = resolved_position(engine_);
   for (auto i = static_cast<uint32_t>(size()); i-- > 0;) {
     states_[i].next = std::exchange(batches_[states_[i].batch].next, i);
   }
@@ -427,13 +423,7 @@ void BatchRun::run_checked(size_t i, Need admitted) {
 }
 
 void BatchRun::step_past_read(size_t i) {
-  const auto is_uncommitted = [this](const object::Key& key) {
-    return engine_.shard_cluster()->admission().shows_uncommitted(key);
-  };
-  if (is_script(i) || request(i).has_scripts ||
-      std::ranges::any_of(request(i).keys, is_uncommitted)) {
-    states_[i].read_uncommitted = true;
-  }
+  if (may_read_uncommitted(engine_, request(i))) states_[i].read_uncommitted = true;
   step_past(i, is_refusal(i) ? BatchEnding::refused : BatchEnding::complete);
 }
 
@@ -470,7 +460,8 @@ void BatchRun::step_past(size_t i, BatchEnding ending) {
                             is_write || is_script(i));
   }
   count_reply(i);
-  if (batch.sets != coordinator::kAllReplicaSets) batch.sets |= sets_of(i);
+  if (batch.sets != coordinator::kAllReplicaSets)
+    batch.sets |= awaited_replica_sets(engine_, request(i).keys[0].slot);
   batch.next = states_[i].next;
   if (ending != BatchEnding::complete) skip_rest(batch, ending);
 }
@@ -542,16 +533,6 @@ void BatchRun::batch_ran(Batch batch) {
   state.ran_at_once = starting_ && state.own == nullptr;
   if (state.sets == 0) state.sets = coordinator::kAllReplicaSets;
   if (!state.ran_at_once) await_commit(batch, state.sets);
-}
-
-// Only elections keep a request within the group of its first key. Keyspace events are released for
-// whole turns, and the client's next write must not overtake them.
-coordinator::ReplicaSets BatchRun::sets_of(size_t i) const {
-  const coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-  if (!cluster.view()->may_discard_writes() || engine_.effects().has_unopened()) {
-    return coordinator::kAllReplicaSets;
-  }
-  return cluster.replicator().write_quorum().set_of_slot(request(i).keys[0].slot);
 }
 
 void BatchRun::await_first_commits() {
@@ -649,7 +630,7 @@ std::string_view BatchRun::reply(size_t i) const {
                          (batch.reads_uncertain && reply.read_uncommitted) ||
                          reply.outcome == Outcome::uncertain;
   if (!uncertain) return bytes;
-  return changes ? kUncertain : kUncertainRead;
+  return changes ? kUncertainWrite : kUncertainRead;
 }
 
 }  // namespace quorate::redis

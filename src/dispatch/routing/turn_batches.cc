@@ -16,7 +16,7 @@ constexpr size_t kSharedBytes = size_t{8} * 1024;
 }  // namespace
 
 const std::shared_ptr<BatchRun>& TurnBatches::open(ShardEngine& engine,
-                                                   const std::optional<object::NodeId>& peer) {
+                                                   const object::NodeId& peer) {
   if (!runs_.empty()) {
     const BatchRun& last = *runs_.back();
     const bool has_room = last.size() < kSharedRequests && last.encoded().size() < kSharedBytes;
@@ -25,7 +25,7 @@ const std::shared_ptr<BatchRun>& TurnBatches::open(ShardEngine& engine,
   const auto& run = runs_.emplace_back(std::make_shared<BatchRun>(engine));
   // The last batch usually reaches beyond the limits.
   run->reserve(kSharedRequests * 3 / 2, kSharedBytes * 3 / 2);
-  if (peer) run->set_peer(*peer);
+  run->set_peer(peer);
   return run;
 }
 

@@ -1,5 +1,4 @@
-// TurnBatches collects the routed requests that a shard receives in one turn, from its own
-// connections and from other nodes.
+// TurnBatches collects the batches that other nodes forward to a shard in one turn.
 //
 // They go into a few shared BatchRuns, one batch per sender, and start at the end of the turn. So
 // memory is allocated and the commit is awaited once per run instead of once per connection, and
@@ -8,7 +7,6 @@
 #pragma once
 
 #include <memory>
-#include <optional>
 #include <vector>
 
 #include "quorate/object/dot.h"
@@ -20,10 +18,8 @@ class ShardEngine;
 
 class TurnBatches {
  public:
-  // Returns the run to which the caller adds its batch. `peer` is the node that sent the requests,
-  // or empty for a connection of this shard.
-  const std::shared_ptr<BatchRun>& open(ShardEngine& engine,
-                                        const std::optional<object::NodeId>& peer);
+  // Returns the run to which the caller adds a batch of that node.
+  const std::shared_ptr<BatchRun>& open(ShardEngine& engine, const object::NodeId& peer);
   // Starts all runs, in the order in which they were opened. REQUIRES: their batches are complete.
   void start();
 

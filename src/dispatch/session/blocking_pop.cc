@@ -436,6 +436,11 @@ KeyWaits::WakeResult BlockingPop::pop_here(size_t i) {
   return KeyWaits::WakeResult::elements;
 }
 
+void BlockingPop::unblock(bool as_error) {
+  if (!as_error) return time_out();
+  fail("-" + std::string(kUnblocked) + "\r\n");
+}
+
 Destination BlockingPop::owner_of(size_t i) const {
   if (!engine_.clustered()) return {{}, engine_.coordinator().shard_of(key(i).slot)};
   return coordinator_of(engine_, SingleKeyPop(request(), i).request());

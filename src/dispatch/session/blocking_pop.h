@@ -67,6 +67,8 @@ class BlockingPop {
   void fail(std::string reply);
   // Stops waiting. An attempt that is in flight may still return an element.
   void time_out();
+  // Does what CLIENT UNBLOCK asks for.
+  void unblock(bool as_error);
   // Ends the pop without a reply, and releases the session.
   void drop();
 

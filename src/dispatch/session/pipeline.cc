@@ -132,9 +132,18 @@ bool Pipeline::has_writes_before(const Request& request) const {
 
 // In a cluster every database but the first is one slot, and a script for Redis Cluster must keep
 // to one slot.
-bool Pipeline::leaves_its_group(const Request& request) const {
+bool leaves_its_group(const ShardEngine& engine, const Request& request) {
   return (request.has_scripts || runs_script(*request.spec)) && request.db == 0 &&
-         !engine_.settings().redirects;
+         !engine.settings().redirects;
+}
+
+bool follows_all_groups(const ShardEngine& engine, const Request& request) {
+  return leaves_its_group(engine, request) || request.spec->group.subject == Subject::transaction;
+}
+
+bool Pipeline::may_be_overtaken_by(const Request& request) {
+  const Destination to = coordinator_of(engine_, request);
+  return last_batch_to(to) == nullptr && !has_earlier_elsewhere(request, to, &to);
 }
 
 // Whether the request must follow one in a batch whose destination is not `to`, which may be null.
@@ -144,8 +153,7 @@ bool Pipeline::has_earlier_elsewhere(const Request& request, const Destination& 
                              &unanswered_.front() == &unanswered_.back() &&
                              unanswered_.front().destination() == *to;
   if (unanswered_.empty() || is_only_batch) return false;
-  const bool follows_all =
-      leaves_its_group(request) || request.spec->group.subject == Subject::transaction;
+  const bool follows_all = follows_all_groups(engine_, request);
   const bool orders_only_keys =
       session_->client().reads_replicas || reads_may_be_stale(engine_, request);
   return std::ranges::any_of(unanswered_, [&](const RoutedBatch& batch) {
@@ -200,7 +208,7 @@ RoutedBatch* Pipeline::ordered_batch(const Request& request, const Destination& 
                                      const Destination& to) {
   if (has_earlier_elsewhere(request, coordinator, &to)) return nullptr;
   RoutedBatch& batch = batch_to(to);
-  batch.leaves_its_group = batch.leaves_its_group || leaves_its_group(request);
+  batch.leaves_its_group = batch.leaves_its_group || leaves_its_group(engine_, request);
   batch.has_replica_reads = batch.has_replica_reads || to != coordinator;
   return &batch;
 }

@@ -35,6 +35,10 @@ Destination coordinator_of(ShardEngine& engine, const Request& request);
 // one coordinator. Otherwise it must run alone, as a distributed transaction or key by key.
 bool fits_into_batch(ShardEngine& engine, const Request& request);
 
+// Whether the request has a script that may use the keys of any group.
+bool leaves_its_group(const ShardEngine& engine, const Request& request);
+// Whether the request waits for the connection's earlier ones in all other groups.
+bool follows_all_groups(const ShardEngine& engine, const Request& request);
 // Returns the node that WAIT must ask about a write that `coordinator` has made.
 std::optional<object::NodeId> writer_for_wait(const ShardEngine& engine,
                                               const std::optional<object::NodeId>& coordinator,
@@ -65,6 +69,8 @@ class Pipeline : public std::enable_shared_from_this<Pipeline> {
   bool is_paused() const { return state_ == State::paused; }
   // Whether a read must not run now, because it would overtake a request in flight.
   bool must_precede(const Request& read) const;
+  // Whether the request may run at its coordinator before all requests in flight.
+  bool may_be_overtaken_by(const Request& request);
   // On a lone node, whether the request hands on work that depends on a write in flight.
   bool has_writes_before(const Request& request) const;
 
@@ -108,7 +114,6 @@ class Pipeline : public std::enable_shared_from_this<Pipeline> {
   };
 
   Destination destination_of(const Request& request, const Destination& coordinator) const;
-  bool leaves_its_group(const Request& request) const;
   bool has_earlier_elsewhere(const Request& request, const Destination& coordinator,
                              const Destination* to) const;
   RoutedBatch* last_batch_to(const Destination& to);

@@ -12,13 +12,16 @@
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/session/session.h"
+#include "quorate/dispatch/session/session_table.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/assert.h"
 
 #include "dispatch/routing/moved_reply.h"
 #include "dispatch/routing/split_request.h"
+#include "dispatch/session/direct_requests.h"
 #include "dispatch/session/pipeline.h"
 #include "dispatch/transactions/distributed_transaction.h"
 #include "dispatch/transactions/optimistic_read.h"
@@ -118,7 +121,9 @@ std::shared_ptr<Pipeline> RequestRouter::open_pipeline() {
   return pipeline;
 }
 
-bool RequestRouter::is_paused() const { return pipeline_ != nullptr && pipeline_->is_paused(); }
+bool RequestRouter::is_paused() const {
+  return pipeline_ != nullptr && pipeline_->is_paused() && uncommitted_.requests == 0;
+}
 
 bool RequestRouter::must_wait(const Request& request) const {
   return pipeline_ != nullptr &&
@@ -137,8 +142,9 @@ bool RequestRouter::counts_receivers(const CommandSpec& spec) const {
 }
 
 Dispatch RequestRouter::publish(const Request& request) {
-  // Only requests in batches begin while an earlier PUBLISH waits for its reply.
-  if (publishes_ == 0 ? replies_.has_pending() : flight_bytes_ != 0) return Dispatch::stop;
+  // Only direct requests and those in batches begin while an earlier PUBLISH waits for its reply.
+  const bool has_such_requests = flight_bytes_ != 0 || uncommitted_.requests != 0;
+  if (publishes_ == 0 ? replies_.has_pending() : has_such_requests) return Dispatch::stop;
   ++publishes_;
   PendingReply& place = replies_.reserve();  // The client's own messages follow its reply.
   if (engine_.outbox().is_usable()) {
@@ -201,6 +207,7 @@ bool RequestRouter::can_read_locally(const Request& request) const {
     return false;
   }
   if (pipeline_ != nullptr && pipeline_->must_precede(request)) return false;
+  if (would_overtake_uncommitted(request)) return false;
   const coordinator::Admission& admission = engine_.shard_cluster()->admission();
   const auto is_here = [&](const object::Key& key) {
     return admission.is_current(key, coordinator::Admission::Certainty::to_reply);
@@ -210,7 +217,7 @@ bool RequestRouter::can_read_locally(const Request& request) const {
 
 Dispatch RequestRouter::run_in_cluster(const Request& request) {
   QUORATE_ASSERT(engine_.clustered());
-  if (pipeline_ != nullptr && pipeline_->is_stalled()) return Dispatch::stop;
+  if (is_stalled()) return Dispatch::stop;
   if (engine_.settings().redirects && !client_.is_internal) [[unlikely]] {
     const bool asking = std::exchange(client_.asking, false);
     if (const auto moved = moved_reply(*engine_.shard_cluster(), client_, request,
@@ -236,7 +243,7 @@ Dispatch RequestRouter::run_in_cluster(const Request& request) {
 
 Dispatch RequestRouter::send_keyless_script(const Request& request) {
   QUORATE_ASSERT(engine_.shard_cluster()->view()->has_one_coordinator());
-  if (pipeline_ != nullptr && pipeline_->is_stalled()) return Dispatch::stop;
+  if (is_stalled()) return Dispatch::stop;
   const object::Key key = key_of_keyless_script(engine_, request.args, request.db);
   Request with_key = request;
   with_key.keys = {&key, 1};
@@ -254,6 +261,8 @@ Dispatch RequestRouter::send_to_owners(const Request& request) {
     return Dispatch::go_on;
   }
   if (publishes_ != 0 && may_publish(*request.spec)) return Dispatch::stop;
+  if (run_directly(request)) return Dispatch::go_on;
+  if (would_overtake_uncommitted(request)) return Dispatch::stop;
   if (flight_bytes_ > kFlightBytesMax && replies_.has_pending()) return Dispatch::stop;
   const std::shared_ptr<Pipeline> owner = open_pipeline();
   RoutedBatch* const batch = pipeline_->batch_for(request);
@@ -341,6 +350,95 @@ void RequestRouter::replied(PendingReply& place, std::string_view reply) {
   flight_bytes_ -= place.request_bytes;
   replies_.fill(place, reply);
   session_.reply_done(place);
+}
+
+// ---- direct requests
+
+// Under another view, a key of an unanswered request may have another coordinator.
+bool RequestRouter::is_stalled() const {
+  return (pipeline_ != nullptr && pipeline_->is_stalled()) ||
+         (uncommitted_.requests != 0 &&
+          uncommitted_.view_version != engine_.shard_cluster()->view()->version());
+}
+
+bool RequestRouter::is_coordinated_here(const object::Key& key) const {
+  return engine_.shard_cluster()->view()->self_coordinates(key.slot) &&
+         (engine_.shards() == 1 || engine_.store().shape().owns(key.slot));
+}
+
+// Whether the request must wait for the uncommitted ones if they are in another group.
+bool RequestRouter::waits_for_other_group(const Request& request) const {
+  return uncommitted_.may_leave_group || uncommitted_.writes.must_precede(*request.spec) ||
+         follows_all_groups(engine_, request);
+}
+
+// Whether the request must wait for the uncommitted ones unless it runs directly, too.
+bool RequestRouter::would_overtake_uncommitted(const Request& request) const {
+  return uncommitted_.requests != 0 &&
+         (request.keys.size() > 1 || is_coordinated_here(request.keys[0]) ||
+          waits_for_other_group(request));
+}
+
+// REQUIRES: fits_into_batch().
+bool RequestRouter::run_directly(const Request& request) {
+  const object::Key& key = request.keys[0];
+  if (!is_coordinated_here(key) || session_.limits().enabled()) return false;
+  if (pipeline_ != nullptr && !pipeline_->may_be_overtaken_by(request)) return false;
+  if (uncommitted_.requests != 0 && waits_for_other_group(request) &&
+      uncommitted_.only_group != engine_.shard_cluster()->view()->group_of(key.slot)) {
+    return false;
+  }
+  DirectRequests& direct = engine_.sessions().direct_requests();
+  if (!direct.admits(request)) return false;
+  std::function<Finish()> defer;
+  if (runs_script(*request.spec)) {
+    defer = [this, &request] { return defer_script(request); };
+    if (request.spec->may_write()) client_.written.note_everywhere();
+  }
+  PendingReply& place = replies_.reserve();  // The client's own messages follow its reply.
+  const DirectRequests::Outcome outcome = direct.run(session_, request, place, std::move(defer));
+  if (outcome == DirectRequests::Outcome::ran) {
+    note_uncommitted(request);
+  } else {
+    session_.reply_done(place);
+  }
+  return outcome != DirectRequests::Outcome::no_effect;
+}
+
+void RequestRouter::note_uncommitted(const Request& request) {
+  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
+  const uint64_t group = view.group_of(request.keys[0].slot);
+  if (uncommitted_.requests == 0) uncommitted_ = {0, view.version(), group};
+  ++uncommitted_.requests;
+  if (uncommitted_.only_group != group) uncommitted_.only_group.reset();
+  if (leaves_its_group(engine_, request)) uncommitted_.may_leave_group = true;
+  if (!request.spec->may_write()) return;
+  uncommitted_.writes.add(*request.spec);
+  if (client_.written.everywhere()) return;
+  const std::optional<object::NodeId> writer = writer_for_wait(engine_, std::nullopt, {});
+  for (const object::Key& key : request.keys) client_.written.note(writer, key.slot);
+}
+
+void RequestRouter::on_committed(PendingReply& place, std::string_view reply) {
+  --uncommitted_.requests;
+  replied(place, reply);
+}
+
+// A transaction that is refused has had no effect, so the script is routed again.
+Finish RequestRouter::defer_script(const Request& request) {
+  const auto copy = std::make_shared<RequestCopies>();
+  copy->add(request);
+  copy->seal();
+  return [this, copy, sink = std::make_shared<BlockingSink>(session_.shared_from_this())](
+             const std::function<void(ReplyWriter&)>& write) {
+    OutputBuffer reply;
+    ReplyWriter writer(reply, copy->request(0).protocol);
+    write(writer);
+    if (!reply.view().starts_with(kTryAgain) || !engine_.clustered())
+      return sink->replied(reply.view());
+    run_alone(copy->request(0), sink);
+    send_batches();
+  };
 }
 
 }  // namespace quorate::redis

@@ -16,7 +16,6 @@
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/prefetch.h"
 
-#include "dispatch/routing/turn_batches.h"
 #include "dispatch/session/forwarder.h"
 #include "dispatch/session/pipeline.h"
 
@@ -81,10 +80,10 @@ void RoutedBatch::add(const Request& request, Recipient recipient) {
   item.slot = request.keys[0].slot;
   item.changes = access_of(request) == coordinator::Access::change;
   if (item.changes) {
-    if (!only_write_ || (request.quorums.write != 0 && writer_ != to_.node)) {
+    if (writes_.empty() || (request.quorums.write != 0 && writer_ != to_.node)) {
       writer_ = writer_for_wait(origin_, to_.node, request.quorums);
     }
-    only_write_ = only_write_.value_or(request.spec) == request.spec ? request.spec : nullptr;
+    writes_.add(*request.spec);
   }
   item.has_several_keys = request.keys.size() > 1;
   item.runs_scripts = runs_script(*request.spec) || request.has_scripts;
@@ -102,25 +101,16 @@ void RoutedBatch::add(const Request& request, Recipient recipient) {
     encode_request(request, out);
     return message_.resize(static_cast<size_t>(out.end() - message_.data()));
   }
-  if (run_ == nullptr) choose_run(has_sink);
+  if (run_ == nullptr) open_run();
   item.position = run_->size();
-  if (has_sink && in_run_ == BatchRun::kSoleBatch) return run_->add_part(request);
-  run_->add(request, in_run_);
+  if (has_sink) return run_->add_part(request);
+  run_->add(request);
 }
 
-// The limits on replies apply to a whole run, so a client with a budget and the parts of one
-// request get their own. On a lone node no later request for the key waits for this one, so it must
-// not be put off until the end of the turn.
-void RoutedBatch::choose_run(bool has_sink) {
-  auto budget = pipeline_->session().limits().reply_budget();
-  if (to_.shard == origin_.shard() && origin_.clustered() && budget == nullptr && !has_sink) {
-    run_ = origin_.sessions().turn_batches().open(origin_, {});
-    in_run_ = run_->add_batch();
-  } else {
-    run_ = std::make_shared<BatchRun>(origin_.engine(to_.shard));
-    run_->set_budget(std::move(budget));
-  }
-  run_->set_id(in_run_, id_);
+void RoutedBatch::open_run() {
+  run_ = std::make_shared<BatchRun>(origin_.engine(to_.shard));
+  run_->set_budget(pipeline_->session().limits().reply_budget());
+  run_->set_id(BatchRun::kSoleBatch, id_);
 }
 
 void RoutedBatch::collect_changed_keys(const RoutedBatch& reader, ChangedKeys& keys) const {
@@ -159,10 +149,10 @@ void RoutedBatch::send_from(ShardEngine& engine, std::shared_ptr<RoutedBatch> ba
 
 void RoutedBatch::start_run(std::shared_ptr<RoutedBatch> batch) {
   const std::shared_ptr<BatchRun> run = std::move(batch->run_);
-  const BatchRun::Batch in_run = batch->in_run_;
   run->set_receiver(batch->origin_.loop());
-  run->on_ended(in_run, [self = std::move(batch), run = run.get()] { self->on_run_ended(*run); });
-  if (in_run == BatchRun::kSoleBatch) run->start();
+  run->on_ended(BatchRun::kSoleBatch,
+                [self = std::move(batch), run = run.get()] { self->on_run_ended(*run); });
+  run->start();
 }
 
 void RoutedBatch::append_to_message(const coordinator::ReceiptId& id) {
@@ -194,10 +184,10 @@ void RoutedBatch::return_to_origin(std::shared_ptr<RoutedBatch> batch,
 
 void RoutedBatch::on_run_ended(const BatchRun& run) {
   prefetch_places();
-  const size_t replies = run.replies(in_run_);
+  const size_t replies = run.replies(BatchRun::kSoleBatch);
   for (size_t i = 0; i < replies; ++i) {
     replied(i, run.reply(items_[i].position),
-            i + 1 == replies ? run.ending(in_run_) : BatchEnding::complete);
+            i + 1 == replies ? run.ending(BatchRun::kSoleBatch) : BatchEnding::complete);
   }
   skip_from(replies);
   end(&run);

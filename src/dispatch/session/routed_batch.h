@@ -1,10 +1,8 @@
 // RoutedBatch has the requests of one connection that go to the same destination together: to a
 // shard of this node, possibly the connection's own, or to another node.
 //
-// The replies return together when the
-// last request has run and the journal and the replicas allow it. Requests for another node are
-// kept only as the message that the Forwarder sends. Those for the connection's own shard usually
-// join a run that all its connections share (TurnBatches).
+// The replies return together when the last request has run and the journal and the replicas allow
+// it. Requests for another node are kept only as the message that the Forwarder sends.
 //
 // A request that has not run, or that was certainly not delivered, goes back to the Pipeline. If a
 // batch for an elected coordinator gets no response, its receipt says which requests those are, and
@@ -30,6 +28,7 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/destination.h"
+#include "quorate/dispatch/session/earlier_writes.h"
 #include "quorate/dispatch/session/reply_queue.h"
 #include "quorate/protocol/resp/reply_sink.h"
 
@@ -70,11 +69,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   bool is_sent() const { return sent_; }
   // Whether a request names the key. It may also be true if none does.
   bool may_name(const object::Key& key) const { return keys_[key_number(key) % keys_.size()]; }
-  // Whether the command hands on work that may depend on these requests. A run of one command, as
-  // in a bulk load, does not depend on itself.
-  bool must_precede(const CommandSpec& later) const {
-    return later.has(command_flag::kHandsOnWork) && only_write_.value_or(&later) != &later;
-  }
+  bool must_precede(const CommandSpec& later) const { return writes_.must_precede(later); }
   // The Pipeline sets these for a script that may use the keys of other destinations, and for a
   // read whose coordinator is not the destination.
   bool leaves_its_group = false;
@@ -97,7 +92,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   // ---- for the Forwarder, on its shard
   std::string_view message() const { return {message_.data(), message_.size()}; }
   void append_to_message(const coordinator::ReceiptId& id);
-  bool has_writes() const { return only_write_.has_value(); }
+  bool has_writes() const { return !writes_.empty(); }
   // A batch also waits for those before it, which may have scripts.
   bool may_wait_for_script() const { return has_scripts_ || id_.previous != 0; }
   static void return_to_origin(std::shared_ptr<RoutedBatch> batch,
@@ -132,7 +127,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   static constexpr size_t kUsualItems = 16, kUsualBytes = 2560;
   static constexpr size_t kKeyFilterBits = 512;
 
-  void choose_run(bool has_sink);
+  void open_run();
   static void send_from(ShardEngine& engine, std::shared_ptr<RoutedBatch> batch);
   static void start_run(std::shared_ptr<RoutedBatch> batch);
 
@@ -160,10 +155,8 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   bool sent_ = false;
   bool is_overtaken_ = false, has_successor_ = false;
   std::shared_ptr<BatchRun> run_;  // for a shard of this node, until it is sent
-  BatchRun::Batch in_run_ = BatchRun::kSoleBatch;
   std::unique_ptr<coordinator::RecordedReplies> receipt_;
-  // The command of all writes. It is empty without writes, and null if they differ.
-  std::optional<const CommandSpec*> only_write_;
+  EarlierWrites writes_;
   std::optional<object::NodeId> writer_;  // for WrittenSlots
   std::bitset<kKeyFilterBits> keys_;
   std::vector<uint16_t> other_slots_;   // the slots of each request's further keys

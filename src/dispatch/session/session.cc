@@ -120,11 +120,7 @@ bool Session::unblock_client(bool as_error) {
     unblock(as_error);
     return true;
   }
-  if (as_error) {
-    blocking_pop_->fail("-" + std::string(kUnblocked) + "\r\n");
-  } else {
-    blocking_pop_->time_out();
-  }
+  blocking_pop_->unblock(as_error);
   return true;
 }
 

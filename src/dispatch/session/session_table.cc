@@ -11,6 +11,7 @@
 #include "dispatch/routing/turn_batches.h"
 #include "dispatch/session/blocking_pop.h"
 #include "dispatch/session/client_memory.h"
+#include "dispatch/session/direct_requests.h"
 #include "dispatch/session/forwarder.h"
 #include "dispatch/session/pop_parking.h"
 #include "dispatch/session/turn_input.h"
@@ -35,6 +36,7 @@ SessionTable::SessionTable(ShardEngine& engine,
       client_memory_(std::make_unique<ClientMemory>()),
       turn_batches_(std::make_unique<TurnBatches>()),
       parking_(std::make_unique<PopParking>(engine)),
+      direct_requests_(std::make_unique<DirectRequests>(engine)),
       forwarder_(std::make_unique<Forwarder>(engine)),
       peer_requests_(std::make_unique<PeerRequests>(engine, *turn_batches_)),
       pause_(engine) {}
@@ -155,6 +157,7 @@ void SessionTable::run_parsed_requests() { turn_input_->run(); }
 void SessionTable::run_turn() {
   if (engine_.clustered()) definitions_.check();
   turn_input_->run();
+  direct_requests_->end_turn();
   turn_batches_->start();
   forwarder_->flush();  // A node that has become a lone one no longer flushes its links.
 }

@@ -25,13 +25,13 @@ namespace quorate::redis {
 class Session;
 
 // Returns whether the key can be used on this shard now, and so is worth prefetching. In a cluster
-// BatchRun prefetches the keys that are written, or read elsewhere.
+// BatchRun prefetches the keys that are used elsewhere.
 inline bool may_run_here(ShardEngine& engine, const CommandSpec& spec, const object::Key& key) {
   if (engine.shards() != 1 && !engine.store().shape().owns(key.slot)) return false;
   if (!engine.clustered()) return true;
   coordinator::ShardCluster& cluster = *engine.shard_cluster();
-  return !spec.may_write() &&
-         (cluster.replica_reads().leases().usable() || cluster.view()->self_coordinates(key.slot));
+  return (!spec.may_write() && cluster.replica_reads().leases().usable()) ||
+         cluster.view()->self_coordinates(key.slot);
 }
 
 class TurnInput {

@@ -96,9 +96,9 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     batches_[batch].recorded_before = recorded;
   }
   // REQUIRES: the request has one key, the node is in a cluster, or the caller locks the keys.
-  void add(const Request& request, Batch batch = kSoleBatch) {
+  void add(const Request& request) {
     requests_.add(request);
-    states_.emplace_back().batch = batch;
+    states_.emplace_back();
   }
   // Adds a part of a larger request. The replies of such parts, and all replies of run_locked(),
   // are limited together by proto-max-bulk-len (reply_limit.h).
@@ -251,7 +251,6 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   bool has_own_quorum(size_t i) const;
   void count_reply(size_t i);
   void batch_ran(Batch batch);
-  coordinator::ReplicaSets sets_of(size_t i) const;
   void await_first_commits();
   // `batch` is kNone for all batches with these sets that ran at once.
   void await_commit(Batch batch, coordinator::ReplicaSets sets);

@@ -15,8 +15,8 @@ inline uint64_t key_number(const object::Key& key) { return key.id(); }
 struct Destination {
   std::optional<object::NodeId> node;  // empty for this node
   unsigned shard = 0;
-  // A batch for an elected coordinator on another node has only the keys of this group, because
-  // each group has its own receipts. Otherwise it is 0.
+  // A batch for an elected coordinator has only the keys of this group, because each group commits
+  // separately and has its own receipts. Otherwise it is 0.
   uint64_t group = 0;
 
   // The groups differ most often, and are cheapest to compare.

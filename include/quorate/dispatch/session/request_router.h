@@ -1,9 +1,10 @@
 // RequestRouter sends the requests of one connection to the shards and nodes that own their keys,
 // and puts the replies into the connection's ReplyQueue.
 //
-// Requests with the same destination are collected in a RoutedBatch until send_batches(), and a
-// Pipeline keeps them in order. A request whose keys have several destinations runs alone: it waits
-// for all earlier replies, and blocks the session.
+// A request that this shard can run at once goes to DirectRequests. Others with the same
+// destination are collected in a RoutedBatch until send_batches(), and a Pipeline keeps them in
+// order. A request whose keys have several destinations runs alone: it waits for all earlier
+// replies, and blocks the session.
 //
 // Ownership: a member of its Session. Thread: the shard's.
 #pragma once
@@ -16,8 +17,10 @@
 #include <vector>
 
 #include "quorate/dispatch/engine/client_state.h"
+#include "quorate/dispatch/engine/command_context.h"
 #include "quorate/dispatch/engine/request.h"
 #include "quorate/dispatch/routing/batch_order.h"
+#include "quorate/dispatch/session/earlier_writes.h"
 #include "quorate/dispatch/session/reply_queue.h"
 #include "quorate/object/key.h"
 
@@ -70,6 +73,9 @@ class RequestRouter {
   // while it was in a cluster, or for the writes that it hands on.
   bool must_wait(const Request& request) const;
 
+  // ---- for DirectRequests
+  void on_committed(PendingReply& place, std::string_view reply);
+
   // ---- for Pipeline
 
   BatchId next_batch_id();
@@ -84,11 +90,26 @@ class RequestRouter {
 
  private:
   class BlockingSink;
+  // The direct requests whose replies wait for their commit.
+  struct Uncommitted {
+    size_t requests = 0;
+    uint64_t view_version = 0;  // under which they have run
+    std::optional<uint64_t> only_group = {};
+    EarlierWrites writes = {};
+    bool may_leave_group = false;
+  };
 
   // Creates pipeline_ if necessary. The result owns a new one until a batch does, and is null
   // otherwise.
   std::shared_ptr<Pipeline> open_pipeline();
   void publish_through_outbox(const Request& request, PendingReply& place);
+  bool is_stalled() const;
+  bool is_coordinated_here(const object::Key& key) const;
+  bool waits_for_other_group(const Request& request) const;
+  bool would_overtake_uncommitted(const Request& request) const;
+  bool run_directly(const Request& request);
+  void note_uncommitted(const Request& request);
+  Finish defer_script(const Request& request);
   bool can_read_locally(const Request& request) const;
   Dispatch send_to_owners(const Request& request);
   void run_divisible(const Request& request, std::shared_ptr<ReplySink> sink);
@@ -105,6 +126,7 @@ class RequestRouter {
   Pipeline* pipeline_ = nullptr;
   std::vector<std::shared_ptr<RoutedBatch>> batches_;  // being filled
   BatchId last_batch_;
+  Uncommitted uncommitted_;
   size_t flight_bytes_ = 0;  // the size of the arguments of the requests in pipeline_
   size_t publishes_ = 0;     // the calls of publish() whose replies are incomplete
 };

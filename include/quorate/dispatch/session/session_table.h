@@ -28,6 +28,7 @@
 namespace quorate::redis {
 
 class ClientMemory;
+class DirectRequests;
 class Forwarder;
 class PeerRequests;
 class PopParking;
@@ -102,7 +103,7 @@ class SessionTable final : public ConnectedClients {
   // ---- for sessions
 
   TurnInput& turn_input() { return *turn_input_; }
-  TurnBatches& turn_batches() { return *turn_batches_; }
+  DirectRequests& direct_requests() { return *direct_requests_; }
   Forwarder& forwarder() { return *forwarder_; }
   PopParking& parking() { return *parking_; }
   CompletedScripts& completed_scripts() { return completed_scripts_; }
@@ -126,6 +127,7 @@ class SessionTable final : public ConnectedClients {
   std::unique_ptr<PopParking> parking_;
   boost::unordered_flat_map<uint64_t, std::shared_ptr<Session>> sessions_;
   std::vector<std::shared_ptr<Session>> to_flush_, flushing_;
+  std::unique_ptr<DirectRequests> direct_requests_;
   std::unique_ptr<Forwarder> forwarder_;
   std::unique_ptr<PeerRequests> peer_requests_;
   ClientPause pause_;

@@ -8,7 +8,7 @@
 
 #include <optional>
 
-#include "quorate/object/baseline.h"
+#include "quorate/object/counter.h"
 #include "quorate/runtime/assert.h"
 
 #include "actor_translation.h"
@@ -36,19 +36,15 @@ uint32_t location_of(const Change& change) {
 }
 
 Version version_of(const Change& change) {
-  Version version{.dot = change.dot,
-                  .hlc = change.hlc,
-                  .expiry_ms = change.expiry_ms,
-                  .payload = {},
-                  .baseline = {},
-                  .kind = Kind::raw};
   if (change.kind == ChangeKind::counter) {
-    version.kind = Kind::counter;
-    version.payload = encode_total({change.dot, change.total, change.since});
-  } else {
-    version.payload = Blob::make(change.payload);
+    return version_of_total({change.dot, change.total, change.since}, change.hlc, change.expiry_ms);
   }
-  return version;
+  return {.dot = change.dot,
+          .hlc = change.hlc,
+          .expiry_ms = change.expiry_ms,
+          .payload = Blob::make(change.payload),
+          .baseline = {},
+          .kind = Kind::raw};
 }
 
 Dot read_dot(ByteReader& in, std::span<const ActorId> handles) {
@@ -76,7 +72,7 @@ bool read_head(ByteReader& in, std::span<const ActorId> handles, Change& change)
   change.hlc = in.fixed64();
   if ((first & kChangeHasExpiry) != 0) {
     change.expiry_ms = in.varint();
-    if (change.expiry_ms == 0 || change.kind != ChangeKind::raw) in.reject();
+    if (change.expiry_ms == 0 || change.kind > ChangeKind::counter) in.reject();
   }
   change.key = in.sized();
   if ((first & kChangeHasElement) != 0) {

@@ -89,6 +89,18 @@ std::optional<int64_t> parse_integer(std::string_view text) {
   return value;
 }
 
+// The total of a lone node has no `since`, and no other node has a part of it.
+Version version_of_total(const ActorTotal& own, Hlc hlc, uint64_t expiry_ms) {
+  Baseline baseline;
+  if (expiry_ms != 0 && own.since != 0) baseline.absorbed.raise(own);
+  return {.dot = own.dot,
+          .hlc = hlc,
+          .expiry_ms = expiry_ms,
+          .payload = expiry_ms == 0 ? encode_total(own) : Blob::make(own.sum().text()),
+          .baseline = baseline.encode(),
+          .kind = expiry_ms == 0 ? Kind::counter : Kind::raw};
+}
+
 bool resets_matter(const Object& object) {
   Totals erased, shown;
   for (const Element& element : object.elements) {

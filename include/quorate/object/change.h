@@ -9,6 +9,7 @@
 // Kinds:
 //   raw      A string version, with payload and expiry_ms.
 //   counter  An actor's contribution: the `total` of its increments from `since` on (counter.h).
+//            From data format 12 on it may have expiry_ms; see version_of_total().
 //   remove   A deletion that leaves no version.
 //   delta    The payload is Delta::encode(), and `dot` is one of its dots.
 //   state    A whole object, for a replica that may have missed any of its changes. The payload is
@@ -76,7 +77,7 @@ struct Change {
   uint16_t db = 0;
   Dot dot{};
   Hlc hlc = 0;
-  uint64_t expiry_ms = 0;  // for raw; 0 means never
+  uint64_t expiry_ms = 0;  // for raw and counter; 0 means never
   Int128 total = 0;        // for counter
   uint64_t since = 0;      // for counter (baseline.h)
   std::string_view key{};  // empty for flushes

@@ -53,6 +53,7 @@
 #include <optional>
 #include <string_view>
 
+#include "quorate/object/baseline.h"
 #include "quorate/object/decimal.h"
 #include "quorate/object/object.h"
 
@@ -69,6 +70,10 @@ enum class MayConflict : bool { no, yes };
 
 // Whether a recorded delete (Kind::reset) still subtracts from one of the object's live totals.
 [[nodiscard]] bool resets_matter(const Object& object);
+
+// Returns the only version of a counter that one actor has changed. With an expiry, that is its
+// value with the total absorbed, as after EXPIRE, and otherwise a contribution.
+[[nodiscard]] Version version_of_total(const ActorTotal& own, Hlc hlc, uint64_t expiry_ms);
 
 // Returns 0 if there is no value.
 [[nodiscard]] std::expected<int64_t, CounterError> counter_value(const Object& object,

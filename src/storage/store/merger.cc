@@ -86,7 +86,7 @@ bool Merger::replaces(const object::Change& change, const WriteTarget& at) const
   if (is_bare_tombstone(at.before->form, at.before->payload)) {
     return change.kind != ChangeKind::remove || core_.is_later(change.dot, change.hlc, *at.before);
   }
-  if (at.before->form != Form::raw && !is_contribution(*at.before)) return false;
+  if (at.before->form != Form::raw && at.before->form != Form::counter) return false;
   return std::ranges::find(change.superseded, at.before->dot) != change.superseded.end();
 }
 

@@ -43,6 +43,7 @@ object::Change simple_change(const WriteTarget& at, const EntryState& state) {
       break;
     case Form::counter:
       change.kind = object::ChangeKind::counter;
+      change.expiry_ms = state.expiry_ms;
       change.total = total_of(state).total;
       change.since = total_of(state).since;
       break;
@@ -156,8 +157,10 @@ Entry* ShardStore::set_expiry(const object::Key& key, Entry* entry, uint64_t exp
   // A string that was merged with concurrent versions keeps that form when the node is alone again.
   if (core_.replicated() || entry->form() == Form::encoded || elements != nullptr) [[unlikely]] {
     WriteTarget at = core_.target(key, entry, {});
-    if (entry->form() != Form::raw) return objects_.set_expiry(at, expiry_ms, may_conflict);
-    const Value value{Form::raw, expiry_ms, read(key, *entry).payload};
+    const bool keeps_total = expiry_ms != 0 && may_continue_total(at, expiry_ms, may_conflict);
+    if (entry->form() != Form::raw && !keeps_total)
+      return objects_.set_expiry(at, expiry_ms, may_conflict);
+    const Value value{entry->form(), expiry_ms, read(key, *entry).payload};
     EntryState state = core_.next_state(key, entry, value);
     if (may_conflict == object::MayConflict::yes) state.hlc = object::hlc_just_after(entry->hlc());
     return write_simple(at, state);
@@ -205,20 +208,30 @@ std::expected<int64_t, object::CounterError> ShardStore::increment(
   WriteTarget at = core_.target(key, before, id);
   const auto cleared = id.empty() ? std::nullopt : remove_leftovers(at);
   if (cleared) return increment(key, *cleared, amount, id, may_conflict);
-  const bool ours =
-      at.before && is_contribution(*at.before) && at.before->dot.actor == core_.shape().actor;
+  const bool ours = at.before && may_continue_total(at, at.before->expiry_ms, may_conflict);
   if (!at.before || is_bare_tombstone(at.before->form, at.before->payload) || ours) {
     SmallTotal own = ours ? total_of(*at.before) : SmallTotal{};
     if (__builtin_add_overflow(own.total, amount, &own.total)) {
       return std::unexpected(object::CounterError::overflow);
     }
-    EntryState state = core_.next_state(key, before, {Form::counter, 0, {}});
+    EntryState state =
+        core_.next_state(key, before, {Form::counter, ours ? at.before->expiry_ms : 0, {}});
     if (!ours) own.since = state.dot.n;
     state.payload = own.bytes();
     write_simple(at, state);
     return own.total;
   }
   return objects_.increment(at, amount, may_conflict);
+}
+
+// Whether the target is a counter that only this actor has changed, and stays simple with this
+// expiry. Its version then has the whole value, which would survive a concurrent DEL.
+bool ShardStore::may_continue_total(const WriteTarget& at, uint64_t expiry_ms,
+                                    object::MayConflict may_conflict) const {
+  if (!at.before || at.before->form != Form::counter || at.before->dot.actor != core_.shape().actor)
+    return false;
+  return expiry_ms == 0 || (sends_expiring_totals_ && may_conflict == object::MayConflict::no &&
+                            at.element.empty() && total_of(*at.before).since != 0);
 }
 
 bool ShardStore::increment_to(const object::Key& key, Entry* before, const object::Decimal& sum,

@@ -72,13 +72,8 @@ object::Object object_of(const EntryState& state) {
   }
   if (state.form == Form::counter) {
     const SmallTotal item = total_of(state);
-    if (state.expiry_ms != 0) {
-      version.payload = object::Blob::make(std::to_string(item.total));
-    } else {
-      version.kind = object::Kind::counter;
-      version.payload = object::encode_total({state.dot, item.total, item.since});
-    }
-    return with_version(std::move(version));
+    return with_version(
+        object::version_of_total({state.dot, item.total, item.since}, state.hlc, state.expiry_ms));
   }
   if (state.form == Form::collection) {
     return state.collection != nullptr ? state.collection->object()

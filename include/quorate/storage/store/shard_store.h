@@ -222,6 +222,8 @@ class ShardStore {
   // Sets whether there are replicas that must learn of removals. REQUIRES: a node with replicas
   // sets this before recovery, because its first checkpoint would erase the tombstones.
   void set_keeps_tombstones(bool on);
+  // Sets whether all replicas can read a counter's change with an expiry (object/change.h).
+  void set_sends_expiring_totals(bool on) { sends_expiring_totals_ = on; }
   // Whether tombstones are kept or StoreEvent::local_change has a subscriber.
   bool replicated() const { return core_.replicated(); }
 
@@ -273,6 +275,8 @@ class ShardStore {
  private:
   Entry* write_simple(WriteTarget& at, const EntryState& state);
   std::optional<Entry*> remove_leftovers(const WriteTarget& at);
+  bool may_continue_total(const WriteTarget& at, uint64_t expiry_ms,
+                          object::MayConflict may_conflict) const;
   void publish_memory_use();
 
   // The parts are members rather than pointers, so that reads and writes reach them at no cost.
@@ -299,6 +303,7 @@ class ShardStore {
   Workers workers_;
   uint64_t index_bytes_ = 0;
   ReachedLimit reached_limit_ = ReachedLimit::none;
+  bool sends_expiring_totals_ = false;
 };
 
 }  // namespace quorate::storage

@@ -42,11 +42,6 @@ struct NewValue {
 };
 inline constexpr NewValue kNoValue{Form::tombstone, 0, {}};
 
-// Whether the state is one actor's contribution to a counter, without an expiry (object.h).
-inline bool is_contribution(const EntryState& state) {
-  return state.form == Form::counter && state.expiry_ms == 0;
-}
-
 // What a change applies to: a key's value, or one element of its collection. An element has
 // versions like a key of its own, but shares the causal context of its key.
 struct WriteTarget {

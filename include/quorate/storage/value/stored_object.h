@@ -43,8 +43,7 @@ struct SmallTotal {
 // REQUIRES: form counter.
 SmallTotal total_of(const EntryState& state);
 
-// Returns the object that the state represents. A counter with an expiry, which only a lone node
-// creates, becomes its decimal text, because a contribution can only repeat an expiry.
+// Returns the object that the state represents.
 // REQUIRES: the state is not compressed.
 object::Object object_of(const EntryState& state);
 

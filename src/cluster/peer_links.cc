@@ -84,7 +84,7 @@ bool PeerLinks::send(const NodeId& to, uint8_t type, std::string_view head, std:
     const SendResult result =
         route->link->send(type, [&](std::string& out) { out.append(head).append(rest); }, need);
     if (result == SendResult::queued) {
-      if (to_flush_.empty() || to_flush_.back() != to) to_flush_.push_back(to);
+      schedule_write(to, *route->link);
       return true;
     }
   } else if (route->waiting_bytes + head.size() + rest.size() <= settings_.waiting_bytes_max) {
@@ -93,6 +93,20 @@ bool PeerLinks::send(const NodeId& to, uint8_t type, std::string_view head, std:
     return true;
   }
   return false;
+}
+
+void PeerLinks::schedule_write(const NodeId& to, const PeerLink& link) {
+  if (is_deferring_ && link.queued_bytes() < kDeferredBytes) {
+    if (std::ranges::find(deferred_, to) == deferred_.end()) deferred_.push_back(to);
+    parts_.loop.start_once(deferral_, kDeferredUs, [this] { release_deferred(); });
+  } else if (to_flush_.empty() || to_flush_.back() != to) {
+    to_flush_.push_back(to);
+  }
+}
+
+void PeerLinks::release_deferred() {
+  to_flush_.insert(to_flush_.end(), deferred_.begin(), deferred_.end());
+  deferred_.clear();
 }
 
 void PeerLinks::when_free(const NodeId& to, std::move_only_function<void()> run) {

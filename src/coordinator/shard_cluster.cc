@@ -145,6 +145,7 @@ void ShardCluster::leave(std::function<void()> drained) {
 
 void ShardCluster::part() {
   // Send the responses of this turn first.
+  calls_.links().release_deferred();
   calls_.flush();
   bulk_.flush();
   calls_.links().shut();

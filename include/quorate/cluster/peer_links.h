@@ -108,6 +108,13 @@ class PeerLinks final : private PeerLinkOwner {
   static constexpr size_t kFreeBytes = 1 << 20;
   // Writes the queued messages, with one write per peer. Call this at the end of each turn.
   void flush();
+  // While this is on, a message needs no write of its own. It leaves in order with the next one
+  // that does, or after kDeferredUs or kDeferredBytes.
+  void set_deferring(bool on) { is_deferring_ = on; }
+  static constexpr uint64_t kDeferredUs = 2'000;
+  static constexpr size_t kDeferredBytes = 256 << 10;
+  // Has the next flush() write those messages.
+  void release_deferred();
 
   // Whether the outgoing connection to the node is ready.
   bool up(const object::NodeId& node) const;
@@ -174,6 +181,7 @@ class PeerLinks final : private PeerLinkOwner {
   Route* connect(const object::NodeId& to, Need need = Need::retryable);
   void begin_route(const object::NodeId& to, runtime::Result<std::unique_ptr<runtime::Stream>> got);
   void route_failed(const object::NodeId& to, const std::string& reason);
+  void schedule_write(const object::NodeId& to, const PeerLink& link);
   void send_waiting(Route& route);
   void replace_earlier(const PeerLink& accepted);
   void run_waiters(const object::NodeId& to);
@@ -187,7 +195,9 @@ class PeerLinks final : private PeerLinkOwner {
   uint64_t meetings_begun_ = 0;
   size_t unauthenticated_ = 0;
   bool shut_ = false;
-  std::vector<object::NodeId> to_flush_, flushing_;
+  std::vector<object::NodeId> to_flush_, flushing_, deferred_;
+  bool is_deferring_ = false;
+  std::unique_ptr<runtime::Timer> deferral_;
   // Kept in creation order, so that a simulation closes them in a deterministic order.
   std::vector<LinkEntry> links_;
 };

@@ -34,6 +34,7 @@ bool CopyWaits::reached(const Needs& needs, uint64_t turn) const {
 
 void CopyWaits::wait(Needs needs, uint64_t turn, uint64_t timeout_us, Done done) {
   if (reached(needs, turn)) return done(true);
+  replicator_.hurry_copies();
   const auto at = waiters_.emplace(turn, Waiter{std::move(needs), std::move(done), nullptr});
   at->second.timer = loop_.start_timer(timeout_us, 0, [this, at] {
     Waiter waiter = std::move(at->second);  // keeps the running timer alive

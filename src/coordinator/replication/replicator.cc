@@ -12,6 +12,7 @@
 #include "coordinator/replication/change_message.h"
 #include "coordinator/replication/change_receiver.h"
 #include "coordinator/replication/message_memory.h"
+#include "coordinator/replication/quorum_peers.h"
 
 namespace quorate::coordinator {
 namespace {
@@ -35,7 +36,8 @@ Replicator::Replicator(Parts parts, ReplicatorSettings settings)
     : parts_(parts),
       settings_(settings),
       receiver_(std::make_unique<ChangeReceiver>(*this)),
-      memory_(std::make_unique<MessageMemory>()) {}
+      memory_(std::make_unique<MessageMemory>()),
+      quorum_peers_(std::make_unique<QuorumPeers>(tracker_)) {}
 
 Replicator::~Replicator() = default;
 
@@ -46,6 +48,7 @@ Replicator::PeerIndex Replicator::peer_index(const NodeId& node) {
   if (at != peers_.end()) return static_cast<PeerIndex>(at - peers_.begin());
   const auto index = static_cast<PeerIndex>(peers_.size());
   peers_.push_back(std::make_unique<Peer>(node, parts_.actors, tracker_.progress(index)));
+  quorum_peers_->add_peer();
   return index;
 }
 
@@ -155,6 +158,7 @@ void Replicator::end_turn(uint64_t position) {
   const uint64_t turn = tracker_.open(position, groups, turn_deadline_us_);
   latency_.note_opened(now);
   latency_.note_resolved(tracker_.first_pending_turn(), now);
+  quorum_peers_->choose(groups, now);
   send_when_journaled(turn);
   const auto in_terms = elections_ == nullptr ? Elections::OpenedTurns() : elections_->open(turn);
   bool has_receivers = false;
@@ -230,7 +234,14 @@ void Replicator::queue_turn(PeerIndex index, Message message) {
   if (too_long || peer.queued_weight > bytes_max) {
     return fall_behind(index, "too many changes are queued for it");
   }
+  parts_.calls.links().set_deferring(!quorum_peers_->is_chosen(index));
   send_message(index, peer.queue.back());
+  parts_.calls.links().set_deferring(false);
+}
+
+void Replicator::hurry_copies() {
+  quorum_peers_->choose_all_from(parts_.loop.clock().monotonic_us());
+  parts_.calls.links().release_deferred();
 }
 
 void Replicator::send_message(PeerIndex index, Message& message) {
@@ -290,6 +301,7 @@ void Replicator::acknowledged(PeerIndex index, Message& message) {
   Peer& peer = *peers_[index];
   message.state = Message::State::acknowledged;
   peer.acknowledged_us = parts_.loop.clock().monotonic_us();
+  quorum_peers_->note_acknowledged(index, message.turn, peer.acknowledged_us);
   peer.lag.acknowledged(message.overtaken_us, peer.acknowledged_us);
   for (const auto& other : peers_) {
     const auto same = std::ranges::lower_bound(other->queue, message.turn, {}, &Message::turn);

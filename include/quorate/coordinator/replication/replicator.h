@@ -71,6 +71,7 @@ class ChangeIntake;
 class ChangeReceiver;
 class Elections;
 class MessageMemory;
+class QuorumPeers;
 
 class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
  public:
@@ -199,6 +200,8 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   bool has_delivered_timed_out() const;
   // Whether every healthy replica has the changes that this node stored before it started.
   bool has_delivered_earlier_incarnations() const;
+  // Sends all replicas their turns without delay, because a client waits for them.
+  void hurry_copies();
   // Counts the healthy replicas that have this node's turn. With `in_term` they must also have the
   // changes of the slot's earlier coordinators.
   unsigned live_copies(uint16_t slot, uint64_t turn, bool in_term) const;
@@ -295,6 +298,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   uint64_t rounds_ = 0;
   std::shared_ptr<const ReplicaMap> map_;
   WriteQuorumTracker tracker_;
+  std::unique_ptr<QuorumPeers> quorum_peers_;
   std::vector<std::unique_ptr<Peer>> peers_;  // by PeerIndex; never removed
   // The last turn that changed each slot, or kTooFewCopies.
   std::vector<uint64_t> turn_of_slot_ = std::vector<uint64_t>(object::kSlots);

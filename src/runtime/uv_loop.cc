@@ -87,9 +87,7 @@ class UvTimer final : public Timer {
     // milliseconds.
     uv_update_time(loop);
     const uint64_t delay_ms = delay_us == 0 ? 0 : (delay_us + 999) / 1000 + 1;
-    uv_timer_start(
-        &timer_->handle, [](uv_timer_t* h) { OwnedHandle<uv_timer_t>::of(h)->task(); }, delay_ms,
-        (repeat_us + 999) / 1000);
+    uv_timer_start(&timer_->handle, &fire, delay_ms, (repeat_us + 999) / 1000);
   }
   UvTimer(const UvTimer&) = delete;
   UvTimer& operator=(const UvTimer&) = delete;
@@ -99,6 +97,18 @@ class UvTimer final : public Timer {
   }
 
  private:
+  // Frequent periodic timers fire at multiples of their periods, so that they share their wake-ups.
+  static void fire(uv_timer_t* handle) {
+    constexpr uint64_t kAlignedMsMax = 100;
+    const uint64_t period_ms = uv_timer_get_repeat(handle);
+    if (period_ms != 0 && period_ms <= kAlignedMsMax) {
+      const uint64_t half_ms = period_ms / 2;
+      uv_timer_start(handle, &fire,
+                     period_ms + half_ms - (uv_now(handle->loop) + half_ms) % period_ms, period_ms);
+    }
+    OwnedHandle<uv_timer_t>::of(handle)->task();
+  }
+
   OwnedHandle<uv_timer_t>* timer_;
 };
 

@@ -28,9 +28,13 @@ void ExpiryCycle::start() {
 void ExpiryCycle::run() {
   if (!store_.write_refusal().empty()) return;  // a removal could not be recorded
   if (store_.removals().is_suspended() || store_.removals().is_active_expiry_paused()) return;
-  left_ = kEntriesPerCycle;
-  databases_left_ = store_.shape().databases + 1;  // the first one is entered in the middle
-  if (!walking_) walk_some();
+  // A walk that was completed has noted the time of every slot.
+  if (databases_left_ != 0 || core_.counters().first_due_ms() <= store_.now_ms()) {
+    core_.counters().reset_first_due();
+    left_ = kEntriesPerCycle;
+    databases_left_ = store_.shape().databases + 1;  // the first one is entered in the middle
+    if (!walking_) walk_some();
+  }
   scans_until_us_ = core_.loop().clock().monotonic_us() + kScansUs;
   scan_next();
 }
@@ -60,7 +64,9 @@ bool ExpiryCycle::walk_database(size_t& budget) {
   const auto& table = store_.table();
   for (unsigned slot = at_.slot; slot < object::kSlots; slot += shards) {
     if (slot != at_.slot) at_ = {static_cast<uint16_t>(slot), at_.db, 0};
-    if (table.counts(at_.db, at_.slot).next_expiry_ms > now) continue;  // Few slots are due.
+    const uint64_t due_ms = table.counts(at_.db, at_.slot).next_expiry_ms;
+    core_.counters().note_due_slot(due_ms);
+    if (due_ms > now) continue;  // Few slots are due.
     if (is_due({at_.slot, at_.db}) && !walk_slot(budget)) return false;
   }
   return true;
@@ -208,6 +214,7 @@ void ExpiryCycle::scanned(const Place& place, uint64_t next_ms) {
   known = std::max(std::min(known, next_ms), now + kRestPerScan * scan_ms_);
   uint64_t& next = core_.table().counts(place.second, place.first).next_expiry_ms;
   next = std::min(next, known);
+  core_.counters().note_due_slot(next);
   if (core_.loop().clock().monotonic_us() < scans_until_us_) scan_next();
 }
 

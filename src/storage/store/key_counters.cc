@@ -85,6 +85,7 @@ void KeyCounters::restore(SlotCounts& slot, const SavedCounts& saved) {
   slot.live = saved.keys - saved.tombstones;
   slot.volatile_keys = slot.volatile_on_disk = saved.volatile_keys;
   slot.next_expiry_ms = saved.next_expiry_ms;
+  note_due_slot(saved.next_expiry_ms);
   slot.rows_ahead = saved.rows_ahead;
   slot.rows_shared = saved.rows_shared;
   key_counts_[saved.db] += slot.live;

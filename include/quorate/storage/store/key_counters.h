@@ -38,6 +38,11 @@ class KeyCounters {
   uint64_t soonest_expiry_ms() const { return soonest_expiry_ms_; }
   void reset_soonest_expiry() { soonest_expiry_ms_ = UINT64_MAX; }
 
+  // The earliest SlotCounts::next_expiry_ms that was set or noted since the last reset.
+  uint64_t first_due_ms() const { return first_due_ms_; }
+  void note_due_slot(uint64_t due_ms) { first_due_ms_ = std::min(first_due_ms_, due_ms); }
+  void reset_first_due() { first_due_ms_ = UINT64_MAX; }
+
   // Counts a key that has become visible, or has stopped being so.
   void count_visible(uint16_t db, SlotCounts& slot, bool visible) {
     slot.live += visible ? 1 : UINT32_MAX;  // one more or, modulo 2^32, one less
@@ -51,6 +56,7 @@ class KeyCounters {
   void note_expiry(SlotCounts& slot, uint64_t expiry_ms) {
     slot.next_expiry_ms = std::min(slot.next_expiry_ms, expiry_ms);
     soonest_expiry_ms_ = std::min(soonest_expiry_ms_, expiry_ms);
+    note_due_slot(expiry_ms);
   }
   void note_element_expiry(SlotCounts& slot, const Collection& elements);
   // Does nothing if the entry is dirty already.
@@ -75,7 +81,7 @@ class KeyCounters {
   uint64_t created_keys_ = 0;
   uint64_t dirty_bytes_ = 0;
   uint64_t cold_rows_ = 0;
-  uint64_t soonest_expiry_ms_ = UINT64_MAX;
+  uint64_t soonest_expiry_ms_ = UINT64_MAX, first_due_ms_ = 0;
   bool elements_expire_ = false;
 };
 

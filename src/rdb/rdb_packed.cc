@@ -234,6 +234,17 @@ void ListpackWriter::integer(int64_t value) {
   put(head, {});
 }
 
+size_t ListpackWriter::bytes_of(std::string_view text) {
+  if (const auto value = object::parse_integer(text)) {
+    ListpackWriter writer;
+    writer.integer(*value);
+    return writer.bytes();
+  }
+  const size_t size = 1 + text.size() + (text.size() < 64 ? 0 : 1) + (text.size() < 4096 ? 0 : 3);
+  std::array<char, 5> bytes{};
+  return size + backward_size(size, bytes).size();
+}
+
 std::string ListpackWriter::take() {
   std::string whole;
   append_little_endian(whole, kListpackHead + elements_.size() + 1, 4);

@@ -55,6 +55,8 @@ class ListpackWriter {
   void text(std::string_view text);
   void integer(int64_t value);
   size_t bytes() const { return elements_.size(); }
+  // Returns how many bytes text() adds.
+  static size_t bytes_of(std::string_view text);
   // Returns the complete listpack and resets the writer.
   std::string take();
 

@@ -218,7 +218,7 @@ void NodeImpl::catch_signals() {
     auto caught = loop_->on_signal(signal, [this, signal] {
       spdlog::info("Received {}, stopping", signal == SIGTERM ? "SIGTERM" : "SIGINT");
       const bool again = std::exchange(signalled_, true);
-      if (again || !running_ || !saves_at_end()) return stop();
+      if (again || !running_ || !saves_at_end()) return checkpoint_and_stop();
       save_and_shutdown([this] { stop(); });
     });
     if (!caught) spdlog::warn("{}", caught.error().message);
@@ -393,7 +393,7 @@ void NodeImpl::save_and_shutdown(std::move_only_function<void()> refused) {
   pause_writes(clock_->wall_ms() + kDayMs);
   save_dump(
       [this, pause_writes, refused = std::move(refused)](const runtime::Status& saved) mutable {
-        if (saved) return stop();
+        if (saved) return checkpoint_and_stop();
         pause_writes(0);
         refused();
       });
@@ -580,7 +580,15 @@ void NodeImpl::start_over() {
 
 void NodeImpl::shutdown() {
   spdlog::info("User requested shutdown...");
-  stop();
+  checkpoint_and_stop();
+}
+
+// A second request skips both the checkpoint and the drain.
+void NodeImpl::checkpoint_and_stop() {
+  leaving_ = leaving_ || final_checkpoint_.has_started();
+  if (leaving_ || !running_ || keys_are_missing()) return stop();
+  workers_.hurry_checkpoints();
+  final_checkpoint_.start(shards_, [this] { stop(); });
 }
 
 void NodeImpl::stop() {

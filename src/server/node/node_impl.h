@@ -24,6 +24,7 @@
 #include "server/node/drain.h"
 #include "server/node/dump_load.h"
 #include "server/node/dump_scheduler.h"
+#include "server/node/final_checkpoint.h"
 #include "server/node/io_threads.h"
 #include "server/node/listeners.h"
 #include "server/node/loading.h"
@@ -156,6 +157,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   void accept_node(int descriptor);
   void apply(const Config& config);
   // Drains the clients that can move to other nodes, then stops. A second call stops at once.
+  void checkpoint_and_stop();
   void stop();
   void stop_now();
   void shard_stopped(bool clean);
@@ -205,6 +207,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   storage::RecoveryReport recovery_;
   size_t shards_running_ = 0, first_checkpoints_missing_ = 0;
   bool running_ = false, signalled_ = false, leaving_ = false, stopping_ = false, clean_ = true;
+  FinalCheckpoint final_checkpoint_{*loop_};
   Drain drain_{*loop_, clients_.connected()};
   NodeMemory memory_;
 };

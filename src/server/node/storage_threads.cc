@@ -7,10 +7,33 @@
 #include "quorate/runtime/uv_loop.h"
 
 namespace quorate::server {
+namespace {
+
+// Runs tasks in order, in the background until they become urgent. A thread may not raise its
+// priority again, so the first one then passes them on to a second.
+class CheckpointThread final : public runtime::Executor {
+ public:
+  explicit CheckpointThread(const std::atomic<bool>& is_urgent) : is_urgent_(is_urgent) {}
+
+  void post(runtime::Task task) override {
+    background_->post([this, task = std::move(task)]() mutable {
+      if (is_urgent_) return urgent_->post(std::move(task));
+      task();
+    });
+  }
+
+ private:
+  const std::atomic<bool>& is_urgent_;
+  std::unique_ptr<Executor> urgent_ = runtime::make_worker_thread("last-checkpoint");
+  std::unique_ptr<Executor> background_ =
+      runtime::make_worker_thread("checkpoint", runtime::Priority::background);
+};
+
+}  // namespace
 
 runtime::Status StorageThreads::start(storage::RowStore& rows, unsigned cold_read_threads) {
   sync_thread_ = runtime::make_worker_thread("journal-sync");
-  checkpoint_thread_ = runtime::make_worker_thread("checkpoint", runtime::Priority::background);
+  checkpoint_thread_ = std::make_unique<CheckpointThread>(are_checkpoints_urgent_);
   std::vector<runtime::Executor*> pool;
   // Clients and replication wait for these threads, so they must not starve on a busy machine.
   for (unsigned i = 0; i < cold_read_threads; ++i) {

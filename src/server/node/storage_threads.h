@@ -4,6 +4,7 @@
 // Thread: the control thread. Any thread may post to the workers.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <vector>
 
@@ -18,6 +19,8 @@ class StorageThreads {
  public:
   // REQUIRES: `rows` outlives this.
   runtime::Status start(storage::RowStore& rows, unsigned cold_read_threads);
+  // From now on, checkpoints are written with normal priority.
+  void hurry_checkpoints() { are_checkpoints_urgent_ = true; }
   // Joins all threads. The cold reader and the compressor still exist afterwards.
   void stop();
 
@@ -28,6 +31,7 @@ class StorageThreads {
   storage::Compressor& compressor() { return *compressor_; }
 
  private:
+  std::atomic<bool> are_checkpoints_urgent_{false};
   std::unique_ptr<storage::ColdReader> cold_reader_;
   std::unique_ptr<runtime::Executor> sync_thread_, checkpoint_thread_, compress_thread_;
   std::unique_ptr<storage::Compressor> compressor_;

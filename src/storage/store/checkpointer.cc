@@ -67,6 +67,11 @@ bool Checkpointer::due() const {
           new_tombstone_bytes() > CacheBudget(store_).tombstones_per_checkpoint());
 }
 
+// What the journals of earlier incarnations have brought is dirty, but not in this journal.
+uint64_t Checkpointer::replay_bytes() const {
+  return std::max(store_.journal().end_position() - saved_position_, running_ ? dirty_bytes_ : 0);
+}
+
 // A checkpoint is due when the journal has grown by this much since the last one began.
 uint64_t Checkpointer::journal_bytes_between() const {
   const uint64_t growth =
@@ -612,6 +617,7 @@ void Checkpointer::finish() {
   ++statistics.checkpoints_completed;
   statistics.checkpoint_us_last = core_.loop().clock().monotonic_us() - started_us_;
   statistics.checkpoint_completed_ms = store_.now_ms();
+  saved_position_ = journal_start_;
   disk_.truncate_journal(journal_start_);
   for (auto& done : std::exchange(done_, std::exchange(done_next_, {}))) done();
   if (std::exchange(again_, false) && !running_) start(nullptr);

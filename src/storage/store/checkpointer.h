@@ -36,6 +36,7 @@ class Checkpointer {
   ~Checkpointer();
 
   bool due() const;
+  uint64_t replay_bytes() const;
   // Calls `done` when all that is dirty now has been committed. Neither this checkpoint nor one
   // that is already running pauses.
   void start(std::function<void()> done);
@@ -125,6 +126,7 @@ class Checkpointer {
   uint64_t journal_start_ = 0;          // the journal position at which the latest walk began
   uint64_t compressed_bytes_ = 0;       // compressed since then
   uint64_t saved_tombstone_bytes_ = 0;  // tombstones that another checkpoint would not free
+  uint64_t saved_position_ = 0;         // journal_start_ of the latest walk that has committed
   uint64_t started_us_ = 0;
   uint64_t memory_bytes_ = 0;
   uint64_t commits_ = 0;

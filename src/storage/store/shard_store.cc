@@ -349,6 +349,8 @@ void ShardStore::checkpoint(std::function<void()> done) {
 
 bool ShardStore::checkpoint_running() const { return workers_.checkpointer->running(); }
 
+uint64_t ShardStore::replay_bytes() const { return workers_.checkpointer->replay_bytes(); }
+
 bool ShardStore::checkpoint_failing() const { return workers_.checkpointer->failing(); }
 
 bool ShardStore::backlogged() const {

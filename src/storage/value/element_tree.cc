@@ -25,17 +25,28 @@ const ElementBlock& first_leaf(const void* node, unsigned height) {
   return *static_cast<const ElementBlock*>(node);
 }
 
+// Returns the first index in [begin, end) that is not `is_lower`, or `end`. Queues and streams are
+// used at their ends, so those are tried first.
+template <class Index, class IsLower>
+Index search_from_ends(Index begin, Index end, const IsLower& is_lower) {
+  if (begin == end || is_lower(end - 1)) return end;
+  --end;
+  for (Index probe = begin; begin < end; probe = (begin + end) / 2) {
+    if (is_lower(probe)) {
+      begin = probe + 1;
+    } else {
+      end = probe;
+    }
+  }
+  return end;
+}
+
 // Returns the index of the leaf's first ordered id that is not less than `id`.
 size_t lower_bound(const ElementBlock& leaf, std::string_view id) {
-  size_t index = 0;
-  for (size_t size = leaf.size(); size > 0;) {
-    const size_t half = size / 2;
-    const std::string_view here = leaf.id(index + half);
-    const bool lower = is_ordered(here) && here < id;
-    if (lower) index += half + 1;
-    size = lower ? size - half - 1 : half;
-  }
-  return index;
+  return search_from_ends<size_t>(0, leaf.size(), [&](size_t index) {
+    const std::string_view here = leaf.id(index);
+    return is_ordered(here) && here < id;
+  });
 }
 
 // An ordered element that is added at either end of a full leaf starts a new leaf instead of
@@ -64,8 +75,9 @@ void ElementTree::destroy_below(void* node, unsigned height) {
 
 uint64_t ElementTree::number_of(std::string_view id) const {
   if (!is_ordered(id)) return (XXH3_64bits(id.data(), id.size()) & context_->hash_mask) | kHashed;
+  if (id.size() >= sizeof(uint64_t)) return object::get_big_endian<uint64_t>(id.data());
   std::array<char, sizeof(uint64_t)> first{};
-  std::memcpy(first.data(), id.data(), std::min(id.size(), first.size()));
+  std::memcpy(first.data(), id.data(), id.size());
   return object::get_big_endian<uint64_t>(first.data());
 }
 
@@ -73,17 +85,13 @@ uint64_t ElementTree::number_of(std::string_view id) const {
 // first ids.
 unsigned ElementTree::child_for(const ElementBranch& branch, unsigned height,
                                 const ElementOrder& point) const {
-  unsigned end = branch.child_for(point.number) + 1, begin = end;
-  while (begin > 1 && branch.low[begin - 1] == point.number) --begin;
-  while (begin < end) {
-    const unsigned middle = (begin + end) / 2;
-    if (first_of(first_leaf(branch.at[middle], height - 1)) > point) {
-      end = middle;
-    } else {
-      begin = middle + 1;
-    }
-  }
-  return end - 1;
+  const unsigned last = branch.child_for(point.number);
+  if (last == 0 || branch.low[last] != point.number) return last;
+  const auto begins_before = [&](unsigned child) {
+    return branch.low[child] != point.number ||
+           first_of(first_leaf(branch.at[child], height - 1)) <= point;
+  };
+  return search_from_ends(1U, last + 1, begins_before) - 1;
 }
 
 // Returns the first place in the leaf where `point` belongs. The leaf may be cold.

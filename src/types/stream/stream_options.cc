@@ -185,37 +185,32 @@ namespace {
 // with the field names.
 uint64_t node_entries(std::string_view fields, const EngineSettings& settings) {
   constexpr uint64_t kFrameBytes = 7, kNodeBytesMax = uint64_t{1} << 30;
-  ListpackWriter names, entry;
-  uint64_t text_bytes = 0;
-  for (int i = 0; i < 4; ++i) {
-    names.integer(0);  // The counts of live entries, deleted entries and fields, and a terminator.
-    entry.integer(0);  // The flags, both parts of the id, and the element count.
-  }
+  // Four small integers surround the names: the counts of live entries, deleted entries and fields,
+  // and a terminator. So they do the values: the flags, both parts of the id, and the element
+  // count.
+  constexpr uint64_t kIntegerBytes = 8;
+  uint64_t names_bytes = kIntegerBytes, entry_bytes = kIntegerBytes, text_bytes = 0;
   object::ByteReader in(fields);
   for (bool is_name = true; in.remaining() > 0 && in.ok(); is_name = !is_name) {
     const std::string_view text = in.sized();
     text_bytes += text.size();
-    (is_name ? names : entry).text(text);
+    (is_name ? names_bytes : entry_bytes) += ListpackWriter::bytes_of(text);
   }
   const uint64_t given = settings.stream_node_bytes_max;
   const uint64_t bytes_max = given == 0 ? kNodeBytesMax : std::min(given, kNodeBytesMax);
-  const uint64_t first = kFrameBytes + names.bytes() + text_bytes;
+  const uint64_t first = kFrameBytes + names_bytes + text_bytes;
   const uint64_t free_bytes = bytes_max - std::min(bytes_max, first);
-  const uint64_t fit = free_bytes == 0 ? 1 : 1 + (free_bytes - 1) / entry.bytes();
+  const uint64_t fit = free_bytes == 0 ? 1 : 1 + (free_bytes - 1) / entry_bytes;
   const uint64_t most = settings.stream_node_entries_max;
   return most == 0 ? fit : std::min(fit, most);
 }
 
 // Returns how many of the oldest `excess` entries lie in whole nodes. REQUIRES: excess > 0.
-uint64_t in_whole_nodes(StreamRef& stream, uint64_t excess, const EngineSettings& settings) {
-  const uint64_t length = stream.length();
+uint64_t in_whole_nodes(StreamRef& stream, uint64_t length, uint64_t excess,
+                        const EngineSettings& settings) {
   if (excess == length) return excess;
-  uint64_t in_node = 1;
-  stream.visit_entries({}, StreamId::last(), StreamRef::Way::forward,
-                       [&](StreamId, std::string_view fields) {
-                         in_node = node_entries(fields, settings);
-                         return false;
-                       });
+  std::string scratch;
+  const uint64_t in_node = node_entries(stream.first_fields(scratch), settings);
   const uint64_t gone = stream.head().entries_added - length;
   return excess - std::min(excess, (gone + excess) % in_node);
 }
@@ -247,7 +242,7 @@ uint64_t trim(StreamRef& stream, const TrimOptions& options, const EngineSetting
   if (options.references && options.references != StreamReferences::Policy::keep) {
     return trim_each(stream, options, excess);
   }
-  if (options.roughly) excess = in_whole_nodes(stream, excess, settings);
+  if (options.roughly) excess = in_whole_nodes(stream, length, excess, settings);
   if (excess > 0) stream.remove_first(excess);
   return excess;
 }

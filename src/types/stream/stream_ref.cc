@@ -25,6 +25,13 @@ std::string StreamRef::id_bytes(StreamId id) {
   return bytes;
 }
 
+std::string StreamRef::entry_name(StreamId id) {
+  std::string name(1 + kIdBytes, kEntry);
+  object::put_big_endian(&name[1], id.ms);
+  object::put_big_endian(&name[1 + sizeof(id.ms)], id.sequence);
+  return name;
+}
+
 StreamId StreamRef::id_in(std::string_view name) {
   const char* const bytes = name.data() + name.size() - kIdBytes;
   return {object::get_big_endian<uint64_t>(bytes),
@@ -122,6 +129,10 @@ void StreamRef::append(StreamHead head, StreamId id, std::string_view fields) {
   }
   set_head(head);
   add(id, fields);
+}
+
+std::string_view StreamRef::first_fields(std::string& scratch) const {
+  return space_.text(elements().tree().at(rank_of({&kEntry, 1})).state, scratch);
 }
 
 std::optional<StreamId> StreamRef::first_id(StreamId from) const {

@@ -235,6 +235,8 @@ class ShardStore {
   // a checkpoint share the next one. If `done` is null, the running checkpoint is enough.
   void checkpoint(std::function<void()> done);
   bool checkpoint_running() const;
+  // Estimates how much journal a start would replay now.
+  uint64_t replay_bytes() const;
   // Whether the running checkpoint has failed and is being retried.
   bool checkpoint_failing() const;
   // Whether checkpoints, eviction or compression are so far behind that writers should wait

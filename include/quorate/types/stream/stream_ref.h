@@ -98,6 +98,8 @@ class StreamRef : public coordinator::CollectionRef {
     walk(entry_name(from), entry_name(to), way,
          [&](std::string_view name, std::string_view value) { return visit(id_in(name), value); });
   }
+  // Returns the fields of the oldest entry, as fields() does. REQUIRES: there is one.
+  std::string_view first_fields(std::string& scratch) const;
   std::optional<StreamId> first_id(StreamId from = {}) const;
 
   // The parsed name of an element. It views that name.
@@ -184,7 +186,7 @@ class StreamRef : public coordinator::CollectionRef {
   // Parts of a group.
   static constexpr char kState = 0, kConsumer = 1, kPending = 2, kBehind = 3;
 
-  static std::string entry_name(StreamId id) { return std::string(1, kEntry) + id_bytes(id); }
+  static std::string entry_name(StreamId id);
   static std::string group_name(std::string_view group, char part, std::string_view rest = {});
   // A mark extends the name of the state, where releases before 0.12.1 skip it.
   static std::string unread_name(std::string_view group, StreamId id) {

@@ -1,0 +1,45 @@
+#include "server/node/final_checkpoint.h"
+
+#include <utility>
+
+#include "quorate/runtime/log.h"
+
+namespace quorate::server {
+namespace {
+
+constexpr uint64_t kLongJournalBytes = uint64_t{64} << 20;  // of all shards
+constexpr uint64_t kFinalCheckpointUs = 30'000'000;
+
+bool needs_final_checkpoint(storage::ShardStore& store) {
+  return store.shape().is_persistent && !store.checkpoint_failing() &&
+         store.write_refusal().empty() &&
+         store.replay_bytes() > kLongJournalBytes / store.shape().shards;
+}
+
+}  // namespace
+
+void FinalCheckpoint::start(const std::vector<std::unique_ptr<ShardThread>>& shards,
+                            std::function<void()> ended) {
+  ended_ = std::move(ended);
+  shards_missing_ = shards.size();
+  timeout_ = loop_.start_timer(kFinalCheckpointUs, 0, [this] { end(); });
+  const auto done = [this] {
+    loop_.post([this] {
+      if (--shards_missing_ == 0) end();
+    });
+  };
+  for (const auto& shard : shards) {
+    shard->loop().post([done, &store = shard->store()] {
+      if (!needs_final_checkpoint(store)) return done();
+      spdlog::info("Shard {} takes a checkpoint, so that the next start is quick",
+                   store.shape().shard);
+      store.checkpoint(done);
+    });
+  }
+}
+
+void FinalCheckpoint::end() {
+  if (const auto ended = std::exchange(ended_, nullptr)) ended();
+}
+
+}  // namespace quorate::server

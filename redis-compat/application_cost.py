@@ -14,6 +14,7 @@ from collections.abc import Callable, Sequence
 import application_loads as loads
 import deployment
 import measure
+import paired_rounds
 import peer_table
 from application_loads import DEPTH, KEYS, VALUE, Load, repeated
 from deployment import Deployment
@@ -27,21 +28,25 @@ SETS = repeated(200_000, "SET", KEY, VALUE, depth=DEPTH)
 # A row's title, its load, and the limit on its CPU.
 CPU_ROWS: dict[str, tuple[str, Load, float]] = {
     "get": ("GET `-P 16`", repeated(400_000, "GET", KEY, depth=DEPTH), 0.8),
-    "set": ("SET `-P 16`", SETS, 0.65),
+    "set": ("SET `-P 16`", SETS, 0.55),
+    "set-1": ("SET `-P 1`", repeated(20_000, "SET", KEY, VALUE), 0.9),
+    "set-1m": ("SET of 1 MB", repeated(200, "-t", "set", "-d", "1000000", "-r", "20", clients=4), 0.9),
     "mixed": ("nine GETs to one SET `-P 16`", loads.nine_gets_to_one_set("READWRITE"), 1.15),
     "readonly": ("the same after READONLY", loads.nine_gets_to_one_set("READONLY"), 0.8),
-    "mset": ("MSET of ten keys", repeated(10_000, "MSET", *(KEY, VALUE) * 10), 1.15),
+    "mset": ("MSET of ten keys", repeated(10_000, "MSET", *(KEY, VALUE) * 10), 0.95),
     "del": ("DEL of three keys", repeated(20_000, "DEL", *(KEY,) * 3), 1.15),
-    "hset": ("HSET `-P 16`", repeated(200_000, "HSET", "hash:__rand_int__", "field", VALUE, depth=DEPTH), 0.9),
+    "hset": ("HSET `-P 16`", repeated(200_000, "HSET", "hash:__rand_int__", "field", VALUE, depth=DEPTH), 0.75),
+    "lpush": ("LPUSH `-P 16`", repeated(200_000, "LPUSH", "list", VALUE, depth=DEPTH), 0.75),
     "hget": ("HGET `-P 16`", repeated(400_000, "HGET", "hash:__rand_int__", "field", depth=DEPTH), 0.8),
-    "incr": ("INCR `-P 16`", repeated(200_000, "INCR", "count:__rand_int__", depth=DEPTH), 0.9),
-    "enqueue": ("a script that enqueues a job", loads.enqueue_script("queue"), 1.15),
-    "enqueue-tag": ("the same with a hash tag", loads.enqueue_script("{queue}"), 1.15),
-    "multi": ("MULTI of three keys", loads.transactions, 1.15),
-    "limiter": ("a rate limiter's script", repeated(20_000, "EVAL", loads.RATE_LIMITER, "1", "ip:__rand_int__"), 1.15),
+    "incr": ("INCR `-P 16`", repeated(200_000, "INCR", "count:__rand_int__", depth=DEPTH), 0.75),
+    "enqueue": ("a script that enqueues a job", loads.enqueue_script("queue"), 0.9),
+    "enqueue-tag": ("the same with a hash tag", loads.enqueue_script("{queue}"), 0.9),
+    "multi": ("MULTI of three keys", loads.transactions, 0.95),
+    "limiter": ("a rate limiter's script", repeated(20_000, "EVAL", loads.RATE_LIMITER, "1", "ip:__rand_int__"), 1.0),
 }
-ROWS = (*CPU_ROWS, "busiest", "bullmq", "sidekiq", "delay")
+ROWS = (*CPU_ROWS, "busiest", "one-client", "bullmq", "sidekiq", "delay")
 LARGE_CLUSTER_LIMIT = 1.5  # on more nodes than replicas
+FORWARDING = 0.15  # what another node may add to a limit
 JOBS = 5000
 ENTRIES = ("coordinator", "other node")
 Samples = dict[str, list[float]]
@@ -84,10 +89,12 @@ class ApplicationTable:
                     self._cpu_rows(clusters, title, load, limit if self._nodes <= 3 else LARGE_CLUSTER_LIMIT)
             if "busiest" in chosen:
                 self._busiest_row(clusters)
+            if "one-client" in chosen:
+                self._one_client_rows(clusters)
             if "sidekiq" in chosen:
-                self._queue_rows(clusters, "Sidekiq", loads.SIDEKIQ, (None, None))
+                self._queue_rows(clusters, "Sidekiq", loads.SIDEKIQ, (Limit(at_least=1), None))
             if "bullmq" in chosen or "delay" in chosen:
-                rates = self._queue_rows(clusters, "BullMQ", loads.BULLMQ, (Limit(at_least=0.9), Limit(at_least=0.7)))
+                rates = self._queue_rows(clusters, "BullMQ", loads.BULLMQ, (Limit(at_least=1), Limit(at_least=0.7)))
         if "delay" in chosen:
             with contextlib.ExitStack() as stack:
                 self._delay_rows(self._start(stack, self._arguments.delay_ms), rates)
@@ -107,7 +114,8 @@ class ApplicationTable:
     def _in_turns(self, clusters: dict[str, Deployment], run: Callable[[Deployment, Server], float]) -> list[Samples]:
         """Returns the samples for each of ENTRIES. Those of a Redis are the same for both."""
         samples: list[Samples] = [{name: [] for name in clusters} for _ in ENTRIES]
-        for _, name in measure.turns(clusters, self._arguments.rounds):
+        ours, theirs = samples[0][measure.SUBJECT], samples[0][measure.YARDSTICK]
+        for name in paired_rounds.turns(clusters, self._arguments, lambda: peer_table.ratios(ours, theirs)):
             values = [run(clusters[name], node) for node in entries(clusters[name])]
             samples[0][name].append(values[0])
             samples[1][name].append(values[-1])
@@ -115,18 +123,25 @@ class ApplicationTable:
 
     def _cpu_rows(self, clusters: dict[str, Deployment], title: str, load: Load, limit: float) -> None:
         for cluster in clusters.values():
-            load(cluster.nodes[0])  # It creates the keys.
+            load(cluster.nodes[0], 1)  # It creates the keys.
             measure.settle(cluster)
-        samples = self._in_turns(clusters, lambda cluster, node: sum(cpu_us_by_node(cluster, lambda: load(node))))
-        for entry, of_entry in zip(ENTRIES, samples):
-            self._table.compare(f"{title}, {entry}, µs of CPU", of_entry, 1, Limit(at_most=limit))
+        samples = self._in_turns(clusters, lambda cluster, node: sum(cpu_us_by_node(cluster, lambda: load(node, 1))))
+        for entry, of_entry, most in zip(ENTRIES, samples, (limit, limit + FORWARDING)):
+            self._table.compare(f"{title}, {entry}, µs of CPU", of_entry, 1, Limit(at_most=most))
+
+    def _one_client_rows(self, clusters: dict[str, Deployment]) -> None:
+        for title, waits in (("SET of one client", False), ("the same, with WAIT 1 on the peers", True)):
+            samples = self._in_turns(clusters, lambda _, node: loads.one_client_us(node, waits))
+            for entry, of_entry, limit in zip(ENTRIES, samples, (Limit(at_most=1) if waits else None, None)):
+                self._table.compare(f"{title}, {entry}, µs of latency", of_entry, 0, limit)
 
     def _busiest_row(self, clusters: dict[str, Deployment]) -> None:
         samples: Samples = {name: [] for name in clusters}
         with concurrent.futures.ThreadPoolExecutor(self._nodes) as pool:
             for _, name in measure.turns(clusters, self._arguments.rounds):
                 nodes = clusters[name].writable_nodes()
-                samples[name].append(max(cpu_us_by_node(clusters[name], lambda: sum(pool.map(SETS, nodes)))))
+                used = cpu_us_by_node(clusters[name], lambda: sum(pool.map(SETS, nodes, [1] * len(nodes))))
+                samples[name].append(max(used))
         self._table.compare("SET `-P 16` through all nodes, µs of CPU of the busiest", samples, 1, Limit(at_most=1))
 
     def _queue_rows(

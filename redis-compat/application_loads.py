@@ -1,20 +1,23 @@
 """The loads of applications for peers_bench: scripts, transactions, pipelines and real job queues.
 
-A load is a function of a node. It runs for about a second, and returns how many requests it sent.
+A load is a function of a node and a share. It runs for about that share of a second, and returns how many requests it
+sent.
 """
 
 import contextlib
 import json
 import pathlib
 import random
+import statistics
 import subprocess
+import time
 from collections.abc import Callable, Sequence
 
 import load
 import wire
 from server import Server
 
-Load = Callable[[Server], int]
+Load = Callable[[Server, float], int]
 Command = tuple[object, ...]
 
 KEYS = 100_000
@@ -32,10 +35,11 @@ return id"""
 DEPTH = 16
 
 
-def repeated(requests: int, *command: str, clients: int = 50, depth: int = 1) -> Load:
+def repeated(all_requests: int, *command: str, clients: int = 50, depth: int = 1) -> Load:
     """Sends one command with redis-benchmark, which replaces __rand_int__ by a key's number."""
 
-    def run(node: Server) -> int:
+    def run(node: Server, share: float) -> int:
+        requests = int(all_requests * share)
         options = {"-p": node.port, "-n": requests, "-c": clients, "-P": depth, "-r": KEYS}
         words = [str(word) for option in options.items() for word in option]
         subprocess.run(["redis-benchmark", "-q", *words, *command], capture_output=True, check=True, timeout=300)
@@ -49,9 +53,9 @@ def enqueue_script(prefix: str) -> Load:
     return repeated(10_000, "EVAL", ENQUEUE, "3", *keys, VALUE, clients=20)
 
 
-def transactions(node: Server) -> int:
+def transactions(node: Server, share: float) -> int:
     """Twenty clients enqueue jobs with MULTI, as Sidekiq and RQ do."""
-    rounds = 400
+    rounds = int(400 * share)
     with contextlib.ExitStack() as stack:
         connections = [stack.enter_context(node.connect()) for _ in range(20)]
         for _ in range(rounds):
@@ -77,8 +81,8 @@ def nine_gets_to_one_set(mode: str) -> Load:
         replies = ("+OK\r\n" if name == "SET" else f"${len(VALUE)}\r\n{VALUE}\r\n" for name, *_ in commands)
         return b"".join(wire.encode(*command) for command in commands), sum(map(len, replies))
 
-    def run(node: Server) -> int:
-        rounds, pipelines = 400, [pipeline() for _ in range(2000)]
+    def run(node: Server, share: float) -> int:
+        rounds, pipelines = int(400 * share), [pipeline() for _ in range(2000)]
         with contextlib.ExitStack() as stack:
             connections = [stack.enter_context(node.connect()) for _ in range(50)]
             for connection in connections:
@@ -92,6 +96,21 @@ def nine_gets_to_one_set(mode: str) -> Load:
         return rounds * len(connections) * DEPTH
 
     return run
+
+
+def one_client_us(node: Server, waits: bool) -> float:
+    """Returns the median latency of SET. If `waits`, a Redis gets WAIT 1 in the same packet, and so has two copies."""
+    request, reply_bytes = wire.encode("SET", "one", VALUE), len("+OK\r\n")
+    if waits and node.redis:
+        request, reply_bytes = request + wire.encode("WAIT", 1, 0), reply_bytes + len(":1\r\n")
+    latencies = []
+    with node.connect() as connection:
+        for _ in range(3000):
+            began = time.perf_counter()
+            connection.send_raw(request)
+            connection.read_exactly(reply_bytes)
+            latencies.append(time.perf_counter() - began)
+    return statistics.median(latencies) * 1e6
 
 
 def job_rates(program: Sequence[object], jobs: int, node: Server) -> dict[str, float]:

@@ -32,7 +32,7 @@ class Section:
 
 SECTIONS = {
     "results": Section("--only cache --rows get-16,get-1,set-16,set-1 --seconds 1 --rest 8"),
-    "applications": Section("--only applications --rows mset,enqueue,multi,limiter,bullmq,sidekiq --rounds 3"),
+    "applications": Section("--only applications --rows mset,enqueue,multi,limiter,one-client,bullmq,sidekiq"),
     # SPOP and ZPOPMIN mostly find their collections empty.
     "commands": Section("--only cpu --rows families --keys 100000 --seconds 0.5 --rounds 3", "^(?!SPOP|ZPOP).*CPU"),
     "scripts": Section("--only cpu --rows scripts --keys 1000 --seconds 0.5 --rounds 3", "CPU"),
@@ -72,10 +72,11 @@ def for_manual(table: Table, section: Section) -> Table:
 
 
 def headlines(tables: dict[str, list[Table]], peers: Sequence[str]) -> Table:
-    summary: Table = [("µs of CPU", *peers, "Quorate")]
+    summary: Table = [("CPU per request", "Quorate, µs", *(f"ratio to {name}" for name in peers))]
     for section, index, title, shown in HEADLINES:
         (row,) = (row for row in tables[section][index] if row[0] == f"{title}, µs of CPU")
-        summary.append((shown, *(f"{float(cell):.1f}" for cell in row[1 : len(peers) + 2])))
+        ours, *ratios = row[len(peers) + 1 :]
+        summary.append((shown, f"{float(ours):.1f}", *(ratio.split()[0] for ratio in ratios)))
     return summary
 
 

@@ -15,6 +15,7 @@ import subprocess
 import time
 
 import load
+import paired_rounds
 import server as server_module
 
 SERVER_CORE = 0
@@ -157,7 +158,7 @@ def in_turns(servers, case, arguments, pinned=True, cases=None):
     may say another case for each name; as many requests as `case` needs."""
     requests = requests_for(servers[YARDSTICK], case, arguments, pinned)
     samples = {name: [] for name in servers}
-    for _, name in turns(servers, arguments.rounds):
+    for name in paired_rounds.turns(servers, arguments, lambda: ratios(samples, "cpu_us")):
         of = cases[name] if cases else case
         samples[name].append(benchmark(servers[name], of, requests, arguments, pinned))
     return samples

@@ -5,6 +5,7 @@ import statistics
 from collections.abc import Mapping, Sequence
 
 import measure
+import paired_rounds
 from measure import Limit
 
 Samples = Mapping[str, Sequence[float]]  # by deployment, the peers first; one value for each round
@@ -42,7 +43,8 @@ def ratios(ours: Sequence[float], theirs: Sequence[float]) -> list[float]:
 def spread(values: Sequence[float]) -> str:
     if len(values) == 1:
         return f"{values[0]:.2f}"
-    return f"{statistics.median(values):.2f} ({min(values):.2f}..{max(values):.2f})"
+    low, high = paired_rounds.median_interval(values)
+    return f"{statistics.median(values):.2f} ({low:.2f}..{high:.2f})"
 
 
 class PeerTable:

@@ -262,6 +262,22 @@ class Linking(RegionCase):
         for region in (eu, us):
             self.wait_for_error(region, "refused", text)
 
+    def test_counters_from_before_the_link_add_up(self):
+        eu, us = self.region("eu", 3), self.region("us", 3)
+        for region, amount in ((eu, 10), (us, 100)):
+            for key in ("both", region.name):
+                for command in (("INCRBY", key, amount), ("EXPIRE", key, 1000), ("INCRBY", key, amount)):
+                    region.call(*command)
+        regions.link(eu, us)
+        regions.cut(eu, us)
+        for region in (eu, us):
+            for key in ("both", "eu", "us"):
+                region.call("INCR", key)
+        regions.heal(eu, us)
+        for region in (eu, us):
+            self.assertEqual(region.call("MGET", "both", "eu", "us"), [b"222", b"22", b"202"])
+            self.assertGreater(region.call("TTL", "both"), 0)
+
     def clone(self, region, name):
         directory = self.enterContext(tempfile.TemporaryDirectory())
         region.nodes[0].stop()

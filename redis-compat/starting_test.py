@@ -4,6 +4,7 @@
 import contextlib
 import os
 import pathlib
+import re
 import resource
 import signal
 import socket
@@ -286,6 +287,20 @@ class Descriptors(unittest.TestCase):
     def cpu_s(process):
         fields_of = pathlib.Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()
         return (int(fields_of[11]) + int(fields_of[12])) / server_module.TICKS_PER_SECOND
+
+
+class CleanStop(unittest.TestCase):
+    def test_a_long_journal_is_not_replayed(self):
+        options = [("auto-aof-rewrite-min-size", "1gb"), ("journal-segment-size", "4mb")]
+        server = self.enterContext(server_module.Server(compat_case.binary(), options=options))
+        with server.connect() as connection:
+            connection.pipeline([("SET", i % 500, b"%100000d" % i) for i in range(1000)])
+        server.stop()
+        server.start()
+        self.assertLess(int(re.findall(r"(\d+) journal records", server.log())[-1]), 100)
+        with server.connect() as connection:
+            values = connection.pipeline([("GET", i) for i in range(500)])
+        self.assertEqual(list(map(int, values)), list(range(500, 1000)))
 
 
 if __name__ == "__main__":

@@ -28,7 +28,8 @@ KEYS = [f"key:{number:08}" for number in range(20_000)]
 VALUE = b"v" * 100
 COPIES = 3
 IDLE_S = 3
-REPLIES = {"SET": b"+OK\r\n", "GET": b"$%d\r\n%s\r\n" % (len(VALUE), VALUE), "PUBLISH": b":0\r\n", "SPUBLISH": b":0\r\n"}
+REPLIES = {"SET": b"+OK\r\n", "GET": b"$%d\r\n%s\r\n" % (len(VALUE), VALUE), "PUBLISH": b":0\r\n",
+           "SPUBLISH": b":0\r\n"}
 IDLE_TITLE = "an idle node, % of a core"
 
 

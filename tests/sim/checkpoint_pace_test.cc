@@ -26,7 +26,7 @@ class CheckpointPace : public testing::Test {
   }
   void write_until_due() {
     const uint64_t from = position();
-    while (!node_.store().checkpoint_running()) {
+    while (!node_.store().checkpoint_state().is_running) {
       ASSERT_NO_FATAL_FAILURE(write_one());
       ASSERT_LE(position() - from, 2 * kGrowthBytes) << "none has begun";
     }

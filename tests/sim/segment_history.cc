@@ -163,7 +163,7 @@ class SegmentHistory {
     // Most checkpoints end within the longer delay, so half of the cuts come sooner.
     const uint64_t delay_us = below(10'000);
     node_.pass(delay_us % 2 == 0 ? delay_us : delay_us / 10);
-    events_.cuts_amid_checkpoint += node_.store().checkpoint_running() ? 1 : 0;
+    events_.cuts_amid_checkpoint += node_.store().checkpoint_state().is_running ? 1 : 0;
     events_.segments_loaded += node_.store().statistics().segments_loaded;
     node_.lose_power();
     // With a limit, backlogs are loaded without their middles.

@@ -183,8 +183,8 @@ ShardStats shard_stats(ShardEngine& engine) {
   stats.journal_memory_bytes = written.memory_bytes;
   stats.journal_syncs = written.syncs;
   stats.journal_sync_lag_ms = sync_lag_ms(journal, engine.loop().clock().monotonic_us());
-  stats.checkpoint_running = store.checkpoint_running();
-  stats.checkpoint_failing = store.checkpoint_failing();
+  stats.checkpoint_running = store.checkpoint_state().is_running;
+  stats.checkpoint_failing = store.checkpoint_state().is_failing;
   stats.lua_bytes = engine.scripts().memory_bytes();
   stats.script_bytes = engine.scripts().text_bytes();
   stats.scripts = engine.scripts().size();

@@ -183,7 +183,7 @@ void bgsave_command(CommandContext& context) {
 void bgrewriteaof_command(CommandContext& context) {
   context.engine.on_every_shard<bool>(
       [](ShardEngine& engine) {
-        const bool running = engine.store().checkpoint_running();
+        const bool running = engine.store().checkpoint_state().is_running;
         if (!running) engine.store().checkpoint([] {});
         return running;
       },

@@ -15,9 +15,9 @@
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/speculation.h"
-#include "quorate/storage/store/element_prefetch.h"
 
 #include "dispatch/routing/commit_wait.h"
+#include "dispatch/routing/key_prefetch.h"
 #include "dispatch/routing/single_key_pop.h"
 
 namespace quorate::redis {
@@ -44,7 +44,7 @@ void BatchRun::start() {
   if (receiver_ == nullptr) receiver_ = &engine_.loop();
   for (const RequestState& state : states_) ++batches_[state.batch].requests;
   begin_ = engine_.store().journal().end_position();
-  prefetch();
+  prefetch_keys(engine_.store(), *this);
   const auto has_order = [](const BatchState& batch) { return batch.id.connection != 0; };
   in_cluster_ = engine_.clustered() || std::ranges::any_of(batches_, has_order);
   starting_ = true;
@@ -103,24 +103,6 @@ void BatchRun::fail_all(std::string_view text) {
 
 // Loads cold keys synchronously. That is needed only for a transaction that did not declare its
 // keys; declared keys are already in memory.
-void BatchRun::prefetch() const {
-  using For = storage::ShardStore::For;
-  for (size_t i = 0; i < size(); ++i) {
-    const bool changes = access_of(request(i)) == coordinator::Access::change;
-    engine_.store().prefetch_slot(request(i).keys[0], changes ? For::change : For::look_up);
-  }
-  engine_.store().prefetch_entries([this](auto&& visit) {
-    for (size_t i = 0; i < size(); ++i) visit(request(i).keys[0]);
-  });
-  storage::ElementPrefetch elements;
-  for (size_t i = 0; i < size(); ++i) {
-    const Request& of = request(i);
-    if (of.spec->has(command_flag::kNamesElement))
-      elements.add(engine_.store().find(of.keys[0]), of.args[2]);
-  }
-  elements.run();
-}
-
 void BatchRun::run_one(size_t i) {
   const auto run_and_count = [this, i](const runtime::Status& status) {
     run(i, status);

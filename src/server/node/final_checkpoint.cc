@@ -11,9 +11,9 @@ constexpr uint64_t kLongJournalBytes = uint64_t{64} << 20;  // of all shards
 constexpr uint64_t kFinalCheckpointUs = 30'000'000;
 
 bool needs_final_checkpoint(storage::ShardStore& store) {
-  return store.shape().is_persistent && !store.checkpoint_failing() &&
+  return store.shape().is_persistent && !store.checkpoint_state().is_failing &&
          store.write_refusal().empty() &&
-         store.replay_bytes() > kLongJournalBytes / store.shape().shards;
+         store.checkpoint_state().replay_bytes > kLongJournalBytes / store.shape().shards;
 }
 
 }  // namespace

@@ -44,7 +44,7 @@ void Loading::run_shards() {
   for (const auto& shard : shards_) {
     auto& loop = shard->loop();
     loop.run_ready();
-    if (!shard->store().checkpoint_running()) continue;
+    if (!shard->store().checkpoint_state().is_running) continue;
     const auto timer = loop.start_timer(kRunUs, 0, [&loop] { loop.stop(); });
     loop.run();
   }

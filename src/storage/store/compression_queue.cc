@@ -117,7 +117,7 @@ bool CompressionQueue::is_hurried() const {
 // a failing checkpoint more to write.
 bool CompressionQueue::may_replace(uint16_t slot, const Entry& entry) const {
   return !entry.used() && !store_.pins().in_use(slot) &&
-         (entry.dirty() || !store_.checkpoint_failing());
+         (entry.dirty() || !store_.checkpoint_state().is_failing);
 }
 
 void CompressionQueue::add(Queue& queue, const RowKey& place, Entry* entry) {
@@ -185,7 +185,8 @@ void CompressionQueue::throttle_writers() {
                         settings.disk_bytes_max == 0 && max_bytes != 0;
   const bool behind = settings.compression.automatic && is_cache && batches_ != 0 &&
                       fresh_.places.size() > core_.table().size() / kBehindDivisor &&
-                      node_bytes() > max_bytes - max_bytes / 4 && !store_.checkpoint_failing();
+                      node_bytes() > max_bytes - max_bytes / 4 &&
+                      !store_.checkpoint_state().is_failing;
   throttle_.update(core_.loop().clock().monotonic_us(), behind);
   if (!throttle_.pauses_writers()) {
     pause_timer_.reset();

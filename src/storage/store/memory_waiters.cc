@@ -22,7 +22,7 @@ bool has_more_dirty_than(const ShardStore& store, uint64_t limit_divisor) {
 
 bool MemoryWaiters::is_memory_short() const {
   return store_.shape().is_persistent && has_more_dirty_than(store_, kShortageDivisor) &&
-         !store_.checkpoint_failing();
+         !store_.checkpoint_state().is_failing;
 }
 
 void MemoryWaiters::add(runtime::Task task) {

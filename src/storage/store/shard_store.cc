@@ -57,6 +57,17 @@ object::Change simple_change(const WriteTarget& at, const EntryState& state) {
   return change;
 }
 
+// Whether the target is a counter that only this actor has changed, and stays simple with this
+// expiry. Its version then has the whole value, which would survive a concurrent DEL.
+bool may_continue_total(const StoreCore& core, const WriteTarget& at, uint64_t expiry_ms,
+                        object::MayConflict may_conflict) {
+  if (!at.before || at.before->form != Form::counter || at.before->dot.actor != core.shape().actor)
+    return false;
+  return expiry_ms == 0 ||
+         (core.sends_expiring_totals() && may_conflict == object::MayConflict::no &&
+          at.element.empty() && total_of(*at.before).since != 0);
+}
+
 ReachedLimit make_room(const ShardStore::Workers& workers) {
   workers.residency->end_turn();
   const bool fits_memory = workers.evictor->end_turn() && !workers.residency->is_out_of_memory();
@@ -157,7 +168,8 @@ Entry* ShardStore::set_expiry(const object::Key& key, Entry* entry, uint64_t exp
   // A string that was merged with concurrent versions keeps that form when the node is alone again.
   if (core_.replicated() || entry->form() == Form::encoded || elements != nullptr) [[unlikely]] {
     WriteTarget at = core_.target(key, entry, {});
-    const bool keeps_total = expiry_ms != 0 && may_continue_total(at, expiry_ms, may_conflict);
+    const bool keeps_total =
+        expiry_ms != 0 && may_continue_total(core_, at, expiry_ms, may_conflict);
     if (entry->form() != Form::raw && !keeps_total)
       return objects_.set_expiry(at, expiry_ms, may_conflict);
     const Value value{entry->form(), expiry_ms, read(key, *entry).payload};
@@ -208,7 +220,7 @@ std::expected<int64_t, object::CounterError> ShardStore::increment(
   WriteTarget at = core_.target(key, before, id);
   const auto cleared = id.empty() ? std::nullopt : remove_leftovers(at);
   if (cleared) return increment(key, *cleared, amount, id, may_conflict);
-  const bool ours = at.before && may_continue_total(at, at.before->expiry_ms, may_conflict);
+  const bool ours = at.before && may_continue_total(core_, at, at.before->expiry_ms, may_conflict);
   if (!at.before || is_bare_tombstone(at.before->form, at.before->payload) || ours) {
     SmallTotal own = ours ? total_of(*at.before) : SmallTotal{};
     if (__builtin_add_overflow(own.total, amount, &own.total)) {
@@ -222,16 +234,6 @@ std::expected<int64_t, object::CounterError> ShardStore::increment(
     return own.total;
   }
   return objects_.increment(at, amount, may_conflict);
-}
-
-// Whether the target is a counter that only this actor has changed, and stays simple with this
-// expiry. Its version then has the whole value, which would survive a concurrent DEL.
-bool ShardStore::may_continue_total(const WriteTarget& at, uint64_t expiry_ms,
-                                    object::MayConflict may_conflict) const {
-  if (!at.before || at.before->form != Form::counter || at.before->dot.actor != core_.shape().actor)
-    return false;
-  return expiry_ms == 0 || (sends_expiring_totals_ && may_conflict == object::MayConflict::no &&
-                            at.element.empty() && total_of(*at.before).since != 0);
 }
 
 bool ShardStore::increment_to(const object::Key& key, Entry* before, const object::Decimal& sum,
@@ -347,11 +349,10 @@ void ShardStore::checkpoint(std::function<void()> done) {
   if (done) core_.loop().post(std::move(done));
 }
 
-bool ShardStore::checkpoint_running() const { return workers_.checkpointer->running(); }
-
-uint64_t ShardStore::replay_bytes() const { return workers_.checkpointer->replay_bytes(); }
-
-bool ShardStore::checkpoint_failing() const { return workers_.checkpointer->failing(); }
+ShardStore::CheckpointState ShardStore::checkpoint_state() const {
+  const Checkpointer& checkpointer = *workers_.checkpointer;
+  return {checkpointer.running(), checkpointer.failing(), checkpointer.replay_bytes()};
+}
 
 bool ShardStore::backlogged() const {
   if (workers_.compression != nullptr && workers_.compression->pauses_writers()) return true;
@@ -363,8 +364,8 @@ bool ShardStore::backlogged() const {
 }
 
 const std::string& ShardStore::write_refusal() const {
-  return checkpoint_failing() && backlogged() ? workers_.checkpointer->refusal()
-                                              : journal().blocked_reason();
+  return workers_.checkpointer->failing() && backlogged() ? workers_.checkpointer->refusal()
+                                                          : journal().blocked_reason();
 }
 
 // ---- statistics

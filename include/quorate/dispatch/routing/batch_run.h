@@ -210,7 +210,6 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     bool reads_uncertain = false;  // the same, also for writes that were uncommitted at the start
   };
 
-  void prefetch() const;
   void count_reply_bytes();
   bool is_congested();
   template <class Write>

@@ -222,8 +222,6 @@ class ShardStore {
   // Sets whether there are replicas that must learn of removals. REQUIRES: a node with replicas
   // sets this before recovery, because its first checkpoint would erase the tombstones.
   void set_keeps_tombstones(bool on);
-  // Sets whether all replicas can read a counter's change with an expiry (object/change.h).
-  void set_sends_expiring_totals(bool on) { sends_expiring_totals_ = on; }
   // Whether tombstones are kept or StoreEvent::local_change has a subscriber.
   bool replicated() const { return core_.replicated(); }
 
@@ -234,11 +232,12 @@ class ShardStore {
   // Takes a checkpoint of all changes so far, and calls `done` when it has committed. Calls during
   // a checkpoint share the next one. If `done` is null, the running checkpoint is enough.
   void checkpoint(std::function<void()> done);
-  bool checkpoint_running() const;
-  // Estimates how much journal a start would replay now.
-  uint64_t replay_bytes() const;
-  // Whether the running checkpoint has failed and is being retried.
-  bool checkpoint_failing() const;
+  struct CheckpointState {
+    bool is_running = false;
+    bool is_failing = false;    // The running checkpoint has failed, and is being retried.
+    uint64_t replay_bytes = 0;  // an estimate of the journal that a start would replay now
+  };
+  CheckpointState checkpoint_state() const;
   // Whether checkpoints, eviction or compression are so far behind that writers should wait
   // (backpressure).
   bool backlogged() const;
@@ -277,8 +276,6 @@ class ShardStore {
  private:
   Entry* write_simple(WriteTarget& at, const EntryState& state);
   std::optional<Entry*> remove_leftovers(const WriteTarget& at);
-  bool may_continue_total(const WriteTarget& at, uint64_t expiry_ms,
-                          object::MayConflict may_conflict) const;
   void publish_memory_use();
 
   // The parts are members rather than pointers, so that reads and writes reach them at no cost.
@@ -305,7 +302,6 @@ class ShardStore {
   Workers workers_;
   uint64_t index_bytes_ = 0;
   ReachedLimit reached_limit_ = ReachedLimit::none;
-  bool sends_expiring_totals_ = false;
 };
 
 }  // namespace quorate::storage

@@ -96,6 +96,9 @@ class StoreCore {
     keeps_tombstones_ = keeps_tombstones;
     replicated_ = publishes_changes || keeps_tombstones;
   }
+  // Whether all replicas can read a counter's change with an expiry (object/change.h).
+  bool sends_expiring_totals() const { return sends_expiring_totals_; }
+  void set_sends_expiring_totals(bool on) { sends_expiring_totals_ = on; }
   // While changes are tentative (preparer.h), each is recorded in the undo log. It is null
   // otherwise.
   void set_undo_log(UndoLog* undo) { undo_ = undo; }
@@ -181,6 +184,7 @@ class StoreCore {
   object::HlcClock hlc_;
   bool replicated_ = false;
   bool keeps_tombstones_ = false;
+  bool sends_expiring_totals_ = false;
   UndoLog* undo_ = nullptr;
   CompressionQueue* compression_ = nullptr;
   KeyCounters counters_;

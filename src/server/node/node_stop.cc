@@ -1,0 +1,80 @@
+// The steps in which a node stops: a last checkpoint, the drain of its clients, the end of its
+// shards, and the announcement to the other members.
+#include <cstdlib>
+#include <utility>
+
+#include "quorate/runtime/log.h"
+
+#include "server/node/node_impl.h"
+#include "server/node/settings_of.h"
+
+namespace quorate::server {
+
+void NodeImpl::left() {
+  const auto marked = data_.mark_left();
+  if (!marked) spdlog::warn("{}", marked.error().message);
+  stop();
+}
+
+// A cluster that was formed by CLUSTER MEET has no seeds, so its members take their place.
+void NodeImpl::start_over() {
+  if (std::exchange(leaving_, true)) return;
+  next_start_ = {*config_.current(), start_.config_file, {}, start_.version};
+  if (start_.config.cluster_seeds.empty()) {
+    next_start_->config.cluster_seeds = seeds_of(cluster_->members());
+  }
+  stop_now();
+}
+
+void NodeImpl::shutdown() {
+  spdlog::info("User requested shutdown...");
+  checkpoint_and_stop();
+}
+
+// A second request skips both the checkpoint and the drain.
+void NodeImpl::checkpoint_and_stop() {
+  leaving_ = leaving_ || final_checkpoint_.has_started();
+  if (leaving_ || !running_ || keys_are_missing()) return stop();
+  workers_.hurry_checkpoints();
+  final_checkpoint_.start(shards_, [this] { stop(); });
+}
+
+void NodeImpl::stop() {
+  next_start_.reset();
+  if (!running_) {
+    spdlog::info("Stopped during recovery, which the next start repeats");
+    remove_runtime_files();
+    std::_Exit(EXIT_SUCCESS);
+  }
+  if (std::exchange(leaving_, true) || cluster_->members().size() == 1) return stop_now();
+  listeners_.close_for_clients();
+  drain_.start(shards_, [this] { stop_now(); });
+}
+
+void NodeImpl::stop_now() {
+  if (std::exchange(stopping_, true)) return;
+  dumps_.stop();
+  if (dump_load_ != nullptr) dump_load_->leave();
+  drain_.end();
+  listeners_.close();
+  peer_acceptor_.reset();
+  data_checks_.clear();
+  drain_.finish(shards_, [this] {
+    for (auto& shard : shards_) {
+      shard->stop([this](bool clean) { loop_->post([this, clean] { shard_stopped(clean); }); });
+    }
+  });
+}
+
+void NodeImpl::shard_stopped(bool clean) {
+  clean_ = clean_ && clean;
+  if (--shards_running_ != 0) return;
+  if (cluster_->members().size() == 1) return loop_->stop();
+  // All requests have their replies. The node announces its stop, so that the others need not wait
+  // for the failure detector.
+  constexpr uint64_t kStepDownUs = 10'000;
+  cluster_->step_down();
+  step_down_timer_ = loop_->start_timer(kStepDownUs, 0, [this] { loop_->stop(); });
+}
+
+}  // namespace quorate::server

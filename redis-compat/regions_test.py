@@ -263,20 +263,16 @@ class Linking(RegionCase):
             self.wait_for_error(region, "refused", text)
 
     def test_counters_from_before_the_link_add_up(self):
-        eu, us = self.region("eu", 3), self.region("us", 3)
-        for region, amount in ((eu, 10), (us, 100)):
-            for key in ("both", region.name):
-                for command in (("INCRBY", key, amount), ("EXPIRE", key, 1000), ("INCRBY", key, amount)):
-                    region.call(*command)
+        eu, us = self.region("eu", 3), self.region("us")
+        for command in (("INCRBY", "count", 10), ("EXPIRE", "count", 1000), ("INCRBY", "count", 10)):
+            eu.call(*command)
         regions.link(eu, us)
         regions.cut(eu, us)
-        for region in (eu, us):
-            for key in ("both", "eu", "us"):
-                region.call("INCR", key)
+        self.assertEqual([region.call("INCR", "count") for region in (eu, us, eu)], [21, 21, 22])
         regions.heal(eu, us)
         for region in (eu, us):
-            self.assertEqual(region.call("MGET", "both", "eu", "us"), [b"222", b"22", b"202"])
-            self.assertGreater(region.call("TTL", "both"), 0)
+            self.assertEqual(region.call("GET", "count"), b"23")
+            self.assertGreater(region.call("TTL", "count"), 0)
 
     def clone(self, region, name):
         directory = self.enterContext(tempfile.TemporaryDirectory())

@@ -28,17 +28,15 @@ __extension__ typedef unsigned __int128 Uint128;
 // Big-endian bytes sort in the same order as the numbers.
 template <class Number>
 void put_big_endian(void* out, Number number) {
-  auto* byte = static_cast<unsigned char*>(out);
-  for (size_t i = sizeof(Number); i-- > 0;) *byte++ = static_cast<unsigned char>(number >> (8 * i));
+  static_assert(std::endian::native == std::endian::little);
+  number = std::byteswap(number);
+  std::memcpy(out, &number, sizeof number);
 }
 template <class Number>
 Number get_big_endian(const void* in) {
-  const auto* const bytes = static_cast<const unsigned char*>(in);
   Number number = 0;
-  for (size_t i = 0; i < sizeof(Number); ++i) {
-    number = static_cast<Number>((number << 8) | bytes[i]);
-  }
-  return number;
+  std::memcpy(&number, in, sizeof number);
+  return std::byteswap(number);
 }
 
 // Zigzag encoding maps a small difference (modulo 2^64) of either sign to a small unsigned number.

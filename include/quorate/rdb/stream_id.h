@@ -2,6 +2,8 @@
 // the stream type (types/stream) share it. Thread: any.
 #pragma once
 
+#include <array>
+#include <charconv>
 #include <compare>
 #include <cstdint>
 #include <optional>
@@ -31,7 +33,11 @@ struct StreamId {
 
 // Formats the id as clients see it, such as "1700000000000-0".
 inline std::string stream_id_text(StreamId id) {
-  return std::to_string(id.ms) + "-" + std::to_string(id.sequence);
+  constexpr size_t kDigitsMax = 20;
+  std::array<char, 2 * kDigitsMax + 1> text{};
+  char* end = std::to_chars(text.data(), text.data() + kDigitsMax, id.ms).ptr;
+  *end++ = '-';
+  return {text.data(), std::to_chars(end, end + kDigitsMax, id.sequence).ptr};
 }
 
 }  // namespace quorate::redis

@@ -88,8 +88,11 @@ unsigned ElementTree::child_for(const ElementBranch& branch, unsigned height,
   const unsigned last = branch.child_for(point.number);
   if (last == 0 || branch.low[last] != point.number) return last;
   const auto begins_before = [&](unsigned child) {
-    return branch.low[child] != point.number ||
-           first_of(first_leaf(branch.at[child], height - 1)) <= point;
+    if (branch.low[child] != point.number) return true;
+    const ElementBlock& leaf = first_leaf(branch.at[child], height - 1);
+    if (!is_ordered(point.id)) return first_of(leaf) <= point;
+    const std::string_view first = leaf.id(0);
+    return is_ordered(first) && first <= point.id;
   };
   return search_from_ends(1U, last + 1, begins_before) - 1;
 }

@@ -290,7 +290,8 @@ def reduce_tokens(nodes):
         wait_until("other tokens", lambda: placement(nodes) != before, 120, 0.2, node.log_tail)
         nodes.wait_until_up()
         print(f"the node at {node.port} has fewer tokens: {len(before)} ranges are now {len(placement(nodes))}")
-    assert len(placement(nodes)) <= 4 * len(nodes.nodes) + 1
+    # Each node has four tokens, and the bounds on the loads split some of their ranges.
+    assert len(placement(nodes)) <= 8 * len(nodes.nodes)
 
 
 def terms(nodes):

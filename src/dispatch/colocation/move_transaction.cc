@@ -15,7 +15,7 @@ using runtime::Async;
 using runtime::Status;
 
 // Requests for other moving keys wait for a transaction, so it is short.
-constexpr size_t kMovedKeysMax = 512, kMovedBytesMax = size_t{256} << 10;
+constexpr size_t kMovedKeysMax = 256, kMovedBytesMax = size_t{256} << 10;
 
 }  // namespace
 

@@ -358,6 +358,9 @@ void GossipOfMembers::conclude_doubt(const NodeId& member) {
   ++statistics_.probes_failed;
   if (now_us() > doubt.due_us + kLatenessUs) return change_health(1);
   accuse(member);
+  // An election waits until its voters suspect the coordinator, and a round reaches only some.
+  if (liveness(member) != Liveness::suspected || others_.size() <= settings_.round_peers) return;
+  broadcast({{{member, Liveness::suspected, beliefs_.belief(member).incarnation, self_}}, {}, {}});
 }
 
 void GossipOfMembers::relay(const NodeId& requester, const GossipMessage& message) {

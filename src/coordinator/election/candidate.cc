@@ -22,6 +22,16 @@ constexpr uint64_t kProbeTimeoutUs = 1'000'000;
 // Once a majority has voted, the others get at least this long.
 constexpr uint64_t kLateVoteUs = 100'000;
 
+// Whether the candidate has missed a term whose winner has not voted. A candidate that was cut off
+// may suspect that node wrongly, and only that node has the receipts of the term before.
+bool lacks_later_winner(const std::vector<Vote>& votes) {
+  return std::ranges::any_of(votes, [&votes](const Vote& vote) {
+    const Ballot& term = vote.standing.installed.ballot;
+    return term > votes.front().standing.promised &&
+           std::ranges::count(votes, term.node, &Vote::voter) == 0;
+  });
+}
+
 }  // namespace
 
 Async<Attempt> Candidate::stand(uint64_t since_us) {
@@ -38,7 +48,8 @@ Async<Attempt> Candidate::stand(uint64_t since_us) {
     majority_since_us_ = parts_.shard.now_us();
   }
   awaits_absent_voter_ = false;
-  if (probe.granted.empty() || (patience_us != 0 && !probe.is_unanimous)) {
+  const bool are_all_ready = probe.is_unanimous && !lacks_later_winner(probe.granted);
+  if (probe.granted.empty() || (patience_us != 0 && !are_all_ready)) {
     co_return runtime::fail("a replica is not ready for another coordinator");
   }
   auto plan = plan_election(probe.granted, electorate(probe));

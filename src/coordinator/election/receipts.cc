@@ -23,7 +23,7 @@ constexpr uint64_t kQuestionWaitUs = 500'000;
 }  // namespace
 
 struct Receipts::Question {
-  NodeId from;
+  object::NodeId from;
   ReceiptRequest request;
   cluster::PeerCalls::Reply reply;
   uint64_t deadline_us = 0;
@@ -123,7 +123,7 @@ void Receipts::keep_decided(ReceiptLog log) {
   if (decided_.size() > kDecidedTermsMax) decided_.pop_back();
 }
 
-void Receipts::serve(const NodeId& from, const ReceiptRequest& request,
+void Receipts::serve(const object::NodeId& from, const ReceiptRequest& request,
                      cluster::PeerCalls::Reply reply) {
   if (request.term == parts_.state.standing().promised &&
       is_of_term({.round = request.term.round})) {

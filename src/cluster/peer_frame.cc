@@ -149,9 +149,10 @@ bool FrameReader::whole_frame(std::string_view& frame) {
 void FrameReader::complete_partial(size_t size) {
   const size_t step = std::min(size - std::min(size, partial_.size()), input_.size());
   // Doubling would copy a large frame twice more. Its length alone must not allocate much.
-  constexpr size_t kGrowth = 64;
+  constexpr size_t kGrowth = 64, kTrustedBytes = size_t{16} << 10;
   const size_t needed = partial_.size() + step;
-  if (needed > partial_.capacity()) partial_.reserve(std::min(size, kGrowth * needed));
+  if (needed > std::max(partial_.capacity(), kTrustedBytes))
+    partial_.reserve(std::min(size, kGrowth * needed));
   partial_.append(input_.substr(0, step));
   input_.remove_prefix(step);
 }

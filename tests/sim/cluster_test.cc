@@ -325,8 +325,8 @@ TEST(Cluster, ReadsOfAllReplicasSeeThroughAFlushThatOneMissed) {
     cluster.options().replicator.unacknowledged_bytes_max = 4096;
     cluster.options().replicator.catch_up_us = 3'600'000'000;
     ASSERT_NO_FATAL_FAILURE(cluster.start());
-    std::string key = "k";  // An election would repair the key of a coordinator that returns.
-    while (cluster.coordinator_of(0, key) == away) key += "k";
+    std::string key = "k";  // Elections would repair a key of the absent or the flushing node.
+    while (cluster.coordinator_of(0, key) != (away + 2) % 3) key += "k";
     ASSERT_EQ(cluster.run(0, {"SET", key, "v"}), kOk);
     cluster.world().run_for(1'000'000);
     cluster.part({away}, {(away + 1) % 3, (away + 2) % 3});

@@ -234,6 +234,7 @@ TEST_F(Election, StarvesNoWriteOfAHotKeyWithWritesOfBothKinds) {
   }
   EXPECT_TRUE(loose.has_all_replies());
   for (SimClient& client : strict) EXPECT_THAT(client.replies(), Each(StartsWith(":")));
+  cluster_.world().run_for(5 * kMs);  // The third replica gets its batch.
   expect_everywhere({{"GET", "hot"}}, {bulk(std::to_string(kWrites + 1))});
 }
 

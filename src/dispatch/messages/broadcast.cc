@@ -280,10 +280,15 @@ void Broadcast::follow_view() {
 void Broadcast::tick() {
   if (own_ != nullptr) advance_own();
   // A member may hold this node's entry back, because its link to a third node is broken.
+  // Only such members get the copies, or one failure would cost n³ probes among n nodes.
   const bool is_stalled = !pending_.empty() && now_us() > pending_.front().since_us + kStalledUs;
+  const auto is_late = [this](const object::NodeId& node) {
+    return !pending_.empty() && own_->is_lacked_by(node, pending_.front().number);
+  };
   for (auto& [id, copy] : copies_) {
     if (copy.held_since_us && now_us() > *copy.held_since_us + kHoldBackUs) give_up_order(copy);
-    const bool is_forwarding = (is_stalled || is_orphan(copy)) && copy.stream->send();
+    const bool is_forwarding =
+        is_orphan(copy) ? copy.stream->send() : is_stalled && copy.stream->send(is_late);
     if (is_forwarding || copy.held_since_us) tick_later();
     copy.stream->trim(kKeptStreamBytes);
   }

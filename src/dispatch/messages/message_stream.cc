@@ -162,7 +162,7 @@ uint64_t MessageStream::first_lacked_by(const object::NodeId& node, const Peer& 
   return number;
 }
 
-bool MessageStream::send() {
+bool MessageStream::send(const std::function<bool(const object::NodeId&)>& is_chosen) {
   bool has_work = false;
   uint64_t stable = end();
   for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
@@ -170,6 +170,7 @@ bool MessageStream::send() {
     Peer& peer = peer_of(member.id);
     stable = std::min(stable, first_lacked_by(member.id, peer));
     if (peer.delivered >= addressed_.of(member.id) || !member.responds()) continue;
+    if (is_chosen && !is_chosen(member.id)) continue;
     has_work = true;
     send_to(member.id, peer);
   }

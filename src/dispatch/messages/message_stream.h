@@ -110,7 +110,8 @@ class MessageStream {
   void trim(size_t bytes_max, uint64_t keep_from = UINT64_MAX);
 
   // Sends what the responding recipients lack. Returns false once they have everything.
-  bool send();
+  // `is_chosen` may narrow them.
+  bool send(const std::function<bool(const object::NodeId&)>& is_chosen = nullptr);
   // Counts the other members that have delivered the entry, and the responding ones that have not.
   struct Coverage {
     unsigned have = 0, lack = 0;

@@ -1,7 +1,7 @@
 """The group `counts` of peers_bench: instructions and system calls per request, of all server processes.
 
 Unlike CPU time, these counts depend little on the machine. Valgrind counts the instructions, and perf counts the
-system calls of servers that run at full speed. What idle servers need in the same time is subtracted.
+system calls of servers that run at full speed. Both include the servers' periodic work meanwhile.
 """
 
 import argparse
@@ -23,8 +23,8 @@ from peer_table import PeerTable
 
 ROWS = tuple(application_cost.CPU_ROWS)
 DEFAULT_ROWS = ("set", "set-1", "hset", "mset", "enqueue", "multi", "limiter")
-VALGRIND_SHARE = 0.05  # of a load's requests
-IDLE_S = 1
+VALGRIND_SHARE = 0.2  # of a load's requests
+CATCH_UP_S = 0.2
 
 
 class SystemCalls:
@@ -81,6 +81,7 @@ class Instructions:
 
 def fill(servers: Deployment) -> None:
     measure.fill(servers, application_loads.KEYS, len(application_loads.VALUE))
+    measure.settle(servers)
 
 
 def per_request(counter: SystemCalls | Instructions, load: application_loads.Load) -> float:
@@ -88,14 +89,10 @@ def per_request(counter: SystemCalls | Instructions, load: application_loads.Loa
 
     def work() -> None:
         requests.append(load(application_cost.entries(counter.servers)[0], counter.share))
-        time.sleep(IDLE_S)  # The replicas catch up.
+        time.sleep(CATCH_UP_S)
 
     work()
-    began = time.monotonic()
-    busy = counter.count(work)
-    busy_s = time.monotonic() - began
-    idle = counter.count(lambda: time.sleep(IDLE_S))
-    return (busy - idle * busy_s / (time.monotonic() - began - busy_s)) / requests[-1]
+    return counter.count(work) / requests[-1]
 
 
 def run(arguments: argparse.Namespace) -> int:

@@ -7,7 +7,8 @@
 namespace quorate::server {
 namespace {
 
-constexpr uint64_t kLongJournalBytes = uint64_t{64} << 20;  // of all shards
+// Each shard gets an equal share of this limit.
+constexpr uint64_t kLongJournalBytes = uint64_t{64} << 20;
 constexpr uint64_t kFinalCheckpointUs = 30'000'000;
 
 bool needs_final_checkpoint(storage::ShardStore& store) {

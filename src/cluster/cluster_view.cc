@@ -147,29 +147,59 @@ void ClusterView::make_rings(const Source& source, const ClusterView* previous) 
     ring_digest_ += placement_digest(placed);
   }
   if (mover != nullptr) ring_digest_ += placement_digest(*mover);
-  const bool same = previous != nullptr && previous->ring_digest_ == ring_digest_;
+  ring_ = ring_of(members, previous);
   std::shared_ptr<const Ring> other;
-  if (same) {
-    ring_ = previous->ring_;
-    if (previous->other_ != nullptr) other = previous->other_->ring;
-  } else {
-    ring_ = std::make_shared<const Ring>(members, configured_.replicas);
-    if (mover != nullptr) {
-      members.push_back(mover->on_ring());
-      other = std::make_shared<const Ring>(std::move(members), configured_.replicas);
-      const bool on_both =
-          mover->status == MemberStatus::handover || mover->status == MemberStatus::leaving;
-      // In these stages the ring that includes the mover is the active one.
-      if (on_both) std::swap(ring_, other);
-    }
+  if (mover != nullptr) {
+    members.push_back(mover->on_ring());
+    other = ring_of(std::move(members), previous);
+    // In these stages the ring that includes the mover is the active one.
+    if (mover->status == MemberStatus::handover || mover->status == MemberStatus::leaving)
+      std::swap(ring_, other);
   }
   set_members(source);
   set_common_list(incumbent_of(source.members));
-  groups_ = same && previous->has_one_coordinator() == has_one_coordinator()
+  mover_ = mover == nullptr ? kNobody : find(mover->id);
+  const bool has_same_ring = previous != nullptr && previous->ring_ == ring_;
+  groups_ = has_same_ring && previous->has_one_coordinator() == has_one_coordinator()
                 ? previous->groups_
                 : std::make_shared<const SlotGroups>(*ring_, has_one_coordinator());
-  mover_ = mover == nullptr ? kNobody : find(mover->id);
+  if (has_same_ring && previous->ring_digest_ == ring_digest_ && previous->mover_ == mover_ &&
+      previous->members_.size() == members_.size() && previous->common_list_ == common_list_) {
+    other_ = previous->other_;
+    layout_ = previous->layout_;
+    return;
+  }
   if (other != nullptr) set_other_ring(std::move(other));
+  set_layout();
+}
+
+// The control thread answers no probe while it builds a ring. All stages of a join need only one.
+std::shared_ptr<const Ring> ClusterView::ring_of(std::vector<RingMember> members,
+                                                 const ClusterView* previous) const {
+  std::ranges::sort(members, {}, &RingMember::id);
+  if (previous != nullptr && previous->configured_.replicas == configured_.replicas) {
+    if (previous->ring_->members() == members) return previous->ring_;
+    const auto& other = previous->other_;
+    if (other != nullptr && other->ring->members() == members) return other->ring;
+  }
+  return std::make_shared<const Ring>(std::move(members), configured_.replicas);
+}
+
+void ClusterView::set_layout() {
+  const auto have_same_lists = [this](uint16_t left, uint16_t right) {
+    return std::ranges::equal(preference_list(left), preference_list(right)) &&
+           (other_ == nullptr || std::ranges::equal(other_->list(left), other_->list(right)));
+  };
+  auto layout = std::make_shared<Layout>();
+  layout->held.resize(members_.size() + 1);
+  for (uint16_t first = 0, end = 0; first < object::kSlots; first = end) {
+    while (end < object::kSlots && have_same_lists(first, end)) ++end;
+    const Range range = layout->ranges.emplace_back(first, end);
+    for (const Place place : replicas(first)) {
+      for (const uint16_t slot : range) layout->held[place].add(slot);
+    }
+  }
+  layout_ = std::move(layout);
 }
 
 void ClusterView::set_other_ring(std::shared_ptr<const Ring> ring) {
@@ -196,11 +226,6 @@ bool ClusterView::are_in_one_group(std::span<const object::Key> keys) const {
   if (!may_discard_writes() || has_one_coordinator()) return true;
   return std::ranges::all_of(
       keys, [&](const object::Key& key) { return group_of(key.slot) == group_of(keys[0].slot); });
-}
-
-bool ClusterView::holds(uint16_t slot, Place place) const {
-  const auto of = replicas(slot);
-  return std::ranges::find(of, place) != of.end();
 }
 
 void ClusterView::set_members(const Source& source) {
@@ -253,15 +278,17 @@ void ClusterView::set_liveness(const std::function<Liveness(const NodeId&)>& liv
     return std::pair(members_[of].liveness, has_probation && members_[of].is_on_probation);
   };
   coordinated_.assign(on_ring().size(), {});
-  for (unsigned slot = 0; slot < object::kSlots; ++slot) {
-    const auto own = static_cast<uint16_t>(slot);
+  for (const Range range : ranges()) {
+    const uint16_t own = range.front();
     const auto list = preference_list(has_elections_ ? groups_->of(own).first_slot : own);
     // With few members, the other list may be shorter or longer than this one.
     const size_t missing = std::max(count_unhealthy(list), count_unhealthy(other_list(own)));
-    healthy_replicas_[slot] = static_cast<uint8_t>(list.size() - std::min(missing, list.size()));
+    const auto healthy = static_cast<uint8_t>(list.size() - std::min(missing, list.size()));
+    std::fill_n(&healthy_replicas_[own], range.size(), healthy);
     const auto best = std::ranges::min_element(list, {}, rank_of);
-    coordinators_[slot] = best == list.end() ? kNobody : *best;
-    if (best != list.end()) coordinated_[*best].add(static_cast<uint16_t>(slot));
+    std::fill_n(&coordinators_[own], range.size(), best == list.end() ? kNobody : *best);
+    if (best == list.end()) continue;
+    for (const uint16_t slot : range) coordinated_[*best].add(slot);
   }
   choose_stand_ins();
 }

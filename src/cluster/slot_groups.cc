@@ -22,6 +22,10 @@ SlotGroups::SlotGroups(const Ring& ring, bool has_one_coordinator) {
   index_of_slot_.reserve(object::kSlots);
   for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
     const auto list = ring.preference_list(slot);
+    if (slot != 0 && std::ranges::equal(list, ring.preference_list(slot - 1))) {
+      index_of_slot_.push_back(index_of_slot_.back());
+      continue;
+    }
     Replicas replicas(list.begin(), list.end());
     std::sort(replicas.begin() + (has_one_coordinator || list.empty() ? 0 : 1), replicas.end());
     const auto [at, is_new] = indexes.try_emplace(replicas, static_cast<uint16_t>(groups_.size()));
@@ -33,8 +37,9 @@ SlotGroups::SlotGroups(const Ring& ring, bool has_one_coordinator) {
       }
     }
     index_of_slot_.push_back(at->second);
-    mix_into(groups_[at->second].id, slot);
   }
+  for (uint16_t slot = 0; slot < object::kSlots; ++slot)
+    mix_into(groups_[index_of_slot_[slot]].id, slot);
   for (const Group& group : groups_) mix_into(digest_, group.id);
 }
 

@@ -250,8 +250,7 @@ bool ShardCluster::all_can_read(uint64_t format) const {
 
 // Whether this node no longer coordinates some slot that it coordinated in `before`.
 bool ShardCluster::loses_slots(const ClusterView& before) const {
-  const std::span<const object::SlotSet> slots = before.coordinated_slots();
-  return before.self() < slots.size() && !view_->self_coordinates(slots[before.self()]);
+  return !view_->self_coordinates(before.self_coordinated());
 }
 
 void ShardCluster::apply_health_changes(const ClusterView& before) {

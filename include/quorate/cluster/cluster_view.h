@@ -13,11 +13,13 @@
 // version() increases with each view that a process builds. Thread: any, since a view is immutable.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <span>
 #include <string>
 #include <vector>
@@ -216,7 +218,15 @@ class ClusterView {
   std::span<const Place> replicas(uint16_t slot) const {
     return other_ == nullptr ? preference_list(slot) : other_->replicas(slot);
   }
-  bool holds(uint16_t slot, Place place) const;
+  // The slots of which the member is one of the replicas(). kNobody has none.
+  const object::SlotSet& slots_of(Place place) const {
+    return layout_->held[std::min<size_t>(place, members_.size())];
+  }
+  bool holds(uint16_t slot, Place place) const { return slots_of(place).contains(slot); }
+  // Adjacent slots with the same lists. Every node does some work for each new view, and there are
+  // far fewer of these ranges than slots.
+  using Range = std::ranges::iota_view<uint16_t, uint16_t>;
+  std::span<const Range> ranges() const { return layout_->ranges; }
   // The number of the slot's healthy replicas. With two rings, the one with more unhealthy replicas
   // counts.
   unsigned healthy_replicas(uint16_t slot) const { return healthy_replicas_[slot]; }
@@ -226,6 +236,9 @@ class ClusterView {
   Place coordinator(uint16_t slot) const { return coordinators_[slot]; }
   bool self_coordinates(uint16_t slot) const { return coordinators_[slot] == self_; }
   bool self_coordinates(const object::SlotSet& slots) const;
+  object::SlotSet self_coordinated() const {
+    return self_ < coordinated_.size() ? coordinated_[self_] : object::SlotSet();
+  }
   // The slots that each member on the ring coordinates, by its place.
   std::span<const object::SlotSet> coordinated_slots() const { return coordinated_; }
   // Sloppy quorum with hinted handoff: returns the members that serve reads and writes of a sloppy
@@ -256,9 +269,17 @@ class ClusterView {
     }
   };
 
+  struct Layout {
+    std::vector<Range> ranges;
+    std::vector<object::SlotSet> held;  // by place, and then an empty set
+  };
+
   ClusterView() = default;
-  // Reuses the rings of `previous` if the placement has not changed.
+  // These two reuse what has not changed since `previous`.
   void make_rings(const Source& source, const ClusterView* previous);
+  std::shared_ptr<const Ring> ring_of(std::vector<RingMember> members,
+                                      const ClusterView* previous) const;
+  void set_layout();
   void set_other_ring(std::shared_ptr<const Ring> ring);
   void set_members(const Source& source);
   void set_common_list(const object::NodeId& incumbent);
@@ -280,6 +301,7 @@ class ClusterView {
   Coordinators coordinators_setting_ = kDefaultCoordinators;
   std::vector<Place> common_list_;  // empty unless has_one_coordinator()
   std::shared_ptr<const SlotGroups> groups_;
+  std::shared_ptr<const Layout> layout_;
   bool has_elections_ = false;
   Place mover_ = kNobody;
   uint64_t ring_digest_ = 0;

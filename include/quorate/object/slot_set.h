@@ -50,6 +50,13 @@ class SlotSet {
       visit(static_cast<uint16_t>(slot));
     }
   }
+  // The same for the slots of shard number `shard` of `shards`.
+  template <class Visit>
+  void for_each_of_shard(unsigned shard, unsigned shards, Visit&& visit) const {
+    for_each([&](uint16_t slot) {
+      if (slot % shards == shard) visit(slot);
+    });
+  }
 
   // gathered() keeps the slots of one shard and renumbers them consecutively from 0 (slot /
   // shards). spread() is the inverse.

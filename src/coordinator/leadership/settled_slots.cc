@@ -48,11 +48,13 @@ void SettledSlots::set_view(std::shared_ptr<const ClusterView> view) {
   };
   std::vector<bool> doubtful(view_->members().size(), true);
   if (before != nullptr) doubtful = members_in_doubt(*view_, *before);
-  for (const uint16_t slot : object::slots_of_shard(shard_, shards_)) {
+  object::SlotSet own = view_->self_coordinated();
+  if (before != nullptr) own.add(before->self_coordinated());
+  own.for_each_of_shard(shard_, shards_, [&](uint16_t slot) {
     const auto in_doubt = [&](auto place) { return doubtful[place]; };
     if (!kept(slot)) since_us_[slot] = 0;  // restart the wait: others are just learning the ring
     if (!kept(slot) || std::ranges::any_of(view_->replicas(slot), in_doubt)) unsettle(slot);
-  }
+  });
   // Wake the commands that wait for slots which another node coordinates now.
   if (!waiters_.empty()) parts_.loop.post([this] { release_waiters(); });
 }
@@ -61,19 +63,16 @@ void SettledSlots::doubt(const object::NodeId& node) {
   const ClusterView::Place of = view_ == nullptr ? ClusterView::kNobody : view_->find(node);
   if (of == ClusterView::kNobody) return;
   ++statistics_.doubts;
-  for (const uint16_t slot : object::slots_of_shard(shard_, shards_)) {
-    if (view_->holds(slot, of)) unsettle(slot);
-  }
+  view_->slots_of(of).for_each_of_shard(shard_, shards_, [this](uint16_t slot) { unsettle(slot); });
 }
 
 void SettledSlots::doubt_all(const object::SlotSet& slots) {
   if (view_ == nullptr || view_->alone()) return;
   ++statistics_.doubts;
-  for (const uint16_t slot : object::slots_of_shard(shard_, shards_)) {
-    if (!slots.contains(slot)) continue;
+  slots.for_each_of_shard(shard_, shards_, [this](uint16_t slot) {
     since_us_[slot] = 0;
     unsettle(slot);
-  }
+  });
 }
 
 void SettledSlots::unsettle(uint16_t slot) {

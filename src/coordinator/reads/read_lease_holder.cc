@@ -72,8 +72,8 @@ void ReadLeaseHolder::set_view(std::shared_ptr<const cluster::ClusterView> view)
   by_place_.assign(view_->members().size(), nullptr);
   for (auto& [grantor, lease] : leases_) lease->eligible = {};
   const storage::ShardStore::Shape& shape = parts_.store.shape();
-  for (const uint16_t slot : object::slots_of_shard(shape.shard, shape.shards)) {
-    if (!usable_ || view_->self_coordinates(slot) || !view_->holds(slot, view_->self())) continue;
+  view_->slots_of(view_->self()).for_each_of_shard(shape.shard, shape.shards, [&](uint16_t slot) {
+    if (!usable_ || view_->self_coordinates(slot)) return;
     const cluster::ClusterView::Place place = view_->coordinator(slot);
     if (by_place_[place] == nullptr) {
       auto& lease = leases_[view_->member(place).id];
@@ -82,7 +82,7 @@ void ReadLeaseHolder::set_view(std::shared_ptr<const cluster::ClusterView> view)
       by_place_[place] = lease.get();
     }
     by_place_[place]->eligible.add(slot);
-  }
+  });
   const bool new_ring = before != nullptr && before->ring_digest() != view_->ring_digest();
   for (auto& [grantor, lease] : leases_) {
     if (new_ring || lease->eligible.empty()) release(*lease);

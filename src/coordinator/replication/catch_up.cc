@@ -104,13 +104,12 @@ CatchUp::Response CatchUp::handle_round(const NodeId& from, uint64_t number) {
 // ---- pulling
 
 void CatchUp::start(const RoundRef& round) {
-  const auto self = view_->self(), other = view_->find(round->from);
-  // So it may have hints for any slot.
-  const bool stands_in = view_->conflict_policies().any_sloppy();
+  object::SlotSet shared = view_->slots_of(view_->self());
+  // With sloppy quorums, the other node may have hints for any slot.
+  if (!view_->conflict_policies().any_sloppy())
+    shared.keep(view_->slots_of(view_->find(round->from)));
   std::vector<uint16_t> slots;
-  for (const uint16_t slot : object::slots_of_shard(shard_, shards_)) {
-    if (view_->holds(slot, self) && (stands_in || view_->holds(slot, other))) slots.push_back(slot);
-  }
+  shared.for_each_of_shard(shard_, shards_, [&](uint16_t slot) { slots.push_back(slot); });
   round->slots = round->missing = slots.size();
   if (!slots.empty()) progress_.expect(slots.size());
   for (const uint16_t slot : slots) {

@@ -1,5 +1,7 @@
 #include "quorate/coordinator/replication/replica_map.h"
 
+#include <algorithm>
+#include <functional>
 #include <iterator>
 #include <map>
 #include <span>
@@ -20,10 +22,10 @@ class MapMaker {
 
   std::shared_ptr<ReplicaMap> make() {
     map_->group_of_slot.assign(object::kSlots, ReplicaMap::kNoGroup);
-    for (unsigned number = 0; number < object::kSlots; ++number) {
-      const auto slot = static_cast<uint16_t>(number);
-      const auto stand_ins = view_.stand_ins(slot);
-      if (!stand_ins.empty() && stand_ins[0] == view_.self()) add_stand_ins(slot, stand_ins);
+    for (const ClusterView::Range range : view_.ranges()) {
+      const uint16_t slot = range.front();
+      if (!view_.stand_ins(slot).empty())
+        std::ranges::for_each(range, std::bind_front(&MapMaker::add_stand_ins, this));
       if (!view_.holds(slot, view_.self())) continue;
       Sets sets{others_of(view_.preference_list(slot))};
       const auto other = view_.other_list(slot);
@@ -32,7 +34,7 @@ class MapMaker {
       if (was_replica) others_of(other);
       if (!other.empty() && !view_.has_elections()) sets.push_back(others_of(other));
       if (sets.size() == 2 && sets[0] == sets[1]) sets.pop_back();
-      map_->group_of_slot[slot] = number_of(sets);
+      std::fill_n(&map_->group_of_slot[slot], range.size(), number_of(sets));
     }
     return map_;
   }
@@ -41,7 +43,9 @@ class MapMaker {
   static constexpr Peer kNew = UINT32_MAX, kSelf = UINT32_MAX - 1;
 
   // The regular replicas are in the group, too, so that they get changes once they are healthy.
-  void add_stand_ins(uint16_t slot, std::span<const ClusterView::Place> stand_ins) {
+  void add_stand_ins(uint16_t slot) {
+    const auto stand_ins = view_.stand_ins(slot);
+    if (stand_ins.front() != view_.self()) return;
     auto& groups = map_->sloppy_group_of_slot;
     if (groups.empty()) groups.assign(object::kSlots, ReplicaMap::kNoGroup);
     std::vector<ClusterView::Place> all(stand_ins.begin(), stand_ins.end());

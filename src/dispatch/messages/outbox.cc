@@ -19,11 +19,18 @@ void Outbox::serve_peers() {
   interest_ = std::make_unique<InterestGrantor>(engine_);
 }
 
-// An empty entry introduces this node's stream to the members that have just started.
+// An empty entry introduces this node's stream to the members that have just started or returned.
+// Other views send none, because n nodes would send n² messages for each step of a join.
 void Outbox::follow_view() {
   if (broadcast_ == nullptr) return;
   broadcast_->follow_view();
-  if (is_usable()) open_bundle();
+  const auto before = std::exchange(responding_, {});
+  if (!is_usable()) return;
+  for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
+    if (member.responds()) responding_.emplace_back(member.id, member.epoch);
+  }
+  std::ranges::sort(responding_);
+  if (responding_ != before) open_bundle();
 }
 
 bool Outbox::is_usable() const {

@@ -96,7 +96,8 @@ bool Vacancies::keeps_majorities(const cluster::ClusterView& view,
   std::vector<bool> responds;
   for (const auto& node : view.members()) responds.push_back(!failed_since_us_.contains(node.id));
   const cluster::ClusterView::Place place = view.find(failed);
-  for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
+  for (const cluster::ClusterView::Range range : view.ranges()) {
+    const uint16_t slot = range.front();
     for (const auto list : {view.preference_list(slot), view.other_list(slot)}) {
       if (std::ranges::find(list, place) == list.end()) continue;
       const auto responding = std::ranges::count_if(list, [&](auto of) { return responds[of]; });

@@ -91,6 +91,7 @@ class Outbox {
   std::unique_ptr<Broadcast> broadcast_;       // null except on shard 0
   std::unique_ptr<InterestGrantor> interest_;  // likewise
   std::set<object::NodeId> behind_;
+  std::vector<std::pair<object::NodeId, uint32_t>> responding_;  // members and epochs, sorted
   uint64_t added_messages_ = 0;
   std::vector<Bundle> bundles_;
   std::deque<std::vector<Waiter>> waiters_;  // for each bundle that is on its way

@@ -231,6 +231,22 @@ TEST_F(RuleChangeFaults, ALargeListSurvivesTheCoordinatorOfItsNewSlot) {
   EXPECT_EQ(cluster_.run(survivor, {"DBSIZE"}), integer(1));
 }
 
+TEST_F(RuleChangeFaults, KeysAreCountedOnceAfterTheirMoverHasCrashed) {
+  add_jobs(100);
+  begin_change("ADD");
+  const unsigned mover = cluster_.coordinator_of(0, "{06S}"), survivor = (mover + 1) % 5;
+  ASSERT_EQ(object::Key::of("{06S}", 0, 0).slot, 0);
+  auto& engine = *cluster_.node(cluster_.coordinator_of(0, "{app:q:}")).shards()[0].engine;
+  const uint16_t slot = engine.placement().new_copy(job(1)).slot;
+  ASSERT_TRUE(
+      cluster_.world().run_until([&] { return engine.store().core().count_keys(slot) != 0; },
+                                 cluster_.world().now_us() + kSecond));
+  cluster_.crash(mover);
+  SimClient client(cluster_, survivor);
+  for (int i = 0; i < 1000 && phase_of(survivor) != PlacementPhase::stable; ++i)
+    ASSERT_EQ(client.run({"DBSIZE"}), integer(100));
+}
+
 using ColocatedRegions = ClusterSetupFixture;
 
 TEST_F(ColocatedRegions, AnEmptyOneAdoptsTheRules) {

@@ -6,6 +6,7 @@
 //   read from     returns the part that begins at this element
 //   replace part  replaces the key with its first part; an empty one removes it
 //   extend part   adds a later part
+//   get, set text read and write the move record, which is a string
 //
 //   part = where the next one begins, sized; expiry varint; siblings; elements (remote_keys.h)
 //   siblings = count, (expiry varint, value sized) …, from the oldest to the newest
@@ -99,6 +100,10 @@ void dyn_relocate_command(CommandContext& context) {
   std::string result;
   if (step == "replace" || step == "extend") {
     write_relocated_part(context.space, key, value, step == "replace");
+  } else if (step == "set") {
+    context.space.put(key, value, 0);
+  } else if (key.exists && step == "get" && key.type() == storage::ElementType::string) {
+    return context.reply.bulk(context.space.text(key, result));
   } else if (key.exists && step == "read") {
     result = read_relocated_part(context.space, key, value);
   } else if (key.exists) {

@@ -45,6 +45,11 @@ Async<runtime::Result<uint64_t>> list_unmoved(ShardEngine& engine, uint64_t curs
 
 }  // namespace
 
+KeyMover::KeyMover(ShardEngine& engine) : engine_(engine) {
+  engine.placement().set_move_completion(
+      [&engine] { return complete_interrupted_move(engine, Caller::script); });
+}
+
 // ---- what is known
 
 // A running script goes on with the old slots until all members have drained their requests.
@@ -168,7 +173,11 @@ Async<Status> KeyMover::sweep() {
     Async<Status> moving = move_keys(engine_, std::move(names), Caller::client);
     Status status = co_await moving;
     cursor = *next;
-    if (!status || cursor == 0) co_return status;
+    if (!status) co_return status;
+    if (cursor != 0) continue;
+    // The record of a move remains if all of its keys have expired.
+    Async<Status> completing = complete_interrupted_move(engine_, Caller::client);
+    co_return co_await completing;
   }
   co_return Status();  // Another node has completed the change.
 }

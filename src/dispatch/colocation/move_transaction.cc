@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/dispatch/colocation/rule_changes.h"
+#include "quorate/dispatch/engine/own_key.h"
 #include "quorate/protocol/resp/reply_reader.h"
 
 #include "dispatch/transactions/locked_commands.h"
@@ -21,15 +22,15 @@ constexpr size_t kMovedKeysMax = 256, kMovedBytesMax = size_t{256} << 10;
 
 class MoveTransaction {
  public:
-  // REQUIRES: the names outlive it.
+  // If it finds a move record, it moves the keys of that instead. REQUIRES: the names outlive it.
   MoveTransaction(ShardEngine& engine, std::span<const std::string> names, KeyMover::Caller caller)
       : engine_(engine),
         caller_(caller),
-        change_(std::to_string(engine.placement().state().change)) {
-    for (const std::string& name : names) {
-      old_copies_.push_back(engine.placement().old_copy(name));
-      moves_.push_back({old_copies_.back(), engine.placement().new_copy(name)});
-    }
+        change_(std::to_string(engine.placement().state().change)),
+        record_key_(
+            object::Key::in_slot(kMoveRecordSlot, kReplicaOffsetKey, 0, engine.hash_seed())),
+        locked_keys_{record_key_} {
+    for (const std::string& name : names) locked_keys_.push_back(add_move(name).from);
   }
 
   Async<Status> run() {
@@ -38,9 +39,9 @@ class MoveTransaction {
     if (!status) co_return status;
     for (const auto step : {&MoveTransaction::choose_keys, &MoveTransaction::copy,
                             &MoveTransaction::remove_old_copies}) {
-      if (!status || moves_.empty()) break;
       Async<Status> stepping = (this->*step)();
       status = co_await stepping;
+      if (!status || !has_work()) break;
     }
     Async<Status> ending = end(std::move(status));
     co_return co_await ending;
@@ -58,12 +59,20 @@ class MoveTransaction {
     std::string next_part = {};
   };
 
+  const Move& add_move(std::string_view name) {
+    const KeyPlacement& placement = engine_.placement();
+    moves_.push_back({placement.old_copy(name), placement.new_copy(name)});
+    return moves_.back();
+  }
+  Move on_record(std::string_view step) const { return {record_key_, record_key_, step}; }
+  bool has_work() const { return !moves_.empty() || !found_record_.empty(); }
+
   // The script lock keeps commands over all keys from seeing a key twice, or not at all.
   Async<Status> lock() {
     const bool takes_script_lock = caller_ == KeyMover::Caller::client;
     if (engine_.clustered()) {
       locks_.transaction =
-          std::make_shared<TransactionCoordinator>(engine_, old_copies_, takes_script_lock);
+          std::make_shared<TransactionCoordinator>(engine_, locked_keys_, takes_script_lock);
       Async<Status> locking = locks_.transaction->lock();
       co_return co_await locking;
     }
@@ -75,13 +84,13 @@ class MoveTransaction {
   }
 
   Async<Status> end(Status status) {
-    if (locks_.slots != nullptr) locks_.slots->end(!moves_.empty());
+    if (locks_.slots != nullptr) locks_.slots->end(has_work());
     if (locks_.transaction != nullptr) {
       Async<Outcome> ending = status ? locks_.transaction->end() : locks_.transaction->abort();
       const Outcome outcome = co_await ending;
       if (status && outcome != Outcome::done) status = runtime::fail(kKeysAreMoving);
     }
-    if (!status || moves_.empty()) co_return status;
+    if (!status || !has_work()) co_return status;
     engine_.statistics().relocated_keys += moves_.size();
     // An old copy that a power cut brought back would replace the new one.
     Async<bool> syncing = engine_.rule_changes().sync_members();
@@ -95,15 +104,31 @@ class MoveTransaction {
     if (locks_.transaction != nullptr && locks_.transaction->is_loose()) {
       co_return runtime::fail("NOQUORUM a colocation rule cannot move the keys without a majority");
     }
+    moves_.push_back(on_record("get"));
     Async<Status> measuring = run_steps(moves_, &Move::from);
     Status status = co_await measuring;
-    for (int64_t bytes = 0; status && completed_ < moves_.size(); ++completed_) {
+    found_record_ = std::move(moves_.back().value);
+    moves_.pop_back();
+    if (status && !found_record_.empty()) {
+      moves_.clear();
+      for (object::ByteReader in(found_record_); in.ok() && !in.finished();) add_move(in.sized());
+      // A record of an earlier change may name a key whose two copies are now the same.
+      std::erase_if(moves_, [](const Move& move) { return move.from.slot == move.to.slot; });
+      Async<Status> measuring_again = run_steps(moves_, &Move::from);
+      status = co_await measuring_again;
+    } else {
+      limit_bytes();
+    }
+    std::erase_if(moves_, [](const Move& move) { return move.value.empty(); });
+    co_return status;
+  }
+
+  void limit_bytes() {
+    for (int64_t bytes = 0; completed_ < moves_.size(); ++completed_) {
       bytes += object::parse_integer(moves_[completed_].value).value_or(0);
       if (completed_ != 0 && std::cmp_greater(bytes, kMovedBytesMax)) break;
     }
     moves_.resize(completed_);
-    std::erase_if(moves_, [](const Move& move) { return move.value.empty(); });
-    co_return status;
   }
 
   // Each part is committed, which proves that the transaction still holds both locks.
@@ -118,6 +143,10 @@ class MoveTransaction {
         move.step = write;
         move.next_part = object::ByteReader(move.value).sized();
       }
+      if (write == "replace") {
+        open.push_back(on_record("set"));
+        for (const Move& move : moves_) object::ByteWriter(open.back().value).sized(move.from.name);
+      }
       Async<Status> writing = run_and_commit(open, &Move::to);
       status = co_await writing;
       if (!status) co_return status;
@@ -131,8 +160,10 @@ class MoveTransaction {
     Async<bool> syncing = engine_.rule_changes().sync_members();
     const bool is_synced = co_await syncing;
     if (!is_synced) co_return runtime::fail(kKeysAreMoving);
-    for (Move& move : moves_) move = {move.from, move.to, "replace"};
-    Async<Status> removing = run_and_commit(moves_, &Move::from);
+    std::vector<Move> removals = moves_;
+    for (Move& move : removals) move = {move.from, move.to, "replace"};
+    removals.push_back(on_record("replace"));
+    Async<Status> removing = run_and_commit(removals, &Move::from);
     co_return co_await removing;
   }
 
@@ -175,7 +206,9 @@ class MoveTransaction {
   ShardEngine& engine_;
   const KeyMover::Caller caller_;
   const std::string change_;
-  std::vector<object::Key> old_copies_;
+  const object::Key record_key_;
+  std::vector<object::Key> locked_keys_;
+  std::string found_record_;
   std::vector<Move> moves_;
   LockedCommands::HeldLocks locks_;
   size_t completed_ = 0;
@@ -196,9 +229,16 @@ Async<Status> move_keys(ShardEngine& engine, KeyMover::Names names, KeyMover::Ca
     Status status = co_await running;
     if (!status) co_return status;
     rest = rest.subspan(transaction.completed());
-    count = std::min(2 * transaction.completed(), kMovedKeysMax);
+    count = std::clamp<size_t>(2 * transaction.completed(), 1, kMovedKeysMax);
   }
   co_return Status();
+}
+
+Async<Status> complete_interrupted_move(ShardEngine& engine, KeyMover::Caller caller) {
+  if (engine.placement().phase() != KeyPlacement::Phase::moving) co_return Status();
+  MoveTransaction transaction(engine, {}, caller);
+  Async<Status> running = transaction.run();
+  co_return co_await running;
 }
 
 }  // namespace quorate::redis

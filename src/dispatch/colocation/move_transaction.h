@@ -3,7 +3,7 @@
 //
 // The old copy counts for as long as it exists. A transaction locks it, replaces the new copy, and
 // removes the old one only when the new one is on disk. So it can be repeated after any failure.
-// Thread: the shard's.
+// While both copies exist, a hidden key, the *move record*, has their names. Thread: the shard's.
 #pragma once
 
 #include "quorate/dispatch/colocation/key_mover.h"
@@ -13,5 +13,8 @@ namespace quorate::redis {
 // An error is the text of a client's reply. REQUIRES: the names are distinct.
 runtime::Async<runtime::Status> move_keys(ShardEngine& engine, KeyMover::Names names,
                                           KeyMover::Caller caller);
+// Moves the keys of the move record, if there is one.
+runtime::Async<runtime::Status> complete_interrupted_move(ShardEngine& engine,
+                                                          KeyMover::Caller caller);
 
 }  // namespace quorate::redis

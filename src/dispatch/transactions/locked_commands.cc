@@ -141,6 +141,11 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
     const bool has_committed = co_await committing;
     if (!has_committed) co_return std::string(kNothingDone);
   }
+  if (any_keys_ && origin_.placement().is_changing() && is_gathered(*command.spec)) {
+    Async<runtime::Status> completing = origin_.placement().complete_move();
+    const runtime::Status status = co_await completing;
+    if (!status) co_return "-" + status.error().message + "\r\n";
+  }
   const cluster::DatabaseMap databases = origin_.databases();
   OutputBuffer reply;
   if (origin_.clustered() && is_gathered(*command.spec)) {

@@ -26,7 +26,7 @@ class KeyMover {
     script,  // It is running, and holds the script lock or all slots of a lone node.
   };
 
-  explicit KeyMover(ShardEngine& engine) : engine_(engine) {}
+  explicit KeyMover(ShardEngine& engine);
 
   // Whether the caller may use the key without prepare().
   bool is_usable(const object::Key& key, Caller caller);

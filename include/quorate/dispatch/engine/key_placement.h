@@ -3,11 +3,14 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string_view>
+#include <utility>
 
 #include "quorate/cluster/colocation.h"
 #include "quorate/dispatch/engine/request.h"
 #include "quorate/object/key.h"
+#include "quorate/runtime/async.h"
 
 namespace quorate::redis {
 
@@ -55,6 +58,12 @@ class KeyPlacement {
     return state_.change != 0 && names_obsolete_key(request);
   }
 
+  // A command over all keys calls complete_move() first, because an interrupted move leaves two
+  // copies of some keys. REQUIRES: the caller holds the script lock.
+  using MoveCompletion = std::function<runtime::Async<runtime::Status>()>;
+  void set_move_completion(MoveCompletion completion) { move_completion_ = std::move(completion); }
+  runtime::Async<runtime::Status> complete_move() const { return move_completion_(); }
+
  private:
   bool names_obsolete_key(const Request& request) const;
 
@@ -62,6 +71,7 @@ class KeyPlacement {
   bool has_rules_ = false;  // before or after the present change
   Phase phase_ = Phase::stable;
   cluster::Colocation state_;
+  MoveCompletion move_completion_;
 };
 
 }  // namespace quorate::redis

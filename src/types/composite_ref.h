@@ -45,6 +45,15 @@ class CompositeRef : public coordinator::CollectionRef {
 
   // ---- REQUIRES: the key exists
 
+  // Calls change(the part, or "" if there is none), and writes its result unless that is empty.
+  // REQUIRES: the result does not view the key.
+  template <class Change>
+  void update(std::string_view name, Change&& change) {
+    storage::WriteTarget at = space_.locate(key_, id_of(name));
+    std::string scratch;
+    const auto changed = change(at.before ? space_.text_of({at.element, *at.before}, scratch) : "");
+    if (!changed.empty()) space_.put_located(key_, std::move(at), changed);
+  }
   // The rank of the first part that is not less than `name`.
   size_t rank_of(std::string_view name) { return tree().rank_of(tree().place_of(id_of(name))); }
   std::string_view name_at(size_t rank) const { return name_of(tree().at(rank)); }

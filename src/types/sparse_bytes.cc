@@ -63,16 +63,6 @@ char* SparseBytes::change(size_t offset) {
   return &piece.bytes[offset % kPieceBytes];
 }
 
-bool SparseBytes::set_bit(size_t bit) {
-  Buffered& piece = buffer(bit / 8 / kPieceBytes);
-  char& byte = piece.bytes[bit / 8 % kPieceBytes];
-  const auto mask = static_cast<char>(1 << bit % 8);
-  if ((byte & mask) != 0) return false;
-  piece.has_changed = true;
-  byte |= mask;
-  return true;
-}
-
 std::vector<size_t> SparseBytes::changed() const {
   std::vector<size_t> numbers;
   numbers.reserve(buffered_.size());
@@ -108,18 +98,16 @@ std::string SparseBytes::copy(size_t offset, size_t size) {
 }
 
 void SparseBytes::assign(size_t offset, std::string_view bytes) {
-  flush();
   while (!bytes.empty()) {
-    Piece piece;
-    std::copy_n(stored(offset / kPieceBytes), kPieceBytes, piece.begin());
-    char* const first = &piece[offset % kPieceBytes];
-    const std::string_view old = std::string_view(first, piece.end()).substr(0, bytes.size());
-    if (!bytes.starts_with(old)) {
-      bytes.copy(first, old.size());
-      value_->put(name_of(offset / kPieceBytes), {piece.data(), kPieceBytes});
-    }
-    offset += old.size();
-    bytes.remove_prefix(old.size());
+    const std::string_view part = bytes.substr(0, kPieceBytes - offset % kPieceBytes);
+    update(offset / kPieceBytes, [&](Piece& piece) {
+      char* const first = &piece[offset % kPieceBytes];
+      if (std::string_view(first, part.size()) == part) return false;
+      part.copy(first, part.size());
+      return true;
+    });
+    offset += part.size();
+    bytes.remove_prefix(part.size());
   }
 }
 

@@ -40,9 +40,16 @@ class SparseBytes {
   // call.
   std::string_view read(size_t offset);
   char* change(size_t offset);
-  // Returns whether the bit was clear.
-  bool set_bit(size_t bit);
-  size_t buffered_pieces() const { return buffered_.size(); }
+  // Calls change(Piece&), and writes the piece at once if it returns true. This flushes first.
+  template <class Change>
+  void update(size_t number, Change&& change) {
+    if (!buffered_.empty()) flush();
+    Piece piece{};
+    value_->update(name_of(number), [&](std::string_view bytes) {
+      if (bytes.size() == kPieceBytes) bytes.copy(piece.data(), kPieceBytes);
+      return std::string_view(piece.data(), change(piece) ? kPieceBytes : 0);
+    });
+  }
   // The ascending numbers of the pieces that flush() would write.
   std::vector<size_t> changed() const;
   void flush();

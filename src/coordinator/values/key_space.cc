@@ -87,6 +87,24 @@ std::string_view KeySpace::text_of(const storage::ElementView& element,
   return scratch;
 }
 
+std::vector<std::string> KeySpace::siblings_to_copy(const storage::ElementView& element) const {
+  std::vector<std::string> older;
+  const bool is_of_stream =
+      storage::Collection::type_of(element.id) == storage::ElementType::stream;
+  if (element.state.form != Form::encoded || !is_of_stream) return older;
+  const object::Object versions = storage::object_of(element.state);
+  const auto siblings = object::read_siblings(versions, actors_);
+  for (size_t i = siblings.size(); i > 1; --i) older.emplace_back(siblings[i - 1].bytes.view());
+  return older;
+}
+
+void KeySpace::copy_element(KeyRef& ref, std::string_view id, std::string_view payload,
+                            uint64_t expiry_ms, bool is_sibling) {
+  if (expiry_ms != 0 && expiry_ms <= due_ms()) return;
+  if (!is_sibling || !ref.exists) return note_element(ref, id, payload, expiry_ms);
+  refresh(ref, store_.objects().add_sibling(ref.key, ref.entry, id, payload));
+}
+
 void KeySpace::add_listener(KeyListener& listener) {
   store_.subscribe(storage::StoreEvent::loss, *this);
   listeners_.push_back(&listener);
@@ -137,12 +155,13 @@ void KeySpace::copy(const KeyRef& from, KeyRef& to) {
     return notify(to.key);
   }
   visit(from, [&](const storage::ElementView& element) {
-    const uint64_t own_expiry_ms = element.state.expiry_ms;
-    if (own_expiry_ms == 0 || own_expiry_ms > due_ms()) {
-      put_element(to, element.id, text_of(element, scratch), own_expiry_ms);
-    }
+    bool is_sibling = false;
+    for (const std::string& older : siblings_to_copy(element))
+      copy_element(to, element.id, older, 0, std::exchange(is_sibling, true));
+    copy_element(to, element.id, text_of(element, scratch), element.state.expiry_ms, is_sibling);
     return true;
   });
+  if (to.exists) notify(to.key);
   if (expiry_ms != 0 && to.exists) set_expiry(to, expiry_ms);
 }
 
@@ -361,6 +380,18 @@ void KeySpace::put_element(KeyRef& ref, std::string_view id, std::string_view pa
   notify(ref.key);
 }
 
+storage::WriteTarget KeySpace::locate(KeyRef& ref, std::string_view id) {
+  const storage::Collection* const stored = ref.entry->collection();
+  if (stored != nullptr && stored->shadows() != 0) [[unlikely]]
+    refresh(ref, store_.collections().remove_shadows(ref.key, ref.entry));
+  return store_.core().target(ref.key, ref.entry, id);
+}
+
+void KeySpace::put_located(KeyRef& ref, storage::WriteTarget at, std::string_view payload) {
+  element_written(ref, store_.write(std::move(at), {Form::raw, 0, payload}));
+  notify(ref.key);
+}
+
 void KeySpace::put_root(KeyRef& ref, std::string_view id, std::string_view payload) {
   if (!store_.replicated() && (!ref.exists || ref.expiry_ms() == 0) &&
       payload.size() < storage::PackedCollection::kDocumentBytesMax) {
@@ -445,11 +476,23 @@ void KeySpace::remove_run(KeyRef& ref, size_t first, size_t count) {
   // Elements are removed in portions, so that a backlog on disk is never in memory all at once.
   // Each portion is removed back to front, because a block shifts the elements after a removed one.
   constexpr size_t kPortion = 1024;
-  for (size_t left = count; left > 0; left -= ids.size()) {
-    ids.clear();
-    collect(first, first + std::min(left, kPortion));
-    for (const std::string& id : ids | std::views::reverse) remove_element(ref, id);
+  std::string id;
+  for (size_t left = count; left > 0; left -= std::min(left, kPortion)) {
+    for (size_t i = std::min(left, kPortion); i > 0; --i) remove_at(ref, first + i - 1, id);
   }
+}
+
+// A search by rank compares no ids. `id` is a buffer. REQUIRES: another element remains.
+void KeySpace::remove_at(KeyRef& ref, size_t rank, std::string& id) {
+  storage::ElementPlace place = elements(ref).tree().place_at(rank);
+  const storage::ElementView element = place.element();
+  id = element.id;
+  if (ref.entry->collection() == nullptr || element.state.form != Form::raw)
+    return remove_element(ref, id);
+  place.found = true;
+  refresh(ref,
+          store_.write({ref.key, ref.entry, id, element.state, nullptr, place}, storage::kNoValue));
+  notify(ref.key);
 }
 
 void KeySpace::forget_element(KeyRef& ref, std::string_view id) {

@@ -113,9 +113,13 @@ std::string list_elements(coordinator::KeySpace& space, const storage::Collectio
     for (size_t i = 0; i < block.size(); ++i) {
       const storage::ElementView element = block.at(i);
       if (!elements.is_shown(element)) continue;
-      out.sized(element.id);
-      out.varint(element.state.expiry_ms);
-      out.sized(space.text_of(element, scratch));
+      const auto list = [&](std::string_view value) {
+        out.sized(element.id);
+        out.varint(element.state.expiry_ms);
+        out.sized(value);
+      };
+      std::ranges::for_each(space.siblings_to_copy(element), list);
+      list(space.text_of(element, scratch));
     }
     return true;
   });
@@ -124,9 +128,9 @@ std::string list_elements(coordinator::KeySpace& space, const storage::Collectio
 
 void add_listed_elements(coordinator::KeySpace& space, std::string_view listed, uint64_t expiry_ms,
                          coordinator::KeyRef& to) {
+  std::string_view previous;  // Siblings repeat the id.
   visit_elements(listed, [&](std::string_view id, uint64_t own_expiry_ms, std::string_view value) {
-    if (own_expiry_ms == 0 || own_expiry_ms > space.due_ms())
-      space.note_element(to, id, value, own_expiry_ms);
+    space.copy_element(to, id, value, own_expiry_ms, std::exchange(previous, id) == id);
   });
   if (to.exists && to.expiry_ms() != expiry_ms) space.set_expiry(to, expiry_ms);
 }

@@ -156,6 +156,14 @@ Entry* ObjectWriter::put_beside(const object::Key& key, Entry* before, const New
   });
 }
 
+Entry* ObjectWriter::add_sibling(const object::Key& key, Entry* before, std::string_view id,
+                                 std::string_view payload) {
+  WriteTarget at = core_.target(key, before, id);
+  return change_object(at, [&](const auto& /*object*/, object::Dot dot, object::Hlc hlc) {
+    return object::write_string({}, dot, hlc, object::Blob::make(payload), 0);
+  });
+}
+
 Entry* ObjectWriter::remove_seen(const object::Key& key, Entry* before,
                                  const object::CausalContext& seen) {
   if (!is_visible(before)) return before;

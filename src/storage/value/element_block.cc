@@ -207,9 +207,17 @@ ElementBlock::Packed ElementBlock::pack(std::span<const ElementView> elements, s
 
 bool ElementBlock::overwrite(size_t index, const ElementView& element) {
   const ElementEncoder writing(packed(), element);
-  const bool fits = writing.bytes() == element_bytes(index);
-  if (fits) writing.write(data() + offset(index));
-  return fits;
+  const size_t end = end_of(index), new_end = offset(index) + writing.bytes();
+  if (new_end != end) {
+    if (bytes() - end + new_end > std::min(kBytesMax, sizeof(ElementBlock) + capacity_))
+      return false;
+    std::memmove(data() + new_end, data() + end, used_ - end);
+    const auto growth = static_cast<uint32_t>(new_end - end);  // modulo 2^32
+    used_ += growth;
+    for (size_t i = count_ - 1; i > index; --i) slot(i) += growth;
+  }
+  writing.write(data() + offset(index));
+  return true;
 }
 
 void ElementBlock::erase(size_t index) {
@@ -239,12 +247,6 @@ ElementView ElementBlock::at(size_t index) const {
   Unpacker in(data() + offset(index));
   read_element(in, packed(), element);
   return element;
-}
-
-std::string_view ElementBlock::id(size_t index) const {
-  Unpacker in(data() + offset(index));
-  in.byte();
-  return in.sized();
 }
 
 size_t ElementBlock::find_tag(size_t index, uint16_t tag) const {

@@ -25,6 +25,19 @@ const ElementBlock& first_leaf(const void* node, unsigned height) {
   return *static_cast<const ElementBlock*>(node);
 }
 
+// The same as left < right. Most ids have one or two words, for which memcmp() is slow.
+inline bool sorts_before(std::string_view left, std::string_view right) {
+  constexpr size_t kWord = sizeof(uint64_t);
+  const size_t common = std::min(left.size(), right.size());
+  if (common < kWord || common > 4 * kWord) return left < right;
+  for (size_t at = 0;; at = std::min(at + kWord, common - kWord)) {
+    const auto of_left = object::get_big_endian<uint64_t>(&left[at]);
+    const auto of_right = object::get_big_endian<uint64_t>(&right[at]);
+    if (of_left != of_right) return of_left < of_right;
+    if (at + kWord == common) return left.size() < right.size();
+  }
+}
+
 // Returns the first index in [begin, end) that is not `is_lower`, or `end`. Queues and streams are
 // used at their ends, so those are tried first.
 template <class Index, class IsLower>
@@ -45,7 +58,7 @@ Index search_from_ends(Index begin, Index end, const IsLower& is_lower) {
 size_t lower_bound(const ElementBlock& leaf, std::string_view id) {
   return search_from_ends<size_t>(0, leaf.size(), [&](size_t index) {
     const std::string_view here = leaf.id(index);
-    return is_ordered(here) && here < id;
+    return is_ordered(here) && sorts_before(here, id);
   });
 }
 
@@ -92,7 +105,7 @@ unsigned ElementTree::child_for(const ElementBranch& branch, unsigned height,
     const ElementBlock& leaf = first_leaf(branch.at[child], height - 1);
     if (!is_ordered(point.id)) return first_of(leaf) <= point;
     const std::string_view first = leaf.id(0);
-    return is_ordered(first) && first <= point.id;
+    return is_ordered(first) && !sorts_before(point.id, first);
   };
   return search_from_ends(1U, last + 1, begins_before) - 1;
 }

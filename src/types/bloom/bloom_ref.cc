@@ -12,6 +12,13 @@ namespace {
 
 constexpr size_t kLayerRankBytes = 3, kLayerIdBytes = 7;
 
+// Returns whether the bit was clear.
+bool set_filter_bit(char& byte, uint64_t bit) {
+  const char before = byte;
+  byte |= static_cast<char>(1 << bit % 8);
+  return byte != before;
+}
+
 }  // namespace
 
 BloomRef::BloomRef(coordinator::KeySpace& space, const coordinator::KeyRef& key)
@@ -107,7 +114,7 @@ std::vector<BloomRef::Added> BloomRef::add(std::span<const std::string_view> ite
 // first to set some bit, so the results are those of adding one item after the other.
 void BloomRef::add_to_last_layer(std::span<const std::string_view> items,
                                  std::vector<Added>& results) {
-  constexpr size_t kBufferedPiecesMax = 16, kBitsPerPiece = 8 * SparseBytes::kPieceBytes;
+  constexpr size_t kBitsPerPiece = 8 * SparseBytes::kPieceBytes;
   const BloomLayer& layer = shape_.layers.back();
   std::vector<uint64_t> probes;  // a bit's number above the number of its item
   probes.reserve(items.size() * layer.hashes);
@@ -120,32 +127,42 @@ void BloomRef::add_to_last_layer(std::span<const std::string_view> items,
   boost::sort::pdqsort_branchless(probes.begin(), probes.end());
   results.resize(results.size() + items.size(), Added::was_present);
   const std::span<Added> own = std::span(results).last(items.size());
-  SparseBytes& bits = layers_.back().bits;
-  size_t piece = 0;
-  for (const uint64_t probe : probes) {
-    const size_t bit = probe >> 32;
-    const bool is_next_piece = std::exchange(piece, bit / kBitsPerPiece) != bit / kBitsPerPiece;
-    if (is_next_piece && bits.buffered_pieces() >= kBufferedPiecesMax) bits.flush();
-    if (bits.set_bit(bit)) own[static_cast<uint32_t>(probe)] = Added::yes;
+  for (auto probe = probes.begin(); probe != probes.end();) {
+    const size_t number = (*probe >> 32) / kBitsPerPiece;
+    layers_.back().bits.update(number, [&](SparseBytes::Piece& piece) {
+      bool has_changed = false;
+      for (; probe != probes.end() && (*probe >> 32) / kBitsPerPiece == number; ++probe) {
+        const size_t bit = (*probe >> 32) % kBitsPerPiece;
+        if (!set_filter_bit(piece[bit / 8], bit)) continue;
+        own[static_cast<uint32_t>(*probe)] = Added::yes;
+        has_changed = true;
+      }
+      return has_changed;
+    });
   }
-  bits.flush();
   count_items(static_cast<uint64_t>(std::ranges::count(own, Added::yes)));
 }
 
 void BloomRef::set_bits(const BloomHash& hash) {
   const BloomLayer& layer = shape_.layers.back();
   SparseBytes& bits = layers_.back().bits;
-  for (uint64_t number = 0; number < layer.hashes; ++number) bits.set_bit(hash.bit(layer, number));
+  for (uint64_t number = 0; number < layer.hashes; ++number) {
+    const uint64_t bit = hash.bit(layer, number);
+    char byte = bits.read(bit / 8).front();
+    if (set_filter_bit(byte, bit)) *bits.change(bit / 8) = byte;
+  }
 }
 
 void BloomRef::count_items(uint64_t added) {
   if (added == 0) return;
   shape_.layers.back().items += added;
-  std::string name = 'l' + layers_.back().id, scratch, total;
+  std::string name = 'l' + layers_.back().id;
   append_sortable(name, counting_writer(parts_.space()));
-  const uint64_t before = object::ByteReader(parts_.part(name, scratch).value_or("")).varint();
-  object::ByteWriter(total).varint(before + added);
-  parts_.put(name, total);
+  parts_.update(name, [added](std::string_view before) {
+    std::string total;
+    object::ByteWriter(total).varint(object::ByteReader(before).varint() + added);
+    return total;
+  });
 }
 
 }  // namespace quorate::redis

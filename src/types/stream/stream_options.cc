@@ -211,7 +211,7 @@ uint64_t in_whole_nodes(StreamRef& stream, uint64_t length, uint64_t excess,
   if (excess == length) return excess;
   std::string scratch;
   const uint64_t in_node = node_entries(stream.first_fields(scratch), settings);
-  const uint64_t gone = stream.head().entries_added - length;
+  const uint64_t gone = stream.entries_added() - length;
   return excess - std::min(excess, (gone + excess) % in_node);
 }
 

@@ -102,6 +102,7 @@ uint64_t StreamRef::version() {
 StreamHead StreamRef::head() { return joined<StreamHead>({&kHead, 1}).value_or(StreamHead()); }
 
 void StreamRef::set_head(const StreamHead& head) {
+  entries_added_ = head.entries_added;
   put_metadata(std::string_view(&kHead, 1), head.encode());
 }
 

@@ -92,6 +92,12 @@ class KeySpace final : private storage::StoreSubscriber {
   std::string_view text(const storage::EntryState& state, std::string& scratch) const;
   // The same for an element of any type. It joins the siblings of a bit set.
   std::string_view text_of(const storage::ElementView& element, std::string& scratch) const;
+  // A copy of an element has text_of(), preceded by these older siblings, from the oldest on. Only
+  // a stream needs any, because it joins the versions of its metadata.
+  std::vector<std::string> siblings_to_copy(const storage::ElementView& element) const;
+  // Like note_element(), but if `is_sibling`, the element keeps its other values.
+  void copy_element(KeyRef& ref, std::string_view id, std::string_view payload, uint64_t expiry_ms,
+                    bool is_sibling);
 
   // These two read a string that is stored in pieces (string_pieces.h).
   uint64_t size_of_pieces(const storage::Collection& pieces) const;
@@ -138,6 +144,10 @@ class KeySpace final : private storage::StoreSubscriber {
   std::optional<storage::EntryState> element(const KeyRef& ref, std::string_view id) const;
   void put_element(KeyRef& ref, std::string_view id, std::string_view payload, uint64_t expiry_ms);
   void remove_element(KeyRef& ref, std::string_view id);
+  // These two read and then write an element with one search. The target views `ref` and `id`, and
+  // is valid until the key changes. REQUIRES: the key exists, and its elements have no expiry.
+  storage::WriteTarget locate(KeyRef& ref, std::string_view id);
+  void put_located(KeyRef& ref, storage::WriteTarget at, std::string_view payload);
   // Replaces all elements of a composite value with its root. The key keeps its expiry.
   void put_root(KeyRef& ref, std::string_view id, std::string_view payload);
   // These two do not undo a concurrent removal of the element. REQUIRES: the element exists.
@@ -208,6 +218,7 @@ class KeySpace final : private storage::StoreSubscriber {
   void refresh(KeyRef& ref, storage::Entry* entry) const;
   void element_written(KeyRef& ref, storage::Entry* entry);
   void repeat_expiry(KeyRef& ref);
+  void remove_at(KeyRef& ref, size_t rank, std::string& id);
   void remove_if_expired(KeyRef& ref);
   void join_unless_seen(KeyRef& ref, const object::CausalContext& seen);
   void remove_element_if_expired(KeyRef& ref, std::string_view id);

@@ -31,6 +31,9 @@ class ObjectWriter {
   Entry* put_beside(const object::Key& key, Entry* before, const NewValue& value,
                     const object::CausalContext& seen);
   Entry* remove_seen(const object::Key& key, Entry* before, const object::CausalContext& seen);
+  // Adds a sibling to an element. REQUIRES: the element exists.
+  Entry* add_sibling(const object::Key& key, Entry* before, std::string_view id,
+                     std::string_view payload);
 
   // Changes the expiry of an element, or with a payload its value, by an amendment
   // (object/version.h). REQUIRES: the element exists, and the store is replicated.

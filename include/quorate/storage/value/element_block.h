@@ -40,7 +40,7 @@ class ElementBlock {
   // take less than 64 KiB.
   static ElementBlock* append(ElementBlock* block, const ElementView& element, uint16_t tag);
   // Overwrites the element at `index`, which has the same id. Returns false and changes nothing if
-  // the encoded sizes differ. REQUIRES: the element does not point into the block.
+  // the block has no room for it. REQUIRES: the element does not point into the block.
   bool overwrite(size_t index, const ElementView& element);
   void erase(size_t index);
   // Puts the last element before the one at `index`. REQUIRES: bytes() <= kBytesMax.
@@ -53,7 +53,12 @@ class ElementBlock {
   size_t size() const { return count_; }
   // The results of at() and id() are valid until the block changes.
   ElementView at(size_t index) const;
-  std::string_view id(size_t index) const;
+  std::string_view id(size_t index) const {
+    const char* const size = data() + offset(index) + 1;  // a varint after the flags
+    if (*size < 0) [[unlikely]]
+      return at(index).id;
+    return {size + 1, static_cast<size_t>(*size)};
+  }
   // Returns the index of the element, or size() if it is not found.
   size_t find(std::string_view id, uint16_t tag) const;
 

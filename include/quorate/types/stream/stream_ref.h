@@ -65,6 +65,8 @@ class StreamRef : public coordinator::CollectionRef {
       : CollectionRef(space, key, kType) {}
 
   StreamHead head();
+  // The same as head().entries_added, without a search after set_head().
+  uint64_t entries_added() { return entries_added_ ? *entries_added_ : head().entries_added; }
   void set_head(const StreamHead& head);
   size_t length() const;
   // Returns a number that changes with the entries and the expiry, but not with the consumer
@@ -235,6 +237,8 @@ class StreamRef : public coordinator::CollectionRef {
       if (!visit(name, space_.text(element.state, scratch))) return;
     } while (tree.move(place, way));
   }
+
+  std::optional<uint64_t> entries_added_;
 };
 
 }  // namespace quorate::redis

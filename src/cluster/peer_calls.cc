@@ -42,7 +42,7 @@ void PeerCalls::serve(PeerService service, Service handler) {
 }
 
 bool PeerCalls::send(const NodeId& to, Type type, uint64_t id, std::string_view service,
-                     std::string_view body) {
+                     object::SplicedBytes body) {
   head_.clear();
   object::ByteWriter writer(head_);
   writer.fixed64(id);
@@ -58,18 +58,20 @@ void PeerCalls::call(const NodeId& to, PeerService service, std::string_view bod
   call_in_parts(to, service, body, timeout, nullptr, std::move(done));
 }
 
-void PeerCalls::call_in_parts(const NodeId& to, PeerService service, std::string_view body,
+void PeerCalls::call_in_parts(const NodeId& to, PeerService service, object::SplicedBytes body,
                               CallTimeout timeout, OnPart on_part, Done done) {
   if (peers_[to].detour) [[unlikely]] {
     if (const auto via = choose_relay(to)) {
-      return relay(*via, to, service, body, timeout, std::move(done), std::move(on_part));
+      std::string whole;
+      body.append_to(whole);
+      return relay(*via, to, service, whole, timeout, std::move(done), std::move(on_part));
     }
   }
   send_request(to, to, service, body, timeout, std::move(done), std::move(on_part));
 }
 
 void PeerCalls::send_request(const NodeId& to, const NodeId& about, PeerService service,
-                             std::string_view body, CallTimeout timeout, Done done,
+                             object::SplicedBytes body, CallTimeout timeout, Done done,
                              OnPart on_part) {
   const uint64_t id = next_id_++;
   const char of = static_cast<char>(service);

@@ -76,19 +76,19 @@ uint64_t PeerLinks::large_frame_bytes(const NodeId& node) const {
   return bytes;
 }
 
-bool PeerLinks::send(const NodeId& to, uint8_t type, std::string_view head, std::string_view rest,
-                     Need need) {
+bool PeerLinks::send(const NodeId& to, uint8_t type, std::string_view head,
+                     object::SplicedBytes rest, Need need) {
   Route* const route = connect(to, need);
   if (route == nullptr) return false;
   if (route->link != nullptr && route->link->ready()) {
     const SendResult result =
-        route->link->send(type, [&](std::string& out) { out.append(head).append(rest); }, need);
+        route->link->send(type, [&](std::string& out) { rest.append_to(out.append(head)); }, need);
     if (result == SendResult::queued) {
       schedule_write(to, *route->link);
       return true;
     }
   } else if (route->waiting_bytes + head.size() + rest.size() <= settings_.waiting_bytes_max) {
-    route->waiting.emplace_back(type, std::string(head).append(rest));
+    rest.append_to(route->waiting.emplace_back(type, head).second);
     route->waiting_bytes += head.size() + rest.size();
     return true;
   }

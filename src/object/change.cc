@@ -31,6 +31,10 @@ constexpr std::size_t kHeadBytesMax = 1 + 8 + 8 * PlaceWriter::kVarintBytesMax;
 
 bool is_translated(ChangeKind kind) { return kind >= ChangeKind::delta; }
 
+bool has_shared_value(const Change& change) {
+  return change.kind == ChangeKind::raw && change.payload.size() >= ChangeWriter::kSharedBytesMin;
+}
+
 uint32_t location_of(const Change& change) {
   return is_flush(change.kind) ? change.db : key_location(change.key, change.db, change.slot);
 }
@@ -148,11 +152,11 @@ void ChangeWriter::add(const Change& change) {
   if (change.expiry_ms != 0) kind |= kChangeHasExpiry;
   if (!change.superseded.empty()) kind |= kChangeHasSuperseded;
   if (!change.element.empty()) kind |= kChangeHasElement;
-  const bool is_raw = change.kind == ChangeKind::raw;
+  const bool shares = has_shared_value(change), copies = change.kind == ChangeKind::raw && !shares;
   last_begin_ = body_.size();
   const std::size_t bytes_max = kHeadBytesMax + change.key.size() + change.element.size() +
                                 change.superseded.size() * 2 * PlaceWriter::kVarintBytesMax +
-                                (is_raw ? change.payload.size() : 0);
+                                (copies ? change.payload.size() : 0);
   body_.resize_and_overwrite(last_begin_ + bytes_max, [&](char* body, std::size_t /*size*/) {
     PlaceWriter out(body + last_begin_);
     const auto sized = [&out](std::string_view bytes) {
@@ -172,9 +176,11 @@ void ChangeWriter::add(const Change& change) {
     if (!change.element.empty()) sized(change.element);
     if (!change.superseded.empty()) out.varint(change.superseded.size());
     for (const Dot superseded : change.superseded) dot(superseded);
-    if (is_raw) sized(change.payload);
+    if (copies) sized(change.payload);
+    if (shares) out.varint(change.payload.size());
     return static_cast<std::size_t>(out.end() - body);
   });
+  if (shares) return share(Blob::make(change.payload));
   if (is_translated(change.kind)) return add_translated(change);
   if (change.kind == ChangeKind::counter) {
     ByteWriter out(body_);
@@ -184,9 +190,18 @@ void ChangeWriter::add(const Change& change) {
 }
 
 void ChangeWriter::add_like(const ChangeWriter& other, const Change& change) {
+  if (empty() && other.last_begin_ == 0) {
+    for (const ActorId actor : other.named_) index_of(actor);
+  }
   if (named_ != other.named_) return add(change);
   last_begin_ = body_.size();
   body_.append(other.body_, other.last_begin_);
+  if (has_shared_value(change)) share(other.splices_.back().value);
+}
+
+void ChangeWriter::share(BlobRef value) {
+  shared_bytes_ += value.size();
+  splices_.push_back({body_.size(), std::move(value)});
 }
 
 void ChangeWriter::add_translated(const Change& change) {
@@ -224,9 +239,19 @@ void ChangeWriter::finish(std::string& out) {
     write_actor(writer, *actor);
     index_of_[static_cast<std::size_t>(handle)] = 0;
   }
-  writer.raw(body_);
   named_.clear();
+  SplicedBytes(body_, splices_).append_to(out);
   body_.clear();
+  splices_.clear();
+  shared_bytes_ = 0;
+}
+
+std::vector<Splice> ChangeWriter::finish_spliced(std::string& out) {
+  std::vector<Splice> splices = std::exchange(splices_, {});
+  const std::size_t body_bytes = body_.size();
+  finish(out);
+  for (Splice& splice : splices) splice.offset += out.size() - body_bytes;
+  return splices;
 }
 
 runtime::Result<ChangeReader> ChangeReader::open(std::string_view batch) {

@@ -72,6 +72,25 @@ TEST_F(ChangeTest, ACopiedChangeIsEncodedAsIfItWereAdded) {
   }
 }
 
+TEST_F(ChangeTest, WritersShareLargeStrings) {
+  const std::string large(ChangeWriter::kSharedBytesMin, 'x');
+  const std::vector changes{raw_change("a", large), raw_change("b", "small"),
+                            raw_change("c", large)};
+  ChangeWriter first(here_), second(here_);
+  for (const Change& change : changes) {
+    first.add(change);
+    second.add_like(first, change);
+  }
+  EXPECT_GT(second.bytes(), 2 * large.size());
+  std::string own = "head", other, whole;
+  const auto splices = second.finish_spliced(own), of_first = first.finish_spliced(other);
+  ASSERT_EQ(splices.size(), 2U);
+  EXPECT_EQ(splices[0].value.view().data(), of_first[0].value.view().data());
+  SplicedBytes(own, splices).append_to(whole);
+  EXPECT_EQ(whole, "head" + batch_of(changes));
+  EXPECT_EQ(second.bytes(), 0U);
+}
+
 TEST_F(ChangeTest, EveryKindArrivesInTheHandlesOfTheReceiver) {
   const Dot old[] = {{b, 1}, {a, 6}, {a, 900}};
   std::vector<Change> sent;

@@ -168,7 +168,7 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   // Like call(). `on_part` gets those parts of the response that arrive before `done` is called. A
   // part may be lost although the rest arrives.
   using OnPart = std::function<void(std::string_view part)>;
-  void call_in_parts(const object::NodeId& to, PeerService service, std::string_view body,
+  void call_in_parts(const object::NodeId& to, PeerService service, object::SplicedBytes body,
                      CallTimeout timeout, OnPart on_part, Done done);
   // Calls a service of this node on behalf of another region. `done` may be called at once.
   void call_locally(PeerService service, std::string_view body, uint64_t timeout_us, Done done);
@@ -219,7 +219,7 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   void on_incoming_reset(const object::NodeId& node) override;
 
   void send_request(const object::NodeId& to, const object::NodeId& about, PeerService service,
-                    std::string_view body, CallTimeout timeout, Done done,
+                    object::SplicedBytes body, CallTimeout timeout, Done done,
                     OnPart on_part = nullptr);
   std::optional<object::NodeId> choose_relay(const object::NodeId& node);
   void relay(const object::NodeId& via, const object::NodeId& to, PeerService service,
@@ -234,7 +234,7 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   void respond(const object::NodeId& to, uint64_t id, std::string_view body);
   // `service` is the service byte of a request, and empty for other types.
   bool send(const object::NodeId& to, Type type, uint64_t id, std::string_view service,
-            std::string_view body);
+            object::SplicedBytes body);
   void receive_part(uint64_t id, std::string_view part);
   void finish(uint64_t id, Response result);
   void expire_calls();

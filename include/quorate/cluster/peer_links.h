@@ -24,6 +24,7 @@
 #include "quorate/cluster/member.h"
 #include "quorate/cluster/node_id.h"
 #include "quorate/cluster/peer_link.h"
+#include "quorate/object/spliced_bytes.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/runtime/random.h"
@@ -99,7 +100,7 @@ class PeerLinks final : private PeerLinkOwner {
 
   // Queues a message whose body is `head` followed by `rest`. Returns false if it was dropped.
   bool send(const object::NodeId& to, uint8_t type, std::string_view head,
-            std::string_view rest = {}, Need need = Need::retryable);
+            object::SplicedBytes rest = {}, Need need = Need::retryable);
   // Calls `run` once the connection to the node is ready and has less than kFreeBytes queued, which
   // may be at once. The callbacks for one node run in order. If the connection fails or closes
   // first, `run` is destroyed without being called. This is flow control for large transfers: they

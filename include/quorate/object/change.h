@@ -47,6 +47,7 @@
 #include "quorate/object/key.h"
 #include "quorate/object/object.h"
 #include "quorate/object/range_state.h"
+#include "quorate/object/spliced_bytes.h"
 #include "quorate/runtime/error.h"
 
 namespace quorate::object {
@@ -119,6 +120,9 @@ Change range_change(const Key& key, Dot dot, Hlc hlc, const RangeState& state,
 
 class ChangeWriter {
  public:
+  // Writers share a string of at least this size.
+  static constexpr std::size_t kSharedBytesMin = std::size_t{8} << 10;
+
   // `actors` resolves the handles in the changes. It must outlive the writer, and may grow.
   explicit ChangeWriter(const ActorTable& actors) : actors_(actors) {}
 
@@ -129,19 +133,24 @@ class ChangeWriter {
 
   [[nodiscard]] bool empty() const { return body_.empty(); }
   // The number of bytes that finish() will append, not counting the short list of actors.
-  [[nodiscard]] std::size_t bytes() const { return body_.size(); }
+  [[nodiscard]] std::size_t bytes() const { return body_.size() + shared_bytes_; }
 
   // Appends the batch to `out` and starts an empty one, which reuses the buffers.
   void finish(std::string& out);
+  // The same, but the large strings are returned as splices of `out`.
+  [[nodiscard]] std::vector<Splice> finish_spliced(std::string& out);
 
  private:
   uint64_t index_of(ActorId actor);
   void add_translated(const Change& change);
+  void share(BlobRef value);
 
   const ActorTable& actors_;
   std::vector<ActorId> named_;      // by index
   std::vector<uint32_t> index_of_;  // by handle: its index + 1, or 0 if not in the batch
   std::string body_, scratch_;
+  std::vector<Splice> splices_;  // of body_
+  std::size_t shared_bytes_ = 0;
   std::size_t last_begin_ = 0;  // the offset of the last change in body_
 };
 

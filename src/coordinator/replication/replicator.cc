@@ -218,15 +218,15 @@ void Replicator::queue_turn(PeerIndex index, Message message) {
   ChangeMessage head{.is_copy = true, .batch = {}};
   if (tracker_.holds_lease(index)) head.stamp = leases_->stamp(peer.id, turn);
   encode_head(head, message.body);
-  peer.changes.finish(message.body);
+  message.splices = peer.changes.finish_spliced(message.body);
   constexpr size_t kPooledDivisor = 8;
   memory_->set_bytes_max(std::min(MessageMemory::kBytesMax, memory_share() / kPooledDivisor));
   memory_->fit(message.body);
   if (peer.is_probing()) return memory_->give_back(std::move(message.body));
   QUORATE_ASSERT(peer.queue.empty() || peer.queue.back().turn < turn);
-  peer.queued_bytes += message.body.size();
-  peer.queued_weight += weight_of(message.body.size());
-  const bool too_long = message.body.size() > kChangeMessageBytesMax;
+  peer.queued_bytes += message.bytes().size();
+  peer.queued_weight += weight_of(message.bytes().size());
+  const bool too_long = message.bytes().size() > kChangeMessageBytesMax;
   peer.queue.push_back(std::move(message));
   peer.progress.set_first_unacknowledged(peer.queue.front().turn);
   const size_t bytes_max =
@@ -251,10 +251,11 @@ void Replicator::send_message(PeerIndex index, Message& message) {
   message.state = Message::State::in_flight;
   message.terms.update(message.body);
   const auto service = message.terms.empty() ? PeerService::replicate : PeerService::replicate_turn;
-  parts_.calls.call(peers_[index]->id, service, message.body, settings_.response_timeout_us,
-                    [this, index, turn = message.turn](cluster::PeerCalls::Response response) {
-                      on_response(index, turn, response);
-                    });
+  parts_.calls.call_in_parts(
+      peers_[index]->id, service, message.bytes(), settings_.response_timeout_us, nullptr,
+      [this, index, turn = message.turn](cluster::PeerCalls::Response response) {
+        on_response(index, turn, response);
+      });
 }
 
 void Replicator::on_response(PeerIndex index, uint64_t turn,
@@ -313,8 +314,8 @@ void Replicator::acknowledged(PeerIndex index, Message& message) {
   uint64_t up_to = 0;
   while (!peer.queue.empty() && peer.queue.front().state == Message::State::acknowledged) {
     up_to = peer.queue.front().turn;
-    peer.queued_bytes -= peer.queue.front().body.size();
-    peer.queued_weight -= weight_of(peer.queue.front().body.size());
+    peer.queued_bytes -= peer.queue.front().bytes().size();
+    peer.queued_weight -= weight_of(peer.queue.front().bytes().size());
     memory_->give_back(std::move(peer.queue.front().body));
     peer.queue.pop_front();
   }

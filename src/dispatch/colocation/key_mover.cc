@@ -94,6 +94,11 @@ Async<Status> KeyMover::prepare(std::span<const object::Key> keys, Caller caller
   return prepare_names({names.begin(), names.end()}, caller);
 }
 
+Async<Status> KeyMover::prepare_call(const Request& call) {
+  if (is_gathered(*call.spec)) return complete_interrupted_move(engine_, Caller::script);
+  return prepare(call.keys, Caller::script);
+}
+
 Async<Status> KeyMover::prepare_names(Names names, Caller caller) {
   const KeyPlacement& placement = engine_.placement();
   const runtime::Clock& clock = engine_.loop().clock();

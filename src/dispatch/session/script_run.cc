@@ -343,9 +343,7 @@ Async<std::string> ScriptRun::call_elsewhere() {
   const Request& call = call_.request(0);
   if (engine_.placement().is_changing()) {
     if (transaction_ == nullptr) note(Effects::irrevocable);  // The move uses the script's lock.
-    auto preparing = is_gathered(*call.spec)
-                         ? engine_.placement().complete_move()
-                         : engine_.key_mover().prepare(call.keys, KeyMover::Caller::script);
+    auto preparing = engine_.key_mover().prepare_call(call);
     const runtime::Status prepared = co_await preparing;
     if (!prepared && transaction_ != nullptr) transaction_->refuse_commit();
     if (!prepared) co_return "-" + prepared.error().message + "\r\n";

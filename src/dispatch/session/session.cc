@@ -168,7 +168,8 @@ std::span<char> Session::read_buffer() {
   if (input_.size() < wanted) {
     const size_t doubled = std::max(wanted, input_.size() * 2);
     const size_t needed = std::max(wanted, parser_.needed());
-    input_.resize(parser_.needed() == 0 ? doubled : std::min(doubled, needed));
+    const size_t size = parser_.needed() == 0 ? doubled : std::min(doubled, needed);
+    input_.resize_and_overwrite(size, [size](char* /*bytes*/, size_t /*room*/) { return size; });
   }
   return {input_.data() + input_end_, input_.size() - input_end_};
 }

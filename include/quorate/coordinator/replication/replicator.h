@@ -234,6 +234,9 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
     State state = State::queued;
     uint64_t overtaken_us = 0;  // when another replica acknowledged the turn, or 0
     TurnTerms terms = {};
+    std::vector<object::Splice> splices = {};  // of the body
+
+    object::SplicedBytes bytes() const { return {body, splices}; }
   };
   // The sending side of replication to one other node.
   struct Peer {

@@ -33,6 +33,8 @@ class KeyMover {
   // Ends when it may use these keys, whose slots it must then compute again. A client also waits
   // while the rules are closed. An error is the text of the client's reply.
   runtime::Async<runtime::Status> prepare(std::span<const object::Key> keys, Caller caller);
+  // The same for a call of a script, which may be about all keys.
+  runtime::Async<runtime::Status> prepare_call(const Request& call);
   // Moves the keys of a pipelined request together with those of the next prepare().
   void expect(std::span<const object::Key> keys);
   // Moves all keys that remain. REQUIRES: the keys are moving.

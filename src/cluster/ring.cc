@@ -36,6 +36,11 @@ class Walk {
   };
   // Returns the member with that rank in the walk, or null if there are not that many.
   const Stop* stop(const TokenRing& ring, size_t rank) {
+    return rank < stops_.size() ? &stops_[rank] : walk_to(ring, rank);
+  }
+
+ private:
+  [[gnu::noinline]] const Stop* walk_to(const TokenRing& ring, size_t rank) {
     while (stops_.size() <= rank) {
       if (tokens_left_ == 0) return nullptr;
       const Place member = ring[next_token_].member;
@@ -47,7 +52,6 @@ class Walk {
     return &stops_[rank];
   }
 
- private:
   std::vector<Stop> stops_;
   size_t next_token_;
   size_t tokens_left_;

@@ -97,14 +97,14 @@ class UvTimer final : public Timer {
   }
 
  private:
-  // Frequent periodic timers fire at multiples of their periods, so that they share their wake-ups.
+  // A periodic timer fires at the nearest multiple of its period or of 100 ms, so that timers share
+  // their wake-ups.
   static void fire(uv_timer_t* handle) {
-    constexpr uint64_t kAlignedMsMax = 100;
     const uint64_t period_ms = uv_timer_get_repeat(handle);
-    if (period_ms != 0 && period_ms <= kAlignedMsMax) {
-      const uint64_t half_ms = period_ms / 2;
+    const uint64_t grid_ms = std::min<uint64_t>(period_ms, 100), half_ms = grid_ms / 2;
+    if (period_ms != 0 && period_ms % grid_ms == 0) {
       uv_timer_start(handle, &fire,
-                     period_ms + half_ms - (uv_now(handle->loop) + half_ms) % period_ms, period_ms);
+                     period_ms + half_ms - (uv_now(handle->loop) + half_ms) % grid_ms, period_ms);
     }
     OwnedHandle<uv_timer_t>::of(handle)->task();
   }

@@ -146,6 +146,7 @@ bool SlotSweep::has_tombstones(uint16_t slot, Threshold threshold) const {
   const auto& shape = store_.shape();
   uint64_t entries = 0, live = 0;
   for (unsigned db = 0; db < shape.databases; ++db) {
+    if (!store_.table().has_database(static_cast<uint16_t>(db))) continue;
     const storage::SlotCounts& counts = store_.table().counts(static_cast<uint16_t>(db), slot);
     entries += counts.resident + counts.cold;
     live += counts.live;

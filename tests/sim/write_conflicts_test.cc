@@ -79,6 +79,10 @@ constexpr WriteConflict kWriteConflicts[] = {
     {"SADD K a; EXPIREAT K 4000000009", "EXPIREAT K 4000000000", "SADD K b", "EXPIRETIME K",
      "4000000000"},
     // Streams
+    {"XADD K 1 v 0", "XADD K 9 v a", "XADD K 5 v b",
+     "COPY K copy REPLACE; XADD copy 9-* v c; DEL copy", "1 9-1 1"},
+    {"XADD K 1 v 0", "XADD K 5 v b", "XADD K 9 v a",
+     "COPY K copy REPLACE; XADD copy 9-* v c; DEL copy", "1 9-1 1"},
     {"XADD K 1 v 0", "XADD K 8 v a; XADD K 9 v a; XDEL K 8", "XADD K 5 v b", "XINFO STREAM K",
      "length 3 radix-tree-keys 1 radix-tree-nodes 2 last-generated-id 9-0 max-deleted-entry-id 8-0 "
      "entries-added 4 recorded-first-entry-id 1-0 idmp-duration 100 idmp-maxsize 100 pids-tracked "

@@ -17,6 +17,7 @@ option(QUORATE_MUTANTS "Compile in the deliberate bugs of runtime/mutants.h, for
 option(QUORATE_UNITY "Use unity builds, which make a full build faster" OFF)
 option(QUORATE_PROTECTED_MODE "The default of the protected-mode directive" ON)
 option(QUORATE_LTO "Build the server with link-time optimisation (GCC)" OFF)
+set(QUORATE_PROFILE "" CACHE STRING "The step of profile-guided optimization (GCC): generate or use")
 # units:   the unit tests, the simulator, and the fuzzers on their seed corpora
 # threads: the tests for ThreadSanitizer, which run several threads
 # clients: the tests of redis-compat/, which start real server processes

@@ -63,6 +63,14 @@ if(QUORATE_LTO)
   target_compile_options(quorate_flags INTERFACE -flto=auto)
   target_link_options(quorate_flags INTERFACE -flto=auto)
 endif()
+if(QUORATE_PROFILE STREQUAL generate)
+  target_compile_options(quorate_flags INTERFACE -fprofile-generate -Wno-error)
+  target_link_options(quorate_flags INTERFACE -fprofile-generate)
+elseif(QUORATE_PROFILE STREQUAL use)
+  # Threads race for the counters, hence the correction. Code that the workload does not reach is optimized as usual,
+  # and not for size. Each profile leads to other inlining, and so to other warnings.
+  target_compile_options(quorate_flags INTERFACE -fprofile-use -fprofile-correction -fprofile-partial-training -Wno-error)
+endif()
 if(QUORATE_SANITIZE)
   target_compile_options(quorate_flags INTERFACE -fsanitize=${QUORATE_SANITIZE}
     -fno-sanitize-recover=all)

@@ -2,7 +2,8 @@
 # folders that are not on the path of a request.
 
 find_program(QUORATE_CCACHE ccache)
-if(QUORATE_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
+# An instrumented object has the absolute path of its profile, and no two profiles are the same.
+if(QUORATE_CCACHE AND NOT QUORATE_PROFILE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   # The base directory lets clones in different places share the cache. Without the sloppiness, ccache does not cache
   # what uses a precompiled header.
   set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1

@@ -14,9 +14,10 @@ COPY cmake cmake
 COPY conf conf
 COPY include include
 COPY src src
+COPY scripts/build-optimized scripts/
+COPY redis-compat/*.py redis-compat/
 # In a container the network decides who may connect.
-RUN cmake --preset package -DQUORATE_PROTECTED_MODE=OFF \
-    && cmake --build --preset package --target quorate-server \
+RUN scripts/build-optimized -DQUORATE_PROTECTED_MODE=OFF \
     && strip --strip-debug build/package/quorate-server
 
 FROM ${BASE}

@@ -79,10 +79,6 @@ constexpr WriteConflict kWriteConflicts[] = {
     {"SADD K a; EXPIREAT K 4000000009", "EXPIREAT K 4000000000", "SADD K b", "EXPIRETIME K",
      "4000000000"},
     // Streams
-    {"XADD K 1 v 0", "XADD K 9 v a", "XADD K 5 v b",
-     "COPY K copy REPLACE; XADD copy 9-* v c; DEL copy", "1 9-1 1"},
-    {"XADD K 1 v 0", "XADD K 5 v b", "XADD K 9 v a",
-     "COPY K copy REPLACE; XADD copy 9-* v c; DEL copy", "1 9-1 1"},
     {"XADD K 1 v 0", "XADD K 8 v a; XADD K 9 v a; XDEL K 8", "XADD K 5 v b", "XINFO STREAM K",
      "length 3 radix-tree-keys 1 radix-tree-nodes 2 last-generated-id 9-0 max-deleted-entry-id 8-0 "
      "entries-added 4 recorded-first-entry-id 1-0 idmp-duration 100 idmp-maxsize 100 pids-tracked "
@@ -173,6 +169,17 @@ TEST_P(WriteConflicts, MergeAsDocumented) {
           << "node " << node << ": " << each.first_side << " / " << each.second_side;
     }
   }
+}
+
+TEST_P(WriteConflicts, ACopiedOrMovedStreamKeepsTheLastIdOfBothSides) {
+  isolate(0);
+  run(0, "XADD K 9 v older");
+  cluster_.world().run_for(kSecondUs);
+  run(1, "XADD K 5 v newer");
+  cluster_.heal();
+  cluster_.world().run_for(15 * kSecondUs);
+  EXPECT_EQ(run(1, "COPY K {key}2; XADD {key}2 9-* v c"), "1 9-1");
+  EXPECT_EQ(run(1, "DYN.COLOCATE ADD tag=key; XADD K 9-* v c"), "OK 9-1");
 }
 
 TEST_P(WriteConflicts, AnExpiredCollectionIsRemovedOnceAllReplicasAreBack) {

@@ -199,7 +199,7 @@ TEST_F(DiskFaultHistories, LoseOnlyASuffixOfEachGroupInBlackoutsOfFiveNodes) {
                                 .duration_us = 30 * kSecond,
                                 .disks = blackouts,
                                 .policy = kEverysec},
-                               8);
+                               16);
 }
 
 class RareBranches : public FailoverHistories {};

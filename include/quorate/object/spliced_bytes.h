@@ -23,6 +23,7 @@ class SplicedBytes {
   SplicedBytes() = default;
   // REQUIRES: the offsets ascend, and are at most the size of `own`.
   template <std::convertible_to<std::string_view> Bytes>
+  // NOLINTNEXTLINE(google-explicit-constructor): it converts like std::string_view.
   SplicedBytes(const Bytes& own, std::span<const Splice> splices = {})
       : own_(own), splices_(splices), size_(own_.size()) {
     for (const Splice& splice : splices) size_ += splice.value.size();

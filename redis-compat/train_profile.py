@@ -13,6 +13,7 @@ from application_loads import DEPTH, VALUE, repeated
 from cluster import Cluster
 from server import Server
 
+FAILED_LOADS_MAX = 3
 N = "__rand_int__"
 KEY = f"key:{N}"
 COMMANDS = (
@@ -34,12 +35,16 @@ LOADS = (
 
 
 def train(nodes: Sequence[Server], share: float) -> None:
+    failures = 0
     for load in LOADS:
         for node in nodes:
             try:
                 load(node, share)
             except (subprocess.CalledProcessError, RuntimeError) as error:
-                # A timeout on a busy machine must not fail the build. A crash is noticed when the node stops.
+                # A few timeouts on a busy machine do no harm. More would leave hot paths out of the profile.
+                failures += 1
+                if failures > FAILED_LOADS_MAX:
+                    raise
                 print(f"a load ended early: {error}", file=sys.stderr)
 
 

@@ -49,6 +49,20 @@ TEST_F(DirectWrites, HoldBackLaterRepliesAndFailWithoutAQuorum) {
   EXPECT_THAT(reader.replies(), testing::ElementsAre(testing::Ne(redis::bulk("2"))));
 }
 
+TEST_F(DirectWrites, DoNotFailTheReadsOfOtherClientsIfTheyAreDiscarded) {
+  SimClient writer(cluster_, coordinator_), reader(cluster_, coordinator_);
+  ASSERT_EQ(writer.run({"HSET", "hash", "field", "committed"}), redis::integer(1));
+  for (const unsigned replica : {quick_, slow_}) cluster_.block(coordinator_, replica);
+  writer.send({{"HSET", "hash", "field", "discarded"}});
+  cluster_.world().run_for(5 * kMs);
+  reader.send({{"HGET", "hash", "field"}, {"HLEN", "hash"}});
+  cluster_.world().run_for(5 * kMs);
+  cluster_.pause(coordinator_, 2 * kSecond);
+  cluster_.world().run_for(1900 * kMs);
+  cluster_.heal();
+  EXPECT_THAT(reader.replies(), testing::ElementsAre(redis::bulk("committed"), redis::integer(1)));
+}
+
 TEST_F(DirectWrites, GoToTheThirdReplicaAtOnceWhenTheSecondIsLate) {
   SimClient client(cluster_, coordinator_);
   const uint64_t usual_us = increment(client, 500);

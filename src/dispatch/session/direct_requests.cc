@@ -30,6 +30,11 @@ bool DirectRequests::admits(const Request& request) {
   return std::ranges::all_of(request.keys, passes) && (!needs_lease || is_leased(request));
 }
 
+bool DirectRequests::may_need_retry(const Request& request) const {
+  return !request.spec->may_write() && !runs_script(*request.spec) &&
+         may_read_uncommitted(engine_, request);
+}
+
 bool DirectRequests::is_leased(const Request& request) const {
   const coordinator::Admission& admission = engine_.shard_cluster()->admission();
   return std::ranges::all_of(request.keys, [&](const object::Key& key) {

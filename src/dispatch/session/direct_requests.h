@@ -28,6 +28,9 @@ class DirectRequests {
 
   // REQUIRES: the keys are of this shard and of one group.
   bool admits(const Request& request);
+  // Whether it is a read that may see a write which then misses its quorum. Only a batch can repeat
+  // such a read.
+  bool may_need_retry(const Request& request) const;
   // REQUIRES: admits() has just returned true, and end_turn() follows in this turn.
   Outcome run(Session& session, const Request& request, PendingReply& place,
               std::function<Finish()> defer);

@@ -390,6 +390,9 @@ bool RequestRouter::run_directly(const Request& request) {
   }
   DirectRequests& direct = engine_.sessions().direct_requests();
   if (!direct.admits(request)) return false;
+  const bool has_only_reads =
+      uncommitted_.requests == 0 && request.successors != Successors::writes;
+  if (has_only_reads && direct.may_need_retry(request)) return false;
   std::function<Finish()> defer;
   if (runs_script(*request.spec)) {
     defer = [this, &request] { return defer_script(request); };

@@ -301,12 +301,24 @@ void RoutedBatch::prefetch_places() const {
 
 // `ending` is that of the batch for its last reply, and `complete` for the others.
 void RoutedBatch::replied(size_t i, std::string_view reply, BatchEnding ending) {
+  if (!unfinished_.empty()) [[unlikely]]
+    return unfinished_.push_back({i, BatchEnding::skipped});
+  if (reply.starts_with(kMayBeDone) && may_repeat_from(i)) [[unlikely]]
+    return unfinished_.push_back({i, BatchEnding::refused, reply});
   if (ending <= BatchEnding::skipped) [[likely]]
     return finish(i, reply);
   const cluster::ClusterView& view = origin_.cluster().view();
   const bool lacks_quorum = view.healthy_replicas(items_[i].slot) < view.quorum().write;
   if (lacks_quorum && reply.starts_with("-NOQUORUM ")) return finish(i, reply);
   unfinished_.push_back({i, ending, reply});
+}
+
+// A read that has seen a write which then missed its quorum can run again. The later reads run
+// again with it, because they must not show an older state.
+bool RoutedBatch::may_repeat_from(size_t first) const {
+  const auto only_reads = [](const Item& item) { return !item.changes && !item.runs_scripts; };
+  return !has_successor_ &&
+         std::all_of(items_.rbegin(), items_.rend() - static_cast<ptrdiff_t>(first), only_reads);
 }
 
 void RoutedBatch::finish(size_t i, std::string_view reply) {

@@ -140,6 +140,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   void log_large_reply(const Item& item, size_t bytes);
   void prefetch_places() const;
   void replied(size_t i, std::string_view reply, BatchEnding ending);
+  bool may_repeat_from(size_t first) const;
   void finish(size_t i, std::string_view reply);
   void skip_from(size_t first);
   // `run` is null if the requests went to another node.

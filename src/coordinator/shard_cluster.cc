@@ -186,7 +186,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   }
   linked_ = view_->regions().is_linked();
   store.set_keeps_tombstones(!alone_ || linked_);
-  store.core().set_sends_expiring_totals(!alone_ && view_->has_recovery());
+  store.core().set_sends_newest_changes(!alone_ && view_->has_recovery());
   store.removals().set_clock_check(view_->clock());
   coordinator_.set_alone(alone_);
   coordinator_.keys().set_has_elections(view_->may_discard_writes());

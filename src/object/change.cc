@@ -23,13 +23,14 @@ constexpr uint8_t kChangeHasExpiry = 0x08;
 constexpr uint8_t kChangeHasSuperseded = 0x10;
 constexpr uint8_t kChangeIsRange = 0x20;  // in place of a kind
 constexpr uint8_t kChangeHasElement = 0x40;
+constexpr uint8_t kChangeIsTrim = kChangeIsRange | kChangeHasSuperseded | kChangeHasElement;
 constexpr uint8_t kChangeBits =
     kChangeKindMask | kChangeHasExpiry | kChangeHasSuperseded | kChangeHasElement;
 constexpr std::size_t kMinDotBytes = 2;
 // Kind, hlc, and db, actor, n, expiry, three sizes and a count, each at its longest.
 constexpr std::size_t kHeadBytesMax = 1 + 8 + 8 * PlaceWriter::kVarintBytesMax;
 
-bool is_translated(ChangeKind kind) { return kind >= ChangeKind::delta; }
+bool is_translated(ChangeKind kind) { return !is_simple(kind); }
 
 bool has_shared_value(const Change& change) {
   return change.kind == ChangeKind::raw && change.payload.size() >= ChangeWriter::kSharedBytesMin;
@@ -67,6 +68,8 @@ bool read_head(ByteReader& in, std::span<const ActorId> handles, Change& change)
   change.kind = static_cast<ChangeKind>(first & kChangeKindMask);
   if (first == kChangeIsRange) {
     change.kind = ChangeKind::range;
+  } else if (first == kChangeIsTrim) {
+    change.kind = ChangeKind::trim;
   } else if ((first & ~kChangeBits) != 0) {
     in.reject();
   }
@@ -81,7 +84,8 @@ bool read_head(ByteReader& in, std::span<const ActorId> handles, Change& change)
   change.key = in.sized();
   if ((first & kChangeHasElement) != 0) {
     change.element = in.sized();
-    if (change.element.empty() || change.kind >= ChangeKind::state) in.reject();
+    const bool may_have_element = is_simple(change.kind) || change.kind == ChangeKind::delta;
+    if (change.element.empty() || !may_have_element) in.reject();
   }
   change.slot = slot_at(location, change.key);
   if ((location != change.db && location != location_of(change)) || change.hlc > kMaxHlc)
@@ -114,7 +118,7 @@ runtime::Result<Delta> delta_of(const Change& change) {
   QUORATE_ASSERT(!is_flush(change.kind) && change.kind != ChangeKind::range);
   if (is_translated(change.kind)) return Delta::decode(change.payload);
   Delta delta;
-  if (change.kind == ChangeKind::remove) {
+  if (change.kind == ChangeKind::remove || change.kind == ChangeKind::trim) {
     delta.remove(change.dot);
   } else {
     delta.write("", version_of(change));
@@ -148,11 +152,13 @@ uint64_t ChangeWriter::index_of(ActorId actor) {
 
 void ChangeWriter::add(const Change& change) {
   unsigned kind =
-      change.kind == ChangeKind::range ? kChangeIsRange : static_cast<uint8_t>(change.kind);
+      change.kind >= ChangeKind::range ? kChangeIsRange : static_cast<uint8_t>(change.kind);
   if (change.expiry_ms != 0) kind |= kChangeHasExpiry;
   if (!change.superseded.empty()) kind |= kChangeHasSuperseded;
   if (!change.element.empty()) kind |= kChangeHasElement;
-  const bool shares = has_shared_value(change), copies = change.kind == ChangeKind::raw && !shares;
+  const bool shares = has_shared_value(change);
+  const bool copies =
+      (change.kind == ChangeKind::raw && !shares) || change.kind == ChangeKind::trim;
   last_begin_ = body_.size();
   const std::size_t bytes_max = kHeadBytesMax + change.key.size() + change.element.size() +
                                 change.superseded.size() * 2 * PlaceWriter::kVarintBytesMax +

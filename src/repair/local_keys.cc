@@ -47,7 +47,7 @@ bool brings_dots_of(const object::CausalContext& context, const object::Change& 
              return std::ranges::any_of(of.versions, is_new, &object::Version::dot);
            });
   }
-  if (change.kind <= object::ChangeKind::remove) return is_new(change.dot);
+  if (object::is_simple(change.kind)) return is_new(change.dot);
   const auto delta = object::delta_of(change);
   return delta && !clocks.covers(change.slot, delta->dots.without(delta->dots.without(context)));
 }

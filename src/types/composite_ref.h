@@ -13,6 +13,7 @@
 
 #include "quorate/coordinator/values/collection_ref.h"
 #include "quorate/object/codec.h"
+#include "quorate/storage/store/element_editor.h"
 
 namespace quorate::redis {
 
@@ -49,10 +50,25 @@ class CompositeRef : public coordinator::CollectionRef {
   // REQUIRES: the result does not view the key.
   template <class Change>
   void update(std::string_view name, Change&& change) {
-    storage::WriteTarget at = space_.locate(key_, id_of(name));
-    std::string scratch;
-    const auto changed = change(at.before ? space_.text_of({at.element, *at.before}, scratch) : "");
-    if (!changed.empty()) space_.put_located(key_, std::move(at), changed);
+    update_together([&] {
+      const std::string_view id = id_of(name);
+      const std::optional<storage::EntryState>& before = editor_->read(id);
+      std::string scratch;
+      const auto changed = change(before ? space_.text_of({id, *before}, scratch) : "");
+      if (!changed.empty()) editor_->write(changed);
+    });
+  }
+  // Calls updates(), whose calls of update() share a journal record. REQUIRES: it changes the key
+  // in no other way, and does not read it otherwise after the first of them.
+  template <class Updates>
+  void update_together(Updates&& updates) {
+    if (editor_ != nullptr) return updates();
+    space_.begin_edits(key_);
+    storage::ElementEditor editor(space_.store(), key_.key, key_.entry);
+    editor_ = &editor;
+    updates();
+    editor_ = nullptr;
+    space_.end_edits(key_, editor.finish());
   }
   // The rank of the first part that is not less than `name`.
   size_t rank_of(std::string_view name) { return tree().rank_of(tree().place_of(id_of(name))); }
@@ -96,6 +112,8 @@ class CompositeRef : public coordinator::CollectionRef {
 
  private:
   const storage::ElementTree& tree() const { return elements().tree(); }
+
+  storage::ElementEditor* editor_ = nullptr;  // during update_together()
 };
 
 }  // namespace quorate::redis

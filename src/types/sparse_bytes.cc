@@ -74,8 +74,15 @@ std::vector<size_t> SparseBytes::changed() const {
 }
 
 void SparseBytes::flush() {
-  for (const size_t number : changed())
-    value_->put(name_of(number), {find(number)->bytes.data(), kPieceBytes});
+  const std::vector<size_t> numbers = changed();
+  const auto write_pieces = [&] {
+    for (const size_t number : numbers) {
+      value_->update(name_of(number), [&](std::string_view /*before*/) {
+        return std::string_view(find(number)->bytes.data(), kPieceBytes);
+      });
+    }
+  };
+  if (!numbers.empty()) value_->update_together(write_pieces);
   buffered_.clear();
   if (!places_.empty()) places_ = {};
 }

@@ -70,7 +70,9 @@ void apply_change(KeyStates& states, const Change& change) {
     case storage::RecordType::commit:
     case storage::RecordType::election:
     case storage::RecordType::range:
-      std::abort();  // not written by a lone node, or no change
+    case storage::RecordType::trim:
+    case storage::RecordType::patch:
+      std::abort();  // not written by these workloads on a lone node, or no change
   }
 }
 
@@ -108,7 +110,9 @@ void KeyModel::apply(unsigned shard, size_t index, const Change& change) {
     case storage::RecordType::commit:
     case storage::RecordType::election:
     case storage::RecordType::range:
-      std::abort();  // not written by a lone node, or no change
+    case storage::RecordType::trim:
+    case storage::RecordType::patch:
+      std::abort();  // not written by these workloads on a lone node, or no change
   }
 }
 

@@ -22,13 +22,17 @@
 //            of them. It uses no new dot; `dot` is one that the payload covers.
 //   range    The payload is RangeState::encode(). It uses no new dot; `dot` and `hlc` are those of
 //            the key's last change. Releases before 0.12.1 reject it.
+//   trim     A removal of several ordered elements, whose ids lie between `element` and the
+//   payload,
+//            both included. `superseded` has their dots in the order of the ids. It needs data
+//            format 12.
 // The dots in `superseded` belong to the same key and differ from the change's own dot. A raw,
-// counter or remove change supersedes exactly those dots.
+// counter, remove or trim change supersedes exactly those dots.
 //
 // A batch begins with the list of its actors, and its dots refer to them by index, because actor
 // handles are local to a node (dot.h). The receiver interns the actors, and persists the new ones,
-// before it decodes the changes. Only the kinds from `delta` on need their payload re-encoded to
-// translate handles. A key's slot is sent only if the key is colocated (key.h).
+// before it decodes the changes. Only the kinds from `delta` to `range` need their payload
+// re-encoded to translate handles. A key's slot is sent only if the key is colocated (key.h).
 //
 // Thread: values. Errors: the reader rejects anything that the writer cannot produce, and checks
 // every length. See docs/internals/merging.md.
@@ -61,11 +65,16 @@ enum class ChangeKind : uint8_t {
   flush,
   flushes,
   whole,
-  range
+  range,
+  trim
 };
 
 constexpr bool is_flush(ChangeKind kind) {
   return kind == ChangeKind::flush || kind == ChangeKind::flushes;
+}
+// Whether the change is fully described by its dot, the dots that it supersedes, and a plain value.
+constexpr bool is_simple(ChangeKind kind) {
+  return kind <= ChangeKind::remove || kind == ChangeKind::trim;
 }
 constexpr bool is_state(ChangeKind kind) {
   return kind == ChangeKind::state || kind == ChangeKind::whole;
@@ -83,7 +92,8 @@ struct Change {
   uint64_t since = 0;      // for counter (baseline.h)
   std::string_view key{};  // empty for flushes
   // If this is not empty, the change affects only this element of the key, and its delta describes
-  // an object whose only element has the empty id. It is always empty for states and flushes.
+  // an object whose only element has the empty id. It is always empty for states and flushes. A
+  // trim affects further elements.
   std::string_view element{};
   std::string_view payload{};
   std::span<const Dot> superseded{};

@@ -8,6 +8,7 @@
 
 #include "quorate/object/string_object.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/storage/store/element_trim.h"
 #include "quorate/storage/value/stored_object.h"
 
 namespace quorate::coordinator {
@@ -380,15 +381,15 @@ void KeySpace::put_element(KeyRef& ref, std::string_view id, std::string_view pa
   notify(ref.key);
 }
 
-storage::WriteTarget KeySpace::locate(KeyRef& ref, std::string_view id) {
+void KeySpace::begin_edits(KeyRef& ref) {
   const storage::Collection* const stored = ref.entry->collection();
   if (stored != nullptr && stored->shadows() != 0) [[unlikely]]
     refresh(ref, store_.collections().remove_shadows(ref.key, ref.entry));
-  return store_.core().target(ref.key, ref.entry, id);
 }
 
-void KeySpace::put_located(KeyRef& ref, storage::WriteTarget at, std::string_view payload) {
-  element_written(ref, store_.write(std::move(at), {Form::raw, 0, payload}));
+void KeySpace::end_edits(KeyRef& ref, storage::Entry* edited) {
+  if (edited == nullptr) return;
+  element_written(ref, edited);
   notify(ref.key);
 }
 
@@ -462,11 +463,8 @@ void KeySpace::remove_run(KeyRef& ref, size_t first, size_t count) {
   std::vector<std::string> ids;
   const auto collect = [&](size_t from, size_t to) {
     if (from == to) return;
-    const storage::ElementTree& tree = elements(ref).tree();
-    storage::ElementPlace place = tree.place_at(from);
-    do {
-      ids.emplace_back(place.element().id);
-    } while (++from < to && tree.move(place, storage::ElementTree::Way::forward));
+    elements(ref).tree().visit_run(from, to - from,
+                                   [&](const auto& element) { ids.emplace_back(element.id); });
   };
   if (keeps_rest(ref, count)) {
     collect(0, first);
@@ -474,12 +472,21 @@ void KeySpace::remove_run(KeyRef& ref, size_t first, size_t count) {
     return keep_elements(ref, ids);
   }
   // Elements are removed in portions, so that a backlog on disk is never in memory all at once.
-  // Each portion is removed back to front, because a block shifts the elements after a removed one.
   constexpr size_t kPortion = 1024;
-  std::string id;
   for (size_t left = count; left > 0; left -= std::min(left, kPortion)) {
-    for (size_t i = std::min(left, kPortion); i > 0; --i) remove_at(ref, first + i - 1, id);
+    remove_portion(ref, first, std::min(left, kPortion));
   }
+}
+
+// Concurrent writes would make the merge of a trim scan the whole collection. Single elements are
+// removed back to front, because a block shifts the elements after a removed one.
+void KeySpace::remove_portion(KeyRef& ref, size_t first, size_t count) {
+  if (count > 1 && !may_conflict() && storage::ElementTrim(store_, ref.key).write(first, count)) {
+    refresh(ref, store_.find(ref.key));
+    return notify(ref.key);
+  }
+  std::string id;
+  for (size_t i = count; i > 0; --i) remove_at(ref, first + i - 1, id);
 }
 
 // A search by rank compares no ids. `id` is a buffer. REQUIRES: another element remains.

@@ -14,16 +14,19 @@ ChangeLog::ChangeLog(std::unique_ptr<Journal> journal, unsigned shard)
 void ChangeLog::append(RecordType type, Before before, const object::Key& key,
                        const EntryState& state, std::string_view context,
                        std::string_view element) {
+  if (!suspended_) feed_.will_write(type, key, element);
+  append_announced({type, before, key.slot, key.db, key.name, state, context, element});
+}
+
+void ChangeLog::append_announced(const Record& record) {
   if (suspended_) [[unlikely]]
     return;
   if (part_.transaction_id != 0 && !part_.marked) [[unlikely]]
     mark_part();
-  feed_.will_write(type, key, element);
   changes_.store(changes() + 1, std::memory_order_relaxed);
-  const size_t bytes = payload_bytes(state) + context.size() + element.size();
-  char* buffer = journal_->reserve(record_bytes_max(key.name.size(), bytes));
-  const size_t size =
-      encode_record({type, before, key.slot, key.db, key.name, state, context, element}, buffer);
+  const size_t bytes = payload_bytes(record.state) + record.context.size() + record.element.size();
+  char* buffer = journal_->reserve(record_bytes_max(record.key.size(), bytes));
+  const size_t size = encode_record(record, buffer);
   journal_->commit(size);
   appended_bytes_ += size;
 }

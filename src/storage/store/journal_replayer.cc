@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "quorate/runtime/mutants.h"
+#include "quorate/storage/store/element_editor.h"
+#include "quorate/storage/store/element_trim.h"
 #include "quorate/storage/value/stored_object.h"
 
 #include "storage/store/checkpointer.h"
@@ -11,6 +13,13 @@
 #include "storage/store/residency.h"
 
 namespace quorate::storage {
+namespace {
+
+bool changes_elements(const Record& record) {
+  return !record.element.empty() || changes_several_elements(record.type);
+}
+
+}  // namespace
 
 runtime::Status JournalReplayer::restore_slot(const SavedSlot& saved) {
   core_.clocks().restore(saved.slot, saved.clock, saved.forgotten, saved.ranges);
@@ -36,21 +45,23 @@ bool JournalReplayer::has(const Record& record) const {
     return object::ByteReader(record.context).varint() <= core_.clocks().ranges(record.slot) &&
            !runtime::mutant(runtime::Mutant::old_ranges_replayed);
   }
-  // The later record types have no new dot, or other dots than that of their state.
-  if (record.type > RecordType::merged) return false;
-  if (record.type < RecordType::merged) return core_.clocks().covers(record.slot, record.state.dot);
+  if (record.type < RecordType::merged || changes_several_elements(record.type)) {
+    return core_.clocks().covers(record.slot, record.state.dot);
+  }
+  // The other record types have no new dot, or other dots than that of their state.
+  if (record.type != RecordType::merged) return false;
   const auto dots = object::CausalContext::decode(record.context);
   return dots && core_.clocks().covers(record.slot, *dots);
 }
 
 std::optional<RowKey> JournalReplayer::row_to_replay(const Record& record) const {
-  const bool of_a_key = record.type == RecordType::range ||
+  const bool of_a_key = record.type == RecordType::range || changes_several_elements(record.type) ||
                         (record.type != RecordType::flush && record.type < RecordType::flushed);
   if (!of_a_key) return {};
   if (has(record) && !record.late) return {};
   const object::Key key = key_of(record);
   if (!store_.needs_load(key)) return {};
-  if (!record.element.empty() && record.before != Before::absent) {
+  if (changes_elements(record) && record.before != Before::absent) {
     return RowKey{key.slot, key.db, key.hash};
   }
   const SlotCounts& slot = core_.table().counts(key.db, key.slot);
@@ -71,7 +82,7 @@ runtime::Status JournalReplayer::load_to_replay(const ColdResult& row) {
 // The key stays unreadable.
 bool JournalReplayer::needs_damaged_row(const Record& record) const {
   if (damaged_rows_.empty() || record.before == Before::absent) return false;
-  const bool is_partial = !record.element.empty() || record.type == RecordType::range ||
+  const bool is_partial = changes_elements(record) || record.type == RecordType::range ||
                           record.type == RecordType::joined;
   const object::Key key = key_of(record);
   return is_partial && damaged_rows_.contains({key.slot, key.db, key.hash}) &&
@@ -96,6 +107,7 @@ Entry* JournalReplayer::insert_placeholder(const object::Key& key, const Record&
 }
 
 runtime::Status JournalReplayer::replay(const Record& record) {
+  if (changes_several_elements(record.type)) return replay_elements(record);
   if (record.type >= RecordType::merged) return replay_merged(record);
   if (has(record) && !record.late) return {};
   Entry* before = nullptr;
@@ -127,6 +139,15 @@ runtime::Status JournalReplayer::replay(const Record& record) {
     core_.drop(key, before, record.state);
   }
   return {};
+}
+
+// A key whose row is damaged is not resident, so only the slot clock changes.
+runtime::Status JournalReplayer::replay_elements(const Record& record) {
+  if (has(record) && !record.late) return {};
+  (void)core_.hlc().next_after(record.state.hlc, core_.now_ms());
+  const object::Key key = key_of(record);
+  return record.type == RecordType::trim ? ElementTrim(store_, key).replay(record)
+                                         : ElementEditor::replay(core_, key, record);
 }
 
 void JournalReplayer::store_replayed(const object::Key& key, Entry* before, const Record& record) {

@@ -6,6 +6,7 @@
 
 #include "quorate/runtime/assert.h"
 #include "quorate/storage/compression/dictionaries.h"
+#include "quorate/storage/store/element_trim.h"
 #include "quorate/storage/store/shard_store.h"
 #include "quorate/storage/value/stored_object.h"
 
@@ -59,8 +60,7 @@ Merger::Merger(ShardStore& store) : store_(store), core_(store.core()) {}
 
 runtime::Status Merger::apply(const object::Change& change, bool all_loaded) {
   store_.log().feed().will_apply(change);
-  if (change.kind <= ChangeKind::remove && core_.clocks().covers(change.slot, change.dot))
-    return {};
+  if (object::is_simple(change.kind) && core_.clocks().covers(change.slot, change.dot)) return {};
   try {
     return object::is_flush(change.kind) ? store_.flusher().apply(change, all_loaded)
                                          : apply_to_key(change);
@@ -102,6 +102,8 @@ runtime::Status Merger::apply_to_key(const object::Change& change) {
     merge_range(key, *state, change.dot, change.hlc, change.payload);
     return {};
   }
+  if (change.kind == ChangeKind::trim) [[unlikely]]
+    return apply_trim(key, change);
   WriteTarget at = core_.target(key, core_.find(key), change.element);
   if (!replaces(change, at)) return apply_merging(std::move(at), change);
   (void)core_.hlc().observe(change.hlc, core_.now_ms());
@@ -119,6 +121,14 @@ runtime::Status Merger::apply_to_key(const object::Change& change) {
                       change.element);
   core_.store(at, state);
   return {};
+}
+
+// A change of the whole key would scan a large collection.
+runtime::Status Merger::apply_trim(const object::Key& key, const object::Change& change) {
+  const ElementTrim::Merged merged = ElementTrim(store_, key).merge(change);
+  if (merged == ElementTrim::Merged::yes) return {};
+  const std::string_view element = merged == ElementTrim::Merged::no ? "" : change.element;
+  return apply_merging(core_.target(key, core_.find(key), element), change);
 }
 
 // The object that results from a change with new dots. This is object::apply(), except that a flush

@@ -64,7 +64,7 @@ bool may_continue_total(const StoreCore& core, const WriteTarget& at, uint64_t e
   if (!at.before || at.before->form != Form::counter || at.before->dot.actor != core.shape().actor)
     return false;
   return expiry_ms == 0 ||
-         (core.sends_expiring_totals() && may_conflict == object::MayConflict::no &&
+         (core.sends_newest_changes() && may_conflict == object::MayConflict::no &&
           at.element.empty() && total_of(*at.before).since != 0);
 }
 

@@ -194,6 +194,17 @@ Entry* StoreCore::store_element(WriteTarget& at, const EntryState& state) {
   return entry;
 }
 
+void StoreCore::erase_run(const object::Key& key, Entry* entry, size_t first, size_t count) {
+  if (count == 0) return;
+  Collection& elements = *entry->collection();
+  if (undo_ != nullptr) {
+    elements.tree().visit_run(first, count, [&](const ElementView& element) {
+      undo_->note_element(key, *entry, element.id, &element.state);
+    });
+  }
+  resize(key, entry, [&] { elements.erase_run(first, count); });
+}
+
 void StoreCore::drop(const object::Key& key, Entry* before, const EntryState& state) {
   QUORATE_ASSERT(before != nullptr);
   SlotCounts& slot = counts(key);

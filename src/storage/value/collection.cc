@@ -11,6 +11,7 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/object/score.h"
+#include "quorate/runtime/assert.h"
 #include "quorate/storage/value/stored_object.h"
 
 #include "storage/value/segment_directory.h"
@@ -103,6 +104,17 @@ void Collection::set(const ElementPlace& place, std::string_view id, const Entry
   }
   choose_type({id, state}, was_newest);
   update_rank_index();
+}
+
+void Collection::erase_run(size_t first, size_t count) {
+  QUORATE_ASSERT(shadows() == 0 && count < size_);
+  while (count > 0) {
+    const ElementPlace place = tree_.place_at(first);
+    const size_t in_leaf = std::min(count, place.leaf->size() - place.index);
+    for (size_t i = 0; i < in_leaf; ++i) this->count(place.leaf->at(place.index + i), -1);
+    tree_.erase(place, in_leaf);
+    count -= in_leaf;
+  }
 }
 
 // Whether the element is live and newer than the newest element so far.

@@ -220,14 +220,14 @@ bool ElementBlock::overwrite(size_t index, const ElementView& element) {
   return true;
 }
 
-void ElementBlock::erase(size_t index) {
+void ElementBlock::erase(size_t index, size_t count) {
   const size_t begin = offset(index);
-  const size_t bytes = element_bytes(index);
+  const size_t bytes = end_of(index + count - 1) - begin;
   std::memmove(data() + begin, data() + begin + bytes, used_ - begin - bytes);
   used_ -= static_cast<uint32_t>(bytes);
-  --count_;
+  count_ -= static_cast<uint32_t>(count);
   for (size_t i = index; i < count_; ++i) {
-    slot(i) = slot(i + 1) - static_cast<uint32_t>(bytes);
+    slot(i) = slot(i + count) - static_cast<uint32_t>(bytes);
   }
 }
 

@@ -15,10 +15,11 @@ void ElementBranch::insert(unsigned place, const Child& child) {
     std::copy_backward(values.begin() + place, values.begin() + size, values.begin() + size + 1);
   };
   make_room(low);
+  make_room(low_tails);
   make_room(elements);
   make_room(digests);
   make_room(at);
-  low[place] = child.low;
+  set_low(place, child.low);
   elements[place] = static_cast<uint32_t>(child.sum.count);
   digests[place] = child.sum.digest;
   at[place] = child.at;
@@ -30,6 +31,7 @@ void ElementBranch::erase(unsigned place) {
     std::copy(values.begin() + place + 1, values.begin() + size, values.begin() + place);
   };
   close_up(low);
+  close_up(low_tails);
   close_up(elements);
   close_up(digests);
   close_up(at);
@@ -37,7 +39,7 @@ void ElementBranch::erase(unsigned place) {
 }
 
 void ElementBranch::split(unsigned place, ElementBranch& to) {
-  for (unsigned i = place; i < size; ++i) to.insert(to.size, {low[i], sum_of(i), at[i]});
+  for (unsigned i = place; i < size; ++i) to.insert(to.size, {low_of(i), sum_of(i), at[i]});
   size = place;
 }
 

@@ -20,6 +20,19 @@ constexpr size_t kMergedBytesMax = ElementBlock::kBytesMax * 3 / 4;
 
 uint16_t tag_of(uint64_t number) { return static_cast<uint16_t>(number); }
 
+// Returns the first eight bytes as a big-endian number. Missing bytes count as zeros.
+uint64_t first_word(std::string_view bytes) {
+  if (bytes.size() >= sizeof(uint64_t)) return object::get_big_endian<uint64_t>(bytes.data());
+  std::array<char, sizeof(uint64_t)> word{};
+  bytes.copy(word.data(), word.size());
+  return object::get_big_endian<uint64_t>(word.data());
+}
+
+IdPrefix prefix_of(const ElementOrder& point) {
+  const bool has_tail = point.number < ElementTree::kHashed && point.id.size() > sizeof(uint64_t);
+  return {point.number, has_tail ? first_word(point.id.substr(sizeof(uint64_t))) : 0};
+}
+
 const ElementBlock& first_leaf(const void* node, unsigned height) {
   for (; height > 0; --height) node = static_cast<const ElementBranch*>(node)->at[0];
   return *static_cast<const ElementBlock*>(node);
@@ -88,20 +101,19 @@ void ElementTree::destroy_below(void* node, unsigned height) {
 
 uint64_t ElementTree::number_of(std::string_view id) const {
   if (!is_ordered(id)) return (XXH3_64bits(id.data(), id.size()) & context_->hash_mask) | kHashed;
-  if (id.size() >= sizeof(uint64_t)) return object::get_big_endian<uint64_t>(id.data());
-  std::array<char, sizeof(uint64_t)> first{};
-  std::memcpy(first.data(), id.data(), id.size());
-  return object::get_big_endian<uint64_t>(first.data());
+  return first_word(id);
 }
 
-// `height` is the branch's height. Children that begin with the same number are compared by their
+// `height` is the branch's height. Children that begin with the same prefix are compared by their
 // first ids.
 unsigned ElementTree::child_for(const ElementBranch& branch, unsigned height,
                                 const ElementOrder& point) const {
   const unsigned last = branch.child_for(point.number);
   if (last == 0 || branch.low[last] != point.number) return last;
+  const uint64_t tail = prefix_of(point).tail;
   const auto begins_before = [&](unsigned child) {
     if (branch.low[child] != point.number) return true;
+    if (branch.low_tails[child] != tail) return branch.low_tails[child] < tail;
     const ElementBlock& leaf = first_leaf(branch.at[child], height - 1);
     if (!is_ordered(point.id)) return first_of(leaf) <= point;
     const std::string_view first = leaf.id(0);
@@ -311,11 +323,11 @@ void ElementTree::add_leaf(ElementBlock* leaf, uint64_t low, uint64_t highest) {
     }
     return destroy(leaf);
   }
-  insert_leaf_after(size_ == 0 ? Path() : leaf_of_rank(size_ - 1).path, leaf, low);
+  insert_leaf_after(size_ == 0 ? Path() : leaf_of_rank(size_ - 1).path, leaf, {low, leaf->id(0)});
 }
 
 // Inserts `leaf` after the leaf at which `path` ends.
-void ElementTree::insert_leaf_after(const Path& path, ElementBlock* leaf, uint64_t low) {
+void ElementTree::insert_leaf_after(const Path& path, ElementBlock* leaf, const ElementOrder& low) {
   if (root_ == nullptr && !leaf->is_cold()) {  // a small collection needs no digest
     root_ = leaf;
     size_ = static_cast<uint32_t>(leaf->size());
@@ -323,7 +335,7 @@ void ElementTree::insert_leaf_after(const Path& path, ElementBlock* leaf, uint64
   }
   const ElementSum sum = sum_below(leaf, 0);
   add_along(path, sum);
-  if (root_ != nullptr) return insert_after(path, {low, sum, leaf});
+  if (root_ != nullptr) return insert_after(path, {prefix_of(low), sum, leaf});
   root_ = leaf;
 }
 
@@ -367,18 +379,16 @@ void ElementTree::put(ElementPlace place, const ElementView& element) {
 
 // Puts the element into a new leaf. REQUIRES: it sorts before or after all elements of place.leaf.
 void ElementTree::put_beside(const ElementPlace& place, const ElementView& element) {
-  const std::string_view leaf_id = place.leaf->id(0);
-  const uint64_t leaf_number = number_of(leaf_id);
-  const bool behind =
-      place.number == leaf_number ? element.id > leaf_id : place.number > leaf_number;
+  const ElementOrder of_leaf = order_of(place.leaf->id(0)), of_element{place.number, element.id};
   // More elements will follow at the end of a long list, so the leaf is allocated at full size.
   const bool is_growing_list = height_ > 1 && is_ordered(element.id) && place.leaf->size() > 1;
   ElementBlock* fresh = is_growing_list ? ElementBlock::make_full_size() : nullptr;
   if (is_growing_list) memory_bytes_ += fresh->memory_bytes();
   append(fresh, element, place.number);
-  if (behind) return insert_after(place.path, {place.number, sum_of(element), fresh});
+  if (of_element > of_leaf)
+    return insert_after(place.path, {prefix_of(of_element), sum_of(element), fresh});
   relink(place.path, fresh);
-  insert_after(place.path, {leaf_number, sum_below(place.leaf, 0), place.leaf});
+  insert_after(place.path, {prefix_of(of_leaf), sum_below(place.leaf, 0), place.leaf});
 }
 
 ElementTree::Order ElementTree::sorted(const ElementBlock& leaf) const {
@@ -421,7 +431,8 @@ void ElementTree::split_at(const ElementPlace& place, const Order& order, size_t
   }
   destroy(whole);
   relink(place.path, halves[0]);
-  insert_after(place.path, {order[cut].first, sum_below(halves[1], 0), halves[1]});
+  const IdPrefix low = prefix_of({order[cut].first, halves[1]->id(0)});
+  insert_after(place.path, {low, sum_below(halves[1], 0), halves[1]});
   // With an element larger than a block a half may still be too large.
   for (const ElementBlock* const half : halves) {
     if (half->bytes() <= ElementBlock::kBytesMax || half->size() == 1) continue;
@@ -435,7 +446,7 @@ void ElementTree::insert_after(Path path, ElementBranch::Child child) {
   if (path.empty()) {
     auto* const root = new ElementBranch;
     memory_bytes_ += kBranchBytes;
-    root->insert(0, {0, sum_below(root_, height_), root_});
+    root->insert(0, {{}, sum_below(root_, height_), root_});
     root->insert(1, child);
     root_ = root;
     ++height_;
@@ -454,15 +465,18 @@ void ElementTree::insert_after(Path path, ElementBranch::Child child) {
   } else {
     right->insert(at + 1 - kHalf, child);
   }
-  insert_after(path, {right->low[0], right->sum_before(right->size), right});
+  insert_after(path, {right->low_of(0), right->sum_before(right->size), right});
 }
 
-void ElementTree::erase(const ElementPlace& place) {
+void ElementTree::erase(const ElementPlace& place, size_t count) {
   if (place.loads != loads_) [[unlikely]]
-    return erase(with_current_path(place));
-  add_along(place.path,
-            ElementSum{} - (place.path.empty() ? ElementSum{1, 0} : sum_of(place.element())));
-  place.leaf->erase(place.index);
+    return erase(with_current_path(place), count);
+  ElementSum erased{count, 0};
+  for (size_t i = 0; i < count && !place.path.empty(); ++i) {
+    erased.digest += sum_of(place.leaf->at(place.index + i)).digest;
+  }
+  add_along(place.path, ElementSum{} - erased);
+  place.leaf->erase(place.index, count);
   if (place.leaf->size() == 0) {
     destroy(place.leaf);
     remove_child(place.path);
@@ -539,19 +553,18 @@ ColdLeaf ElementTree::cold_leaf_of(const ElementBlock& block) {
 void ElementTree::add_cold_leaf(const ColdLeaf& leaf, uint64_t& highest) {
   highest = number_of(leaf.from);
   const Path last = size_ == 0 ? Path() : leaf_of_rank(size_ - 1).path;
-  insert_leaf_after(last, make_cold_block(leaf), highest);
+  insert_leaf_after(last, make_cold_block(leaf), order_of(leaf.from));
 }
 
-// Makes the element of this rank the first of a leaf, and routes numbers from `low` on to that
-// leaf.
-void ElementTree::begin_leaf_at(size_t rank, uint64_t low) {
+// Makes the element of this rank the first of a leaf, and routes ids from `low` on to that leaf.
+void ElementTree::begin_leaf_at(size_t rank, std::string_view low) {
   ElementPlace place = leaf_of_rank(rank);
   if (place.index != 0) {
     split_at(place, sorted(*place.leaf), place.index);
     place = leaf_of_rank(rank);
   }
   for (const auto& [branch, child] : place.path | std::views::reverse) {
-    branch->low[child] = low;
+    branch->set_low(child, prefix_of(order_of(low)));
     if (child != 0) return;
   }
 }
@@ -559,8 +572,8 @@ void ElementTree::begin_leaf_at(size_t rank, uint64_t low) {
 void ElementTree::make_cold(const ColdLeaf& leaf) {
   const size_t begin = sum_before(order_of(leaf.from)).count;
   QUORATE_ASSERT(begin != 0 && begin + leaf.sum.count < size_);
-  begin_leaf_at(begin, number_of(leaf.from));
-  begin_leaf_at(begin + leaf.sum.count, number_of(leaf.until));
+  begin_leaf_at(begin, leaf.from);
+  begin_leaf_at(begin + leaf.sum.count, leaf.until);
   for (size_t left = leaf.sum.count; left > 0;) {
     const ElementPlace place = leaf_of_rank(begin + left - 1);
     QUORATE_ASSERT(!place.path.empty());  // Other leaves precede and follow it.
@@ -580,7 +593,7 @@ void ElementTree::make_cold(const ColdLeaf& leaf) {
     }
   }
   // The branch above the next leaf may have lost its first children.
-  begin_leaf_at(begin + leaf.sum.count, number_of(leaf.until));
+  begin_leaf_at(begin + leaf.sum.count, leaf.until);
 }
 
 void ElementTree::make_resident(std::string_view from, std::vector<OwnedBlock> blocks) {
@@ -595,7 +608,7 @@ void ElementTree::make_resident(std::string_view from, std::vector<OwnedBlock> b
       add_along(cold.path, sum_below(leaf, 0) - sum_below(cold.leaf, 0));
       relink(cold.path, leaf);
     } else {
-      insert_leaf_after(leaf_of_rank(end - 1).path, leaf, number_of(leaf->id(0)));
+      insert_leaf_after(leaf_of_rank(end - 1).path, leaf, order_of(leaf->id(0)));
     }
     end += leaf->size();
   }

@@ -141,6 +141,8 @@ size_t encode_record(const Record& record, char* out) {
       break;
     case RecordType::joined:
     case RecordType::range:
+    case RecordType::trim:
+    case RecordType::patch:
       write_change(writer, record.state);
       write_sized(record.key);
       write_sized(record.context);
@@ -171,8 +173,7 @@ std::optional<Record> decode_record(std::string_view& bytes) {
   const unsigned type = first & ((1u << kBeforeShift) - 1);
   const unsigned before = (first >> kBeforeShift) & kBeforeMask;
   const bool of_element = (first & kOfElement) != 0;
-  if (type < static_cast<unsigned>(RecordType::put) ||
-      type > static_cast<unsigned>(RecordType::election) || first >= 2 * kOfElement ||
+  if (type < static_cast<unsigned>(RecordType::put) || first >= 2 * kOfElement ||
       (of_element && type != static_cast<unsigned>(RecordType::put) &&
        type != static_cast<unsigned>(RecordType::merged))) {
     return std::nullopt;
@@ -209,6 +210,8 @@ std::optional<Record> decode_record(std::string_view& bytes) {
       break;
     case RecordType::joined:
     case RecordType::range:
+    case RecordType::trim:
+    case RecordType::patch:
       read_change(in, record.state);
       record.key = read_key(in);
       record.context = in.sized();

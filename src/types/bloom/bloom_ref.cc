@@ -114,7 +114,6 @@ std::vector<BloomRef::Added> BloomRef::add(std::span<const std::string_view> ite
 // first to set some bit, so the results are those of adding one item after the other.
 void BloomRef::add_to_last_layer(std::span<const std::string_view> items,
                                  std::vector<Added>& results) {
-  constexpr size_t kBitsPerPiece = 8 * SparseBytes::kPieceBytes;
   const BloomLayer& layer = shape_.layers.back();
   std::vector<uint64_t> probes;  // a bit's number above the number of its item
   probes.reserve(items.size() * layer.hashes);
@@ -127,6 +126,15 @@ void BloomRef::add_to_last_layer(std::span<const std::string_view> items,
   boost::sort::pdqsort_branchless(probes.begin(), probes.end());
   results.resize(results.size() + items.size(), Added::was_present);
   const std::span<Added> own = std::span(results).last(items.size());
+  layers_.back().bits.flush();
+  parts_.update_together([&] {
+    set_probed_bits(probes, own);
+    count_items(static_cast<uint64_t>(std::ranges::count(own, Added::yes)));
+  });
+}
+
+void BloomRef::set_probed_bits(std::span<const uint64_t> probes, std::span<Added> results) {
+  constexpr size_t kBitsPerPiece = 8 * SparseBytes::kPieceBytes;
   for (auto probe = probes.begin(); probe != probes.end();) {
     const size_t number = (*probe >> 32) / kBitsPerPiece;
     layers_.back().bits.update(number, [&](SparseBytes::Piece& piece) {
@@ -134,13 +142,12 @@ void BloomRef::add_to_last_layer(std::span<const std::string_view> items,
       for (; probe != probes.end() && (*probe >> 32) / kBitsPerPiece == number; ++probe) {
         const size_t bit = (*probe >> 32) % kBitsPerPiece;
         if (!set_filter_bit(piece[bit / 8], bit)) continue;
-        own[static_cast<uint32_t>(*probe)] = Added::yes;
+        results[static_cast<uint32_t>(*probe)] = Added::yes;
         has_changed = true;
       }
       return has_changed;
     });
   }
-  count_items(static_cast<uint64_t>(std::ranges::count(own, Added::yes)));
 }
 
 void BloomRef::set_bits(const BloomHash& hash) {

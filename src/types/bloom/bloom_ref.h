@@ -59,6 +59,7 @@ class BloomRef {
   bool contains(const BloomHash& hash, size_t layers);
   Added grow(size_t bytes_max);
   void add_to_last_layer(std::span<const std::string_view> items, std::vector<Added>& results);
+  void set_probed_bits(std::span<const uint64_t> probes, std::span<Added> results);
   void count_items(uint64_t added);
   void append_layer(const BloomLayer& layer);
   void open_layer(const BloomLayer& layer, const std::string& id);

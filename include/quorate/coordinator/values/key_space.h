@@ -144,10 +144,10 @@ class KeySpace final : private storage::StoreSubscriber {
   std::optional<storage::EntryState> element(const KeyRef& ref, std::string_view id) const;
   void put_element(KeyRef& ref, std::string_view id, std::string_view payload, uint64_t expiry_ms);
   void remove_element(KeyRef& ref, std::string_view id);
-  // These two read and then write an element with one search. The target views `ref` and `id`, and
-  // is valid until the key changes. REQUIRES: the key exists, and its elements have no expiry.
-  storage::WriteTarget locate(KeyRef& ref, std::string_view id);
-  void put_located(KeyRef& ref, storage::WriteTarget at, std::string_view payload);
+  // These two enclose the use of an ElementEditor for `ref.key` and `ref.entry`. `edited` is the
+  // result of its finish(). REQUIRES: the key exists, and its elements have no expiry.
+  void begin_edits(KeyRef& ref);
+  void end_edits(KeyRef& ref, storage::Entry* edited);
   // Replaces all elements of a composite value with its root. The key keeps its expiry.
   void put_root(KeyRef& ref, std::string_view id, std::string_view payload);
   // These two do not undo a concurrent removal of the element. REQUIRES: the element exists.
@@ -218,6 +218,7 @@ class KeySpace final : private storage::StoreSubscriber {
   void refresh(KeyRef& ref, storage::Entry* entry) const;
   void element_written(KeyRef& ref, storage::Entry* entry);
   void repeat_expiry(KeyRef& ref);
+  void remove_portion(KeyRef& ref, size_t first, size_t count);
   void remove_at(KeyRef& ref, size_t rank, std::string& id);
   void remove_if_expired(KeyRef& ref);
   void join_unless_seen(KeyRef& ref, const object::CausalContext& seen);

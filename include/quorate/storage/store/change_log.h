@@ -32,6 +32,18 @@ class ChangeLog {
   // Appends the record of a change of the key or, if `element` is not empty, of that element.
   void append(RecordType type, Before before, const object::Key& key, const EntryState& state,
               std::string_view context = {}, std::string_view element = {});
+  // A record that changes several elements is appended with append_announced(), after announce()
+  // was called for each of them before it changed.
+  bool has_records_of_several_elements() const {
+    return journal_->version() >= kSeveralElementsVersion;
+  }
+  bool has_write_subscribers() const {
+    return !suspended_ && feed_.has_subscribers(StoreEvent::write);
+  }
+  void announce(const object::Key& key, std::string_view element) const {
+    if (!suspended_) feed_.will_write(RecordType::put, key, element);
+  }
+  void append_announced(const Record& record);
   // Appends a record which says that the slot clock covers the dots from here on.
   void append_clock(uint16_t slot, const object::CausalContext& dots);
   // While it is suspended, which is during a prepare, append() does nothing.
@@ -55,6 +67,8 @@ class ChangeLog {
   const std::vector<uint64_t>& open_transactions() const { return open_transactions_; }
 
  private:
+  static constexpr uint32_t kSeveralElementsVersion = 12;
+
   struct Part {
     uint64_t transaction_id = 0;  // 0 outside a part
     bool marked = false;          // whether the turn's batch has the marker that begins the part

@@ -48,6 +48,7 @@ class JournalReplayer {
   object::Key key_of(const Record& record) const;
   bool needs_damaged_row(const Record& record) const;
   Entry* insert_placeholder(const object::Key& key, const Record& record);
+  runtime::Status replay_elements(const Record& record);
   runtime::Status replay_merged(const Record& record);
   void store_replayed(const object::Key& key, Entry* before, const Record& record);
 

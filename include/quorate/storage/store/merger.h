@@ -84,6 +84,7 @@ class Merger {
  private:
   bool replaces(const object::Change& change, const WriteTarget& at) const;
   runtime::Status apply_to_key(const object::Change& change);
+  runtime::Status apply_trim(const object::Key& key, const object::Change& change);
   object::Object with_change(const WriteTarget& at, const object::Delta& delta) const;
   object::Object with_state(const object::Key& key, object::Object record,
                             const object::Delta& full) const;

@@ -96,9 +96,9 @@ class StoreCore {
     keeps_tombstones_ = keeps_tombstones;
     replicated_ = publishes_changes || keeps_tombstones;
   }
-  // Whether all replicas can read a counter's change with an expiry (object/change.h).
-  bool sends_expiring_totals() const { return sends_expiring_totals_; }
-  void set_sends_expiring_totals(bool on) { sends_expiring_totals_ = on; }
+  // Whether all replicas can read a trim, and a counter's change with an expiry (object/change.h).
+  bool sends_newest_changes() const { return sends_newest_changes_; }
+  void set_sends_newest_changes(bool on) { sends_newest_changes_ = on; }
   // While changes are tentative (preparer.h), each is recorded in the undo log. It is null
   // otherwise.
   void set_undo_log(UndoLog* undo) { undo_ = undo; }
@@ -139,6 +139,9 @@ class StoreCore {
   Entry* store(WriteTarget& at, const EntryState& state) {
     return at.element.empty() ? store(at.key, at.entry, state) : store_element(at, state);
   }
+  // See Collection::erase_run(). A store() of another element must follow, which updates the entry.
+  // REQUIRES: the elements are resident.
+  void erase_run(const object::Key& key, Entry* entry, size_t first, size_t count);
   // Removes a visible key of a store without replicas. If the key has a row, a tombstone hides it
   // until the next checkpoint.
   void drop(const object::Key& key, Entry* before, const EntryState& state);
@@ -184,7 +187,7 @@ class StoreCore {
   object::HlcClock hlc_;
   bool replicated_ = false;
   bool keeps_tombstones_ = false;
-  bool sends_expiring_totals_ = false;
+  bool sends_newest_changes_ = false;
   UndoLog* undo_ = nullptr;
   CompressionQueue* compression_ = nullptr;
   KeyCounters counters_;

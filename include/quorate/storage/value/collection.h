@@ -100,6 +100,9 @@ class Collection {
   // point into this collection, and `place` is the place of `id` in tree().
   void set(const ElementPlace& place, std::string_view id, const EntryState& state);
   void set(std::string_view id, const EntryState& state) { set(tree_.place_of(id), id, state); }
+  // Erases `count` ordered elements from the rank `first` on. REQUIRES: shadows() is 0, and another
+  // element remains.
+  void erase_run(size_t first, size_t count);
 
   // The expiry time of the key, or 0 if it has none. A composite value without its root has expired
   // when its first remaining part was written (docs/internals/merging.md, "Composite values").

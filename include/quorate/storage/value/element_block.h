@@ -42,7 +42,7 @@ class ElementBlock {
   // Overwrites the element at `index`, which has the same id. Returns false and changes nothing if
   // the block has no room for it. REQUIRES: the element does not point into the block.
   bool overwrite(size_t index, const ElementView& element);
-  void erase(size_t index);
+  void erase(size_t index, size_t count = 1);
   // Puts the last element before the one at `index`. REQUIRES: bytes() <= kBytesMax.
   void move_last_to(size_t index);
 

@@ -1,6 +1,5 @@
-// An ElementBranch is an inner node of an ElementTree. For each child it stores the lowest id
-// number (element_tree.h), and the count and digest of the elements in the child's subtree. Thread:
-// the shard's.
+// An ElementBranch is an inner node of an ElementTree. For each child it stores a lower bound of
+// the ids, and the count and digest of the elements in the child's subtree. Thread: the shard's.
 #pragma once
 
 #include <array>
@@ -23,10 +22,16 @@ struct ElementSum {
   friend bool operator==(const ElementSum&, const ElementSum&) = default;
 };
 
+// What a branch keeps of an id. The ids of a stream or a filter have the same number.
+struct IdPrefix {
+  uint64_t number = 0;  // see element_tree.h
+  uint64_t tail = 0;    // the second eight bytes of an ordered id, and otherwise 0
+};
+
 struct ElementBranch {
-  static constexpr unsigned kChildrenMax = 62;  // fills a size class of the allocator
+  static constexpr unsigned kChildrenMax = 56;  // fills a size class of the allocator
   struct Child {
-    uint64_t low = 0;  // a lower bound for the numbers in the subtree, except in a first child
+    IdPrefix low;  // a lower bound for the ids in the subtree, except in a first child
     ElementSum sum;
     void* at = nullptr;  // an ElementBlock on the lowest level, else an ElementBranch
   };
@@ -39,6 +44,11 @@ struct ElementBranch {
       rest -= half;
     }
     return child;
+  }
+  IdPrefix low_of(unsigned child) const { return {low[child], low_tails[child]}; }
+  void set_low(unsigned child, IdPrefix prefix) {
+    low[child] = prefix.number;
+    low_tails[child] = prefix.tail;
   }
   ElementSum sum_of(unsigned child) const { return {elements[child], digests[child]}; }
   ElementSum sum_before(unsigned child) const;
@@ -53,11 +63,12 @@ struct ElementBranch {
   void split(unsigned place, ElementBranch& to);
 
   unsigned size = 0;
-  // These arrays are indexed by child. They are separate because a search reads only `low`.
+  // These arrays are indexed by child. They are separate because most searches read only `low`.
   std::array<uint64_t, kChildrenMax> low{};
   std::array<void*, kChildrenMax> at{};
   std::array<uint32_t, kChildrenMax> elements{};
   std::array<uint64_t, kChildrenMax> digests{};
+  std::array<uint64_t, kChildrenMax> low_tails{};
 };
 
 }  // namespace quorate::storage

@@ -5,7 +5,8 @@
 // are stored in insertion order; only splits and scans sort them. Branches compare an id's
 // *number*. For an ordered id this is its first eight bytes, whose highest bit is clear. For any
 // other id it is the hash with that bit set. The hash has no seed, so all nodes have the same
-// order. Deliberately colliding ids cost one binary search per level.
+// order. Among equal numbers, branches compare the next eight bytes of an ordered id, and then the
+// first ids of their leaves. So deliberately colliding ids cost one binary search per level.
 //
 // Each branch stores the count and the digest of the elements in each child's subtree, as in an
 // order-statistic tree or a Merkle tree. Finding the n-th element, or the digest of any range,
@@ -121,8 +122,8 @@ class ElementTree {
   std::optional<Search> search_for(std::string_view id) const;
   // Inserts or replaces the element at its place. REQUIRES: it does not point into the tree.
   void put(ElementPlace place, const ElementView& element);
-  // REQUIRES: place.found.
-  void erase(const ElementPlace& place);
+  // Erases `count` elements from the place on. REQUIRES: they are all in its leaf.
+  void erase(const ElementPlace& place, size_t count = 1);
 
   // Adds the elements of an encoded block and calls visit(const ElementView&) for each. This is
   // fastest if they sort after all existing elements. Returns false if the block is malformed; the
@@ -188,6 +189,15 @@ class ElementTree {
     return std::ranges::all_of(blocks, [&](const OwnedBlock& block) { return visit(*block); });
   }
 
+  // Calls visit(const ElementView&) for `count` ordered elements from the rank `first` on, and
+  // loads their leaves. REQUIRES: there are that many, and at least one.
+  template <class Visit>
+  void visit_run(size_t first, size_t count, Visit&& visit) const {
+    ElementPlace place = place_at(first);
+    do {
+      visit(place.element());
+    } while (--count > 0 && move(place, Way::forward));
+  }
   // Calls visit(number, const ElementView&) in ascending order of id numbers, starting at `from`,
   // until it returns false. Returns false if it did. visit() must not change the tree.
   template <class Visit>
@@ -242,13 +252,13 @@ class ElementTree {
   void append(ElementBlock*& block, const ElementView& element, uint64_t number);
   void destroy(ElementBlock* block);
   void add_leaf(ElementBlock* leaf, uint64_t low, uint64_t highest);
-  void insert_leaf_after(const Path& path, ElementBlock* leaf, uint64_t low);
+  void insert_leaf_after(const Path& path, ElementBlock* leaf, const ElementOrder& low);
   void relink(const Path& path, ElementBlock* leaf);
   void put_beside(const ElementPlace& place, const ElementView& element);
   static size_t cut_of(const ElementBlock& whole, const Order& order);
   void split(const ElementPlace& place);
   void split_at(const ElementPlace& place, const Order& order, size_t cut);
-  void begin_leaf_at(size_t rank, uint64_t low);
+  void begin_leaf_at(size_t rank, std::string_view low);
   void insert_after(Path path, ElementBranch::Child child);
   void remove_child(Path path);
   void merge_small(const ElementPlace& place);

@@ -47,7 +47,13 @@ enum class RecordType : uint8_t {
   commit = 11,    // A distributed transaction's commit record, or its erasure (commit_records.h).
   range = 12,     // Its sequence number in the slot, and a RangeState for the key. It uses no dot.
   election = 13,  // An update of the shard's ElectionState (election_state.h).
+
+  // These two change several elements of a key, and need format 12.
+  trim = 14,   // The first and the last id of the removed elements (element_trim.h).
+  patch = 15,  // The changed bytes of elements, which have consecutive dots (element_editor.h).
 };
+
+constexpr bool changes_several_elements(RecordType type) { return type >= RecordType::trim; }
 
 // The state that a put or remove replaced. It lets recovery count keys without reading the row.
 enum class Before : uint8_t {

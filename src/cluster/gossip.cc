@@ -106,9 +106,12 @@ class GossipOfMembers final : public Gossip {
   void apply_rumor(const LivenessRumor& rumor);
   void refute(uint64_t incarnation);
   // Probes a suspected or dead member. send() attaches our belief about it, so the member can
-  // refute that, and its ack carries its belief about this node.
+  // refute that, and its ack carries its belief about this node. The probe has this node's record,
+  // because the member may be sending its acks to an old address.
   void invite_refutation(const NodeId& suspect) {
-    send(suspect, {Kind::probe, ++sequence_, suspect, 0, {}});
+    News own;
+    if (const Member* const record = list_.find(self_)) own.members.push_back(*record);
+    send(suspect, {Kind::probe, ++sequence_, suspect, 0, std::move(own)});
   }
   void merge_member(const Member& record);
   void merge_news(const News& news, bool from_exchange);

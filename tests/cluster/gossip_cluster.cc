@@ -95,6 +95,14 @@ void GossipCluster::restart(unsigned node) {
   start(node);
 }
 
+void GossipCluster::restart_at(unsigned node, const std::string& ip) {
+  Member own = *nodes_[node].list.find(id(node));
+  ++own.version;
+  own.address.ip = nodes_[node].new_ip = ip;
+  nodes_[node].list.merge(own);
+  restart(node);
+}
+
 void GossipCluster::stand_still(unsigned node, uint64_t for_us) {
   nodes_[node].loop->stand_still_until(world_.now_us() + for_us);
 }
@@ -106,6 +114,8 @@ void GossipCluster::deliver(unsigned from, const object::NodeId& to, std::string
   Node& target = nodes_[number];
   const Node& source = nodes_[from];
   if (source.side != target.side || !target.gossip) return;
+  if (!target.new_ip.empty() && source.gossip->members().find(to)->address.ip != target.new_ip)
+    return;
   runtime::Random& random = world_.random();
   if (random.below(100) < links_.lost_percent) return;
   const bool late = random.below(100) < links_.late_percent;

@@ -35,6 +35,8 @@ class GossipCluster {
   void crash(unsigned node);
   // With the list it had, and a new incarnation.
   void restart(unsigned node);
+  // The same at another address. Members that have only the old one cannot reach it.
+  void restart_at(unsigned node, const std::string& ip);
   void stand_still(unsigned node, uint64_t for_us);
   void set_slow(unsigned node, sim::Delay extra) { nodes_[node].extra = extra; }
   // Nodes of different sides do not hear each other; everyone begins on side 0.
@@ -66,7 +68,8 @@ class GossipCluster {
     std::unique_ptr<Transport> transport;
     std::unique_ptr<Observer> observer;
     std::unique_ptr<Gossip> gossip;
-    MemberList list;  // while it is down
+    MemberList list;     // while it is down
+    std::string new_ip;  // empty unless it has moved
     uint64_t lives = 0;
     sim::Delay extra;
     unsigned side = 0;

@@ -155,6 +155,20 @@ TEST(Gossip, ANodeThatComesBackIsAliveForAll) {
   EXPECT_TRUE(cluster.lists_equal()) << "it learnt what happened meanwhile";
 }
 
+TEST(Gossip, ANewAddressBecomesKnownIfTheFirstMessagesAreLost) {
+  GossipCluster cluster(3, true, 6);
+  cluster.start_all();
+  cluster.world().run_for(5 * kSecond);
+  cluster.crash(2);
+  cluster.set_side(2, 1);
+  cluster.restart_at(2, "10.0.1.2");
+  cluster.world().run_for(5 * kSecond);
+  cluster.set_side(2, 0);
+  cluster.world().run_for(20 * kSecond);
+  EXPECT_EQ(cluster.seen_as(2, Liveness::alive), 2U);
+  EXPECT_TRUE(cluster.lists_equal());
+}
+
 TEST(Gossip, APartitionHeals) {
   GossipCluster cluster(20, true, 7);
   cluster.start_all();

@@ -32,7 +32,8 @@ class Section:
 
 SECTIONS = {
     "results": Section("--only cache --rows get-16,get-1,set-16,set-1 --seconds 1 --rest 8"),
-    "applications": Section("--only applications --rows mset,enqueue,multi,limiter,one-client,bullmq,sidekiq"),
+    "applications": Section("--only applications --rows set,set-1,set-1m,mset,hset,lpush,incr,enqueue,multi,limiter,"
+                            "one-client,bullmq,sidekiq"),
     # SPOP and ZPOPMIN mostly find their collections empty.
     "commands": Section("--only cpu --rows families --keys 100000 --seconds 0.5 --rounds 3", "^(?!SPOP|ZPOP).*CPU"),
     "scripts": Section("--only cpu --rows scripts --keys 1000 --seconds 0.5 --rounds 3", "CPU"),

@@ -47,7 +47,14 @@ RdbEncoding plain_encoding(ValueType type) {
     case ValueType::bloom:
     case ValueType::count_min:
     case ValueType::suggestions:
+    case ValueType::time_series:
+    case ValueType::vector_set:
+    case ValueType::cuckoo:
+    case ValueType::t_digest:
+    case ValueType::top_k:
       return RdbEncoding::module;
+    case ValueType::array:
+      return RdbEncoding::array;
     case ValueType::string:
       break;
   }

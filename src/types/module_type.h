@@ -13,9 +13,9 @@
 namespace quorate::redis {
 
 // Since Redis 8, its modules have the version of the server.
-inline constexpr ModuleInfo kJsonModule{"ReJSON", 8'08'00, cluster::kModuleTypesFormat};
-inline constexpr ModuleInfo kSketchModule{"bf", 8'08'00, cluster::kModuleTypesFormat};
-inline constexpr ModuleInfo kSearchModule{"search", 8'08'00, cluster::kElectionsFormat};
+inline constexpr ModuleInfo kJsonModule{"ReJSON", 8'08'00};
+inline constexpr ModuleInfo kSketchModule{"bf", 8'08'00};
+inline constexpr ModuleInfo kSearchModule{"search", 8'08'00};
 
 inline std::string_view module_object_encoding(coordinator::KeySpace& /*space*/,
                                                const coordinator::KeyRef& /*key*/) {

@@ -38,7 +38,13 @@ enum class ValueType : uint8_t {
   json,
   bloom,
   count_min,
-  suggestions
+  suggestions,
+  array,
+  time_series,
+  vector_set,
+  cuckoo,
+  t_digest,
+  top_k
 };
 
 // The byte that precedes a value, as encoding_in() returns it. Quorate writes those marked with w.
@@ -70,6 +76,7 @@ enum class RdbEncoding : uint8_t {
   hash_expiring_listpack = 25,
   stream_4 = 26,                // adds the state for idempotent XADD (Redis 8.6)
   stream_5 = 27,                // adds pending entries without a consumer (Redis 8.8)
+  array = 28,                   // w; Redis 8.8
   hash_expiring_valkey = 0x96,  // Valkey's encoding 22
 };
 

@@ -305,10 +305,12 @@ void Collection::set_segments(std::unique_ptr<SegmentDirectory> segments) {
   if (segments != nullptr || rare_ != nullptr) make_rare().segments = std::move(segments);
 }
 
-// The ids of a stream's entries begin with the byte 1 (types/stream/stream_ref.h).
+// Where a type also has metadata, the byte 1 follows the tag in the ids of its backlog.
 std::optional<object::ElementRange> Collection::backlog_of(ElementType type) {
   if (type == ElementType::list) return object::ElementRange{"L", "M"};
   if (type == ElementType::stream) return object::ElementRange{"S\1", "S\2"};
+  if (type == ElementType::array) return object::ElementRange{"A\1", "A\2"};
+  if (type == ElementType::time_series) return object::ElementRange{"E\1", "E\2"};
   return std::nullopt;
 }
 

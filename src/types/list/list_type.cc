@@ -42,6 +42,7 @@ constinit const TypeOps kListType{
     .tag = ListRef::kType,
     .name = "list",
     .module = nullptr,
+    .data_format = 0,
     .event_class = 'l',
     .merge_event = list_merge_event,
     .commands = kListFamilies,

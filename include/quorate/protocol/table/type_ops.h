@@ -43,8 +43,6 @@ enum class BlockingKind : uint8_t {
 struct ModuleInfo {
   std::string_view name;
   int64_t version = 0;
-  uint64_t data_format =
-      0;  // The first format that has the module's types (cluster/data_format.h).
 };
 
 struct TypeOps {
@@ -54,6 +52,8 @@ struct TypeOps {
   std::string_view name;
   // Null for a type that is built into Redis.
   const ModuleInfo* module;
+  // The first format that has the type (cluster/data_format.h), or 0 if all have it.
+  uint64_t data_format;
   // The letter that enables the type's events in notify-keyspace-events.
   char event_class;
   // Returns the keyspace event, if any, for another region's change, of which the command is not

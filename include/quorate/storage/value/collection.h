@@ -60,13 +60,21 @@ enum class ElementType : char {
   bloom = 'F',        // metadata or bits of a filter (types/bloom/bloom_ref.h); ordered
   count_min = 'C',    // metadata or counters of a sketch (types/count_min/count_min_ref.h); ordered
   suggestions = 'T',  // a string to suggest (types/suggestions/suggestions_ref.h); ordered
+  array = 'A',        // an index or metadata (types/array); ordered
+  time_series = 'E',  // samples or metadata (types/time_series); ordered
+  vector_set = 'V',   // a vector or metadata (types/vector_set); ordered
+  cuckoo = 'K',       // metadata or buckets of a filter (types/cuckoo); ordered
+  t_digest = 'D',     // metadata or centroids (types/t_digest); ordered
+  top_k = 'O',        // metadata, counters or items (types/top_k); ordered
 };
 
 // The elements of a *composite* type are the parts of one value. They mean nothing without the
 // *root* element, whose id is just the type's tag.
 constexpr bool is_composite(ElementType type) {
   return type == ElementType::json || type == ElementType::bloom ||
-         type == ElementType::count_min || type == ElementType::suggestions;
+         type == ElementType::count_min || type == ElementType::suggestions ||
+         type == ElementType::time_series || type == ElementType::vector_set ||
+         type == ElementType::cuckoo || type == ElementType::t_digest || type == ElementType::top_k;
 }
 
 // Whether concurrent versions of the element are read as their bitwise OR.
@@ -153,8 +161,9 @@ class Collection {
   void make_resident(std::string_view from, std::vector<OwnedBlock> blocks) {
     tree_.make_resident(from, std::move(blocks));
   }
-  // Returns the id range of the backlog (a list's elements or a stream's entries), or nullopt for
-  // other types. A backlog grows at its end, and its middle is rarely accessed.
+  // Returns the id range of the backlog (the elements of a list or an array, a stream's entries, or
+  // the samples of a time series), or nullopt for other types. A backlog grows at its end, and its
+  // middle is rarely accessed.
   static std::optional<object::ElementRange> backlog_of(ElementType type);
 
   // A cheap test of whether to encode the collection and try PackedCollection::holds().

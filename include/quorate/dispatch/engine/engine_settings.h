@@ -41,6 +41,9 @@ struct EngineSettings {
   uint64_t replication_backlog_bytes = 1u << 20;  // repl-backlog-size
   uint64_t busy_reply_threshold_ms = 5000;
   uint64_t search_default_dialect = 1;
+  uint64_t search_timeout_ms = 10'000;  // 0: the longest that is possible
+  uint64_t search_results_max = 1'000'000, search_expansions_max = 1'000'000;
+  uint64_t search_prefix_min = 1;
   std::string key_event_classes;          // notify-keyspace-events
   uint64_t tracked_keys_max = 1'000'000;  // per shard; 0: unlimited
   uint32_t siblings_max = 64;             // per key, for DYN.PUT

@@ -167,6 +167,9 @@ struct Config {
   uint32_t maxmemory_clients_percent = 0;
   uint64_t busy_reply_threshold_ms = 5000;
   uint64_t search_default_dialect = 1;
+  uint64_t search_timeout_ms = 10'000;  // 0: the longest that is possible
+  uint64_t search_results_max = 1'000'000, search_expansions_max = 1'000'000;
+  uint64_t search_prefix_min = 1;
   std::string notify_keyspace_events;            // event classes, as in Redis; empty: none
   uint64_t tracking_table_max_keys = 1'000'000;  // 0: unlimited
   uint64_t stream_node_max_entries = 100, stream_node_max_bytes = 4096;

@@ -212,6 +212,7 @@ std::optional<ValueType> type_of(RdbEncoding encoding) {
       return ValueType::stream;
     case RdbEncoding::module_early:
     case RdbEncoding::module:
+    case RdbEncoding::array:
       break;
   }
   return std::nullopt;
@@ -295,6 +296,7 @@ void read_value(RdbInput& input, RdbEncoding encoding, RdbVisitor& visitor) {
     case RdbEncoding::module:
       return reader.module();
     case RdbEncoding::module_early:
+    case RdbEncoding::array:
       return;
   }
 }

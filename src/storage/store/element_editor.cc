@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/object/codec.h"
+#include "quorate/storage/value/stored_object.h"
 
 namespace quorate::storage {
 namespace {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "quorate/object/codec.h"
+#include "quorate/storage/value/stored_object.h"
 
 namespace quorate::storage {
 

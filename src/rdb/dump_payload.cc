@@ -19,6 +19,8 @@ uint16_t version_of(RdbEncoding encoding) {
       return 12;
     case RdbEncoding::hash_expiring_valkey:
       return 80;
+    case RdbEncoding::array:
+      return 14;
     case RdbEncoding::stream_4:
       return 13;
     case RdbEncoding::stream_3:

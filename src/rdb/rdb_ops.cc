@@ -2,9 +2,12 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <string>
 #include <string_view>
 
 #include "quorate/coordinator/values/collection_ref.h"
+#include "quorate/protocol/resp/byte_order.h"
+#include "quorate/rdb/rdb_array.h"
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/rdb/rdb_reader.h"
 
@@ -22,6 +25,11 @@ coordinator::KeyRef read_into_key(const RdbOps& ops, RdbInput& input, RdbEncodin
   coordinator::KeyRef ref = space.open(key);
   if (ref.exists && ref.expiry_ms() != expiry_ms) space.set_expiry(ref, expiry_ms);
   return ref;
+}
+
+bool is_empty_array(const coordinator::KeySpace& space, const coordinator::KeyRef& key) {
+  return key.type() == storage::ElementType::array && space.size(key) == 1 &&
+         space.element(key, kArrayCursorId).has_value();
 }
 
 bool is_dumped_in_pieces(coordinator::KeySpace& space, const coordinator::KeyRef& key) {
@@ -49,7 +57,13 @@ bool RdbPiece::add(const storage::ElementView& element) {
   return true;
 }
 
-uint64_t RdbPiece::write(RdbOutput& output, RdbEncoding encoding) {
+void RdbPiece::add_metadata(const storage::ElementView& element) {
+  std::string scratch;
+  if (element.id == kArrayCursorId) array_cursor_ = big_endian(space_.text(element.state, scratch));
+}
+
+uint64_t RdbPiece::write(RdbOutput& output, RdbEncoding encoding, bool is_first) {
+  if (is_first && encoding == RdbEncoding::array) write_array_cursor(output, array_cursor_);
   if (type_.ordered && !std::ranges::is_sorted(elements_, {}, &DumpedElement::name)) {
     std::ranges::sort(elements_, {}, &DumpedElement::name);
   }

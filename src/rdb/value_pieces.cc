@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/rdb/dump_payload.h"
+#include "quorate/rdb/rdb_array.h"
 #include "quorate/rdb/rdb_input.h"
 #include "quorate/rdb/rdb_module.h"
 #include "quorate/rdb/rdb_stream.h"
@@ -88,6 +89,7 @@ ValuePiece ValuePieces::take_piece() {
   if (is_divisible(encoding_) && !is_stream) {
     output.length(elements_);
   }
+  if (encoding_ == RdbEncoding::array) write_array_cursor(output, array_cursor_);
   const bool empty = body_.size() == 0;
   output.raw(std::exchange(body_, {}).take());
   elements_ = weight_ = 0;
@@ -112,6 +114,11 @@ void ValuePieces::module(const ModuleValue& value) { write_module_value(body_, v
 void ValuePieces::element(std::string_view text) {
   add_element(text.size());
   body_.text(text);
+}
+
+void ValuePieces::array_item(uint64_t index, std::string_view text) {
+  add_element(text.size());
+  write_array_item(body_, index, text);
 }
 
 void ValuePieces::member(std::string_view text, double score) {

@@ -63,6 +63,10 @@ coordinator::KeyRef read_into_key(const RdbOps& ops, RdbInput& input, RdbEncodin
                                   coordinator::KeySpace& space, const object::Key& key,
                                   uint64_t expiry_ms);
 
+// Whether the key is an array that has only its cursor, which a merge of concurrent writes can
+// leave behind. RDB cannot express it, so dumps and Redis replicas omit it. REQUIRES: it exists.
+bool is_empty_array(const coordinator::KeySpace& space, const coordinator::KeyRef& key);
+
 // ---- large collections
 
 // Whether the key is too large for one command, and RDB can divide it.
@@ -82,14 +86,17 @@ class RdbPiece {
   }
   // Copies the element, or returns false if it has expired. REQUIRES: it is not metadata.
   bool add(const storage::ElementView& element);
-  // Returns the number of items.
-  uint64_t write(RdbOutput& output, RdbEncoding encoding);
+  // Keeps the metadata that precedes the items, which only an array has. REQUIRES: it is metadata.
+  void add_metadata(const storage::ElementView& element);
+  // Returns the number of items. `is_first` says that the range begins the collection.
+  uint64_t write(RdbOutput& output, RdbEncoding encoding, bool is_first);
 
  private:
   const coordinator::KeySpace& space_;
   const TypeOps& type_;
   const std::optional<object::ElementRange> backlog_;
   std::vector<DumpedElement> elements_;
+  uint64_t array_cursor_ = 0;
 };
 
 // ---- parts for the implementations

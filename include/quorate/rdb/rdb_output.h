@@ -14,7 +14,8 @@
 //   hash_expiring  fixed64 (the earliest expiry), length, for each field: length (0, or its expiry
 //                  less the earliest plus 1), text, text
 //   stream_2       write_stream()
-// Redis 7.0 reads all of these except hash_expiring, which needs Redis 7.4.
+//   array          see rdb_array.h
+// Redis 7.0 reads all of these except hash_expiring (Redis 7.4) and array (Redis 8.8).
 //
 // Errors: finish() returns the first file error, after which nothing more is written. Thread: one
 // at a time; file I/O blocks the calling thread. Source: Redis 7.4 rdb.c.

@@ -173,6 +173,9 @@ class RdbVisitor {
   virtual void element(std::string_view) {}  // of a list or a set
   virtual void member(std::string_view, double /*score*/) {}
   virtual void field(std::string_view, std::string_view /*value*/, uint64_t /*expiry_ms*/) {}
+  // An array has its cursor first, and then its elements in any order (rdb_array.h).
+  virtual void array_cursor(uint64_t) {}
+  virtual void array_item(uint64_t /*index*/, std::string_view) {}
   // Receives the entries of a stream that have been read so far. The visitor may remove all of them
   // from the vector, and stream() then receives only the rest.
   virtual void stream_entries(std::vector<StreamEntry>&) {}

@@ -37,6 +37,7 @@ class ValueCheck final : public RdbVisitor {
   void element(std::string_view text) override;
   void member(std::string_view text, double /*score*/) override { name(text); }
   void field(std::string_view text, std::string_view value, uint64_t expiry_ms) override;
+  void array_item(uint64_t /*index*/, std::string_view text) override { count(text); }
   void stream_entries(std::vector<StreamEntry>& entries) override { entries.clear(); }
   void stream(StreamValue&& value) override;
   void module(const ModuleValue& value) override;

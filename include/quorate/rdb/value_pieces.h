@@ -55,6 +55,8 @@ class ValuePieces final : private RdbVisitor {
   void element(std::string_view text) override;
   void member(std::string_view text, double score) override;
   void field(std::string_view name, std::string_view value, uint64_t expiry_ms) override;
+  void array_cursor(uint64_t cursor) override { array_cursor_ = cursor; }
+  void array_item(uint64_t index, std::string_view text) override;
   void stream_entries(std::vector<StreamEntry>& entries) override;
   void stream(StreamValue&& value) override;
   void module(const ModuleValue& value) override;
@@ -70,6 +72,7 @@ class ValuePieces final : private RdbVisitor {
   size_t piece_bytes_ = 0;
   bool first_ = true;
   RdbEncoding encoding_{};
+  uint64_t array_cursor_ = 0;  // Each piece of an array repeats it.
   // The piece that is being built.
   RdbOutput body_;
   uint64_t elements_ = 0;

@@ -125,7 +125,7 @@ void fill_key(CommandContext& context, const OpenPayload& payload, uint64_t expi
 
 void dump_command(CommandContext& context) {
   const KeyRef key = read_key(context, 0);
-  if (!key.exists) return context.reply.null();
+  if (!key.exists || is_empty_array(context.space, key)) return context.reply.null();
   RdbOutput output;
   const RdbOps& rdb = type_ops_of(context, key).rdb;
   const RdbEncoding encoding = rdb.encoding(context.space, key);
@@ -173,9 +173,11 @@ void dump_piece(CommandContext& context, const KeyRef& key, RdbEncoding encoding
   range.until = cut.value_or("");
   RdbPiece piece(context.space, type);
   storage::visit_range(elements.tree(), range, [&](const storage::ElementView& element) {
-    if (elements.is_shown(element) && !piece.is_metadata(element)) piece.add(element);
+    if (!elements.is_shown(element)) return;
+    if (piece.is_metadata(element)) return piece.add_metadata(element);
+    piece.add(element);
   });
-  const uint64_t items = piece.write(body, encoding);
+  const uint64_t items = piece.write(body, encoding, cursor.empty());
   if (!cut) type.rdb.write_tail(body, context.space, key, encoding, 0);
   context.reply.array(4);
   context.reply.bulk(head.take());
@@ -191,7 +193,7 @@ void dyn_dump_command(CommandContext& context) {
   const auto options = dump_options(context.args);
   if (!options) return context.reply.error(kSyntaxError);
   const KeyRef key = context.open(0);  // This internal read is not counted as a keyspace hit.
-  if (!key.exists) return context.reply.null();
+  if (!key.exists || is_empty_array(context.space, key)) return context.reply.null();
   const TypeOps& type = type_ops_of(context, key);
   if (options->cursor && !is_divisible(type.rdb.rdb9_encoding)) return context.reply.null();
   const bool in_pieces =

@@ -31,12 +31,15 @@ SnapshotResponse LargeKeyDump::next() {
   coordinator::KeySpace& space = engine_.coordinator().keys();
   RdbPiece piece(space, type_);
   elements_.read(piece_bytes(engine_), [&](const storage::ElementView& element) {
-    if (piece.is_metadata(element)) return outline_->set(element.id, element.state);
+    if (piece.is_metadata(element)) {
+      piece.add_metadata(element);
+      return outline_->set(element.id, element.state);
+    }
     if (!piece.add(element)) return;
     if (items_ == 0) return outline_->set(element.id, element.state);
     ++omitted_;
   });
-  items_ += piece.write(output, encoding_);
+  items_ += piece.write(output, encoding_, !std::exchange(has_piece_, true));
   if (!elements_.at_end()) return {Kind::piece, output.take()};
   if (outline_->size() == 0) return {Kind::expired};
   const storage::OwnedEntry entry(storage::Entry::make(key_.name, {}, std::move(outline_)));

@@ -35,7 +35,7 @@ class LargeKeyDump {
   const RdbEncoding encoding_;
   const uint64_t expiry_ms_;
   storage::CollectionSnapshot elements_;
-  bool begun_ = false;
+  bool begun_ = false, has_piece_ = false;
   uint64_t items_ = 0;
   // For RdbOps::write_tail: the metadata and the first piece, and the count of later elements.
   std::unique_ptr<storage::Collection> outline_;

@@ -126,6 +126,7 @@ void ShardSnapshot::capture(const object::Key& key) {
   coordinator::KeySpace& space = engine_.coordinator().keys();
   coordinator::KeyRef ref{key, store_.find(key), true};
   if (!is_new || ref.entry == nullptr || !ref.entry->live_at(space.due_ms())) return;
+  if (is_empty_array(space, ref)) return;
 
   const RdbOps& rdb = engine_.commands().types().of(ref.type()).rdb;
   const bool large = is_dumped_in_pieces(space, ref);

@@ -56,7 +56,7 @@ bool is_sent_in_pieces(KeySpace& space, const KeyRef& key) {
 bool write_commands(KeyCommands& to, const TypeTable& types, KeySpace& space,
                     const object::Key& key, const KeyChanges& changes) {
   const KeyRef ref = space.open(key, KeySpace::Touch::no);
-  if (!ref.exists) {
+  if (!ref.exists || is_empty_array(space, ref)) {
     to.add({"DEL", key.name});
     return true;
   }

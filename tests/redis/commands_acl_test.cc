@@ -107,7 +107,7 @@ TEST_P(AclCommands, RulesThatMakeNoSenseChangeNothing) {
         {"+config|nosuch", "Unknown command or category name in ACL"},
         {"+get|", "Syntax error"},
         {"%X~a", "Syntax error"},
-        {"%R", "Syntax error"},
+        {"%", "Syntax error"},
         {"~a b", "Syntax error"},
         {"(on)", "Syntax error"},
         {"nonsense", "Syntax error"}}) {

@@ -77,13 +77,14 @@ TEST_F(GeoCommands, StoreOverAKeyThatIsSaved) {
   EXPECT_EQ(run({"ZRANGE", "g", "0", "-1"}), array({bulk("a")}));
 }
 
-// Of two options with the same name, only the first declares its key.
-TEST_F(GeoCommands, StoreOnlyInADeclaredKey) {
+TEST_F(GeoCommands, StoreInTheLastKeyThatIsNamed) {
   run({"GEOADD", "g", "1", "1", "a"});
   EXPECT_EQ(run({"GEORADIUS", "g", "1", "1", "9", "km", "STORE", "x", "STOREDIST", "y"}),
             integer(1));
   EXPECT_EQ(run({"EXISTS", "x", "y"}), integer(1));
-  EXPECT_EQ(run({"GEORADIUS", "g", "1", "1", "9", "km", "STORE", "x", "STORE", "z"}), kSyntaxError);
+  EXPECT_EQ(run({"GEORADIUS", "g", "1", "1", "9", "km", "STORE", "x", "STORE", "z"}), integer(1));
+  EXPECT_EQ(run({"EXISTS", "x"}), integer(0));
+  EXPECT_EQ(run({"EXISTS", "z"}), integer(1));
 }
 
 }  // namespace

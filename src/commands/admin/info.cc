@@ -48,6 +48,9 @@ void add_statistics(EngineStatistics& to, const EngineStatistics& from) {
   to.evicted_clients += from.evicted_clients;
   to.query_buffer_disconnections += from.query_buffer_disconnections;
   to.output_buffer_disconnections += from.output_buffer_disconnections;
+  to.slow_commands += from.slow_commands;
+  to.slow_commands_us += from.slow_commands_us;
+  to.slowest_command_us = std::max(to.slowest_command_us, from.slowest_command_us);
   to.siblings_made += from.siblings_made;
   to.siblings_refused += from.siblings_refused;
   to.commands_per_s += from.commands_per_s;
@@ -58,11 +61,14 @@ void add_statistics(EngineStatistics& to, const EngineStatistics& from) {
   add_counters(to.failed, from.failed);
   add_counters(to.took_us, from.took_us);
   for (const auto& [code, count] : from.errors) to.errors[code] += count;
+  for (const auto& [reason, count] : from.acl_denials) to.acl_denials[reason] += count;
 }
 
 void add_statistics(storage::StoreStatistics& to, const storage::StoreStatistics& from) {
   to.expired_keys += from.expired_keys;
   to.expired_keys_active += from.expired_keys_active;
+  to.expired_fields += from.expired_fields;
+  to.expired_fields_active += from.expired_fields_active;
   to.evicted_keys += from.evicted_keys;
   to.refilled_keys += from.refilled_keys;
   to.refilled_ghosts += from.refilled_ghosts;

@@ -14,6 +14,7 @@
 #include "quorate/runtime/process.h"
 
 #include "commands/admin/info_cluster.h"
+#include "commands/admin/info_stats.h"
 
 namespace quorate::redis {
 namespace {
@@ -225,99 +226,6 @@ void write_persistence(const NodeStats& stats, InfoSection& out) {
   out.field("max_disk_reached", shards.has_reached_disk_limit ? 1 : 0);
   out.field("recovered_keys", stats.server.recovered_keys);
   out.field("recovery_ms", stats.server.recovery_ms);
-}
-
-// A client refills a key after a miss. So the share of refilled keys that a larger cache would
-// still have had is the share of the misses that it would have saved.
-void write_hit_rate_estimate(const NodeStats& stats, InfoSection& out) {
-  const EngineStatistics& engine = stats.shards.engine;
-  const storage::StoreStatistics& store = stats.shards.store;
-  out.field("refilled_keys", store.refilled_keys);
-  out.field("refilled_keys_saved_at_double_size", store.refilled_ghosts);
-  const uint64_t reads = engine.keyspace_hits + engine.keyspace_misses;
-  if (store.refilled_keys == 0 || reads == 0) return;
-  const double saved = std::min(quotient(store.refilled_ghosts, store.refilled_keys), 1.0);
-  const double missed = quotient(engine.keyspace_misses, reads);
-  out.ratio("hit_rate_perc", 100 * (1 - missed));
-  out.ratio("hit_rate_at_double_size_perc", 100 * (1 - missed * (1 - saved)));
-}
-
-void write_colocation(InfoSection& out, const ShardStats& shards) {
-  out.field("spanning_writes", shards.engine.spanning_writes);
-  out.field("colocation_rules", shards.colocation_rules);
-  out.field("colocation_in_progress", shards.is_colocating ? 1 : 0);
-  out.field("colocation_moved_keys", shards.engine.relocated_keys);
-  out.field("colocation_largest_slot_keys", shards.largest_slot_keys);
-  if (shards.colocation_remedy.writes != 0)
-    out.field("colocation_suggested_rule", shards.colocation_remedy.rule);
-}
-
-void write_stats(const NodeStats& stats, InfoSection& out) {
-  const EngineStatistics& engine = stats.shards.engine;
-  const storage::StoreStatistics& store = stats.shards.store;
-  out.field("total_connections_received", stats.connections.received);
-  out.field("total_commands_processed", engine.commands);
-  out.field("instantaneous_ops_per_sec", engine.commands_per_s);
-  out.field("total_net_input_bytes", engine.input_bytes);
-  out.field("total_net_output_bytes", engine.output_bytes);
-  out.field("total_net_repl_input_bytes", 0);
-  out.field("total_net_repl_output_bytes", 0);
-  out.ratio("instantaneous_input_kbps", quotient(engine.input_bytes_per_s, 1024));
-  out.ratio("instantaneous_output_kbps", quotient(engine.output_bytes_per_s, 1024));
-  out.ratio("instantaneous_input_repl_kbps", 0);
-  out.ratio("instantaneous_output_repl_kbps", 0);
-  out.field("rejected_connections", stats.connections.rejected);
-  out.field("sync_full", stats.shards.outgoing.copies);
-  out.field("sync_partial_ok", stats.shards.outgoing.partial_syncs);
-  out.field("sync_partial_err", stats.shards.outgoing.refused_partial_syncs);
-  out.field("expired_keys", store.expired_keys);
-  out.field("expired_keys_active", store.expired_keys_active);
-  out.ratio("expired_stale_perc", 0);
-  out.field("expired_time_cap_reached_count", 0);
-  out.field("evicted_keys", store.evicted_keys);
-  out.field("evicted_scripts", stats.shards.evicted_scripts);
-  out.field("evicted_clients", engine.evicted_clients);
-  out.field("keyspace_hits", engine.keyspace_hits);
-  out.field("keyspace_misses", engine.keyspace_misses);
-  out.field("pubsub_channels", stats.shards.channels);
-  out.field("pubsub_patterns", stats.shards.patterns);
-  out.field("pubsubshard_channels", stats.shards.shard_channels);
-  constexpr std::array<std::string_view, 4> kNone{
-      "latest_fork_usec", "total_forks", "migrate_cached_sockets", "slave_expires_tracked_keys"};
-  out.none(kNone);
-  out.field("tracking_total_keys", stats.shards.tracked_keys);
-  out.field("tracking_total_items", stats.shards.tracked_readers);
-  out.field("tracking_total_prefixes", stats.shards.tracked_prefixes);
-  out.field("unexpected_error_replies", 0);
-  out.field("total_error_replies", engine.error_replies);
-  out.field("total_reads_processed", engine.reads);
-  out.field("total_writes_processed", engine.writes);
-  out.field("client_query_buffer_limit_disconnections", engine.query_buffer_disconnections);
-  out.field("client_output_buffer_limit_disconnections", engine.output_buffer_disconnections);
-  constexpr std::array<std::string_view, 12> kNotHere{"active_defrag_hits",
-                                                      "active_defrag_misses",
-                                                      "active_defrag_key_hits",
-                                                      "active_defrag_key_misses",
-                                                      "total_active_defrag_time",
-                                                      "current_active_defrag_time",
-                                                      "total_eviction_exceeded_time",
-                                                      "current_eviction_exceeded_time",
-                                                      "expire_cycle_cpu_milliseconds",
-                                                      "dump_payload_sanitizations",
-                                                      "reply_buffer_shrinks",
-                                                      "reply_buffer_expands"};
-  out.none(kNotHere);
-  out.field("io_threaded_reads_processed", stats.shards.relayed_reads);
-  out.field("io_threaded_writes_processed", stats.shards.relayed_writes);
-  out.field("forwarded_commands", engine.forwarded_commands);
-  out.field("peer_commands", engine.peer_commands);
-  write_colocation(out, stats.shards);
-  out.field("demoted_keys", store.demoted_keys);
-  out.field("demoted_segments", store.segments_released);
-  out.field("loaded_segments", store.segments_loaded);
-  out.field("blocking_segment_reads", store.segments_waited_for);
-  out.field("loaded_keys", store.loaded_keys);
-  write_hit_rate_estimate(stats, out);
 }
 
 int64_t seconds_since(const NodeStats& stats, uint64_t moment_ms) {

@@ -245,12 +245,16 @@ using command_flag::kMovableKeys;
 using command_flag::kReadonly;
 using command_flag::kWrite;
 
+constexpr ValuedOption kSortOptions[] = {{"BY"}, {"GET"}, {"LIMIT", 2}};
+
 constexpr KeySpec kSortKeys[] = {
     {.flags = key_flag::kRo | key_flag::kAccess},
     {.flags = key_flag::kOw | key_flag::kUpdate,
      .begin = KeySpec::Begin::keyword,
      .keyword = "STORE",
-     .start_from = -2},
+     .start_from = -2,
+     .first_option = 2,
+     .options = kSortOptions},
 };
 
 constexpr std::string_view kSortSyntax =

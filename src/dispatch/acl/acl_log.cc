@@ -29,6 +29,7 @@ void AclLog::add(AclEvent event, uint64_t now_ms, uint64_t entries_max) {
 }
 
 void log_acl_event(ShardEngine& engine, AclEvent event) {
+  ++engine.statistics().acl_denials[event.reason];
   const ShardHandle keeper = engine.engine(0);
   const auto add = [](ShardEngine& there, AclEvent what) {
     there.acl_log().add(std::move(what), there.loop().clock().wall_ms(),

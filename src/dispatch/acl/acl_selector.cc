@@ -79,7 +79,7 @@ runtime::Status AclSelector::apply(std::string_view rule, const CommandTable& co
 }
 
 runtime::Status AclSelector::add_keys(std::string_view rule) {
-  const size_t tilde = rule.find('~');
+  const size_t tilde = std::min(rule.find('~'), rule.size());
   const std::string_view sign = rule.substr(0, tilde);  // "%R"
   const auto has = [sign](const char* letter) {
     return sign.find_first_of(letter) != std::string_view::npos;
@@ -87,13 +87,13 @@ runtime::Status AclSelector::add_keys(std::string_view rule) {
   const Bits access =
       sign.empty() ? kRead | kWrite : (has("Rr") ? kRead : 0) | (has("Ww") ? kWrite : 0);
   const bool known_sign = sign.find_first_not_of("%RrWw") == std::string_view::npos;
-  if (tilde == std::string_view::npos || access == 0 || !known_sign) return runtime::fail(kSyntax);
+  if (access == 0 || !known_sign) return runtime::fail(kSyntax);
   if (all_keys_) {
     return runtime::fail(
         "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not "
         "have any effect. Try 'resetkeys' to start with an empty list of patterns");
   }
-  const std::string_view glob = rule.substr(tilde + 1);
+  const std::string_view glob = rule.substr(std::min(tilde + 1, rule.size()));  // may be empty
   if (!is_pattern(glob)) return runtime::fail(kSyntax);
   const auto known = std::ranges::find(keys_, glob, &KeyPattern::glob);
   if (known != keys_.end()) {

@@ -13,12 +13,12 @@ constexpr uint64_t kPromiseUs = 250'000;
 }  // namespace
 
 void KeyWaits::add(const object::Key& key, storage::ElementType type, uint64_t since_ms,
-                   uint64_t id, Wake wake) {
+                   uint64_t id, Wake wake, uint64_t needed) {
   Waited& waited = waited_[Name(name_of(key))];
   waited.key = key;
   waited.key.name = {};
   const Place place{type, {since_ms, next_number_++}};
-  waited.queue.emplace(place, Waiter{id, std::move(wake)});
+  waited.queue.emplace(place, Waiter{id, std::move(wake), needed});
   waited.by_id.emplace(id, place);
   if (waiters_++ == 0) space_.add_listener(*this);
   // A stream's waiter checks the key itself after this call, and its read consumes nothing.
@@ -110,8 +110,12 @@ KeyWaits::Queue::const_iterator KeyWaits::next_waiter(const Waited& waited,
                                                       std::optional<Order> after) {
   const Queue& queue = waited.queue;
   const auto first_for = [&](storage::ElementType wanted) {
-    const auto at = after ? queue.upper_bound({wanted, *after}) : queue.lower_bound({wanted, {}});
-    return at != queue.end() && at->first.type == wanted ? at : queue.end();
+    auto at = after ? queue.upper_bound({wanted, *after}) : queue.lower_bound({wanted, {}});
+    for (; at != queue.end() && at->first.type == wanted; ++at) {
+      const uint64_t needed = at->second.needed;
+      if (needed <= 1 || needed <= waited.elements - waited.promised) return at;
+    }
+    return queue.end();
   };
   const auto any = first_for(kAnyChange);
   if (!type || (consumes_elements(*type) && waited.elements <= waited.promised)) return any;

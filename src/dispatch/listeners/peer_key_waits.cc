@@ -24,6 +24,7 @@ struct PeerKeyWaits::WaitRequest {
   storage::ElementType type = storage::ElementType::list;
   uint64_t since_ms = 0;
   object::Key key;
+  uint64_t needed = 1;
 
   std::string encode() const {
     std::string bytes;
@@ -33,6 +34,7 @@ struct PeerKeyWaits::WaitRequest {
     out.byte(static_cast<uint8_t>(type));
     out.varint(key.location());
     out.varint(since_ms);
+    if (kind == Kind::wait_for_many) out.varint(needed);
     out.raw(key.name);
     return bytes;
   }
@@ -45,6 +47,7 @@ struct PeerKeyWaits::WaitRequest {
     request.type = static_cast<storage::ElementType>(in.byte());
     const uint64_t location = in.varint();
     request.since_ms = in.varint();
+    if (request.kind == Kind::wait_for_many) request.needed = in.varint();
     request.key = object::Key::at(location, in.raw(in.remaining()), engine.hash_seed());
     if (!in.ok() || request.key.db >= engine.settings().databases) return std::nullopt;
     return request;
@@ -71,10 +74,11 @@ void PeerKeyWaits::send(const object::NodeId& node, const WaitRequest& request, 
 }
 
 void PeerKeyWaits::wait(const object::NodeId& node, const object::Key& key,
-                        storage::ElementType type, uint64_t since_ms, Done done) {
+                        storage::ElementType type, uint64_t since_ms, Done done, uint64_t needed) {
   const uint64_t id = next_id_++;
   waits_.emplace(id, Wait{node, key.slot, std::move(done)});
-  send(node, {Kind::wait, id, type, since_ms, key}, [this, id](bool accepted) {
+  const Kind kind = needed > 1 ? Kind::wait_for_many : Kind::wait;
+  send(node, {kind, id, type, since_ms, key, needed}, [this, id](bool accepted) {
     if (!accepted) engine_.run_after(kRetryAfterFailureUs, [this, id] { end(id, false); });
   });
   engine_.run_after(kWaitUs, [this, id] { end(id, false); });
@@ -106,7 +110,7 @@ bool PeerKeyWaits::end(uint64_t id, bool filled) {
 // Handles a request from another node, and returns whether it was accepted.
 bool PeerKeyWaits::serve(const object::NodeId& from, const WaitRequest& request) {
   if (request.kind == Kind::filled) return end(request.id, true);
-  if (request.kind == Kind::wait) {
+  if (request.kind == Kind::wait || request.kind == Kind::wait_for_many) {
     add_waiter(from, request);
   } else {
     engine_.key_waits().wake(request.key);
@@ -121,14 +125,15 @@ void PeerKeyWaits::add_waiter(const object::NodeId& from, const WaitRequest& req
   kept->first.kind = Kind::filled;
   kept->first.key.name = kept->second;
   KeyWaits& waits = engine_.key_waits();
-  waits.add(request.key, request.type, request.since_ms, request.id, [this, from, kept, &waits] {
+  const auto wake = [this, from, kept, &waits] {
     send(from, kept->first, [kept, &waits](bool accepted) {
       if (accepted) return;
       waits.wake(kept->first.key);
       waits.serve();
     });
     return KeyWaits::WakeResult::later;
-  });
+  };
+  waits.add(request.key, request.type, request.since_ms, request.id, wake, request.needed);
   engine_.run_after(kWaitUs, [kept, &waits] { waits.remove(kept->first.key, kept->first.id); });
 }
 

@@ -31,6 +31,7 @@ constexpr auto kEventNames = std::to_array<EventName>({
     {"bitfield", "setbit"},
     {"bitop", "set"},
     {"blmove", "lmove"},
+    {"blmovem", "lmove"},
     {"blmpop", "lmpop"},
     {"blpop", "lpop"},
     {"brpop", "rpop"},
@@ -60,6 +61,7 @@ constexpr auto kEventNames = std::to_array<EventName>({
     {"hsetnx", "hset"},
     {"incr", "incrby"},
     {"json.forget", "json.del"},
+    {"lmovem", "lmove"},
     {"lpushx", "lpush"},
     {"move", "move_from", "move_to"},
     {"mset", "set"},
@@ -98,20 +100,35 @@ std::string_view end_of(std::string_view word, bool pops) {
   return left ? "lpush" : "rpush";
 }
 
-// Whether `name` is among the options that precede a command's values.
-bool has_option(Args args, std::string_view name) {
-  const auto is_value = [](std::string_view word) {
-    return word.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz") !=
-           std::string_view::npos;
-  };
-  const Args options = args.subspan(2);
-  const auto end = std::ranges::find_if(options, is_value);
-  return std::any_of(options.begin(), end, [&](auto word) { return same_name(word, name); });
+// Returns the arguments after the last key.
+Args after_keys(const CommandSpec& spec, Args args) {
+  KeyIndexes keys;
+  return keys_of(spec, args, keys) && !keys.empty() ? args.subspan(keys.back() + 1) : Args();
+}
+
+// Whether INCR is among the options that precede the first score of a ZADD.
+bool has_incr_option(Args args) {
+  for (const std::string_view word : args.subspan(2)) {
+    const auto is = [word](std::string_view name) { return same_name(word, name); };
+    if (!is("NX") && !is("XX") && !is("GT") && !is("LT") && !is("CH")) return is("INCR");
+  }
+  return false;
+}
+
+// Whether KEEPTTL is among the options that follow the last value of a SET or MSETEX.
+bool has_keepttl_option(const CommandSpec& spec, Args args) {
+  if (spec.arity > 0) return false;
+  const Args rest = after_keys(spec, args);
+  for (size_t at = 1; at < rest.size(); ++at) {
+    if (same_name(rest[at], "KEEPTTL")) return true;
+    if (same_name(rest[at].substr(0, 2), "IF")) ++at;  // IFEQ and its relatives have a value.
+  }
+  return false;
 }
 
 std::string_view event_of(const CommandSpec& spec, Args args, bool second) {
   if (spec.code == CommandCode::dyn_remove) return args[2];
-  if (spec.code == CommandCode::zadd && has_option(args, "INCR")) return "zincr";
+  if (spec.code == CommandCode::zadd && has_incr_option(args)) return "zincr";
   if (spec.code == CommandCode::increx) {
     const auto is_float = [](std::string_view word) { return same_name(word, "BYFLOAT"); };
     return std::ranges::any_of(args.subspan(2), is_float) ? "incrbyfloat" : "incrby";
@@ -119,13 +136,11 @@ std::string_view event_of(const CommandSpec& spec, Args args, bool second) {
   const auto* const known = std::ranges::find(kEventNames, spec.full_name, &EventName::command);
   const std::string_view event = known == kEventNames.end() ? spec.name : known->event;
   if (event == "lmove" && args.size() > 4) return end_of(args[second ? 4 : 3], !second);
-  if (event == "lmpop") {
-    const bool left = std::ranges::any_of(args, [](auto word) { return same_name(word, "LEFT"); });
-    return left ? "lpop" : "rpop";
-  }
-  if (event == "zmpop") {
-    const bool least = std::ranges::any_of(args, [](auto word) { return same_name(word, "MIN"); });
-    return least ? "zpopmin" : "zpopmax";
+  if (event == "lmpop" || event == "zmpop") {
+    const Args rest = after_keys(spec, args);
+    const std::string_view end = rest.empty() ? std::string_view() : rest[0];
+    if (event == "lmpop") return end_of(end, true);
+    return same_name(end, "MIN") ? "zpopmin" : "zpopmax";
   }
   return second && known != kEventNames.end() && !known->second_event.empty() ? known->second_event
                                                                               : event;
@@ -202,7 +217,7 @@ void KeyEvents::run(CommandContext& context) {
   for (Changed& of : changed_) {
     if (const auto at = types.find({of.key.db, of.name}); at != types.end())
       of.previous_type = at->second;
-    if (fields) of.fields = fields->changed_fields();
+    if (fields && of.fields.empty()) of.fields = fields->changed_fields();
   }
   // OBJECT and WATCH inspect a key without reading it, so they cause no key miss.
   const bool reads = spec.has(command_flag::kReadonly) && spec.container == nullptr &&
@@ -255,8 +270,7 @@ void KeyEvents::notify(const CommandSpec& spec, Args args) {
     if (!of.also.empty()) notify(of, of.also, is_of_any_type(of.also) ? 'g' : class_of(spec));
     if (!now.exists && !is_removal(event)) notify(of, "del", 'g');
     const bool sets_expiry = event == "set" && now.exists && now.expiry_ms() != 0;
-    const auto keeps = [](std::string_view word) { return same_name(word, "KEEPTTL"); };
-    if (sets_expiry && std::ranges::none_of(args.subspan(2), keeps)) notify(of, "expire", 'g');
+    if (sets_expiry && !has_keepttl_option(spec, args)) notify(of, "expire", 'g');
   }
 }
 

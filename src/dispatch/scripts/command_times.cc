@@ -11,27 +11,29 @@
 namespace quorate::redis {
 namespace {
 
-constexpr size_t kShownArgsMax = 32, kShownArgBytesMax = 128;
 constexpr size_t kSpikesMax = 160;
 // All shards share this counter, so a higher ID means that the command ended later.
 std::atomic<uint64_t> next_id = 0;
 constexpr int64_t kSampledUs = 1000;  // A sampled command is assumed to take at most this long.
 
-std::string shown(std::string_view arg) {
-  if (arg.size() <= kShownArgBytesMax) return std::string(arg);
-  return std::string(arg.substr(0, kShownArgBytesMax)) + "... (" +
-         std::to_string(arg.size() - kShownArgBytesMax) + " more bytes)";
+std::string shown(std::string_view arg, size_t bytes_max) {
+  if (arg.size() <= bytes_max) return std::string(arg);
+  return std::string(arg.substr(0, bytes_max)) + "... (" + std::to_string(arg.size() - bytes_max) +
+         " more bytes)";
 }
 
 // Returns the arguments for display: truncated, and with credentials redacted.
-std::vector<std::string> shown_args(const CommandSpec& spec, Args args) {
+std::vector<std::string> shown_args(const CommandSpec& spec, Args args,
+                                    const EngineSettings& settings) {
   std::vector<std::string> all;
-  const size_t size = std::min(args.size(), kShownArgsMax);
+  const size_t size = std::min<size_t>(args.size(), settings.logged_arguments_max);
   for (size_t i = 0; i < size; ++i) {
-    if (i + 1 == kShownArgsMax && args.size() > kShownArgsMax) {
+    if (i + 1 == size && args.size() > size) {
       all.push_back("... (" + std::to_string(args.size() - i) + " more arguments)");
+    } else if (is_secret(spec, args, i)) {
+      all.emplace_back(kRedacted);
     } else {
-      all.push_back(is_secret(spec, args, i) ? std::string(kRedacted) : shown(args[i]));
+      all.push_back(shown(args[i], settings.logged_argument_bytes_max));
     }
   }
   return all;
@@ -93,6 +95,10 @@ void CommandTimes::took(const Request& request, const ClientState* client, uint6
   note(spec.has(command_flag::kFast) ? "fast-command" : "command", us);
   if (settings.slow_command_us >= 0 && us >= static_cast<uint64_t>(settings.slow_command_us)) {
     keep(CommandLog::slow, request, client, us);
+    EngineStatistics& statistics = engine_.statistics();
+    ++statistics.slow_commands;
+    statistics.slow_commands_us += us;
+    statistics.slowest_command_us = std::max(statistics.slowest_command_us, us);
   }
 }
 
@@ -104,7 +110,7 @@ void CommandTimes::keep(CommandLog log, const Request& request, const ClientStat
   command.id = next_id++;
   command.ended_s = engine_.loop().clock().wall_ms() / 1000;
   command.amount = amount;
-  command.args = shown_args(*request.spec, request.args);
+  command.args = shown_args(*request.spec, request.args, engine_.settings());
   if (client != nullptr) {
     command.client_address = client->peer_address;
     command.client_name = client->name;

@@ -12,12 +12,12 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/engine/stream_read.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/peer_key_waits.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/session/session_table.h"
-#include "quorate/dispatch/session/stream_read.h"
 #include "quorate/protocol/resp/reply_sink.h"
 
 #include "dispatch/routing/single_key_pop.h"
@@ -44,9 +44,11 @@ std::optional<uint64_t> timeout_of(const Request& request, uint64_t now_ms) {
     return options ? options->block_ms : std::nullopt;
   }
   const Args args = request.args;
+  constexpr size_t kTimeoutOfBlmovem = 5;
+  size_t at = spec.has(command_flag::kTimeoutFirst) ? 1 : args.size() - 1;
+  if (spec.code == CommandCode::blmovem) at = kTimeoutOfBlmovem;
   // The command's handler refuses an invalid timeout.
-  return parse_timeout(spec.has(command_flag::kTimeoutFirst) ? args[1] : args.back(), now_ms)
-      .value_or(0);
+  return parse_timeout(args[at], now_ms).value_or(0);
 }
 
 }  // namespace
@@ -197,22 +199,37 @@ runtime::Async<std::string> BlockingPop::try_due_keys() {
   for (size_t i = 0; i < keys_.size() && (keys.empty() || reads_streams() || is_whole); ++i) {
     if (std::exchange(keys_[i].due, false)) keys.push_back(i);
   }
-  const runtime::Channel<std::vector<std::string>> replied;
-  const auto parts = std::make_shared<ReplyParts>(is_whole ? 1 : keys.size(), replied.sender());
   // What a pop or a consumer group has delivered cannot be refused any more.
-  parts->limit(spec().may_write() ? kUnlimitedBytes : reply_bytes_max(engine_),
-               session_.limits().reply_budget());
-  if (is_whole) session_.router().send(request(), parts->sink(0));
-  for (size_t at = 0; !is_whole && at < keys.size(); ++at) {
-    const size_t i = keys[at];
-    if (timeout_ms_ && reads_streams() && !keys_[i].waits_at) wait_for(i);
-    session_.router().send(SingleKeyPop(request(), i, keys_[i].from).request(), parts->sink(at));
-  }
-  session_.router().send_batches();
+  const size_t bytes_max = spec().may_write() ? kUnlimitedBytes : reply_bytes_max(engine_);
+  StreamReplies streams(request());
+  std::string found;
+  const size_t step = streams.budget().is_limited() ? 1 : keys.size();
+  for (size_t first = 0; first < keys.size() && !streams.is_complete(); first += step) {
+    const runtime::Channel<std::vector<std::string>> replied;
+    const auto parts = std::make_shared<ReplyParts>(is_whole ? 1 : step, replied.sender());
+    parts->limit(bytes_max, session_.limits().reply_budget());
+    if (is_whole) session_.router().send(request(), parts->sink(0));
+    for (size_t at = 0; !is_whole && at < step; ++at) {
+      const size_t i = keys[first + at];
+      if (timeout_ms_ && reads_streams() && !keys_[i].waits_at) wait_for(i);
+      const SingleKeyPop part(request(), i, keys_[i].from, streams.budget());
+      session_.router().send(part.request(), parts->sink(at));
+    }
+    session_.router().send_batches();
 
-  const std::vector<std::string> replies = co_await replied;
-  if (state_ == State::ended) co_return std::string();
-  std::string found = join_replies(keys, replies);
+    const std::vector<std::string> replies = co_await replied;
+    if (state_ == State::ended) co_return std::string();
+    for (size_t at = 0; at < replies.size(); ++at) {
+      if (has_nothing(keys[first + at], replies[at])) continue;
+      if (reads_streams()) {
+        streams.add(replies[at]);
+      } else {
+        found = replies[at];
+      }
+    }
+    if (streams.bytes() > bytes_max) co_return "-" + std::string(kReplyTooLarge) + "\r\n";
+  }
+  if (reads_streams()) found = streams.joined();
   if (found.starts_with('-')) pass_on(keys[0]);
   if (!found.empty() || reply_ || !timeout_ms_) co_return found;
   for (const size_t i : keys) {
@@ -381,17 +398,6 @@ bool BlockingPop::can_try_all_at_once() const {
          std::ranges::all_of(keys_, is_untried) && fits_into_batch(engine_, request());
 }
 
-// Returns one reply with everything that was found, or an empty string if there was nothing.
-std::string BlockingPop::join_replies(const KeyIndexList& keys,
-                                      const std::vector<std::string>& replies) {
-  if (!reads_streams()) return has_nothing(keys[0], replies[0]) ? std::string() : replies[0];
-  StreamReplies streams;
-  for (size_t at = 0; at < keys.size(); ++at) {
-    if (!has_nothing(keys[at], replies[at])) streams.add(replies[at]);
-  }
-  return streams.joined(request());
-}
-
 // Returns whether the reply has no element. If it is the id of a stream's last entry, that id is
 // stored.
 bool BlockingPop::has_nothing(size_t i, std::string_view reply) {
@@ -410,9 +416,10 @@ void BlockingPop::on_filled(size_t i) {
   wake();
 }
 
-// BLMPOP and BZMPOP may take many elements.
+// BLMPOP, BZMPOP and BLMOVEM may take many elements.
 KeyWaits::WakeResult BlockingPop::deferred_result() const {
-  const bool many = !reads_streams() && spec().keys[0].find == KeySpec::Find::keynum;
+  const bool many =
+      spec().code == CommandCode::blmovem || spec().keys[0].find == KeySpec::Find::keynum;
   return many ? KeyWaits::WakeResult::many : KeyWaits::WakeResult::later;
 }
 
@@ -451,8 +458,9 @@ void BlockingPop::wait_for(size_t i) {
   const Destination at = owner_of(i);
   keys_[i].waits_at = at;
   if (!at.node && at.shard == engine_.shard()) {
-    engine_.key_waits().add(key(i), awaited_type(spec()), since_ms_, id(),
-                            [this, i] { return pop_here(i); });
+    engine_.key_waits().add(
+        key(i), awaited_type(spec()), since_ms_, id(), [this, i] { return pop_here(i); },
+        awaited_elements(request()));
     // Elements may have arrived meanwhile. They are served later, because the pop must not end
     // before it has registered the waits for its other keys.
     if (engine_.key_waits().ready()) {
@@ -479,16 +487,20 @@ void BlockingPop::wait_elsewhere(size_t i, const Destination& at) {
   };
   shard.post([at, key = key(i), name = std::string(key(i).name), type = awaited_type(spec()),
               since_ms = since_ms_, id = id(), took = deferred_result(),
+              needed = awaited_elements(request()),
               notify_origin = std::move(notify_origin)](ShardEngine& there) mutable {
     key.name = name;
     if (at.node) {
-      return there.peer_key_waits().wait(*at.node, key, type, since_ms, std::move(notify_origin));
+      return there.peer_key_waits().wait(*at.node, key, type, since_ms, std::move(notify_origin),
+                                         needed);
     }
-    there.key_waits().add(key, type, since_ms, id,
-                          [took, notify_origin = std::move(notify_origin)]() mutable {
-                            notify_origin(true);
-                            return took;
-                          });
+    there.key_waits().add(
+        key, type, since_ms, id,
+        [took, notify_origin = std::move(notify_origin)]() mutable {
+          notify_origin(true);
+          return took;
+        },
+        needed);
     there.key_waits().serve();
   });
 }

@@ -7,8 +7,9 @@
 // tries a key again when it is filled. Only one key is tried at a time, so that two never both give
 // an element. In a cluster the first attempt covers all keys if they have the same coordinator.
 //
-// Reading does not empty a stream, so all streams are tried together. The wait for a stream is
-// registered before the stream is read. For the id `$`, the id of the last entry is fetched first.
+// Reading does not empty a stream, so all streams are tried together, or one after the other if
+// they share MAXCOUNT or MAXSIZE. The wait for a stream is registered before the stream is read.
+// For the id `$`, the id of the last entry is fetched first.
 //
 // The pop keeps its session alive until it ends or is dropped. The methods through which the
 // session informs it may end it, which destroys the object.
@@ -101,7 +102,6 @@ class BlockingPop {
   void start_timer();
   std::string reply_to_timeout();
   void wake();
-  std::string join_replies(const KeyIndexList& keys, const std::vector<std::string>& replies);
   bool has_nothing(size_t i, std::string_view reply);
   void on_filled(size_t i);
   KeyWaits::WakeResult deferred_result() const;

@@ -38,12 +38,20 @@ bool needs_definitions(const Request& request, const ClientState& client) {
          client.transaction != nullptr;
 }
 
-bool close_if_http(const Request& request, ClientState& client) {
-  if (request.spec != nullptr || !is_http(request.args)) return false;
-  spdlog::warn("Closing the connection of {}: it sent HTTP, which may be a cross-protocol attack",
-               client.peer_address);
-  client.close_after_reply = true;
-  return true;
+bool passes_checks(ShardEngine& engine, ClientState& client, const Request& request,
+                   OutputBuffer& out) {
+  if (request.spec == nullptr && is_http(request.args)) {
+    spdlog::warn("Closing the connection of {}: it sent HTTP, which may be a cross-protocol attack",
+                 client.peer_address);
+    client.close_after_reply = true;
+    return false;
+  }
+  ReplyWriter reply(out, client.protocol);
+  // ACL LOG describes the client with the command that is refused.
+  const CommandSpec* const admitted = std::exchange(client.last_command, request.spec);
+  const bool passes = check_request(request, client, engine, reply);
+  client.last_command = admitted;
+  return passes;
 }
 
 }  // namespace quorate::redis

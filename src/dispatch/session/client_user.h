@@ -6,6 +6,7 @@
 #include <string>
 
 #include "quorate/dispatch/engine/client_state.h"
+#include "quorate/protocol/resp/output_buffer.h"
 
 namespace quorate::redis {
 
@@ -22,7 +23,9 @@ bool may_keep_topics(const AclUser& user, const ClientTopics& topics);
 // Returns whether the request waits for a DefinitionRefresh. Commands such as PING and INFO do not.
 bool needs_definitions(const Request& request, const ClientState& client);
 
-// Marks the connection to be closed if the request is a line of HTTP, and returns whether it is.
-bool close_if_http(const Request& request, ClientState& client);
+// Returns whether the request may run. If not, the error is written to `out`, or the connection is
+// marked to be closed because the request is a line of HTTP.
+bool passes_checks(ShardEngine& engine, ClientState& client, const Request& request,
+                   OutputBuffer& out);
 
 }  // namespace quorate::redis

@@ -84,8 +84,9 @@ void ParkedPops::park(const PopRef& pop) {
 void ParkedPops::wait_for(const PopRef& pop, size_t part) {
   const Request& request = pop->parts.request(part);
   engine_.key_waits().remove(request.keys[0], pop->id);
-  engine_.key_waits().add(request.keys[0], awaited_type(*request.spec), pop->since_ms, pop->id,
-                          [this, pop, part] { return attempt(pop, part); });
+  engine_.key_waits().add(
+      request.keys[0], awaited_type(*request.spec), pop->since_ms, pop->id,
+      [this, pop, part] { return attempt(pop, part); }, awaited_elements(request));
 }
 
 void ParkedPops::stop_waiting(Pop& pop, PopStatus status) {

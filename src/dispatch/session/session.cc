@@ -439,9 +439,7 @@ bool Session::check(const Request& request, OutputBuffer& out) {
       !engine_.availability().refuses_some() && client_.topics == nullptr) [[likely]] {
     return true;
   }
-  if (close_if_http(request, client_)) return false;
-  ReplyWriter reply(out, client_.protocol);
-  return check_request(request, client_, engine_, reply);
+  return passes_checks(engine_, client_, request, out);
 }
 
 void Session::run_here(const Request& request, OutputBuffer& out) {

@@ -192,11 +192,11 @@ void LockedCommands::apply_swapdb(const DatabaseMove& move) {
 // Runs a pop over several keys, such as BLPOP a b, on one key after the other until one has an
 // element. A read of streams visits all keys.
 LockedCommands::Reply LockedCommands::pop_from_first_key(const Request& command) {
-  StreamReplies streams;
+  StreamReplies streams(command);
   PendingReplies popped(1);
   const std::string& reply = popped.all()[0];
-  for (size_t key = 0; key < command.keys.size(); ++key) {
-    add(SingleKeyPop(command, key).request(), popped.sink(0));
+  for (size_t key = 0; key < command.keys.size() && !streams.is_complete(); ++key) {
+    add(SingleKeyPop(command, key, {}, streams.budget()).request(), popped.sink(0));
     Async<bool> receiving = send_and_receive(popped);
     co_await receiving;
     if (SingleKeyPop::reads_streams(*command.spec)) {
@@ -205,7 +205,7 @@ LockedCommands::Reply LockedCommands::pop_from_first_key(const Request& command)
       break;
     }
   }
-  const std::string found = streams.joined(command);
+  const std::string found = streams.joined();
   co_return found.empty() ? reply : found;
 }
 

@@ -6,6 +6,7 @@ namespace {
 constexpr CodedCommand kCodedCommands[] = {
     {"acl|setuser", CommandCode::acl_setuser},
     {"auth", CommandCode::auth},
+    {"blmovem", CommandCode::blmovem},
     {"brpop", CommandCode::brpop},
     {"client", CommandCode::client},
     {"client|caching", CommandCode::client_caching},

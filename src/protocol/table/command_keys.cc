@@ -1,4 +1,5 @@
 // Finds the keys of a call by its command's key specs, as Redis 7.2's getKeysUsingKeySpecs (db.c).
+#include <algorithm>
 #include <charconv>
 
 #include "quorate/protocol/table/command_table.h"
@@ -13,15 +14,26 @@ struct Span {
   int64_t step = 1;
 };
 
-// Returns the index of the argument after the keyword, or 0 if the keyword is missing.
-int64_t find_keyword(const KeySpec& spec, Args args) {
-  const int64_t count = static_cast<int64_t>(args.size());
-  const bool forward = spec.start_from > 0;
-  int64_t at = forward ? spec.start_from : count + spec.start_from;
-  for (; at > 0 && at + 1 < count; at += forward ? 1 : -1) {
-    if (same_name(args[static_cast<size_t>(at)], spec.keyword)) return at + 1;
+// Returns the index of the argument after the keyword, or 0 if the keyword is missing. A list of
+// keys ends the options. Of the options that name one key, such as STORE and STOREDIST, the last
+// counts.
+int64_t find_keyword(const CommandSpec& command, const KeySpec& spec, Args args) {
+  size_t found = 0;
+  for (auto at = static_cast<size_t>(spec.first_option); at + 1 < args.size(); ++at) {
+    const auto is_named = [word = args[at]](std::string_view name) {
+      return same_name(word, name);
+    };
+    const auto* const keys = std::ranges::find_if(command.keys, is_named, &KeySpec::keyword);
+    const auto* const option = std::ranges::find_if(spec.options, is_named, &ValuedOption::name);
+    if (keys != command.keys.end() && keys->begin == KeySpec::Begin::keyword) {
+      ++at;
+      found = keys == &spec ? at : 0;
+      if (keys->last_key < 0) break;
+    } else if (option != spec.options.end()) {
+      at += option->values;
+    }
   }
-  return 0;
+  return static_cast<int64_t>(found);
 }
 
 // Finds keys that are preceded by their count. Returns false if the count is invalid.
@@ -40,10 +52,10 @@ bool find_counted(const KeySpec& spec, Args args, int64_t begin, Span& span) {
   return true;
 }
 
-bool find_span(const KeySpec& spec, Args args, Span& span) {
+bool find_span(const CommandSpec& command, const KeySpec& spec, Args args, Span& span) {
   int64_t begin = 0;
   if (spec.begin == KeySpec::Begin::index) begin = spec.index;
-  if (spec.begin == KeySpec::Begin::keyword) begin = find_keyword(spec, args);
+  if (spec.begin == KeySpec::Begin::keyword) begin = find_keyword(command, spec, args);
   if (begin == 0 || spec.find == KeySpec::Find::unknown) return true;
   const int64_t count = static_cast<int64_t>(args.size());
   if (spec.find == KeySpec::Find::keynum) {
@@ -76,7 +88,7 @@ bool find_keys(const CommandSpec& spec, Args args, KeyReferences& out) {
   for (const KeySpec& keys : spec.keys) {
     if ((keys.flags & key_flag::kNotKey) != 0) continue;
     Span span;
-    if (!find_span(keys, args, span)) {
+    if (!find_span(spec, keys, args, span)) {
       out.resize(before);
       return false;
     }

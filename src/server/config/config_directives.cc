@@ -457,6 +457,10 @@ void add_observation(Table& table) {
   table.push_back(integer("slowlog-max-len", &C::slowlog_max_len, 0, kLongMax, kMutable,
                           "Entries in the slow log"));
   table.back().alias = "commandlog-slow-execution-max-len";
+  table.push_back(integer("slowlog-entry-max-argc", &C::slowlog_entry_max_argc, 2, 2147483647,
+                          kMutable, "Arguments that an entry of the slow log keeps"));
+  table.push_back(integer("slowlog-entry-max-string-len", &C::slowlog_entry_max_string_len, 1,
+                          kLongMax, kMutable, "Bytes of an argument that the slow log keeps"));
   table.push_back(integer("commandlog-request-larger-than", &C::commandlog_request_larger_than, -1,
                           kLongMax, kMutable, "Bytes from which a request is large; -1 for never"));
   table.push_back(integer("commandlog-large-request-max-len", &C::commandlog_large_request_max_len,

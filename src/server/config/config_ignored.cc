@@ -118,8 +118,6 @@ constexpr IntegerRow kIntegers[] = {
     {"cluster-slot-migration-write-pause-timeout", "", "10000", 0, kLong},
     {"lookahead", "", "16", 0, kLong},
     {"prefetch-batch-max-size", "", "16", 0, kLong},
-    {"slowlog-entry-max-argc", "", "32", 0, kLong},
-    {"slowlog-entry-max-string-len", "", "128", 0, kLong},
     {"tls-auto-reload-interval", "", "0", 0, kLong},
 };
 

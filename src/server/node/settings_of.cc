@@ -108,6 +108,8 @@ redis::EngineSettings engine_settings(const Config& config) {
   settings.stream_idmp_records_max = config.stream_idmp_maxsize;
   settings.slow_command_us = config.slowlog_log_slower_than_us;
   settings.slow_commands_max = config.slowlog_max_len;
+  settings.logged_arguments_max = config.slowlog_entry_max_argc;
+  settings.logged_argument_bytes_max = config.slowlog_entry_max_string_len;
   settings.large_request_bytes = config.commandlog_request_larger_than;
   settings.large_reply_bytes = config.commandlog_reply_larger_than;
   settings.dumps_module_keys = config.rdb_module_keys;

@@ -113,6 +113,7 @@ Entry* CollectionWriter::expire_elements(const object::Key& key, Entry* entry) {
     const uint64_t expiry_ms = element.state.expiry_ms;
     if (expiry_ms != 0 && expiry_ms <= horizon_ms) {
       due.emplace_back(element.id);
+      if (!Collection::is_expiry(element.id)) ++core_.statistics().expired_fields;
     } else if (expiry_ms != 0) {
       next = std::min(next, expiry_ms);
     }

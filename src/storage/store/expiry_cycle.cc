@@ -118,11 +118,13 @@ void ExpiryCycle::remove_due() {
     return object::Key{name, object::key_hash(name, store_.shape().hash_seed), at_.slot, at_.db};
   };
   left_ += kEntriesPerDue * with_due_elements_.size();
+  const uint64_t fields_before = core_.statistics().expired_fields;
   for (Entry* const entry : with_due_elements_) {
     if (!entry->live_at(store_.now_ms())) continue;
     const std::string name(entry->key());
     store_.expire_some(key_of(name), entry);
   }
+  core_.statistics().expired_fields_active += core_.statistics().expired_fields - fields_before;
   for (Entry* const entry : due_) {
     const std::string name(entry->key());
     if (store_.expire_if_due(key_of(name), entry)) {

@@ -384,7 +384,7 @@ CompressionStatistics ShardStore::compression_statistics() const {
 
 void ShardStore::reset_statistics() {
   StoreStatistics& counts = core_.statistics();
-  counts.expired_keys_active = 0;
+  counts.expired_keys_active = counts.expired_fields = counts.expired_fields_active = 0;
   counts.expired_keys = counts.evicted_keys = counts.demoted_keys = counts.loaded_keys = 0;
   counts.segments_released = counts.segments_loaded = counts.segments_waited_for = 0;
   counts.refilled_keys = counts.refilled_ghosts = 0;

@@ -441,7 +441,9 @@ void hsetex_command(CommandContext& context) {
     // As in Redis, a field is set even if its deadline has passed, which the events show.
     const bool is_due = expiry_ms != 0 && expiry_ms <= context.due_ms();
     hash->set(field, fields[i + 1], is_due ? 0 : expiry_ms);
-    if (is_due) hash->remove(field);
+    if (!is_due) continue;
+    hash->remove(field);
+    context.engine.key_events().add_field(field);
   }
   if (options->expiry_ms)
     context.engine.key_events().also(field_expiry_event(context, *options->expiry_ms));

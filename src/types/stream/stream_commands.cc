@@ -10,8 +10,8 @@
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/engine/stream_read.h"
 #include "quorate/dispatch/notifications/key_events.h"
-#include "quorate/dispatch/session/stream_read.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -305,7 +305,8 @@ constexpr KeySpec kStreams[] = {{.flags = key_flag::kRo | key_flag::kAccess,
                                  .keyword = "STREAMS",
                                  .start_from = 1,
                                  .last_key = -1,
-                                 .limit = 2}};
+                                 .limit = 2,
+                                 .options = kStreamReadOptions}};
 
 constexpr HistoryEntry kAddHistory[] = {
     {"6.2.0",

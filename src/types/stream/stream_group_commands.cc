@@ -12,8 +12,8 @@
 #include "quorate/dispatch/engine/help.h"
 #include "quorate/dispatch/engine/read_key.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/engine/stream_read.h"
 #include "quorate/dispatch/listeners/key_waits.h"
-#include "quorate/dispatch/session/stream_read.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/stream/stream_ref.h"
@@ -405,7 +405,8 @@ constexpr KeySpec kGroupStreams[] = {{.flags = key_flag::kRo | key_flag::kAccess
                                       .keyword = "STREAMS",
                                       .start_from = 4,
                                       .last_key = -1,
-                                      .limit = 2}};
+                                      .limit = 2,
+                                      .options = kStreamReadOptions}};
 
 // The key follows the subcommand.
 constexpr KeySpec kSecondInserted[] = {{.flags = key_flag::kRw | key_flag::kInsert, .index = 2}};

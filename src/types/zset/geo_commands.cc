@@ -206,15 +206,12 @@ class GeoSearchParser {
     return true;
   }
 
-  // Parses STORE or STOREDIST. The last one counts. If an option is repeated, only one of its keys
-  // is a declared key.
+  // Parses STORE or STOREDIST. The last one counts, and only its key is a declared key.
   bool parse_stored_key() {
     search_.store_distance = is("STOREDIST");
-    // The search skips the source key, for which the client may have only read permission.
-    const auto key = std::ranges::find(context_.keys.begin() + 1, context_.keys.end(),
-                                       context_.args[++at_], &object::Key::name);
-    if (key == context_.keys.end()) return fail(kSyntaxError);
-    search_.stored_key = static_cast<size_t>(key - context_.keys.begin());
+    ++at_;
+    if (context_.keys.size() < 2) return fail(kSyntaxError);
+    search_.stored_key = 1;
     return true;
   }
 
@@ -436,7 +433,8 @@ constexpr KeySpec stored_key(std::string_view keyword, int16_t start_from) {
   return {.flags = key_flag::kOw | key_flag::kUpdate,
           .begin = KeySpec::Begin::keyword,
           .keyword = keyword,
-          .start_from = start_from};
+          .start_from = start_from,
+          .first_option = start_from};
 }
 
 constexpr KeySpec kGeoradiusKeys[] = {{.flags = key_flag::kRo | key_flag::kAccess},

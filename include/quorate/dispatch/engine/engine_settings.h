@@ -53,7 +53,8 @@ struct EngineSettings {
   uint64_t stream_idmp_duration_s = 100, stream_idmp_records_max = 100;
   int64_t slow_command_us = 10'000;  // the threshold of SLOWLOG; negative: off
   uint64_t slow_commands_max = 128;
-  int64_t large_request_bytes = 1 << 20, large_reply_bytes = 1 << 20;  // likewise for COMMANDLOG
+  uint64_t logged_arguments_max = 32, logged_argument_bytes_max = 128;  // of one entry
+  int64_t large_request_bytes = 1 << 20, large_reply_bytes = 1 << 20;   // likewise for COMMANDLOG
   bool dumps_module_keys = true;
   uint64_t large_requests_max = 128, large_replies_max = 128;
   uint64_t latency_threshold_ms = 0;  // the threshold of LATENCY; 0: off

@@ -25,6 +25,7 @@ struct EngineStatistics {
   uint64_t error_replies = 0;
   uint64_t evicted_clients = 0;  // by maxmemory-clients
   uint64_t query_buffer_disconnections = 0, output_buffer_disconnections = 0;
+  uint64_t slow_commands = 0, slow_commands_us = 0, slowest_command_us = 0;  // those of SLOWLOG
   // DYN.PUTs that left siblings, and those that were refused because of siblings-max.
   uint64_t siblings_made = 0, siblings_refused = 0;
   uint64_t commands_per_s = 0, input_bytes_per_s = 0, output_bytes_per_s = 0;  // in the last second
@@ -32,6 +33,7 @@ struct EngineStatistics {
   // These are indexed by CommandSpec::id.
   std::vector<uint64_t> calls, rejected, failed, took_us;
   std::map<std::string, uint64_t, std::less<>> errors;  // by error code, such as ERR or WRONGTYPE
+  std::map<std::string, uint64_t, std::less<>> acl_denials;  // by AclEvent::reason
 
   // Sets all counters to zero. `command_ids` is CommandTable::id_count().
   void reset(size_t command_ids);

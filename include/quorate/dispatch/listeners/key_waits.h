@@ -5,8 +5,8 @@
 // elements. A waiter on another shard or node pops later. Until then one element is promised to it,
 // so that this element wakes no other waiter. Promises expire, because such a waiter may never pop.
 //
-// Waking or removing a waiter takes logarithmic time in the number of waiters. While there are
-// none, commands pay nothing. Thread: the shard's.
+// Waking or removing a waiter takes logarithmic time in the number of waiters, apart from those
+// that are overtaken. While there are none, commands pay nothing. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -47,8 +47,9 @@ class KeyWaits final : private coordinator::KeyListener {
   // Adds a waiter. The waiter with the lowest `since_ms` is served first, and `id` must be unique
   // for the key. If the key already has elements, the next serve() wakes the waiter. This does not
   // apply to streams or kAnyChange, for which the caller must check the key after this call.
+  // While the key has fewer than `needed` elements, later waiters overtake this one.
   void add(const object::Key& key, storage::ElementType type, uint64_t since_ms, uint64_t id,
-           Wake wake);
+           Wake wake, uint64_t needed = 1);
   // Removes a waiter. Returns whether it was still waiting.
   bool remove(const object::Key& key, uint64_t id);
   // Reports that a woken waiter will not pop, so the next serve() wakes another in its place.
@@ -85,6 +86,7 @@ class KeyWaits final : private coordinator::KeyListener {
   struct Waiter {
     uint64_t id = 0;
     Wake wake;
+    uint64_t needed = 1;
   };
   // The time at which the waiter began to wait, and a sequence number that breaks ties.
   using Order = std::pair<uint64_t, uint64_t>;

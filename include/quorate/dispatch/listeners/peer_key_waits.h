@@ -1,6 +1,6 @@
 // PeerKeyWaits lets a client block on a key that another node coordinates (see key_waits.h).
 //
-//   request  = kind u8, id varint, type u8, db varint, since varint, name
+//   request  = kind u8, id varint, type u8, db varint, since varint, [needed varint], name
 //   response = accepted u8
 //
 // The waiting node sends a `wait` request with the key and an ID. When the key has an element for
@@ -31,13 +31,14 @@ class PeerKeyWaits {
 
   // In both calls, `key` belongs to this shard's slots and `node` is its coordinator.
   void wait(const object::NodeId& node, const object::Key& key, storage::ElementType type,
-            uint64_t since_ms, Done done);
+            uint64_t since_ms, Done done, uint64_t needed = 1);
   void wake_next(const object::NodeId& node, const object::Key& key);
   // Ends the waits at nodes that no longer coordinate their key.
   void follow(const cluster::ClusterView& view);
 
  private:
-  enum class Kind : uint8_t { wait, wake_next, filled };
+  // Only `wait_for_many` has the field `needed`.
+  enum class Kind : uint8_t { wait, wake_next, filled, wait_for_many };
   struct WaitRequest;
 
   void send(const object::NodeId& node, const WaitRequest& request, Done accepted);

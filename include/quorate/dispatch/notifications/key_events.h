@@ -43,6 +43,11 @@ class KeyEvents final : private coordinator::KeyListener {
   void set_event(std::string_view event) {
     if (pending()) changed_.back().event = event;
   }
+  // Names a field that the running command has just set and removed again, which leaves no trace.
+  // A command names all of its fields in this way, or none.
+  void add_field(std::string_view field) {
+    if (names_fields_ && pending()) changed_.back().fields.emplace_back(field);
+  }
   // Publishes the events of the command that has just ended.
   void notify(const CommandSpec& spec, Args args);
 
@@ -62,7 +67,7 @@ class KeyEvents final : private coordinator::KeyListener {
     object::Key key;  // Its name is stored in `name`.
     std::string name;
     std::string_view event = {}, also = {};
-    // Only run() sets these.
+    // These are set only if commands go through run().
     std::optional<storage::ElementType> previous_type = {};
     std::vector<std::string> fields = {};
   };

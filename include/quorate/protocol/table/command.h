@@ -150,6 +150,12 @@ ConstList<NamedBit> command_flag_names();
 ConstList<NamedBit> acl_category_names();  // without the '@'
 ConstList<NamedBit> key_flag_names();
 
+// An option of a command, and the number of arguments that follow it.
+struct ValuedOption {
+  std::string_view name;
+  uint8_t values = 1;
+};
+
 // A key spec, as in Redis 7: it says where the search for keys begins and how it continues. Indexes
 // count the command's name as 0.
 struct KeySpec {
@@ -168,6 +174,10 @@ struct KeySpec {
   int16_t key_num_index = 0;  // keynum: the argument with the number, relative to the begin
   int16_t first_key = 1;      // keynum: the first key, relative to the begin
   std::string_view notes = {};
+  // keyword: where the command's options begin, and those that have values. The server parses the
+  // options, so that it never takes a value for the keyword. `start_from` is only for clients.
+  int16_t first_option = 1;
+  ConstList<ValuedOption> options = {};
 };
 
 struct HistoryEntry {

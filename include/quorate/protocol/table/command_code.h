@@ -15,6 +15,7 @@ enum class CommandCode : uint8_t {
   other,
   acl_setuser,
   auth,
+  blmovem,
   brpop,
   client,
   client_caching,

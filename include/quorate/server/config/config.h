@@ -184,6 +184,7 @@ struct Config {
   // Monitoring
   int64_t slowlog_log_slower_than_us = 10000;  // negative: off; 0: every command
   uint64_t slowlog_max_len = 128;
+  uint64_t slowlog_entry_max_argc = 32, slowlog_entry_max_string_len = 128;
   int64_t commandlog_request_larger_than = 1 << 20, commandlog_reply_larger_than = 1 << 20;
   uint64_t commandlog_large_request_max_len = 128, commandlog_large_reply_max_len = 128;
   uint64_t latency_monitor_threshold_ms = 0;  // 0: off

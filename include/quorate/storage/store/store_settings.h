@@ -70,6 +70,7 @@ enum class ReachedLimit : uint8_t { none, memory, disk };
 
 struct StoreStatistics {
   uint64_t expired_keys_active = 0;  // those of expired_keys that no command has found
+  uint64_t expired_fields = 0, expired_fields_active = 0;  // likewise for the fields of hashes
   uint64_t expired_keys = 0, evicted_keys = 0, demoted_keys = 0, loaded_keys = 0;
   // These count the keys that were created since eviction began, and estimate how many of them a
   // cache of twice the size would still have had.

@@ -1,4 +1,4 @@
-#include "quorate/dispatch/session/stream_read.h"
+#include "quorate/dispatch/engine/stream_read.h"
 
 #include <utility>
 
@@ -28,6 +28,14 @@ std::expected<StreamReadOptions, std::string> parse_stream_read(Args args, bool 
       const auto count = object::parse_integer(args[++at]);
       if (!count) return fail(std::string(kNotAnInteger));
       options.count = *count > 0 ? static_cast<uint64_t>(*count) : UINT64_MAX;
+    } else if (same_name(args[at], "MAXCOUNT") && more) {
+      const int64_t entries = object::parse_integer(args[++at]).value_or(0);
+      if (entries <= 0) return fail("ERR MAXCOUNT must be a positive integer");
+      options.budget.entries = static_cast<uint64_t>(entries);
+    } else if (same_name(args[at], "MAXSIZE") && more) {
+      const int64_t bytes = object::parse_integer(args[++at]).value_or(0);
+      if (bytes <= 0) return fail("ERR MAXSIZE must be a positive integer");
+      options.budget.bytes = static_cast<uint64_t>(bytes);
     } else if (same_name(args[at], "STREAMS") && more) {
       options.first_key = at + 1;
       options.keys = (args.size() - options.first_key) / 2;
@@ -54,6 +62,9 @@ std::expected<StreamReadOptions, std::string> parse_stream_read(Args args, bool 
   }
   if (options.keys == 0) return fail(std::string(kSyntaxError));
   if (of_group && !has_group) return fail("ERR Missing GROUP option for XREADGROUP");
+  if (options.count != UINT64_MAX && options.count > options.budget.entries) {
+    return fail("ERR MAXCOUNT must be greater than or equal to COUNT");
+  }
   return options;
 }
 

@@ -1,0 +1,11 @@
+// Writes the section Stats of INFO. Thread: any shard's.
+#pragma once
+
+#include "quorate/commands/admin/info.h"
+#include "quorate/commands/admin/info_section.h"
+
+namespace quorate::redis {
+
+void write_stats(const NodeStats& stats, InfoSection& out);
+
+}  // namespace quorate::redis

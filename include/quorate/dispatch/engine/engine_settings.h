@@ -51,6 +51,10 @@ struct EngineSettings {
   // whole nodes.
   uint64_t stream_node_entries_max = 100, stream_node_bytes_max = 4096;
   uint64_t stream_idmp_duration_s = 100, stream_idmp_records_max = 100;
+  // The defaults of a new time series.
+  uint64_t ts_retention_ms = 0, ts_chunk_bytes = 4096, ts_ignored_time_ms = 0;
+  double ts_ignored_difference = 0;
+  std::string ts_duplicate_policy = "block", ts_encoding = "compressed", ts_compaction_policy;
   int64_t slow_command_us = 10'000;  // the threshold of SLOWLOG; negative: off
   uint64_t slow_commands_max = 128;
   uint64_t logged_arguments_max = 32, logged_argument_bytes_max = 128;  // of one entry

@@ -72,6 +72,8 @@ class RemoteKeys {
   bool is_continuation() const { return keys_[0].away == Away::later_part; }
   // Returns where the next part begins, or an empty string after the last part.
   const std::string& next_part() const { return keys_[0].next; }
+  // The fetched part as list_elements() has written it. REQUIRES: open(0) has been called.
+  std::string_view part() const { return keys_[0].elements; }
   // Adds the fetched part to a local key.
   void give_part(const coordinator::KeyRef& from, coordinator::KeyRef& to,
                  coordinator::KeySpace& space);

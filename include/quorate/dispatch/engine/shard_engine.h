@@ -61,6 +61,7 @@ class FunctionLibraries;
 class KeyEvents;
 class KeyMover;
 class KeyWaits;
+class LabelIndex;
 class Outbox;
 class PeerKeyWaits;
 class RedirectTargets;
@@ -235,6 +236,8 @@ class ShardEngine {
   uint64_t hash_seed() const { return hash_seed_; }
   KeyPlacement& placement() { return placement_; }
   const KeyPlacement& placement() const { return placement_; }
+  // The index of the labels of time series. It is null until the first query creates it.
+  std::shared_ptr<LabelIndex>& label_index() { return label_index_; }
   // Returns the i-th key of a command. `indexes` is the result of keys_of(), and `db` is the stored
   // number of the selected database.
   object::Key key_at(const CommandSpec& spec, Args args, const KeyIndexes& indexes, size_t i,
@@ -315,6 +318,7 @@ class ShardEngine {
   std::unique_ptr<runtime::Timer> journal_retry_;
   boost::unordered_flat_map<uint64_t, std::unique_ptr<runtime::Timer>> delayed_;
   uint64_t next_delayed_ = 0;
+  std::shared_ptr<LabelIndex> label_index_;
   TurnConditions conditions_{loop_};
   runtime::AsyncSet coroutines_;
 };

@@ -265,6 +265,8 @@ struct CommandOptions {
   bool restores = false;
   // The command pops from the first of its keys that is not empty, as BLPOP does.
   bool pops_first = false;
+  // Returns whether a call may need keys whose names are stored in its own keys (linked_keys.h).
+  bool (*follows_links)(Args) = nullptr;
   Gather gather = Gather::none;
   // The command uses the client's state, so it only runs on the connection's shard.
   bool on_connection_shard = false;

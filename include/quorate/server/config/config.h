@@ -174,6 +174,9 @@ struct Config {
   uint64_t tracking_table_max_keys = 1'000'000;  // 0: unlimited
   uint64_t stream_node_max_entries = 100, stream_node_max_bytes = 4096;
   uint64_t stream_idmp_duration_s = 100, stream_idmp_maxsize = 100;
+  uint64_t ts_retention_ms = 0, ts_chunk_bytes = 4096, ts_ignored_time_ms = 0;
+  double ts_ignored_difference = 0;
+  std::string ts_duplicate_policy = "block", ts_encoding = "compressed", ts_compaction_policy;
   std::array<OutputBufferLimit, 3> client_output_buffer_limits{{
       // indexed by ClientClass
       {},

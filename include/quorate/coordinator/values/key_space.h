@@ -52,6 +52,21 @@ class KeyListener {
   virtual void lost(const object::Key& /*key*/, storage::Loss /*loss*/) {}
 };
 
+// Has the graphs that search derives from vector sets. The type itself lies below search, and needs
+// them for its RDB values. REQUIRES: the key exists and is a vector set.
+class VectorGraphs {
+ public:
+  // The neighbors of one element on each of its levels, from the lowest on. An element is known by
+  // its rank in the order of names, and every link goes both ways.
+  using Links = std::vector<std::vector<uint32_t>>;
+
+  virtual ~VectorGraphs() = default;
+  // Starts to build the graph in the background, if the set is large and has none.
+  virtual void prepare(const KeyRef& key) = 0;
+  // Returns the links of all elements by rank. It builds a graph first if there is none.
+  virtual std::vector<Links> links(const KeyRef& key) = 0;
+};
+
 class KeySpace final : private storage::StoreSubscriber {
  public:
   KeySpace(storage::ShardStore& store, const object::ActorTable& actors)
@@ -205,6 +220,10 @@ class KeySpace final : private storage::StoreSubscriber {
   bool has_notified() const { return has_notified_; }
   void clear_notified() { has_notified_ = false; }
 
+  // Null unless the shard has its search service.
+  VectorGraphs* vector_graphs() const { return vector_graphs_; }
+  void set_vector_graphs(VectorGraphs* graphs) { vector_graphs_ = graphs; }
+
   uint64_t now_ms() const { return store_.now_ms(); }
   // Whatever expires at or before this time is gone.
   uint64_t due_ms() const { return store_.due_ms(); }
@@ -227,6 +246,7 @@ class KeySpace final : private storage::StoreSubscriber {
   storage::ShardStore& store_;
   const object::ActorTable& actors_;
   std::vector<KeyListener*> listeners_;
+  VectorGraphs* vector_graphs_ = nullptr;
   bool has_notified_ = false, can_amend_ = false, has_elections_ = false;
   object::MayConflict may_conflict_ = object::MayConflict::no;
   mutable uint64_t siblings_seen_ = 0;

@@ -24,11 +24,6 @@ REFUSED = {
         "addslots addslotsrange bumpepoch delslots delslotsrange failover flushslots replicate reset"
         " set-config-epoch setslot"
     ).split()
-} | {
-    "ft." + name
-    for name in (
-        "config dictadd dictdel dictdump explain explaincli profile spellcheck syndump synupdate"
-    ).split()
 }
 
 

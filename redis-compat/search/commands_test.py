@@ -113,8 +113,7 @@ class Queries(SearchCase):
     def test_scores_favor_heavy_fields_frequent_words_and_short_documents(self):
         self.run_all("FT.CREATE i SCHEMA title TEXT WEIGHT 5 body TEXT", "HSET {s}a body 'x y y y y y'",
                      "HSET {s}b body 'x y'", "HSET {s}c body 'x x'", "HSET {s}d title 'x y'")
-        for scorer in ("BM25", "TFIDF"):
-            self.assertEqual(self.call(f"FT.SEARCH i x NOCONTENT SCORER {scorer}"), [4, "{s}d", "{s}c", "{s}b", "{s}a"])
+        self.assertEqual(self.call("FT.SEARCH i x NOCONTENT"), [4, "{s}d", "{s}c", "{s}b", "{s}a"])
         _, _, plain = self.call("FT.SEARCH i @title:x NOCONTENT WITHSCORES")
         _, _, doubled = self.call("FT.SEARCH i '@title:x=>{$weight:2}' NOCONTENT WITHSCORES")
         self.assertAlmostEqual(float(doubled), 2 * float(plain), 4)
@@ -225,7 +224,7 @@ class Queries(SearchCase):
             self.assert_refused(error, "FT.SEARCH i", query)
         for line, error in (("FT.SEARCH i * LIMIT 999999 2", "LIMIT exceeds"), ("FT.SEARCH i * WHAT", "Unknown"),
                             ("FT.SEARCH i * SORTBY x", "nor in schema"), ("FT.SEARCH j *", "j: no such index"),
-                            ("FT.SEARCH i x HIGHLIGHT", "not supported"), ("FT.SYNDUMP i", "not supported"),
+                            ("FT.SEARCH i x EXPLAINSCORE", "not supported"),
                             ("FT._DEFINE index/x y", "only the nodes")):
             self.assert_refused(error, line)
 

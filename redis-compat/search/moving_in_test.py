@@ -137,7 +137,8 @@ class MovingIn(ReplicationCase):
             25, index(25, "filtered", [NUMBER], condition="@n > 1"), index(25, "shapes", [field("s", saved.SHAPE, 1)]),
             index(25, "sounds", [field("t", saved.TEXT, 0, 1.0, options=saved.PHONETIC)]),
             index(25, "synonyms", [NUMBER], synonyms=[["car", saved.counted(["group"])]]), index(25, "i", [NUMBER]))))
-        self.assert_indexes(node, ["i", "synonyms"], 4)
+        self.assert_indexes(node, ["i", "synonyms"], 3)
+        self.assertEqual(run(node, "FT.SYNDUMP synonyms"), ["car", ["group"]])
         self.assertRegex(node.log_tail(), '"filtered" was refused: .*FILTER')
 
     def test_an_unknown_format_is_counted_and_the_keys_are_loaded(self):

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <fmt/format.h>
 #include <iterator>
+#include <map>
 
 #include "quorate/protocol/table/index_texts.h"
 
@@ -22,7 +23,7 @@ class RediSearchIndex {
 
   RediSearchIndex(ModuleData& data, unsigned version) : data_(data), version_(version) {}
 
-  // Returns the commands that create the next index and its aliases.
+  // Returns the commands that create the next index, its aliases and its synonyms.
   std::vector<CommandWords> read() {
     constexpr uint64_t kHasStopWords = 0x8, kHasSynonyms = 0x100, kTemporary = 0x200;
     const std::string name = text();
@@ -31,12 +32,8 @@ class RediSearchIndex {
     CommandWords creation{std::string(kCreateIndex), name};
     read_rule(creation);
     if ((flags & kHasStopWords) != 0) append_list(creation, "STOPWORDS", texts());
-    if ((flags & kHasSynonyms) != 0) {
-      repeat([this] {
-        text();   // the term
-        texts();  // its groups
-      });
-    }
+    std::map<std::string, CommandWords> synonyms;
+    if ((flags & kHasSynonyms) != 0) synonyms = read_synonyms();
     const uint64_t timeout_s = data_.number() / 1000;
     if ((flags & kTemporary) != 0) {
       creation.insert(creation.end(), {"TEMPORARY", std::to_string(timeout_s)});
@@ -47,7 +44,12 @@ class RediSearchIndex {
     constexpr size_t kNameBytesMax = 512;
     if (name.size() > kNameBytesMax) data_.reject();
     repeat([&] { commands.push_back({std::string(kSetAlias), text(), name}); });
-    if ((flags & kHasSynonyms) != 0) commands.push_back({"FT.SYNUPDATE", name});
+    for (const auto& [group, words] : synonyms) {
+      if (!data_.ok()) break;
+      CommandWords& update =
+          commands.emplace_back(CommandWords{std::string(kAddSynonyms), name, group});
+      update.insert(update.end(), words.begin(), words.end());
+    }
     return commands;
   }
 
@@ -70,6 +72,18 @@ class RediSearchIndex {
     CommandWords all;
     repeat([&] { all.push_back(text()); });
     return all;
+  }
+
+  // Returns the words of each group. A word is repeated for each, so it must not be very long.
+  std::map<std::string, CommandWords> read_synonyms() {
+    constexpr size_t kWordBytesMax = 512;
+    std::map<std::string, CommandWords> groups;
+    repeat([&] {
+      const std::string word = text();
+      if (word.size() > kWordBytesMax) data_.reject();
+      repeat([&] { groups[text()].push_back(word); });
+    });
+    return groups;
   }
 
   void add(std::initializer_list<std::string> words) { schema_.insert(schema_.end(), words); }

@@ -105,7 +105,7 @@ std::shared_ptr<const DeferredLoad> deferred_load(const Definition& definition,
 void parse_aggregation(ShardEngine& engine, const Definition& definition, const Request& request,
                        Aggregation& aggregation) {
   Selection& selection = aggregation.selection;
-  SharedOptions shared(engine.settings().search_default_dialect, selection);
+  SharedOptions shared(search_defaults(engine, definition), selection);
   RowOptions rows(aggregation.pipeline);
   const bool is_part = request.slots != nullptr;
   bool is_inputs_only = false;
@@ -388,6 +388,8 @@ constexpr CommandSpec kAggregateCommands[] = {
 };
 
 }  // namespace
+
+Planner aggregation_planner() { return plan_aggregation; }
 
 ConstList<CommandSpec> aggregate_commands() { return kAggregateCommands; }
 

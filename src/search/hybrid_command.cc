@@ -36,11 +36,12 @@ struct Hybrid {
 
 class HybridParser {
  public:
-  HybridParser(const Definition& definition, Args args, Hybrid& hybrid)
+  HybridParser(const Definition& definition, Args args, const SearchDefaults& defaults,
+               Hybrid& hybrid)
       : definition_(definition),
         in_(args.subspan(2)),
         hybrid_(hybrid),
-        shared_(2, hybrid.text.selection),
+        shared_(defaults, hybrid.text.selection),
         rows_(hybrid.pipeline) {}
 
   void parse() {
@@ -284,7 +285,9 @@ void reply_hybrid(Hybrid& hybrid, std::span<const std::string> parts, double ela
 IndexPlan plan_hybrid(ShardEngine& engine, const std::shared_ptr<const Definition>& definition,
                       const Request& request) {
   const auto hybrid = std::make_shared<Hybrid>();
-  HybridParser(*definition, request.args, *hybrid).parse();
+  SearchDefaults defaults = search_defaults(engine, *definition);
+  defaults.dialect = 2;
+  HybridParser(*definition, request.args, defaults, *hybrid).parse();
   const runtime::Clock& clock = engine.loop().clock();
   IndexPlan plan;
   plan.timeout_ms = hybrid->text.selection.timeout_ms;

@@ -3,6 +3,7 @@
 //
 // The commands whose names end in IFX or IFNX are those that a master sends to its replicas. They
 // succeed if there is nothing to do. Source: RediSearch 2.10.
+#include <algorithm>
 #include <utility>
 
 #include "quorate/cluster/data_format.h"
@@ -21,8 +22,8 @@ namespace quorate::redis::search {
 namespace {
 
 // The limits of docs/reference/limits.md.
-constexpr size_t kIndexNameBytesMax = 190, kDefinitionsMax = 1024, kDefinitionBytesMax = 64 << 10;
-static_assert(kIndexNameBytesMax + kAliasTextPrefix.size() <= cluster::kTextNameBytesMax);
+constexpr size_t kDefinitionsMax = 1024, kDefinitionBytesMax = 64 << 10;
+static_assert(kDefinitionNameBytesMax + kAliasTextPrefix.size() <= cluster::kTextNameBytesMax);
 
 using TextChanges = cluster::SharedTexts;  // An empty text is a deletion.
 
@@ -34,16 +35,29 @@ std::string text_name(std::string_view prefix, std::string_view name) {
   return std::string(prefix) + std::string(name);
 }
 
+// An index takes its synonyms with it.
+TextChanges with_dropped_synonyms(const TextChanges& changes, const cluster::SharedTexts& texts) {
+  TextChanges all = changes;
+  for (const auto& [name, text] : changes) {
+    if (!text.empty() || !name.starts_with(kIndexTextPrefix)) continue;
+    const std::string prefix = synonym_texts_of(name.substr(kIndexTextPrefix.size()));
+    for (auto at = texts.lower_bound(prefix); at != texts.end() && at->first.starts_with(prefix);
+         ++at) {
+      all.emplace(at->first, "");
+    }
+  }
+  return all;
+}
+
 void change_everywhere(ShardEngine& engine, TextChanges changes, Finish finish) {
-  commit_texts(
-      engine, cluster::TextKind::search_index,
-      [changes = std::move(changes)](const auto&) { return changes; },
-      [finish = std::move(finish)](const runtime::Result<TextChanges>& made) mutable {
-        finish([&](ReplyWriter& reply) {
-          if (!made) return reply.error(error_reply_of(made.error()));
-          reply.ok();
-        });
-      });
+  commit_texts(engine, cluster::TextKind::search_index,
+               std::bind_front(with_dropped_synonyms, std::move(changes)),
+               [finish = std::move(finish)](const runtime::Result<TextChanges>& made) mutable {
+                 finish([&](ReplyWriter& reply) {
+                   if (!made) return reply.error(error_reply_of(made.error()));
+                   reply.ok();
+                 });
+               });
 }
 
 // A node of release 0.13.0 sends this to the others.
@@ -69,13 +83,15 @@ void define(CommandContext& context, std::string_view prefix, Args command, uint
   if (engine.shard_cluster() != nullptr && !engine.shard_cluster()->all_can_read(data_format)) {
     throw Refusal("ERR an index cannot be created until all nodes and regions are upgraded");
   }
-  if (command[1].size() > kIndexNameBytesMax) throw Refusal("ERR the name exceeds 190 bytes");
+  if (command[1].size() > kDefinitionNameBytesMax) throw Refusal("ERR the name exceeds 190 bytes");
   std::string name = text_name(prefix, command[1]), text;
   append_command(text, command);
   if (text.size() > kDefinitionBytesMax)
     throw Refusal("ERR the definition of an index exceeds 64 KiB");
   const cluster::SharedTexts& known = *engine.cluster().view().search_indexes();
-  if (known.size() >= kDefinitionsMax && !known.contains(name)) {
+  const auto is_counted = [](const auto& named) { return !is_word_list(named.first); };
+  if (std::cmp_greater_equal(std::ranges::count_if(known, is_counted), kDefinitionsMax) &&
+      !known.contains(name)) {
     throw Refusal("ERR there are 1024 indexes and aliases already");
   }
   change_everywhere(engine, {{std::move(name), std::move(text)}}, context.defer());
@@ -90,15 +106,6 @@ void check_access(const CommandContext& context, const Definition& definition) {
     if (user == nullptr || std::ranges::none_of(user->selectors(), reads))
       throw Refusal("NOPERM User does not have the required permissions to change the index");
   }
-}
-
-// Returns the definition of an index that the command is about to change.
-const Definition& existing_index(CommandContext& context, std::string_view name,
-                                 const char* error) {
-  const auto live = context.engine.search().catalog().find(name);
-  if (live == nullptr) throw Refusal(error);
-  check_access(context, *live->definition());
-  return *live->definition();
 }
 
 void ft_create_command(CommandContext& context) {
@@ -260,6 +267,14 @@ constexpr CommandSpec kIndexCommands[] = {
 };
 
 }  // namespace
+
+const Definition& existing_index(CommandContext& context, std::string_view name,
+                                 const char* error) {
+  const auto live = context.engine.search().catalog().find(name);
+  if (live == nullptr) throw Refusal(error);
+  check_access(context, *live->definition());
+  return *live->definition();
+}
 
 ConstList<CommandSpec> index_commands() { return kIndexCommands; }
 

@@ -284,6 +284,16 @@ void request_from_index(ShardEngine& engine, const Request& request, Planner pla
   own->start(std::move(finish));
 }
 
+SearchDefaults search_defaults(ShardEngine& engine, const Definition& definition) {
+  const EngineSettings& settings = engine.settings();
+  return {.dialect = settings.search_default_dialect,
+          .timeout_ms = settings.search_timeout_ms,
+          .results_max = std::min<size_t>(settings.search_results_max, kResultsMax),
+          .expansions_max = settings.search_expansions_max,
+          .prefix_min = settings.search_prefix_min,
+          .synonyms = engine.search().catalog().synonyms_of(definition.name)};
+}
+
 std::string no_such_index(std::string_view name) { return excerpt(name) + ": no such index"; }
 
 void write_row(ReplyWriter& reply, const Row& row) {

@@ -41,6 +41,11 @@ void run_on_index(CommandContext& context, Planner planner, MissingIndexError mi
 void request_from_index(ShardEngine& engine, const Request& request, Planner planner,
                         Finish finish);
 
+SearchDefaults search_defaults(ShardEngine& engine, const Definition& definition);
+// The planners of FT.SEARCH and FT.AGGREGATE.
+Planner search_planner();
+Planner aggregation_planner();
+
 // The error of FT.SEARCH and FT.AGGREGATE.
 std::string no_such_index(std::string_view name);
 // Writes the values of a result as a map.

@@ -1,16 +1,23 @@
-// FT.SEARCH, and the refusals of the FT.* commands that Quorate lacks. Source: RediSearch 2.10.
+// FT.SEARCH, and FT.EXPLAIN and FT.EXPLAINCLI, which take the same arguments. Source:
+// RediSearch 2.10.
 #include <cmath>
 #include <utility>
 
+#include "quorate/search/shard_search.h"
+
 #include "search/command_lists.h"
 #include "search/index_request.h"
+#include "search/query/explanation.h"
+#include "search/query/highlighter.h"
 #include "search/query/hits.h"
+#include "search/shard/catalog.h"
 
 namespace quorate::redis::search {
 namespace {
 
 struct Search {
   Selection selection;
+  HighlightOptions highlight;
   size_t offset = 0;
   bool has_content = true, with_scores = false, with_sort_keys = false;
   bool has_numeric_sort_keys = false;
@@ -18,30 +25,33 @@ struct Search {
 
 class SearchParser {
  public:
-  SearchParser(const Definition& definition, Args args, uint64_t default_dialect)
-      : definition_(definition), in_(args.subspan(3)), shared_(default_dialect, selection_) {
+  SearchParser(const Definition& definition, Args args, const SearchDefaults& defaults)
+      : definition_(definition),
+        in_(args.subspan(3)),
+        shared_(defaults, selection_),
+        count_(std::min<size_t>(10, defaults.results_max)) {
     while (!in_.at_end()) {
-      if (!shared_.parse(in_)) parse_option();
+      if (!shared_.parse(in_) && !search_.highlight.parse(in_, definition)) parse_option();
     }
     selection_.query = parse_query(args[2], definition, shared_.query);
     if (!filters_.empty()) {
       filters_.push_back(std::move(selection_.query.filter));
       selection_.query.filter = {.kind = Clause::Kind::all_of, .children = std::move(filters_)};
     }
-    if (count_ > kResultsMax || search_.offset > kResultsMax - count_) {
-      throw Refusal("LIMIT exceeds maximum of 1000000");
+    if (count_ > defaults.results_max || search_.offset > defaults.results_max - count_) {
+      throw Refusal("LIMIT exceeds maximum of " + std::to_string(defaults.results_max));
     }
     selection_.wanted = count_ == 0 ? 0 : search_.offset + count_;
     if (sort_by_) resolve_order();
     if (search_.has_content) add_columns();
+    search_.highlight.check(definition, selection_);
   }
 
   Search take() { return std::move(search_); }
 
  private:
   void parse_option() {
-    in_.refuse_any(
-        {"SUMMARIZE", "HIGHLIGHT", "EXPANDER", "EXPLAINSCORE", "PAYLOAD", "WITHPAYLOADS"});
+    in_.refuse_any({"EXPLAINSCORE", "PAYLOAD", "WITHPAYLOADS"});
     if (in_.skip("LIMIT")) {
       search_.offset = in_.count("LIMIT");
       count_ = in_.count("LIMIT");
@@ -64,6 +74,9 @@ class SearchParser {
       std::vector<FieldId>& fields = shared_.query.text_fields.emplace();
       for (const std::string_view name : in_.list("INFIELDS"))
         fields.push_back(field_of(name, FieldType::text));
+    } else if (in_.skip("EXPANDER")) {  // Stems and synonyms always apply together.
+      if (!in_.skip_any({"DEFAULT", "SYNONYM", "SBSTEM"}))
+        refuse_unsupported("EXPANDER " + excerpt(in_.text("EXPANDER")));
     } else if (in_.skip("FILTER")) {
       parse_filter();
     } else if (in_.skip("GEOFILTER")) {
@@ -136,7 +149,7 @@ class SearchParser {
   Search search_;
   Selection& selection_ = search_.selection;
   SharedOptions shared_;
-  size_t count_ = 10;
+  size_t count_;
   std::optional<Args> returned_;
   std::optional<std::string_view> sort_by_;
   bool descending_ = false;
@@ -171,14 +184,18 @@ void write_hit(ReplyWriter& reply, const Search& search, const Hit& hit) {
   if (reply.resp3()) reply.array(0);
 }
 
-void reply_search(const Search& search, std::span<const std::string> parts, ReplyWriter& reply,
-                  Pace& pace) {
+void reply_search(const Search& search, const Definition& definition,
+                  std::span<const std::string> parts, ReplyWriter& reply, Pace& pace) {
   std::vector<Hit> hits;
   size_t rank = 0;
   const uint64_t total = merge_parts(search.selection, parts, pace, [&](Hit hit) {
     if (rank >= search.offset && rank < search.selection.wanted) hits.push_back(std::move(hit));
     ++rank;
   });
+  if (search.highlight.is_used()) {
+    Highlighter highlighter(definition, search.selection, search.highlight, pace);
+    for (Hit& hit : hits) highlighter.apply(hit.row);
+  }
   const auto write_hits = [&] {
     for (Hit& hit : hits) {
       write_hit(reply, search, hit);
@@ -200,53 +217,62 @@ void reply_search(const Search& search, std::span<const std::string> parts, Repl
 IndexPlan plan_search(ShardEngine& engine, const std::shared_ptr<const Definition>& definition,
                       const Request& request) {
   const auto search = std::make_shared<const Search>(
-      SearchParser(*definition, request.args, engine.settings().search_default_dialect).take());
+      SearchParser(*definition, request.args, search_defaults(engine, *definition)).take());
   return {.timeout_ms = search->selection.timeout_ms,
           .compute_part =
               [search](const ShardScope& scope) { return run_selection(search->selection, scope); },
-          .combine = [search](std::span<const std::string> parts, ReplyWriter& reply,
-                              Pace& pace) { reply_search(*search, parts, reply, pace); }};
+          .combine = [search, definition](
+                         std::span<const std::string> parts, ReplyWriter& reply,
+                         Pace& pace) { reply_search(*search, *definition, parts, reply, pace); }};
 }
 
 void ft_search_command(CommandContext& context) {
   run_on_index(context, plan_search, no_such_index);
 }
 
-void refuse_command(CommandContext& context) { refuse_unsupported(upper_case(context.spec.name)); }
+std::vector<std::string> explained_query(CommandContext& context) {
+  const auto live = context.engine.search().catalog().find(context.args[1]);
+  if (live == nullptr) throw Refusal(no_such_index(context.args[1]));
+  const Definition& definition = *live->definition();
+  const Search search =
+      SearchParser(definition, context.args, search_defaults(context.engine, definition)).take();
+  return explain(search.selection.query, definition);
+}
 
-constexpr CommandSpec unsupported(std::string_view name) {
-  return {name,
-          -1,
-          command_flag::kModule | command_flag::kConstantTime,
-          {},
-          handler<refuse_command>,
-          "argument?*",
-          "1.0.0",
-          "O(1)",
-          "Replies that this command is not supported."};
+void ft_explain_command(CommandContext& context) {
+  std::string text;
+  for (const std::string& line : explained_query(context)) text += line + '\n';
+  context.reply.bulk(text);
+}
+
+// As in Redis, the last line is empty.
+void ft_explaincli_command(CommandContext& context) {
+  const std::vector<std::string> lines = explained_query(context);
+  context.reply.array(lines.size() + 1);
+  for (const std::string& line : lines) context.reply.bulk(line);
+  context.reply.bulk("");
 }
 
 constexpr CommandSpec kSearchCommands[] = {
     CommandSpec("ft.search", -3, kReads, {}, handler<ft_search_command>,
                 "index query NOCONTENT? VERBATIM? WITHSCORES? WITHSORTKEYS? "
                 "RETURN=return(count:integer identifier*)? SORTBY=sortby(field order<ASC|DESC>?)? "
+                "SUMMARIZE? HIGHLIGHT? SCORER=scorer? "
                 "LIMIT=limit(offset:integer num:integer)? TIMEOUT=timeout:integer? "
                 "PARAMS=params(nargs:integer values(name value)*)? DIALECT=dialect:integer?",
                 "1.0.0", "O(D) for D documents that match the most selective clause.",
                 "Finds the indexed documents that match a query.", kOverAllSlots),
-    unsupported("ft.config"),
-    unsupported("ft.dictadd"),
-    unsupported("ft.dictdel"),
-    unsupported("ft.dictdump"),
-    unsupported("ft.explain"),
-    unsupported("ft.explaincli"),
-    unsupported("ft.profile"),
-    unsupported("ft.spellcheck"),
-    unsupported("ft.syndump"),
-    unsupported("ft.synupdate"),
+    CommandSpec("ft.explain", -3, kReads, {}, handler<ft_explain_command>,
+                "index query DIALECT=dialect:integer?", "1.0.0", "O(C) for C clauses.",
+                "Shows how a query is parsed, as one text.", kOverAllSlots),
+    CommandSpec("ft.explaincli", -3, kReads, {}, handler<ft_explaincli_command>,
+                "index query DIALECT=dialect:integer?", "1.0.0", "O(C) for C clauses.",
+                "Shows how a query is parsed, line by line.", kOverAllSlots),
 };
 
 }  // namespace
+
+Planner search_planner() { return plan_search; }
 
 ConstList<CommandSpec> search_commands() { return kSearchCommands; }
 

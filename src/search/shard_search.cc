@@ -30,7 +30,8 @@ void ShardSearch::run_slice() { worker_->run_slice(); }
 void register_search_commands(CommandTable& table) {
   for (const auto specs :
        {search::index_commands(), search::info_commands(), search::search_commands(),
-        search::aggregate_commands(), search::hybrid_commands()}) {
+        search::aggregate_commands(), search::hybrid_commands(), search::config_commands(),
+        search::profile_commands(), search::spellcheck_commands(), search::word_list_commands()}) {
     table.add({.name = "search"}, acl_category::kSearch, specs);
   }
   for (CommandSpec spec : search::suggestion_commands()) {

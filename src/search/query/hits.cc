@@ -53,6 +53,29 @@ uint64_t read_part(std::string_view part, Pace& pace, const std::function<void(H
   return object::ByteReader(part.substr(hit_bytes)).fixed64();
 }
 
+bool is_normalized(const Selection& selection) {
+  return selection.query.scorer == Scorer::bm25_normalized;
+}
+
+// Removes the highest score from the end of each part, and returns the highest of all.
+double take_best_score(std::vector<std::string_view>& parts) {
+  double best = 0;
+  for (std::string_view& part : parts) {
+    if (part.size() < sizeof best) throw Refusal(kMalformedPart);
+    object::ByteReader in(part.substr(part.size() - sizeof best));
+    best = std::max(best, std::bit_cast<double>(in.fixed64()));
+    part.remove_suffix(sizeof best);
+  }
+  return best;
+}
+
+void divide_score(const Selection& selection, double best_score, Hit& hit) {
+  hit.score = hit.score == best_score ? 1 : hit.score / best_score;
+  for (const Column& column : selection.columns) {
+    if (column.of == Column::Of::score) set_value(hit.row, column.name, {hit.score});
+  }
+}
+
 }  // namespace
 
 bool is_before(const Selection& selection, const Value& sort_key, std::string_view key,
@@ -75,15 +98,25 @@ void append_hit(std::string& part, const Hit& hit) {
   }
 }
 
-void end_part(std::string& part, uint64_t matches) { object::ByteWriter(part).fixed64(matches); }
+void end_part(std::string& part, const Selection& selection, uint64_t matches, double best_score) {
+  object::ByteWriter out(part);
+  out.fixed64(matches);
+  if (is_normalized(selection)) out.fixed64(std::bit_cast<uint64_t>(best_score));
+}
 
 uint64_t merge_parts(const Selection& selection, std::span<const std::string> parts, Pace& pace,
                      const std::function<void(Hit)>& visit) {
   std::vector<Hit> hits;
   const bool is_ordered = selection.wanted || selection.query.is_knn;
-  const std::function<void(Hit)> keep = [&](Hit hit) { hits.push_back(std::move(hit)); };
+  std::vector<std::string_view> rests(parts.begin(), parts.end());
+  const double best_score = is_normalized(selection) ? take_best_score(rests) : 0;
+  const std::function<void(Hit)> take = [&](Hit hit) {
+    if (best_score > 0) divide_score(selection, best_score, hit);
+    if (!is_ordered) return visit(std::move(hit));
+    hits.push_back(std::move(hit));
+  };
   uint64_t matches = 0;
-  for (const std::string& part : parts) matches += read_part(part, pace, is_ordered ? keep : visit);
+  for (const std::string_view part : rests) matches += read_part(part, pace, take);
   if (selection.query.is_knn) {
     matches = std::min<uint64_t>(matches, selection.query.vectors.back().wanted.count);
     std::ranges::sort(hits, [&](const Hit& one, const Hit& other) {

@@ -1,6 +1,6 @@
 // A *part* is the result of a Selection on one shard, as it travels to the node that was asked.
 //
-//   part  = hit …, the number of matches u64
+//   part  = hit …, the number of matches u64, with BM25STD.NORM the highest score
 //   hit   = key, score, distance, sort key, the number of values, (name, value) …
 //   value = 0 | 1 number | 2 string
 //
@@ -37,7 +37,7 @@ bool is_before(const Selection& selection, const Value& sort_key, std::string_vi
 
 // REQUIRES: no value of the hit is a list.
 void append_hit(std::string& part, const Hit& hit);
-void end_part(std::string& part, uint64_t matches);
+void end_part(std::string& part, const Selection& selection, uint64_t matches, double best_score);
 
 // Calls `visit` for the hits of all parts, in their order if the selection needs that, and without
 // those of a KNN query that are not among the nearest of all parts. There may be more hits than the

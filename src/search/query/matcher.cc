@@ -1,35 +1,14 @@
 #include "search/query/matcher.h"
 
 #include <algorithm>
+#include <boost/container/small_vector.hpp>
 #include <cmath>
 #include <utility>
-
-#include "quorate/protocol/table/glob.h"
 
 #include "search/base/refusal.h"
 
 namespace quorate::redis::search {
 namespace {
-
-bool fits_pattern(const Clause& clause, std::string_view term) {
-  constexpr size_t kComparisonsMax = size_t{16} << 20;
-  const bool is_quadratic = clause.match == TermMatch::infix || clause.match == TermMatch::glob;
-  if (is_quadratic && term.size() * clause.text.size() > kComparisonsMax) {
-    throw Refusal("ERR a pattern is too expensive for a very long term of the index");
-  }
-  switch (clause.match) {
-    case TermMatch::suffix:
-      return term.ends_with(clause.text);
-    case TermMatch::infix:
-      return term.contains(clause.text);
-    case TermMatch::glob:
-      return glob_match(clause.text, term);
-    case TermMatch::fuzzy:
-      return is_within_edits(clause.text, term, clause.edits);
-    default:
-      return true;
-  }
-}
 
 // Returns the text with which all terms of the clause begin.
 std::string_view fixed_prefix(const Clause& clause) {
@@ -67,6 +46,43 @@ bool has_window(const PositionLists& lists, uint64_t span, Pace& pace) {
   }
 }
 
+// Returns the smallest difference between a position of one list and one of the other.
+uint32_t least_gap(std::span<const uint32_t> one, std::span<const uint32_t> other) {
+  uint32_t least = UINT32_MAX;
+  while (!one.empty() && !other.empty()) {
+    if (one[0] > other[0]) std::swap(one, other);
+    least = std::min(least, other[0] - one[0]);
+    one = one.subspan(1);
+  }
+  return least;
+}
+
+std::string_view profiled_type(const Clause& clause) {
+  switch (clause.kind) {
+    case Clause::Kind::everything:
+      return "WILDCARD";
+    case Clause::Kind::stop_word:
+      return "EMPTY";
+    case Clause::Kind::all_of:
+      return "INTERSECT";
+    case Clause::Kind::any_of:
+      return "UNION";
+    case Clause::Kind::negation:
+      return "NOT";
+    case Clause::Kind::optional:
+      return "OPTIONAL";
+    case Clause::Kind::terms:
+      if (clause.match == TermMatch::missing) return "MISSING";
+      return clause.is_text() ? "TEXT" : "TAG";
+    case Clause::Kind::range:
+      return "NUMERIC";
+    case Clause::Kind::vector_range:
+      return "VECTOR";
+    default:
+      return "GEO";
+  }
+}
+
 }  // namespace
 
 Matcher::Matcher(Index& index, const Query& query, Pace& pace)
@@ -90,15 +106,39 @@ void Matcher::expand(const Clause& clause, FieldId field, std::vector<const Term
   const TermDictionary::Terms& all = dictionary.terms();
   pace_.step(8);
   if (clause.match == TermMatch::missing) return add(dictionary.missing());
-  if (clause.match == TermMatch::stem) return dictionary.visit_inflections(clause.text, add);
-  if (clause.match == TermMatch::exact) {
-    if (const auto found = all.find(clause.text); found != all.end()) add(found->second);
-    return;
+  const auto add_word = [&](const std::string& word) {
+    if (const auto found = all.find(word); found != all.end()) add(found->second);
+    pace_.step(8);
+  };
+  if (clause.match == TermMatch::exact) return add_word(clause.text);
+  if (clause.match == TermMatch::stem) {
+    std::ranges::for_each(clause.synonyms, add_word);
+    return dictionary.visit_inflections(clause.text, add);
   }
   const std::string_view prefix = fixed_prefix(clause);
+  const size_t known = terms.size();
   for (auto at = all.lower_bound(prefix); at != all.end() && at->first.starts_with(prefix); ++at) {
     pace_.step_bytes(at->first.size() * clause.text.size());
-    if (fits_pattern(clause, at->first)) add(at->second);
+    if (clause.fits_pattern(at->first)) add(at->second);
+    if (terms.size() - known > query_.expansions_max)
+      throw Refusal("ERR a pattern matches more terms than MAXPREFIXEXPANSIONS allows");
+  }
+}
+
+void Matcher::find_terms(Node& node) {
+  const Clause& clause = *node.clause;
+  for (const FieldId field :
+       clause.field ? std::span(&*clause.field, 1) : query_.text_fields[clause.field_set]) {
+    expand(clause, field, node.terms);
+  }
+  std::ranges::sort(node.terms);
+  node.terms.erase(std::unique(node.terms.begin(), node.terms.end()), node.terms.end());
+  const auto is_other_form = [&](const Term* term) { return term->text != clause.text; };
+  const bool has_forms =
+      clause.match == TermMatch::stem && std::ranges::any_of(node.terms, is_other_form);
+  for (const Term* const term : node.terms) {
+    node.cost += term->documents.size();
+    if (has_forms) node.postings_of_forms[term->field] += term->documents.size();
   }
 }
 
@@ -119,13 +159,7 @@ Matcher::Node Matcher::compile(const Clause& clause) {
       for (const Node& child : node.children) node.cost += child.cost;
       break;
     case Clause::Kind::terms:
-      for (const FieldId field :
-           clause.field ? std::span(&*clause.field, 1) : query_.text_fields[clause.field_set]) {
-        expand(clause, field, node.terms);
-      }
-      std::ranges::sort(node.terms);
-      node.terms.erase(std::unique(node.terms.begin(), node.terms.end()), node.terms.end());
-      for (const Term* const term : node.terms) node.cost += term->documents.size();
+      find_terms(node);
       break;
     case Clause::Kind::area:
       for (const GeohashRange& cells : clause.area.ranges()) {
@@ -210,9 +244,12 @@ void Matcher::visit(const DocumentFilter& filter,
   const auto report = [&](DocumentId id) {
     const auto score = test(root_, id);
     if (!score) return;
-    // Rounding makes the score independent of the order in which its terms were added.
-    const double rounded = static_cast<float>(*score * index_.document(id).score);
-    visit(id, std::isnan(rounded) ? 0 : rounded);
+    const Document& document = index_.document(id);
+    double total = scoring_.of_document(document, *score, pace_);
+    if (scoring_.penalizes_distance()) total /= distance_of_words(document);
+    if (std::isnan(total)) total = 0;
+    best_score_ = std::max(best_score_, total);
+    visit(id, total);
   };
   if (query_.is_knn) {
     for (const Neighbor& found : nearest(filter)) report(found.id);
@@ -221,6 +258,18 @@ void Matcher::visit(const DocumentFilter& filter,
   visit_distinct_candidates([&](DocumentId id) {
     if (filter(id)) report(id);
   });
+}
+
+std::vector<ClauseProfile> Matcher::profile() const {
+  std::vector<ClauseProfile> clauses;
+  for (std::vector<const Node*> left{&root_}; !left.empty(); pace_.step()) {
+    const Node& node = *left.back();
+    left.pop_back();
+    clauses.push_back({profiled_type(*node.clause), node.clause->text, node.cost, node.tested,
+                       node.matched, node.children.size()});
+    for (size_t i = node.children.size(); i > 0; --i) left.push_back(&node.children[i - 1]);
+  }
+  return clauses;
 }
 
 // ---- testing a document
@@ -233,6 +282,13 @@ std::optional<double> Matcher::distance(size_t vector, DocumentId id) {
 }
 
 std::optional<double> Matcher::test(const Node& node, DocumentId id) {
+  const std::optional<double> score = evaluate(node, id);
+  ++node.tested;
+  if (score) ++node.matched;
+  return score;
+}
+
+std::optional<double> Matcher::evaluate(const Node& node, DocumentId id) {
   const auto verdict = [](bool matches) { return matches ? std::optional(0.0) : std::nullopt; };
   const Clause& clause = *node.clause;
   std::optional<double> score;
@@ -291,7 +347,7 @@ std::optional<double> Matcher::test_any(const Node& node, DocumentId id) {
   }
   std::optional<double> score;
   for (const Node& child : node.children) {
-    if (const auto own = test(child, id)) score = score.value_or(0) + *own;
+    if (const auto own = test(child, id)) score = scoring_.of_union(score.value_or(0), *own);
   }
   return score;
 }
@@ -303,7 +359,8 @@ void Matcher::collect_matches(const Node& node) {
       const auto score = test(child, id);
       if (!score) return;
       UnionMatch& match = (*matches)[id];
-      if (std::exchange(match.last_child, &child) != &child) match.score += *score;
+      if (std::exchange(match.last_child, &child) != &child)
+        match.score = scoring_.of_union(match.score, *score);
     });
   }
   node.matches = std::move(matches);
@@ -336,30 +393,54 @@ void Matcher::visit_occurrences(const Node& node, const Document& document, Visi
   }
 }
 
-// The statistics are those of this shard's index. BM25 has the usual constants.
-double Matcher::score_of(const Term& term, double frequency, double document_words) const {
-  constexpr double kSaturation = 1.2, kLengthWeight = 0.75;
-  const auto all = static_cast<double>(index_.size());
-  const auto with_term = static_cast<double>(term.documents.size());
-  if (query_.scorer == Scorer::tf_idf)
-    return frequency / document_words * std::log2(1 + all / with_term);
-  const double rarity = std::log(1 + (all - with_term + 0.5) / (with_term + 0.5));
-  const double length = document_words * all / static_cast<double>(index_.words());
-  return rarity * frequency * (kSaturation + 1) /
-         (frequency + kSaturation * (1 - kLengthWeight + kLengthWeight * length));
-}
-
+// Rounding makes a sum independent of the order of its terms, which is that of their addresses.
 std::optional<double> Matcher::test_terms(const Node& node, const Document& document) {
-  std::optional<double> score;
+  if (!node.postings_of_forms.empty()) return test_forms(node, document);
+  double score = 0;
+  size_t found = 0;
   visit_occurrences(node, document, [&](size_t i) {
-    score = score.value_or(0);
+    ++found;
     const auto frequency = static_cast<double>(document.positions_of(i).size());
     if (frequency == 0) return;  // It is a tag.
     const Term& term = *document.terms[i].term;
-    *score += index_.definition().fields[term.field].weight *
-              score_of(term, frequency, static_cast<double>(document.positions.size()));
+    const double own = scoring_.of_term(document, term.field, frequency, term.documents.size());
+    score = node.clause->is_pattern() ? scoring_.of_union(score, own) : score + own;
   });
-  return score;
+  if (found == 0) return std::nullopt;
+  return found == 1 ? score : static_cast<float>(score);
+}
+
+// All forms of a word count as one term, so a rare form earns no more than a common one. The score
+// is the mean of that term's and the very word's, which favors the documents that have the word.
+std::optional<double> Matcher::test_forms(const Node& node, const Document& document) {
+  boost::container::small_vector<std::pair<FieldId, double>, 4> frequencies;
+  double score = 0;
+  visit_occurrences(node, document, [&](size_t i) {
+    const auto frequency = static_cast<double>(document.positions_of(i).size());
+    const Term& term = *document.terms[i].term;
+    if (term.text == node.clause->text)
+      score += scoring_.of_term(document, term.field, frequency, term.documents.size());
+    pace_.step(frequencies.size());
+    for (auto& [field, sum] : frequencies) {
+      if (field != term.field) continue;
+      sum += frequency;
+      return;
+    }
+    frequencies.emplace_back(term.field, frequency);
+  });
+  if (frequencies.empty()) return std::nullopt;
+  for (const auto& [field, frequency] : frequencies)
+    score += scoring_.of_term(document, field, frequency, node.postings_of_forms.at(field));
+  return static_cast<float>(score / 2);
+}
+
+// Returns the Euclidean norm of the gaps between consecutive words of the query, rounded down.
+double Matcher::distance_of_words(const Document& document) {
+  const PositionLists lists = positions_of_children(root_, document);
+  double squares = 0;
+  for (size_t i = 1; i < lists.size(); ++i)
+    squares += std::pow(least_gap(lists[i - 1], lists[i]), 2);
+  return std::max(1.0, std::floor(std::sqrt(squares)));
 }
 
 void Matcher::add_positions(const Node& node, const Document& document,
@@ -375,7 +456,7 @@ void Matcher::add_positions(const Node& node, const Document& document,
 }
 
 // Children without words, such as tags and ranges, have no position and are left out.
-bool Matcher::are_close(const Node& node, const Document& document) {
+PositionLists Matcher::positions_of_children(const Node& node, const Document& document) {
   constexpr size_t kPositionsMax = 4'000'000;
   PositionLists lists;
   size_t count = 0;
@@ -386,6 +467,11 @@ bool Matcher::are_close(const Node& node, const Document& document) {
     std::ranges::sort(lists.back());
     if (lists.back().empty()) lists.pop_back();
   }
+  return lists;
+}
+
+bool Matcher::are_close(const Node& node, const Document& document) {
+  const PositionLists lists = positions_of_children(node, document);
   if (lists.size() < 2) return true;
   const Proximity& proximity = node.clause->proximity;
   const uint64_t span = lists.size() + uint64_t{proximity.slop.value_or(UINT32_MAX)};

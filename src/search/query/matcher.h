@@ -5,20 +5,27 @@
 // index. The index must not change while the matcher exists. Errors: Refusal. Thread: the shard's.
 #pragma once
 
+#include <boost/container/flat_map.hpp>
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <functional>
 #include <memory>
 #include <optional>
+#include <string_view>
 #include <vector>
 
 #include "search/index/index.h"
 #include "search/query/query.h"
+#include "search/query/scoring.h"
 
 namespace quorate::redis::search {
 
-// How many terms all clauses of a query may select from the dictionaries of one shard.
-inline constexpr size_t kExpansionsMax = 1'000'000;
+// What one clause has done on one shard, for FT.PROFILE. Its views belong to the query.
+struct ClauseProfile {
+  std::string_view type, term;
+  uint64_t estimate = 0, tests = 0, matches = 0;
+  uint64_t children = 0;
+};
 
 class Matcher {
  public:
@@ -30,6 +37,10 @@ class Matcher {
   void visit(const DocumentFilter& filter, const std::function<void(DocumentId, double)>& visit);
   // Returns the document's distance for Query::vectors[vector], if it is within the radius.
   std::optional<double> distance(size_t vector, DocumentId id);
+  // The highest score that it has reported, or 0.
+  double best_score() const { return best_score_; }
+  // Returns all clauses in preorder.
+  std::vector<ClauseProfile> profile() const;
 
  private:
   struct UnionMatch {
@@ -42,9 +53,12 @@ class Matcher {
     const Clause* clause = nullptr;
     std::vector<Node> children = {};
     std::vector<const Term*> terms = {};  // sorted by address
+    // If a word has other forms or synonyms here, this has the number of their postings by field.
+    boost::container::flat_map<FieldId, size_t> postings_of_forms = {};
     std::vector<NumberRange> ranges = {};
     size_t cost = 0;  // about the number of candidates
     bool has_vectors = false;
+    mutable uint64_t tested = 0, matched = 0;
     // For a union: how often its children have been tested, and all its matches once they are
     // known.
     mutable size_t tests = 0;
@@ -54,26 +68,33 @@ class Matcher {
 
   Node compile(const Clause& clause);
   void expand(const Clause& clause, FieldId field, std::vector<const Term*>& terms);
+  void find_terms(Node& node);
   void visit_candidates(const Node& node, const VisitDocument& visit);
   void visit_distinct_candidates(const VisitDocument& visit);
   std::vector<Neighbor> nearest(const DocumentFilter& filter);
 
   // Returns the score if the document matches.
   std::optional<double> test(const Node& node, DocumentId id);
+  std::optional<double> evaluate(const Node& node, DocumentId id);
   std::optional<double> test_all(const Node& node, DocumentId id);
   std::optional<double> test_any(const Node& node, DocumentId id);
   void collect_matches(const Node& node);
   std::optional<double> test_terms(const Node& node, const Document& document);
-  double score_of(const Term& term, double frequency, double document_words) const;
+  std::optional<double> test_forms(const Node& node, const Document& document);
+  double distance_of_words(const Document& document);
   bool test_numbers(const Node& node, const Document& document);
   template <class Visit>
   void visit_occurrences(const Node& node, const Document& document, Visit visit);
   void add_positions(const Node& node, const Document& document, std::vector<uint32_t>& positions);
+  std::vector<std::vector<uint32_t>> positions_of_children(const Node& node,
+                                                           const Document& document);
   bool are_close(const Node& node, const Document& document);
 
   Index& index_;
   const Query& query_;
   Pace& pace_;
+  const Scoring scoring_{index_, query_};
+  double best_score_ = 0;
   std::vector<Probe> probes_;  // for Query::vectors
   size_t expansions_ = 0;
   Node root_;

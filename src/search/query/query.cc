@@ -4,6 +4,8 @@
 #include <cmath>
 #include <utility>
 
+#include "quorate/protocol/table/glob.h"
+
 #include "search/base/refusal.h"
 
 namespace quorate::redis::search {
@@ -16,6 +18,26 @@ void add_child(Clause& parent, Clause child) {
 }
 
 }  // namespace
+
+bool Clause::fits_pattern(std::string_view term) const {
+  constexpr size_t kComparisonsMax = size_t{16} << 20;
+  const bool is_quadratic = match == TermMatch::infix || match == TermMatch::glob;
+  if (is_quadratic && term.size() * text.size() > kComparisonsMax) {
+    throw Refusal("ERR a pattern is too expensive for a very long term of the index");
+  }
+  switch (match) {
+    case TermMatch::suffix:
+      return term.ends_with(text);
+    case TermMatch::infix:
+      return term.contains(text);
+    case TermMatch::glob:
+      return glob_match(text, term);
+    case TermMatch::fuzzy:
+      return is_within_edits(text, term, edits);
+    default:
+      return term.starts_with(text);
+  }
+}
 
 std::optional<size_t> Query::find_distance(std::string_view name) const {
   const auto found = std::ranges::find(vectors, name, &VectorClause::distance_name);

@@ -15,6 +15,7 @@
 
 #include "search/index/definition.h"
 #include "search/index/number_index.h"
+#include "search/text/synonyms.h"
 #include "search/vector/vector_index.h"
 
 namespace quorate::redis::search {
@@ -25,6 +26,8 @@ inline constexpr size_t kClausesMax = 65'536;
 inline constexpr unsigned kQueryDepthMax = 256;
 inline constexpr size_t kPatternBytesMax = 1024;
 inline constexpr size_t kVectorClausesMax = 16;
+// How many terms all clauses of a query may select from the dictionaries of one shard.
+inline constexpr size_t kExpansionsMax = 1'000'000;
 
 // Dialects 3 and 4 have the grammar of the second.
 enum class Dialect : uint8_t { first, second };
@@ -64,10 +67,19 @@ struct Clause {
   size_t field_set = 0;
   TermMatch match = TermMatch::exact;
   std::string text = {};
-  unsigned edits = 0;  // Only TermMatch::fuzzy uses this.
+  std::vector<std::string> synonyms = {};  // Only TermMatch::stem has these.
+  unsigned edits = 0;                      // Only TermMatch::fuzzy uses this.
   NumberRange range = {};
   GeoArea area = {};
   size_t vector = 0;  // an index into Query::vectors
+
+  // Whether it looks for words in TEXT fields.
+  bool is_text() const { return kind == Kind::terms && !field; }
+  bool is_pattern() const {
+    return match != TermMatch::exact && match != TermMatch::stem && match != TermMatch::missing;
+  }
+  // Throws a Refusal if the comparison would take too long. REQUIRES: is_pattern().
+  bool fits_pattern(std::string_view term) const;
 };
 
 // A KNN or a VECTOR_RANGE.
@@ -78,10 +90,26 @@ struct VectorClause {
   std::string distance_name = {};  // Results have the distance under this name, unless it is empty.
 };
 
-enum class Scorer : uint8_t { bm25, tf_idf };
+// In the order of kScorerNames.
+enum class Scorer : uint8_t {
+  bm25,
+  bm25_normalized,
+  bm25_tanh,
+  old_bm25,
+  tf_idf,
+  tf_idf_by_length,
+  dismax,
+  document_score,
+  hamming,
+};
+inline constexpr std::string_view kScorerNames[] = {"BM25STD", "BM25STD.NORM", "BM25STD.TANH",
+                                                    "BM25",    "TFIDF",        "TFIDF.DOCNORM",
+                                                    "DISMAX",  "DOCSCORE",     "HAMMING"};
 
 struct Query {
   Scorer scorer = Scorer::bm25;
+  double tanh_factor = 4;
+  size_t expansions_max = kExpansionsMax;  // for one pattern in one field
   Clause filter;
   std::vector<std::vector<FieldId>> text_fields;
   std::vector<VectorClause> vectors;
@@ -95,7 +123,11 @@ struct QueryOptions {
   std::map<std::string_view, std::string_view, std::less<>> parameters;
   Dialect dialect = Dialect::second;
   Scorer scorer = Scorer::bm25;
-  bool verbatim = false;  // no stemming
+  double tanh_factor = 4;
+  size_t expansions_max = kExpansionsMax;
+  size_t prefix_min = 1;  // the bytes that a prefix, suffix or infix must have
+  const Synonyms* synonyms = nullptr;
+  bool verbatim = false;  // no stemming and no synonyms
   bool keeps_stop_words = false;
   Proximity proximity;
   std::optional<std::vector<FieldId>> text_fields;  // INFIELDS

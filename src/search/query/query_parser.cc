@@ -65,6 +65,8 @@ class QueryParser {
 
   Query parse() {
     query_.scorer = options_.scorer;
+    query_.tanh_factor = options_.tanh_factor;
+    query_.expansions_max = options_.expansions_max;
     query_.filter =
         is_at_end_of_intersection() ? Clause{.kind = Kind::stop_word} : parse_expression();
     if (in_.skip("=>")) parse_knn();
@@ -210,11 +212,19 @@ class QueryParser {
     return intersection_of(std::move(words));
   }
 
+  // A parameter or a synonym may be used many times.
+  void count_term(std::string_view text) {
+    term_bytes_ += text.size();
+    if (term_bytes_ > kQueryBytesMax) in_.fail("The terms of the query exceed 1 MiB");
+  }
+
   Clause term_clause(TermMatch match, std::string text) {
     const bool is_pattern = match != TermMatch::exact && match != TermMatch::stem;
     if (is_pattern && text.size() > kPatternBytesMax) in_.fail("A pattern exceeds 1024 bytes");
-    term_bytes_ += text.size();  // A parameter may be used many times.
-    if (term_bytes_ > kQueryBytesMax) in_.fail("The terms of the query exceed 1 MiB");
+    const bool is_affix = is_pattern && match != TermMatch::glob && match != TermMatch::fuzzy;
+    if (is_affix && options_.prefix_min > 1 && text.size() < options_.prefix_min)
+      in_.fail("A pattern is shorter than MINPREFIX");
+    count_term(text);
     return {.kind = Kind::terms, .match = match, .text = std::move(text)};
   }
 
@@ -225,6 +235,12 @@ class QueryParser {
     if (is_whole && !options_.keeps_stop_words && definition_.is_stop_word(clause.text)) {
       return {.kind = Kind::stop_word};
     }
+    if (match != TermMatch::stem || options_.synonyms == nullptr) return clause;
+    options_.synonyms->visit(clause.text, [&](const std::string& synonym) {
+      count_clause();
+      count_term(synonym);
+      clause.synonyms.push_back(synonym);
+    });
     return clause;
   }
 

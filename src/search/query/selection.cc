@@ -38,6 +38,19 @@ void Selection::add_distances(const Definition& definition) {
   }
 }
 
+SharedOptions::SharedOptions(const SearchDefaults& defaults, Selection& selection)
+    : selection_(selection) {
+  set_dialect(defaults.dialect);
+  set_timeout(defaults.timeout_ms);
+  query.expansions_max = defaults.expansions_max;
+  query.prefix_min = defaults.prefix_min;
+  query.synonyms = defaults.synonyms;
+}
+
+void SharedOptions::set_timeout(uint64_t timeout_ms) {
+  selection_.timeout_ms = timeout_ms == 0 ? kTimeoutMaxMs : std::min(timeout_ms, kTimeoutMaxMs);
+}
+
 void SharedOptions::parse_parameters(ArgumentReader& in) {
   const Args pairs = in.list("PARAMS", kClausesMax);
   if (pairs.size() % 2 != 0) throw Refusal("Parameters must be specified in PARAM VALUE pairs");
@@ -59,8 +72,7 @@ bool SharedOptions::parse(ArgumentReader& in) {
   } else if (in.skip("DIALECT")) {
     set_dialect(in.count("DIALECT", 1, 4));
   } else if (in.skip("TIMEOUT")) {
-    const uint64_t asked_ms = in.count("TIMEOUT");
-    selection_.timeout_ms = asked_ms == 0 ? kTimeoutMaxMs : std::min(asked_ms, kTimeoutMaxMs);
+    set_timeout(in.count("TIMEOUT"));
   } else if (in.skip("VERBATIM")) {
     query.verbatim = true;
   } else if (in.skip("NOSTOPWORDS")) {
@@ -74,6 +86,8 @@ bool SharedOptions::parse(ArgumentReader& in) {
     if (!Stemmer::knows(lower_case(in.text("LANGUAGE")))) throw Refusal("No such language");
   } else if (in.skip("SCORER")) {
     query.scorer = parse_scorer(in);
+  } else if (in.skip("BM25STD_TANH_FACTOR")) {
+    query.tanh_factor = static_cast<double>(in.count("BM25STD_TANH_FACTOR", 1, 10'000));
   } else {
     return false;
   }
@@ -81,8 +95,9 @@ bool SharedOptions::parse(ArgumentReader& in) {
 }
 
 Scorer parse_scorer(ArgumentReader& in) {
-  if (in.skip_any({"TFIDF", "TFIDF.DOCNORM"})) return Scorer::tf_idf;
-  if (in.skip_any({"BM25", "BM25STD"})) return Scorer::bm25;
+  for (size_t i = 0; i < std::size(kScorerNames); ++i) {
+    if (in.skip(kScorerNames[i])) return static_cast<Scorer>(i);
+  }
   refuse_unsupported("SCORER " + excerpt(in.text("SCORER")));
 }
 

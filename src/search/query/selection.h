@@ -59,15 +59,21 @@ struct Selection {
   void add_distances(const Definition& definition);
 };
 
+// What applies to a query that does not say otherwise: the directives, and the index's synonyms.
+struct SearchDefaults {
+  uint64_t dialect = 2;
+  uint64_t timeout_ms = kTimeoutDefaultMs;
+  size_t results_max = kResultsMax, expansions_max = kExpansionsMax, prefix_min = 1;
+  const Synonyms* synonyms = nullptr;  // They are valid while the query is parsed.
+};
+
 // Collects the options that FT.SEARCH and FT.AGGREGATE share.
 class SharedOptions {
  public:
   QueryOptions query;
 
-  // This also applies the dialect to the selection.
-  SharedOptions(uint64_t default_dialect, Selection& selection) : selection_(selection) {
-    set_dialect(default_dialect);
-  }
+  // This also applies the dialect and the timeout to the selection.
+  SharedOptions(const SearchDefaults& defaults, Selection& selection);
 
   // Consumes one option. Returns false if the next argument is none of these.
   bool parse(ArgumentReader& in);
@@ -75,6 +81,7 @@ class SharedOptions {
  private:
   void parse_parameters(ArgumentReader& in);
   void set_dialect(uint64_t dialect);
+  void set_timeout(uint64_t timeout_ms);
 
   Selection& selection_;
 };

@@ -36,12 +36,17 @@ void Catalog::take(std::shared_ptr<const cluster::SharedTexts> texts) {
   if (texts == texts_ && db == db_) return;
   Indexes indexes;
   aliases_.clear();
+  synonyms_.clear();
   for (const auto& [name, text] : *texts) {
     if (name.starts_with(kIndexTextPrefix)) {
       auto index = index_for(name, text, db);
       if (index != nullptr) indexes.emplace(name.substr(kIndexTextPrefix.size()), std::move(index));
-    } else if (const auto words = words_of_index_text(text); !words.empty()) {
-      aliases_.emplace(words[1], words[2]);
+    } else if (!name.starts_with(kDictionaryTextPrefix)) {
+      const std::vector<std::string> words = words_of_index_text(text);
+      if (words.empty()) continue;
+      if (words[0] == kSetAlias) aliases_.emplace(words[1], words[2]);
+      if (words[0] == kAddSynonyms)
+        synonyms_[words[1]].add_group(words[2], std::span(words).subspan(3));
     }
   }
   for (const auto& [name, index] : std::exchange(indexes_, std::move(indexes))) {

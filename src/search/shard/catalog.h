@@ -14,6 +14,7 @@
 #include "quorate/cluster/shared_texts.h"
 
 #include "search/shard/live_index.h"
+#include "search/text/synonyms.h"
 
 namespace quorate::redis::search {
 
@@ -34,6 +35,11 @@ class Catalog final : private storage::StoreSubscriber {
   // Both return null if there is no such index.
   std::shared_ptr<LiveIndex> find(std::string_view name_or_alias) const;
   std::shared_ptr<LiveIndex> find_by_id(std::string_view id) const;
+  // Returns null if the index has none. They are valid until the next take().
+  const Synonyms* synonyms_of(std::string_view index) const {
+    const auto found = synonyms_.find(index);
+    return found == synonyms_.end() ? nullptr : &found->second;
+  }
 
   // Whether some index has yet to read keys that it had at its creation or at the start.
   bool is_building() const { return is_building_; }
@@ -55,7 +61,8 @@ class Catalog final : private storage::StoreSubscriber {
   bool is_building_ = false;
   Indexes indexes_;
   Aliases aliases_;
-  std::vector<std::shared_ptr<LiveIndex>> dropped_;  // They are freed in slices.
+  std::map<std::string, Synonyms, std::less<>> synonyms_;  // by index
+  std::vector<std::shared_ptr<LiveIndex>> dropped_;        // They are freed in slices.
 };
 
 }  // namespace quorate::redis::search

@@ -31,7 +31,8 @@ class SelectionRun {
     for (size_t i = 0; i < kept_.size(); i += kKeysPerRead) {
       write_hits(std::span(kept_).subspan(i, std::min(kKeysPerRead, kept_.size() - i)));
     }
-    end_part(part_, matches_);
+    end_part(part_, selection_, matches_, matcher_.best_score());
+    if (scope_.profile != nullptr) *scope_.profile = matcher_.profile();
     return std::move(part_);
   }
 

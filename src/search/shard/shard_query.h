@@ -6,7 +6,9 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
+#include "search/query/matcher.h"
 #include "search/query/selection.h"
 #include "search/shard/live_index.h"
 
@@ -19,6 +21,7 @@ struct ShardScope {
   Pace& pace;
   // Whether the request covers the slot, and its user may read the key.
   std::function<bool(uint16_t slot, std::string_view key)> sees;
+  std::vector<ClauseProfile>* profile = nullptr;  // FT.PROFILE has it filled.
 };
 
 std::string run_selection(const Selection& selection, const ShardScope& scope);

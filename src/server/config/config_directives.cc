@@ -431,6 +431,14 @@ void add_clients(Table& table) {
   table.back().alias = "lua-time-limit";
   table.push_back(integer("search-default-dialect", &C::search_default_dialect, 1, 4,
                           kMutable | kShared, "The dialect of searches that name none"));
+  table.push_back(integer("search-timeout", &C::search_timeout_ms, 0, kLongMax, kMutable | kShared,
+                          "Milliseconds for a search without TIMEOUT; 0 for the maximum"));
+  table.push_back(integer("search-max-search-results", &C::search_results_max, 0, kLongMax,
+                          kMutable | kShared, "Limit of the offset plus the count of FT.SEARCH"));
+  table.push_back(integer("search-max-prefix-expansions", &C::search_expansions_max, 1, kLongMax,
+                          kMutable | kShared, "Terms of a field that one pattern may match"));
+  table.push_back(integer("search-min-prefix", &C::search_prefix_min, 1, kLongMax,
+                          kMutable | kShared, "Bytes that a prefix in a query must have"));
   table.push_back({"notify-keyspace-events", "", "event classes", kMutable | kShared,
                    "The classes of keyspace events to publish", set_event_classes,
                    [](const Config& config) { return config.notify_keyspace_events; }});

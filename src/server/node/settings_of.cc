@@ -99,6 +99,10 @@ redis::EngineSettings engine_settings(const Config& config) {
   settings.replication_backlog_bytes = config.repl_backlog_bytes;
   settings.busy_reply_threshold_ms = config.busy_reply_threshold_ms;
   settings.search_default_dialect = config.search_default_dialect;
+  settings.search_timeout_ms = config.search_timeout_ms;
+  settings.search_results_max = config.search_results_max;
+  settings.search_expansions_max = config.search_expansions_max;
+  settings.search_prefix_min = config.search_prefix_min;
   settings.key_event_classes = config.notify_keyspace_events;
   settings.tracked_keys_max = config.tracking_table_max_keys;
   settings.siblings_max = config.siblings_max;

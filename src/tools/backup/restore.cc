@@ -167,7 +167,9 @@ runtime::Status Restoring::create_missing_indexes() {
   if (const auto first = dump.next(); !first) return std::unexpected(first.error());
   for (const CommandWords& words : dump.take_indexes().commands) {
     std::vector<std::string_view> command(words.begin(), words.end());
-    command[0] = command[0] == kSetAlias ? "FT.ALIASADD" : "FT.CREATE";  // These replace nothing.
+    // These replace nothing, and neither do the commands that add words to a list.
+    if (words[0] == kSetAlias) command[0] = "FT.ALIASADD";
+    if (words[0] == kCreateIndex) command[0] = "FT.CREATE";
     CommandPipeline pipeline;
     pipeline.add(command);
     const auto reply = target_.execute(*worker_, 0, pipeline);
@@ -179,6 +181,7 @@ runtime::Status Restoring::create_missing_indexes() {
     }
     if (is_existing_index_error(text)) continue;
     if (is_error(text)) return target_.refusal(command[0], text);
+    if (words[0] == kAddSynonyms || words[0] == kAddWords) continue;
     job_.copying.say("Created the search index or alias " + redis::quoted(command[1]));
   }
   return {};

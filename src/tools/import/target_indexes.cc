@@ -19,6 +19,12 @@ runtime::Status TargetIndexes::apply(Words words) {
   const std::string name(words[1]);
   if (words[0] == kCreateIndex) return create(name, words);
   if (words[0] == kSetAlias) return set_alias(name, words);
+  if (words[0] == kAddSynonyms || words[0] == kAddWords || words[0] == kRemoveWords) {
+    const auto reply = execute_(words);
+    if (!reply) return std::unexpected(reply.error());
+    record_outcome(name + " (words)", *reply, "Not copied");
+    return {};
+  }
   return words[0] == kDropIndex ? drop(name) : remove_alias(name);
 }
 

@@ -101,7 +101,7 @@ class Words(commands_test.SearchCase):
             "FT.DICTADD d b A b", "FT.DICTADD d b c", "FT.DICTDEL d c x", "FT.DICTDUMP d", "FT.DICTDEL d A b",
             "FT.DICTDUMP d", "FT.DICTDEL d A")], [2, 1, 1, ["A", "b"], 2, [], 0])
         with concurrent.futures.ThreadPoolExecutor(3) as pool:
-            list(pool.map(lambda n: self.call("FT.DICTADD d", n), range(6)))
+            self.assertEqual(list(pool.map(lambda n: self.call("FT.DICTADD d", n), range(6))), [1] * 6)
         self.assertEqual(self.call("FT.DICTDUMP d"), list("012345"))
         self.assertEqual(self.call("FT.DICTADD large", "x" * 600_000), 1)
         self.assert_refused("1 MiB", "FT.DICTADD d", "y" * 600_000)

@@ -32,7 +32,8 @@ struct WordListChange {
   std::vector<std::string> words = {};
   bool removes = false;
   std::string index_text_name = {};  // The index of a group of synonyms must still exist.
-  int64_t changed_words = 0;
+  // A retry may find what an earlier attempt has written, so this covers all attempts.
+  WordSet changed_words = {};
 };
 
 bool has_room_for(const cluster::SharedTexts& texts, const std::string& name, size_t bytes) {
@@ -54,11 +55,12 @@ runtime::Result<cluster::SharedTexts> changed_word_list(WordListChange& change,
   const auto before = words_of_index_text(known == texts.end() ? "" : known->second);
   std::set<std::string_view> words;
   for (size_t i = change.head.size(); i < before.size(); ++i) words.insert(words.end(), before[i]);
-  change.changed_words = 0;
   for (const std::string& word : change.words) {
-    if (change.removes ? words.erase(word) != 0 : words.insert(word).second) ++change.changed_words;
+    const bool is_changed = change.removes ? words.erase(word) != 0 : words.insert(word).second;
+    if (is_changed) change.changed_words.insert(word);
   }
-  if (change.changed_words == 0) return cluster::SharedTexts();
+  // An unchanged list is written too, because only a minority may have it so far.
+  if (known == texts.end() && words.empty()) return cluster::SharedTexts();
   std::vector<std::string_view> command(change.head.begin(), change.head.end());
   command.insert(command.end(), words.begin(), words.end());
   std::string text;
@@ -88,7 +90,7 @@ void commit_word_list(CommandContext& context, WordListChange own) {
         finish([&](ReplyWriter& reply) {
           if (!made) return reply.error(error_reply_of(made.error()));
           if (!change->index_text_name.empty()) return reply.ok();
-          reply.integer(change->changed_words);
+          reply.integer(std::ssize(change->changed_words));
         });
       });
 }

@@ -215,6 +215,24 @@ class Queries(SearchCase):
             self.assertEqual(self.call(f"FT.SEARCH {name} '*=>[KNN 1 @v $q]' RETURN 1 __v_score PARAMS 2 q",
                                        blob(2, 0, kind=kind)), [1, "a", ["__v_score", distance]])
 
+    def test_a_document_has_the_distance_of_its_nearest_vector(self):
+        def document(key, *xs):
+            return "JSON.SET", key, "$", json.dumps({"t": key[3:], "chunks": [{"v": [x, 0]} for x in xs]})
+
+        def nearest(query):
+            _, *found = self.call(f"FT.SEARCH i '{query}' SORTBY d RETURN 1 d PARAMS 2 q", blob(0, 0))
+            return [(key[3:], int(row[1])) for key, row in pairs(found).items()]
+
+        self.run_all(f"FT.CREATE i ON JSON SCHEMA $.t AS t TAG $.chunks[*].v AS v {VECTOR}",
+                     document("{s}a", *range(40, 0, -1)), document("{s}b", 90, 50), document("{s}c", 60),
+                     document("{s}d"), *(document(f"{{s}}far{n}", 100 + n, 200) for n in range(20)))
+        self.assertEqual(nearest("*=>[KNN 3 @v $q AS d]"), [("a", 1), ("b", 2500), ("c", 3600)])
+        self.assertEqual(nearest("@t:{a|b|d}=>[KNN 3 @v $q AS d]"), [("a", 1), ("b", 2500)])
+        self.assertEqual(nearest("@v:[VECTOR_RANGE 2500 $q]=>{$YIELD_DISTANCE_AS:d}"), [("a", 1), ("b", 2500)])
+        self.run_all(document("{s}a", 70), "DEL {s}b", document("{s}d", 9, 3, 5), document("{s}e", *[1] * 4097))
+        self.assertEqual(nearest("*=>[KNN 3 @v $q AS d]"), [("d", 9), ("c", 3600), ("a", 4900)])
+        self.assertIn("4096 vectors", pairs(self.call("FT.INFO i"))["Index Errors"][3])
+
     def test_malformed_and_excessive_queries_are_refused(self):
         self.run_all("FT.CREATE i SCHEMA t TEXT n NUMERIC")
         for query, error in (("(a", "Syntax error"), ("@n:[1", "Syntax error"), ("@t:{x}", "expected a TAG"),

@@ -43,7 +43,7 @@ Index::Index(std::shared_ptr<const Definition> definition)
     const bool is_stemmed = field.type == FieldType::text && !field.no_stem;
     fields_.emplace_back(static_cast<FieldId>(fields_.size()), is_stemmed ? &stemmer_ : nullptr);
     if (field.type == FieldType::vector) {
-      fields_.back().vectors = std::make_unique<VectorIndex>(field.vector);
+      fields_.back().vectors = std::make_unique<FieldVectors>(field);
     }
   }
 }
@@ -93,7 +93,7 @@ void Index::remove(std::string_view key, Pace& pace) {
   set_expiry(id, 0);
   remove_values(id, pace);
   for (FieldIndex& field : fields_) {
-    if (field.vectors != nullptr) field.vectors->remove(id, pace);
+    if (field.vectors != nullptr) field.vectors->set(id, {}, pace);
   }
   documents_[id] = {};
   free_ids_.push_back(id);
@@ -154,12 +154,8 @@ void Index::add_values(DocumentId id, const std::vector<FieldValues>& all, Pace&
     if (values.empty() && field.index_missing) {
       tokens.emplace_back(&terms(number).missing(), kNoPosition);
     }
-    if (VectorIndex* const index = vectors(number)) {
-      if (values.empty()) {
-        index->remove(id, pace);
-      } else {
-        index->set(id, values.strings[0], pace);
-      }
+    if (FieldVectors* const index = vectors(number)) {
+      index->set(id, values.strings, pace);
       continue;
     }
     for (const double value : values.numbers) {
@@ -222,7 +218,7 @@ void Index::dispose(Pace& pace) {
   }
 }
 
-VectorIndex* Index::vectors_with_backlog() {
+FieldVectors* Index::vectors_with_backlog() {
   for (FieldIndex& field : fields_) {
     if (field.vectors != nullptr && field.vectors->backlog() != 0) return field.vectors.get();
   }

@@ -1,5 +1,5 @@
 // Index is one search index over the keys of one shard, in memory. It has a Document for each key,
-// and for each field a TermDictionary, a NumberIndex or a VectorIndex.
+// and for each field a TermDictionary, a NumberIndex or FieldVectors.
 //
 // A removed document leaves nothing behind, so there is no garbage collection. The index does not
 // read keys itself; LiveIndex keeps it current. Thread: the shard's.
@@ -18,9 +18,9 @@
 #include <vector>
 
 #include "search/index/document.h"
+#include "search/index/field_vectors.h"
 #include "search/index/key_reader.h"
 #include "search/index/number_index.h"
-#include "search/vector/vector_index.h"
 
 namespace quorate::redis::search {
 
@@ -57,9 +57,9 @@ class Index {
   TermDictionary& terms(FieldId field) { return fields_[field].terms; }
   const NumberIndex& numbers(FieldId field) const { return fields_[field].numbers; }
   // Returns null unless it is a VECTOR field.
-  VectorIndex* vectors(FieldId field) { return fields_[field].vectors.get(); }
+  FieldVectors* vectors(FieldId field) { return fields_[field].vectors.get(); }
   // Returns a field whose graph has a backlog, or null.
-  VectorIndex* vectors_with_backlog();
+  FieldVectors* vectors_with_backlog();
 
   // The memory of vectors is what is allocated, and the rest is an estimate.
   size_t memory_bytes() const;
@@ -71,7 +71,7 @@ class Index {
 
     TermDictionary terms;
     NumberIndex numbers;
-    std::unique_ptr<VectorIndex> vectors;
+    std::unique_ptr<FieldVectors> vectors;
   };
   using Tokens = std::vector<std::pair<Term*, uint32_t>>;  // terms and their positions
 

@@ -38,7 +38,8 @@ void add_string(const Field& field, std::string text, FieldValues& values) {
     return values.numbers.push_back(*number);
   }
   if (field.type == FieldType::vector) {
-    if (!values.empty()) throw Refusal("A VECTOR field takes one vector of each key");
+    if (values.strings.size() == kVectorsPerFieldMax)
+      throw Refusal("A VECTOR field takes at most 4096 vectors of each key");
     if (!decode_vector(field.vector, text)) refuse_value(field, text);
   }
   values.strings.push_back(std::move(text));

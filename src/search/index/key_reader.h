@@ -18,6 +18,7 @@ namespace quorate::redis::search {
 
 // The limits of docs/reference/limits.md.
 inline constexpr size_t kIndexedBytesMax = size_t{2} << 20;
+inline constexpr size_t kVectorsPerFieldMax = 4096;
 inline constexpr size_t kPartResultBytesMax = size_t{128} << 20;
 inline constexpr const char* kResultTooLarge =
     "ERR the result is too large: narrow the query or return fewer fields";

@@ -228,7 +228,7 @@ void Matcher::visit_distinct_candidates(const VisitDocument& visit) {
 // only for those that are near enough.
 std::vector<Neighbor> Matcher::nearest(const DocumentFilter& filter) {
   const VectorClause& knn = query_.vectors.back();
-  VectorIndex& vectors = *index_.vectors(knn.field);
+  FieldVectors& vectors = *index_.vectors(knn.field);
   const DocumentFilter passes = [&](DocumentId id) { return filter(id) && test(root_, id); };
   const size_t cost = candidates_ ? candidates_->size() : root_.cost;
   if (cost >= vectors.cost(knn.wanted) * 2 || cost >= index_.end() / 2) {
@@ -276,8 +276,7 @@ std::vector<ClauseProfile> Matcher::profile() const {
 
 std::optional<double> Matcher::distance(size_t vector, DocumentId id) {
   const VectorClause& clause = query_.vectors[vector];
-  pace_.step_bytes(probes_[vector].blob.size());
-  const auto exact = index_.vectors(clause.field)->distance(probes_[vector], id);
+  const auto exact = index_.vectors(clause.field)->distance(probes_[vector], id, pace_);
   return exact && *exact <= clause.wanted.radius ? exact : std::nullopt;
 }
 

@@ -174,7 +174,7 @@ bool LiveIndex::work() {
   if (!dirty_.empty() || has_dirty_slots_) index_dirty_keys();
   if (!is_built()) return read_error_.empty();
   for (size_t i = 0; i < kLinksPerRound; ++i) {
-    VectorIndex* const vectors = index_.vectors_with_backlog();
+    FieldVectors* const vectors = index_.vectors_with_backlog();
     if (vectors == nullptr) return false;
     vectors->link_next(pace_);
   }

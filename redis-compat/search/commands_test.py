@@ -318,6 +318,16 @@ class Aggregations(SearchCase):
         for rest, rows in (("", 10), ("MAX 12", 12), ("APPLY 1 AS x LIMIT 0 15", 15), ("GROUPBY 1 @n", 20)):
             self.assertEqual(len(self.call(f"FT.AGGREGATE i * SORTBY 1 @n {rest}")), 1 + rows, rest)
 
+    def test_a_limit_before_or_after_sortby_selects_from_all_sorted_rows(self):
+        for steps, expected in (("LIMIT 1 12 SORTBY 2 @n DESC", range(19, 7, -1)),
+                                ("SORTBY 1 @n MAX 0", range(1, 11)), ("SORTBY 1 @n MAX 3 LIMIT 2 12", range(3, 15)),
+                                ("SORTBY 1 @n MAX 9 LIMIT 0 2", [1, 2]), ("SORTBY 1 @n LIMIT 0 1 LIMIT 1 2", [2, 3]),
+                                ("LIMIT 0 2 APPLY -@n AS m SORTBY 1 @m", [20, 19]),
+                                ("SORTBY 1 @n FILTER @n>15 LIMIT 0 2", [16, 17]),
+                                ("SORTBY 1 @n LIMIT 0 3 GROUPBY 1 @n SORTBY 2 @n DESC", [3, 2, 1])):
+            _, *rows = self.call(f"FT.AGGREGATE i * {steps}")
+            self.assertEqual([int(pairs(row)["n"]) for row in rows], list(expected), steps)
+
     def test_expressions(self):
         expressions = {"1+2*@n^2": "19", "-@n%2": "-1", "1/0": "nan", "@t=='b' && !(@n>3)": "1", "sqrt(-1)": "nan",
                        "format('%s:%s', upper(@t), substr(@extra, 0, -2))": "B:x3", "exists(@absent)": "0",

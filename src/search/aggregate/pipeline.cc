@@ -18,6 +18,8 @@ class Pipeline::Step {
   virtual void flush(const std::function<void(Row)>& /*emit*/, int64_t& /*held*/, Pace& /*pace*/) {}
   virtual Head head() const { return {}; }
   virtual uint64_t rows_max() const { return UINT64_MAX; }
+  // Whether it is a SORTBY or a LIMIT.
+  virtual bool arranges() const { return false; }
 };
 
 namespace {
@@ -58,6 +60,7 @@ class LimitStep final : public Pipeline::Step {
   }
   Pipeline::Head head() const override { return {offset_ + count_}; }
   uint64_t rows_max() const override { return count_; }
+  bool arranges() const override { return true; }
 
  private:
   const uint64_t offset_, count_;
@@ -76,11 +79,12 @@ class Pipeline::SortStep final : public Pipeline::Step {
   explicit SortStep(std::vector<Key> keys) : keys_(std::move(keys)) {}
 
   // Only this many of the first rows are needed.
-  void keep_only(uint64_t rows) { kept_max_ = std::min(kept_max_, rows); }
+  void keep_only(uint64_t rows) { kept_max_ = rows; }
   Head head() const override {
     return keys_.size() == 1 ? Head{kept_max_, keys_[0].property, keys_[0].descending} : Head{};
   }
   uint64_t rows_max() const override { return kept_max_; }
+  bool arranges() const override { return true; }
 
   bool accept(Row& row, int64_t& held, Pace& pace) override {
     constexpr size_t kBatchMin = 1024;
@@ -223,29 +227,43 @@ void Pipeline::parse_sort(ArgumentReader& in) {
     keys.push_back({use(list.text("SORTBY"))});
     keys.back().descending = !list.skip("ASC") && list.skip("DESC");
   }
-  auto step = std::make_unique<SortStep>(std::move(keys));
-  unlimited_sort_ = step.get();
-  if (in.skip("MAX")) {
-    unlimited_sort_ = nullptr;
-    if (const uint64_t most = in.count("MAX"); most != 0) step->keep_only(most);
-  }
+  const uint64_t most = in.skip("MAX") ? in.count("MAX") : 0;
   in.skip("WITHCOUNT");
-  if (ArgumentReader ahead = in; ahead.skip("LIMIT")) {
-    step->keep_only(ahead.count("LIMIT") + ahead.count("LIMIT"));
-  }
+  auto limit = arrangement_.sort == nullptr ? take_limit() : nullptr;
+  auto step = std::make_unique<SortStep>(std::move(keys));
+  if (most != 0) step->keep_only(most);
+  arrangement_ = {.sort = step.get()};
   steps_.push_back(std::move(step));
+  if (limit != nullptr) add_limit(std::move(limit));
+}
+
+// Removes the LIMIT of the arrangement from the steps. Returns null if there is none.
+std::unique_ptr<Pipeline::Step> Pipeline::take_limit() {
+  const auto at = std::ranges::find_if(
+      steps_, [this](const auto& step) { return step.get() == arrangement_.limit; });
+  if (at == steps_.end()) return nullptr;
+  std::unique_ptr<Step> limit = std::move(*at);
+  steps_.erase(at);
+  return limit;
+}
+
+void Pipeline::add_limit(std::unique_ptr<Step> limit) {
+  take_limit();
+  if (arrangement_.sort != nullptr)
+    arrangement_.sort->keep_only(arrangement_.is_filtered ? UINT64_MAX : limit->head().rows);
+  arrangement_.limit = limit.get();
+  steps_.push_back(std::move(limit));
 }
 
 bool Pipeline::parse_step(ArgumentReader& in) {
   const auto use_property = [this](std::string_view property) { use(property); };
-  const size_t step = steps_.size();
-  bool counts_all_rows = true;
   if (in.skip("GROUPBY")) {
     parse_group(in);
-    unlimited_sort_ = nullptr;
+    arrangement_ = {};
   } else if (in.skip("FILTER")) {
     steps_.push_back(std::make_unique<ExpressionStep>(
         Expression::parse(in.text("FILTER"), use_property), std::nullopt));
+    arrangement_.is_filtered = true;
   } else if (in.skip("APPLY")) {
     const std::string_view text = in.text("APPLY");
     Expression expression = Expression::parse(text, use_property);
@@ -253,23 +271,23 @@ bool Pipeline::parse_step(ArgumentReader& in) {
     steps_.push_back(std::make_unique<ExpressionStep>(std::move(expression), name));
   } else if (in.skip("SORTBY")) {
     parse_sort(in);
-    counts_all_rows = false;
   } else if (in.skip("LIMIT")) {
-    unlimited_sort_ = nullptr;
     const uint64_t offset = in.count("LIMIT");
-    steps_.push_back(std::make_unique<LimitStep>(offset, in.count("LIMIT")));
-    counts_all_rows = false;
+    add_limit(std::make_unique<LimitStep>(offset, in.count("LIMIT")));
   } else {
     return false;
   }
-  counted_step_ = counts_all_rows ? SIZE_MAX : std::min(counted_step_, step);
   if (steps_.size() > kStepsMax) throw Refusal("ERR the aggregation has more than 128 steps");
   return true;
 }
 
 void Pipeline::end_parsing() {
   constexpr uint64_t kSortedRowsByDefault = 10;  // as in RediSearch
-  if (unlimited_sort_ != nullptr) unlimited_sort_->keep_only(kSortedRowsByDefault);
+  SortStep* const sort = arrangement_.sort;
+  if (sort != nullptr && arrangement_.limit == nullptr && sort->rows_max() == UINT64_MAX)
+    sort->keep_only(kSortedRowsByDefault);
+  for (size_t step = steps_.size(); step > 0 && steps_[step - 1]->arranges();)
+    counted_step_ = --step;
 }
 
 Pipeline::Head Pipeline::head() const { return steps_.empty() ? Head{} : steps_[0]->head(); }

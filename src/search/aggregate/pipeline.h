@@ -63,15 +63,24 @@ class Pipeline {
   uint64_t total() const { return total_; }
 
  private:
+  // The last SORTBY and LIMIT since the last GROUPBY. As in RediSearch they act together, in
+  // whichever order they are written: the LIMIT selects from all sorted rows, and overrides MAX.
+  struct Arrangement {
+    SortStep* sort = nullptr;
+    bool is_filtered = false;  // A FILTER follows the SORTBY.
+    const Step* limit = nullptr;
+  };
+
   std::string use(std::string_view property);
   void parse_group(ArgumentReader& in);
   void parse_sort(ArgumentReader& in);
+  std::unique_ptr<Step> take_limit();
+  void add_limit(std::unique_ptr<Step> limit);
   void push(size_t from_step, Row row, Pace& pace);
 
   std::vector<std::unique_ptr<Step>> steps_;
   size_t counted_step_ = SIZE_MAX;  // The rows that reach this step or the end are counted.
-  // The last SORTBY, unless it has MAX, or a LIMIT or GROUPBY follows it.
-  SortStep* unlimited_sort_ = nullptr;
+  Arrangement arrangement_;
   std::vector<std::string> inputs_;
   WordSet computed_;
   bool has_groups_ = false;

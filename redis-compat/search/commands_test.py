@@ -107,6 +107,13 @@ class Queries(SearchCase):
                          [{"g": "b", "near": "0.5", "all": "1"}, {"g": "a", "all": "0"}])
         self.assertEqual(results("VSIM @v $q COMBINE RRF 2 WINDOW 1 LOAD 1 @g SORTBY 2 @g DESC LIMIT 0 1"),
                          [{"g": "c"}])
+        self.assertEqual(list(results("VSIM @v $q COMBINE RRF 2 YIELD_SCORE_AS all")[0]), ["__key", "all"])
+        query = "FT.HYBRID i SEARCH red VSIM @v $q PARAMS 2 q"
+        self.assertGreater(float(pairs(self.call(query, blob(0, 0)))["execution_time"]), 0)
+        cursors = pairs(self.call(query, blob(0, 0), "WITHCURSOR", "COUNT", 2))
+        for ranking, keys, has_more in (("SEARCH", ["{s}a", "{s}b"], False), ("VSIM", ["{s}c", "{s}b"], True)):
+            (_, *rows), cursor = self.call(f"FT.CURSOR READ i {cursors[ranking]}")
+            self.assertEqual(([pairs(row)["__key"] for row in rows], cursor != 0), (keys, has_more))
         self.assert_refused("VECTOR field", "FT.HYBRID i SEARCH red VSIM @t $q PARAMS 2 q x")
         self.assert_refused("VSIM argument", "FT.HYBRID i SEARCH red SCORER BM25 SCORER BM25")
 

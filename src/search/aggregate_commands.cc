@@ -45,19 +45,6 @@ struct Aggregation {
   Page page;  // It waits for the load.
 };
 
-Cursor parse_cursor_options(ArgumentReader& in) {
-  Cursor cursor;
-  for (;;) {
-    if (in.skip("COUNT")) {
-      cursor.rows_per_read = in.count("COUNT", 1);
-    } else if (in.skip("MAXIDLE")) {
-      cursor.idle_ms = std::min(in.count("MAXIDLE", 1), kCursorIdleMaxMs);
-    } else {
-      return cursor;
-    }
-  }
-}
-
 // Returns the order in which a shard has the values of the column, if it has one.
 std::optional<Order> order_of(const Definition& definition, const Column& column, bool descending) {
   if (column.of == Column::Of::distance) return Order{{}, column.vector, descending};

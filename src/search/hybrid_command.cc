@@ -3,13 +3,17 @@
 // A shard's part is the parts (query/hits.h) of the two queries, each with its size before it.
 #include <algorithm>
 #include <array>
+#include <functional>
 #include <map>
 #include <utility>
+
+#include "quorate/search/shard_search.h"
 
 #include "search/aggregate/row_options.h"
 #include "search/command_lists.h"
 #include "search/index_request.h"
 #include "search/query/hits.h"
+#include "search/shard/cursors.h"
 
 namespace quorate::redis::search {
 namespace {
@@ -32,6 +36,7 @@ struct Hybrid {
   size_t window = 20;  // how many results of each ranking count
   std::vector<std::string> fused_names;
   Pipeline pipeline;
+  std::optional<Cursor> cursor;  // With it, each ranking gets a cursor, and nothing is fused.
 };
 
 class HybridParser {
@@ -50,13 +55,16 @@ class HybridParser {
     if (in_.skip("COMBINE")) parse_fusion();
     hybrid_.pipeline.provide(kFusedScore);
     while (!in_.at_end()) {
-      in_.refuse_any({"WITHCURSOR"});
-      if (!shared_.parse(in_) && !rows_.parse(in_) && !in_.skip("NOSORT")) in_.fail_unknown();
+      if (in_.skip("WITHCURSOR")) {
+        hybrid_.cursor = parse_cursor_options(in_);
+      } else if (!shared_.parse(in_) && !rows_.parse(in_) && !in_.skip("NOSORT")) {
+        in_.fail_unknown();
+      }
     }
     hybrid_.pipeline.end_parsing();
     if (!rows_.has_loads()) {
       rows_.load("__key");
-      rows_.load(kFusedScore);
+      if (hybrid_.fused_names.empty()) rows_.load(kFusedScore);
     }
     build_text_query();
     build_vector_query();
@@ -218,32 +226,35 @@ double similarity(Metric metric, double distance) {
   return metric == Metric::l2 ? 1 / (1 + distance) : 1 - distance / 2;
 }
 
-void add_ranking(const Hybrid& hybrid, const Ranking& ranking, std::span<const std::string> parts,
-                 FusedRows& fused, Pace& pace) {
+// Calls visit(hit, rank) for the window of the ranking. Each hit has the ranking's own score.
+void visit_ranking(const Hybrid& hybrid, const Ranking& ranking, std::span<const std::string> parts,
+                   Pace& pace, const std::function<void(Hit, size_t)>& visit) {
+  const bool is_text = &ranking == &hybrid.text;
+  std::vector<std::string> own_parts;
+  for (const std::string& part : parts) {
+    object::ByteReader in(part);
+    if (!is_text) in.sized();
+    own_parts.emplace_back(in.sized());
+  }
   size_t rank = 0;
-  merge_parts(ranking.selection, parts, pace, [&](Hit hit) {
+  merge_parts(ranking.selection, own_parts, pace, [&](Hit hit) {
     if (++rank > hybrid.window) return;
-    const double score = &ranking == &hybrid.text
-                             ? hit.score
-                             : similarity(hybrid.metric, hit.sort_key.to_number().value_or(0));
-    FusedRow& own = fused.try_emplace(hit.key, 0, std::move(hit.row)).first->second;
-    own.score += hybrid.is_linear ? ranking.weight * score
-                                  : 1 / (hybrid.rank_constant + static_cast<double>(rank));
-    if (!ranking.score_name.empty()) set_value(own.row, ranking.score_name, {score});
+    if (!is_text) hit.score = similarity(hybrid.metric, hit.sort_key.to_number().value_or(0));
+    visit(std::move(hit), rank);
   });
 }
 
 // Returns the rows of both rankings by descending score.
 std::vector<FusedRow> fuse(const Hybrid& hybrid, std::span<const std::string> parts, Pace& pace) {
-  std::vector<std::string> text_parts, vector_parts;
-  for (const std::string& part : parts) {
-    object::ByteReader in(part);
-    text_parts.emplace_back(in.sized());
-    vector_parts.emplace_back(in.sized());
-  }
   FusedRows fused;
-  add_ranking(hybrid, hybrid.text, text_parts, fused, pace);
-  add_ranking(hybrid, hybrid.vector, vector_parts, fused, pace);
+  for (const Ranking* const ranking : {&hybrid.text, &hybrid.vector}) {
+    visit_ranking(hybrid, *ranking, parts, pace, [&](Hit hit, size_t rank) {
+      FusedRow& own = fused.try_emplace(hit.key, 0, std::move(hit.row)).first->second;
+      own.score += hybrid.is_linear ? ranking->weight * hit.score
+                                    : 1 / (hybrid.rank_constant + static_cast<double>(rank));
+      if (!ranking->score_name.empty()) set_value(own.row, ranking->score_name, {hit.score});
+    });
+  }
   std::vector<FusedRow> rows;
   for (auto& [key, own] : fused) rows.push_back(std::move(own));
   std::ranges::stable_sort(rows, [&pace](const FusedRow& one, const FusedRow& other) {
@@ -282,13 +293,44 @@ void reply_hybrid(Hybrid& hybrid, std::span<const std::string> parts, double ela
   reply.double_(elapsed_ms);
 }
 
+Cursor cursor_of(const Hybrid& hybrid, const Ranking& ranking, Cursor cursor,
+                 std::span<const std::string> parts, Pace& pace) {
+  visit_ranking(hybrid, ranking, parts, pace, [&](Hit hit, size_t rank) {
+    set_value(hit.row, ranking.score_name.empty() ? kFusedScore : ranking.score_name, {hit.score});
+    cursor.bytes += memory_bytes(cursor.rows.emplace_back(std::move(hit.row)));
+    cursor.total = rank;
+  });
+  return cursor;
+}
+
+void reply_cursors(Cursors& cursors, Cursor text, Cursor vector, ReplyWriter& reply) {
+  const uint64_t text_id = cursors.open(std::move(text));
+  uint64_t vector_id = 0;
+  try {
+    vector_id = cursors.open(std::move(vector));
+  } catch (const Refusal&) {
+    cursors.close(text_id);
+    throw;
+  }
+  reply.map(3);
+  reply.simple("SEARCH");
+  reply.integer(static_cast<int64_t>(text_id));
+  reply.simple("VSIM");
+  reply.integer(static_cast<int64_t>(vector_id));
+  reply.simple("warnings");
+  reply.array(0);
+}
+
 IndexPlan plan_hybrid(ShardEngine& engine, const std::shared_ptr<const Definition>& definition,
                       const Request& request) {
   const auto hybrid = std::make_shared<Hybrid>();
   SearchDefaults defaults = search_defaults(engine, *definition);
   defaults.dialect = 2;
   HybridParser(*definition, request.args, defaults, *hybrid).parse();
-  const runtime::Clock& clock = engine.loop().clock();
+  if (std::optional<Cursor>& cursor = hybrid->cursor) {
+    cursor->index = definition->name;
+    cursor->user = request.restricted_as;
+  }
   IndexPlan plan;
   plan.timeout_ms = hybrid->text.selection.timeout_ms;
   plan.compute_part = [hybrid](const ShardScope& scope) {
@@ -297,9 +339,16 @@ IndexPlan plan_hybrid(ShardEngine& engine, const std::shared_ptr<const Definitio
       object::ByteWriter(part).sized(run_selection(ranking->selection, scope));
     return part;
   };
-  plan.combine = [hybrid, &clock, began_us = clock.monotonic_us()](
+  plan.combine = [hybrid, &engine, began_us = engine.loop().clock().latest_us()](
                      std::span<const std::string> parts, ReplyWriter& reply, Pace& pace) {
-    const double elapsed_ms = static_cast<double>(clock.monotonic_us() - began_us) / 1000;
+    if (const std::optional<Cursor>& empty = hybrid->cursor) {
+      Cursor text = cursor_of(*hybrid, hybrid->text, *empty, parts, pace);
+      Cursor vector = cursor_of(*hybrid, hybrid->vector, *empty, parts, pace);
+      return reply_cursors(engine.search().cursors(), std::move(text), std::move(vector), reply);
+    }
+    // Clients expect a time above 0, so it is rounded up.
+    const uint64_t elapsed_us = engine.loop().clock().latest_us() - began_us + 1;
+    const double elapsed_ms = static_cast<double>(elapsed_us) / 1000;
     reply_hybrid(*hybrid, parts, elapsed_ms, reply, pace);
   };
   return plan;

@@ -7,6 +7,19 @@
 
 namespace quorate::redis::search {
 
+Cursor parse_cursor_options(ArgumentReader& in) {
+  Cursor cursor;
+  for (;;) {
+    if (in.skip("COUNT")) {
+      cursor.rows_per_read = in.count("COUNT", 1);
+    } else if (in.skip("MAXIDLE")) {
+      cursor.idle_ms = std::min(in.count("MAXIDLE", 1), kCursorIdleMaxMs);
+    } else {
+      return cursor;
+    }
+  }
+}
+
 uint64_t Cursors::open(Cursor cursor) {
   constexpr uint64_t kIdEnd = uint64_t{1} << 53;  // JavaScript and Lua keep such numbers exactly.
   const auto is_of_index = [&](const auto& each) {

@@ -1,4 +1,4 @@
-// Cursors keeps the rows of FT.AGGREGATE … WITHCURSOR that have not been read yet.
+// Cursors keeps the rows of FT.AGGREGATE or FT.HYBRID with WITHCURSOR until they are read.
 //
 // A cursor lives on the shard that has run its aggregation. Its id is random, and FT.CURSOR looks
 // for it on all shards and nodes. Thread: the shard's.
@@ -16,6 +16,7 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 
+#include "search/base/argument_reader.h"
 #include "search/base/value.h"
 
 namespace quorate::redis::search {
@@ -45,6 +46,9 @@ struct Cursor {
   uint64_t user = 0;  // Request::restricted_as
   size_t bytes = 0;   // The rows had this size when the cursor was opened.
 };
+
+// Consumes the options that follow WITHCURSOR. Throws a Refusal.
+Cursor parse_cursor_options(ArgumentReader& in);
 
 class Cursors {
  public:

@@ -385,6 +385,27 @@ class Indexes(SearchCase):
                          [["i"], "OK", [], ["q:a"]])
         self.assert_refused("does not exist", "FT.ALIASDEL nick")
 
+    def test_a_filter_decides_which_keys_an_index_has(self):
+        condition = "@age>@least && !exists(@hidden) && !startswith(@__key, 'x')"
+        self.run_all("HSET a years 10 least 9", "HSET b years 9 least 10", "HSET x years 10 least 9",
+                     ("FT.CREATE", "i", "FILTER", condition, *"SCHEMA years AS age NUMERIC".split()),
+                     "HSET c years 10 least 9 hidden 1", "HSET d least 9", "HSET e years bad least 9")
+        self.assert_matches({"*": "a"})
+        self.run_all("HSET a hidden 1", "HINCRBY b years 2", "HDEL c hidden", "HPEXPIRE c 30 FIELDS 1 least")
+        time.sleep(0.05)
+        self.assert_matches({"*": "b"})
+        info = pairs(self.call("FT.INFO i"))
+        self.assertEqual((pairs(info["index_definition"])["filter"], info["hash_indexing_failures"]), (condition, 0))
+        self.run_all("FT.CREATE j ON JSON FILTER '@kind==\"book\" && @n*2>2' SCHEMA $.type AS kind TAG",
+                     *(("JSON.SET", key, "$", json.dumps({"type": kind, "n": n}))
+                       for key, kind, n in (("j", "book", 2), ("k", "film", 2), ("l", "book", 1), ("m", "book", "x"))))
+        self.assertEqual(keys_of(self.server, "*", "j"), ["j"])
+        self.assertEqual(pairs(self.call("FT.INFO j"))["Index Errors"][-1], "m")
+        self.run_all(f"FT.CREATE k FILTER {'+'.join(['strlen(@t)'] * 99)} SCHEMA n TAG",
+                     ("HSET", "t", "t", "x" * 10**6))
+        self.assertIn("too expensive", pairs(self.call("FT.INFO k"))["Index Errors"][3])
+        self.assert_refused("Syntax error", "FT.CREATE l FILTER @n> SCHEMA n TAG")
+
     def test_the_commands_belong_to_the_module_search(self):
         self.assertIn("ft.search", self.call("COMMAND LIST FILTERBY MODULE search"))
 

@@ -137,9 +137,10 @@ class MovingIn(ReplicationCase):
             25, index(25, "filtered", [NUMBER], condition="@n > 1"), index(25, "shapes", [field("s", saved.SHAPE, 1)]),
             index(25, "sounds", [field("t", saved.TEXT, 0, 1.0, options=saved.PHONETIC)]),
             index(25, "synonyms", [NUMBER], synonyms=[["car", saved.counted(["group"])]]), index(25, "i", [NUMBER]))))
-        self.assert_indexes(node, ["i", "synonyms"], 3)
+        self.assert_indexes(node, ["filtered", "i", "synonyms"], 2)
         self.assertEqual(run(node, "FT.SYNDUMP synonyms"), ["car", ["group"]])
-        self.assertRegex(node.log_tail(), '"filtered" was refused: .*FILTER')
+        self.assertEqual(keys_of(node, "@n:[0 2]", "filtered"), ["k2"])
+        self.assertRegex(node.log_tail(), '"sounds" was refused: .*PHONETIC')
 
     def test_an_unknown_format_is_counted_and_the_keys_are_loaded(self):
         for data, left_out in ((redisearch(99, index(25, "i", [NUMBER]), [index(25, "j", [NUMBER]), "more"]), 2),

@@ -214,8 +214,8 @@ void ft_aliasdel_command(CommandContext& context) {
 // ---- the table's entries
 
 constexpr std::string_view kCreateSyntax =
-    "index ON=type<HASH|JSON>? PREFIX=prefixes(count:integer prefix*)? LANGUAGE=language? "
-    "SCORE=score:double? SCORE_FIELD=score_field? "
+    "index ON=type<HASH|JSON>? PREFIX=prefixes(count:integer prefix*)? FILTER=filter? "
+    "LANGUAGE=language? SCORE=score:double? SCORE_FIELD=score_field? "
     "STOPWORDS=stopwords(count:integer word?*)? SCHEMA field*";
 constexpr std::string_view kAlterSyntax = "index SKIPINITIALSCAN? SCHEMA ADD field*";
 constexpr std::string_view kOfAllKeys = "O(K) for K keys, in the background.";

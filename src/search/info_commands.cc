@@ -158,6 +158,7 @@ void add_definition(MapWriter& info, const Definition& definition) {
   MapWriter rule(reply);
   rule.add("key_type").bulk(definition.on_json ? "JSON" : "HASH");
   write_texts(rule.add("prefixes"), definition.prefixes);
+  if (definition.filter) rule.add("filter").bulk(definition.filter->text);
   if (definition.language != "english") rule.add("default_language").bulk(definition.language);
   rule.add("default_score").double_(definition.score);
   if (definition.score_field) rule.add("score_field").bulk(definition.score_field->identifier);

@@ -1,4 +1,4 @@
-// An Expression is the argument of APPLY or FILTER in FT.AGGREGATE.
+// An Expression is the argument of APPLY or FILTER in FT.AGGREGATE, or of FILTER in FT.CREATE.
 //
 // From the weakest to the strongest, its operators are ||, &&, the comparisons, + and -, * / and %,
 // ^, and the prefixes ! - and +. Arithmetic on null gives null. Errors: Refusal. Thread: a value.

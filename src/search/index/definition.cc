@@ -120,7 +120,7 @@ Field parse_field(ArgumentReader& in, const Definition& definition) {
 }
 
 void parse_index_option(ArgumentReader& in, Definition& definition) {
-  in.refuse_any({"FILTER", "LANGUAGE_FIELD", "PAYLOAD_FIELD", "TEMPORARY"});
+  in.refuse_any({"LANGUAGE_FIELD", "PAYLOAD_FIELD", "TEMPORARY"});
   const std::string_view option = in.rest()[0];
   if (in.skip("ON")) {
     definition.on_json = in.skip("JSON");
@@ -128,6 +128,8 @@ void parse_index_option(ArgumentReader& in, Definition& definition) {
   } else if (in.skip("PREFIX")) {
     const Args prefixes = in.list("PREFIX");
     definition.prefixes.assign(prefixes.begin(), prefixes.end());
+  } else if (in.skip("FILTER")) {
+    definition.filter = KeyFilter{std::string(in.text("FILTER")), {}, {}};
   } else if (in.skip("LANGUAGE")) {
     definition.language = lower_case(in.text("LANGUAGE"));
     if (!Stemmer::knows(definition.language)) throw Refusal("Invalid language");
@@ -148,6 +150,20 @@ void parse_index_option(ArgumentReader& in, Definition& definition) {
   }
 }
 
+// REQUIRES: the definition has its schema.
+void parse_key_filter(const Definition& definition, KeyFilter& filter) {
+  filter.expression = Expression::parse(filter.text, [&](std::string_view name) {
+    if (name == "__key" || std::ranges::count(filter.inputs, name, &KeyFilter::Input::name) != 0)
+      return;
+    if (const auto id = definition.find(name)) {
+      const Field& field = definition.fields[*id];
+      filter.inputs.push_back({field.name, field.source, field.type == FieldType::numeric});
+    } else {
+      filter.inputs.push_back({std::string(name), definition.source_of(name)});
+    }
+  });
+}
+
 }  // namespace
 
 Definition Definition::parse(Args args) {
@@ -166,6 +182,7 @@ Definition Definition::parse(Args args) {
     if (definition.fields.size() == kFieldsMax) throw Refusal("Schema is limited to 1024 fields");
     definition.fields.push_back(parse_field(in, definition));
   }
+  if (auto& filter = definition.filter) parse_key_filter(definition, *filter);
   std::string encoded;
   append_command(encoded, args);
   definition.id = std::to_string(XXH3_64bits(encoded.data(), encoded.size()));
@@ -173,6 +190,7 @@ Definition Definition::parse(Args args) {
 }
 
 uint64_t Definition::data_format() const {
+  if (filter) return cluster::kRecoveryFormat;
   const auto is_vamana = [](const Field& field) { return field.vector.is_vamana; };
   return score_field || std::ranges::any_of(fields, is_vamana) ? cluster::kElectionsFormat
                                                                : cluster::kModuleTypesFormat;

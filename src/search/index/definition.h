@@ -15,6 +15,7 @@
 #include "quorate/protocol/resp/request_parser.h"
 #include "quorate/types/json/json_selector.h"
 
+#include "search/aggregate/expression.h"
 #include "search/text/words.h"
 #include "search/vector/vector_format.h"
 
@@ -49,6 +50,20 @@ struct Field {
   bool has_indexed_value() const { return sortable || (type == FieldType::numeric && !no_index); }
 };
 
+// FILTER of FT.CREATE. The index has only the keys for which the expression is true.
+struct KeyFilter {
+  // A property of the expression: a field of the schema, or else a field of the key.
+  struct Input {
+    std::string name;
+    Source source;
+    bool is_numeric = false;
+  };
+
+  std::string text;
+  Expression expression;
+  std::vector<Input> inputs;  // all but `__key`
+};
+
 struct Definition {
   // Parses the arguments of FT.CREATE after the command's name. Throws a Refusal.
   static Definition parse(Args args);
@@ -58,6 +73,7 @@ struct Definition {
   std::string id;
   bool on_json = false;
   std::vector<std::string> prefixes;
+  std::optional<KeyFilter> filter;
   std::string language = "english";
   double score = 1;
   std::optional<Source> score_field;
@@ -65,6 +81,7 @@ struct Definition {
   std::vector<std::string> ignored_options;  // FT.INFO lists them.
   std::vector<Field> fields;
 
+  // Whether the key has one of the prefixes.
   bool covers(std::string_view key) const {
     return std::ranges::any_of(prefixes, [key](const auto& each) { return key.starts_with(each); });
   }

@@ -114,6 +114,26 @@ std::vector<std::string> KeyReader::select(const Source& source, size_t bytes_ma
   return {std::string(*value)};
 }
 
+// The fiber must not be suspended while a key is read, so the work has a bound instead. The pace
+// checks after each operand of 64 KiB or more, and an operand has at most 1 MiB.
+bool KeyReader::passes_filter() {
+  constexpr unsigned kChecksMax = 16;
+  if (!definition_.filter) return true;
+  const KeyFilter& filter = *definition_.filter;
+  Pace pace([checks = 0U]() mutable {
+    if (++checks > kChecksMax) throw Refusal("ERR the FILTER is too expensive for a key");
+  });
+  Row row;
+  row.emplace_back("__key", Value{std::string(key_.key.name)});
+  for (const KeyFilter::Input& input : filter.inputs) {
+    Value value = load(input.source, false);
+    pace.step_bytes(check_operand(value));
+    if (const auto number = input.is_numeric ? value.to_number() : std::nullopt) value = {*number};
+    row.emplace_back(input.name, std::move(value));
+  }
+  return is_true(filter.expression.evaluate(row, pace));
+}
+
 std::vector<FieldValues> KeyReader::indexed_values() {
   std::vector<FieldValues> all;
   all.reserve(definition_.fields.size());
@@ -150,6 +170,9 @@ uint64_t KeyReader::expiry_ms() {
   };
   for (const Field& field : definition_.fields) include(field.source);
   if (definition_.score_field) include(*definition_.score_field);
+  if (definition_.filter) {
+    for (const KeyFilter::Input& input : definition_.filter->inputs) include(input.source);
+  }
   return first_ms;
 }
 

@@ -43,11 +43,13 @@ class KeyReader {
   // Records an access for the eviction policy.
   void touch() { space_.store().touch(key_.key, key_.entry); }
 
+  // Whether the index has no FILTER, or the key satisfies it.
+  bool passes_filter();
   // Returns the values of all fields of the schema.
   std::vector<FieldValues> indexed_values();
   // The value of SCORE_FIELD if that is a number, and otherwise the score of the index.
   double score();
-  // The time at which the key or a field of the schema expires, or 0.
+  // The time at which the key or a field that the index reads expires, or 0.
   uint64_t expiry_ms();
 
   // Returns the first match or, with `as_array`, a JSON array of all. A JSON string is unquoted, a

@@ -96,6 +96,7 @@ void LiveIndex::index_keys(std::span<const std::string> names) {
       KeyReader reader(worker_.engine().coordinator().keys(), keys[i], *definition_);
       if (!reader.exists()) return;
       try {
+        if (!reader.passes_filter()) return;
         read[i].score = reader.score();
         read[i].values = reader.indexed_values();
         read[i].expiry_ms = reader.expiry_ms();

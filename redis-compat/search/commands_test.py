@@ -140,6 +140,33 @@ class Queries(SearchCase):
         self.assert_refused("Not a tag field", "FT.TAGVALS i n")
         self.assertEqual(self.call("FT.SEARCH i * NOCONTENT FILTER n (1 9"), [1, "b"])
 
+    def test_flat_shapes(self):
+        shapes = {"a": "POINT(2 2)", "b": "point (0 5)", "c": "POINT(50 50)", "d": "POLYGON((1 1, 3 1, 3 3, 1 3, 1 1))",
+                  "e": "POLYGON((-9 -9, -9 20, 20 20, 20 -9))", "f": "POLYGON((8 8, 12 8, 12 12, 8 8))",
+                  "g": "POLYGON((-9 -9, -9 20, 20 20, 20 -9, -9 -9), (-1 -1, 11 -1, 11 11, -1 11, -1 -1))",
+                  "x": "POLYGON((0 0, 4 4, 4 0, 0 4, 0 0))", "y": "POINT(1)"}
+        self.run_all("FT.CREATE i SCHEMA s GEOSHAPE FLAT", "HSET n other 1",
+                     *(("HSET", key, "s", shape) for key, shape in shapes.items()))
+        square = "PARAMS", 4, "q", "POLYGON((0 0, 0 10, 10 10, 10 0, 0 0))", "p", "POINT(2 2)", "DIALECT", 3
+        self.assert_matches({"@s:[WITHIN $q]": "ad", "@s:[contains $q]": "e", "@s:[INTERSECTS $q]": "abdef",
+                             "@s:[DISJOINT $q]": "cg", "@s:[CONTAINS $p]": "ade", "@s:[WITHIN $p]": "a",
+                             "@s:[WITHIN $q] -@s:[WITHIN $p]": "d", "*": "abcdefgn"}, *square)
+        self.run_all("DEL a", "HDEL d s", "HSET c s 'POINT(5 5)'")
+        self.assert_matches({"@s:[WITHIN $q]": "c"}, *square)
+        for shape, error in ((shapes["x"], "cross"), ("POINT(1 nan)", "syntax"), ("POINT(1 2) x", "syntax"),
+                             ("", "syntax"), ("LINESTRING(0 0, 1 1)", "POINT or"), ("POINT(1 inf)", "range"),
+                             ("POLYGON((1 1))", "too few"), (f"POLYGON(({'1 1,' * 20_000}1 1))", "16384")):
+            self.assert_refused(error, "FT.SEARCH i '@s:[WITHIN $q]' PARAMS 2 q", shape)
+        self.assert_refused("Syntax error", "FT.SEARCH i '@s:[NEAR $q]' PARAMS 2 q x")
+
+    def test_spherical_shapes(self):
+        places = {"a": "179 0", "b": "-179 0", "c": "0 0", "d": "0 65", "e": "10 89", "f": "-180 0", "x": "0 91"}
+        self.run_all("FT.CREATE i ON JSON SCHEMA $.s AS s GEOSHAPE",
+                     *(("JSON.SET", key, "$", json.dumps({"s": f"POINT({at})"})) for key, at in places.items()))
+        for ring, keys in (("170 -5, -170 -5, -170 5, 170 5", "abf"), ("170 5, -170 5, -170 -5, 170 -5", "abf"),
+                           ("-60 60, 60 60, 0 10", "d"), ("0 80, 120 80, -120 80", "e")):
+            self.assert_matches({"@s:[WITHIN $q]": keys, "*": "abcdef"}, "PARAMS", 2, "q", f"POLYGON(({ring}))")
+
     def test_fields_may_have_the_names_of_options_and_types(self):
         self.run_all("FT.CREATE i SCHEMA a TEXT weight NUMERIC SORTABLE text TAG separator AS s TEXT NOSTEM tag TEXT",
                      "FT.ALTER i SCHEMA ADD sortable TAG", "HSET k weight 1 text x separator y tag z sortable no")
@@ -377,7 +404,7 @@ class Indexes(SearchCase):
                             ("FT.ALTER i SCHEMA ADD t TEXT", "Duplicate"), ("FT.CREATE j SCHEMA t WHAT", "Invalid"),
                             ("FT.CREATE j ON JSON SCHEMA $[ TAG", "JSONPath"), ("FT.INFO j", "Unknown index name"),
                             ("FT.CREATE j SCHEMA v VECTOR FLAT 2 DIM 2", "Missing mandatory"),
-                            ("FT.CREATE j SCHEMA s GEOSHAPE", "not supported"),
+                            ("FT.CREATE j SCHEMA s TEXT PHONETIC dm:en", "not supported"),
                             ("FT.DROPINDEX j", "Unknown Index name"),
                             (f"FT.CREATE {'n' * 200} SCHEMA t TAG", "190 bytes")):
             self.assert_refused(error, line)

@@ -19,7 +19,8 @@ from waiting import wait_until
 NUMBER = field("n", saved.NUMERIC)
 STREAM = b"".join(wire.encode(*line.split()) for line in (
     "SELECT 0", "_FT._CREATEIFNX gone SCHEMA n TAG", "FT._CREATEIFNX new SCHEMA t TEXT",
-    "MULTI", "_FT._ALTERIFNX new SCHEMA ADD n TAG", "HSET k3 n 3", "EXEC", "_FT._CREATEIFNX shapes SCHEMA s GEOSHAPE",
+    "MULTI", "_FT._ALTERIFNX new SCHEMA ADD n TAG", "HSET k3 n 3", "EXEC",
+    "_FT._CREATEIFNX sounds SCHEMA s TEXT PHONETIC dm:en",
     "_FT._DROPINDEXIFX gone _FORCEKEEPDOCS", "_FT._ALIASADDIFNX last new"))
 
 
@@ -122,6 +123,13 @@ class MovingIn(ReplicationCase):
                     "f AS F VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2 "
                     "h AS H VECTOR HNSW 10 TYPE FLOAT32 DIM 384 DISTANCE_METRIC COSINE M 5 EF_CONSTRUCTION 40")
 
+    def test_an_import_keeps_filters_and_the_surfaces_of_shapes(self):
+        source, target, arguments = self.node(), self.node(), "FILTER @n>1 SCHEMA a GEOSHAPE FLAT b GEOSHAPE"
+        run(source, f"FT.CREATE i {arguments}")
+        status, said = import_from(url(source), target)
+        self.assertEqual(status, 0, said)
+        self.assert_definition(target, "i", arguments)
+
     def test_an_import_that_may_not_list_the_indexes_says_so_and_copies_the_keys(self):
         source, target = self.node(), self.node()
         run(source, "FT.CREATE i SCHEMA n TAG", "HSET k n 1", "ACL SETUSER reader on >secret ~* +@all -ft._list")
@@ -137,10 +145,11 @@ class MovingIn(ReplicationCase):
             25, index(25, "filtered", [NUMBER], condition="@n > 1"), index(25, "shapes", [field("s", saved.SHAPE, 1)]),
             index(25, "sounds", [field("t", saved.TEXT, 0, 1.0, options=saved.PHONETIC)]),
             index(25, "synonyms", [NUMBER], synonyms=[["car", saved.counted(["group"])]]), index(25, "i", [NUMBER]))))
-        self.assert_indexes(node, ["filtered", "i", "synonyms"], 2)
+        self.assert_indexes(node, ["filtered", "i", "shapes", "synonyms"], 1)
         self.assertEqual(run(node, "FT.SYNDUMP synonyms"), ["car", ["group"]])
         self.assertEqual(keys_of(node, "@n:[0 2]", "filtered"), ["k2"])
         self.assertRegex(node.log_tail(), '"sounds" was refused: .*PHONETIC')
+        self.assert_definition(node, "shapes", "SCHEMA s GEOSHAPE SPHERICAL")
 
     def test_an_unknown_format_is_counted_and_the_keys_are_loaded(self):
         for data, left_out in ((redisearch(99, index(25, "i", [NUMBER]), [index(25, "j", [NUMBER]), "more"]), 2),

@@ -124,7 +124,8 @@ class RediSearchIndex {
         add({"VECTOR"});
         return read_vector_parameters();
       case kShape:
-        return add({"GEOSHAPE"});
+        return add(
+            {"GEOSHAPE", data_.is_at_number() && data_.number() != 0 ? "SPHERICAL" : "FLAT"});
       default:
         return data_.reject();
     }

@@ -12,10 +12,10 @@
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/search/shard_search.h"
 
-#include "search/aggregate/row_options.h"
 #include "search/command_lists.h"
 #include "search/index_request.h"
 #include "search/query/hits.h"
+#include "search/query/row_options.h"
 #include "search/shard/cursors.h"
 
 namespace quorate::redis::search {

@@ -124,6 +124,8 @@ void write_attribute(ReplyWriter& reply, const Field& field) {
   if (field.type == FieldType::tag) {
     map.add("SEPARATOR").bulk(field.separator ? std::string(1, *field.separator) : "");
   }
+  if (field.type == FieldType::shape)
+    map.add("coord_system").bulk(kSurfaceNames[static_cast<size_t>(field.surface)]);
   if (const VectorOptions& vector = field.vector; field.type == FieldType::vector) {
     map.add("algorithm").bulk(vector.is_vamana ? "SVS-VAMANA" : vector.has_graph ? "HNSW" : "FLAT");
     map.add("data_type").bulk(kComponentTypeNames[static_cast<size_t>(vector.type)]);

@@ -50,7 +50,7 @@ FOLDERS = {
     ),
     "psync": ("remote", "replica", "master"),
     "tools": ("import", "backup", "status"),
-    "search": ("base", "text", "vector", "index", "query", "aggregate", "shard"),
+    "search": ("base", "text", "vector", "shape", "aggregate", "index", "query", "shard"),
     "commands": ("generic", "admin"),
     "server": ("config", "process", "membership", "node"),
 }

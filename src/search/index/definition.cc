@@ -108,12 +108,13 @@ Field parse_field(ArgumentReader& in, const Definition& definition) {
   if (definition.find(field.name)) {
     throw Refusal("Duplicate field in schema - " + excerpt(field.name));
   }
-  in.refuse_any({"GEOSHAPE"});
   const auto type = skip_name<FieldType>(in, kFieldTypeNames);
   if (!type) throw Refusal("Invalid field type for field `" + excerpt(field.name) + "`");
   field.type = *type;
   if (field.type == FieldType::tag && !definition.on_json) field.separator = ',';
   if (field.type == FieldType::vector) field.vector = parse_vector_options(in);
+  if (field.type == FieldType::shape && !is_at_field(in.rest()))
+    field.surface = skip_name<Surface>(in, kSurfaceNames).value_or(field.surface);
   while (!is_at_field(in.rest()) && parse_field_option(in, field)) {
   }
   return field;
@@ -190,7 +191,8 @@ Definition Definition::parse(Args args) {
 }
 
 uint64_t Definition::data_format() const {
-  if (filter) return cluster::kRecoveryFormat;
+  if (filter || std::ranges::count(fields, FieldType::shape, &Field::type) != 0)
+    return cluster::kRecoveryFormat;
   const auto is_vamana = [](const Field& field) { return field.vector.is_vamana; };
   return score_field || std::ranges::any_of(fields, is_vamana) ? cluster::kElectionsFormat
                                                                : cluster::kModuleTypesFormat;

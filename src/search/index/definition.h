@@ -16,6 +16,7 @@
 #include "quorate/types/json/json_selector.h"
 
 #include "search/aggregate/expression.h"
+#include "search/shape/shape.h"
 #include "search/text/words.h"
 #include "search/vector/vector_format.h"
 
@@ -23,9 +24,9 @@ namespace quorate::redis::search {
 
 inline constexpr size_t kFieldsMax = 1024;
 
-enum class FieldType : uint8_t { text, tag, numeric, geo, vector };
-inline constexpr std::array<std::string_view, 5> kFieldTypeNames{"TEXT", "TAG", "NUMERIC", "GEO",
-                                                                 "VECTOR"};
+enum class FieldType : uint8_t { text, tag, numeric, geo, vector, shape };
+inline constexpr std::array<std::string_view, 6> kFieldTypeNames{"TEXT", "TAG",    "NUMERIC",
+                                                                 "GEO",  "VECTOR", "GEOSHAPE"};
 // The position of a field in the schema.
 using FieldId = uint16_t;
 
@@ -45,6 +46,7 @@ struct Field {
   bool sortable = false, unnormalized = false;
   bool no_index = false, index_empty = false, index_missing = false;
   VectorOptions vector;
+  Surface surface = Surface::spherical;
 
   // Whether a Document has the value by which the field sorts.
   bool has_indexed_value() const { return sortable || (type == FieldType::numeric && !no_index); }

@@ -45,6 +45,7 @@ Index::Index(std::shared_ptr<const Definition> definition)
     if (field.type == FieldType::vector) {
       fields_.back().vectors = std::make_unique<FieldVectors>(field);
     }
+    if (field.type == FieldType::shape) fields_.back().shapes = std::make_unique<ShapeIndex>();
   }
 }
 
@@ -94,6 +95,7 @@ void Index::remove(std::string_view key, Pace& pace) {
   remove_values(id, pace);
   for (FieldIndex& field : fields_) {
     if (field.vectors != nullptr) field.vectors->set(id, {}, pace);
+    if (field.shapes != nullptr) field.shapes->set(id, std::nullopt, pace);
   }
   documents_[id] = {};
   free_ids_.push_back(id);
@@ -169,6 +171,10 @@ void Index::add_values(DocumentId id, const std::vector<FieldValues>& all, Pace&
       document.sort_texts.emplace_back(number, keeps_case ? first : lower_case(first));
     }
     if (field.no_index) continue;
+    if (field.type == FieldType::shape) {
+      fields_[number].shapes->set(id, values.shape, pace);
+      continue;
+    }
     for (const std::string& text : values.strings) {
       if (field.type == FieldType::tag) {
         add_tags(number, text, tokens, pace);
@@ -215,6 +221,7 @@ void Index::dispose(Pace& pace) {
     field.terms.dispose(pace);
     field.numbers.dispose(pace);
     if (field.vectors != nullptr) field.vectors->dispose(pace);
+    if (field.shapes != nullptr) field.shapes->dispose(pace);
   }
 }
 
@@ -239,6 +246,7 @@ size_t Index::memory_bytes() const {
                  expiries_.size() * kExpiryBytes + vector_bytes();
   for (const FieldIndex& field : fields_) {
     bytes += field.terms.memory_bytes() + field.numbers.memory_bytes();
+    if (field.shapes != nullptr) bytes += field.shapes->memory_bytes();
   }
   return bytes;
 }

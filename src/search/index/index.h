@@ -1,5 +1,5 @@
 // Index is one search index over the keys of one shard, in memory. It has a Document for each key,
-// and for each field a TermDictionary, a NumberIndex or FieldVectors.
+// and for each field a TermDictionary, a NumberIndex, FieldVectors or a ShapeIndex.
 //
 // A removed document leaves nothing behind, so there is no garbage collection. The index does not
 // read keys itself; LiveIndex keeps it current. Thread: the shard's.
@@ -58,6 +58,8 @@ class Index {
   const NumberIndex& numbers(FieldId field) const { return fields_[field].numbers; }
   // Returns null unless it is a VECTOR field.
   FieldVectors* vectors(FieldId field) { return fields_[field].vectors.get(); }
+  // REQUIRES: it is a GEOSHAPE field.
+  const ShapeIndex& shapes(FieldId field) const { return *fields_[field].shapes; }
   // Returns a field whose graph has a backlog, or null.
   FieldVectors* vectors_with_backlog();
 
@@ -72,6 +74,7 @@ class Index {
     TermDictionary terms;
     NumberIndex numbers;
     std::unique_ptr<FieldVectors> vectors;
+    std::unique_ptr<ShapeIndex> shapes;
   };
   using Tokens = std::vector<std::pair<Term*, uint32_t>>;  // terms and their positions
 

@@ -42,6 +42,10 @@ void add_string(const Field& field, std::string text, FieldValues& values) {
       throw Refusal("A VECTOR field takes at most 4096 vectors of each key");
     if (!decode_vector(field.vector, text)) refuse_value(field, text);
   }
+  if (field.type == FieldType::shape) {
+    if (values.shape) throw Refusal("A GEOSHAPE field takes one shape of each key");
+    values.shape = Shape::parse(text, field.surface);
+  }
   values.strings.push_back(std::move(text));
 }
 

@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -25,8 +26,9 @@ inline constexpr const char* kResultTooLarge =
 
 // The values of a field in a key. There are several if a path selects an array.
 struct FieldValues {
-  std::vector<std::string> strings;  // A TEXT, TAG or VECTOR field uses these.
+  std::vector<std::string> strings;  // A TEXT, TAG, VECTOR or GEOSHAPE field uses these.
   std::vector<double> numbers;       // A NUMERIC field uses these, and GEO for geohashes.
+  std::optional<Shape> shape;        // It is parsed from the string, and not validated yet.
 
   bool empty() const { return strings.empty() && numbers.empty(); }
 };

@@ -90,6 +90,7 @@ Matcher::Matcher(Index& index, const Query& query, Pace& pace)
   for (const VectorClause& vector : query.vectors) {
     probes_.push_back(index.vectors(vector.field)->probe(vector.components));
   }
+  for (const Shape& shape : query.shapes) shape.validate(pace);
   root_ = compile(query.filter);
 }
 
@@ -169,6 +170,14 @@ Matcher::Node Matcher::compile(const Clause& clause) {
     case Clause::Kind::range:
       node.ranges.push_back(clause.range);
       break;
+    case Clause::Kind::shape:
+      if (clause.relation == Relation::disjoint) {
+        node.cost = index_.end();
+      } else {
+        node.near_shape = index_.shapes(*clause.field).near(query_.shapes[clause.shape], pace_);
+        node.cost = node.near_shape.size();
+      }
+      break;
     case Clause::Kind::vector_range: {
       const VectorClause& vector = query_.vectors[clause.vector];
       node.cost = index_.vectors(vector.field)->cost(vector.wanted) / kScannedPerCandidate;
@@ -204,6 +213,7 @@ void Matcher::visit_candidates(const Node& node, const VisitDocument& visit) {
     for (const Term* const term : node.terms)
       std::ranges::for_each(term->documents, std::cref(visit));
     for (const NumberRange& range : node.ranges) index_.numbers(*clause.field).visit(range, visit);
+    std::ranges::for_each(node.near_shape, std::cref(visit));
   }
 }
 
@@ -303,6 +313,11 @@ std::optional<double> Matcher::evaluate(const Node& node, DocumentId id) {
       return verdict(test_numbers(node, index_.document(id)));
     case Clause::Kind::vector_range:
       return verdict(distance(clause.vector, id).has_value());
+    case Clause::Kind::shape: {
+      const Shape* const own = index_.shapes(*clause.field).find(id);
+      return verdict(own != nullptr &&
+                     own->relates(clause.relation, query_.shapes[clause.shape], pace_));
+    }
     case Clause::Kind::optional:
       score = test(node.children[0], id).value_or(0);
       break;

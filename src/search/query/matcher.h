@@ -56,6 +56,7 @@ class Matcher {
     // If a word has other forms or synonyms here, this has the number of their postings by field.
     boost::container::flat_map<FieldId, size_t> postings_of_forms = {};
     std::vector<NumberRange> ranges = {};
+    std::vector<DocumentId> near_shape = {};
     size_t cost = 0;  // about the number of candidates
     bool has_vectors = false;
     mutable uint64_t tested = 0, matched = 0;

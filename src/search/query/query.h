@@ -25,7 +25,7 @@ inline constexpr size_t kQueryBytesMax = 1 << 20;
 inline constexpr size_t kClausesMax = 65'536;
 inline constexpr unsigned kQueryDepthMax = 256;
 inline constexpr size_t kPatternBytesMax = 1024;
-inline constexpr size_t kVectorClausesMax = 16;
+inline constexpr size_t kVectorClausesMax = 16, kShapeClausesMax = 16;
 // How many terms all clauses of a query may select from the dictionaries of one shard.
 inline constexpr size_t kExpansionsMax = 1'000'000;
 
@@ -55,6 +55,7 @@ struct Clause {
     range,
     area,
     vector_range,
+    shape,
   };
 
   Kind kind = Kind::everything;
@@ -71,6 +72,8 @@ struct Clause {
   unsigned edits = 0;                      // Only TermMatch::fuzzy uses this.
   NumberRange range = {};
   GeoArea area = {};
+  Relation relation = Relation::within;
+  size_t shape = 0;   // an index into Query::shapes
   size_t vector = 0;  // an index into Query::vectors
 
   // Whether it looks for words in TEXT fields.
@@ -112,6 +115,7 @@ struct Query {
   size_t expansions_max = kExpansionsMax;  // for one pattern in one field
   Clause filter;
   std::vector<std::vector<FieldId>> text_fields;
+  std::vector<Shape> shapes;
   std::vector<VectorClause> vectors;
   // Whether the last of `vectors` is a KNN, which selects among the matches of the filter.
   bool is_knn = false;

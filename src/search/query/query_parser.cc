@@ -397,6 +397,7 @@ class QueryParser {
       return {.kind = Kind::vector_range, .vector = query_.vectors.size() - 1};
     }
     if (definition_.fields[field].type == FieldType::geo) return parse_area(field);
+    if (definition_.fields[field].type == FieldType::shape) return parse_shape(field);
     Clause clause{.kind = Kind::range, .field = require(field, FieldType::numeric)};
     clause.range.least = parse_bound(in_.skip("("), kInfinity);
     if (in_.is_at("]")) in_.require_dialect_2();
@@ -409,6 +410,20 @@ class QueryParser {
     const Place center{parse_bound(false, 0), parse_bound(false, 0)};
     const double radius = parse_bound(false, 0);
     return area_clause(field, center, radius, in_.name_or_parameter());
+  }
+
+  Clause parse_shape(FieldId field) {
+    in_.require_dialect_2();
+    size_t relation = 0;
+    while (!in_.skip_keyword(kRelationNames[relation])) {
+      if (++relation == kRelationNames.size()) in_.fail();
+    }
+    if (query_.shapes.size() == kShapeClausesMax) in_.fail("The query has more than 16 shapes");
+    query_.shapes.push_back(Shape::parse(in_.parameter(), definition_.fields[field].surface));
+    return {.kind = Kind::shape,
+            .field = field,
+            .relation = static_cast<Relation>(relation),
+            .shape = query_.shapes.size() - 1};
   }
 
   // ---- vectors

@@ -22,6 +22,19 @@ struct KeyValues {
   std::string failure;
 };
 
+// This may take long, so it is not done while the key is read.
+void validate_shapes(KeyValues& read, Pace& pace) {
+  if (!read.values) return;
+  try {
+    for (const FieldValues& values : *read.values) {
+      if (values.shape) values.shape->validate(pace);
+    }
+  } catch (const Refusal& refusal) {
+    read.failure = refusal.what();
+    read.values.reset();
+  }
+}
+
 }  // namespace
 
 LiveIndex::LiveIndex(Worker& worker, std::shared_ptr<const Definition> definition, uint16_t db)
@@ -113,6 +126,7 @@ void LiveIndex::index_keys(std::span<const std::string> names) {
     bool is_indexed = false;
     std::string failure;
     for (; i < keys.size() && keys[i].name == name; ++i) {
+      validate_shapes(read[i], pace_);
       if (!read[i].failure.empty()) failure = read[i].failure;
       if (!read[i].values) continue;
       index_.put(keys[i], *read[i].values, read[i].expiry_ms, read[i].score, pace_);

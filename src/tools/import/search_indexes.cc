@@ -71,7 +71,7 @@ void append_attribute(IndexCreation& words, std::string_view attribute) {
     const bool has_value = i + 1 < given.size();
     if (has_value && given[i] == "SEPARATOR" && given[i + 1].empty()) {
       ++i;
-    } else if (has_value && given[i] == "algorithm") {
+    } else if (has_value && (given[i] == "algorithm" || given[i] == "coord_system")) {
       words.push_back(given[++i]);
     } else if (has_value && given[5] == "VECTOR") {
       vector.insert(vector.end(), {given[i] == "data_type" ? "TYPE" : given[i], given[i + 1]});

@@ -1,4 +1,4 @@
-#include "search/aggregate/row_options.h"
+#include "search/query/row_options.h"
 
 #include <algorithm>
 

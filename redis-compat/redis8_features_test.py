@@ -27,6 +27,54 @@ class Features(compat_case.ServerCase):
             self.call(f"XADD s {number} f v")
         self.call("XREADGROUP GROUP g old STREAMS s >")
 
+    def one_node(self):
+        """A node and a connection to it, for what only concerns that node."""
+        node = getattr(self.server, "nodes", [self.server])[0]
+        return node, self.enterContext(node.connect())
+
+    def test_the_slow_log_truncates_and_counts_its_entries(self):
+        node, connection = self.one_node()
+        names = ("slowlog-log-slower-than", "slowlog-entry-max-argc", "slowlog-entry-max-string-len")
+        self.addCleanup(connection.call, "CONFIG", "SET", *connection.call("CONFIG", "GET", *names))
+        connection.call("CONFIG", "SET", *itertools.chain(*zip(names, (0, 3, 7))))
+        connection.call("COMMAND", "INFO", "a", "b")
+        connection.call("ECHO", "123456789")
+        self.assertEqual([entry[3] for entry in connection.call("SLOWLOG", "GET", 2)],
+                         [[b"ECHO", b"1234567... (2 more bytes)"], [b"COMMAND", b"INFO", b"... (2 more arguments)"]])
+        self.assertGreaterEqual(int(node.info("stats")["slowlog_commands_count"]), 2)
+        self.assertIsInstance(connection.call("CONFIG", "SET", "slowlog-entry-max-argc", 1), wire.ReplyError)
+
+    def test_denials_are_logged_with_their_command_and_counted(self):
+        node, connection = self.one_node()
+        connection.call("CONFIG", "RESETSTAT")
+        self.assertEqual(connection.call(*"ACL SETUSER guest on nopass +get +publish %R".split()), b"OK")
+        self.assertEqual(fields_of(connection.call("ACL", "GETUSER", "guest"))["keys"], b"%R~")
+        with node.connect() as guest:
+            lines = ("AUTH nobody x", "AUTH guest x", "GET k", "GET l", "PUBLISH c m", "DEL k")
+            guest.pipeline([line.split() for line in lines])
+        self.assertIn(b" cmd=del ", fields_of(connection.call("ACL", "LOG", 1)[0])["client-info"])
+        counts = [node.info("stats")[f"acl_access_denied_{reason}"] for reason in ("auth", "key", "channel", "cmd")]
+        self.assertEqual(counts, ["1", "2", "1", "1"])
+
+    def test_expired_fields_are_counted(self):
+        def expired(name):
+            return sum(int(node.info("stats")[name]) for node in getattr(self.server, "nodes", [self.server]))
+
+        before = [expired("expired_subkeys"), expired("expired_subkeys_active")]
+        self.call("HSET h kept 1")
+        self.call("HSETEX h PX 20 FIELDS 2 a 1 b 2")
+        wait_until("the fields expire", lambda: expired("expired_subkeys_active") >= before[1] + 2)
+        self.assertGreaterEqual(expired("expired_subkeys"), before[0] + 2)
+
+    def test_fields_that_are_set_with_a_past_deadline_have_events(self):
+        for node in getattr(self.server, "nodes", [self.server]):
+            connection = self.enterContext(node.connect())
+            connection.call("CONFIG", "SET", "notify-keyspace-events", "Sh")
+            self.addCleanup(connection.call, "CONFIG", "SET", "notify-keyspace-events", "")
+        self.second.call("SUBSCRIBE", "__subkeyspace@0__:h")
+        self.call("HSETEX h PX 0 FIELDS 2 f v g v")
+        self.assertEqual([self.second.read()[2] for _ in range(2)], [b"hset|1:f,1:g", b"hdel|1:f,1:g"])
+
     def test_a_blocked_claim_ends_when_an_entry_is_idle_or_released(self):
         self.deliver(1)
         [[_, [[entry, _, idle_ms, deliveries]]]] = self.call("XREADGROUP GROUP g new BLOCK 0 CLAIM 200 STREAMS s >")

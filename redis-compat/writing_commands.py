@@ -31,7 +31,8 @@ CASES_BY_TYPE = {
     "list": """
         LPUSH k a; RPUSH k a; LPUSHX k a; RPUSHX k a; LPOP k; RPOP k; BLPOP k 1; BRPOP k 1; LMPOP 1 k LEFT
         BLMPOP 1 1 k LEFT; LINSERT k BEFORE m1500 a; LSET k 1500 a; LREM k 1 m1500; LTRIM k 1 -2; RPOPLPUSH k new
-        BRPOPLPUSH k new 1; LMOVE k new LEFT RIGHT; BLMOVE k new LEFT RIGHT 1; SORT source ALPHA STORE k""",
+        BRPOPLPUSH k new 1; LMOVE k new LEFT RIGHT; BLMOVE k new LEFT RIGHT 1; SORT source ALPHA STORE k
+        LMOVEM k new LEFT RIGHT COUNT 2 BULK; BLMOVEM k new LEFT RIGHT 1 EXACTLY 2 OBO""",
     "set": """
         SADD k a; SREM k m1; SPOP k; SMOVE k new m1; SUNIONSTORE k source; SINTERSTORE k source
         SDIFFSTORE k source none""",

@@ -2,15 +2,19 @@
 //
 // The handlers of blocking commands never block: as within a transaction, they reply null if there
 // is no element. BlockingPop makes the client wait (dispatch/session/blocking_pop.h).
+#include <algorithm>
 #include <fmt/format.h>
 #include <limits>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/read_key.h"
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/notifications/key_events.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/list/list_ref.h"
@@ -103,6 +107,79 @@ void move_value(CommandContext& context, End from, End to) {
     }
   }
   context.reply.bulk(value);
+}
+
+// The arguments of LMOVEM and BLMOVEM.
+struct MoveOptions {
+  End from = End::front, to = End::front;
+  size_t count = 1;
+  bool is_exact = false;    // EXACTLY: nothing moves if the source has fewer values.
+  bool one_by_one = false;  // OBO: each value is pushed as it is popped. BULK keeps their order.
+};
+
+// Parses the two ends, and `COUNT|EXACTLY count OBO|BULK` if there is an argument at `at`. Returns
+// nothing after writing an error reply.
+std::optional<MoveOptions> move_options(CommandContext& context, size_t at) {
+  constexpr std::string_view kBadCount = "ERR count should be greater than 0";
+  const Args args = context.args;
+  const auto from = end_argument(context, 3);
+  const auto to = from ? end_argument(context, 4) : std::nullopt;
+  if (!to) return std::nullopt;
+  MoveOptions options{.from = *from, .to = *to};
+  if (at == args.size()) return options;
+  options.is_exact = same_name(args[at], "EXACTLY");
+  options.one_by_one = same_name(args.back(), "OBO");
+  if (at + 3 != args.size() || !(options.is_exact || same_name(args[at], "COUNT")) ||
+      !(options.one_by_one || same_name(args.back(), "BULK"))) {
+    context.reply.error(kSyntaxError);
+    return std::nullopt;
+  }
+  const auto count = integer_argument(context, at + 1, kBadCount);
+  if (!count) return std::nullopt;
+  if (*count <= 0) {
+    context.reply.error(kBadCount);
+    return std::nullopt;
+  }
+  options.count = static_cast<size_t>(*count);
+  return options;
+}
+
+// Moves values from the first key's list to the second key's, which may be the same list. The reply
+// has them in the order that they then have.
+void move_values(CommandContext& context, const MoveOptions& options) {
+  auto source = read_as<ListRef>(context, 0);
+  if (!source) return;
+  if (!source->exists() || (options.is_exact && source->size() < options.count)) {
+    return context.reply.null_array();
+  }
+  if (!open_as<ListRef>(context, 1)) return;
+  const size_t count = std::min(options.count, source->size());
+  const size_t first = options.from == End::front ? 0 : source->size() - count;
+  std::vector<std::string> values;
+  source->visit_from(first, Way::forward, [&](std::string_view value) {
+    values.emplace_back(value);
+    return values.size() < count;
+  });
+  if (options.one_by_one && options.from == options.to) std::ranges::reverse(values);
+  context.reply.array(count);
+  for (const std::string& value : values) context.reply.bulk(value);
+
+  if (options.to == End::front) std::ranges::reverse(values);  // into the order of the pushes
+  if (context.args[1] == context.args[2]) {
+    // Pushing first keeps the list from being deleted and created again, without its expiry.
+    for (const std::string& value : values) source->push(options.to, value);
+    source->remove(options.to == End::front ? first + count : first, count);
+    context.engine.key_events().also(options.to == End::front ? "lpush" : "rpush");
+    return;
+  }
+  source->remove(first, count);
+  if (context.is_away(1)) {
+    values.insert(values.begin(),
+                  {options.to == End::front ? "lpush" : "rpush", std::string(context.args[2])});
+    return context.then(std::move(values));
+  }
+  auto destination = open_as<ListRef>(context, 1);
+  for (const std::string& value : values) destination->push(options.to, value);
 }
 
 // numkeys key [key …] LEFT|RIGHT [COUNT count], from the argument `at` on.
@@ -234,6 +311,15 @@ void blmove_command(CommandContext& context) {
   const auto from = end_argument(context, 3);
   const auto to = from ? end_argument(context, 4) : std::nullopt;
   if (to && timeout_argument(context, 5)) move_value(context, *from, *to);
+}
+
+void lmovem_command(CommandContext& context) {
+  if (const auto options = move_options(context, 5)) move_values(context, *options);
+}
+
+void blmovem_command(CommandContext& context) {
+  const auto options = move_options(context, 6);
+  if (options && timeout_argument(context, 5)) move_values(context, *options);
 }
 
 void brpoplpush_command(CommandContext& context) {
@@ -369,11 +455,20 @@ constexpr HistoryEntry kPushxHistory[] = {{"4.0.0", "One call can push several e
 
 constexpr std::string_view kPushComplexity = "O(1) B+ tree insertions per element.";
 
+constexpr std::string_view kMoveComplexity =
+    "O(M*log(N)) to move M elements between lists of length N.";
+
 constexpr CommandSpec kListCommands[] = {
     CommandSpec(
         "blmove", 6, kWrite | kDenyOom | kBlocking | kConstantTime, kKeysMoved, &blmove_command,
         "source:key destination:key wherefrom<LEFT|RIGHT> whereto<LEFT|RIGHT> timeout:double",
         "6.2.0", "O(1)", "Acts as LMOVE, but waits while the source list is empty."),
+    CommandSpec(
+        "blmovem", -6, kWrite | kDenyOom | kBlocking, kKeysMoved, &blmovem_command,
+        "source:key destination:key wherefrom<LEFT|RIGHT> whereto<LEFT|RIGHT> timeout:double "
+        "how-many(selector<COUNT=count:integer|EXACTLY=exactly:integer> ordering<OBO|BULK>)?",
+        "8.10.0", kMoveComplexity,
+        "Acts as LMOVEM, but waits while the source list has too few elements."),
     CommandSpec("blmpop", -5, kWrite | kBlocking | command_flag::kTimeoutFirst,
                 kCountedKeysWaitedFor, &blmpop_command,
                 "timeout:double numkeys:integer key* where<LEFT|RIGHT> COUNT=count:integer?",
@@ -409,6 +504,12 @@ constexpr CommandSpec kListCommands[] = {
                 "source:key destination:key wherefrom<LEFT|RIGHT> whereto<LEFT|RIGHT>", "6.2.0",
                 "O(1)",
                 "Transfers one element from either end of a list to either end of another."),
+    CommandSpec(
+        "lmovem", -5, kWrite | kDenyOom, kKeysMoved, &lmovem_command,
+        "source:key destination:key wherefrom<LEFT|RIGHT> whereto<LEFT|RIGHT> "
+        "how-many(selector<COUNT=count:integer|EXACTLY=exactly:integer> ordering<OBO|BULK>)?",
+        "8.10.0", kMoveComplexity,
+        "Transfers several elements from either end of a list to either end of another."),
     CommandSpec("lmpop", -4, kWrite, kCountedKeysTaken, &lmpop_command,
                 "numkeys:integer key* where<LEFT|RIGHT> COUNT=count:integer?", "7.0.0",
                 "O(K+M*log(N)) to check K keys and pop M of a list's N elements.",

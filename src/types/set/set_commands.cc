@@ -50,23 +50,24 @@ Members intersection(std::vector<SetRef>& sets, size_t limit = SIZE_MAX) {
   return common;
 }
 
-Members set_union(std::vector<SetRef>& sets) {
+Members union_up_to(std::vector<SetRef>& sets, size_t limit) {
   boost::unordered_flat_set<std::string_view> all;
   for (const SetRef& set : sets) {
+    if (all.size() == limit) break;
     visit_members(set, [&](std::string_view member) {
       all.insert(member);
-      return true;
+      return all.size() < limit;
     });
   }
   return {all.begin(), all.end()};
 }
 
-Members difference(std::vector<SetRef>& sets) {
+Members difference_up_to(std::vector<SetRef>& sets, size_t limit) {
   Members left;
   visit_members(sets[0], [&](std::string_view member) {
     const auto has = [&](SetRef& set) { return &set != sets.data() && set.has(member); };
     if (std::ranges::none_of(sets, has)) left.push_back(member);
-    return true;
+    return left.size() < limit;
   });
   return left;
 }
@@ -97,6 +98,36 @@ void store_combined(CommandContext& context, Combine&& combine) {
 }
 
 Members intersect_all(std::vector<SetRef>& sets) { return intersection(sets); }
+Members set_union(std::vector<SetRef>& sets) { return union_up_to(sets, SIZE_MAX); }
+Members difference(std::vector<SetRef>& sets) { return difference_up_to(sets, SIZE_MAX); }
+
+enum class Approx : uint8_t { refused, accepted };
+
+// numkeys key [key …] [APPROX] [LIMIT limit]. The count is exact even with APPROX.
+void count_combined(CommandContext& context, Members (*combine)(std::vector<SetRef>&, size_t),
+                    Approx approx = Approx::refused) {
+  const auto keys = key_count_argument(context, 1);
+  if (!keys) return;
+  const Args args = context.args;
+  if (*keys > args.size() - 2) {
+    return context.reply.error("ERR Number of keys can't be greater than number of args");
+  }
+  int64_t limit = 0;
+  for (size_t at = 2 + *keys; at < args.size(); ++at) {
+    if (approx == Approx::accepted && same_name(args[at], "APPROX")) continue;
+    if (!same_name(args[at], "LIMIT") || at + 1 == args.size()) {
+      return context.reply.error(kSyntaxError);
+    }
+    const auto given = integer_argument(context, ++at, "ERR LIMIT can't be negative");
+    if (!given) return;
+    if (*given < 0) return context.reply.error("ERR LIMIT can't be negative");
+    limit = *given;
+  }
+  auto sets = read_sets(context, 0);
+  if (!sets) return;
+  const size_t most = limit == 0 ? SIZE_MAX : static_cast<size_t>(limit);
+  context.reply.integer(static_cast<int64_t>(combine(*sets, most).size()));
+}
 
 void sadd_command(CommandContext& context) {
   auto set = open_as<SetRef>(context);
@@ -198,28 +229,11 @@ void sdiff_command(CommandContext& context) { reply_combined(context, difference
 void sinterstore_command(CommandContext& context) { store_combined(context, intersect_all); }
 void sunionstore_command(CommandContext& context) { store_combined(context, set_union); }
 void sdiffstore_command(CommandContext& context) { store_combined(context, difference); }
+void sintercard_command(CommandContext& context) { count_combined(context, intersection); }
+void sdiffcard_command(CommandContext& context) { count_combined(context, difference_up_to); }
 
-void sintercard_command(CommandContext& context) {
-  const auto keys = key_count_argument(context, 1);
-  if (!keys) return;
-  const Args args = context.args;
-  if (*keys > args.size() - 2) {
-    return context.reply.error("ERR Number of keys can't be greater than number of args");
-  }
-  int64_t limit = 0;
-  for (size_t at = 2 + *keys; at < args.size(); at += 2) {
-    if (!same_name(args[at], "LIMIT") || at + 1 == args.size()) {
-      return context.reply.error(kSyntaxError);
-    }
-    const auto given = integer_argument(context, at + 1, "ERR LIMIT can't be negative");
-    if (!given) return;
-    if (*given < 0) return context.reply.error("ERR LIMIT can't be negative");
-    limit = *given;
-  }
-  auto sets = read_sets(context, 0);
-  if (!sets) return;
-  const size_t most = limit == 0 ? SIZE_MAX : static_cast<size_t>(limit);
-  context.reply.integer(static_cast<int64_t>(intersection(*sets, most).size()));
+void sunioncard_command(CommandContext& context) {
+  count_combined(context, union_up_to, Approx::accepted);
 }
 
 // ---- the table's entries
@@ -261,6 +275,10 @@ constexpr CommandSpec kSetCommands[] = {
                 "O(F*K) lookups for K sets, the first of which has F members.",
                 "Lists the members of the first set that are in none of the others.",
                 {.tips = kNondeterministicOrderTips}),
+    CommandSpec("sdiffcard", -3, kReadonly, kCountedKeysRead, &sdiffcard_command,
+                "numkeys:integer key* LIMIT=limit:integer?", "8.10.0",
+                "O(F*K) lookups for K sets, the first of which has F members.",
+                "Counts the members that only the first set has, up to an optional limit."),
     CommandSpec("sdiffstore", -3, kWrite | kDenyOom, kStoredFromKeys, &sdiffstore_command,
                 "destination:key key*", "1.0.0",
                 "O(F*K) lookups for K sets, the first of which has F members.",
@@ -306,6 +324,10 @@ constexpr CommandSpec kSetCommands[] = {
                 "O(T) for T members in all sets together.",
                 "Lists every member that occurs in at least one of the given sets.",
                 {.tips = kNondeterministicOrderTips}),
+    CommandSpec("sunioncard", -3, kReadonly, kCountedKeysRead, &sunioncard_command,
+                "numkeys:integer key* APPROX? LIMIT=limit:integer?", "8.10.0",
+                "O(N) for N members in all given sets.",
+                "Counts the members that are in any of the given sets, up to an optional limit."),
     CommandSpec("sunionstore", -3, kWrite | kDenyOom, kStoredFromKeys, &sunionstore_command,
                 "destination:key key*", "1.0.0", "O(T) for T members in all sets together.",
                 "Overwrites a key with every member that occurs in any of the given sets."),

@@ -231,17 +231,55 @@ std::optional<StreamId> xread_position(const StreamRef& stream, std::string_view
   return position;
 }
 
+// One stream's part of the reply of XREAD.
+struct ReadPart {
+  std::string_view key;
+  StreamRef stream;
+  StreamId from;
+  uint64_t count = 0;  // at least 1
+
+  void write_header(ReplyWriter& reply) const {
+    if (!reply.resp3()) reply.array(2);
+    reply.bulk(key);
+    reply.array(count);
+  }
+  // Stops once the reply's buffer has `bytes_max`. Returns the number of entries written.
+  uint64_t write_entries(ReplyWriter& reply, uint64_t bytes_max = UINT64_MAX) const {
+    uint64_t written = 0;
+    stream.visit_entries(from, StreamId::last(), StreamRef::Way::forward,
+                         [&](StreamId id, std::string_view fields) {
+                           reply_entry(reply, id, fields);
+                           return ++written < count && reply.buffer().size() < bytes_max;
+                         });
+    return written;
+  }
+};
+
+// Shortens or drops the parts that exceed MAXCOUNT or MAXSIZE.
+void fit_into(StreamReadBudget budget, CommandContext& context, std::vector<ReadPart>& parts) {
+  const bool measures = budget.bytes != UINT64_MAX;
+  if (measures) budget.bytes = std::min<uint64_t>(budget.bytes, reply_bytes_max(context.engine));
+  size_t kept = 0;
+  for (; kept < parts.size() && !budget.is_spent(); ++kept) {
+    ReadPart& part = parts[kept];
+    part.count = std::min(part.count, budget.entries);
+    OutputBuffer measured;
+    if (measures) {
+      ReplyWriter trial(measured, context.reply.resp3() ? 3 : 2);
+      part.count = part.write_entries(trial, budget.bytes);
+      part.write_header(trial);
+    }
+    budget.spend(part.count, measured.size());
+  }
+  while (parts.size() > kept) parts.pop_back();
+}
+
 // Replies with the streams that have entries after the given ids. Blocking is left to the session.
 void xread_command(CommandContext& context) {
   const Args args = context.args;
   const auto options = parse_stream_read(args, false);
   if (!options) return context.reply.error(options.error());
-  struct Found {
-    size_t key;
-    StreamId from;
-  };
-  std::vector<Found> found;
-  std::vector<StreamRef> streams;
+  std::vector<ReadPart> found;
   for (size_t i = 0; i < options->keys; ++i) {
     const std::string_view text = args[options->first_key + options->keys + i];
     if (text == ">") {
@@ -255,33 +293,25 @@ void xread_command(CommandContext& context) {
     const auto id = xread_position(*stream, text);
     if (!id) return context.reply.error(kBadStreamId);
     const auto next = id->next();
-    if (next && stream->exists() && stream->rank(*next) < stream->length()) {
-      found.push_back({i, *next});
-      streams.push_back(*stream);
-    }
+    const uint64_t newer = next && stream->exists() ? stream->length() - stream->rank(*next) : 0;
+    if (next && newer != 0)
+      found.push_back({context.keys[i].name, *stream, *next, std::min(newer, options->count)});
   }
   if (found.empty()) return context.reply.null_array();
+  if (options->budget.is_limited()) fit_into(options->budget, context, found);
   const size_t begin = context.reply.buffer().size();
   if (context.reply.resp3()) {
     context.reply.map(found.size());
   } else {
     context.reply.array(found.size());
   }
-  for (size_t i = 0; i < found.size(); ++i) {
+  for (const ReadPart& part : found) {
     // One stream may be named many times.
     if (context.reply.buffer().size() - begin > reply_bytes_max(context.engine)) {
       return refuse_large_reply(context, begin);
     }
-    if (!context.reply.resp3()) context.reply.array(2);
-    context.reply.bulk(context.keys[found[i].key].name);
-    uint64_t left =
-        std::min<uint64_t>(streams[i].length() - streams[i].rank(found[i].from), options->count);
-    context.reply.array(left);
-    streams[i].visit_entries(found[i].from, StreamId::last(), StreamRef::Way::forward,
-                             [&](StreamId id, std::string_view fields) {
-                               reply_entry(context.reply, id, fields);
-                               return --left > 0;
-                             });
+    part.write_header(context.reply);
+    part.write_entries(context.reply);
   }
 }
 
@@ -342,8 +372,9 @@ constexpr CommandSpec kStreamCommands[] = {
                 {.history = kRangeHistory}),
     CommandSpec(
         "xread", -4, kReadonly | kBlocking, kStreams, &xread_command,
-        "COUNT=count:integer? BLOCK=milliseconds:integer? STREAMS=streams(key* id*)", "5.0.0",
-        "O(log(N)+M) per stream, to read M of its N entries.",
+        "COUNT=count:integer? MAXCOUNT=maxcount:integer?@8.10.0 MAXSIZE=maxsize:integer?@8.10.0 "
+        "BLOCK=milliseconds:integer? STREAMS=streams(key* id*)",
+        "5.0.0", "O(log(N)+M) per stream, to read M of its N entries.",
         "Reads the entries that follow a given ID in each stream, and can wait for new ones.",
         {.pops_first = true}),
     CommandSpec("xrevrange", -4, kReadonly, kKeyRead, &xrevrange_command,

@@ -18,6 +18,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/stream/stream_ref.h"
 
+#include "types/stream/group_read_reply.h"
 #include "types/stream/stream_group.h"
 #include "types/stream/stream_lag.h"
 #include "types/stream/stream_options.h"
@@ -108,10 +109,12 @@ struct GroupRead {
   StreamRef& stream;
   const StreamReadOptions& options;
   uint64_t now_ms;
+  GroupReadReply& out;
+  uint64_t count;  // how many entries COUNT and MAXCOUNT allow this stream
 
   // With CLAIM an entry also has its idle time and the number of its earlier deliveries.
-  void write(ReplyWriter& reply, StreamId id, std::string_view fields,
-             const StreamDelivery* before = nullptr) const {
+  void write(StreamId id, std::string_view fields, const StreamDelivery* before = nullptr) const {
+    ReplyWriter& reply = out.entries();
     reply_entry(reply, id, fields, options.claim_idle_ms ? 2 : 0);
     if (!options.claim_idle_ms) return;
     reply.integer(static_cast<int64_t>(before == nullptr ? 0 : before->idle_ms(now_ms)));
@@ -125,7 +128,7 @@ struct ClaimedEntries {
 };
 
 // Delivers the pending entries that have been idle for the longest time.
-ClaimedEntries deliver_idle(const GroupRead& read, uint64_t idle_min_ms, ReplyWriter& reply) {
+ClaimedEntries deliver_idle(const GroupRead& read, uint64_t idle_min_ms) {
   StreamRef& stream = read.stream;
   const std::string_view group = read.options.group;
   ClaimedEntries claimed;
@@ -133,43 +136,48 @@ ClaimedEntries deliver_idle(const GroupRead& read, uint64_t idle_min_ms, ReplyWr
   stream.visit_deliveries(group, {}, StreamId::last(), [&](StreamId id, const StreamDelivery& of) {
     if (!of.is_idle_for(idle_min_ms, read.now_ms)) {
       claimed.next_in_ms = std::min(claimed.next_in_ms, idle_min_ms - of.idle_ms(read.now_ms));
-    } else if (oldest.size() < read.options.count || of.delivered_ms < oldest.rbegin()->first) {
+    } else if (oldest.size() < read.count || of.delivered_ms < oldest.rbegin()->first) {
       if (stream.contains(id)) oldest.emplace(of.delivered_ms, id);
-      if (oldest.size() > read.options.count) oldest.erase(std::prev(oldest.end()));
+      if (oldest.size() > read.count) oldest.erase(std::prev(oldest.end()));
     }
     return true;
   });
   std::string scratch;
   for (const auto& [delivered_ms, id] : oldest) {
+    if (!read.out.has_room()) break;
+    ++claimed.count;
     StreamDelivery delivery = *stream.delivery(group, id);
-    read.write(reply, id, *stream.fields(id, scratch), &delivery);
+    read.write(id, *stream.fields(id, scratch), &delivery);
     delivery.delivered_ms = read.now_ms;
     delivery.consumer = read.options.consumer;
     delivery.count_delivery();
     stream.set_delivery(group, id, delivery);
   }
-  claimed.count = oldest.size();
   return claimed;
 }
 
-// Delivers up to `count` entries that no consumer of the group has received. Writes them to
-// `reply`, and returns their number.
-size_t deliver_new(const GroupRead& read, size_t count, ReplyWriter& reply) {
+// Delivers up to `count` entries that no consumer of the group has received. Returns their number.
+size_t deliver_new(const GroupRead& read, size_t count) {
   StreamRef& stream = read.stream;
   const std::string_view group = read.options.group;
   StreamGroupState state = *stream.group(group);
   const StreamHead head = stream.head();
   std::vector<StreamId> ids;
   const bool has_marks = !head.added_by_node.empty();
-  if (has_marks) ids = stream.take_unread(group, state.last_delivered, count);
+  const auto wants_more = [&] { return ids.size() < count && read.out.has_room(); };
   std::string scratch;
-  for (const StreamId id : ids) read.write(reply, id, *stream.fields(id, scratch));
-  if (const auto next = state.last_delivered.next(); next && ids.size() < count) {
+  while (has_marks && wants_more()) {
+    const std::vector<StreamId> unread = stream.take_unread(group, state.last_delivered, 1);
+    if (unread.empty()) break;
+    ids.push_back(unread[0]);
+    read.write(unread[0], *stream.fields(unread[0], scratch));
+  }
+  if (const auto next = state.last_delivered.next(); next && wants_more()) {
     stream.visit_entries(*next, StreamId::last(), StreamRef::Way::forward,
                          [&](StreamId id, std::string_view fields) {
-                           read.write(reply, id, fields);
+                           read.write(id, fields);
                            ids.push_back(id);
-                           return ids.size() < count;
+                           return wants_more();
                          });
   }
   if (ids.empty()) return 0;
@@ -197,7 +205,7 @@ size_t deliver_new(const GroupRead& read, size_t count, ReplyWriter& reply) {
 }
 
 // Delivers the consumer's pending entries again.
-size_t deliver_again(const GroupRead& read, StreamId after, ReplyWriter& reply) {
+size_t deliver_again(const GroupRead& read, StreamId after) {
   StreamRef& stream = read.stream;
   const std::string_view group = read.options.group;
   std::vector<std::pair<StreamId, StreamDelivery>> own;
@@ -206,11 +214,15 @@ size_t deliver_again(const GroupRead& read, StreamId after, ReplyWriter& reply) 
                             [&](StreamId id, const StreamDelivery& delivery) {
                               if (!delivery.is_owned_by(read.options.consumer)) return true;
                               own.emplace_back(id, delivery);
-                              return own.size() < read.options.count;
+                              return own.size() < read.count;
                             });
   }
   std::string scratch;
+  ReplyWriter& reply = read.out.entries();
+  size_t count = 0;
   for (auto& [id, delivery] : own) {
+    if (!read.out.has_room()) break;
+    ++count;
     const auto fields = stream.fields(id, scratch);
     if (!fields) {  // The entry has been deleted.
       reply.array(2);
@@ -223,7 +235,7 @@ size_t deliver_again(const GroupRead& read, StreamId after, ReplyWriter& reply) 
     delivery.count_delivery();
     stream.set_delivery(group, id, delivery);
   }
-  return own.size();
+  return count;
 }
 
 struct GroupIds {
@@ -334,39 +346,24 @@ void xreadgroup_command(CommandContext& context) {
   if (!options) return context.reply.error(options.error());
   const auto ids = group_ids(context, *options);
   if (!ids) return;
-  OutputBuffer parts;
-  ReplyWriter part(parts, context.reply.resp3() ? 3 : 2);
-  size_t streams = 0;
-  for (size_t i = 0; i < options->keys; ++i) {
+  GroupReadReply reply(context, options->budget);
+  for (size_t i = 0; i < options->keys && !reply.budget().is_spent(); ++i) {
     StreamRef stream = *open_as<StreamRef>(context, i);
-    OutputBuffer entries;
-    ReplyWriter reply(entries, context.reply.resp3() ? 3 : 2);
-    const GroupRead read{stream, *options, context.now_ms()};
+    const GroupRead read{stream, *options, context.now_ms(), reply,
+                         std::min(options->count, reply.budget().entries)};
     ClaimedEntries claimed;
-    if (options->claim_idle_ms && !ids->ids[i]) {
-      claimed = deliver_idle(read, *options->claim_idle_ms, reply);
-    }
-    const size_t count =
-        ids->ids[i] ? deliver_again(read, *ids->ids[i], reply)
-                    : claimed.count + deliver_new(read, options->count - claimed.count, reply);
+    if (options->claim_idle_ms && !ids->ids[i])
+      claimed = deliver_idle(read, *options->claim_idle_ms);
+    const size_t count = ids->ids[i]
+                             ? deliver_again(read, *ids->ids[i])
+                             : claimed.count + deliver_new(read, read.count - claimed.count);
     if (options->block_ms && claimed.next_in_ms != UINT64_MAX) {
       context.engine.key_waits().wake_after(context.keys[i], claimed.next_in_ms);
     }
     note_consumer(stream, options->group, options->consumer, context.now_ms(), count > 0);
-    if (count == 0 && !ids->ids[i]) continue;
-    ++streams;
-    if (!context.reply.resp3()) part.array(2);
-    part.bulk(context.keys[i].name);
-    part.array(count);
-    part.raw(entries.view());
+    if (count > 0 || ids->ids[i]) reply.end_stream(context.keys[i].name, count);
   }
-  if (streams == 0) return context.reply.null_array();
-  if (context.reply.resp3()) {
-    context.reply.map(streams);
-  } else {
-    context.reply.array(streams);
-  }
-  context.reply.raw(parts.view());
+  reply.finish();
 }
 
 void xack_command(CommandContext& context) {
@@ -454,7 +451,8 @@ constexpr CommandSpec kStreamGroupCommands[] = {
                 {.subcommands = kGroupSubcommands}),
     CommandSpec(
         "xreadgroup", -7, kWrite | kBlocking, kGroupStreams, &xreadgroup_command,
-        "GROUP=group-block(group consumer) COUNT=count:integer? BLOCK=milliseconds:integer? "
+        "GROUP=group-block(group consumer) COUNT=count:integer? MAXCOUNT=maxcount:integer?@8.10.0 "
+        "MAXSIZE=maxsize:integer?@8.10.0 BLOCK=milliseconds:integer? "
         "CLAIM=min-idle-time:integer? NOACK? STREAMS=streams(key* id*)",
         "5.0.0", "O(M*log(N)) per stream, to deliver M of its N entries.",
         "Delivers new entries to a group's consumer, or repeats those pending for it.",

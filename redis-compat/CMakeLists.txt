@@ -80,6 +80,7 @@ compat_test(redis810_commands 2 redis810_commands_test.py --threads 3)
 compat_test(cluster_redis810_commands 3 redis810_commands_test.py --nodes 3 ${spread})
 compat_test(option_names 2 option_names_test.py --threads 3)
 compat_test(cluster_option_names 3 option_names_test.py --nodes 3 ${spread})
+compat_test(cluster_arrays 3 arrays_test.py)
 compat_test(json 2 json_test.py --threads 3)
 compat_test(cluster_json 2 json_test.py --nodes 3)
 compat_test(sketches 2 sketches_test.py --threads 3)
@@ -312,8 +313,10 @@ set(part redis8)
 compat_test(redis8 4 replies/redis8_test.py)
 # Times to live may differ by a second, so a pipeline must take less than that.
 compat_test(cluster_redis8 4 replies/redis8_test.py --nodes 3 --depth 100)
-# The first of them installs the servers that both use.
-set_compat_property(RESOURCE_LOCK redis8 redis8 cluster_redis8)
+compat_test(redis8_arrays 4 replies/redis8_arrays_test.py --threads 2)
+compat_test(cluster_redis8_arrays 4 replies/redis8_arrays_test.py --nodes 3)
+# The first of them installs the servers that all use.
+set_compat_property(RESOURCE_LOCK redis8 redis8 cluster_redis8 redis8_arrays cluster_redis8_arrays)
 
 set(part upgrade)
 compat_test(cluster_released 2 released_test.py -k earlier_commits -k first_start -k options)

@@ -33,6 +33,8 @@ CASES_BY_TYPE = {
         BLMPOP 1 1 k LEFT; LINSERT k BEFORE m1500 a; LSET k 1500 a; LREM k 1 m1500; LTRIM k 1 -2; RPOPLPUSH k new
         BRPOPLPUSH k new 1; LMOVE k new LEFT RIGHT; BLMOVE k new LEFT RIGHT 1; SORT source ALPHA STORE k
         LMOVEM k new LEFT RIGHT COUNT 2 BULK; BLMOVEM k new LEFT RIGHT 1 EXACTLY 2 OBO""",
+    "array": """
+        ARSET k 1500 a; ARMSET k 1500 a; ARINSERT k a; ARRING k 3000 a; ARSEEK k 7; ARDEL k 1500; ARDELRANGE k 5 6""",
     "set": """
         SADD k a; SREM k m1; SPOP k; SMOVE k new m1; SUNIONSTORE k source; SINTERSTORE k source
         SDIFFSTORE k source none""",
@@ -103,6 +105,7 @@ def large_value(kind, key, seed):
         "hyperloglog": [("PFADD", key, *(f"{seed}:{number}" for number in range(10 * ELEMENTS)))],
         "hash": [("HSET", key, *flat(members, noise)), ("HEXPIREAT", key, LATER, "FIELDS", 1, "m0")],
         "list": [("RPUSH", key, *flat(members, noise))],
+        "array": [("ARINSERT", key, *(text * 2 for text in noise))],
         "set": [("SADD", key, *members, *noise)],
         "sorted set": [("ZADD", key, *flat(range(2 * ELEMENTS), members + noise))],
         "geo": [("GEOADD", key, *flat(coordinates(), coordinates(), members + noise))],

@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/object/score.h"
+#include "rdb/redis_double_text.h"
 
 namespace quorate::redis {
 namespace {
@@ -15,8 +15,7 @@ constexpr uint64_t kArrayText = 0, kArrayInteger = 1, kArrayDouble = 2, kArraySh
 
 // Redis stores a value as a double only if this function restores its text.
 std::string array_double_text(double value) {
-  char digits[object::kDoubleBytesMax];
-  std::string text(digits, object::format_double(value, digits));
+  std::string text = redis_double_text(value);
   if (text.find_first_not_of("-0123456789") == std::string::npos) text += ".0";
   return text;
 }

@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "quorate/rdb/rdb_array.h"
 #include "quorate/rdb/rdb_module.h"
 #include "quorate/rdb/rdb_packed.h"
 #include "quorate/rdb/rdb_stream.h"
@@ -210,9 +211,10 @@ std::optional<ValueType> type_of(RdbEncoding encoding) {
     case RdbEncoding::stream_4:
     case RdbEncoding::stream_5:
       return ValueType::stream;
+    case RdbEncoding::array:
+      return ValueType::array;
     case RdbEncoding::module_early:
     case RdbEncoding::module:
-    case RdbEncoding::array:
       break;
   }
   return std::nullopt;
@@ -224,7 +226,6 @@ std::optional<ValueType> type_of(RdbEncoding encoding, RdbInput& input) {
 
 std::string name_of_unknown(RdbEncoding encoding) {
   constexpr std::pair<uint8_t, std::string_view> kNames[] = {
-      {28, "an array of Redis 8.8"},
       {29, "a hash with a template of Redis 8.10"},
       {30, "a hash with a template of Redis 8.10"},
       {31, "a hash with a template of Redis 8.10"},
@@ -293,10 +294,11 @@ void read_value(RdbInput& input, RdbEncoding encoding, RdbVisitor& visitor) {
     case RdbEncoding::stream_4:
     case RdbEncoding::stream_5:
       return reader.stream(encoding);
+    case RdbEncoding::array:
+      return read_array(input, visitor);
     case RdbEncoding::module:
       return reader.module();
     case RdbEncoding::module_early:
-    case RdbEncoding::array:
       return;
   }
 }

@@ -1,5 +1,6 @@
 #include "quorate/types/all_types.h"
 
+#include "types/array/array_type.h"
 #include "types/bloom/bloom_type.h"
 #include "types/count_min/count_min_type.h"
 #include "types/hash/hash_type.h"
@@ -15,8 +16,8 @@ namespace quorate::redis {
 
 TypeTable all_types() {
   static constexpr const TypeOps* kTypes[] = {
-      &kStringType, &kHashType, &kSetType,   &kListType,     &kSortedSetType,
-      &kStreamType, &kJsonType, &kBloomType, &kCountMinType, &kSuggestionsType,
+      &kStringType, &kHashType,  &kSetType,      &kListType,        &kSortedSetType, &kStreamType,
+      &kJsonType,   &kBloomType, &kCountMinType, &kSuggestionsType, &kArrayType,
   };
   return TypeTable(kTypes);
 }

@@ -109,8 +109,8 @@ TEST_F(RdbFile, ReadsTheNumbersOfItsDialect) {
               is_read);
   EXPECT_THAT(read("VALKEY081" + from_hex("f2")), ElementsAre(HasSubstr("part 242")));
   const std::string value = from_hex("016b00");
-  EXPECT_THAT(read("REDIS0015\x1c" + value),
-              ElementsAre(HasSubstr("the key \"k\" cannot be read: an array of Redis 8.8")));
+  EXPECT_THAT(read("REDIS0015\x1d" + value),
+              ElementsAre(HasSubstr("the key \"k\" cannot be read: a hash with a template")));
   EXPECT_THAT(read("VALKEY081\x17" + value),
               ElementsAre(HasSubstr("the key \"k\" cannot be read: a path hash of Valkey 9.2")));
   EXPECT_THAT(read("VALKEY081\x1c" + value),

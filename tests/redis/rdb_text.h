@@ -40,7 +40,8 @@ class RdbText final : public RdbVisitor {
     static constexpr std::string_view kNames[] = {"string",     "list",         "set",
                                                   "sorted set", "hash",         "stream",
                                                   "JSON",       "Bloom filter", "count-min sketch"};
-    type_ = kNames[static_cast<size_t>(type)];
+    const auto number = static_cast<size_t>(type);
+    type_ = number < std::size(kNames) ? kNames[number] : "other";
     sorted_ = type != ValueType::list && type != ValueType::stream;
   }
   void string(std::string_view text) override { parts_.push_back(shown(text)); }

@@ -103,6 +103,15 @@ const std::map<std::string_view, TypeSample> kTypeSamples = {
             {"XRANGE", key, "-", "+"}, {"XINFO", "GROUPS", key}, {"XPENDING", key, "group"}};
       },
       true}},
+    {"array",
+     {[](const std::string& key, int i) {
+        return Words{"ARSET", key, std::to_string(i * i * i), sample_element(i)};
+      },
+      [](const std::string& key) { return std::vector<Words>{{"ARSEEK", key, "7"}}; },
+      [](const std::string& key) {
+        return std::vector<Words>{{"ARSCAN", key, "0", "9999999"}, Words{"ARNEXT", key}};
+      },
+      true}},
     {"ReJSON-RL",
      {[](const std::string& key, int i) {
         return Words{"JSON.ARRAPPEND", key, "$.a", '"' + sample_element(i) + '"'};

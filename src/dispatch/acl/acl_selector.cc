@@ -15,8 +15,7 @@ constexpr std::array<std::string_view, 9> kRedisOnlyCommands = {
 
 // Redis 8 has these categories and commands, and Quorate has not, so a rule for them has no effect.
 bool is_of_missing_type(std::string_view name) {
-  constexpr std::string_view kCategories[] = {"@timeseries", "@cuckoo", "@topk", "@tdigest",
-                                              "@array"};
+  constexpr std::string_view kCategories[] = {"@timeseries", "@cuckoo", "@topk", "@tdigest"};
   constexpr std::string_view kPrefixes[] = {"ts.", "cf.", "topk.", "tdigest."};
   const std::string_view prefix = name.substr(0, name.find('.') + 1);
   return std::ranges::any_of(kCategories, [name](auto other) { return same_name(name, other); }) ||

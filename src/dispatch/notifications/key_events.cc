@@ -17,7 +17,7 @@
 namespace quorate::redis {
 namespace {
 
-constexpr std::string_view kAllClasses = "g$lshzxetd";
+constexpr std::string_view kAllClasses = "g$lshzxetda";
 
 struct EventName {
   std::string_view command, event;

@@ -37,6 +37,7 @@ constexpr NamedBit kAclCategoryNames[] = {
     {acl_category::kList, "list"},
     {acl_category::kHash, "hash"},
     {acl_category::kString, "string"},
+    {acl_category::kArray, "array"},
     {acl_category::kBitmap, "bitmap"},
     {acl_category::kHyperLogLog, "hyperloglog"},
     {acl_category::kGeo, "geo"},

@@ -138,7 +138,7 @@ runtime::Status set_dump_name(Config& config, Words words) {
 // Normalizes the classes as Redis does: A stands for all of them except kOthers. Unlike in Redis,
 // the classes n, o and c are listed beside A, so that CONFIG REWRITE keeps them.
 runtime::Status set_event_classes(Config& config, Words words) {
-  constexpr std::string_view kInA = "g$lshzxetd", kOthers = "nocKEmSTIV";
+  constexpr std::string_view kInA = "g$lshzxetda", kOthers = "nocKEmSTIV";
   const std::string_view given = words[0];
   if (given.find_first_not_of("Ag$lshzxeKEtmdnocaSTIV") != std::string_view::npos) {
     return runtime::fail("Invalid event class character. Use 'Ag$lshzxeKEtmdnocaSTIV'.");

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Every JSON, BF, CMS and FT command with large inputs and at its limits, on a server with a cap on its memory.
+"""Every command of a module with large inputs and at its limits, on a server with a cap on its memory.
 
 A case runs at a size and at ten times that size. Its CPU time and memory must grow no faster than its input and output,
 and another client must not wait for long. Waits are counted in CPU seconds of the server, which depend less on what
@@ -22,7 +22,7 @@ MB = 1_000_000
 MEMORY_CAP_BYTES = 3 << 30
 WAIT_S, WAIT_S_PER_MB = 0.25, 0.025
 # On a slow core, the largest cases of these commands exceed that wait. limits.md has the figures.
-WAIT_FACTORS = {"JSON.": 3, "HGETEX": 3, "BF.INSERT": 1.5, "CMS.": 1.5, "FT.SEARCH": 1.5}
+WAIT_FACTORS = {"JSON.": 3, "HGETEX": 3, "BF.INSERT": 1.5, "CF.INSERT": 1.5, "CMS.": 1.5, "FT.SEARCH": 1.5}
 # Below these, the clock ticks and the allocator's reserves would decide.
 CPU_FLOOR_S, MEMORY_FLOOR_BYTES = 0.05, 32 * MB
 VECTOR = "v VECTOR HNSW 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2"
@@ -82,6 +82,32 @@ def sketch_cases(n):
     yield [], words(f"CMS.INITBYPROB k {1 / n} 0.01")
 
 
+def cuckoo_digest_top_cases(n):
+    items = [f"item:{i}" for i in range(n)]
+    for reserve in (words(f"CF.RESERVE k {100 * n}"), words("CF.RESERVE k 100 MAXITERATIONS 65535")):
+        yield [reserve], words("CF.INSERT k ITEMS", *items)
+    yield [], words("CF.INSERTNX k ITEMS", *items)
+    filled = [words(f"CF.RESERVE k {n // 4}"), words("CF.INSERT k ITEMS", *items)]
+    for command in (["CF.MEXISTS", "k", *items], ["CF.LOADCHUNK", "k", 1 + n // 8, "\1" * (n // 8)],
+                    *([f"CF.{name}", "k", "x" * 100 * n] for name in ("ADD", "ADDNX", "EXISTS", "COUNT", "DEL")),
+                    *map(words, ("CF.COMPACT k", "CF.INFO k", "CF.DEBUG k", "CF.SCANDUMP k 1"))):
+        yield filled, command
+    digest, values = words(f"TDIGEST.CREATE k COMPRESSION {n}"), words("TDIGEST.ADD k", *range(n))
+    yield [], digest
+    yield [digest], values
+    for command in (*([f"TDIGEST.{name}", "k", *range(n)] for name in "CDF RANK REVRANK BYRANK BYREVRANK".split()),
+                    words("TDIGEST.QUANTILE k", *(i / n for i in range(n))), words("TDIGEST.MERGE k 1000", *"k" * 1000),
+                    *(words(f"TDIGEST.{line}") for line in ("MIN k", "MAX k", "INFO k", "RESET k", "MERGE k 2 k k",
+                                                            "TRIMMED_MEAN k 0 1"))):
+        yield [digest, values], command
+    for top in (words(f"TOPK.RESERVE k 100 {n} 5 0.9"), words(f"TOPK.RESERVE k {n // 2} 8 7 0.999")):
+        yield [top], ["TOPK.ADD", "k", *items]
+        yield [top], ["TOPK.INCRBY", "k", *(word for item in items for word in (item, 100_000))]
+        for command in (["TOPK.QUERY", "k", *items], ["TOPK.COUNT", "k", *items], words("TOPK.LIST k")):
+            yield [top, ["TOPK.ADD", "k", *items[:1000]]], command
+    yield [top], words("TOPK.INFO k")
+
+
 def search_cases(n):
     create = words(f"FT.CREATE i SCHEMA t TEXT g TAG n NUMERIC SORTABLE {VECTOR}")
     keys = [("HSET", f"d{i}", "t", f"w{i} all", "g", f"g{i}", "n", i) for i in range(n // 2)]
@@ -120,6 +146,10 @@ def cases_at_limits():
     yield [], words("BF.RESERVE k 0.01 400000000"), True
     yield [], words("CMS.INITBYDIM k 32768 4096"), False
     yield [], words("CMS.INITBYDIM k 32769 4096"), True
+    for line, limit in (("CF.RESERVE k {}", 1 << 29), ("TDIGEST.CREATE k COMPRESSION {}", 100_000),
+                        ("TOPK.RESERVE k {}", 65_000)):
+        yield [], words(line.format(limit)), False
+        yield [], words(line.format(limit + 2)), True
     index = [words("FT.CREATE i SCHEMA t TEXT v VECTOR FLAT 6 TYPE FLOAT32 DIM 32768 DISTANCE_METRIC L2")]
     vector = struct.pack("<32768f", *range(32768))
     index.append(["HSET", "d", "t", " ".join(f"w{i}" for i in range(200_000)), "v", vector])
@@ -168,7 +198,7 @@ class Costs(unittest.TestCase):
                 _, _, small_cpu_s, small_bytes = self.measure(*small)
                 reply, _, cpu_s, peak_bytes = self.measure(*large)
                 if isinstance(reply, wire.ReplyError):
-                    self.assertRegex(reply, "too expensive|too many items")
+                    self.assertRegex(reply, "too expensive|too many items|sources exceed")
                 self.assertLessEqual(cpu_s, 25 * max(small_cpu_s, CPU_FLOOR_S), "CPU seconds")
                 self.assertLessEqual(peak_bytes, 15 * max(small_bytes, MEMORY_FLOOR_BYTES), "bytes")
 
@@ -177,6 +207,9 @@ class Costs(unittest.TestCase):
 
     def test_filters_and_sketches(self):
         self.check_growth(sketch_cases)
+
+    def test_cuckoo_filters_digests_and_top_lists(self):
+        self.check_growth(cuckoo_digest_top_cases)
 
     def test_search(self):
         self.check_growth(search_cases)
@@ -188,10 +221,11 @@ class Costs(unittest.TestCase):
                 self.assertEqual(isinstance(reply, wire.ReplyError), is_beyond, str(reply)[:100])
 
     def test_no_command_is_missing(self):
-        cases = [case for cases in (json_cases, sketch_cases, search_cases) for case in cases(10)]
+        cases = [case for cases in (json_cases, sketch_cases, cuckoo_digest_top_cases, search_cases)
+                 for case in cases(10)]
         sent = {case[1][0].lower() for case in (*cases, *cases_at_limits())}
         with server.Server(compat_case.binary()) as node, node.connect() as client:
-            names = {name.decode() for pattern in ("json.*", "bf.*", "cms.*", "ft.*")
+            names = {name.decode() for pattern in ("json.*", "bf.*", "cms.*", "cf.*", "tdigest.*", "topk.*", "ft.*")
                      for name in client.call("COMMAND", "LIST", "FILTERBY", "PATTERN", pattern)}
             missing = {name for name in names - sent - CONSTANT if "|" not in name and not name.startswith("ft._")}
             self.assertEqual({name for name in missing if "not supported" not in str(client.call(name))}, set())

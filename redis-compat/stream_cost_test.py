@@ -17,9 +17,10 @@ OVERHEAD_BYTES = 2048
 LATER_MS = 4_000_000_000_000
 # The commands that send a whole value although their arguments are short.
 SEND_THE_WHOLE_VALUE = [
-    "BF.LOADCHUNK", "BF.RESERVE", "BITOP", "CMS.INCRBY", "CMS.INITBYDIM", "CMS.INITBYPROB", "CMS.MERGE", "COPY",
-    "GEORADIUS", "GEORADIUSBYMEMBER", "GEOSEARCHSTORE", "MOVE", "PFMERGE", "RENAME", "RENAMENX", "SDIFFSTORE",
-    "SINTERSTORE", "SORT", "SUNIONSTORE", "ZDIFFSTORE", "ZINTERSTORE", "ZRANGESTORE", "ZUNIONSTORE",
+    "BF.LOADCHUNK", "BF.RESERVE", "BITOP", "CF.RESERVE", "CMS.INCRBY", "CMS.INITBYDIM", "CMS.INITBYPROB", "CMS.MERGE",
+    "COPY", "GEORADIUS", "GEORADIUSBYMEMBER", "GEOSEARCHSTORE", "MOVE", "PFMERGE", "RENAME", "RENAMENX", "SDIFFSTORE",
+    "SINTERSTORE", "SORT", "SUNIONSTORE", "TDIGEST.ADD", "TDIGEST.MERGE", "TOPK.ADD", "TOPK.INCRBY", "ZDIFFSTORE",
+    "ZINTERSTORE", "ZRANGESTORE", "ZUNIONSTORE",
 ]
 # These send a block for each bit that they set in a filter, which together is more than OVERHEAD_BYTES.
 SEND_SEVERAL_BLOCKS = ["BF.ADD", "BF.INSERT", "BF.MADD"]
@@ -213,7 +214,8 @@ class CommandTable(StreamCase):
         costly = {}
         for name, kind, words in writing_commands.cases():
             keys = {"k": f"{name}:k", "new": f"{name}:new", "source": f"second {kind}"}
-            run(connection, ("COPY", f"first {kind}", keys["k"]))
+            run(connection, ("RESTORE", keys["k"], LATER_MS if kind == "string" else 0,
+                             connection.call("DUMP", f"first {kind}"), "ABSTTL"))
             meanings = {**keys, "$PORT": elsewhere.port, "$DUMP": connection.call("DUMP", keys["source"]),
                         "$CONTEXT": connection.call("DYN.GET", keys["k"])[0],
                         "$HEADER": connection.call("BF.SCANDUMP", "first filter", 0)[1]}

@@ -61,6 +61,11 @@ CASES_BY_TYPE = {
         BF.ADD k a; BF.MADD k a b; BF.INSERT k ITEMS a; BF.RESERVE new 0.01 100000; BF.LOADCHUNK new 1 $HEADER""",
     "sketch": """
         CMS.INCRBY k a 1; CMS.MERGE k 1 source; CMS.INITBYDIM new 10000 5; CMS.INITBYPROB new 0.0002 0.03""",
+    "cuckoo": """
+        CF.ADD k a; CF.ADDNX k a; CF.INSERT k ITEMS a b; CF.INSERTNX k ITEMS a b; CF.DEL k m1; CF.COMPACT k
+        CF.RESERVE new 100000; CF.LOADCHUNK k 3 ab""",
+    "digest": "TDIGEST.ADD k 1; TDIGEST.MERGE k 1 source; TDIGEST.RESET k; TDIGEST.CREATE new",
+    "top": "TOPK.ADD k a; TOPK.INCRBY k a 2; TOPK.RESERVE new 10",
     "suggestions": "FT.SUGADD k fresh 1; FT.SUGDEL k m1",
 }
 # Nodes send these to each other, and clients cannot.
@@ -116,5 +121,8 @@ def large_value(kind, key, seed):
                   json.dumps({"number": 3, "flag": True, "text": "t", "object": {"a": 1}, "array": noise}))],
         "filter": [("BF.RESERVE", key, 0.01, 100_000), ("BF.MADD", key, *noise)],
         "sketch": [("CMS.INITBYDIM", key, 10_000, 5), ("CMS.INCRBY", key, *flat(noise, range(1, ELEMENTS + 1)))],
+        "cuckoo": [("CF.RESERVE", key, 100_000), ("CF.INSERT", key, "ITEMS", *members)],
+        "digest": [("TDIGEST.CREATE", key, "COMPRESSION", 2000), ("TDIGEST.ADD", key, *coordinates())],
+        "top": [("TOPK.RESERVE", key, 10, 2000, 5, 0.9), ("TOPK.ADD", key, *noise)],
         "suggestions": [("FT.SUGADD", key, member, 1, "PAYLOAD", text) for member, text in zip(members, noise)],
     }[kind]

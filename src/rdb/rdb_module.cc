@@ -12,7 +12,10 @@ namespace {
 enum class FieldKind : uint64_t { end, signed_number, unsigned_number, float32, float64, string };
 
 // A field takes twenty times its smallest encoding. Only suggestions have fields for each element.
-size_t fields_max(ValueType type) { return type == ValueType::suggestions ? 16'000'001 : 65'536; }
+size_t fields_max(ValueType type) {
+  if (type == ValueType::t_digest) return 1'200'029;  // two for each centroid at the limit
+  return type == ValueType::suggestions ? 16'000'001 : 65'536;
+}
 
 struct ModuleFormat {
   ValueType type;
@@ -24,6 +27,9 @@ constexpr ModuleFormat kModuleFormats[] = {
     {ValueType::json, module_type_id("ReJSON-RL"), 2, 4},
     {ValueType::bloom, module_type_id("MBbloom--"), 4, 4},
     {ValueType::count_min, module_type_id("CMSk-TYPE"), 0, 0},
+    {ValueType::cuckoo, module_type_id("MBbloomCF"), 4, 4},
+    {ValueType::t_digest, module_type_id("TDIS-TYPE"), 0, 0},
+    {ValueType::top_k, module_type_id("TopK-TYPE"), 0, 0},
     {ValueType::suggestions, module_type_id("trietype0"), 0, 2},
 };
 

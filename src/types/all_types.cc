@@ -3,6 +3,7 @@
 #include "types/array/array_type.h"
 #include "types/bloom/bloom_type.h"
 #include "types/count_min/count_min_type.h"
+#include "types/cuckoo/cuckoo_type.h"
 #include "types/hash/hash_type.h"
 #include "types/json/json_type.h"
 #include "types/list/list_type.h"
@@ -10,14 +11,17 @@
 #include "types/stream/stream_type.h"
 #include "types/string/string_type.h"
 #include "types/suggestions/suggestions_type.h"
+#include "types/t_digest/t_digest_type.h"
+#include "types/top_k/top_k_type.h"
 #include "types/zset/sorted_set_type.h"
 
 namespace quorate::redis {
 
 TypeTable all_types() {
   static constexpr const TypeOps* kTypes[] = {
-      &kStringType, &kHashType,  &kSetType,      &kListType,        &kSortedSetType, &kStreamType,
-      &kJsonType,   &kBloomType, &kCountMinType, &kSuggestionsType, &kArrayType,
+      &kStringType, &kHashType,    &kSetType,   &kListType,     &kSortedSetType,
+      &kStreamType, &kJsonType,    &kBloomType, &kCountMinType, &kSuggestionsType,
+      &kArrayType, &kCuckooType, &kTDigestType, &kTopKType,
   };
   return TypeTable(kTypes);
 }

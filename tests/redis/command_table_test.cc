@@ -149,8 +149,10 @@ TEST_F(CommandTableTest, EveryCommandIsDescribed) {
     EXPECT_NE(spec.arity, 0);
     EXPECT_TRUE(ids.insert(spec.id).second);
     EXPECT_LT(spec.id, table_.id_count());
-    EXPECT_EQ(spec.has(command_flag::kFast), (spec.categories & acl_category::kFast) != 0);
-    EXPECT_NE(spec.has(command_flag::kFast), (spec.categories & acl_category::kSlow) != 0);
+    if (!spec.has(command_flag::kModule)) {  // Redis implies no categories for a module's command.
+      EXPECT_EQ(spec.has(command_flag::kFast), (spec.categories & acl_category::kFast) != 0);
+      EXPECT_NE(spec.has(command_flag::kFast), (spec.categories & acl_category::kSlow) != 0);
+    }
     EXPECT_FALSE(spec.has(command_flag::kWrite) && spec.has(command_flag::kReadonly));
   });
   EXPECT_EQ(ids.size(), table_.id_count());
@@ -174,6 +176,8 @@ TEST_F(CommandTableTest, KeysAndFlagsAgree) {
     }
     // PFCOUNT may store its estimate in Redis, XREADGROUP notes who has read.
     const bool notes = spec.name == "pfcount" || spec.name == "xreadgroup";
+    // Redis declares the keys of these two reads as RW.
+    if (spec.name == "cf.debug" || spec.name == "cf.scandump") return;
     const bool channels = spec.group.name == "pubsub";
     if (spec.keys.empty() || spec.on_connection_shard || notes || channels) return;
     EXPECT_EQ(changes, !spec.has(command_flag::kReadonly));
@@ -184,9 +188,9 @@ TEST_F(CommandTableTest, KeysAndFlagsAgree) {
 // most types cannot, nor can some others: they need all their keys together.
 TEST_F(CommandTableTest, CommandsOverSeveralKeysNameTheOneForEach) {
   const std::set<std::string_view> together = {
-      "list", "set",    "sorted-set", "geo",      "stream",  "scripting", "json",
-      "cms",  "pubsub", "sort",       "bitop",    "lcs",     "msetnx",    "msetex",
-      "copy", "move",   "rename",     "renamenx", "pfcount", "pfmerge",   "migrate"};
+      "list",   "set",      "sorted-set", "geo",     "stream",  "scripting", "json", "cms",
+      "pubsub", "sort",     "bitop",      "lcs",     "msetnx",  "msetex",    "copy", "move",
+      "rename", "renamenx", "pfcount",    "pfmerge", "migrate", "tdigest"};
   size_t several = 0;
   for_each_spec([&](const CommandSpec& of) {
     if (of.keys.empty() || of.single_key != 0 || of.name == "dyn.exec") return;

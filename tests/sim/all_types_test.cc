@@ -133,6 +133,30 @@ const std::map<std::string_view, TypeSample> kTypeSamples = {
       no_sample_details,
       [](const std::string& key) { return std::vector<Words>{Words{"DUMP", key}}; }, true,
       Words{"CMS.INITBYDIM", "1000", "4"}, "CMS.QUERY"}},
+    // Concurrent additions to this filter survive because they change different pieces.
+    {"MBbloomCF",
+     {[](const std::string& key, int i) { return Words{"CF.ADD", key, sample_element(i)}; },
+      no_sample_details,
+      [](const std::string& key) {
+        return std::vector<Words>{{"CF.SCANDUMP", key, "0"}, {"CF.SCANDUMP", key, "1"}};
+      },
+      true, Words{"CF.RESERVE", "30000"}, "CF.MEXISTS"}},
+    {"TDIS-TYPE",
+     {[](const std::string& key, int i) { return Words{"TDIGEST.ADD", key, std::to_string(i)}; },
+      no_sample_details,
+      [](const std::string& key) {
+        Words values{"TDIGEST.BYRANK", key};
+        for (int i = 0; i < kSampleElementsMax; ++i) values.push_back(std::to_string(i));
+        return std::vector<Words>{values};
+      },
+      true, Words{"TDIGEST.CREATE", "COMPRESSION", "1000"}}},
+    {"TopK-TYPE",
+     {[](const std::string& key, int i) {
+        return Words{"TOPK.INCRBY", key, sample_element(i), std::to_string(i)};
+      },
+      no_sample_details,
+      [](const std::string& key) { return std::vector<Words>{{"TOPK.LIST", key, "WITHCOUNT"}}; },
+      true, Words{"TOPK.RESERVE", "5", "2000", "4", "1"}, "TOPK.QUERY"}},
     {"trietype0",
      {[](const std::string& key, int i) {
         return Words{"FT.SUGADD", key, sample_element(i), "0.1", "PAYLOAD", std::string(40, 'p')};
@@ -201,6 +225,8 @@ class EveryType : public testing::TestWithParam<const redis::TypeOps*> {
     EXPECT_EQ(run(command), "+OK\r\n");
   }
   static bool has_element(const RunCommand& run, const std::string& key, int i) {
+    if (GetParam()->tag == storage::ElementType::t_digest)
+      return run(sample().read(key).front()).contains("\n" + std::to_string(i) + "\r");
     if (sample().probe.empty()) return run(sample().read(key).front()).contains(sample_element(i));
     return run({sample().probe, key, sample_element(i)}) == "*1\r\n:1\r\n";
   }
@@ -366,6 +392,8 @@ TEST_P(EveryType, IsImportedAndCompared) {
   fill_source();
   source_.run({"ACL", "SETUSER", "default", "-dump"});
   if (GetParam()->tag == storage::ElementType::count_min ||
+      GetParam()->tag == storage::ElementType::t_digest ||
+      GetParam()->tag == storage::ElementType::top_k ||
       GetParam()->tag == storage::ElementType::suggestions) {
     EXPECT_NE(run_tool(redis::import_keys), "");
     EXPECT_THAT(tool_output_, testing::HasSubstr("can only be read with DUMP"));

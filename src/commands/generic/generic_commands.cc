@@ -138,6 +138,12 @@ void renamenx_command(CommandContext& context) {
   }
 }
 
+// Redis cannot copy the values of these types.
+bool is_copyable(storage::ElementType type) {
+  using Type = storage::ElementType;
+  return type != Type::cuckoo && type != Type::t_digest && type != Type::top_k;
+}
+
 void copy_command(CommandContext& context) {
   Existing existing = Existing::kept;
   const Args args = context.args;
@@ -158,6 +164,8 @@ void copy_command(CommandContext& context) {
     return context.reply.error("ERR source and destination objects are the same");
   }
   KeyRef from = context.open(0);
+  if (from.exists && !is_copyable(from.type()))
+    return context.reply.error("ERR not supported for this module key");
   const bool copied = transfer_value(context, from, existing, Source::kept);
   context.reply.integer(copied ? 1 : 0);
 }

@@ -15,11 +15,19 @@ constexpr std::array<std::string_view, 9> kRedisOnlyCommands = {
 
 // Redis 8 has these categories and commands, and Quorate has not, so a rule for them has no effect.
 bool is_of_missing_type(std::string_view name) {
-  constexpr std::string_view kCategories[] = {"@timeseries", "@cuckoo", "@topk", "@tdigest"};
-  constexpr std::string_view kPrefixes[] = {"ts.", "cf.", "topk.", "tdigest."};
+  constexpr std::string_view kCategories[] = {"@timeseries"};
+  constexpr std::string_view kPrefixes[] = {"ts."};
   const std::string_view prefix = name.substr(0, name.find('.') + 1);
   return std::ranges::any_of(kCategories, [name](auto other) { return same_name(name, other); }) ||
          std::ranges::any_of(kPrefixes, [prefix](auto other) { return same_name(prefix, other); });
+}
+
+// Redis's key specs for these types do not say that data is read or written, so that a pattern with
+// only %R would allow their writes. COMMAND reports those specs, and the check completes them.
+Bits checked_key_flags(const CommandSpec& spec, Bits flags) {
+  constexpr Bits kTypes = acl_category::kCuckoo | acl_category::kTopK | acl_category::kTDigest;
+  if ((spec.categories & kTypes) == 0) return flags;
+  return spec.may_write() && (flags & key_flag::kRw) != 0 ? key_flag::kUpdate : key_flag::kAccess;
 }
 
 constexpr const char* kSyntax = "Syntax error";
@@ -192,7 +200,8 @@ std::optional<AclDenial> AclSelector::denial(const CommandSpec& spec, Args args)
       keys;  // This stays empty if the arguments are malformed; the command then reports the error.
   if (!all_keys_) std::ignore = find_keys(spec, args, keys);
   for (const auto& [index, flags] : keys) {
-    if (!allows_key(args[index], flags)) return AclDenial{AclDenial::Reason::key, index};
+    if (!allows_key(args[index], checked_key_flags(spec, flags)))
+      return AclDenial{AclDenial::Reason::key, index};
   }
   const ChannelArguments channels = channels_of(spec, args);
   for (size_t i = channels.first; i < channels.end; ++i) {

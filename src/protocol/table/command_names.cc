@@ -55,6 +55,9 @@ constexpr NamedBit kAclCategoryNames[] = {
     {acl_category::kBloom, "bloom"},
     {acl_category::kCountMin, "cms"},
     {acl_category::kSearch, "search"},
+    {acl_category::kCuckoo, "cuckoo"},
+    {acl_category::kTopK, "topk"},
+    {acl_category::kTDigest, "tdigest"},
 };
 
 constexpr NamedBit kKeyFlagNames[] = {

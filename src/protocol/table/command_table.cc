@@ -33,6 +33,10 @@ uint64_t load(const char* from, size_t bytes) {
 
 // The categories that follow from a command's flags: ACL.md of Redis, setImplicitACLCategories.
 Bits implied_categories(Bits flags, Bits categories) {
+  // Redis implies none for a module's command, so one that names @read or @write has named them
+  // all.
+  const bool names_access = (categories & (acl_category::kRead | acl_category::kWrite)) != 0;
+  if ((flags & command_flag::kModule) != 0 && names_access) return categories;
   Bits implied = categories;
   if ((flags & command_flag::kWrite) != 0) implied |= acl_category::kWrite;
   if ((flags & command_flag::kReadonly) != 0 && (categories & acl_category::kScripting) == 0)

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 #include <map>
 #include <random>
+#include <vector>
 
 namespace quorate::redis::search {
 namespace {
@@ -189,7 +190,7 @@ TEST(VectorMemory, FollowsTheVectorsAndNotTheDocuments) {
   EXPECT_GT(rig.index().memory_bytes(), 1000 * kBytesPerVector);
   EXPECT_LT(rig.index().memory_bytes(), 1500 * kBytesPerVector);
   for (DocumentId id = 0; id < 990; ++id) rig.remove(100 * id);
-  EXPECT_LT(rig.index().memory_bytes(), 200 * kBytesPerVector);
+  EXPECT_LT(rig.index().memory_bytes(), 300 * kBytesPerVector);
   EXPECT_EQ(rig.recall({.count = 3}), 1);
 }
 
@@ -203,16 +204,22 @@ TEST(VectorGraph, CopiesOfOneVectorDoNotTrapTheSearch) {
   EXPECT_GT(rig.recall({.count = 10}), 0.95);
 }
 
-TEST(VectorGraph, LinksACopyWithoutVisitingAllOtherCopies) {
-  const auto work_for = [](DocumentId copies) {
-    VectorRig rig(kSmallGraph);
-    for (DocumentId id = 0; id < copies; ++id) rig.set(id, Components(8, 9));
-    size_t checks = 0;
-    Pace pace([&] { ++checks; });
-    while (rig.index().backlog() != 0) rig.index().link_next(pace);
-    return checks;
-  };
-  EXPECT_LT(work_for(2000), 6 * work_for(500));
+TEST(VectorGraph, CopiesShareOneVectorUntilTheLastIsRemoved) {
+  VectorRig rig(kSmallGraph);
+  std::vector<Components> distinct(120);
+  for (Components& vector : distinct) vector = rig.random_vector();
+  for (DocumentId id = 0; id < 6000; ++id) rig.set(id, distinct[id % 120]);
+  EXPECT_EQ(rig.index().backlog(), 120);
+  rig.link_all();
+  for (DocumentId id = 0; id < 6000; ++id) {
+    if (id % 120 < 10 || id / 120 % 2 == 1) rig.remove(id);
+  }
+  Pace pace;
+  const DocumentFilter all = [](DocumentId) { return true; };
+  for (DocumentId n = 0; n < 120; ++n) {
+    const auto found = rig.index().find(rig.index().probe(distinct[n]), {.count = 30}, all, pace);
+    EXPECT_EQ(std::ranges::count(found, 0.0, &Neighbor::distance), n < 10 ? 0 : 25) << n;
+  }
 }
 
 }  // namespace

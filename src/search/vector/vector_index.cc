@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <cmath>
 #include <ranges>
+#include <utility>
 
+#include "quorate/object/key.h"
 #include "quorate/runtime/assert.h"
 
 namespace quorate::redis::search {
@@ -13,8 +15,8 @@ class VectorIndex::Selection {
  public:
   Selection(VectorIndex& index, const Probe& probe, const Wanted& wanted,
             const DocumentFilter& filter, Pace& pace)
-      : vectors_(index.vectors_),
-        documents_(index.documents_),
+      : index_(index),
+        vectors_(index.vectors_),
         probe_(probe),
         filter_(filter),
         count_(wanted.count),
@@ -22,25 +24,26 @@ class VectorIndex::Selection {
         pace_(pace) {}
 
   void offer(VectorId id) {
-    constexpr size_t kEstimatesPerExactDistance = 16;
-    pace_.step(vectors_.steps_per_estimate());
-    if (vectors_.least_distance(probe_, id) > radius_) return;
-    if (!filter_(documents_[id])) return;
-    pace_.step(kEstimatesPerExactDistance * vectors_.steps_per_estimate());
-    const double distance = vectors_.exact_distance(probe_, id);
-    if (distance > radius_ || count_ == 0) return;
-    heap_.push_back({distance, documents_[id]});
-    std::push_heap(heap_.begin(), heap_.end());
-    if (heap_.size() > count_) {
-      std::pop_heap(heap_.begin(), heap_.end());
-      heap_.pop_back();
+    if (!may_be_near(id)) return;
+    std::optional<double> distance;
+    index_.any_holder(id, pace_, [&](DocumentId document) {
+      if (!filter_(document)) return false;
+      if (!distance) distance = measure(id);
+      keep({*distance, document});
+      return *distance > radius_ || (*distance == radius_ && heap_.size() == count_);
+    });
+  }
+
+  void offer_documents(std::span<const DocumentId> documents) {
+    for (size_t i = 0; i < documents.size(); ++i) {
+      if (i + kAhead < documents.size()) vectors_.prefetch(index_.vector_of(documents[i + kAhead]));
+      const VectorId id = index_.vector_of(documents[i]);
+      if (may_be_near(id) && filter_(documents[i])) keep({measure(id), documents[i]});
     }
-    if (heap_.size() == count_) radius_ = heap_.front().distance;
   }
 
   template <class Ids>
   void offer_all(const Ids& ids) {
-    constexpr size_t kAhead = 4;
     for (size_t i = 0; i < ids.size(); ++i) {
       if (i + kAhead < ids.size()) vectors_.prefetch(ids[i + kAhead]);
       offer(ids[i]);
@@ -56,8 +59,30 @@ class VectorIndex::Selection {
   }
 
  private:
+  static constexpr size_t kAhead = 4;
+
+  bool may_be_near(VectorId id) {
+    pace_.step(vectors_.steps_per_estimate());
+    return vectors_.least_distance(probe_, id) <= radius_;
+  }
+  double measure(VectorId id) {
+    constexpr size_t kEstimatesPerExactDistance = 16;
+    pace_.step(kEstimatesPerExactDistance * vectors_.steps_per_estimate());
+    return vectors_.exact_distance(probe_, id);
+  }
+  void keep(const Neighbor& document) {
+    if (document.distance > radius_ || count_ == 0) return;
+    heap_.push_back(document);
+    std::push_heap(heap_.begin(), heap_.end());
+    if (heap_.size() > count_) {
+      std::pop_heap(heap_.begin(), heap_.end());
+      heap_.pop_back();
+    }
+    if (heap_.size() == count_) radius_ = heap_.front().distance;
+  }
+
+  const VectorIndex& index_;
   VectorStore& vectors_;
-  const std::vector<DocumentId>& documents_;
   const Probe& probe_;
   const DocumentFilter& filter_;
   const size_t count_;
@@ -73,9 +98,10 @@ VectorIndex::VectorIndex(const VectorOptions& options, size_t graph_vectors_min)
       graph_(vectors_, options) {}
 
 size_t VectorIndex::memory_bytes() const {
-  const size_t ids = vector_ids_.capacity() + documents_.capacity() + unlinked_.capacity() +
-                     unlinked_at_.capacity();
-  return vectors_.memory_bytes() + graph_.memory_bytes() + ids * sizeof(VectorId);
+  const size_t ids = documents_.capacity() + unlinked_.capacity() + unlinked_at_.capacity();
+  return vectors_.memory_bytes() + graph_.memory_bytes() + ids * sizeof(VectorId) +
+         holders_.capacity() * sizeof(Holder) +
+         by_hash_.bucket_count() * sizeof(decltype(by_hash_)::value_type);
 }
 
 std::optional<double> VectorIndex::distance(const Probe& probe, DocumentId document) {
@@ -96,21 +122,33 @@ void VectorIndex::remove_unlinked(VectorId id) {
   unlinked_.pop_back();
 }
 
+VectorId VectorIndex::find_or_add(std::string_view blob) {
+  const auto [known, is_new] = by_hash_.try_emplace(object::key_hash(blob, 0), vectors_.size());
+  if (!is_new && vectors_.blob(known->second) == blob) return known->second;
+  const VectorId id = vectors_.add(blob);
+  documents_.push_back(kNoDocument);
+  if (options_.has_graph) add_unlinked(id);
+  return id;
+}
+
 void VectorIndex::set(DocumentId document, std::string_view blob, Pace& pace) {
   pace.step(options_.dimensions / 8);
   if (const VectorId old = vector_of(document); old != kNoVector && vectors_.blob(old) == blob)
     return;
   remove(document, pace);
-  const VectorId id = vectors_.add(blob);
-  if (document >= vector_ids_.size()) vector_ids_.resize(document + size_t{1}, kNoVector);
-  vector_ids_[document] = id;
-  documents_.push_back(document);
-  if (options_.has_graph) add_unlinked(id);
+  const VectorId id = find_or_add(blob);
+  if (document >= holders_.size()) holders_.resize(document + size_t{1});
+  const DocumentId next = std::exchange(documents_[id], document);
+  holders_[document] = {.vector = id, .next = next};
+  if (next != kNoDocument) holders_[next].previous = document;
 }
 
 void VectorIndex::remove(DocumentId document, Pace& pace) {
-  const VectorId id = vector_of(document);
-  if (id == kNoVector) return;
+  if (vector_of(document) == kNoVector) return;
+  const auto [id, previous, next] = std::exchange(holders_[document], {});
+  if (next != kNoDocument) holders_[next].previous = previous;
+  (previous != kNoDocument ? holders_[previous].next : documents_[id]) = next;
+  if (documents_[id] != kNoDocument) return;
   if (graph_.has(id)) {
     for (const VectorId weak : graph_.remove(id, pace)) {
       graph_.remove(weak, pace);
@@ -119,20 +157,28 @@ void VectorIndex::remove(DocumentId document, Pace& pace) {
   } else if (options_.has_graph) {
     remove_unlinked(id);
   }
-  erase(id);
+  erase(id, pace);
 }
 
 // The last vector fills the gap, so that the memory follows the number of vectors.
-void VectorIndex::erase(VectorId id) {
+void VectorIndex::erase(VectorId id, Pace& pace) {
   const VectorId last = vectors_.size() - 1;
   if (id != last && options_.has_graph && !graph_.has(last)) {
     unlinked_at_[id] = unlinked_at_[last];
     unlinked_[unlinked_at_[id]] = id;
   }
+  const auto entry_of = [this](VectorId own) {
+    const auto found = by_hash_.find(object::key_hash(vectors_.blob(own), 0));
+    return found != by_hash_.end() && found->second == own ? found : by_hash_.end();
+  };
+  if (const auto entry = entry_of(id); entry != by_hash_.end()) by_hash_.erase(entry);
+  if (const auto entry = entry_of(last); entry != by_hash_.end()) entry->second = id;
   vectors_.remove(id);
   graph_.fill_gap(id);
-  vector_ids_[documents_[last]] = id;
-  vector_ids_[documents_[id]] = kNoVector;
+  for (DocumentId at = documents_[last]; at != kNoDocument; at = holders_[at].next) {
+    holders_[at].vector = id;
+    pace.step();
+  }
   documents_[id] = documents_[last];
   documents_.pop_back();
 }
@@ -192,7 +238,7 @@ bool VectorIndex::search_graph(const Probe& probe, const Wanted& wanted, const V
 std::vector<Neighbor> VectorIndex::find(const Probe& probe, const Wanted& wanted,
                                         const DocumentFilter& filter, Pace& pace) {
   Selection selection(*this, probe, wanted, filter, pace);
-  const VectorFilter passes = [&](VectorId id) { return filter(documents_[id]); };
+  const VectorFilter passes = [&](VectorId id) { return any_holder(id, pace, filter); };
   if (uses_graph(wanted) && search_graph(probe, wanted, passes, selection, pace)) {
     selection.offer_all(unlinked_);
   } else {
@@ -204,13 +250,13 @@ std::vector<Neighbor> VectorIndex::find(const Probe& probe, const Wanted& wanted
 std::vector<Neighbor> VectorIndex::find_among(std::span<const DocumentId> candidates,
                                               const Probe& probe, const Wanted& wanted,
                                               const DocumentFilter& filter, Pace& pace) {
-  std::vector<VectorId> ids;
+  std::vector<DocumentId> holders;
   for (const DocumentId document : candidates) {
-    if (const VectorId id = vector_of(document); id != kNoVector) ids.push_back(id);
+    if (vector_of(document) != kNoVector) holders.push_back(document);
     pace.step();
   }
   Selection selection(*this, probe, wanted, filter, pace);
-  selection.offer_all(ids);
+  selection.offer_documents(holders);
   return selection.take_sorted();
 }
 

@@ -3,9 +3,13 @@
 // It scans the vectors, which gives the exact result, unless the field is of the type HNSW and has
 // many. Those are linked into a graph in the background. A query then searches the graph and scans
 // the vectors that are not linked yet, so a new vector is found at once. Reported distances are
-// always exact. Thread: one at a time.
+// always exact.
+//
+// Documents with identical vectors share one. Copies would otherwise take each other's links and
+// fill the beam of a search, which could then not leave them. Thread: one at a time.
 #pragma once
 
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <functional>
 #include <limits>
@@ -66,12 +70,30 @@ class VectorIndex {
 
   static constexpr VectorId kNoVector = UINT32_MAX;
 
+  static constexpr DocumentId kNoDocument = UINT32_MAX;
+
+  // The documents that share a vector form a doubly linked list.
+  struct Holder {
+    VectorId vector = kNoVector;
+    DocumentId previous = kNoDocument, next = kNoDocument;
+  };
+
   VectorId vector_of(DocumentId document) const {
-    return document < vector_ids_.size() ? vector_ids_[document] : kNoVector;
+    return document < holders_.size() ? holders_[document].vector : kNoVector;
   }
+  // Returns whether predicate(document) is true for a document with the vector, and stops there.
+  template <class Predicate>
+  bool any_holder(VectorId id, Pace& pace, const Predicate& predicate) const {
+    for (DocumentId at = documents_[id]; at != kNoDocument; at = holders_[at].next) {
+      if (predicate(at)) return true;
+      pace.step();
+    }
+    return false;
+  }
+  VectorId find_or_add(std::string_view blob);
   void add_unlinked(VectorId id);
   void remove_unlinked(VectorId id);
-  void erase(VectorId id);
+  void erase(VectorId id, Pace& pace);
   bool wants_graph() const { return options_.has_graph && vectors_.size() >= graph_vectors_min_; }
   bool uses_graph(const Wanted& wanted) const;
   size_t beam_for(const Wanted& wanted) const;
@@ -82,8 +104,10 @@ class VectorIndex {
   const size_t graph_vectors_min_;
   VectorStore vectors_;
   NeighborGraph graph_;
-  std::vector<VectorId> vector_ids_;   // by document
-  std::vector<DocumentId> documents_;  // by vector
+  std::vector<Holder> holders_;        // by document
+  std::vector<DocumentId> documents_;  // The first holder of each vector.
+  // A vector whose hash collides with another one's is not shared.
+  boost::unordered_flat_map<uint64_t, VectorId> by_hash_;
   // The vectors of an HNSW field that are not in the graph, and the position of each in that list.
   std::vector<VectorId> unlinked_;
   std::vector<uint32_t> unlinked_at_;

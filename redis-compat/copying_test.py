@@ -198,8 +198,8 @@ class Copying(CopyingCase):
         config = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "redis.conf"
         config.write_text('rename-command DUMP ""\nrename-command TYPE ""\nrename-command ECHO TYPE\n')
         source, target = self.redis(config_file=config), self.node()
-        run_all(source, ("SET", "vectorset", 1), ("SET", "string", 1))
-        reasons = ('"vectorset" in database 0', "the type vectorset is unknown")
+        run_all(source, ("SET", "graphdata", 1), ("SET", "string", 1))
+        reasons = ('"graphdata" in database 0', "the type graphdata is unknown")
         self.assert_fails(("--import", url(source), url(target)), *reasons, "1 keys could not be copied")
         self.assertEqual(call(target, "APPEND", "string", 2), 2)
         summary = "1 keys differ; 1 keys could not be compared"

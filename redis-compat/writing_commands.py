@@ -67,6 +67,7 @@ CASES_BY_TYPE = {
     "digest": "TDIGEST.ADD k 1; TDIGEST.MERGE k 1 source; TDIGEST.RESET k; TDIGEST.CREATE new",
     "top": "TOPK.ADD k a; TOPK.INCRBY k a 2; TOPK.RESERVE new 10",
     "suggestions": "FT.SUGADD k fresh 1; FT.SUGDEL k m1",
+    "vector set": "VADD k VALUES 2 1 2 fresh NOQUANT; VSETATTR k m1 {}; VREM k m1",
 }
 # Nodes send these to each other, and clients cannot.
 INTERNAL = {"DYN.EXEC", "DYN.RELOCATE", "DYN.REMOVE"}
@@ -125,4 +126,6 @@ def large_value(kind, key, seed):
         "digest": [("TDIGEST.CREATE", key, "COMPRESSION", 2000), ("TDIGEST.ADD", key, *coordinates())],
         "top": [("TOPK.RESERVE", key, 10, 2000, 5, 0.9), ("TOPK.ADD", key, *noise)],
         "suggestions": [("FT.SUGADD", key, member, 1, "PAYLOAD", text) for member, text in zip(members, noise)],
+        "vector set": [("VADD", key, "VALUES", 2, 1, 2, member, "NOQUANT", "SETATTR", text)
+                       for member, text in zip(members, noise)],
     }[kind]

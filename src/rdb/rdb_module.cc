@@ -11,9 +11,10 @@ namespace {
 
 enum class FieldKind : uint64_t { end, signed_number, unsigned_number, float32, float64, string };
 
-// A field takes twenty times its smallest encoding. Only suggestions have fields for each element.
+// A field takes twenty times its smallest encoding. Only some types have fields for each element.
 size_t fields_max(ValueType type) {
   if (type == ValueType::t_digest) return 1'200'029;  // two for each centroid at the limit
+  if (type == ValueType::vector_set) return 16'000'006;
   return type == ValueType::suggestions ? 16'000'001 : 65'536;
 }
 
@@ -31,6 +32,7 @@ constexpr ModuleFormat kModuleFormats[] = {
     {ValueType::t_digest, module_type_id("TDIS-TYPE"), 0, 0},
     {ValueType::top_k, module_type_id("TopK-TYPE"), 0, 0},
     {ValueType::suggestions, module_type_id("trietype0"), 0, 2},
+    {ValueType::vector_set, module_type_id("vectorset"), 0, 0},
 };
 
 std::optional<ModuleValue> empty_module_value(uint64_t id) {
@@ -40,6 +42,15 @@ std::optional<ModuleValue> empty_module_value(uint64_t id) {
     }
   }
   return std::nullopt;
+}
+
+// Each element of a vector set ends in a run of numbers, of which all but the last describe Redis's
+// graph (types/vector_set/vector_set_rdb.cc).
+bool replaces_last_field(const ModuleValue& value, const ModuleValue::Field& next) {
+  constexpr size_t kHeadFields = 5;
+  return value.type == ValueType::vector_set && value.fields.size() > kHeadFields &&
+         std::holds_alternative<uint64_t>(next) &&
+         std::holds_alternative<uint64_t>(value.fields.back());
 }
 
 struct ModuleFieldWriter {
@@ -96,6 +107,7 @@ ModuleValue read_module_value(RdbInput& input) {
     return {};
   }
   while (auto field = read_module_field(input)) {
+    if (replaces_last_field(*value, *field)) value->fields.pop_back();
     value->fields.push_back(*std::move(field));
     if (value->fields.size() > fields_max(value->type))
       input.reject("a module's value has too many fields");
@@ -104,10 +116,16 @@ ModuleValue read_module_value(RdbInput& input) {
 }
 
 void write_module_value(RdbOutput& output, const ModuleValue& value) {
-  output.length(std::ranges::find(kModuleFormats, value.type, &ModuleFormat::type)->id +
-                value.version);
+  write_module_value(output, value, [](const WriteModuleField& /*write*/) {});
+}
+
+void write_module_value(RdbOutput& output, const ModuleValue& head,
+                        const std::function<void(const WriteModuleField&)>& write_rest) {
+  output.length(std::ranges::find(kModuleFormats, head.type, &ModuleFormat::type)->id +
+                head.version);
   const ModuleFieldWriter writer{output};
-  for (const ModuleValue::Field& field : value.fields) std::visit(writer, field);
+  for (const ModuleValue::Field& field : head.fields) std::visit(writer, field);
+  write_rest([&](const ModuleValue::Field& field) { std::visit(writer, field); });
   writer.begin(FieldKind::end);
 }
 

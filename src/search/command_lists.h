@@ -21,6 +21,7 @@ ConstList<CommandSpec> info_commands();
 ConstList<CommandSpec> profile_commands();
 ConstList<CommandSpec> search_commands();
 ConstList<CommandSpec> spellcheck_commands();
+ConstList<CommandSpec> similarity_commands();
 ConstList<CommandSpec> suggestion_commands();
 ConstList<CommandSpec> word_list_commands();
 

@@ -5,14 +5,15 @@
 #include "search/command_lists.h"
 #include "search/shard/catalog.h"
 #include "search/shard/cursors.h"
+#include "search/vector_set/set_indexes.h"
 
 namespace quorate::redis {
 
 ShardSearch::ShardSearch(ShardEngine& engine)
-    : worker_(
-          std::make_unique<search::Worker>(engine, has_work_, [this] { return catalog_->work(); })),
+    : worker_(std::make_unique<search::Worker>(engine, has_work_, [this] { return work(); })),
       catalog_(std::make_unique<search::Catalog>(engine, *worker_)),
-      cursors_(std::make_unique<search::Cursors>(engine)) {}
+      cursors_(std::make_unique<search::Cursors>(engine)),
+      sets_(std::make_unique<search::SetIndexes>(engine, *worker_)) {}
 
 // A suspended fiber is unwound first, while what it refers to still exists.
 ShardSearch::~ShardSearch() { worker_.reset(); }
@@ -25,6 +26,15 @@ void ShardSearch::take(std::shared_ptr<const cluster::SharedTexts> definitions) 
 
 bool ShardSearch::is_building() const { return catalog_->is_building(); }
 
+// The catalog reports the memory of its own indexes last.
+bool ShardSearch::work() {
+  const bool sets_have_more = sets_->work();
+  const bool catalog_has_more = catalog_->work();
+  storage::ShardStore& store = worker_->engine().store();
+  store.set_index_bytes(store.index_bytes() + sets_->memory_bytes());
+  return sets_have_more || catalog_has_more;
+}
+
 void ShardSearch::run_slice() { worker_->run_slice(); }
 
 void register_search_commands(CommandTable& table) {
@@ -33,6 +43,10 @@ void register_search_commands(CommandTable& table) {
         search::aggregate_commands(), search::hybrid_commands(), search::config_commands(),
         search::profile_commands(), search::spellcheck_commands(), search::word_list_commands()}) {
     table.add({.name = "search"}, acl_category::kSearch, specs);
+  }
+  for (CommandSpec spec : search::similarity_commands()) {
+    spec.type = &table.types().of(storage::ElementType::vector_set);
+    table.add({.name = "vector_set"}, 0, {&spec, 1});
   }
   for (CommandSpec spec : search::suggestion_commands()) {
     spec.type = &table.types().of(storage::ElementType::suggestions);

@@ -13,6 +13,7 @@
 #include "types/suggestions/suggestions_type.h"
 #include "types/t_digest/t_digest_type.h"
 #include "types/top_k/top_k_type.h"
+#include "types/vector_set/vector_set_type.h"
 #include "types/zset/sorted_set_type.h"
 
 namespace quorate::redis {
@@ -21,7 +22,7 @@ TypeTable all_types() {
   static constexpr const TypeOps* kTypes[] = {
       &kStringType, &kHashType,    &kSetType,   &kListType,     &kSortedSetType,
       &kStreamType, &kJsonType,    &kBloomType, &kCountMinType, &kSuggestionsType,
-      &kArrayType, &kCuckooType, &kTDigestType, &kTopKType,
+      &kArrayType, &kCuckooType, &kTDigestType, &kTopKType, &kVectorSetType,
   };
   return TypeTable(kTypes);
 }

@@ -50,7 +50,7 @@ FOLDERS = {
     ),
     "psync": ("remote", "replica", "master"),
     "tools": ("import", "backup", "status"),
-    "search": ("base", "text", "vector", "shape", "aggregate", "index", "query", "shard"),
+    "search": ("base", "text", "vector", "shape", "aggregate", "index", "query", "shard", "vector_set"),
     "commands": ("generic", "admin"),
     "server": ("config", "process", "membership", "node"),
 }

@@ -157,6 +157,20 @@ const std::map<std::string_view, TypeSample> kTypeSamples = {
       no_sample_details,
       [](const std::string& key) { return std::vector<Words>{{"TOPK.LIST", key, "WITHCOUNT"}}; },
       true, Words{"TOPK.RESERVE", "5", "2000", "4", "1"}, "TOPK.QUERY"}},
+    {"vectorset",
+     {[](const std::string& key, int i) {
+        return Words{"VADD",   key, "VALUES", "2", "1", std::to_string(i), sample_element(i),
+                     "NOQUANT"};
+      },
+      [](const std::string& key) {
+        return std::vector<Words>{Words{"VSETATTR", key, sample_element(1), R"({"a":1})"}};
+      },
+      [](const std::string& key) {
+        return std::vector<Words>{Words{"VRANGE", key, "-", "+"}, Words{"VINFO", key},
+                                  Words{"VEMB", key, sample_element(2), "RAW"},
+                                  Words{"VGETATTR", key, sample_element(1)}};
+      },
+      true}},
     {"trietype0",
      {[](const std::string& key, int i) {
         return Words{"FT.SUGADD", key, sample_element(i), "0.1", "PAYLOAD", std::string(40, 'p')};
@@ -394,6 +408,7 @@ TEST_P(EveryType, IsImportedAndCompared) {
   if (GetParam()->tag == storage::ElementType::count_min ||
       GetParam()->tag == storage::ElementType::t_digest ||
       GetParam()->tag == storage::ElementType::top_k ||
+      GetParam()->tag == storage::ElementType::vector_set ||
       GetParam()->tag == storage::ElementType::suggestions) {
     EXPECT_NE(run_tool(redis::import_keys), "");
     EXPECT_THAT(tool_output_, testing::HasSubstr("can only be read with DUMP"));

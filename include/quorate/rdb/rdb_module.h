@@ -6,6 +6,7 @@
 // format. Errors: as in rdb_reader.h. Thread: any.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <span>
 #include <string_view>
@@ -34,6 +35,10 @@ ModuleValue read_module_value(RdbInput& input);
 // Returns nothing after the last field.
 std::optional<ModuleValue::Field> read_module_field(RdbInput& input);
 void write_module_value(RdbOutput& output, const ModuleValue& value);
+// The same for a value that is too large to collect. `write_rest` writes the fields after `head`.
+using WriteModuleField = std::function<void(const ModuleValue::Field&)>;
+void write_module_value(RdbOutput& output, const ModuleValue& head,
+                        const std::function<void(const WriteModuleField&)>& write_rest);
 
 // These skip the value of any module, and the data that a module has saved outside of any key.
 void skip_module_value(RdbInput& input);

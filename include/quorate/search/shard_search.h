@@ -17,6 +17,7 @@ class ShardEngine;
 namespace search {
 class Catalog;
 class Cursors;
+class SetIndexes;
 class Worker;
 }  // namespace search
 
@@ -40,12 +41,16 @@ class ShardSearch {
   search::Worker& worker() { return *worker_; }
   const search::Catalog& catalog() const { return *catalog_; }
   search::Cursors& cursors() { return *cursors_; }
+  search::SetIndexes& sets() { return *sets_; }
 
  private:
+  bool work();
+
   bool has_work_ = false;
   std::unique_ptr<search::Worker> worker_;
   std::unique_ptr<search::Catalog> catalog_;
   std::unique_ptr<search::Cursors> cursors_;
+  std::unique_ptr<search::SetIndexes> sets_;
 };
 
 void register_search_commands(CommandTable& table);

@@ -105,7 +105,10 @@ std::optional<std::vector<Neighbor>> NeighborGraph::explore(const Origin& target
   visited_.insert(start.id);
   expand(start);
   for (size_t compared = 1, fetched = 1; compared < visited_.size();) {
-    if (visited_.size() > search.visits_max) return std::nullopt;
+    if (visited_.size() > search.visits_max) {
+      if (search.accepts_fewer) break;
+      return std::nullopt;
+    }
     while (fetched < std::min(visited_.size(), compared + kPrefetched))
       vectors_.prefetch(visited_[fetched++]);
     const VectorId id = visited_[compared++];
@@ -121,7 +124,7 @@ std::optional<std::vector<Neighbor>> NeighborGraph::explore(const Origin& target
       frontier.pop();
     }
   }
-  if (!nearest_passing.is_full()) return std::nullopt;
+  if (!nearest_passing.is_full() && !search.accepts_fewer) return std::nullopt;
   std::sort(found.begin(), found.end());
   return found;
 }

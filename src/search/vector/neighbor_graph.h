@@ -49,12 +49,17 @@ class NeighborGraph {
   void fill_gap(VectorId id);
   void dispose(Pace& pace);
 
+  // REQUIRES, of both: has(id).
+  unsigned top_level(VectorId id) const;
+  std::span<const VectorId> links(VectorId id, unsigned level);
+
   struct Search {
     size_t beam = 1;  // how many of the nearest nodes are explored, whether or not they pass
     // The search goes on until it has also explored the `wanted` nearest nodes that pass.
     size_t wanted = 0;
     const VectorFilter* filter = nullptr;  // It may be null if `wanted` is 0.
     size_t visits_max = SIZE_MAX;
+    bool accepts_fewer = false;  // The search then returns what it has found where it would fail.
   };
   // Returns the explored nodes by ascending estimated distance. Returns nothing if fewer than
   // `wanted` of them pass the filter, or if that takes more than `visits_max` estimates.
@@ -64,8 +69,6 @@ class NeighborGraph {
  private:
   // The links of a node on one level are stored as their count, followed by their targets.
   VectorId* record(VectorId id, unsigned level);
-  std::span<const VectorId> links(VectorId id, unsigned level);
-  unsigned top_level(VectorId id) const;
   double distance(VectorId one, VectorId other) const {
     return vectors_.estimate_distance(vectors_.origin_for_links(one), other);
   }

@@ -190,6 +190,23 @@ void VectorIndex::link_next(Pace& pace) {
   remove_unlinked(id);
 }
 
+std::vector<std::vector<DocumentId>> VectorIndex::links(DocumentId document) {
+  const auto [id, previous, next] = holders_[document];
+  QUORATE_ASSERT(graph_.has(id));
+  std::vector<std::vector<DocumentId>> levels(1);
+  if (previous != kNoDocument) {
+    levels[0].push_back(previous);
+  } else {
+    levels.resize(graph_.top_level(id) + 1);
+    for (unsigned level = 0; level < levels.size(); ++level) {
+      for (const VectorId other : graph_.links(id, level))
+        levels[level].push_back(documents_[other]);
+    }
+  }
+  if (next != kNoDocument) levels[0].push_back(next);
+  return levels;
+}
+
 void VectorIndex::dispose(Pace& pace) {
   graph_.dispose(pace);
   vectors_.dispose(pace);
@@ -214,6 +231,7 @@ bool VectorIndex::search_graph(const Probe& probe, const Wanted& wanted, const V
                                Selection& selection, Pace& pace) {
   constexpr size_t kScannedPerVisit = 4, kBeamGrowth = 4;
   const bool is_range = wanted.count == SIZE_MAX;
+  const bool is_bounded = wanted.visits_max < graph_.size();
   // A range query widens its beam until a good part of it lies outside of the radius.
   for (size_t beam = beam_for(wanted); beam <= kBeamMax; beam *= kBeamGrowth) {
     const auto found = graph_.search(
@@ -221,7 +239,10 @@ bool VectorIndex::search_graph(const Probe& probe, const Wanted& wanted, const V
         {.beam = beam,
          .wanted = is_range ? 0 : wanted.count + wanted.count / 2,
          .filter = &filter,
-         .visits_max = std::max(graph_.size() / kScannedPerVisit, beam * 2 * options_.m)},
+         .visits_max = is_bounded
+                           ? wanted.visits_max
+                           : std::max(graph_.size() / kScannedPerVisit, beam * 2 * options_.m),
+         .accepts_fewer = is_bounded},
         pace);
     if (!found || (is_range && found->size() < beam)) return false;
     if (is_range && (*found)[beam / 2].distance <= wanted.radius) continue;

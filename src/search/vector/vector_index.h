@@ -50,11 +50,16 @@ class VectorIndex {
   size_t backlog() const { return wants_graph() ? unlinked_.size() : 0; }
   // REQUIRES: backlog() is not 0.
   void link_next(Pace& pace);
+  // Returns the document's neighbors by level, in a graph of all documents. Those that share a
+  // vector form a chain. REQUIRES: the document has a vector, and that is linked.
+  std::vector<std::vector<DocumentId>> links(DocumentId document);
 
   struct Wanted {
     size_t count = SIZE_MAX;
     double radius = std::numeric_limits<double>::infinity();
     size_t ef = 0;  // 0: the field's EF_RUNTIME
+    // A larger graph is not scanned for a selective filter, so the result may be short.
+    size_t visits_max = SIZE_MAX;
   };
   // Roughly how many vectors a query compares.
   size_t cost(const Wanted& wanted) const;

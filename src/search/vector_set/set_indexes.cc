@@ -1,0 +1,145 @@
+#include "search/vector_set/set_indexes.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace quorate::redis::search {
+
+SetIndexes::SetIndexes(ShardEngine& engine, Worker& worker)
+    : engine_(engine), space_(engine.coordinator().keys()), worker_(worker) {
+  space_.set_vector_graphs(this);
+}
+
+SetIndexes::~SetIndexes() {
+  space_.set_vector_graphs(nullptr);
+  engine_.store().unsubscribe(storage::StoreEvent::write, *this);
+}
+
+SetIndexes::Indexes::iterator SetIndexes::find(const object::Key& key) {
+  return indexes_.find(PlaceView(key.slot, key.db, key.name));
+}
+
+object::Key SetIndexes::key_at(const Place& place) const {
+  const auto& [slot, db, name] = place;
+  return object::Key::in_slot(slot, name, db, engine_.hash_seed());
+}
+
+void SetIndexes::schedule(const Place& place) {
+  busy_.insert(place);
+  worker_.wake();
+}
+
+void SetIndexes::mark(Indexes::iterator at, std::string_view id) {
+  at->second.index->mark(id);
+  schedule(at->first);
+}
+
+void SetIndexes::will_write(storage::RecordType type, const object::Key& key,
+                            std::string_view element) {
+  using storage::RecordType;
+  if (storage::writes_key(type)) {
+    if (const auto at = find(key); at != indexes_.end()) mark(at, element);
+  } else if (type == RecordType::flush || type == RecordType::flushed ||
+             type == RecordType::dropped) {
+    for (auto at = indexes_.lower_bound(PlaceView(key.slot, 0, ""));
+         at != indexes_.end() && std::get<0>(at->first) == key.slot; ++at) {
+      if (type == RecordType::dropped || std::get<1>(at->first) == key.db) mark(at, {});
+    }
+  }
+}
+
+void SetIndexes::prepare(const coordinator::KeyRef& key) {
+  // Fewer elements are scanned about as fast as a graph is searched.
+  constexpr size_t kElementsMin = 512, kEfConstruction = 200;
+  if (space_.size(key) <= kElementsMin || find(key.key) != indexes_.end()) return;
+  // Nothing announces that a key leaves the memory, so each new index makes room for itself.
+  for (const auto& [place, indexed] : indexes_) {
+    if (engine_.store().table().find(key_at(place)) == nullptr) schedule(place);
+  }
+  const Place place(key.key.slot, key.key.db, key.key.name);
+  indexes_[place].index =
+      std::make_unique<SetIndex>(VectorSetRef(space_, key).shape(), kEfConstruction);
+  engine_.store().subscribe(storage::StoreEvent::write, *this);
+  schedule(place);
+}
+
+SetIndex* SetIndexes::current(VectorSetRef& set) {
+  constexpr size_t kScannedPerRead = 32;
+  const coordinator::KeyRef& key = set.key();
+  storage::ShardStore& store = engine_.store();
+  prepare(key);
+  const auto at = find(key.key);
+  if (at == indexes_.end()) return nullptr;
+  SetIndex& index = *at->second.index;
+  if (index.shape() != set.shape()) return nullptr;
+  if (index.has_version(space_.version(key))) return &index;
+  // The feed does not announce the changes of a prepare, and a snapshot may have an older entry.
+  if (store.preparer().is_preparing() || store.find(key.key) != key.entry) return nullptr;
+  if (!index.expects_changes()) mark(at, {});
+  if (!index.is_verified() || index.dirty() > set.size() / kScannedPerRead) return nullptr;
+  index.read_dirty(set, store.preparer().is_tentative());
+  return &index;
+}
+
+// A graph that is built here stalls the shard, so a larger one gets less effort for each element.
+std::vector<SetIndexes::Links> SetIndexes::links(const coordinator::KeyRef& key) {
+  constexpr size_t kEffort = 500'000, kEfMin = 32, kEfMax = 100;
+  VectorSetRef set(space_, key);
+  SetIndex* const index = current(set);
+  if (index != nullptr && index->backlog() <= set.size() / 2) return index->links();
+  SetIndex temporary(set.shape(), std::clamp(kEffort / (set.size() + 1), kEfMin, kEfMax));
+  Pace pace;
+  while (temporary.advance(set, 0, pace)) {
+  }
+  return temporary.links();
+}
+
+void SetIndexes::drop(Indexes::iterator at) {
+  memory_bytes_ -= at->second.counted_bytes;
+  dropped_.push_back(std::move(at->second.index));
+  indexes_.erase(at);
+  if (indexes_.empty()) engine_.store().unsubscribe(storage::StoreEvent::write, *this);
+}
+
+// Works until a Pace would look at the clock. Returns whether the index has more work.
+bool SetIndexes::advance(Indexes::iterator at) {
+  const Place place = at->first;
+  const object::Key name = key_at(place);
+  storage::ShardStore& store = engine_.store();
+  coordinator::KeyRef key;
+  if (store.shape().owns(name.slot) && !store.needs_load(name))
+    key = space_.open(name, coordinator::KeySpace::Touch::no);
+  if (!key.exists || key.type() != VectorSetRef::kType) {
+    drop(at);
+    return false;
+  }
+  VectorSetRef set(space_, key);
+  SetIndex& index = *at->second.index;
+  if (index.shape() != set.shape()) {
+    drop(at);
+    prepare(key);
+    return indexes_.contains(place);
+  }
+  bool has_more = true, is_over = false;
+  Pace pace([&is_over] { is_over = true; });
+  const uint64_t version = space_.version(key);
+  while (has_more && !is_over) has_more = index.advance(set, version, pace);
+  memory_bytes_ -= std::exchange(at->second.counted_bytes, index.memory_bytes());
+  memory_bytes_ += at->second.counted_bytes;
+  return has_more;
+}
+
+bool SetIndexes::work() {
+  constexpr size_t kPortionsPerRound = 8;
+  Pace pace = worker_.pace();
+  for (size_t i = 0; i < kPortionsPerRound && !busy_.empty(); ++i) {
+    const auto next = busy_.upper_bound(last_advanced_);
+    last_advanced_ = next != busy_.end() ? *next : *busy_.begin();
+    if (!advance(indexes_.find(last_advanced_))) busy_.erase(last_advanced_);
+    pace.check();
+  }
+  for (const auto& index : std::exchange(dropped_, {})) index->dispose(pace);
+  return !busy_.empty();
+}
+
+}  // namespace quorate::redis::search

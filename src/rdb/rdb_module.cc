@@ -13,9 +13,17 @@ enum class FieldKind : uint64_t { end, signed_number, unsigned_number, float32, 
 
 // A field takes twenty times its smallest encoding. Only some types have fields for each element.
 size_t fields_max(ValueType type) {
-  if (type == ValueType::t_digest) return 1'200'029;  // two for each centroid at the limit
-  if (type == ValueType::vector_set) return 16'000'006;
-  return type == ValueType::suggestions ? 16'000'001 : 65'536;
+  switch (type) {
+    case ValueType::t_digest:
+      return 1'200'029;  // two for each centroid at the limit
+    case ValueType::vector_set:
+      return 16'000'006;
+    case ValueType::time_series:
+    case ValueType::suggestions:
+      return 16'000'001;
+    default:
+      return 65'536;
+  }
 }
 
 struct ModuleFormat {
@@ -31,6 +39,7 @@ constexpr ModuleFormat kModuleFormats[] = {
     {ValueType::cuckoo, module_type_id("MBbloomCF"), 4, 4},
     {ValueType::t_digest, module_type_id("TDIS-TYPE"), 0, 0},
     {ValueType::top_k, module_type_id("TopK-TYPE"), 0, 0},
+    {ValueType::time_series, module_type_id("TSDB-TYPE"), 9, 9},
     {ValueType::suggestions, module_type_id("trietype0"), 0, 2},
     {ValueType::vector_set, module_type_id("vectorset"), 0, 0},
 };

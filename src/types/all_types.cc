@@ -12,6 +12,7 @@
 #include "types/string/string_type.h"
 #include "types/suggestions/suggestions_type.h"
 #include "types/t_digest/t_digest_type.h"
+#include "types/time_series/series_type.h"
 #include "types/top_k/top_k_type.h"
 #include "types/vector_set/vector_set_type.h"
 #include "types/zset/sorted_set_type.h"
@@ -20,9 +21,9 @@ namespace quorate::redis {
 
 TypeTable all_types() {
   static constexpr const TypeOps* kTypes[] = {
-      &kStringType, &kHashType,    &kSetType,   &kListType,     &kSortedSetType,
-      &kStreamType, &kJsonType,    &kBloomType, &kCountMinType, &kSuggestionsType,
-      &kArrayType, &kCuckooType, &kTDigestType, &kTopKType, &kVectorSetType,
+      &kStringType,  &kHashType,  &kSetType,       &kListType,        &kSortedSetType, &kStreamType,
+      &kJsonType,    &kBloomType, &kCountMinType,  &kSuggestionsType, &kArrayType,     &kCuckooType,
+      &kTDigestType, &kTopKType,  &kVectorSetType, &kTimeSeriesType,
   };
   return TypeTable(kTypes);
 }

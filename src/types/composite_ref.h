@@ -41,6 +41,10 @@ class CompositeRef : public coordinator::CollectionRef {
   void put(std::string_view name, std::string_view value) {
     space_.put_element(key_, id_of(name), value, 0);
   }
+  // Like put(), but listeners are not notified.
+  void note(std::string_view name, std::string_view value) {
+    space_.note_element(key_, id_of(name), value, 0);
+  }
   // Writes the root and removes all other parts.
   void reset(std::string_view root) { space_.put_root(key_, id_of({}), root); }
 

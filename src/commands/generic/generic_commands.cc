@@ -8,6 +8,7 @@
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/types/time_series/renaming.h"
 
 namespace quorate::redis {
 namespace {
@@ -125,6 +126,11 @@ std::optional<bool> rename_key(CommandContext& context, Existing existing) {
     return std::nullopt;
   }
   if (context.args[1] == context.args[2]) return existing == Existing::replaced;
+  if (!context.is_continuation() && from.type() == storage::ElementType::time_series) {
+    if (existing == Existing::kept && context.open(1).exists) return false;
+    if (!series::announce_new_name(context)) return std::nullopt;
+    if (!context.is_away(0)) from = context.open(0);
+  }
   return transfer_value(context, from, existing, Source::removed);
 }
 

@@ -13,15 +13,6 @@ constexpr std::array<std::string_view, 9> kRedisOnlyCommands = {
     "failover", "module|load", "module|loadex", "module|unload", "pfselftest",
     "psync",    "replconf",    "script|debug",  "sync"};
 
-// Redis 8 has these categories and commands, and Quorate has not, so a rule for them has no effect.
-bool is_of_missing_type(std::string_view name) {
-  constexpr std::string_view kCategories[] = {"@timeseries"};
-  constexpr std::string_view kPrefixes[] = {"ts."};
-  const std::string_view prefix = name.substr(0, name.find('.') + 1);
-  return std::ranges::any_of(kCategories, [name](auto other) { return same_name(name, other); }) ||
-         std::ranges::any_of(kPrefixes, [prefix](auto other) { return same_name(prefix, other); });
-}
-
 // Redis's key specs for these types do not say that data is read or written, so that a pattern with
 // only %R would allow their writes. COMMAND reports those specs, and the check completes them.
 Bits checked_key_flags(const CommandSpec& spec, Bits flags) {
@@ -125,7 +116,6 @@ runtime::Status AclSelector::add_channels(std::string_view glob) {
 runtime::Status AclSelector::change_commands(std::string_view name, bool allowed,
                                              const CommandTable& commands) {
   const auto is_name = [name](std::string_view other) { return same_name(name, other); };
-  if (is_of_missing_type(name)) return {};
   if (name.starts_with('@')) {
     const auto category = acl_category_by_name(name.substr(1));
     if (!category) return runtime::fail(kUnknownCommand);

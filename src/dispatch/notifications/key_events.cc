@@ -151,8 +151,8 @@ char class_of(const CommandSpec& spec) {
 }
 
 bool is_of_any_type(std::string_view event) {
-  return event == "del" || event == "expire" || event == "persist" ||
-         event.starts_with("rename_") || event.starts_with("move_");
+  return event == "del" || event == "expire" || event == "persist" || event == "ts.incrby" ||
+         event == "ts.decrby" || event.starts_with("rename_") || event.starts_with("move_");
 }
 
 bool is_removal(std::string_view event) {

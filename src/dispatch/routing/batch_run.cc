@@ -11,6 +11,7 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
@@ -387,7 +388,7 @@ void BatchRun::run_checked(size_t i, Need admitted) {
   }
   if (holds_messages) engine_.subscriptions().hold_messages(nullptr);
   if (std::exchange(deferred_, kNone) != kNone) return suspend(i);
-  if (std::exchange(abandoned_, false)) {
+  if (std::exchange(abandoned_, false) || lacks_links(request(i), written_reply(i))) {
     drop_replies_from(written);
     return demand_transaction(i);
   }

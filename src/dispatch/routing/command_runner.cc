@@ -9,6 +9,7 @@
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
+#include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/routing/speculation.h"
@@ -143,8 +144,10 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
   const size_t built_bytes = std::max(reply_bytes, refused_bytes);
   if (built_bytes >= static_cast<uint64_t>(engine_.settings().large_reply_bytes)) [[unlikely]]
     times_.keep(CommandLog::large_reply, request, client, built_bytes);
-  if (reply_bytes != 0 && out.data()[reply_begin] == '-') [[unlikely]]
-    count_error(statistics.failed, spec, out.view().substr(reply_begin + 1));
+  if (reply_bytes != 0 && out.data()[reply_begin] == '-') [[unlikely]] {
+    const std::string_view error = out.view().substr(reply_begin);
+    if (!lacks_links(request, error)) count_error(statistics.failed, spec, error.substr(1));
+  }
   end_running(request);
 }
 

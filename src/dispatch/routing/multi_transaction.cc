@@ -6,6 +6,7 @@
 #include <iterator>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/object/counter.h"
 
 namespace quorate::redis {
@@ -107,7 +108,8 @@ ExecRequest::ExecRequest(ClientState& client, const Request& exec, const ShardEn
     commands.push_back(command);
     words += command->args.size();
     about_all_ = about_all_ || redis::is_about_all(*command->spec);
-    request_.has_scripts = request_.has_scripts || runs_script(*command->spec);
+    request_.has_scripts = request_.has_scripts || runs_script(*command->spec) ||
+                           (follows_links(*command) && (engine.clustered() || engine.shards() > 1));
     may_write_ = may_write_ || command->spec->may_write();
     keys_.insert(keys_.end(), command->keys.begin(), command->keys.end());
   }

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/session/session_table.h"
 #include "quorate/runtime/assert.h"
@@ -173,7 +174,7 @@ bool Pipeline::has_earlier_elsewhere(const Request& request, const Destination& 
 Destination Pipeline::destination_of(const Request& request, const Destination& coordinator) const {
   const CommandSpec& spec = *request.spec;
   if (!coordinator.node || spec.may_write() || spec.on_coordinator || runs_script(spec) ||
-      request.keys.size() > 1) {
+      request.keys.size() > 1 || follows_links(request)) {
     return coordinator;
   }
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();

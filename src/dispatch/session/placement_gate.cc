@@ -8,6 +8,7 @@
 #include "quorate/dispatch/colocation/key_mover.h"
 #include "quorate/dispatch/colocation/spanning_writes.h"
 #include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/sort_script.h"
 #include "quorate/dispatch/session/session_table.h"
@@ -53,7 +54,8 @@ bool PlacementGate::must_wait(const Session& session, const Request& request,
            std::ranges::any_of(request.keys,
                                [&](const object::Key& key) { return placement.moves(key); });
   }
-  uses_any_keys = uses_any_keys || runs_script(spec) || is_sort(spec) || is_gathered(spec);
+  uses_any_keys = uses_any_keys || runs_script(spec) || is_sort(spec) || is_gathered(spec) ||
+                  follows_links(request);
   if (uses_any_keys && placement.phase() < KeyPlacement::Phase::moving) return true;
   return !std::ranges::all_of(request.keys, [this](const object::Key& key) {
     return engine_.key_mover().is_usable(key, KeyMover::Caller::client);

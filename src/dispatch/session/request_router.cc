@@ -10,6 +10,7 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/messages/outbox.h"
+#include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/peer_requests.h"
@@ -203,7 +204,7 @@ void RequestRouter::send_filled_batches() {
 bool RequestRouter::can_read_locally(const Request& request) const {
   const CommandSpec& spec = *request.spec;
   if (spec.may_write() || spec.quorums != nullptr || !request.quorums.empty() ||
-      spec.has(command_flag::kNoMandatoryKeys) || spec.on_coordinator) {
+      spec.has(command_flag::kNoMandatoryKeys) || spec.on_coordinator || follows_links(request)) {
     return false;
   }
   if (pipeline_ != nullptr && pipeline_->must_precede(request)) return false;
@@ -290,7 +291,8 @@ void RequestRouter::run_alone(const Request& request, std::shared_ptr<ReplySink>
     const bool has_receipt = engine_.cluster().view().has_recovery();
     return send_separately(session_, request, std::move(sink), has_receipt ? wanted : none);
   }
-  if (engine_.clustered() && SplitRequest::divides(request)) {
+  const bool is_linked_part = request.keys.size() == 1 && follows_links(request);
+  if (engine_.clustered() && SplitRequest::divides(request) && !is_linked_part) {
     return run_divisible(request, std::move(sink));
   }
   if (access_of(request) == coordinator::Access::change) client_.written.note_everywhere();

@@ -9,6 +9,7 @@
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/sort_script.h"
 #include "quorate/dispatch/scripts/command_times.h"
@@ -451,7 +452,10 @@ void ScriptRun::call(lua_State* lua) {
   } else {
     run_call(request);
     call_reply_ = reply_.view();
-    if (state_ == State::awaits_reply && !may_suspend) {
+    if (lacks_links(request, call_reply_) && may_suspend) {
+      uses_undeclared_ = true;
+      wait_for_call(request);
+    } else if (state_ == State::awaits_reply && !may_suspend) {
       state_ = State::runnable;
       return push_call_error(lua, kCannotWait);
     }

@@ -13,6 +13,7 @@
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/sort_script.h"
@@ -47,6 +48,23 @@ constexpr int64_t kRequestArgumentsMax = int64_t{1} << 23;
 template <class Buffer>
 size_t resident_bytes(const Buffer& buffer) {
   return buffer.empty() ? buffer.capacity() : buffer.size();
+}
+
+// On a lone node, the command becomes a transaction unless it finds all its keys on this shard.
+Dispatch run_with_links(Session& session, const Request& request) {
+  if (session.replies().has_pending()) return Dispatch::stop;
+  ShardEngine& engine = session.engine();
+  if (engine.coordinator().ready(request.keys) &&
+      !(request.spec->transfers_value && transfers_large_value(engine, request))) {
+    OutputBuffer& out = session.replies().tail();
+    const size_t begin = out.size();
+    session.run_here(request, out);
+    if (out.size() < begin || !lacks_links(request, out.view().substr(begin))) [[likely]]
+      return Dispatch::go_on;
+    out.truncate(begin);
+  }
+  session.router().run_over_shards(request);
+  return Dispatch::go_on;
 }
 
 }  // namespace
@@ -418,8 +436,9 @@ Dispatch Session::run_admitted(const Request& request) {
     run_here(request, replies_.tail());
     return Dispatch::go_on;
   }
-  if (engine_.coordinator().ready(request.keys) &&
-      !(request.spec->transfers_value && transfers_large_value(engine_, request))) [[likely]] {
+  if (request.spec->transfers_value || follows_links(request)) [[unlikely]]
+    return run_with_links(*this, request);
+  if (engine_.coordinator().ready(request.keys)) [[likely]] {
     run_here(request, replies_.tail());
     return Dispatch::go_on;
   }

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/coordinator/locks/slot_lock.h"
+#include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/runtime/assert.h"
@@ -48,12 +49,15 @@ DistributedTransaction::DistributedTransaction(ShardEngine& origin, Request requ
 
 Async<bool> DistributedTransaction::run() {
   Attempt attempt = Attempt::again;
-  if (origin_.clustered() && !any_keys_ && sink_->budget() == nullptr) {
+  // Only a two-phase commit can undo the other parts when one lacks its links.
+  const bool has_links = follows_links(request());
+  if (has_links && origin_.clustered() && !is_divisible()) any_keys_ = true;
+  if (origin_.clustered() && !any_keys_ && !has_links && sink_->budget() == nullptr) {
     Async<Attempt> trying = try_with_others();
     attempt = co_await trying;
     if (attempt == Attempt::again) follow_swapdb();
   }
-  if (attempt == Attempt::again && is_divisible() && request().spec->may_write()) {
+  if (attempt == Attempt::again && is_divisible() && request().spec->may_write() && !has_links) {
     Async<Attempt> trying = try_in_one_step();
     attempt = co_await trying;
   }
@@ -85,6 +89,7 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_on_lone_node(
   using Stay = coordinator::SlotLockTable::Stay;
   const CommandSpec& spec = *request().spec;
   const Stay stay = spec.transfers_value ? Stay::extended : Stay::brief;
+  if (request().keys.size() > 1 && follows_links(request())) any_keys_ = true;
   LockedCommands::HeldLocks locks{.any_keys = any_keys_};
   locks.slots = any_keys_ ? std::make_shared<SlotLock>(origin_.coordinator())
                           : std::make_shared<SlotLock>(origin_.coordinator(), request().keys, stay);
@@ -111,6 +116,7 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_on_lone_node(
   }
 
   const bool has_changed = locks.slots->end(any_keys_ && spec.code != CommandCode::swapdb);
+  if (lacks_links(request(), text) && !std::exchange(any_keys_, true)) co_return Attempt::again;
   if (has_changed) {
     Async<bool> committing = origin_.await_commit();
     co_await committing;
@@ -143,6 +149,7 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() 
   const bool has_failed = is_divisible() && text.starts_with('-') && !transaction->was_refused();
   Async<Outcome> ending = has_failed ? transaction->abort() : transaction->end();
   const Outcome outcome = co_await ending;
+  if (lacks_links(request(), text) && !std::exchange(any_keys_, true)) co_return Attempt::again;
 
   const bool only_reads = is_divisible() && !request().spec->may_write();
   const bool did_nothing = only_reads ? outcome != Outcome::done : outcome == Outcome::refused;

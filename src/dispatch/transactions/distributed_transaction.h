@@ -54,7 +54,7 @@ class DistributedTransaction {
 
   ShardEngine& origin_;
   const std::shared_ptr<ReplySink> sink_;
-  const bool any_keys_;
+  bool any_keys_;                // It is also set when a command turns out to need linked keys.
   const RunPerKey run_per_key_;  // null unless it began with start_divisible()
   RequestCopies request_;
   cluster::DatabaseMap databases_;  // the mapping under which the request's keys were computed

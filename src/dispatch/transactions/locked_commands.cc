@@ -11,6 +11,7 @@
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/assert.h"
 
@@ -50,6 +51,40 @@ Request derived_request(const ShardEngine& engine, const Request& parent, Args a
   request.keys = keys;
   request.db = keys[0].db;
   return request;
+}
+
+// A step of a command that follows links (linked_keys.h), and the part of the command that it
+// serves.
+struct LinkStep {
+  size_t part = 0;
+  RemoteKeys::Words words;
+};
+
+std::vector<LinkStep> first_steps(const Request& command) {
+  const size_t parts = SplitRequest::divides(command) ? command.keys.size() : 1;
+  const size_t words = (command.args.size() - 1) / parts;
+  std::vector<LinkStep> steps;
+  for (size_t part = 0; part < parts; ++part) {
+    const Args own = command.args.subspan(1 + part * words, words);
+    steps.push_back({part, {std::string(command.spec->name)}});
+    steps.back().words.insert(steps.back().words.end(), own.begin(), own.end());
+  }
+  return steps;
+}
+
+// Appends to `text` and `next` what a step has replied. Returns false if it has failed.
+bool read_step(std::string_view reply, size_t part, std::string& text,
+               std::vector<LinkStep>& next) {
+  ReplyReader in(reply);
+  in.number('*');
+  text += in.bulk();
+  while (!in.rest().empty()) {
+    RemoteKeys::Words words;
+    for (uint64_t left = in.number('*'); left > 0 && in.ok(); --left) words.emplace_back(in.bulk());
+    if (words.size() < 2) return false;
+    next.push_back({part, std::move(words)});
+  }
+  return in.ok();
 }
 
 bool is_well_formed_pop(const Request& command) {
@@ -110,6 +145,11 @@ Async<bool> LockedCommands::run_in_order(PendingReplies& replies) {
       replies.all()[i] = co_await running;
       continue;
     }
+    if (any_keys_ && !command.keys.empty() && follows_links(command)) {
+      Reply stepping = run_steps(command);
+      replies.all()[i] = co_await stepping;
+      continue;
+    }
     const bool has_remote_keys = spec.transfers_value || !has_one_target(command);
     if (!has_remote_keys || SplitRequest::divides(command)) {
       add(command, replies.sink(i));
@@ -117,7 +157,8 @@ Async<bool> LockedCommands::run_in_order(PendingReplies& replies) {
     }
     send_batches();
     if (!spec.pops_first) {
-      Async<bool> running = run_with_remote_keys(i, replies);
+      Async<bool> running = any_keys_ && spec.transfers_value ? transfer_with_links(i, replies)
+                                                              : run_with_remote_keys(i, replies);
       co_await running;
       set_prepares(true);
     } else if (is_well_formed_pop(command)) {
@@ -257,6 +298,58 @@ Async<bool> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& r
       slot_lock_->keep_keys();
     from = remote_keys.next_part();
   }
+}
+
+Async<bool> LockedCommands::transfer_with_links(size_t index, PendingReplies& replies) {
+  Async<bool> trying = run_with_remote_keys(index, replies);
+  co_await trying;
+  Async<bool> receiving = send_and_receive(replies);
+  co_await receiving;
+  std::string& reply = replies.all()[index];
+  if (!lacks_links(commands_[index], reply)) co_return true;
+  set_prepares(true);
+  Reply stepping = run_steps(commands_[index]);
+  reply = co_await stepping;
+  if (!reply.empty()) co_return false;
+  Async<bool> repeating = run_with_remote_keys(index, replies);
+  co_return co_await repeating;
+}
+
+// Runs a command that follows links. The steps that one round returns are sent together as the
+// next.
+LockedCommands::Reply LockedCommands::run_steps(const Request& command) {
+  if (origin_.placement().is_changing()) {
+    Async<runtime::Status> completing = origin_.placement().complete_move();
+    const runtime::Status status = co_await completing;
+    if (!status) co_return "-" + status.error().message + "\r\n";
+  }
+  const bool writes = command.spec->may_write();
+  std::vector<LinkStep> steps = first_steps(command);
+  std::vector<std::string> parts(steps.size());
+  for (bool is_first = true; !steps.empty(); is_first = false) {
+    const std::vector<LinkStep> sent = std::exchange(steps, {});
+    PendingReplies results(sent.size());
+    for (size_t i = 0; i < sent.size(); ++i) {
+      std::vector<std::string_view> args(1, writes ? "dyn.link" : "dyn.link_ro");
+      args.insert(args.end(), sent[i].words.begin(), sent[i].words.end());
+      const object::Key key = origin_.placement().key(args[2], command.db);
+      Request request = derived_request(origin_, command, args, {&key, 1});
+      if (!is_first || !command.spec->has(command_flag::kDenyOom)) request.may_exceed_memory = true;
+      add_to(target_of(key), request, results.sink(i));
+    }
+    Async<bool> receiving = send_and_receive(results);
+    co_await receiving;
+    for (size_t i = 0; i < sent.size(); ++i) {
+      const std::string& result = results.all()[i];
+      if (read_step(result, sent[i].part, parts[sent[i].part], steps)) continue;
+      const bool is_harmless = is_error(result) && (is_first || !writes);
+      parts[sent[i].part] = is_harmless ? std::string_view(result) : kUncertainTransaction;
+    }
+  }
+  if (parts.size() == 1) co_return parts[0];
+  CombinedReply combined(command.spec->combine, parts.size());
+  for (const std::string& part : parts) combined.add(part);
+  co_return std::move(combined).finish();
 }
 
 // Each position of a repeated key gets a copy of its own, so without a limit a short command could

@@ -72,6 +72,8 @@ class LockedCommands {
   void apply_swapdb(const DatabaseMove& move);
   Reply pop_from_first_key(const Request& command);
   runtime::Async<bool> run_with_remote_keys(size_t index, PendingReplies& replies);
+  runtime::Async<bool> transfer_with_links(size_t index, PendingReplies& replies);
+  Reply run_steps(const Request& command);
   runtime::Async<bool> fetch(const Request& command, RemoteKeys& remote_keys);
   Reply run_follow_ups(const Request& command, const RemoteKeys& remote_keys, std::string reply);
   void set_prepares(bool on);

@@ -58,6 +58,7 @@ constexpr NamedBit kAclCategoryNames[] = {
     {acl_category::kCuckoo, "cuckoo"},
     {acl_category::kTopK, "topk"},
     {acl_category::kTDigest, "tdigest"},
+    {acl_category::kTimeSeries, "timeseries"},
 };
 
 constexpr NamedBit kKeyFlagNames[] = {

@@ -18,6 +18,7 @@ const std::vector<Directive>& directives() {
   static const std::vector<Directive> table = [] {
     std::vector<Directive> all;
     add_typed_directives(all);
+    add_series_directives(all);
     add_tls_directives(all);
     add_replication_directives(all);
     add_cluster_directives(all);

@@ -85,6 +85,7 @@ void add_typed_directives(std::vector<Directive>& table);
 void add_tls_directives(std::vector<Directive>& table);
 void add_replication_directives(std::vector<Directive>& table);
 void add_cluster_directives(std::vector<Directive>& table);
+void add_series_directives(std::vector<Directive>& table);
 void add_region_directives(std::vector<Directive>& table);
 void add_ignored_directives(std::vector<Directive>& table);
 

@@ -108,6 +108,13 @@ redis::EngineSettings engine_settings(const Config& config) {
   settings.siblings_max = config.siblings_max;
   settings.stream_node_entries_max = config.stream_node_max_entries;
   settings.stream_node_bytes_max = config.stream_node_max_bytes;
+  settings.ts_retention_ms = config.ts_retention_ms;
+  settings.ts_chunk_bytes = config.ts_chunk_bytes;
+  settings.ts_ignored_time_ms = config.ts_ignored_time_ms;
+  settings.ts_ignored_difference = config.ts_ignored_difference;
+  settings.ts_duplicate_policy = config.ts_duplicate_policy;
+  settings.ts_encoding = config.ts_encoding;
+  settings.ts_compaction_policy = config.ts_compaction_policy;
   settings.stream_idmp_duration_s = config.stream_idmp_duration_s;
   settings.stream_idmp_records_max = config.stream_idmp_maxsize;
   settings.slow_command_us = config.slowlog_log_slower_than_us;

@@ -112,7 +112,8 @@ void vadd_command(CommandContext& context) {
 }
 
 void vrem_command(CommandContext& context) {
-  if (auto set = open_as<VectorSetRef>(context)) context.reply.boolean(set->remove(context.args[2]));
+  if (auto set = open_as<VectorSetRef>(context))
+    context.reply.boolean(set->remove(context.args[2]));
 }
 
 void vsetattr_command(CommandContext& context) {

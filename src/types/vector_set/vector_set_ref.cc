@@ -53,7 +53,8 @@ VectorElement VectorSetRef::decode(std::string_view name, std::string_view store
     zeros_.resize(shape_.vector_bytes());
     return {name, {zeros_}, attributes};
   }
-  return {name, {stored.substr(sizeof head, own.vector_bytes()), head.norm, head.scale}, attributes};
+  return {
+      name, {stored.substr(sizeof head, own.vector_bytes()), head.norm, head.scale}, attributes};
 }
 
 std::optional<VectorElement> VectorSetRef::find(std::string_view name) {

@@ -1,0 +1,37 @@
+// A command *follows links* if it may need keys whose names are stored in its own keys, as TS.ADD
+// needs the destinations of compaction rules (docs/internals/execution.md, "Linked keys").
+//
+// Such a command is routed by the keys that it names. If it then needs a key that it cannot use on
+// that shard, it changes nothing and replies with kLacksLinks. It runs again in a transaction that
+// may use any keys, as a chain of *steps*. A step is the request
+//
+//   DYN.LINK verb key argument…
+//
+// or DYN.LINK_RO for a read. The first step has the words of the command. A step replies with an
+// array: its part of the client's reply as a bulk string, and then the words of each further step.
+// Thread: any.
+#pragma once
+
+#include <string_view>
+
+#include "quorate/dispatch/engine/request.h"
+
+namespace quorate::redis {
+
+inline constexpr std::string_view kLacksLinks =
+    "-TRYAGAIN the command needs linked keys that it cannot lock here\r\n";
+
+inline bool follows_links(const Request& request) {
+  return request.spec->follows_links != nullptr && request.spec->follows_links(request.args);
+}
+
+// RENAME follows links only if its key has some. Its steps precede it, and have no reply.
+inline bool may_lack_links(const Request& request) {
+  return request.spec->follows_links != nullptr || request.spec->transfers_value;
+}
+
+inline bool lacks_links(const Request& request, std::string_view reply) {
+  return may_lack_links(request) && reply == kLacksLinks;
+}
+
+}  // namespace quorate::redis

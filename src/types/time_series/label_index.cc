@@ -1,0 +1,131 @@
+#include "types/time_series/label_index.h"
+
+#include <algorithm>
+
+#include "quorate/dispatch/engine/key_walk.h"
+
+namespace quorate::redis {
+
+LabelIndex& LabelIndex::of(ShardEngine& engine) {
+  if (engine.label_index() == nullptr) engine.label_index() = std::make_shared<LabelIndex>(engine);
+  return *engine.label_index();
+}
+
+LabelIndex::LabelIndex(ShardEngine& engine) : engine_(engine), store_(engine.store()) {
+  store_.subscribe(storage::StoreEvent::write, *this);
+}
+
+LabelIndex::~LabelIndex() { store_.unsubscribe(storage::StoreEvent::write, *this); }
+
+object::Key LabelIndex::key_of(uint16_t db, const Id& id) const {
+  return object::Key::in_slot(id.first, id.second, db, engine_.hash_seed());
+}
+
+void LabelIndex::will_write(storage::RecordType type, const object::Key& key,
+                            std::string_view element) {
+  if (type == storage::RecordType::flush) databases_.erase(key.db);
+  const bool is_root = element == series::SeriesRef::kLabelsId.substr(0, 1);
+  const bool matters = element.empty() || is_root || element == series::SeriesRef::kLabelsId;
+  if (matters && storage::writes_key(type)) undone(key);
+}
+
+void LabelIndex::undone(const object::Key& key) {
+  if (!databases_.contains(key.db)) return;
+  written_.emplace_back(key.db, Id(key.slot, key.name));
+  if (written_.size() > 1) return;
+  engine_.loop().post([index = weak_from_this()] {
+    if (const auto self = index.lock()) self->read_written();
+  });
+}
+
+void LabelIndex::read_written() {
+  for (const auto& [db, id] : std::exchange(written_, {})) {
+    const auto found = databases_.find(db);
+    if (found == databases_.end()) continue;
+    if (store_.needs_load(key_of(db, id))) {
+      found->second->unread.insert(id);
+    } else {
+      refresh(db, *found->second, id);
+    }
+  }
+}
+
+// It does not expire the key, because an expired key may still be prolonged by another replica.
+void LabelIndex::refresh(uint16_t db, Database& database, const Id& id) {
+  database.unread.erase(id);
+  if (const auto old = database.labels.find(id); old != database.labels.end()) {
+    for (const auto& label : old->second) {
+      std::set<const Id*>& keys = database.keys[label];
+      keys.erase(&old->first);
+      if (keys.empty()) database.keys.erase(label);
+    }
+    database.labels.erase(old);
+  }
+  const object::Key key = key_of(db, id);
+  const coordinator::KeyRef ref{key, store_.find(key), true};
+  if (!storage::is_visible(ref.entry) || ref.type() != series::SeriesRef::kType) return;
+  series::Labels labels = series::SeriesRef(engine_.coordinator().keys(), ref).labels();
+  if (labels.empty()) return;
+  const auto& [kept, its_labels] = *database.labels.emplace(id, std::move(labels)).first;
+  for (const auto& label : its_labels) database.keys[label].insert(&kept);
+}
+
+std::optional<series::SeriesRef> LabelIndex::open(uint16_t db, const Id& id) {
+  coordinator::KeySpace& space = engine_.coordinator().keys();
+  const coordinator::KeyRef key = space.open(key_of(db, id));
+  if (!key.exists || key.type() != series::SeriesRef::kType) return std::nullopt;
+  return std::optional<series::SeriesRef>(std::in_place, space, key);
+}
+
+runtime::Async<runtime::Status> LabelIndex::load(uint16_t db, Id id) {
+  constexpr uint64_t kLongTurnUs = 2000;
+  if (engine_.loop().turn_us() > kLongTurnUs) {
+    runtime::Async<bool> others = runtime::yield(engine_.loop());
+    co_await others;
+  }
+  const object::Key key = key_of(db, id);
+  if (!store_.needs_load(key)) co_return runtime::Status();
+  const runtime::Future<runtime::Status> loaded(engine_.loop());
+  store_.load(key, loaded.setter());
+  runtime::Status status = co_await loaded;
+  if (!status) co_return status;
+  co_return store_.load_blocking(key);  // The key may have become cold again.
+}
+
+runtime::Async<runtime::Result<std::vector<LabelIndex::Id>>> LabelIndex::find(uint16_t db,
+                                                                              series::Labels any) {
+  if (!databases_.contains(db)) databases_[db] = std::make_shared<Database>();
+  const std::shared_ptr<Database> database = databases_[db];  // A flush may drop it.
+  if (!database->is_walked) {
+    const auto note = [&unread = database->unread](Position position, std::string_view name,
+                                                   storage::ElementType type) {
+      if (type == series::SeriesRef::kType) unread.emplace(slot_of(position), name);
+    };
+    KeyWalk walk(engine_, {.db = db}, note);
+    runtime::Async<runtime::Result<Position>> walking = walk.run();
+    const runtime::Result<Position> reached = co_await walking;
+    if (!reached) co_return std::unexpected(reached.error());
+    database->is_walked = true;
+  }
+  read_written();
+  while (!database->unread.empty()) {
+    const Id id = *database->unread.begin();
+    runtime::Async<runtime::Status> loading = load(db, id);
+    const runtime::Status status = co_await loading;
+    if (!status) co_return std::unexpected(status.error());
+    refresh(db, *database, id);
+  }
+  std::ranges::sort(any);
+  any.erase(std::unique(any.begin(), any.end()), any.end());
+  std::vector<Id> ids;
+  for (const auto& label : any) {
+    const auto found = database->keys.find(label);
+    if (found == database->keys.end()) continue;
+    for (const Id* const id : found->second) ids.push_back(*id);
+  }
+  std::ranges::sort(ids);
+  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
+  co_return ids;
+}
+
+}  // namespace quorate::redis

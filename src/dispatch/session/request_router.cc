@@ -14,6 +14,7 @@
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/peer_requests.h"
+#include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/session/session.h"
 #include "quorate/dispatch/session/session_table.h"
@@ -98,6 +99,49 @@ void RequestRouter::run_over_shards(const Request& request, bool any_keys) {
     place = std::make_shared<WatchedVersions>(client_, request, std::move(place));
   }
   DistributedTransaction::start(engine_, request, std::move(place), any_keys);
+}
+
+Dispatch RequestRouter::run_on_lone_node(const Request& request) {
+  const CommandSpec& spec = *request.spec;
+  if (replies_.has_pending() && must_wait(request)) return Dispatch::stop;
+  if (spec.restores && session_.restores().applies_to(request)) [[unlikely]]
+    return session_.restores().run(request);
+  if (spec.has(command_flag::kNoMandatoryKeys)) [[unlikely]] {
+    // A script moves to the owner of its keys by itself (script_commands.cc).
+    if (replies_.has_pending()) return Dispatch::stop;
+    session_.run_here(request, replies_.tail());
+    return Dispatch::go_on;
+  }
+  if (spec.transfers_value || follows_links(request)) [[unlikely]]
+    return run_with_links(request);
+  if (engine_.coordinator().ready(request.keys)) [[likely]] {
+    session_.run_here(request, replies_.tail());
+    return Dispatch::go_on;
+  }
+  if (request.keys.size() == 1 && !spec.on_connection_shard) {
+    send_to_shard(request, engine_.coordinator().shard_of(request.keys[0].slot));
+    return Dispatch::go_on;
+  }
+  if (replies_.has_pending()) return Dispatch::stop;
+  run_over_shards(request);
+  return Dispatch::go_on;
+}
+
+// The command becomes a transaction unless it finds all its keys on this shard. A batch would not
+// do, because the next batch for the same shard could overtake a request that it refuses.
+Dispatch RequestRouter::run_with_links(const Request& request) {
+  if (replies_.has_pending()) return Dispatch::stop;
+  if (engine_.coordinator().ready(request.keys) &&
+      !(request.spec->transfers_value && transfers_large_value(engine_, request))) {
+    OutputBuffer& out = replies_.tail();
+    const size_t begin = out.size();
+    session_.run_here(request, out);
+    if (out.size() < begin || !lacks_links(request, out.view().substr(begin))) [[likely]]
+      return Dispatch::go_on;
+    out.truncate(begin);
+  }
+  run_over_shards(request);
+  return Dispatch::go_on;
 }
 
 // The receiving shard keeps the order of requests. A request that waits for this shard's own disk

@@ -7,6 +7,22 @@
 
 namespace quorate::redis {
 
+const char* load_call_keys(ShardEngine& engine, const CommandSpec& spec, Args args,
+                           uint16_t shown_db, std::vector<object::Key>& keys) {
+  const uint16_t db = engine.databases().stored(shown_db);
+  keys.clear();
+  // There are no keys if the arguments are malformed. The handler replies with that error.
+  KeyIndexes indexes;
+  (void)keys_of(spec, args, indexes);
+  for (size_t i = 0; i < indexes.size(); ++i) {
+    const object::Key key = engine.key_at(spec, args, indexes, i, db);
+    const bool here = !engine.clustered() && engine.store().shape().owns(key.slot);
+    if (here && !engine.store().load_blocking(key)) return "ERR a key could not be read from disk";
+    keys.push_back(key);
+  }
+  return nullptr;
+}
+
 const char* push_permission(ShardEngine& engine, const Request& script,
                             std::vector<std::string_view>& args, lua_State* lua) {
   const CommandSpec* const spec = engine.commands().find_for_client(args, args[0]);

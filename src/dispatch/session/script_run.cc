@@ -431,7 +431,8 @@ void ScriptRun::call(lua_State* lua) {
     return push_call_error(lua, why);
   const std::string denial = denial_in_script(engine_, request_.restricted_as, *spec, args_);
   if (!denial.empty()) return push_call_error(lua, denial);
-  if (const char* const why = load_keys(*spec)) return push_call_error(lua, why);
+  if (const char* const why = load_call_keys(engine_, *spec, args_, db_, call_keys_))
+    return push_call_error(lua, why);
   const auto available = [this](const object::Key& key) { return is_available(key); };
   std::ranges::for_each(call_keys_, [this](const object::Key& key) { note_reach(key); });
   const bool may_suspend = may_wait() || speculation_ != nullptr;
@@ -486,23 +487,6 @@ void ScriptRun::wait_for_call(const Request& call) {
 const char* ScriptRun::check_permission(lua_State* lua) {
   if (const char* const why = read_call_arguments(*lua_, lua, args_)) return why;
   return push_permission(engine_, request_, args_, lua);
-}
-
-// Finds the call's keys. A lone node loads those of this shard into memory. Returns an error, or
-// null.
-const char* ScriptRun::load_keys(const CommandSpec& spec) {
-  const uint16_t db = engine_.databases().stored(db_);
-  call_keys_.clear();
-  // There are no keys if the arguments are malformed. The handler replies with that error.
-  KeyIndexes indexes;
-  (void)keys_of(spec, args_, indexes);
-  for (size_t i = 0; i < indexes.size(); ++i) {
-    const object::Key key = engine_.key_at(spec, args_, indexes, i, db);
-    const bool here = !engine_.clustered() && engine_.store().shape().owns(key.slot);
-    if (here && !engine_.store().load_blocking(key)) return "ERR a key could not be read from disk";
-    call_keys_.push_back(key);
-  }
-  return nullptr;
 }
 
 bool ScriptRun::is_declared(const object::Key& key) const {

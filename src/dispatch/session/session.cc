@@ -13,7 +13,6 @@
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/command_runner.h"
-#include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/sort_script.h"
@@ -48,23 +47,6 @@ constexpr int64_t kRequestArgumentsMax = int64_t{1} << 23;
 template <class Buffer>
 size_t resident_bytes(const Buffer& buffer) {
   return buffer.empty() ? buffer.capacity() : buffer.size();
-}
-
-// On a lone node, the command becomes a transaction unless it finds all its keys on this shard.
-Dispatch run_with_links(Session& session, const Request& request) {
-  if (session.replies().has_pending()) return Dispatch::stop;
-  ShardEngine& engine = session.engine();
-  if (engine.coordinator().ready(request.keys) &&
-      !(request.spec->transfers_value && transfers_large_value(engine, request))) {
-    OutputBuffer& out = session.replies().tail();
-    const size_t begin = out.size();
-    session.run_here(request, out);
-    if (out.size() < begin || !lacks_links(request, out.view().substr(begin))) [[likely]]
-      return Dispatch::go_on;
-    out.truncate(begin);
-  }
-  session.router().run_over_shards(request);
-  return Dispatch::go_on;
 }
 
 }  // namespace
@@ -427,29 +409,7 @@ Dispatch Session::run_admitted(const Request& request) {
   }
   if (engine_.clustered()) [[unlikely]]
     return router_.run_in_cluster(request);
-  if (replies_.has_pending() && router_.must_wait(request)) return Dispatch::stop;
-  if (request.spec->restores && restores_.applies_to(request)) [[unlikely]]
-    return restores_.run(request);
-  if (request.spec->has(command_flag::kNoMandatoryKeys)) [[unlikely]] {
-    // A script moves to the owner of its keys by itself (script_commands.cc).
-    if (replies_.has_pending()) return Dispatch::stop;
-    run_here(request, replies_.tail());
-    return Dispatch::go_on;
-  }
-  if (request.spec->transfers_value || follows_links(request)) [[unlikely]]
-    return run_with_links(*this, request);
-  if (engine_.coordinator().ready(request.keys)) [[likely]] {
-    run_here(request, replies_.tail());
-    return Dispatch::go_on;
-  }
-  if (request.keys.size() == 1 && !request.spec->on_connection_shard) {
-    const unsigned shard = engine_.coordinator().shard_of(request.keys[0].slot);
-    router_.send_to_shard(request, shard);
-    return Dispatch::go_on;
-  }
-  if (replies_.has_pending()) return Dispatch::stop;
-  router_.run_over_shards(request);
-  return Dispatch::go_on;
+  return router_.run_on_lone_node(request);
 }
 
 bool Session::check(const Request& request, OutputBuffer& out) {

@@ -68,12 +68,36 @@ std::string policy_name(MaxmemoryPolicy policy) {
   return "noeviction";
 }
 
+namespace {
+
+void copy_type_settings(const Config& config, redis::EngineSettings& settings) {
+  settings.search_default_dialect = config.search_default_dialect;
+  settings.search_timeout_ms = config.search_timeout_ms;
+  settings.search_results_max = config.search_results_max;
+  settings.search_expansions_max = config.search_expansions_max;
+  settings.search_prefix_min = config.search_prefix_min;
+  settings.stream_node_entries_max = config.stream_node_max_entries;
+  settings.stream_node_bytes_max = config.stream_node_max_bytes;
+  settings.stream_idmp_duration_s = config.stream_idmp_duration_s;
+  settings.stream_idmp_records_max = config.stream_idmp_maxsize;
+  settings.ts_retention_ms = config.ts_retention_ms;
+  settings.ts_chunk_bytes = config.ts_chunk_bytes;
+  settings.ts_ignored_time_ms = config.ts_ignored_time_ms;
+  settings.ts_ignored_difference = config.ts_ignored_difference;
+  settings.ts_duplicate_policy = config.ts_duplicate_policy;
+  settings.ts_encoding = config.ts_encoding;
+  settings.ts_compaction_policy = config.ts_compaction_policy;
+}
+
+}  // namespace
+
 redis::EngineSettings engine_settings(const Config& config) {
   const auto limit_of = [&config](ClientClass of) {
     const OutputBufferLimit& limit = config.client_output_buffer_limits[static_cast<size_t>(of)];
     return redis::OutputLimit{limit.hard_bytes, limit.soft_bytes, limit.soft_s};
   };
   redis::EngineSettings settings;
+  copy_type_settings(config, settings);
   settings.password = config.requirepass;
   settings.certificate_file = config.tls.cert_file;
   settings.all_channels = config.acl_all_channels;
@@ -98,25 +122,9 @@ redis::EngineSettings engine_settings(const Config& config) {
   settings.replica_output = limit_of(ClientClass::replica);
   settings.replication_backlog_bytes = config.repl_backlog_bytes;
   settings.busy_reply_threshold_ms = config.busy_reply_threshold_ms;
-  settings.search_default_dialect = config.search_default_dialect;
-  settings.search_timeout_ms = config.search_timeout_ms;
-  settings.search_results_max = config.search_results_max;
-  settings.search_expansions_max = config.search_expansions_max;
-  settings.search_prefix_min = config.search_prefix_min;
   settings.key_event_classes = config.notify_keyspace_events;
   settings.tracked_keys_max = config.tracking_table_max_keys;
   settings.siblings_max = config.siblings_max;
-  settings.stream_node_entries_max = config.stream_node_max_entries;
-  settings.stream_node_bytes_max = config.stream_node_max_bytes;
-  settings.ts_retention_ms = config.ts_retention_ms;
-  settings.ts_chunk_bytes = config.ts_chunk_bytes;
-  settings.ts_ignored_time_ms = config.ts_ignored_time_ms;
-  settings.ts_ignored_difference = config.ts_ignored_difference;
-  settings.ts_duplicate_policy = config.ts_duplicate_policy;
-  settings.ts_encoding = config.ts_encoding;
-  settings.ts_compaction_policy = config.ts_compaction_policy;
-  settings.stream_idmp_duration_s = config.stream_idmp_duration_s;
-  settings.stream_idmp_records_max = config.stream_idmp_maxsize;
   settings.slow_command_us = config.slowlog_log_slower_than_us;
   settings.slow_commands_max = config.slowlog_max_len;
   settings.logged_arguments_max = config.slowlog_entry_max_argc;

@@ -376,6 +376,8 @@ bool asks_for_latest(Args args) {
 }
 
 constexpr Bits kReads = command_flag::kReadonly, kChanges = command_flag::kWrite;
+// An earlier write of the connection may reach the series through a rule.
+constexpr Bits kReadsSamples = kReads | command_flag::kHandsOnWork;
 constexpr Bits kGrows = kChanges | command_flag::kDenyOom;
 constexpr Bits kIsStep =
     command_flag::kNoScript | command_flag::kSkipSlowlog | command_flag::kInternal;
@@ -432,14 +434,14 @@ constexpr CommandSpec kSeriesCommands[] = {
                 "source:key destination:key", "1.0.0", "O(R) for R rules",
                 "Ends a compaction rule, and keeps what it has written.",
                 {.categories = kWriters | kFast, .follows_links = always}),
-    CommandSpec("ts.get", -2, kReads, kKeyExamined, &with_links<ts_get_step>, "key LATEST?",
+    CommandSpec("ts.get", -2, kReadsSamples, kKeyExamined, &with_links<ts_get_step>, "key LATEST?",
                 "1.0.0", "O(log N)", "Reads the newest sample of a time series.",
                 {.categories = kReaders | kFast, .follows_links = asks_for_latest}),
     CommandSpec("ts.incrby", -3, kGrows, kSeriesChanged, &with_links<ts_incrby_step<1>>,
                 kIncrementSyntax, "1.0.0", kPerSample,
                 "Writes a sample whose value is the newest one plus an amount.",
                 {.categories = kWriters, .follows_links = always}),
-    CommandSpec("ts.info", -2, kReads, kKeyExamined, &with_links<ts_info_step>, "key DEBUG?",
+    CommandSpec("ts.info", -2, kReadsSamples, kKeyExamined, &with_links<ts_info_step>, "key DEBUG?",
                 "1.0.0", "O(C) for C chunks",
                 "Describes the size, settings, labels and rules of a time series.",
                 {.categories = kReaders | kFast, .follows_links = always}),
@@ -450,11 +452,11 @@ constexpr CommandSpec kSeriesCommands[] = {
                  .per_key = "ts.madd",
                  .combine = Combine::array,
                  .follows_links = always}),
-    CommandSpec("ts.range", -4, kReads, kKeyExamined,
+    CommandSpec("ts.range", -4, kReadsSamples, kKeyExamined,
                 &with_links<ts_range_step<Direction::forward>>, kRangeSyntax, "1.0.0", kOverRange,
                 "Reads or aggregates the samples of a time range, oldest first.",
                 {.categories = kReaders, .follows_links = asks_for_latest}),
-    CommandSpec("ts.revrange", -4, kReads, kKeyExamined,
+    CommandSpec("ts.revrange", -4, kReadsSamples, kKeyExamined,
                 &with_links<ts_range_step<Direction::backward>>, kRangeSyntax, "1.4.0", kOverRange,
                 "Reads or aggregates the samples of a time range, newest first.",
                 {.categories = kReaders, .follows_links = asks_for_latest}),

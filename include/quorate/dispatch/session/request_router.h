@@ -43,11 +43,11 @@ class RequestRouter {
 
   // Runs or routes a request with keys. REQUIRES: ShardEngine::clustered().
   Dispatch run_in_cluster(const Request& request);
+  // The same for a node that is in no cluster.
+  Dispatch run_on_lone_node(const Request& request);
   // Sends a script that declares no key to the single coordinator, where it can use any key without
   // locks. REQUIRES: ClusterView::has_one_coordinator().
   Dispatch send_keyless_script(const Request& request);
-  // On a single node, sends a request with one key to the shard that owns the key.
-  void send_to_shard(const Request& request, unsigned shard);
   // Runs the request as a distributed transaction, and blocks the session until its reply arrives.
   // With `any_keys` it may use keys that it does not name. REQUIRES: no reply is pending.
   void run_over_shards(const Request& request, bool any_keys = false);
@@ -69,9 +69,6 @@ class RequestRouter {
 
   // Whether the unanswered requests all wait at this node for the end of a ClientPause.
   bool is_paused() const;
-  // Whether a request on a lone node must wait for earlier ones: for those that the node has routed
-  // while it was in a cluster, or for the writes that it hands on.
-  bool must_wait(const Request& request) const;
 
   // ---- for DirectRequests
   void on_committed(PendingReply& place, std::string_view reply);
@@ -102,6 +99,11 @@ class RequestRouter {
   // Creates pipeline_ if necessary. The result owns a new one until a batch does, and is null
   // otherwise.
   std::shared_ptr<Pipeline> open_pipeline();
+  // Whether a request on a lone node must wait for earlier ones: for those that the node has routed
+  // while it was in a cluster, or for the writes that it hands on.
+  bool must_wait(const Request& request) const;
+  Dispatch run_with_links(const Request& request);
+  void send_to_shard(const Request& request, unsigned shard);
   void publish_through_outbox(const Request& request, PendingReply& place);
   bool is_stalled() const;
   bool is_coordinated_here(const object::Key& key) const;

@@ -132,7 +132,6 @@ class ScriptRun final : public ScriptServer {
   runtime::Async<std::string> deferred_reply();
   runtime::Async<bool> await_slice();
 
-  const char* load_keys(const CommandSpec& spec);
   bool is_declared(const object::Key& key) const;
   bool is_available(const object::Key& key);
   bool is_available_without_lock(const object::Key& key);

@@ -81,6 +81,8 @@ compat_test(cluster_redis810_commands 3 redis810_commands_test.py --nodes 3 ${sp
 compat_test(option_names 2 option_names_test.py --threads 3)
 compat_test(cluster_option_names 3 option_names_test.py --nodes 3 ${spread})
 compat_test(cluster_arrays 3 arrays_test.py)
+compat_test(time_series 3 time_series_test.py LoneNode)
+compat_test(cluster_time_series 3 time_series_test.py Cluster Regions)
 compat_test(json 2 json_test.py --threads 3)
 compat_test(cluster_json 2 json_test.py --nodes 3)
 compat_test(sketches 2 sketches_test.py --threads 3)

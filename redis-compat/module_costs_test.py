@@ -108,6 +108,22 @@ def cuckoo_digest_top_cases(n):
     yield [top], words("TOPK.INFO k")
 
 
+def time_series_cases(n):
+    samples = words("TS.MADD", *(word for time in range(n) for word in ("k", 10 * time, time % 97)))
+    ruled = [*map(words, ("TS.CREATE k LABELS a b", "TS.CREATE sums", "TS.CREATERULE k sums AGGREGATION sum 20"))]
+    yield ruled, samples
+    yield [ruled[0]], words("TS.MADD", *(word for time in range(n, 0, -1) for word in ("k", time, 1)))
+    yield [], words("TS.CREATE k LABELS", *(word for label in range(n // 100) for word in (label, "x")))
+    for line in ("ADD k 5 1", "INCRBY k 1", "DECRBY k 1", f"DEL k 5 {5 * n}", "GET k", "INFO k", "ALTER k RETENTION 9",
+                 "RANGE k - +", "REVRANGE k - + AGGREGATION twa,std.p 5 EMPTY", "DELETERULE k sums",
+                 "MRANGE - + FILTER a=b GROUPBY a REDUCE max"):
+        yield [*ruled, samples], words("TS." + line)
+    yield [*ruled[:2], samples], ruled[2]
+    many = [("TS.ADD", f"s{i}", 1, 1, "LABELS", "a", "b", "n", i) for i in range(n // 2)]
+    for line in ("QUERYINDEX a=b", "MGET WITHLABELS FILTER a=b n!=1", "MREVRANGE - + FILTER a=b GROUPBY n REDUCE sum"):
+        yield many, words("TS." + line)
+
+
 def search_cases(n):
     create = words(f"FT.CREATE i SCHEMA t TEXT g TAG n NUMERIC SORTABLE {VECTOR}")
     keys = [("HSET", f"d{i}", "t", f"w{i} all", "g", f"g{i}", "n", i) for i in range(n // 2)]
@@ -211,6 +227,9 @@ class Costs(unittest.TestCase):
     def test_cuckoo_filters_digests_and_top_lists(self):
         self.check_growth(cuckoo_digest_top_cases)
 
+    def test_time_series(self):
+        self.check_growth(time_series_cases)
+
     def test_search(self):
         self.check_growth(search_cases)
 
@@ -221,11 +240,12 @@ class Costs(unittest.TestCase):
                 self.assertEqual(isinstance(reply, wire.ReplyError), is_beyond, str(reply)[:100])
 
     def test_no_command_is_missing(self):
-        cases = [case for cases in (json_cases, sketch_cases, cuckoo_digest_top_cases, search_cases)
+        cases = [case for cases in (json_cases, sketch_cases, cuckoo_digest_top_cases, time_series_cases, search_cases)
                  for case in cases(10)]
         sent = {case[1][0].lower() for case in (*cases, *cases_at_limits())}
         with server.Server(compat_case.binary()) as node, node.connect() as client:
-            names = {name.decode() for pattern in ("json.*", "bf.*", "cms.*", "cf.*", "tdigest.*", "topk.*", "ft.*")
+            names = {name.decode()
+                     for pattern in ("json.*", "bf.*", "cms.*", "cf.*", "tdigest.*", "topk.*", "ts.*", "ft.*")
                      for name in client.call("COMMAND", "LIST", "FILTERBY", "PATTERN", pattern)}
             missing = {name for name in names - sent - CONSTANT if "|" not in name and not name.startswith("ft._")}
             self.assertEqual({name for name in missing if "not supported" not in str(client.call(name))}, set())

@@ -100,7 +100,7 @@ class OneNode(SourceCase):
         node = self.node()
         additions = [("BF.ADD", "small", number) for number in range(20)]
         self.follow(node, [("BF.RESERVE", "small", 0.0001, 2, "NONSCALING"), *additions,
-                           ("BF.MADD", "small", "a", "b"), ("TS.ADD", "series", 1, 1)])
+                           ("BF.MADD", "small", "a", "b"), ("GRAPH.QUERY", "graph", "CREATE (a)")])
         wait_until("the unknown command is counted", lambda: self.left_out(node) > 0)
         self.assertEqual((self.left_out(node), call(node, "BF.CARD", "small")), (1, 2), node.log_tail())
 

@@ -19,8 +19,8 @@ LATER_MS = 4_000_000_000_000
 SEND_THE_WHOLE_VALUE = [
     "BF.LOADCHUNK", "BF.RESERVE", "BITOP", "CF.RESERVE", "CMS.INCRBY", "CMS.INITBYDIM", "CMS.INITBYPROB", "CMS.MERGE",
     "COPY", "GEORADIUS", "GEORADIUSBYMEMBER", "GEOSEARCHSTORE", "MOVE", "PFMERGE", "RENAME", "RENAMENX", "SDIFFSTORE",
-    "SINTERSTORE", "SORT", "SUNIONSTORE", "TDIGEST.ADD", "TDIGEST.MERGE", "TOPK.ADD", "TOPK.INCRBY", "ZDIFFSTORE",
-    "ZINTERSTORE", "ZRANGESTORE", "ZUNIONSTORE",
+    "SINTERSTORE", "SORT", "SUNIONSTORE", "TDIGEST.ADD", "TDIGEST.MERGE", "TOPK.ADD", "TOPK.INCRBY", "TS.CREATERULE",
+    "TS.DELETERULE", "ZDIFFSTORE", "ZINTERSTORE", "ZRANGESTORE", "ZUNIONSTORE",
 ]
 # These send a block for each bit that they set in a filter, which together is more than OVERHEAD_BYTES.
 SEND_SEVERAL_BLOCKS = ["BF.ADD", "BF.INSERT", "BF.MADD"]
@@ -220,6 +220,8 @@ class CommandTable(StreamCase):
                         "$CONTEXT": connection.call("DYN.GET", keys["k"])[0],
                         "$HEADER": connection.call("BF.SCANDUMP", "first filter", 0)[1]}
             commands = [[meanings.get(word, word) for word in words]]
+            if name == "TS.DELETERULE":
+                overhead(connection, ("TS.CREATERULE", keys["source"], keys["k"], "AGGREGATION", "sum", 10))
             if name == "DYN.RESTORE":  # Its key stays locked until the last piece.
                 commands.append((name, keys["new"], 0, connection.call("DUMP", "last piece"), "LAST"))
             with self.subTest(name):

@@ -66,11 +66,14 @@ CASES_BY_TYPE = {
         CF.RESERVE new 100000; CF.LOADCHUNK k 3 ab""",
     "digest": "TDIGEST.ADD k 1; TDIGEST.MERGE k 1 source; TDIGEST.RESET k; TDIGEST.CREATE new",
     "top": "TOPK.ADD k a; TOPK.INCRBY k a 2; TOPK.RESERVE new 10",
+    "time series": """
+        TS.ADD k 999999 1; TS.MADD k 999999 1 k 1500 2; TS.INCRBY k 1; TS.DECRBY k 1; TS.DEL k 1500 1600; TS.CREATE new
+        TS.ALTER k RETENTION 0 LABELS a b; TS.CREATERULE source k AGGREGATION sum 10; TS.DELETERULE source k""",
     "suggestions": "FT.SUGADD k fresh 1; FT.SUGDEL k m1",
     "vector set": "VADD k VALUES 2 1 2 fresh NOQUANT; VSETATTR k m1 {}; VREM k m1",
 }
 # Nodes send these to each other, and clients cannot.
-INTERNAL = {"DYN.EXEC", "DYN.RELOCATE", "DYN.REMOVE"}
+INTERNAL = {"DYN.COMPACT", "DYN.EXEC", "DYN.LINK", "DYN.RELOCATE", "DYN.REMOVE"}
 
 
 def name_of(words):
@@ -125,6 +128,8 @@ def large_value(kind, key, seed):
         "cuckoo": [("CF.RESERVE", key, 100_000), ("CF.INSERT", key, "ITEMS", *members)],
         "digest": [("TDIGEST.CREATE", key, "COMPRESSION", 2000), ("TDIGEST.ADD", key, *coordinates())],
         "top": [("TOPK.RESERVE", key, 10, 2000, 5, 0.9), ("TOPK.ADD", key, *noise)],
+        "time series": [("TS.CREATE", key),
+                        ("TS.MADD", *flat([key] * 2 * ELEMENTS, range(1, 99999, 7), coordinates()))],
         "suggestions": [("FT.SUGADD", key, member, 1, "PAYLOAD", text) for member, text in zip(members, noise)],
         "vector set": [("VADD", key, "VALUES", 2, 1, 2, member, "NOQUANT", "SETATTR", text)
                        for member, text in zip(members, noise)],

@@ -167,8 +167,8 @@ TEST_P(StreamApplierTest, LeavesOutWhatItDoesNotKnow) {
   begin(feed, heard);
   run({"SET", "text", "x"});
   repeat(feed, heard,
-         {{"TS.CREATE", "i\r\n"}, {"INCR", "text"}, {"INCR", "n"}, {"REPLCONF", "GETACK", "*"}});
-  EXPECT_THAT(heard.refused, HasSubstr(R"("TS.CREATE")"));
+         {{"GRAPH.QUERY", "i\r\n"}, {"INCR", "text"}, {"INCR", "n"}, {"REPLCONF", "GETACK", "*"}});
+  EXPECT_THAT(heard.refused, HasSubstr(R"("GRAPH.QUERY")"));
   EXPECT_THAT(heard.refused, HasSubstr(R"("INCR" "text")"));
   EXPECT_TRUE(heard.asked);
   EXPECT_EQ(run({"GET", "n"}), "$1\r\n1\r\n");
@@ -178,8 +178,8 @@ TEST_P(StreamApplierTest, DoesNotLeaveOutTheSameCommandAgainAfterARestart) {
   Heard heard, again;
   StreamApplier& feed = open(heard);
   begin(feed, heard);
-  repeat(feed, heard, {{"TS.ADD", "t", "1", "1"}});
-  EXPECT_THAT(heard.refused, HasSubstr("TS.ADD"));
+  repeat(feed, heard, {{"GRAPH.QUERY", "t", "1", "1"}});
+  EXPECT_THAT(heard.refused, HasSubstr("GRAPH.QUERY"));
   stop(heard);
   open(again).stop();
   ASSERT_TRUE(again.found);

@@ -157,6 +157,17 @@ const std::map<std::string_view, TypeSample> kTypeSamples = {
       no_sample_details,
       [](const std::string& key) { return std::vector<Words>{{"TOPK.LIST", key, "WITHCOUNT"}}; },
       true, Words{"TOPK.RESERVE", "5", "2000", "4", "1"}, "TOPK.QUERY"}},
+    {"TSDB-TYPE",
+     {[](const std::string& key, int i) {
+        return Words{"TS.ADD", key, std::to_string(i * i), std::to_string(i)};
+      },
+      [](const std::string& key) {
+        return std::vector<Words>{{"TS.ALTER", key, "RETENTION", "99999", "LABELS", "a", "b"}};
+      },
+      [](const std::string& key) {
+        return std::vector<Words>{{"TS.RANGE", key, "-", "+"}, Words{"DUMP", key}};
+      },
+      true}},
     {"vectorset",
      {[](const std::string& key, int i) {
         return Words{"VADD",   key, "VALUES", "2", "1", std::to_string(i), sample_element(i),
@@ -241,6 +252,8 @@ class EveryType : public testing::TestWithParam<const redis::TypeOps*> {
   static bool has_element(const RunCommand& run, const std::string& key, int i) {
     if (GetParam()->tag == storage::ElementType::t_digest)
       return run(sample().read(key).front()).contains("\n" + std::to_string(i) + "\r");
+    if (GetParam()->tag == storage::ElementType::time_series)
+      return run(sample().read(key).front()).contains("+" + std::to_string(i) + "\r");
     if (sample().probe.empty()) return run(sample().read(key).front()).contains(sample_element(i));
     return run({sample().probe, key, sample_element(i)}) == "*1\r\n:1\r\n";
   }
@@ -408,6 +421,7 @@ TEST_P(EveryType, IsImportedAndCompared) {
   if (GetParam()->tag == storage::ElementType::count_min ||
       GetParam()->tag == storage::ElementType::t_digest ||
       GetParam()->tag == storage::ElementType::top_k ||
+      GetParam()->tag == storage::ElementType::time_series ||
       GetParam()->tag == storage::ElementType::vector_set ||
       GetParam()->tag == storage::ElementType::suggestions) {
     EXPECT_NE(run_tool(redis::import_keys), "");

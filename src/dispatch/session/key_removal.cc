@@ -82,11 +82,8 @@ class KeyRemoval final : public LocalClient {
 }  // namespace
 
 void remove_listed_keys(ShardEngine& engine, KeyListing listing, KeysRemoved done) {
-  // Ordinary clients count from 1, and those of the link to a master from 2^62.
-  uint64_t client_id = uint64_t{1} << 61;
-  while (engine.sessions().contains(client_id)) ++client_id;
-  engine.sessions().open(std::make_unique<KeyRemoval>(engine, std::move(listing), std::move(done)),
-                         client_id, InternalClient::yes);
+  engine.sessions().open_internal(
+      std::make_unique<KeyRemoval>(engine, std::move(listing), std::move(done)));
 }
 
 }  // namespace quorate::redis

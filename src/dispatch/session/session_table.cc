@@ -59,6 +59,13 @@ void SessionTable::open(std::unique_ptr<runtime::Stream> stream, uint64_t client
   session->start();
 }
 
+void SessionTable::open_internal(std::unique_ptr<runtime::Stream> stream) {
+  // Ordinary clients count from 1, and those of the link to a master from 2^62.
+  uint64_t client_id = uint64_t{1} << 61;
+  while (contains(client_id)) ++client_id;
+  open(std::move(stream), client_id, InternalClient::yes);
+}
+
 void SessionTable::remove(uint64_t client_id) {
   const auto at = sessions_.find(client_id);
   const bool counted = !at->second->client().is_internal;

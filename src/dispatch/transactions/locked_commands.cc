@@ -19,6 +19,14 @@
 #include "dispatch/routing/split_request.h"
 
 namespace quorate::redis {
+
+// A step of a command that follows links (linked_keys.h), and the part of the command that it
+// serves.
+struct LinkStep {
+  size_t part = 0;
+  RemoteKeys::Words words;
+};
+
 namespace {
 
 using runtime::Async;
@@ -52,13 +60,6 @@ Request derived_request(const ShardEngine& engine, const Request& parent, Args a
   request.db = keys[0].db;
   return request;
 }
-
-// A step of a command that follows links (linked_keys.h), and the part of the command that it
-// serves.
-struct LinkStep {
-  size_t part = 0;
-  RemoteKeys::Words words;
-};
 
 std::vector<LinkStep> first_steps(const Request& command) {
   const size_t parts = SplitRequest::divides(command) ? command.keys.size() : 1;

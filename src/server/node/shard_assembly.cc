@@ -126,6 +126,7 @@ void ShardAssembly::serve_peers(coordinator::ShardCluster& cluster,
   participant_->serve(calls);
   cluster.before_handover([this] { return participant_->before_handover(); });
   make_service(regions_, engine_.services().regions, engine_, std::move(connector));
+  merged_samples_ = std::make_unique<redis::MergedSamples>(engine_);
 }
 
 // ---- views and settings
@@ -258,6 +259,7 @@ void ShardAssembly::every_second() {
   engine_.statistics().sample_rates();
   spanning_writes_->each_second();
   check_colocation();
+  if (merged_samples_ != nullptr) merged_samples_->recompute();
   // A key that other nodes filled while this one was down arrives by anti-entropy, which wakes no
   // blocked client. So all of them retry from time to time.
   constexpr unsigned kWakeEveryS = 5;

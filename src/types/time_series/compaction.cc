@@ -50,12 +50,33 @@ void then_store(SeriesRef& source, const Rule& rule, Notice notice, TimeRange er
 }
 
 void recompute(SeriesRef& source, const Rule& rule, Bucket bucket, Links& links) {
-  const Summary summary = summarize(source, times_of(bucket));
+  const Summary summary = summary_of_open(source, rule, bucket);
   if (!summary.concerns(rule.aggregator))
     return then_store(source, rule, Notice::quiet, {bucket.begin, bucket.begin}, {}, links);
   const auto next = source.first_in({bucket.end, kTimeMax}, Direction::forward);
   const Sample sample{bucket.begin, result_of(source, rule, bucket, summary, next)};
   then_store(source, rule, Notice::quiet, kNoTimes, encode_sample(sample), links);
+}
+
+// Recomputes up to `limit` closed buckets that overlap the range, and erases the empty ones between
+// them. Returns the timestamp behind the last of them if there are more.
+std::optional<uint64_t> recompute_range(SeriesRef& source, const Rule& rule, TimeRange range,
+                                        size_t limit, Links& links) {
+  const uint64_t open = rule.buckets.at(source.newest().value_or(Sample()).time).begin;
+  const uint64_t retained_from = source.retained().from;
+  Bucket bucket = rule.buckets.at(std::max({range.from, retained_from, rule.since}));
+  if (bucket.begin < retained_from && bucket.begin < open) bucket = rule.buckets.at(bucket.end);
+  for (; bucket.begin < open && bucket.begin <= range.to; --limit) {
+    if (limit == 0) return bucket.begin;
+    recompute(source, rule, bucket, links);
+    const auto sample = source.first_in({bucket.end, kTimeMax}, Direction::forward);
+    if (!sample) break;
+    const Bucket next = rule.buckets.at(sample->time);
+    const TimeRange empty{bucket.end, std::min(next.begin - 1, range.to)};
+    if (empty.from <= empty.to) then_store(source, rule, Notice::quiet, empty, {}, links);
+    bucket = next;
+  }
+  return std::nullopt;
 }
 
 // What a rule has inherited becomes wrong when one of those samples changes.
@@ -77,6 +98,11 @@ std::optional<SeriesRef> linked_series(CommandContext& context) {
   return series;
 }
 
+bool has_sample(SeriesRef& series, Sample sample) {
+  const auto old = series.first_in({sample.time, sample.time}, Direction::forward);
+  return old && std::bit_cast<uint64_t>(old->value) == std::bit_cast<uint64_t>(sample.value);
+}
+
 void store_step(CommandContext& context, Links& links) {
   const Args args = context.args;
   std::optional<SeriesRef> series = linked_series(context);
@@ -87,7 +113,7 @@ void store_step(CommandContext& context, Links& links) {
     name_event(context, "ts.del");
   }
   const std::optional<Sample> sample = decode_sample(args[6]);
-  if (!sample) return;
+  if (!sample || (args[3].empty() && has_sample(*series, *sample))) return;
   series->put(*sample, args[3].empty() ? Notice::quiet : Notice::event);
   if (!args[3].empty()) name_event(context, "ts.add:dest");
 }
@@ -213,6 +239,7 @@ void relink_step(CommandContext& context, Links& /*links*/) {
 constexpr Step kRuleSteps[] = {
     {"ts.createrule", 5, true, ts_createrule_step},
     {"ts.deleterule", 3, true, ts_deleterule_step},
+    {"dyn.compact", 4, true, dyn_compact_step},
     {"adopt", 10, true, adopt_step},
     {"attach", 9, true, attach_step},
     {"latest", 4, false, latest_step},
@@ -353,6 +380,28 @@ void ts_deleterule_step(CommandContext& context, Links& links) {
   name_event(context, "ts.deleterule:src");
   links.then({"unlink", std::string(context.args[2]), std::string(context.args[1]), "event"});
   context.reply.ok();
+}
+
+void dyn_compact_step(CommandContext& context, Links& links) {
+  constexpr size_t kBucketsAtOnce = 1024;
+  Parsed<TimeRange> range = parse_time_range(context.args[2], context.args[3]);
+  if (!range) return context.reply.error(range.error());
+  std::optional<SeriesRef> series = series_at(context.space, context.open(0));
+  if (!series || series->root().rules.empty()) return context.reply.ok();
+  if (!links.require(series->root().links())) return;
+  const std::vector<Rule>& rules = series->root().rules;
+  // A merged sample may also have closed the bucket of its predecessor.
+  const auto before =
+      series->first_in({0, std::max(range->from, uint64_t{1}) - 1}, Direction::backward);
+  if (before) range->from = before->time;
+  std::optional<uint64_t> rest;
+  for (const Rule& rule : rules) {
+    if (const auto own =
+            recompute_range(*series, rule, *range, kBucketsAtOnce / rules.size(), links))
+      rest = std::min(*own, rest.value_or(kTimeMax));
+  }
+  if (!rest) return context.reply.ok();
+  context.reply.integer(static_cast<int64_t>(*rest));
 }
 
 bool announce_new_name(CommandContext& context) {

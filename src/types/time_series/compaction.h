@@ -35,5 +35,7 @@ void erase_and_compact(SeriesRef& source, TimeRange range, Links& links);
 bool verify_links(CommandContext& context, SeriesRef& series, Links& links);
 
 StepHandler ts_createrule_step, ts_deleterule_step;
+// DYN.COMPACT (merged_samples.h). It replies with OK, or with the timestamp from which to continue.
+StepHandler dyn_compact_step;
 
 }  // namespace quorate::redis::series

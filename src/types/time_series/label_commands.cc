@@ -152,8 +152,8 @@ class ScatteredQuery : public std::enable_shared_from_this<ScatteredQuery> {
     };
     if (!engine_.clustered()) return examine_node(engine_, task_, task, done);
     Request request = request_.request(0);
-    std::vector<std::string_view> args(request.args.begin(), request.args.end());
-    args.insert(args.begin() + 1, task);
+    std::vector<std::string_view> args{request.args[0], task};
+    std::ranges::copy(request.args.subspan(1), std::back_inserter(args));
     request.args = args;
     request.by_internal_client = true;  // The client's call has been counted.
     GatheredRequest::start(engine_, request, GatheredRequest::Missing::fail,

@@ -97,11 +97,11 @@ runtime::Async<runtime::Result<std::vector<LabelIndex::Id>>> LabelIndex::find(ui
   if (!databases_.contains(db)) databases_[db] = std::make_shared<Database>();
   const std::shared_ptr<Database> database = databases_[db];  // A flush may drop it.
   if (!database->is_walked) {
-    const auto note = [&unread = database->unread](Position position, std::string_view name,
-                                                   storage::ElementType type) {
+    KeyWalk::Visit note = [&unread = database->unread](Position position, std::string_view name,
+                                                       storage::ElementType type) {
       if (type == series::SeriesRef::kType) unread.emplace(slot_of(position), name);
     };
-    KeyWalk walk(engine_, {.db = db}, note);
+    KeyWalk walk(engine_, {.db = db}, std::move(note));
     runtime::Async<runtime::Result<Position>> walking = walk.run();
     const runtime::Result<Position> reached = co_await walking;
     if (!reached) co_return std::unexpected(reached.error());

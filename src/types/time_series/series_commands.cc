@@ -465,6 +465,10 @@ constexpr CommandSpec kSeriesCommands[] = {
 #undef QUORATE_SERIES_OPTIONS
 
 constexpr CommandSpec kLinkCommands[] = {
+    CommandSpec("dyn.compact", 4, kChanges | kIsStep, kSeriesChanged, &with_links<dyn_compact_step>,
+                "key from to", "0.14.0", kOverRange,
+                "Recomputes the compactions of a time range. Sent by a node after a merge.",
+                {.doc_flags = doc_flag::kSyscmd, .follows_links = always}),
     CommandSpec("dyn.link", -3, kGrows | kIsStep, kKeyOfStep, &Links::run_one,
                 "verb key argument?*", "0.14.0", "That of the step",
                 "Runs one step of a write of linked time series. Sent by transactions.",

@@ -1,8 +1,9 @@
 // Builds the commands that send the changes of a time series to Redis replicas.
 //
 // The replica gets the current samples of each time range whose parts have changed. A change of
-// the settings or the labels sends the whole series.
+// the rules sends the whole series, because the other series may not have reached the replica yet.
 #include <algorithm>
+#include <any>
 #include <cmath>
 #include <optional>
 #include <string>
@@ -22,15 +23,56 @@ std::string text_of_value(double value) {
   return {text, object::format_double(value, text)};
 }
 
-// Returns the time ranges in order, or nothing if more than samples have changed. A chunk that
-// this node has closed has only samples that were loose before.
-std::optional<std::vector<TimeRange>> changed_times(const KeyChanges& changes, bool has_deletion) {
+// Returns the part of the root that TS.ALTER cannot change.
+std::string fixed_part(const Root& root) {
+  Root fixed{.is_compressed = root.is_compressed, .source = root.source};
+  for (const Rule& rule : root.rules)
+    fixed.rules.push_back({rule.destination, rule.aggregator, rule.buckets});
+  return fixed.encode({});
+}
+
+void save_fixed_part(KeyChanges& changes, coordinator::KeySpace& space,
+                     const coordinator::KeyRef& key, std::string_view id) {
+  if (id.size() == 1) changes.replica_state = fixed_part(SeriesRef(space, key).root());
+}
+
+// A series that another region has replaced has a new root too, and lacks parts.
+bool can_be_altered(const ReplicaCopy& copy, const KeyChanges& changes, const Root& root) {
+  const auto* const before = std::any_cast<std::string>(&changes.replica_state);
+  const auto exists = [&copy](const auto& element) {
+    return copy.space.element(copy.key, element.first).has_value();
+  };
+  return before != nullptr && *before == fixed_part(root) && !changes.overlaps_copy &&
+         std::ranges::all_of(changes.elements, exists);
+}
+
+void add_alter_command(KeyCommands& commands, std::string_view name, SeriesRef& series) {
+  const Root& root = series.root();
+  std::vector<std::string> words{"TS.ALTER",
+                                 std::string(name),
+                                 "RETENTION",
+                                 std::to_string(root.retention_ms),
+                                 "CHUNK_SIZE",
+                                 std::to_string(root.chunk_bytes),
+                                 "IGNORE",
+                                 std::to_string(root.ignored_time_ms),
+                                 text_of_value(root.ignored_difference)};
+  if (root.policy != DuplicatePolicy::unset)
+    words.insert(words.end(), {"DUPLICATE_POLICY", std::string(name_of(root.policy))});
+  words.emplace_back("LABELS");
+  for (const auto& [label, value] : series.labels()) words.insert(words.end(), {label, value});
+  commands.add(std::vector<std::string_view>(words.begin(), words.end()));
+}
+
+// Returns the time ranges in order. A chunk that this node has closed has only samples that were
+// loose before.
+std::vector<TimeRange> changed_times(const KeyChanges& changes, bool has_deletion) {
   std::vector<TimeRange> all, merged;
   for (const auto& [id, had] : changes.elements) {
-    if (storage::Collection::is_expiry(id) || id == SeriesRef::kDeletionId) continue;
+    if (storage::Collection::is_expiry(id)) continue;
     const std::optional<Chunk> chunk = Chunk::named(std::string_view(id).substr(1));
-    if (!chunk) return std::nullopt;
-    if (has_deletion || chunk->is_loose() || chunk->has_mark()) all.push_back(chunk->span);
+    if (chunk && (has_deletion || chunk->is_loose() || chunk->has_mark()))
+      all.push_back(chunk->span);
   }
   std::ranges::sort(all, {}, &TimeRange::from);
   for (const TimeRange range : all) {
@@ -45,15 +87,18 @@ bool write_series_changes(const ReplicaCopy& copy, const KeyChanges& changes,
   SeriesRef series(copy.space, copy.key);
   const Root& root = series.root();
   const bool has_deletion = changes.elements.contains(SeriesRef::kDeletionId);
-  const auto ranges = changed_times(changes, has_deletion);
+  const bool has_new_root = changes.replaces_root(SeriesRef::kType);
+  if (has_new_root && !can_be_altered(copy, changes, root)) return false;
   // With a retention, the replica may refuse a deletion, or lack samples that it uncovers.
-  if (!ranges || (has_deletion && root.retention_ms != 0)) return false;
+  if (has_deletion && root.retention_ms != 0) return false;
   const bool ignores = root.ignored_time_ms != 0 || root.ignored_difference != 0;
   const uint64_t retained_from = series.retained().from;
   KeyCommands commands;
   bool is_finite = true;  // TS.ADD refuses what an overflow has left.
+  if (has_new_root || changes.elements.contains(SeriesRef::kLabelsId))
+    add_alter_command(commands, copy.name, series);
   if (ignores) commands.add({"TS.ALTER", copy.name, "IGNORE", "0", "0"});
-  for (const TimeRange range : *ranges) {
+  for (const TimeRange range : changed_times(changes, has_deletion)) {
     if (has_deletion)
       commands.add({"TS.DEL", copy.name, std::to_string(range.from), std::to_string(range.to)});
     series.visit({std::max(range.from, retained_from), range.to}, Direction::forward,
@@ -80,7 +125,7 @@ constinit const ReplicaOps kSeriesReplica{
     .write_whole = write_restore,
     .write_details = write_no_details,
     .details_visit_all = false,
-    .before_change = save_no_replica_state,
+    .before_change = save_fixed_part,
     .write_changes = write_series_changes,
     .write_piece = restore_as_one_piece<kSeriesRdb>,
 };

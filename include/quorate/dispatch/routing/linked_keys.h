@@ -1,5 +1,5 @@
 // A command *follows links* if it may need keys whose names are stored in its own keys, as TS.ADD
-// needs the destinations of compaction rules (docs/internals/execution.md, "Linked keys").
+// needs the destinations of compaction rules (docs/internals/time-series.md, "Linked keys").
 //
 // Such a command is routed by the keys that it names. If it then needs a key that it cannot use on
 // that shard, it changes nothing and replies with kLacksLinks. It runs again in a transaction that

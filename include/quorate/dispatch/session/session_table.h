@@ -45,6 +45,8 @@ class SessionTable final : public ConnectedClients {
 
   void open(std::unique_ptr<runtime::Stream> stream, uint64_t client_id,
             InternalClient internal_client = InternalClient::no);
+  // Opens a session for an internal client, and chooses its id.
+  void open_internal(std::unique_ptr<runtime::Stream> stream);
   // Returns null if the client has disconnected or belongs to another shard.
   std::shared_ptr<Session> find(uint64_t client_id) const;
   bool contains(uint64_t client_id) const { return sessions_.contains(client_id); }

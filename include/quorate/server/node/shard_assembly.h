@@ -14,6 +14,7 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/regions/link_connector.h"
+#include "quorate/types/time_series/merged_samples.h"
 
 namespace quorate::server {
 
@@ -73,7 +74,8 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   std::unique_ptr<redis::BatchOrder> batch_order_;
   std::unique_ptr<redis::SnapshotParticipant> snapshots_;
   std::unique_ptr<redis::ShardSearch> search_;
-  std::unique_ptr<redis::ShardRegions> regions_;  // null before serve_peers()
+  std::unique_ptr<redis::ShardRegions> regions_;          // null before serve_peers()
+  std::unique_ptr<redis::MergedSamples> merged_samples_;  // null before serve_peers()
   std::unique_ptr<redis::KeyMover> key_mover_;
   std::unique_ptr<redis::RuleChanges> rule_changes_;
   std::unique_ptr<redis::SpanningWrites> spanning_writes_;

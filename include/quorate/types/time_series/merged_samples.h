@@ -1,0 +1,37 @@
+// MergedSamples computes the buckets of compaction rules again after a merge.
+//
+// Each of two regions, or of two sides of a partition, aggregates only the samples that it has. So
+// the coordinator of a source notes the time range in which it has merged samples, and sends
+// DYN.COMPACT for it. That changes only the buckets whose value is wrong, so both sides may do it.
+// Thread: the shard's.
+#pragma once
+
+#include <memory>
+
+#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/storage/store/store_feed.h"
+
+namespace quorate::redis {
+
+class MergedSamples final : private storage::StoreSubscriber {
+ public:
+  // REQUIRES: ShardEngine::shard_cluster() is not null.
+  explicit MergedSamples(ShardEngine& engine);
+  ~MergedSamples() override;
+  MergedSamples(const MergedSamples&) = delete;
+  MergedSamples& operator=(const MergedSamples&) = delete;
+
+  // Starts on the ranges that have been noted, unless the previous call is still at work.
+  void recompute();
+
+ private:
+  class Client;
+  struct Work;
+
+  void will_apply(const object::Change& change) override;
+
+  ShardEngine& engine_;
+  const std::shared_ptr<Work> work_;
+};
+
+}  // namespace quorate::redis

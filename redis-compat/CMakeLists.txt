@@ -321,9 +321,10 @@ compat_test(cluster_redis8 4 replies/redis8_test.py --nodes 3 --depth 100)
 compat_test(redis8_arrays 4 replies/redis8_arrays_test.py --threads 2)
 compat_test(cluster_redis8_arrays 4 replies/redis8_arrays_test.py --nodes 3)
 compat_test(redis8_vector_sets 2 replies/redis8_vector_sets_test.py)
+compat_test(redis8_moving 4 replies/redis8_moving_test.py)
 # The first of them installs the servers that all use.
 set_compat_property(RESOURCE_LOCK redis8 redis8 cluster_redis8 redis8_arrays cluster_redis8_arrays
-                    redis8_vector_sets)
+                    redis8_vector_sets redis8_moving)
 
 set(part upgrade)
 compat_test(cluster_released 2 released_test.py -k earlier_commits -k first_start -k options)

@@ -24,15 +24,14 @@ namespace {
 
 using ArrayIndexes = boost::container::small_vector<uint64_t, 16>;
 
-// Parses every `step`-th argument after the key. Returns nothing after writing an error reply.
-std::optional<ArrayIndexes> array_index_arguments(CommandContext& context, size_t step) {
-  ArrayIndexes indexes;
+// Parses every `step`-th argument after the key. Returns false after writing an error reply.
+bool parse_array_indexes(CommandContext& context, size_t step, ArrayIndexes& indexes) {
   for (size_t at = 2; at < context.args.size(); at += step) {
     const auto index = array_index_argument(context, at);
-    if (!index) return std::nullopt;
+    if (!index) return false;
     indexes.push_back(*index);
   }
-  return indexes;
+  return true;
 }
 
 // Whether `count` consecutive indexes from `first` on exist.
@@ -56,36 +55,36 @@ void arset_command(CommandContext& context) {
 
 void armset_command(CommandContext& context) {
   if (context.args.size() % 2 != 0) return reply_wrong_arity(context);
-  const auto indexes = array_index_arguments(context, 2);
-  if (!indexes) return;
+  ArrayIndexes indexes;
+  if (!parse_array_indexes(context, 2, indexes)) return;
   auto array = open_as<ArrayRef>(context);
   if (!array) return;
   int64_t added = 0;
-  for (size_t i = 0; i < indexes->size(); ++i) {
-    added += array->set((*indexes)[i], context.args[3 + 2 * i]) ? 1 : 0;
+  for (size_t i = 0; i < indexes.size(); ++i) {
+    added += array->set(indexes[i], context.args[3 + 2 * i]) ? 1 : 0;
   }
   context.reply.integer(added);
 }
 
 void ardel_command(CommandContext& context) {
-  const auto indexes = array_index_arguments(context, 1);
-  if (!indexes) return;
+  ArrayIndexes indexes;
+  if (!parse_array_indexes(context, 1, indexes)) return;
   auto array = open_as<ArrayRef>(context);
   if (!array) return;
   size_t removed = 0;
-  for (const uint64_t index : *indexes) removed += array->erase(index);
+  for (const uint64_t index : indexes) removed += array->erase(index);
   reply_unsigned(context.reply, removed);
 }
 
 void ardelrange_command(CommandContext& context) {
   if (context.args.size() % 2 != 0) return reply_wrong_arity(context);
-  const auto ends = array_index_arguments(context, 1);
-  if (!ends) return;
+  ArrayIndexes ends;
+  if (!parse_array_indexes(context, 1, ends)) return;
   auto array = open_as<ArrayRef>(context);
   if (!array) return;
   size_t removed = 0;
-  for (size_t i = 0; i < ends->size(); i += 2) {
-    removed += array->erase(ArraySpan{(*ends)[i], (*ends)[i + 1]});
+  for (size_t i = 0; i < ends.size(); i += 2) {
+    removed += array->erase(ArraySpan{ends[i], ends[i + 1]});
   }
   reply_unsigned(context.reply, removed);
 }
@@ -194,10 +193,9 @@ void arget_command(CommandContext& context) {
 void armget_command(CommandContext& context) {
   const auto found = read_as<ArrayRef>(context);
   if (!found) return;
-  const auto parsed = array_index_arguments(context, 1);
-  if (!parsed) return;
+  ArrayIndexes indexes;
+  if (!parse_array_indexes(context, 1, indexes)) return;
   const ArrayRef& array = *found;
-  const ArrayIndexes& indexes = *parsed;
   std::string scratch;
   reply_bounded_array(
       context, indexes.size(),

@@ -1,16 +1,34 @@
 #include "types/array/array_ref.h"
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <string>
+#include <string_view>
 
 namespace quorate::redis {
 
+size_t ArrayRef::count(ArraySpan span) const {
+  if (!exists()) return 0;
+  if (!key_.entry->packed()) return rank_of(span.high() + 1) - rank_of(span.low());
+  PackedElements elements;
+  find_packed(span, elements);
+  return elements.size();
+}
+
 uint64_t ArrayRef::length() const {
   if (!exists()) return 0;
-  const size_t end = tree().rank_of(tree().place_of("A\2"));
-  const storage::ElementView last = tree().at(end - 1);
-  return ArrayId::is_of_index(last.id) ? ArrayId::index_in(name_of(last)) + 1 : 0;
+  if (!key_.entry->packed()) {
+    // The last element is usually a value, and a search by rank compares no ids.
+    const std::string_view last = tree().at(tree().size() - 1).id;
+    if (ArrayId::is_of_index(last)) return ArrayId::index_of(last) + 1;
+  }
+  uint64_t length = 0;
+  visit({kArrayIndexMax, 0}, [&](uint64_t index, std::string_view /*value*/) {
+    length = index + 1;
+    return false;
+  });
+  return length;
 }
 
 uint64_t ArrayRef::cursor() const {
@@ -35,7 +53,7 @@ size_t ArrayRef::erase(uint64_t index) {
   const ArrayId id(index);
   if (!space_.element(key_, id.view())) return 0;
   if (size() <= 2 && count() == 1) {
-    clear();
+    space_.remove(key_);
   } else {
     space_.remove_element(key_, id.view());
   }
@@ -43,21 +61,26 @@ size_t ArrayRef::erase(uint64_t index) {
 }
 
 size_t ArrayRef::erase(ArraySpan span) {
-  const Ranks ranks = ranks_of(span);
-  if (ranks.count == 0) return 0;
-  if (ranks.count == count()) {
-    clear();
+  if (!exists()) return 0;
+  const size_t first = rank_of(span.low());
+  const size_t removed = rank_of(span.high() + 1) - first;
+  if (removed == 0) return 0;
+  if (removed + 1 >= size() && removed == count()) {
+    space_.remove(key_);
   } else {
-    space_.remove_run(key_, ranks.first, ranks.count);
+    space_.remove_run(key_, first, removed);
   }
-  return ranks.count;
+  return removed;
 }
 
-ArrayRef::Ranks ArrayRef::ranks_of(ArraySpan span) const {
-  if (!exists()) return {};
-  const size_t first = tree().rank_of(tree().place_of(ArrayId(span.low()).view()));
-  const size_t end = tree().rank_of(tree().place_of(ArrayId(span.high() + 1).view()));
-  return {first, end - first};
+void ArrayRef::find_packed(ArraySpan span, PackedElements& elements) const {
+  space_.visit(key_, [&](const storage::ElementView& element) {
+    if (ArrayId::is_of_index(element.id) && span.contains(ArrayId::index_of(element.id))) {
+      elements.push_back(element);
+    }
+    return true;
+  });
+  if (span.descends()) std::ranges::reverse(elements);
 }
 
 }  // namespace quorate::redis

@@ -11,13 +11,14 @@
 #include <algorithm>
 #include <array>
 #include <bit>
+#include <boost/container/small_vector.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
 
-#include "quorate/coordinator/values/collection_ref.h"
+#include "quorate/coordinator/values/key_space.h"
 #include "quorate/protocol/resp/byte_order.h"
 #include "quorate/rdb/rdb_array.h"
 
@@ -42,6 +43,7 @@ class ArrayId {
   static uint64_t index_in(std::string_view name) {
     return big_endian(name.substr(std::min(name.size(), kHeadBytes - 1)));
   }
+  static uint64_t index_of(std::string_view id) { return index_in(id.substr(1)); }
 
  private:
   static constexpr size_t kHeadBytes = 3;
@@ -55,21 +57,22 @@ struct ArraySpan {
   bool descends() const { return first > last; }
   uint64_t low() const { return std::min(first, last); }
   uint64_t high() const { return std::max(first, last); }
+  bool contains(uint64_t index) const { return index >= low() && index <= high(); }
   uint64_t size() const { return high() - low() + 1; }
 };
 
-class ArrayRef : private coordinator::CollectionRef {
+class ArrayRef {
  public:
   static constexpr storage::ElementType kType = storage::ElementType::array;
 
   // REQUIRES: the key does not exist, or is an array.
   ArrayRef(coordinator::KeySpace& space, const coordinator::KeyRef& key)
-      : CollectionRef(space, key, kType) {}
+      : space_(space), key_(key) {}
 
-  using CollectionRef::exists;
+  bool exists() const { return key_.exists; }
   // The number of indexes that have a value.
   size_t count() const { return size() - (space_.element(key_, kArrayCursorId) ? 1 : 0); }
-  size_t count(ArraySpan span) const { return ranks_of(span).count; }
+  size_t count(ArraySpan span) const;
   // The highest index that has a value, plus 1.
   uint64_t length() const;
   // The cursor is kArrayIndexMax + 1 when no index is left.
@@ -85,26 +88,18 @@ class ArrayRef : private coordinator::CollectionRef {
   // Cold segments between its ends stay on disk, so `visit` must not keep the value.
   template <class Visit>
   void visit(ArraySpan span, Visit&& visit) const {
-    using Way = storage::ElementTree::Way;
-    const Ranks ranks = ranks_of(span);
-    const bool ascends = !span.descends();
-    size_t rank = ascends ? ranks.first : ranks.first + ranks.count - 1;
+    if (!exists()) return;
     std::string scratch;
-    for (size_t left = ranks.count; left > 0;) {
-      const storage::ElementTree::Leaf leaf = tree().leaf_at(rank);
-      size_t to_skip = ascends ? rank - leaf.begin : leaf.end - 1 - rank;
-      const auto visit_block = [&](const storage::ElementBlock& block) {
-        const size_t skipped = std::min(to_skip, block.size());
-        to_skip -= skipped;
-        for (size_t i = skipped; i < block.size() && left > 0; ++i) {
-          const storage::ElementView element = block.at(ascends ? i : block.size() - 1 - i);
-          const uint64_t index = ArrayId::index_in(name_of(element));
-          left = visit(index, space_.text(element.state, scratch)) ? left - 1 : 0;
-        }
-        return left > 0;
-      };
-      tree().visit_leaf(*leaf.block, ascends ? Way::forward : Way::backward, visit_block);
-      rank = ascends ? leaf.end : leaf.begin - 1;
+    const auto visit_element = [&](const storage::ElementView& element) {
+      if (!ArrayId::is_of_index(element.id)) return false;
+      const uint64_t index = ArrayId::index_of(element.id);
+      return span.contains(index) && visit(index, space_.text(element.state, scratch));
+    };
+    if (!key_.entry->packed()) return visit_tree_from(span.first, span.descends(), visit_element);
+    PackedElements elements;
+    find_packed(span, elements);
+    for (const storage::ElementView& element : elements) {
+      if (!visit_element(element)) return;
     }
   }
 
@@ -121,12 +116,44 @@ class ArrayRef : private coordinator::CollectionRef {
   size_t erase(ArraySpan span);
 
  private:
-  struct Ranks {
-    size_t first = 0, count = 0;
-  };
+  using PackedElements = boost::container::small_vector<storage::ElementView, 32>;
 
-  const storage::ElementTree& tree() const { return elements().tree(); }
-  Ranks ranks_of(ArraySpan span) const;
+  // Finds the elements of a small array in the order of the span, without building its tree.
+  void find_packed(ArraySpan span, PackedElements& elements) const;
+  // Calls visit(const ElementView&) for the elements from the index on, until it returns false.
+  template <class Visit>
+  void visit_tree_from(uint64_t index, bool descends, const Visit& visit) const {
+    using Way = storage::ElementTree::Way;
+    const storage::ElementTree& elements = tree();
+    // The rank wraps around below 0, which also ends the loop.
+    for (size_t rank = descends ? rank_of(index + 1) - 1 : rank_of(index);
+         rank < elements.size();) {
+      const storage::ElementTree::Leaf leaf = elements.leaf_at(rank);
+      size_t to_skip = descends ? leaf.end - 1 - rank : rank - leaf.begin;
+      const auto visit_block = [&](const storage::ElementBlock& block) {
+        const size_t skipped = std::min(to_skip, block.size());
+        to_skip -= skipped;
+        for (size_t i = skipped; i < block.size(); ++i) {
+          if (!visit(block.at(descends ? block.size() - 1 - i : i))) return false;
+        }
+        return true;
+      };
+      const Way way = descends ? Way::backward : Way::forward;
+      if (!elements.visit_leaf(*leaf.block, way, visit_block)) return;
+      rank = descends ? leaf.begin - 1 : leaf.end;
+    }
+  }
+
+  // The number of elements, which includes the cursor.
+  size_t size() const { return exists() ? space_.size(key_) : 0; }
+  const storage::ElementTree& tree() const { return space_.elements(key_).tree(); }
+  // The number of elements before that of the index.
+  size_t rank_of(uint64_t index) const {
+    return tree().rank_of(tree().place_of(ArrayId(index).view()));
+  }
+
+  coordinator::KeySpace& space_;
+  coordinator::KeyRef key_;
 };
 
 }  // namespace quorate::redis

@@ -23,7 +23,7 @@ void send_array_indexes(const ReplicaCopy& copy, const ArrayRef& array, const Ke
   std::string scratch;
   for (const auto& [id, had] : changes.elements) {
     if (!ArrayId::is_of_index(id)) continue;
-    const uint64_t index = ArrayId::index_in(std::string_view(id).substr(1));
+    const uint64_t index = ArrayId::index_of(id);
     const auto value = array.at(index, scratch);
     if (value.has_value() != present) continue;
     if (value) {
@@ -48,7 +48,7 @@ bool write_array_changes(const ReplicaCopy& copy, const KeyChanges& changes,
 bool send_array_values(const ReplicaCopy& copy, const ArrayRef& array, TransferCursor& cursor,
                        size_t bytes) {
   const std::string_view id = cursor.element_id;
-  const uint64_t from = id.empty() ? 0 : ArrayId::index_in(id.substr(1));
+  const uint64_t from = id.empty() ? 0 : ArrayId::index_of(id);
   ElementCommand put(copy.to, "ARMSET", copy.name);
   size_t weight = 0;
   bool is_last = true;

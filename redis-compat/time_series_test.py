@@ -147,7 +147,7 @@ class LoneNode(SeriesCase):
             TS.CREATE new CHUNK_SIZE 7; TS.CREATE new LABELS a (b); TS.INCRBY k 1 TIMESTAMP 4; TS.MADD k 6;
             TS.CREATERULE k k AGGREGATION sum 1; TS.CREATERULE k new AGGREGATION sum 1; TS.DELETERULE k far;
             TS.RANGE k - + AGGREGATION sum 0; TS.RANGE far - + AGGREGATION sum 1 EMPTY; TS.MRANGE - + FILTER a!=b;
-            DYN.LINK store k far x 0 9 x; DYN.COMPACT k 0 9; TS.DEL k x 1"""
+            DYN.STEP store k far x 0 9 x; DYN.COMPACT k 0 9; TS.DEL k x 1"""
         with node.connect() as connection:
             for line in lines.split(";"):
                 self.assertIsInstance(connection.call(*line.split()), wire.ReplyError, line)

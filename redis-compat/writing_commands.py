@@ -73,7 +73,7 @@ CASES_BY_TYPE = {
     "vector set": "VADD k VALUES 2 1 2 fresh NOQUANT; VSETATTR k m1 {}; VREM k m1",
 }
 # Nodes send these to each other, and clients cannot.
-INTERNAL = {"DYN.COMPACT", "DYN.EXEC", "DYN.LINK", "DYN.RELOCATE", "DYN.REMOVE"}
+INTERNAL = {"DYN.COMPACT", "DYN.EXEC", "DYN.RELOCATE", "DYN.REMOVE", "DYN.STEP"}
 
 
 def name_of(words):

@@ -331,7 +331,7 @@ LockedCommands::Reply LockedCommands::run_steps(const Request& command) {
     const std::vector<LinkStep> sent = std::exchange(steps, {});
     PendingReplies results(sent.size());
     for (size_t i = 0; i < sent.size(); ++i) {
-      std::vector<std::string_view> args(1, writes ? "dyn.link" : "dyn.link_ro");
+      std::vector<std::string_view> args(1, writes ? "dyn.step" : "dyn.step_ro");
       args.insert(args.end(), sent[i].words.begin(), sent[i].words.end());
       const object::Key key = origin_.placement().key(args[2], command.db);
       Request request = derived_request(origin_, command, args, {&key, 1});

@@ -2,7 +2,7 @@
 //
 // The command is a chain of steps, each of which uses one key (dispatch/routing/linked_keys.h).
 // Exactly one step of the chain writes the reply. If all keys can be used on this shard, the chain
-// runs at once. Otherwise a transaction sends each step to its key with DYN.LINK. Clients can send
+// runs at once. Otherwise a transaction sends each step to its key with DYN.STEP. Clients can send
 // that too, so steps validate their arguments. Thread: the shard's.
 #pragma once
 
@@ -36,7 +36,7 @@ class Links {
  public:
   // Runs the command's whole chain, or replies with kLacksLinks.
   static void run_here(CommandContext& context, StepHandler& first);
-  // The handler of DYN.LINK and DYN.LINK_RO.
+  // The handler of DYN.STEP and DYN.STEP_RO.
   static void run_one(CommandContext& context);
 
   // A step must call this for all later keys of the chain before it changes anything. If the

@@ -5,9 +5,9 @@
 // that shard, it changes nothing and replies with kLacksLinks. It runs again in a transaction that
 // may use any keys, as a chain of *steps*. A step is the request
 //
-//   DYN.LINK verb key argument…
+//   DYN.STEP verb key argument…
 //
-// or DYN.LINK_RO for a read. The first step has the words of the command. A step replies with an
+// or DYN.STEP_RO for a read. The first step has the words of the command. A step replies with an
 // array: its part of the client's reply as a bulk string, and then the words of each further step.
 // Thread: any.
 #pragma once

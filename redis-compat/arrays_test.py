@@ -100,8 +100,10 @@ class Arrays(RegionCase):
         return self.node(directory=directory)
 
     def test_regions_merge_by_index(self):
-        eu, us = (self.region(name, options=[("conflict-policy", "log: owner=eu")]) for name in ("eu", "us"))
+        eu, us = self.region("eu"), self.region("us")
         regions.link(eu, us)
+        for region in (eu, us):
+            self.assertEqual(region.call("CONFIG", "SET", "conflict-policy", "log: owner=eu"), b"OK")
         run(eu.node(), "ARINSERT a 0 1 2; ARINSERT emptied 0 1; ARINSERT log:a 0")
         regions.wait_until_in_sync(eu, us)
         regions.cut(eu, us)

@@ -165,6 +165,8 @@ class Streams(Case):
             self.assertEqual(sum(self.call(f"XPENDING {key} g")[0] for key in keys), sum(map(len, ids)))
             run(f"XREADGROUP GROUP g c {streams} > > >")
             self.assertEqual(ids_of(run(f"XREADGROUP GROUP g c {options} {streams} 0 0 0")), ids, options)
+            for key in keys:  # CLAIM takes the entries that have been idle longest.
+                self.call(f"XCLAIM {key} g c 0 1 2 3 TIME 1")
             self.assertEqual(ids_of(run(f"XREADGROUP GROUP g d CLAIM 0 {options} {streams} > > >")), ids, options)
 
     def test_a_blocked_read_keeps_its_budget(self):

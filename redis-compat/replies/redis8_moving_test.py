@@ -21,12 +21,12 @@ from waiting import wait_until
 KINDS = ("string", "counter", "hyperloglog", "hash", "list", "array", "set", "sorted set", "geo", "stream",
          "vector set")
 TYPES = {b"string", b"hash", b"list", b"array", b"set", b"zset", b"stream", b"vectorset"}
-# A number stands in place of "#".
+# A number stands in place of "#". No VADD changes an element's vector, because Redis 8.8 would not replicate that.
 LARGE_CHANGES = """
 SETRANGE string # changed; INCR counter; PFADD hyperloglog #; HSET hash m# v; HDEL hash m#; LSET list # a; RPUSH list #
 HPEXPIREAT hash 4000000000000 FIELDS 1 m#; ARSET array # a 1.5; ARINSERT array #; ARDEL array #; SADD set #; SREM set m#
 ZINCRBY sorted_set 0.5 m#; GEOADD geo 1 1 #; XADD stream * f #; XREADGROUP GROUP g reader COUNT 1 STREAMS stream >
-VADD vector_set VALUES 2 # 1 m# NOQUANT; VREM vector_set m#; VSETATTR vector_set m# {"n":#}; VADD small VALUES 2 1 # #
+VADD vector_set VALUES 2 # 1 # NOQUANT; VREM vector_set m#; VSETATTR vector_set m# {"n":#}; VADD small VALUES 2 1 # #
 """.strip().replace("\n", ";").split(";")
 
 

@@ -1,7 +1,10 @@
 #include "quorate/rdb/rdb_array.h"
 
+#include <bit>
+#include <charconv>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -53,6 +56,15 @@ void read_array(RdbInput& input, RdbVisitor& visitor) {
     const std::string_view text = read_array_text(input, scratch);
     if (input.ok()) visitor.array_item(index, text);
   }
+}
+
+std::optional<double> array_double_in(std::string_view text) {
+  constexpr uint64_t kTagBits = 3;  // Redis keeps the kind of a value in these.
+  double number = 0;
+  std::from_chars(text.data(), text.data() + text.size(), number, std::chars_format::fixed);
+  if ((std::bit_cast<uint64_t>(number) & kTagBits) != 0 || !text.contains('.')) return std::nullopt;
+  if (text.contains('e') || array_double_text(number) != text) return std::nullopt;
+  return number;
 }
 
 void write_array_cursor(RdbOutput& output, uint64_t cursor) {

@@ -11,6 +11,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string_view>
 
 #include "quorate/rdb/rdb_input.h"
@@ -25,6 +26,9 @@ inline constexpr std::string_view kArrayCursorId{"A\0", 2};
 
 // Reads what follows the encoding byte.
 void read_array(RdbInput& input, RdbVisitor& visitor);
+
+// Returns the double in which Redis stores this value, if it does. AROP computes with that number.
+std::optional<double> array_double_in(std::string_view text);
 
 void write_array_cursor(RdbOutput& output, uint64_t cursor);
 void write_array_item(RdbOutput& output, uint64_t index, std::string_view text);

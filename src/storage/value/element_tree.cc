@@ -69,6 +69,11 @@ Index search_from_ends(Index begin, Index end, const IsLower& is_lower) {
 
 // Returns the index of the leaf's first ordered id that is not less than `id`.
 size_t lower_bound(const ElementBlock& leaf, std::string_view id) {
+  // The ids of an array are usually consecutive words, which saves the cache misses of a search.
+  if (id.size() == sizeof(uint64_t) && leaf.size() != 0) {
+    const uint64_t distance = first_word(id) - first_word(leaf.id(0));
+    if (distance < leaf.size() && leaf.id(distance) == id) return distance;
+  }
   return search_from_ends<size_t>(0, leaf.size(), [&](size_t index) {
     const std::string_view here = leaf.id(index);
     return is_ordered(here) && sorts_before(here, id);

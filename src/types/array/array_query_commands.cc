@@ -17,6 +17,7 @@
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/rdb/rdb_array.h"
 
 #include "types/array/array_arguments.h"
 #include "types/array/array_filter.h"
@@ -143,7 +144,17 @@ void argrep_command(CommandContext& context) {
 enum class ArrayOperation : uint8_t { sum, min, max, bit_and, bit_or, bit_xor, match, used };
 
 std::optional<long double> array_number_in(std::string_view value) {
+  constexpr size_t kDigitsMax = 18;
+  int64_t natural = 0;
+  size_t digits = 0;
+  for (const char byte : value.substr(0, kDigitsMax)) {
+    if (byte < '0' || byte > '9') break;
+    natural = natural * 10 + (byte - '0');
+    ++digits;
+  }
+  if (digits != 0 && digits == value.size()) return static_cast<long double>(natural);
   if (const auto integer = object::parse_integer(value)) return static_cast<long double>(*integer);
+  if (const auto number = array_double_in(value)) return *number;
   return parse_float(value);
 }
 
@@ -151,7 +162,7 @@ std::optional<long double> array_number_in(std::string_view value) {
 std::optional<uint64_t> array_bits_in(std::string_view value) {
   constexpr long double kEnd = 0x1p63L;
   if (const auto integer = object::parse_integer(value)) return static_cast<uint64_t>(*integer);
-  const auto number = parse_float(value);
+  const auto number = array_number_in(value);
   if (!number || *number >= kEnd || std::trunc(*number) < -kEnd) return std::nullopt;
   return static_cast<uint64_t>(static_cast<int64_t>(*number));
 }

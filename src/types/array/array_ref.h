@@ -1,16 +1,15 @@
 // ArrayRef is the typed reference through which commands read and change an array: a sparse map
 // from indexes to strings, with a cursor that says which index ARINSERT uses next.
 //
-// Each index that has a value is one element. Its id is "A\1", the number of significant bytes of
-// the index, and those bytes in big-endian order, so ids sort as indexes do. A cursor other than 0
-// is the element kArrayCursorId. Removing the last value removes the key.
+// Each index that has a value is one element. Its id is "A\1", a number of bytes, and the index
+// in that many bytes in big-endian order, so ids sort as indexes do. A cursor other than 0 is the
+// element kArrayCursorId. Removing the last value removes the key.
 //
 // REQUIRES: no index exceeds kArrayIndexMax. Thread: the shard's.
 #pragma once
 
 #include <algorithm>
 #include <array>
-#include <bit>
 #include <boost/container/small_vector.hpp>
 #include <cstddef>
 #include <cstdint>
@@ -19,6 +18,7 @@
 #include <string_view>
 
 #include "quorate/coordinator/values/key_space.h"
+#include "quorate/object/codec.h"
 #include "quorate/protocol/resp/byte_order.h"
 #include "quorate/rdb/rdb_array.h"
 
@@ -28,7 +28,8 @@ namespace quorate::redis {
 class ArrayId {
  public:
   explicit ArrayId(uint64_t index) {
-    const auto digits = static_cast<size_t>(std::bit_width(index) + 7) / 8;
+    // Most ids thus have one word, which the tree compares fastest.
+    const size_t digits = index >> (8 * kShortDigits) == 0 ? kShortDigits : sizeof(index);
     bytes_[2] = static_cast<char>(digits);
     for (size_t i = digits; i > 0; --i, index >>= 8) bytes_[2 + i] = static_cast<char>(index);
   }
@@ -43,10 +44,13 @@ class ArrayId {
   static uint64_t index_in(std::string_view name) {
     return big_endian(name.substr(std::min(name.size(), kHeadBytes - 1)));
   }
-  static uint64_t index_of(std::string_view id) { return index_in(id.substr(1)); }
+  static uint64_t index_of(std::string_view id) {
+    if (id.size() != sizeof(uint64_t)) return index_in(id.substr(1));
+    return object::get_big_endian<uint64_t>(id.data()) & (UINT64_MAX >> (8 * kHeadBytes));
+  }
 
  private:
-  static constexpr size_t kHeadBytes = 3;
+  static constexpr size_t kHeadBytes = 3, kShortDigits = sizeof(uint64_t) - kHeadBytes;
   std::array<char, kHeadBytes + sizeof(uint64_t)> bytes_{'A', '\1'};
 };
 
@@ -90,10 +94,12 @@ class ArrayRef {
   void visit(ArraySpan span, Visit&& visit) const {
     if (!exists()) return;
     std::string scratch;
-    const auto visit_element = [&](const storage::ElementView& element) {
+    const auto visit_element = [&](const storage::ElementView& element) -> bool {
       if (!ArrayId::is_of_index(element.id)) return false;
       const uint64_t index = ArrayId::index_of(element.id);
-      return span.contains(index) && visit(index, space_.text(element.state, scratch));
+      if (!span.contains(index)) return false;
+      const bool is_raw = element.state.form == storage::Form::raw;
+      return visit(index, is_raw ? element.state.payload : space_.text(element.state, scratch));
     };
     if (!key_.entry->packed()) return visit_tree_from(span.first, span.descends(), visit_element);
     PackedElements elements;

@@ -147,10 +147,12 @@ class LoneNode(SeriesCase):
             TS.CREATE new CHUNK_SIZE 7; TS.CREATE new LABELS a (b); TS.INCRBY k 1 TIMESTAMP 4; TS.MADD k 6;
             TS.CREATERULE k k AGGREGATION sum 1; TS.CREATERULE k new AGGREGATION sum 1; TS.DELETERULE k far;
             TS.RANGE k - + AGGREGATION sum 0; TS.RANGE far - + AGGREGATION sum 1 EMPTY; TS.MRANGE - + FILTER a!=b;
-            DYN.STEP store k far x 0 9 x; DYN.COMPACT k 0 9; TS.DEL k x 1"""
+            DYN.COMPACT k 0 x; TS.DEL k x 1"""
         with node.connect() as connection:
             for line in lines.split(";"):
                 self.assertIsInstance(connection.call(*line.split()), wire.ReplyError, line)
+            for line in ("DYN.STEP store k", "DYN.STEP_RO ts.add k 9 9"):
+                self.assertEqual(connection.call(*line.split()), [b"-ERR syntax error\r\n"])
         self.assertEqual([call(node, "DUMP", "k"), call(node, "EXISTS", "new")], [before, 0])
 
     def test_damaged_dumps_are_refused_or_usable(self):
@@ -171,11 +173,11 @@ class LoneNode(SeriesCase):
         node = self.node(options=[("notify-keyspace-events", "KA")])
         with node.connect() as listener:
             listener.call("PSUBSCRIBE", "__keyspace@0__:*")
-            self.write(node, ["TS.ADD k 1 1 LABELS a b", "TS.CREATE d", "TS.CREATERULE k d AGGREGATION sum 5",
-                              "TS.ADD k 5 1", "TS.DEL k 5 5"])
-            self.assertCountEqual([listener.read()[3].decode() for _ in range(7)], [
-                "ts.add", "ts.create", "ts.createrule:src", "ts.createrule:dest", "ts.add:dest", "ts.add", "ts.del"])
-        self.write(node, ["ACL SETUSER other on nopass ~d +@timeseries"])
+            self.write(node, ["TS.CREATE k", "TS.CREATE d", "TS.CREATERULE k d AGGREGATION sum 5", "TS.ADD k 1 1",
+                              "TS.ADD k 5 1", "TS.DEL k 5 5", "DEL k"])
+            self.assertCountEqual(iter(lambda: listener.read()[3].decode(), "del"), [
+                *["ts.create", "ts.add"] * 2, "ts.createrule:src", "ts.createrule:dest", "ts.add:dest", "ts.del"])
+        self.write(node, ["TS.ADD k 1 1 LABELS a b", "ACL SETUSER other on nopass ~d +@timeseries"])
         with node.connect() as other:
             other.call("AUTH", "other", "any")
             self.assertEqual(other.call("TS.GET", "d"), [0, b"1"])
@@ -190,6 +192,14 @@ class Cluster(SeriesCase):
         cluster.nodes[0].kill()
         self.write(cluster.nodes[1], [model.change() for model in models * 30])
         self.check(cluster.nodes[2], models)
+
+    def test_a_bucket_that_a_client_has_deleted_stays_deleted(self):
+        cluster, model = self.cluster(), Model("k")
+        self.write(cluster, [*model.create(), *(model.add(time, 1) for time in (0, 60, 120)), "TS.DEL k:sum 0 0"])
+        uptime = int(cluster.nodes[0].info("server")["uptime_in_seconds"])
+        wait_until("a recomputation would have run",
+                   lambda: int(cluster.nodes[0].info("server")["uptime_in_seconds"]) > uptime + 2)
+        self.assertEqual(call(cluster, "TS.RANGE", "k:sum", "-", "+"), [[50, b"1"]])
 
     def test_a_pipeline_reads_what_its_writes_have_compacted(self):
         cluster, model = self.cluster(), Model("k", duration=1)

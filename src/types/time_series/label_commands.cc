@@ -63,8 +63,9 @@ runtime::Result<std::string> examine(const ShardTask& task, SeriesRef& series, s
       std::ranges::lower_bound(task.pairs, match.name, {}, &Labels::value_type::first);
   const bool has_open = open != task.pairs.end() && open->first == match.name;
   Parsed<Rows> rows = task.query.range.run(series, decode_sample(has_open ? open->second : ""));
-  if (rows) values += rows->values.size();
-  if (!rows || values > kResultValuesMax) return runtime::fail(std::string(kResultTooLarge));
+  if (!rows) return runtime::fail(std::string(rows.error()));
+  values += rows->values.size();
+  if (values > kResultValuesMax) return runtime::fail(std::string(kResultTooLarge));
   match.rows = *std::move(rows);
   return match.encode();
 }

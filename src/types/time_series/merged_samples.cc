@@ -81,10 +81,15 @@ void MergedSamples::will_apply(const object::Change& change) {
   const bool may_have_parts = change.element.empty() && !object::is_simple(change.kind);
   if (!is_part && (!may_have_parts || object::is_flush(change.kind))) [[likely]]
     return;
-  if (!engine_.shard_cluster()->view()->self_coordinates(change.slot)) return;
+  const coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  if (!cluster.view()->self_coordinates(change.slot)) return;
   const auto chunk = is_part ? series::Chunk::named(change.element.substr(1)) : std::nullopt;
   if (is_part && !chunk) return;
   const auto key = object::Key::in_slot(change.slot, change.key, change.db, engine_.hash_seed());
+  // The coordinator also merges its own transactions, and the strict changes that it fetches before
+  // a slot is settled. Those are not concurrent with anything.
+  if (change.dot.actor == engine_.store().shape().actor) return;
+  if (!cluster.settled().settled(change.slot) && !cluster.may_conflict({&key, 1}, {})) return;
   storage::Entry* const entry = engine_.store().find(key);
   std::optional<SeriesRef> source =
       series::series_at(engine_.coordinator().keys(), {key, entry, storage::is_visible(entry)});

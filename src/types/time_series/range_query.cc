@@ -12,6 +12,7 @@ namespace quorate::redis::series {
 namespace {
 
 constexpr size_t kAggregatorsMax = 16;
+constexpr size_t kVisitedSamplesMax = 25'000'000;  // They occupy the shard for about a second.
 
 void write_row(ReplyWriter& reply, const Rows& rows, size_t row) {
   const size_t width = rows.values.size() / rows.times.size();
@@ -115,7 +116,7 @@ class BucketRows {
       : query_(query), series_(series), retained_(retained), rows_(rows) {
     has_twa_ = std::ranges::count(query.aggregators, Aggregator::twa) != 0;
     // twa also has a value for empty buckets at the ends of the range, if samples surround them.
-    if (has_twa_ && query.reports_empty && beyond(whole(), !ascends()))
+    if (has_twa_ && query.reports_empty && continues(!ascends()))
       unreported_ = query.buckets.at(ascends() ? query.range.from : query.range.to);
   }
 
@@ -134,7 +135,7 @@ class BucketRows {
   }
   void finish() {
     if (open_) close(has_twa_ ? beyond(*open_, ascends()) : std::nullopt);
-    if (!has_twa_ || !beyond(whole(), ascends())) return;
+    if (!has_twa_ || !continues(ascends())) return;
     while (unreported_ && !is_full()) report_empty();
   }
   bool is_full() const {
@@ -143,14 +144,24 @@ class BucketRows {
 
  private:
   bool ascends() const { return query_.direction == Direction::forward; }
-  Bucket whole() const { return {query_.range.from, query_.range.to + 1}; }
+
+  // Whether a valid sample lies after the last bucket of the range, or before the first.
+  bool continues(bool is_later) {
+    const Bucket edge = query_.buckets.at(is_later ? query_.range.to : query_.range.from);
+    return nearest_valid(edge, is_later).has_value();
+  }
 
   // Returns the nearest valid sample after or before the part of the bucket that is in the range.
   std::optional<Sample> beyond(Bucket bucket, bool is_later) {
-    const uint64_t begin = std::max(bucket.begin, query_.range.from);
-    TimeRange rest{std::max(std::min(bucket.end, whole().end), retained_.from), kTimeMax};
-    if (!is_later && begin == 0) return std::nullopt;
-    if (!is_later) rest = {retained_.from, begin - 1};
+    return nearest_valid(
+        {std::max(bucket.begin, query_.range.from), std::min(bucket.end, query_.range.to + 1)},
+        is_later);
+  }
+
+  std::optional<Sample> nearest_valid(Bucket bucket, bool is_later) {
+    TimeRange rest{std::max(bucket.end, retained_.from), kTimeMax};
+    if (!is_later && bucket.begin == 0) return std::nullopt;
+    if (!is_later) rest = {retained_.from, bucket.begin - 1};
     for (;;) {
       const auto sample =
           series_.first_in(rest, is_later ? Direction::forward : Direction::backward);
@@ -309,7 +320,9 @@ Parsed<Rows> RangeQuery::run(SeriesRef& series, std::optional<Sample> open) cons
     read.from = std::max(read.from, series.newest().value_or(Sample()).time);
   }
   if (open && !range.contains(open->time)) open.reset();
+  size_t visited = 0;
   series.visit(read, direction, [&](Sample sample) {
+    if (++visited > kVisitedSamplesMax) return false;
     if (open &&
         (direction == Direction::forward ? sample.time >= open->time : sample.time <= open->time)) {
       const Sample latest = *std::exchange(open, std::nullopt);
@@ -318,6 +331,8 @@ Parsed<Rows> RangeQuery::run(SeriesRef& series, std::optional<Sample> open) cons
     }
     return add(sample);
   });
+  if (visited > kVisitedSamplesMax)
+    return std::unexpected("ERR TSDB: the range has more than 25000000 samples");
   if (open && !bucket_rows.is_full()) add(*open);
   bucket_rows.finish();
   if (rows.values.size() > kResultValuesMax) return std::unexpected(kResultTooLarge);

@@ -18,7 +18,6 @@ uint64_t low_bits(uint64_t value, unsigned width) {
 }
 
 uint64_t sign_extended(uint64_t value, unsigned width) {
-  if (width == 0) return 0;
   return static_cast<uint64_t>(static_cast<int64_t>(value << (64 - width)) >> (64 - width));
 }
 
@@ -61,8 +60,7 @@ std::string_view Compressor::bytes() const {
   return {reinterpret_cast<const char*>(words_.data()), (bits_ + 7) / 8};
 }
 
-void Compressor::put(uint64_t value, unsigned width) {
-  if (width == 0) return;
+inline void Compressor::put(uint64_t value, unsigned width) {
   value = low_bits(value, width);
   const auto used = static_cast<unsigned>(bits_ % 64);
   if (used == 0) words_.push_back(0);
@@ -73,10 +71,14 @@ void Compressor::put(uint64_t value, unsigned width) {
 
 void Compressor::add(Sample sample) {
   const uint64_t delta = sample.time - state_.time, change = delta - state_.delta;
-  unsigned ones = 0;
-  while (sign_extended(change, kDeltaWidths[ones]) != change) ++ones;
-  put(low_bits(UINT64_MAX, ones), std::min(ones + 1, kOnesMax));
-  put(change, kDeltaWidths[ones]);
+  if (change == 0) [[likely]] {
+    put(0, 1);
+  } else {
+    unsigned ones = 1;
+    while (sign_extended(change, kDeltaWidths[ones]) != change) ++ones;
+    put(low_bits(UINT64_MAX, ones), std::min(ones + 1, kOnesMax));
+    put(change, kDeltaWidths[ones]);
+  }
   const auto value_bits = std::bit_cast<uint64_t>(sample.value);
   put_value(value_bits ^ state_.value_bits);
   state_.time = sample.time;
@@ -112,7 +114,7 @@ bool decompress(Sample first, uint64_t count, std::string_view bytes,
   for (uint64_t i = 1; i < count; ++i) {
     unsigned ones = 0;
     while (ones < kOnesMax && in.take(1) != 0) ++ones;
-    state.delta += sign_extended(in.take(kDeltaWidths[ones]), kDeltaWidths[ones]);
+    if (ones != 0) state.delta += sign_extended(in.take(kDeltaWidths[ones]), kDeltaWidths[ones]);
     if (state.delta == 0 || state.delta > kTimeMax - state.time) return false;
     state.time += state.delta;
     if (in.take(1) != 0) {

@@ -14,7 +14,7 @@ constexpr std::string_view kChunks = "\1", kLoose = "\2", kEndOfParts = "\3";
 constexpr size_t kLooseNameBytes = 9, kChunkNameBytes = 20;
 constexpr size_t kLooseMax = 128;
 // Loose samples are appended to a chunk until it has this size.
-constexpr size_t kFullChunkBytes = 1024;
+constexpr size_t kFullChunkBytes = 640;
 constexpr unsigned kLastClass = 63;
 
 std::string with_time(std::string_view prefix, uint64_t time) {

@@ -45,7 +45,8 @@ class Queries(SearchCase):
             "fox -@body:dog": "b", "red | fox dog": "abc", "(red | fox) dog": "ab", "bro*": "abc", "*ing": "b",
             "*öß*": "c", "w'd?g'": "b", "%fix%": "ab", "%fine%": "", "%%fine%%": "", "%%fax1%%": "ab", "GRÖßE": "c",
             r"e\-mail": "b", "(brown quick)=>{$slop:1}": "ac", "(brown quick)=>{$slop:0}": "a",
-            "(brown quick)=>{$inorder:true}": "b", "brown ~red": "abc", "*": "abc"}, "DIALECT", 2)
+            "(brown quick)=>{$inorder:true}": "b", "(brown quick)=>{$slop:3}": "abc", "brown ~red": "abc",
+            "*": "abc"}, "DIALECT", 2)
         self.assertEqual(self.call("FT.SEARCH i jump VERBATIM"), [0])
         self.assertEqual(self.call("FT.SEARCH i $w NOCONTENT INFIELDS 1 body PARAMS 2 w fox"), [1, "b"])
 
@@ -108,6 +109,8 @@ class Queries(SearchCase):
         self.assertEqual(results("VSIM @v $q COMBINE RRF 2 WINDOW 1 LOAD 1 @g SORTBY 2 @g DESC LIMIT 0 1"),
                          [{"g": "c"}])
         self.assertEqual(list(results("VSIM @v $q COMBINE RRF 2 YIELD_SCORE_AS all")[0]), ["__key", "all"])
+        self.assertEqual([row["all"] for row in results("VSIM @v $q LOAD 3 @__score AS all")],
+                         [row["__score"] for row in results("VSIM @v $q")])
         query = "FT.HYBRID i SEARCH red VSIM @v $q PARAMS 2 q"
         self.assertGreater(float(pairs(self.call(query, blob(0, 0)))["execution_time"]), 0)
         cursors = pairs(self.call(query, blob(0, 0), "WITHCURSOR", "COUNT", 2))
@@ -151,6 +154,8 @@ class Queries(SearchCase):
         self.assert_matches({"@s:[WITHIN $q]": "ad", "@s:[contains $q]": "e", "@s:[INTERSECTS $q]": "abdef",
                              "@s:[DISJOINT $q]": "cg", "@s:[CONTAINS $p]": "ade", "@s:[WITHIN $p]": "a",
                              "@s:[WITHIN $q] -@s:[WITHIN $p]": "d", "*": "abcdefgn"}, *square)
+        self.assertEqual(self.call("FT.EXPLAIN i '@s:[WITHIN $q]'", *square), "GEOSHAPE{@s WITHIN}\n")
+        self.assertIn("GEO-SHAPE", str(self.call("FT.PROFILE i SEARCH QUERY '@s:[WITHIN $q]'", *square)))
         self.run_all("DEL a", "HDEL d s", "HSET c s 'POINT(5 5)'")
         self.assert_matches({"@s:[WITHIN $q]": "c"}, *square)
         for shape, error in ((shapes["x"], "cross"), ("POINT(1 nan)", "syntax"), ("POINT(1 2) x", "syntax"),

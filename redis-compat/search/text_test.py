@@ -25,6 +25,16 @@ class Scores(commands_test.SearchCase):
                 scores = self.scores(query, "SCORER", scorer)
                 self.assertGreater(scores[better], scores[worse], (scorer, query))
 
+    def test_an_inflected_word_scores_as_itself_and_as_its_stem(self):
+        self.run_all("FT.CREATE i SCHEMA t TEXT u TEXT NOSTEM", "HSET {s}a t 'red shoes' u shoes")
+        self.assertEqual([self.scores(query, "SCORER", "TFIDF")["a"] for query in ("red", "@t:shoes", "@u:shoes")],
+                         [1, 2, 1])
+
+    def test_a_word_that_is_common_in_one_field_is_not_rare_in_another(self):
+        self.run_all("FT.CREATE i SCHEMA t TEXT u TEXT", "HSET {s}a t x u y", "HSET {s}b t y u x",
+                     *(("HSET", f"{{s}}{n}", "t", "x", "u", "z") for n in range(20)))
+        self.assertEqual(self.scores("x")["a"], self.scores("x")["b"])
+
     def test_the_formulas(self):
         self.run_all("FT.CREATE i SCORE_FIELD s SCHEMA t TEXT", "HSET {s}a t 'x y' s 0.5", "HSET {s}b t 'x x z z z y'")
         for scorer, query, expected in (
@@ -147,7 +157,8 @@ class Inspection(commands_test.SearchCase):
         query = '@t:runs -"red fox" ~fo* @g:{x} @n:[(1 2.5]'
         lines = ["INTERSECT {", "  @t:UNION {", "    @t:runs", "    @t:+run(expanded)", "    @t:run(expanded)", "  }",
                  "  NOT{", "    EXACT {", "      red", "      fox", "    }", "  }", "  OPTIONAL{", "    PREFIX{fo*}",
-                 "  }", "  TAG:@g {", "    x", "  }", "  NUMERIC {1 < @n <= 2.5}", "}", ""]
+                 "  }", "  TAG:@g {", "    x", "  }", "  NUMERIC {1.000000 < @n <= 2.500000}",
+                 "}", ""]
         self.assertEqual(self.call("FT.EXPLAINCLI i", query, "DIALECT", 2), lines)
         self.assertEqual(self.call("FT.EXPLAIN i", query, "DIALECT", 2), "\n".join(lines))
         self.assertIn("K=3 nearest", self.call("FT.EXPLAIN i '*=>[KNN 3 @v $q]' PARAMS 2 q 12345678"))
@@ -163,6 +174,7 @@ class Inspection(commands_test.SearchCase):
             self.assertEqual((results, profile[::2]), (expected, ["Shards", "Coordinator"]))
             reply = self.call(f"FT.PROFILE i {command} QUERY {rest}", protocol=3)
             self.assertEqual(reply["Results"]["total_results"], 2)
+            self.assertGreater(sum(shard["Total profile time"] for shard in reply["Profile"]["Shards"]), 0)
             unions = [shard["Iterators profile"] for shard in reply["Profile"]["Shards"]]
             self.assertEqual(sum(union["Number of matches"] for union in unions), 2)
             self.assertEqual([child["Term"] for child in unions[0]["Child iterators"]], ["red", "fox"])

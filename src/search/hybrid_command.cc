@@ -33,8 +33,8 @@ struct Hybrid {
   Metric metric = Metric::cosine;
   bool is_linear = false;  // Otherwise it is a reciprocal rank fusion.
   double rank_constant = 60;
-  size_t window = 20;  // how many results of each ranking count
-  std::vector<std::string> fused_names;
+  size_t window = 20;                    // how many results of each ranking count
+  std::vector<std::string> fused_names;  // Rows show the fused score under these names.
   Pipeline pipeline;
   std::optional<Cursor> cursor;  // With it, each ranking gets a cursor, and nothing is fused.
 };
@@ -169,6 +169,9 @@ class HybridParser {
     selection.query = parse_filter_query(text_);
     rows_.add_columns(definition_, selection);
     selection.wanted = hybrid_.window;
+    for (const Column& column : selection.columns) {
+      if (column.of == Column::Of::score) hybrid_.fused_names.push_back(column.name);
+    }
   }
 
   std::string_view vector_blob() const {
@@ -267,8 +270,7 @@ std::vector<FusedRow> fuse(const Hybrid& hybrid, std::span<const std::string> pa
 void reply_hybrid(Hybrid& hybrid, std::span<const std::string> parts, double elapsed_ms,
                   ReplyWriter& reply, Pace& pace) {
   constexpr size_t kRowsByDefault = 10;
-  const std::vector<Column>& columns = hybrid.text.selection.columns;
-  const bool shows_score = std::ranges::count(columns, kFusedScore, &Column::name) != 0;
+  const bool shows_score = std::ranges::count(hybrid.fused_names, kFusedScore) != 0;
   for (auto& [score, row] : fuse(hybrid, parts, pace)) {
     set_value(row, kFusedScore, {score});
     for (const std::string& name : hybrid.fused_names) set_value(row, name, {score});

@@ -4,7 +4,9 @@
 //   part   = the part of the command, microseconds, clause …
 //   clause = the fields of a ClauseProfile, in their order
 #include <memory>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "quorate/object/codec.h"
 
@@ -27,11 +29,12 @@ struct Profile {
 std::string compute_profiled_part(const IndexPlan& plan, ShardScope scope) {
   std::vector<ClauseProfile> clauses;
   scope.profile = &clauses;
-  const uint64_t began_us = scope.worker.now_us();
+  const runtime::Clock& clock = scope.worker.engine().loop().clock();
+  const uint64_t began_us = clock.latest_us();
   std::string part;
   object::ByteWriter out(part);
   out.sized(plan.compute_part(scope));
-  out.varint(scope.worker.now_us() - began_us);
+  out.varint(clock.latest_us() - began_us);
   for (const ClauseProfile& clause : clauses) {
     out.sized(clause.type);
     out.sized(clause.term);
@@ -115,11 +118,11 @@ void combine_profiled_parts(const IndexPlan& plan, Profile& profile, const runti
   ReplyWriter to_report(report, protocol), to_results(results, protocol);
   to_report.map(2);
   const std::vector<std::string> inner = write_shard_profiles(to_report, profile, parts, pace);
-  const uint64_t began_us = clock.monotonic_us();
+  const uint64_t began_us = clock.latest_us();
   plan.combine(inner, to_results, pace);
   to_report.simple("Coordinator");
   to_report.map(1);
-  write_milliseconds(to_report, "Total Coordinator time", clock.monotonic_us() - began_us);
+  write_milliseconds(to_report, "Total Coordinator time", clock.latest_us() - began_us);
   profile.report = report.view();
   if (!results.empty()) write_profiled_reply(reply, results.view(), profile);
 }
@@ -138,10 +141,10 @@ IndexPlan plan_profile(ShardEngine& engine, const std::shared_ptr<const Definiti
   Request command = request;
   command.args = args;
   const runtime::Clock& clock = engine.loop().clock();
-  const uint64_t began_us = clock.monotonic_us();
+  const uint64_t began_us = clock.latest_us();
   const Planner planner = is_search ? search_planner() : aggregation_planner();
   const auto inner = std::make_shared<const IndexPlan>(planner(engine, definition, command));
-  profile->parsing_us = clock.monotonic_us() - began_us;
+  profile->parsing_us = clock.latest_us() - began_us;
   IndexPlan plan = *inner;
   plan.compute_part = [inner](const ShardScope& scope) {
     return compute_profiled_part(*inner, scope);

@@ -20,6 +20,7 @@ namespace {
 struct SpellCheck {
   // The distinct words of the query in their order, each with the fields in which it is sought.
   std::vector<std::pair<std::string, std::set<FieldId>>> words;
+  size_t occurrences = 0;  // of these words in the query
   unsigned edits = 1;
   std::vector<std::string> included;
   WordSet excluded;  // in lower case
@@ -31,11 +32,11 @@ void collect_checked_words(const Query& query, const Clause& clause, SpellCheck&
   constexpr size_t kCheckedWordsMax = 1024;
   for (const Clause& child : clause.children) collect_checked_words(query, child, check);
   if (!clause.is_text() || clause.is_pattern() || clause.text.empty()) return;
+  if (++check.occurrences > kCheckedWordsMax || clause.text.size() > kPatternBytesMax)
+    throw Refusal("ERR the spelling of at most 1024 words of 1 KiB can be checked");
   auto known = std::ranges::find(check.words, clause.text,
                                  [](auto& each) -> const std::string& { return each.first; });
   if (known == check.words.end()) known = check.words.insert(known, {clause.text, {}});
-  if (check.words.size() > kCheckedWordsMax || clause.text.size() > kPatternBytesMax)
-    throw Refusal("ERR the spelling of at most 1024 words of 1 KiB can be checked");
   const std::vector<FieldId>& fields = query.text_fields[clause.field_set];
   known->second.insert(fields.begin(), fields.end());
 }

@@ -6,7 +6,8 @@ namespace quorate::redis::search {
 namespace {
 
 constexpr uint32_t kNoPosition = UINT32_MAX;
-// As in RediSearch, two values of a document are this many words apart for a phrase.
+// As in RediSearch, two values of one field are this many words apart, whereas the words of the
+// next field follow without a gap.
 constexpr uint32_t kPositionsBetweenValues = 100;
 // For a Pace: what a change of a tree costs.
 constexpr size_t kTreeSteps = 8;
@@ -111,7 +112,6 @@ void Index::add_words(FieldId field, std::string_view text, uint32_t& position, 
     if (definition_->is_stop_word(word)) return;
     tokens.emplace_back(&terms(field).find_or_add(std::move(word)), position++);
   });
-  position += kPositionsBetweenValues;
 }
 
 void Index::add_tags(FieldId id, std::string_view text, Tokens& tokens, Pace& pace) {
@@ -179,6 +179,7 @@ void Index::add_values(DocumentId id, const std::vector<FieldValues>& all, Pace&
       if (field.type == FieldType::tag) {
         add_tags(number, text, tokens, pace);
       } else {
+        if (&text != values.strings.data()) position += kPositionsBetweenValues;
         add_words(number, text, position, tokens, pace);
       }
     }

@@ -54,6 +54,8 @@ class Index {
   // Is free for one query at a time.
   VisitedSet& visited() { return visited_; }
 
+  // Whether the word differs from its stem.
+  bool is_inflected(std::string_view word) { return stemmer_.stem(word) != word; }
   TermDictionary& terms(FieldId field) { return fields_[field].terms; }
   const NumberIndex& numbers(FieldId field) const { return fields_[field].numbers; }
   // Returns null unless it is a VECTOR field.

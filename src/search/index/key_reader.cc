@@ -132,7 +132,7 @@ bool KeyReader::passes_filter() {
   for (const KeyFilter::Input& input : filter.inputs) {
     Value value = load(input.source, false);
     pace.step_bytes(check_operand(value));
-    if (const auto number = input.is_numeric ? value.to_number() : std::nullopt) value = {*number};
+    if (input.is_numeric && !value.is_null()) value = {value.to_number().value_or(NAN)};
     row.emplace_back(input.name, std::move(value));
   }
   return is_true(filter.expression.evaluate(row, pace));

@@ -44,11 +44,11 @@ std::string explained_attributes(const Clause& clause) {
 }
 
 // The parser has replaced an exclusive bound by the next number, which has many more digits.
-std::pair<std::string, const char*> explained_bound(double bound, double outwards) {
-  const std::string own = fmt::to_string(bound);
-  const std::string next = fmt::to_string(std::nextafter(bound, outwards));
-  if (std::isfinite(bound) && next.size() + 2 < own.size()) return {next, "<"};
-  return {own, "<="};
+std::pair<double, const char*> explained_bound(double bound, double outwards) {
+  const double next = std::nextafter(bound, outwards);
+  if (std::isfinite(bound) && fmt::to_string(next).size() + 2 < fmt::to_string(bound).size())
+    return {next, "<"};
+  return {bound, "<="};
 }
 
 class Explanation {
@@ -117,12 +117,13 @@ class Explanation {
     if (clause.kind == Clause::Kind::range) {
       const auto [least, above] = explained_bound(clause.range.least, -HUGE_VAL);
       const auto [most, below] = explained_bound(clause.range.most, HUGE_VAL);
-      add(fmt::format("NUMERIC {{{} {} @{} {} {}}}", least, above, name, below, most));
+      add(fmt::format("NUMERIC {{{:f} {} @{} {} {:f}}}", least, above, name, below, most));
     } else if (clause.kind == Clause::Kind::area) {
       add(fmt::format("GEO {}:{{{},{} --> {} m}}", name, clause.area.center.longitude,
                       clause.area.center.latitude, clause.area.half_width_m));
-    } else if (clause.kind != Clause::Kind::terms) {
-      add("GEOSHAPE{" + name + "}");
+    } else if (clause.kind == Clause::Kind::shape) {
+      const std::string_view relation = kRelationNames[static_cast<size_t>(clause.relation)];
+      add(fmt::format("GEOSHAPE{{@{} {}}}", name, relation));
     } else if (clause.match == TermMatch::missing) {
       add("ISMISSING{" + name + "}");
     } else {

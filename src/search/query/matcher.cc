@@ -1,6 +1,7 @@
 #include "search/query/matcher.h"
 
 #include <algorithm>
+#include <boost/container/flat_map.hpp>
 #include <boost/container/small_vector.hpp>
 #include <cmath>
 #include <utility>
@@ -78,9 +79,12 @@ std::string_view profiled_type(const Clause& clause) {
       return "NUMERIC";
     case Clause::Kind::vector_range:
       return "VECTOR";
-    default:
+    case Clause::Kind::area:
       return "GEO";
+    case Clause::Kind::shape:
+      return "GEO-SHAPE";
   }
+  std::unreachable();
 }
 
 }  // namespace
@@ -134,12 +138,19 @@ void Matcher::find_terms(Node& node) {
   }
   std::ranges::sort(node.terms);
   node.terms.erase(std::unique(node.terms.begin(), node.terms.end()), node.terms.end());
-  const auto is_other_form = [&](const Term* term) { return term->text != clause.text; };
-  const bool has_forms =
-      clause.match == TermMatch::stem && std::ranges::any_of(node.terms, is_other_form);
+  node.is_inflected = clause.match == TermMatch::stem && index_.is_inflected(clause.text);
+  boost::container::flat_map<FieldId, size_t> postings;
   for (const Term* const term : node.terms) {
-    node.cost += term->documents.size();
-    if (has_forms) node.postings_of_forms[term->field] += term->documents.size();
+    const size_t documents = term->documents.size();
+    node.cost += documents;
+    if (clause.is_pattern()) continue;
+    postings[term->field] += documents;
+    node.with_forms = std::max(node.with_forms, postings[term->field]);
+    if (term->text == clause.text) {
+      node.with_word = std::max(node.with_word, documents);
+    } else if (clause.match == TermMatch::stem) {
+      node.has_other_forms = true;
+    }
   }
 }
 
@@ -407,9 +418,17 @@ void Matcher::visit_occurrences(const Node& node, const Document& document, Visi
   }
 }
 
+// Redis scores an inflected word twice: as itself, and as its stem.
+double Matcher::score_of(const Node& node, const Document& document, FieldId field,
+                         double frequency, size_t documents) const {
+  const double score = scoring_.of_term(document, field, frequency, documents);
+  const bool has_stem = node.is_inflected && !index_.definition().fields[field].no_stem;
+  return has_stem ? scoring_.of_union(score, score) : score;
+}
+
 // Rounding makes a sum independent of the order of its terms, which is that of their addresses.
 std::optional<double> Matcher::test_terms(const Node& node, const Document& document) {
-  if (!node.postings_of_forms.empty()) return test_forms(node, document);
+  if (node.has_other_forms) return test_forms(node, document);
   double score = 0;
   size_t found = 0;
   visit_occurrences(node, document, [&](size_t i) {
@@ -417,8 +436,12 @@ std::optional<double> Matcher::test_terms(const Node& node, const Document& docu
     const auto frequency = static_cast<double>(document.positions_of(i).size());
     if (frequency == 0) return;  // It is a tag.
     const Term& term = *document.terms[i].term;
-    const double own = scoring_.of_term(document, term.field, frequency, term.documents.size());
-    score = node.clause->is_pattern() ? scoring_.of_union(score, own) : score + own;
+    if (node.clause->is_pattern()) {
+      const double own = scoring_.of_term(document, term.field, frequency, term.documents.size());
+      score = scoring_.of_union(score, own);
+    } else {
+      score += score_of(node, document, term.field, frequency, node.with_word);
+    }
   });
   if (found == 0) return std::nullopt;
   return found == 1 ? score : static_cast<float>(score);
@@ -433,7 +456,7 @@ std::optional<double> Matcher::test_forms(const Node& node, const Document& docu
     const auto frequency = static_cast<double>(document.positions_of(i).size());
     const Term& term = *document.terms[i].term;
     if (term.text == node.clause->text)
-      score += scoring_.of_term(document, term.field, frequency, term.documents.size());
+      score += score_of(node, document, term.field, frequency, node.with_word);
     pace_.step(frequencies.size());
     for (auto& [field, sum] : frequencies) {
       if (field != term.field) continue;
@@ -444,7 +467,7 @@ std::optional<double> Matcher::test_forms(const Node& node, const Document& docu
   });
   if (frequencies.empty()) return std::nullopt;
   for (const auto& [field, frequency] : frequencies)
-    score += scoring_.of_term(document, field, frequency, node.postings_of_forms.at(field));
+    score += score_of(node, document, field, frequency, node.with_forms);
   return static_cast<float>(score / 2);
 }
 

@@ -5,7 +5,6 @@
 // index. The index must not change while the matcher exists. Errors: Refusal. Thread: the shard's.
 #pragma once
 
-#include <boost/container/flat_map.hpp>
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cstddef>
 #include <functional>
@@ -53,12 +52,15 @@ class Matcher {
     const Clause* clause = nullptr;
     std::vector<Node> children = {};
     std::vector<const Term*> terms = {};  // sorted by address
-    // If a word has other forms or synonyms here, this has the number of their postings by field.
-    boost::container::flat_map<FieldId, size_t> postings_of_forms = {};
+    // The document frequencies of a word, and of all its forms and synonyms together. Each is the
+    // highest of any field, which approximates Redis's frequency in the whole index.
+    size_t with_word = 0, with_forms = 0;
     std::vector<NumberRange> ranges = {};
     std::vector<DocumentId> near_shape = {};
     size_t cost = 0;  // about the number of candidates
     bool has_vectors = false;
+    bool has_other_forms = false;
+    bool is_inflected = false;  // It looks for all forms of a word that differs from its stem.
     mutable uint64_t tested = 0, matched = 0;
     // For a union: how often its children have been tested, and all its matches once they are
     // known.
@@ -80,6 +82,8 @@ class Matcher {
   std::optional<double> test_all(const Node& node, DocumentId id);
   std::optional<double> test_any(const Node& node, DocumentId id);
   void collect_matches(const Node& node);
+  double score_of(const Node& node, const Document& document, FieldId field, double frequency,
+                  size_t documents) const;
   std::optional<double> test_terms(const Node& node, const Document& document);
   std::optional<double> test_forms(const Node& node, const Document& document);
   double distance_of_words(const Document& document);

@@ -1,5 +1,5 @@
-// Arbitrary bytes as a query and as an expression of FT.AGGREGATE. It needs no shard, so it runs
-// many more inputs than search_fuzzer.cc.
+// Arbitrary bytes as a query, as an expression of FT.AGGREGATE and as a shape in well-known text.
+// It needs no shard, so it runs many more inputs than search_fuzzer.cc.
 //
 // Each input is refused or evaluated, and a query matches no document twice.
 #include <cstddef>
@@ -13,16 +13,20 @@
 
 #include "search/aggregate/expression.h"
 #include "search/base/refusal.h"
+#include "search/query/explanation.h"
 #include "search/query/matcher.h"
+#include "search/shape/shape.h"
 
 namespace quorate::redis::search {
 namespace {
+
+constexpr std::string_view kTriangle = "POLYGON((0 0, 0 4, 4 0, 0 0))";
 
 std::unique_ptr<Index> make_index() {
   RequestParser parser;
   parser.parse(
       "i SCHEMA t TEXT g TAG INDEXMISSING n NUMERIC p GEO "
-      "v VECTOR FLAT 6 TYPE FLOAT16 DIM 2 DISTANCE_METRIC L2\r\n");
+      "v VECTOR FLAT 6 TYPE FLOAT16 DIM 2 DISTANCE_METRIC L2 s GEOSHAPE FLAT\r\n");
   auto index =
       std::make_unique<Index>(std::make_shared<Definition>(Definition::parse(parser.args())));
   Pace pace;
@@ -33,6 +37,7 @@ std::unique_ptr<Index> make_index() {
   values[1].strings.emplace_back("x,y");
   values[2].numbers = values[3].numbers = {1};
   values[4].strings.emplace_back("abcd");
+  values[5].shape = Shape::parse(values[5].strings.emplace_back("POINT(1 1)"), Surface::flat);
   index->put(object::Key::of("b", 0, 0), values, 0, 1, pace);
   return index;
 }
@@ -42,8 +47,9 @@ void run_query(std::string_view text, Pace& pace) {
   static const std::unique_ptr<Index> kIndex = make_index();
   QueryOptions options;
   options.dialect = Grammar;
-  options.parameters = {{"q", "abcd"}, {"n", "2"}};
+  options.parameters = {{"q", "abcd"}, {"n", "2"}, {"s", kTriangle}};
   const Query query = parse_query(text, kIndex->definition(), options);
+  QUORATE_ASSERT(!explain(query, kIndex->definition()).empty());
   std::set<DocumentId> found;
   Matcher(*kIndex, query, pace)
       .visit([](DocumentId) { return true; },
@@ -58,10 +64,18 @@ void run_expression(std::string_view text, Pace& pace) {
   Expression::parse(text, [](std::string_view) {}).evaluate(row, pace);
 }
 
+template <Surface On>
+void run_shape(std::string_view text, Pace& pace) {
+  const Shape shape = Shape::parse(text, On), triangle = Shape::parse(kTriangle, On);
+  shape.validate(pace);
+  for (const Relation relation : {Relation::within, Relation::contains, Relation::intersects})
+    shape.relates(relation, triangle, pace);
+}
+
 void run_input(std::string_view text) {
   Pace pace;
-  for (const auto run :
-       {&run_query<Dialect::first>, &run_query<Dialect::second>, &run_expression}) {
+  for (const auto run : {&run_query<Dialect::first>, &run_query<Dialect::second>, &run_expression,
+                         &run_shape<Surface::flat>, &run_shape<Surface::spherical>}) {
     try {
       run(text, pace);
     } catch (const Refusal& refusal) {

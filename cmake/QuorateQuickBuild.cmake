@@ -30,7 +30,7 @@ set(QUORATE_UNITY_FOLDERS
   src/storage/store src/coordinator/election src/coordinator/reads src/dispatch/routing src/dispatch/scripts src/dispatch/session
   src/dispatch/messages src/dispatch/transactions src/tools/import src/types/json src/types/stream src/types/zset src/search/aggregate
   src/types/array src/types/time_series src/types/cuckoo src/types/t_digest src/types/top_k src/search/vector_set
-  src/dispatch/colocation src/commands/admin src/server/node src/search/shape
+  src/dispatch/colocation src/commands/admin src/server/node src/search/shape src/search/query
   tests/coordinator=2 tests/redis=3 tests/sim=2 tests/storage=2)
 
 # These folders get less optimization, except in builds with link-time optimization. Each is made of whole unity groups.

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 #include <string_view>
+#include <vector>
 
 #include "quorate/cluster/data_format.h"
 #include "quorate/psync/remote/import_ops.h"
@@ -20,6 +21,14 @@ inline constexpr ModuleInfo kSearchModule{"search", 8'08'00};
 inline std::string_view module_object_encoding(coordinator::KeySpace& /*space*/,
                                                const coordinator::KeyRef& /*key*/) {
   return "raw";
+}
+
+// As in Redis, some types have no keyspace events of their own. No letter enables this class.
+inline constexpr char kNoEventClass = '\0';
+inline std::string_view no_merge_event(coordinator::KeySpace& /*space*/,
+                                       const coordinator::KeyRef& /*key*/, std::string_view /*id*/,
+                                       bool /*removed*/) {
+  return {};
 }
 
 // Builds the RdbOps of a type from three functions:
@@ -68,6 +77,20 @@ inline CopiedValue copied_module_value(const ModuleValue& value) {
   write_module_value(output, value);
   return value_in(output);
 }
+
+// The ImportOps of a type whose value no other command than DUMP returns.
+class DumpOnlyImport {
+ public:
+  static constexpr ImportOps ops(uint64_t (&digest)(RdbInput&, RdbEncoding)) {
+    return {.digest = digest, .read_command = command, .reply_type = '+', .from_reply = refusal};
+  }
+
+ private:
+  static std::vector<std::string_view> command(std::string_view key) { return {"TYPE", key}; }
+  static runtime::Result<CopiedValue> refusal(const PlainReply& /*reply*/) {
+    return CopiedValue{.error = "a value of this type can only be read with DUMP"};
+  }
+};
 
 // ImportOps::digest for a type whose equal values have equal fields.
 inline uint64_t digest_of_module_fields(RdbInput& input, RdbEncoding /*encoding*/) {

@@ -13,14 +13,6 @@
 
 namespace quorate::redis {
 
-// As in Redis, these types have no keyspace events of their own. No letter enables this class.
-inline constexpr char kNoEventClass = '\0';
-inline std::string_view no_merge_event(coordinator::KeySpace& /*space*/,
-                                       const coordinator::KeyRef& /*key*/, std::string_view /*id*/,
-                                       bool /*removed*/) {
-  return {};
-}
-
 inline constexpr KeySpec kSketchChanged[] = {{.flags = key_flag::kRw}};
 inline constexpr Bits kGrowsSketch = command_flag::kWrite | command_flag::kDenyOom;
 

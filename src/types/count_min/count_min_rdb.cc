@@ -3,11 +3,10 @@
 #include <cstring>
 #include <string>
 
-#include "quorate/psync/master/replica_ops.h"
-
 #include "types/count_min/count_min_ref.h"
 #include "types/count_min/count_min_type.h"
 #include "types/module_type.h"
+#include "types/sketch_type.h"
 
 namespace quorate::redis {
 namespace {
@@ -42,38 +41,13 @@ void store_sketch(coordinator::KeySpace& space, const coordinator::KeyRef& key,
   CountMinRef(space, key).assign(image);
 }
 
-bool write_sketch_changes(const ReplicaCopy& /*copy*/, const KeyChanges& changes,
-                          const TransferCursor* /*until*/) {
-  return changes.are_all_of(storage::ElementType::expiry);
-}
-
-std::vector<std::string_view> sketch_read_command(std::string_view key) {
-  return {"CMS.INFO", key};
-}
-
-runtime::Result<CopiedValue> sketch_from_reply(const PlainReply& /*reply*/) {
-  return CopiedValue{.error = "a count-min sketch can only be read with DUMP"};
-}
-
 }  // namespace
 
 constinit const RdbOps kCountMinRdb =
     ModuleRdb<save_sketch, decode_sketch, store_sketch, kSketchRule>::ops(ValueType::count_min);
 
-constinit const ReplicaOps kCountMinReplica{
-    .write_whole = write_restore,
-    .write_details = write_no_details,
-    .details_visit_all = false,
-    .before_change = save_no_replica_state,
-    .write_changes = write_sketch_changes,
-    .write_piece = restore_as_one_piece<kCountMinRdb>,
-};
+constinit const ReplicaOps kCountMinReplica = kSentWhole<kCountMinRdb>;
 
-constinit const ImportOps kCountMinImport{
-    .digest = digest_of_module_fields,
-    .read_command = sketch_read_command,
-    .reply_type = '*',
-    .from_reply = sketch_from_reply,
-};
+constinit const ImportOps kCountMinImport = DumpOnlyImport::ops(digest_of_module_fields);
 
 }  // namespace quorate::redis

@@ -1,7 +1,6 @@
 #include "types/cuckoo/cuckoo_type.h"
 
 #include "types/module_type.h"
-#include "types/sketch_type.h"
 
 namespace quorate::redis {
 namespace {

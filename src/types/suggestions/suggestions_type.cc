@@ -92,14 +92,6 @@ uint64_t digest_of_suggestions(RdbInput& input, RdbEncoding /*encoding*/) {
   return sum;
 }
 
-std::vector<std::string_view> suggestions_read_command(std::string_view key) {
-  return {"TYPE", key};
-}
-
-runtime::Result<CopiedValue> suggestions_from_reply(const PlainReply& /*reply*/) {
-  return CopiedValue{.error = "a dictionary of suggestions can only be read with DUMP"};
-}
-
 std::string_view suggestions_merge_event(coordinator::KeySpace& /*space*/,
                                          const coordinator::KeyRef& /*key*/,
                                          std::string_view /*id*/, bool removed) {
@@ -119,12 +111,7 @@ constexpr ReplicaOps kSuggestionsReplica{
     .write_piece = restore_as_one_piece<kSuggestionsRdb>,
 };
 
-constexpr ImportOps kSuggestionsImport{
-    .digest = digest_of_suggestions,
-    .read_command = suggestions_read_command,
-    .reply_type = '+',
-    .from_reply = suggestions_from_reply,
-};
+constexpr ImportOps kSuggestionsImport = DumpOnlyImport::ops(digest_of_suggestions);
 
 }  // namespace
 

@@ -4,7 +4,6 @@
 #include <cmath>
 #include <fmt/format.h>
 #include <optional>
-#include <vector>
 
 #include "types/module_type.h"
 #include "types/t_digest/t_digest_ref.h"
@@ -78,25 +77,12 @@ uint64_t summary_of_t_digest(RdbInput& input, RdbEncoding /*encoding*/) {
                  digest->compression);
 }
 
-std::vector<std::string_view> t_digest_read_command(std::string_view key) {
-  return {"TDIGEST.INFO", key};
-}
-
-runtime::Result<CopiedValue> t_digest_from_reply(const PlainReply& /*reply*/) {
-  return CopiedValue{.error = "a t-digest can only be read with DUMP"};
-}
-
 }  // namespace
 
 constinit const RdbOps kTDigestRdb =
     ModuleRdb<save_t_digest, decode_t_digest, store_t_digest, kDigestRule>::ops(
         ValueType::t_digest);
 
-constinit const ImportOps kTDigestImport{
-    .digest = summary_of_t_digest,
-    .read_command = t_digest_read_command,
-    .reply_type = '*',
-    .from_reply = t_digest_from_reply,
-};
+constinit const ImportOps kTDigestImport = DumpOnlyImport::ops(summary_of_t_digest);
 
 }  // namespace quorate::redis

@@ -3,7 +3,6 @@
 #include <optional>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "quorate/protocol/resp/byte_order.h"
 
@@ -84,24 +83,11 @@ uint64_t digest_of_top_k(RdbInput& input, RdbEncoding /*encoding*/) {
   return hash_of(copied_module_value(encode_top_k(*std::move(image))).payload);
 }
 
-std::vector<std::string_view> top_k_read_command(std::string_view key) {
-  return {"TOPK.INFO", key};
-}
-
-runtime::Result<CopiedValue> top_k_from_reply(const PlainReply& /*reply*/) {
-  return CopiedValue{.error = "a top-k sketch can only be read with DUMP"};
-}
-
 }  // namespace
 
 constinit const RdbOps kTopKRdb =
     ModuleRdb<save_top_k, decode_top_k, store_top_k, kTopKRule>::ops(ValueType::top_k);
 
-constinit const ImportOps kTopKImport{
-    .digest = digest_of_top_k,
-    .read_command = top_k_read_command,
-    .reply_type = '*',
-    .from_reply = top_k_from_reply,
-};
+constinit const ImportOps kTopKImport = DumpOnlyImport::ops(digest_of_top_k);
 
 }  // namespace quorate::redis

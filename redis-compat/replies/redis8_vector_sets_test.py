@@ -29,8 +29,8 @@ def additions(chance, count, names):
             for key, (before, after) in SHAPES.items() for _ in range(count)]
 
 
-def changes(chance, names):
-    commands = additions(chance, 60, names)
+def changes(chance, names, added_names=None):
+    commands = additions(chance, 60, added_names or names)
     for key in SHAPES:
         for n in range(40):
             attributes = f'{{"n":{n},"s":"{chance.choice("ab")}"}}' if n % 9 else ""
@@ -53,12 +53,18 @@ class BesideRedis(CopyingCase):
             for n in range(50):
                 commands += [("VEMB", key, n), ("VEMB", key, n, "RAW"), ("VGETATTR", key, n), ("VISMEMBER", key, n)]
             commands += [("VADD", key, *words.split()) for words in ("VALUES 1 1 x", "REDUCE 1 VALUES 1 1 x BIN")]
-        for key in ("q8", "reduced"):
-            commands += [("VSIM", key, "FP32", vector(self.chance), "WITHSCORES", "WITHATTRIBS", "TRUTH",
-                          "FILTER", text) for text in FILTERS]
+        searches = [("VSIM", key, "FP32", vector(self.chance), "WITHSCORES", "WITHATTRIBS", "TRUTH", "FILTER", text)
+                    for key in ("q8", "reduced") for text in FILTERS]
         with self.ours.connect(protocol=3) as ours, self.theirs.connect(protocol=3) as theirs:
             for command in commands:
                 self.assertEqual(ours.call(*command), theirs.call(*command), command)
+            for command in searches:
+                found, expected = ours.call(*command), theirs.call(*command)
+                self.assertEqual(list(found), list(expected), command)
+                for name, (score, attributes) in expected.items():
+                    # Redis's last bit depends on whether the processor fuses a multiplication and an addition.
+                    self.assertAlmostEqual(found[name][0], score, delta=2**-24)
+                    self.assertEqual(found[name][1], attributes)
 
     def test_redis_can_search_a_restored_set(self):
         copies = [("VADD", "q8", "FP32", vector(random.Random(n % 5)), f"copy {n}") for n in range(100)]
@@ -71,11 +77,12 @@ class BesideRedis(CopyingCase):
 
     def test_moving_in_and_back(self):
         run_all(self.theirs, *additions(self.chance, 700, 900))
-        for master, replica in ((self.theirs, self.ours), (self.ours, self.theirs)):
+        # Redis does not replicate a VADD that replaces a vector, so it only gets new names.
+        for master, replica, added_names in ((self.theirs, self.ours, 10**9), (self.ours, self.theirs, 900)):
             call(master, "REPLICAOF", "NO", "ONE")
             call(replica, "REPLICAOF", "127.0.0.1", master.port)
             wait_until("the link is up", lambda: replica.info("replication")["master_link_status"] == "up")
-            run_all(master, *changes(self.chance, 900), ("SET", "last", master.port))
+            run_all(master, *changes(self.chance, 900, added_names), ("SET", "last", master.port))
             wait_until("the last write", lambda: call(replica, "GET", "last") == b"%d" % master.port)
             wait_until("equal keys", lambda: self.run_tool("--compare", url(master), url(replica))[0] == 0, 10)
 

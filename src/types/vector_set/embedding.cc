@@ -35,6 +35,17 @@ Sum dot_of_bytes(std::string_view one, std::string_view other) {
   return std::accumulate(sums.begin(), sums.end(), Sum{0});
 }
 
+// Redis adds the squares in groups of four, which decides how they round.
+float norm_of(std::span<const float> vector) {
+  const auto square = [vector](size_t i) { return vector[i] * vector[i]; };
+  float sum = 0;
+  size_t i = 0;
+  for (; i + 4 <= vector.size(); i += 4)
+    sum += square(i) + square(i + 1) + square(i + 2) + square(i + 3);
+  for (; i < vector.size(); ++i) sum += square(i);
+  return sum == 0 ? 1 : std::sqrt(sum);
+}
+
 float projection_cell(size_t row, size_t column, float size) {
   return __builtin_parityll(row & column) == 0 ? size : -size;
 }
@@ -81,9 +92,7 @@ std::string_view VectorShape::quantization_name() const {
 }
 
 Embedding quantize(const VectorShape& shape, std::span<const float> vector, std::string& bytes) {
-  float squares = 0;
-  for (const float component : vector) squares += component * component;
-  const float norm = squares == 0 ? 1 : std::sqrt(squares);
+  const float norm = norm_of(vector);
   if (shape.quantization == Quantization::none) {
     bytes = bytes_of_floats(vector);
     return {bytes, norm, norm};

@@ -83,6 +83,8 @@ class VectorSets(compat_case.ServerCase):
                  "return redis.call('VSIM', KEYS[1], 'FP32', ARGV[1], 'COUNT', 1)"
         self.assertEqual(self.call("EVAL", script, 2, "v", "other", blob(0.25)), [b"new"])
         self.assert_finds("v", 0.25, [b"new"])
+        self.connection.pipeline([("VSETATTR", "v", 1, ""), ("VREM", "v", 2), ("VSETATTR", "v", 3, "other")])
+        self.assertEqual(self.call("VINFO v")[13], LARGE - 2)
         payload = self.call("DUMP v")
         fill(self.connection, "w", 5000)
         self.call("RENAME w v")
@@ -92,6 +94,28 @@ class VectorSets(compat_case.ServerCase):
         self.call("FLUSHALL")
         fill(self.connection, "v", 9000)
         self.assert_finds("v", 9001, [b"9001"])
+
+    def test_the_graph_of_binary_vectors(self):
+        chance = random.Random(1)
+        vectors = [struct.pack("<70f", *(chance.gauss(0, 1) for _ in range(70))) for _ in range(LARGE)]
+        self.connection.pipeline([("VADD", "v", "FP32", vector, n, "BIN") for n, vector in enumerate(vectors)])
+        for n in range(10):
+            found, exact = (self.call("VSIM v ELE", n, "COUNT", 2, "WITHSCORES", how) for how in ("NOTHREAD", "TRUTH"))
+            self.assertEqual(found[1::2], exact[1::2])
+            time.sleep(0.03)
+
+    def test_the_write_that_a_snapshot_copies_is_indexed(self):
+        self.call("SELECT 1")  # The snapshot reaches this database last.
+        fill(self.connection, "v")
+        self.assert_finds("v", 7, [b"7"])
+        with self.server.connect() as other:
+            other.call("MSET", *range(40_000))
+        self.call("BGSAVE")
+        added = range(LARGE, LARGE + 200)
+        for n in added:
+            self.call("VADD v FP32", blob(n), n)
+        found = self.connection.pipeline([("VSIM", "v", "FP32", blob(n), "COUNT", 1) for n in added])
+        self.assertEqual(found, [[b"%d" % n] for n in added])
 
     def test_a_restart(self):
         with tempfile.TemporaryDirectory() as directory, compat_case.new_server(directory) as server:

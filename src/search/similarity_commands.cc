@@ -1,8 +1,12 @@
-// VSIM and VLINKS, which find the nearest elements of a vector set. Source: Redis 8.8.
+// VSIM, VLINKS and VINFO, which use the index of a vector set. Source: Redis 8.8.
 #include <algorithm>
+#include <initializer_list>
 #include <optional>
+#include <span>
 #include <string>
+#include <string_view>
 #include <tuple>
+#include <utility>
 #include <vector>
 
 #include "quorate/dispatch/engine/arguments.h"
@@ -188,7 +192,45 @@ void vlinks_command(CommandContext& context) {
   reply_similar(context.reply, *set, query, found);
 }
 
+size_t count_attributes(CommandContext& context, VectorSetRef& set) {
+  if (const SetIndex* const index = context.engine.search().sets().current(set))
+    return index->with_attributes();
+  size_t count = 0;
+  set.visit_from({}, [&count](const VectorElement& element) {
+    if (!element.attributes.empty()) ++count;
+    return true;
+  });
+  return count;
+}
+
+// The fields about Redis's own graph have the values that a flat graph without removals would have.
+void vinfo_command(CommandContext& context) {
+  auto set = read_as<VectorSetRef>(context);
+  if (!set) return;
+  if (!set->exists()) return context.reply.null_array();
+  const VectorShape& shape = set->shape();
+  const std::initializer_list<std::pair<std::string_view, size_t>> numbers{
+      {"hnsw-m", shape.links},
+      {"vector-dim", shape.dimensions},
+      {"projection-input-dim", shape.input_dimensions},
+      {"size", set->size()},
+      {"max-level", 0},
+      {"attributes-count", count_attributes(context, *set)},
+      {"vset-uid", 0},
+      {"hnsw-max-node-uid", set->size()}};
+  context.reply.map(1 + numbers.size());
+  context.reply.simple("quant-type");
+  context.reply.simple(shape.quantization_name());
+  for (const auto& [name, number] : numbers) {
+    context.reply.simple(name);
+    context.reply.integer(static_cast<int64_t>(number));
+  }
+}
+
 constexpr CommandSpec kSimilarityCommands[] = {
+    CommandSpec("vinfo", 2, kReads | command_flag::kFast, kKeyRead, handler<vinfo_command>, "key",
+                "8.0.0", "O(1) once the set has its index.",
+                "Describes the options and the size of a vector set."),
     CommandSpec("vlinks", -3, kReads | command_flag::kFast, kKeyRead, handler<vlinks_command>,
                 "key element WITHSCORES?", "8.0.0", "O(log(N)) for N elements.",
                 "Lists the nearest neighbors of an element of a vector set."),

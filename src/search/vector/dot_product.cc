@@ -1,6 +1,8 @@
 #include "search/vector/dot_product.h"
 
 #include <array>
+#include <bit>
+#include <cstring>
 #include <numeric>
 
 #if defined(__x86_64__)
@@ -64,6 +66,17 @@ int32_t dot_neon(const int8_t* left, const int8_t* right, size_t size) {
 #endif
 
 }  // namespace
+
+int32_t dot_of_bits(const int8_t* left, const int8_t* right, size_t size) {
+  int32_t differences = 0;
+  for (size_t i = 0; i < size; i += sizeof(uint64_t)) {
+    uint64_t one = 0, other = 0;
+    std::memcpy(&one, left + i, sizeof one);
+    std::memcpy(&other, right + i, sizeof other);
+    differences += std::popcount(one ^ other);
+  }
+  return -differences;
+}
 
 std::vector<DotKernel> dot_kernels() {
   std::vector<DotKernel> kernels;

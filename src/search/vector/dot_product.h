@@ -20,5 +20,8 @@ struct DotKernel {
 
 // Returns the kernels that this processor can run, the fastest first.
 std::vector<DotKernel> dot_kernels();
+// The kernel for binary vectors, whose bytes may have any value. It returns the negated Hamming
+// distance, which differs from half the dot product by a constant.
+int32_t dot_of_bits(const int8_t* left, const int8_t* right, size_t size);
 
 }  // namespace quorate::redis::search

@@ -25,11 +25,13 @@ inline constexpr size_t kCacheLineBytes = 64;
 
 class RecordArray {
  public:
-  // REQUIRES: `record_bytes` is at most a page, and a multiple of the alignment that the records
-  // need.
+  // REQUIRES: `record_bytes` is at most half a page, and a multiple of the alignment that the
+  // records need.
   explicit RecordArray(size_t record_bytes)
-      : record_bytes_(record_bytes), per_page_(static_cast<uint32_t>(kPageBytes / record_bytes)) {
-    QUORATE_ASSERT(record_bytes <= kPageBytes);
+      : record_bytes_(record_bytes),
+        per_page_(static_cast<uint32_t>(kPageBytes / record_bytes)),
+        reciprocal_(UINT64_MAX / per_page_ + 1) {
+    QUORATE_ASSERT(record_bytes <= kPageBytes / 2);
   }
 
   size_t record_bytes() const { return record_bytes_; }
@@ -43,7 +45,9 @@ class RecordArray {
 
   // REQUIRES, of both: make(id) was called.
   std::byte* operator[](VectorId id) const {
-    return pages_[id / per_page_].get() + id % per_page_ * record_bytes_;
+    // This equals id / per_page_ and is faster (Lemire, Kaser and Kurz 2019).
+    const auto page = static_cast<size_t>(__uint128_t{reciprocal_} * id >> 64);
+    return pages_[page].get() + (id - page * per_page_) * record_bytes_;
   }
   void prefetch(VectorId id) const {
     constexpr size_t kLinesMax = 8;  // The processor prefetches the rest.
@@ -63,6 +67,7 @@ class RecordArray {
 
   const size_t record_bytes_;
   const uint32_t per_page_;
+  const uint64_t reciprocal_;  // 2^64 / per_page_, rounded up
   std::vector<Page> pages_;
   size_t first_page_bytes_ = 0, later_pages_ = 0;
 };

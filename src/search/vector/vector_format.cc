@@ -75,6 +75,7 @@ auto with_component_type(ComponentType type, Visit visit) {
 }  // namespace
 
 size_t VectorOptions::blob_bytes() const {
+  if (is_binary) return (dimensions + 63) / 64 * 8;
   return dimensions * with_component_type(type, [](auto component) { return sizeof component; });
 }
 

@@ -45,6 +45,9 @@ struct VectorOptions {
   bool has_graph = false;  // HNSW or SVS-VAMANA instead of FLAT
   bool is_vamana = false;  // This changes only the names in FT.INFO.
   size_t m = 16, ef_construction = 200, ef_runtime = 64;
+  // A binary vector has one bit for each component, in whole words of 64, and the cosine metric.
+  // Only vector sets have them, and the functions below do not apply to them.
+  bool is_binary = false;
 
   size_t blob_bytes() const;
 };

@@ -38,10 +38,11 @@ class VectorIndex {
   Probe probe(std::vector<double> components) const {
     return vectors_.probe(std::move(components));
   }
+  Probe probe_of(std::string_view blob) const { return vectors_.probe_of(blob); }
   // Returns nothing if the document has no vector.
   std::optional<double> distance(const Probe& probe, DocumentId document);
 
-  // REQUIRES: decode_vector() accepts the blob.
+  // REQUIRES: the vector is binary, or decode_vector() accepts it.
   void set(DocumentId document, std::string_view blob, Pace& pace);
   void remove(DocumentId document, Pace& pace);
   void dispose(Pace& pace);
@@ -74,7 +75,6 @@ class VectorIndex {
   class Selection;
 
   static constexpr VectorId kNoVector = UINT32_MAX;
-
   static constexpr DocumentId kNoDocument = UINT32_MAX;
 
   // The documents that share a vector form a doubly linked list.

@@ -14,11 +14,16 @@ double dot_of(std::span<const double> one, std::span<const double> other) {
   return sum_of(one.size(), [&](size_t i) { return one[i] * other[i]; });
 }
 
+size_t code_bytes_for(const VectorOptions& options) {
+  const size_t used = options.is_binary ? options.blob_bytes() : options.dimensions;
+  return (used + kKernelWidth - 1) / kKernelWidth * kKernelWidth;
+}
+
 }  // namespace
 
 VectorStore::VectorStore(const VectorOptions& options)
     : options_(options),
-      code_bytes_((options.dimensions + kKernelWidth - 1) / kKernelWidth * kKernelWidth),
+      code_bytes_(code_bytes_for(options)),
       codes_(sizeof(Code) + code_bytes_),
       blobs_(options.blob_bytes()),
       scratch_(options.dimensions) {}
@@ -56,14 +61,27 @@ void VectorStore::quantize(std::span<const double> components, Code& code) const
   code.precise_gap = squared_error * factor + kForRounding;
 }
 
+// With this scale, quantized_gap() returns 4 / dimensions for each bit that differs.
+void VectorStore::copy_bits(std::string_view blob, Code& code) const {
+  code = {.norm = 1,
+          .inverse_norm = 1,
+          .scale = std::sqrt(2 / static_cast<double>(options_.dimensions))};
+  blob.copy(reinterpret_cast<char*>(&code + 1), blob.size());
+}
+
 VectorId VectorStore::add(std::string_view blob) {
   QUORATE_ASSERT(blob.size() == blobs_.record_bytes());
   const VectorId id = size_++;
   codes_.make(id);
   blobs_.make(id);
   std::memcpy(blobs_[id], blob.data(), blob.size());
-  decode_components(options_.type, blob.data(), scratch_);
-  quantize(scratch_, *reinterpret_cast<Code*>(codes_[id]));
+  Code& own = *reinterpret_cast<Code*>(codes_[id]);
+  if (options_.is_binary) {
+    copy_bits(blob, own);
+  } else {
+    decode_components(options_.type, blob.data(), scratch_);
+    quantize(scratch_, own);
+  }
   return id;
 }
 
@@ -80,16 +98,28 @@ void VectorStore::dispose(Pace& pace) {
   while (codes_.free_page() || blobs_.free_page()) pace.step(1000);
 }
 
-Probe VectorStore::probe(std::vector<double> components) const {
-  std::string blob = encode_vector(options_.type, components).value();
-  Probe probe{std::move(components), std::move(blob),
-              std::vector<Code>(codes_.record_bytes() / sizeof(Code))};
+Probe VectorStore::empty_probe(std::string blob) const {
+  Probe probe{{}, std::move(blob), std::vector<Code>(codes_.record_bytes() / sizeof(Code))};
   std::memset(static_cast<void*>(probe.storage.data()), 0, codes_.record_bytes());
+  return probe;
+}
+
+Probe VectorStore::probe_of(std::string_view blob) const {
+  if (!options_.is_binary) return probe(decode_vector(options_, blob).value());
+  Probe binary = empty_probe(std::string(blob));
+  copy_bits(blob, binary.storage[0]);
+  return binary;
+}
+
+Probe VectorStore::probe(std::vector<double> components) const {
+  Probe probe = empty_probe(encode_vector(options_.type, components).value());
+  probe.components = std::move(components);
   quantize(probe.components, probe.storage[0]);
   return probe;
 }
 
 double VectorStore::exact_distance(const Probe& probe, VectorId id) {
+  if (options_.is_binary) return estimate_distance(probe.origin(), id);
   decode_components(options_.type, blob(id).data(), scratch_);
   const std::span<const double> one = probe.components, other = scratch_;
   if (options_.metric == Metric::l2) {

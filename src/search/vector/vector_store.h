@@ -5,7 +5,7 @@
 // between the two directions. A code records its quantization error, which bounds the error of a
 // gap. So a scan computes few exact distances and still finds the exact result, and an estimate
 // reads the original vectors if their codes are too close to tell them apart.
-// Thread: one at a time.
+// The code of a binary vector has its bits, and no error. Thread: one at a time.
 #pragma once
 
 #include <cstddef>
@@ -60,12 +60,14 @@ class VectorStore {
   VectorId size() const { return size_; }
   size_t memory_bytes() const { return codes_.memory_bytes() + blobs_.memory_bytes(); }
 
-  // REQUIRES: decode_vector() accepts the blob.
+  // REQUIRES: the vector is binary, or decode_vector() accepts it.
   VectorId add(std::string_view blob);
   // Frees the memory in slices. Only the destructor may follow.
   void dispose(Pace& pace);
   // REQUIRES: decode_vector() has returned the components.
   Probe probe(std::vector<double> components) const;
+  // REQUIRES: the vector is binary, or decode_vector() accepts it.
+  Probe probe_of(std::string_view blob) const;
 
   // ---- REQUIRES: id < size()
   // The last vector takes the id.
@@ -100,6 +102,8 @@ class VectorStore {
  private:
   const Code& code(VectorId id) const { return *reinterpret_cast<const Code*>(codes_[id]); }
   void quantize(std::span<const double> components, Code& code) const;
+  void copy_bits(std::string_view blob, Code& code) const;
+  Probe empty_probe(std::string blob) const;
   double quantized_gap(const Code& one, const Code& other) const {
     const double dot = one.scale * other.scale * dot_(one.bytes(), other.bytes(), code_bytes_);
     return one.squared_length + other.squared_length - 2 * dot;
@@ -119,7 +123,7 @@ class VectorStore {
 
   const VectorOptions options_;
   const size_t code_bytes_;
-  decltype(DotKernel::run) dot_ = dot_kernels()[0].run;
+  decltype(DotKernel::run) dot_ = options_.is_binary ? dot_of_bits : dot_kernels()[0].run;
   RecordArray codes_, blobs_;
   VectorId size_ = 0;
   std::vector<double> scratch_;

@@ -14,7 +14,8 @@ VectorOptions options_for_set(const VectorShape& shape, size_t ef_construction) 
           .dimensions = shape.dimensions,
           .has_graph = true,
           .m = std::min<size_t>(shape.links, kLinksMax),
-          .ef_construction = ef_construction};
+          .ef_construction = ef_construction,
+          .is_binary = shape.quantization == Quantization::binary};
 }
 
 }  // namespace
@@ -38,7 +39,7 @@ void SetIndex::mark(std::string_view id) {
 }
 
 std::string SetIndex::blob_of(const Embedding& embedding) const {
-  if (shape_.quantization == Quantization::int8) return std::string(embedding.bytes);
+  if (shape_.quantization != Quantization::none) return std::string(embedding.bytes);
   std::vector<double> components;
   for (const float component : direction_of(shape_, embedding))
     components.push_back(std::isfinite(component) ? component : 0);
@@ -54,15 +55,20 @@ void SetIndex::read(VectorSetRef& set, const std::string& name, Pace& pace) {
     if (free_ids_.empty()) {
       free_ids_.push_back(static_cast<DocumentId>(names_.size()));
       names_.emplace_back();
+      has_attributes_.push_back(false);
     }
     known = ids_.emplace(name, free_ids_.back()).first;
     free_ids_.pop_back();
     names_[known->second] = known->first;
     name_bytes_ += name.size();
   }
+  if (known == ids_.end()) return;
+  if (has_attributes_[known->second]) --with_attributes_;
+  has_attributes_[known->second] = element && !element->attributes.empty();
+  if (has_attributes_[known->second]) ++with_attributes_;
   if (element) {
     vectors_.set(known->second, blob_of(element->embedding), pace);
-  } else if (known != ids_.end()) {
+  } else {
     vectors_.remove(known->second, pace);
     free_ids_.push_back(known->second);
     name_bytes_ -= name.size();
@@ -99,17 +105,16 @@ bool SetIndex::advance(VectorSetRef& set, uint64_t version, Pace& pace) {
   return true;
 }
 
-void SetIndex::read_dirty(VectorSetRef& set, bool is_tentative) {
+void SetIndex::read_dirty(VectorSetRef& set) {
   Pace pace;
   for (const std::string& name : dirty_) read(set, name, pace);
-  if (!is_tentative) dirty_.clear();
 }
 
 std::vector<std::string_view> SetIndex::nearest(
     const Embedding& query, const VectorIndex::Wanted& wanted,
     const std::function<bool(std::string_view)>& passes) {
   Pace pace;
-  const Probe probe = vectors_.probe(decode_vector(options_, blob_of(query)).value());
+  const Probe probe = vectors_.probe_of(blob_of(query));
   const DocumentFilter filter = [&](DocumentId id) { return passes(names_[id]); };
   std::vector<std::string_view> names;
   for (const Neighbor& found : vectors_.find(probe, wanted, filter, pace))

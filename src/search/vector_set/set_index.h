@@ -44,11 +44,14 @@ class SetIndex {
 
   // Does the next step, and returns false if there is none. `version` is the key's.
   bool advance(VectorSetRef& set, uint64_t version, Pace& pace);
-  // Reads the dirty elements. They stay dirty if the set's changes may be undone.
-  void read_dirty(VectorSetRef& set, bool is_tentative);
+  // Reads the dirty elements, which stay dirty.
+  void read_dirty(VectorSetRef& set);
 
   // ---- REQUIRES: is_verified(), and the dirty elements have been read
 
+  // REQUIRES: the marked writes have happened, and cannot be undone.
+  void clear_dirty() { dirty_.clear(); }
+  size_t with_attributes() const { return with_attributes_; }
   // Returns the names of about the nearest elements that pass. They are valid until the next read.
   std::vector<std::string_view> nearest(const Embedding& query, const VectorIndex::Wanted& wanted,
                                         const std::function<bool(std::string_view)>& passes);
@@ -69,7 +72,8 @@ class SetIndex {
   std::map<std::string, DocumentId, std::less<>> ids_;
   std::vector<std::string_view> names_;  // These view the keys of `ids_`, by id.
   std::vector<DocumentId> free_ids_;
-  size_t name_bytes_ = 0;
+  std::vector<bool> has_attributes_;  // by id
+  size_t name_bytes_ = 0, with_attributes_ = 0;
   std::set<std::string, std::less<>> dirty_;
   std::optional<std::string> unverified_from_ = std::string();
   std::optional<uint64_t> version_;

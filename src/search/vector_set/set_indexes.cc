@@ -59,12 +59,11 @@ void SetIndexes::prepare(const coordinator::KeyRef& key) {
   const Place place(key.key.slot, key.key.db, key.key.name);
   indexes_[place].index =
       std::make_unique<SetIndex>(VectorSetRef(space_, key).shape(), kEfConstruction);
-  engine_.store().subscribe(storage::StoreEvent::write, *this);
   schedule(place);
 }
 
-SetIndex* SetIndexes::current(VectorSetRef& set) {
-  constexpr size_t kScannedPerRead = 32;
+// Returns an index that differs from the set only in its dirty elements, or null.
+SetIndex* SetIndexes::verified(VectorSetRef& set) {
   const coordinator::KeyRef& key = set.key();
   storage::ShardStore& store = engine_.store();
   prepare(key);
@@ -76,17 +75,28 @@ SetIndex* SetIndexes::current(VectorSetRef& set) {
   // The feed does not announce the changes of a prepare, and a snapshot may have an older entry.
   if (store.preparer().is_preparing() || store.find(key.key) != key.entry) return nullptr;
   if (!index.expects_changes()) mark(at, {});
-  if (!index.is_verified() || index.dirty() > set.size() / kScannedPerRead) return nullptr;
-  index.read_dirty(set, store.preparer().is_tentative());
-  return &index;
+  return index.is_verified() ? &index : nullptr;
+}
+
+SetIndex* SetIndexes::current(VectorSetRef& set) {
+  constexpr size_t kScannedPerRead = 32;
+  SetIndex* const index = verified(set);
+  if (index == nullptr || index->dirty() > set.size() / kScannedPerRead) return nullptr;
+  index->read_dirty(set);
+  if (!engine_.store().preparer().is_tentative()) index->clear_dirty();
+  return index;
 }
 
 // A graph that is built here stalls the shard, so a larger one gets less effort for each element.
 std::vector<SetIndexes::Links> SetIndexes::links(const coordinator::KeyRef& key) {
   constexpr size_t kEffort = 500'000, kEfMin = 32, kEfMax = 100;
   VectorSetRef set(space_, key);
-  SetIndex* const index = current(set);
-  if (index != nullptr && index->backlog() <= set.size() / 2) return index->links();
+  SetIndex* const index = verified(set);
+  if (index != nullptr && index->dirty() + index->backlog() <= set.size() / 4) {
+    // The marks stay, because a snapshot calls this between the mark of an element and its write.
+    index->read_dirty(set);
+    return index->links();
+  }
   SetIndex temporary(set.shape(), std::clamp(kEffort / (set.size() + 1), kEfMin, kEfMax));
   Pace pace;
   while (temporary.advance(set, 0, pace)) {
@@ -120,6 +130,8 @@ bool SetIndexes::advance(Indexes::iterator at) {
     prepare(key);
     return indexes_.contains(place);
   }
+  // prepare() cannot subscribe, because a snapshot calls it from within the change feed.
+  store.subscribe(storage::StoreEvent::write, *this);
   bool has_more = true, is_over = false;
   Pace pace([&is_over] { is_over = true; });
   const uint64_t version = space_.version(key);

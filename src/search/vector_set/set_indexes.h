@@ -50,6 +50,7 @@ class SetIndexes final : public coordinator::VectorGraphs, private storage::Stor
                   std::string_view element) override;
   Indexes::iterator find(const object::Key& key);
   object::Key key_at(const Place& place) const;
+  SetIndex* verified(VectorSetRef& set);
   void mark(Indexes::iterator at, std::string_view id);
   void schedule(const Place& place);
   bool advance(Indexes::iterator at);

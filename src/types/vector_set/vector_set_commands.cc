@@ -2,7 +2,6 @@
 #include <algorithm>
 #include <boost/unordered/unordered_flat_set.hpp>
 #include <expected>
-#include <initializer_list>
 #include <optional>
 #include <string>
 #include <utility>
@@ -175,35 +174,6 @@ void vemb_command(CommandContext& context) {
   if (has_scale) reply.double_(embedding.scale);
 }
 
-// The fields about Redis's own graph have the values that a flat graph without removals would have.
-void vinfo_command(CommandContext& context) {
-  auto set = read_as<VectorSetRef>(context);
-  if (!set) return;
-  if (!set->exists()) return context.reply.null_array();
-  size_t with_attributes = 0;
-  set->visit_from({}, [&](const VectorElement& element) {
-    if (!element.attributes.empty()) ++with_attributes;
-    return true;
-  });
-  const VectorShape& shape = set->shape();
-  const std::initializer_list<std::pair<std::string_view, size_t>> numbers{
-      {"hnsw-m", shape.links},
-      {"vector-dim", shape.dimensions},
-      {"projection-input-dim", shape.input_dimensions},
-      {"size", set->size()},
-      {"max-level", 0},
-      {"attributes-count", with_attributes},
-      {"vset-uid", 0},
-      {"hnsw-max-node-uid", set->size()}};
-  context.reply.map(1 + numbers.size());
-  context.reply.simple("quant-type");
-  context.reply.simple(shape.quantization_name());
-  for (const auto& [name, number] : numbers) {
-    context.reply.simple(name);
-    context.reply.integer(static_cast<int64_t>(number));
-  }
-}
-
 // Distinct ranks are chosen by Floyd's algorithm.
 std::vector<size_t> random_ranks(CommandContext& context, size_t size, int64_t count) {
   std::vector<size_t> ranks;
@@ -291,8 +261,6 @@ constexpr CommandSpec kVectorSetCommands[] = {
                 kByName, "Reads an element's vector, as far as quantization has kept it."),
     CommandSpec("vgetattr", 3, kReadsVectorsFast, kKeyRead, vgetattr_command, "key element",
                 "8.0.0", kByName, "Reads the JSON text that is stored with a vector."),
-    CommandSpec("vinfo", 2, kReadsVectorsFast, kKeyRead, vinfo_command, "key", "8.0.0",
-                "O(N) for N elements.", "Describes the options and the size of a vector set."),
     CommandSpec("vismember", 3, kReadsVectors, kKeyRead, vismember_command, "key element", "8.2.0",
                 kByName, "Tells whether a vector set has a name."),
     CommandSpec("vrandmember", -2, kReadsVectors, kKeyRead, vrandmember_command,

@@ -78,8 +78,12 @@ std::string redis_double_text(double value) {
   std::string text(shortest, object::format_double(value, shortest));
   const double size = std::fabs(value);
   const bool is_integer = size <= 0x1p62 && size == std::trunc(size);
-  if (is_integer || text.contains('e') || !(size > kGrisuMin && size < kGrisuMax)) return text;
+  if (is_integer || !(size > kGrisuMin && size < kGrisuMax)) return text;
   const GrisuDecimal decimal = grisu2(size);
+  // An additional digit can bring a large number below Redis's threshold for an exponent.
+  constexpr int kPaddingZerosMax = 7;
+  const bool is_padded = decimal.exponent >= 0 && decimal.exponent <= kPaddingZerosMax;
+  if (text.contains('e') && !is_padded) return text;
   text = std::to_string(decimal.digits);
   const auto places = static_cast<size_t>(std::abs(decimal.exponent));
   if (decimal.exponent >= 0) {

@@ -9,7 +9,7 @@
 
 namespace quorate::redis {
 
-// Where object::format_double() uses an exponent, the result is that function's.
+// Where Redis uses an exponent, the result is that of object::format_double().
 std::string redis_double_text(double value);
 
 }  // namespace quorate::redis

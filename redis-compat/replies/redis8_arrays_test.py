@@ -81,9 +81,20 @@ class ArrayCommands:
         return [str(word).encode() for word in (name, key, *words)]
 
 
+def items(connection, key):
+    """Reads in pages, because the test's client parses a long reply slowly."""
+    found, first = [], 0
+    while first <= LAST and (page := connection.call("ARSCAN", key, first, LAST, "LIMIT", 1000)):
+        if not isinstance(page, list):
+            return page
+        found += page
+        first = int(page[-1][0]) + 1
+    return found
+
+
 def contents(server):
     with server.connect() as connection:
-        return {key: connection.pipeline([("ARSCAN", key, 0, LAST), ("ARNEXT", key), ("PEXPIRETIME", key)])
+        return {key: (items(connection, key), connection.pipeline([("ARNEXT", key), ("PEXPIRETIME", key)]))
                 for key in connection.call("KEYS", "*")}
 
 

@@ -125,6 +125,11 @@ class VectorSets(compat_case.ServerCase):
             server.start()
             self.connection = self.enterContext(server.connect())
             self.assert_finds("v", 7, [b"7"])
+            server.stop()
+            server.start()
+            self.connection = self.enterContext(server.connect())
+            self.assertEqual(self.call("SAVE"), b"OK", "it has waited for the graph")
+            self.assert_finds("v", 7, [b"7"])
 
 
 if __name__ == "__main__":

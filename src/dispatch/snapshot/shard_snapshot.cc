@@ -14,6 +14,7 @@ namespace {
 
 constexpr uint64_t kKeysPerScan = 512;
 constexpr size_t kLoadsInFlightMax = 32;
+constexpr uint64_t kGraphWaitUs = 50'000;
 // These limit what a flush copies, and so how long it blocks the shard.
 constexpr size_t kFlushedKeysMax = 16'384;
 constexpr size_t kFlushedBytesMax = size_t{8} << 20;
@@ -152,6 +153,20 @@ void ShardSnapshot::capture(const object::Key& key) {
   }
 }
 
+// The RDB value of a vector set has its graph. Building that at once would block the shard.
+void ShardSnapshot::capture_or_postpone(const repair::KeyName& name) {
+  const object::Key key = name.key(engine_.hash_seed());
+  const coordinator::KeyRef ref{key, store_.find(key), true};
+  coordinator::VectorGraphs* const graphs = engine_.coordinator().keys().vector_graphs();
+  const bool is_set =
+      storage::is_visible(ref.entry) && ref.type() == storage::ElementType::vector_set;
+  if (is_set && !captured_.contains({place_of(key), name.name}) && graphs->is_building(ref)) {
+    postponed_.push_back(name);
+  } else {
+    capture(key);
+  }
+}
+
 void ShardSnapshot::fail(Kind kind, std::string reason) {
   // Other replicas repair a damaged slot, so a later snapshot can succeed.
   if (engine_.clustered() && !store_.damage().all().empty()) kind = Kind::unavailable;
@@ -181,6 +196,13 @@ runtime::Async<SnapshotResponse> ShardSnapshot::next_part() {
       co_return co_await piece;
     }
     if (is_full || passed_.first == engine_.settings().databases) co_return next_page();
+    if (found_.empty() && !postponed_.empty()) {
+      runtime::Async<bool> waiting = capture_postponed();
+      co_await waiting;
+      // An empty page keeps the reader from timing out.
+      if (!failure_) co_return SnapshotResponse{Kind::keys, {}, passed_.first};
+      break;
+    }
     runtime::Async<bool> advancing = found_.empty() ? scan() : capture_found();
     co_await advancing;
   }
@@ -226,14 +248,34 @@ runtime::Async<bool> ShardSnapshot::capture_found() {
       ++loading;
       store_.load(key, std::bind_front(loads.sender(), found_.back()));
     } else {
-      capture(key);
+      capture_or_postpone(found_.back());
     }
     found_.pop_back();
   }
   for (; loading > 0; --loading) {
     const Loaded loaded = co_await loads;
     if (!loaded.second) fail(Kind::failed, loaded.second.error().message);
-    if (!failure_) capture(loaded.first.key(engine_.hash_seed()));
+    if (!failure_) capture_or_postpone(loaded.first);
+  }
+  co_return true;
+}
+
+// A set that has left the memory meanwhile would do so again, so it waits no longer.
+runtime::Async<bool> ShardSnapshot::capture_postponed() {
+  runtime::Async<bool> building = runtime::delay(engine_.loop(), kGraphWaitUs);
+  co_await building;
+  const std::vector<repair::KeyName> names = std::exchange(postponed_, {});
+  for (const repair::KeyName& name : names) {
+    const object::Key key = name.key(engine_.hash_seed());
+    if (!store_.needs_load(key)) {
+      capture_or_postpone(name);
+      continue;
+    }
+    const runtime::Channel<runtime::Status> loaded;
+    store_.load(key, loaded.sender());
+    const runtime::Status status = co_await loaded;
+    if (!status) fail(Kind::failed, status.error().message);
+    if (!failure_) capture(key);
   }
   co_return true;
 }

@@ -64,11 +64,13 @@ class ShardSnapshot final : private storage::StoreSubscriber {
   void will_write_key(const object::Key& key, std::string_view element);
   void will_flush(uint16_t db, uint16_t slot);
   void capture(const object::Key& key);
+  void capture_or_postpone(const repair::KeyName& name);
   void fail(Kind kind, std::string reason);
 
   runtime::Async<SnapshotResponse> next_part();
   runtime::Async<bool> scan();
   runtime::Async<bool> capture_found();
+  runtime::Async<bool> capture_postponed();
   SnapshotResponse next_page();
   runtime::Async<SnapshotResponse> next_piece();
 
@@ -84,6 +86,7 @@ class ShardSnapshot final : private storage::StoreSubscriber {
   // Every key before passed_ is captured. The scan has found the keys from there to scanned_.
   Place passed_, scanned_;
   std::vector<repair::KeyName> found_;
+  std::vector<repair::KeyName> postponed_;  // found vector sets whose graphs are being built
   std::set<KeyId> captured_;  // the keys from passed_ on that are captured or did not exist
   size_t flushed_keys_ = 0;   // captured for flushes since the last read()
 

@@ -87,12 +87,24 @@ SetIndex* SetIndexes::current(VectorSetRef& set) {
   return index;
 }
 
+// Returns the index if little work is left to link all elements, or null.
+SetIndex* SetIndexes::nearly_linked(VectorSetRef& set) {
+  SetIndex* const index = verified(set);
+  return index != nullptr && index->dirty() + index->backlog() <= set.size() / 4 ? index : nullptr;
+}
+
+bool SetIndexes::is_building(const coordinator::KeyRef& key) {
+  constexpr size_t kBacklogMax = 1000;
+  VectorSetRef set(space_, key);
+  const SetIndex* const index = nearly_linked(set);
+  return index != nullptr ? index->backlog() > kBacklogMax : find(key.key) != indexes_.end();
+}
+
 // A graph that is built here stalls the shard, so a larger one gets less effort for each element.
 std::vector<SetIndexes::Links> SetIndexes::links(const coordinator::KeyRef& key) {
   constexpr size_t kEffort = 500'000, kEfMin = 32, kEfMax = 100;
   VectorSetRef set(space_, key);
-  SetIndex* const index = verified(set);
-  if (index != nullptr && index->dirty() + index->backlog() <= set.size() / 4) {
+  if (SetIndex* const index = nearly_linked(set)) {
     // The marks stay, because a snapshot calls this between the mark of an element and its write.
     index->read_dirty(set);
     return index->links();

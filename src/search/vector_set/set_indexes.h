@@ -28,6 +28,7 @@ class SetIndexes final : public coordinator::VectorGraphs, private storage::Stor
   SetIndexes& operator=(const SetIndexes&) = delete;
 
   void prepare(const coordinator::KeyRef& key) override;
+  bool is_building(const coordinator::KeyRef& key) override;
   std::vector<Links> links(const coordinator::KeyRef& key) override;
   // Returns an index that has the set as the running command sees it, or null if a scan must do.
   SetIndex* current(VectorSetRef& set);
@@ -51,6 +52,7 @@ class SetIndexes final : public coordinator::VectorGraphs, private storage::Stor
   Indexes::iterator find(const object::Key& key);
   object::Key key_at(const Place& place) const;
   SetIndex* verified(VectorSetRef& set);
+  SetIndex* nearly_linked(VectorSetRef& set);
   void mark(Indexes::iterator at, std::string_view id);
   void schedule(const Place& place);
   bool advance(Indexes::iterator at);

@@ -63,6 +63,8 @@ class VectorGraphs {
   virtual ~VectorGraphs() = default;
   // Starts to build the graph in the background, if the set is large and has none.
   virtual void prepare(const KeyRef& key) = 0;
+  // Calls prepare(), and returns whether links() would have to build a graph of its own.
+  virtual bool is_building(const KeyRef& key) = 0;
   // Returns the links of all elements by rank. It builds a graph first if there is none.
   virtual std::vector<Links> links(const KeyRef& key) = 0;
 };

@@ -347,22 +347,11 @@ uint64_t digest_of_series(RdbInput& input, RdbEncoding /*encoding*/) {
   return digest;
 }
 
-std::vector<std::string_view> series_read_command(std::string_view key) { return {"TS.GET", key}; }
-
-runtime::Result<CopiedValue> series_from_reply(const PlainReply& /*reply*/) {
-  return CopiedValue{.error = "a time series can only be read with DUMP"};
-}
-
 }  // namespace
 
 constinit const RdbOps kSeriesRdb =
     ModuleRdb<save_series, decode_series, store_series, kSeriesRule>::ops(ValueType::time_series);
 
-constinit const ImportOps kSeriesImport{
-    .digest = digest_of_series,
-    .read_command = series_read_command,
-    .reply_type = '*',
-    .from_reply = series_from_reply,
-};
+constinit const ImportOps kSeriesImport = DumpOnlyImport::ops(digest_of_series);
 
 }  // namespace quorate::redis::series

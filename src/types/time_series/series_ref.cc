@@ -394,8 +394,17 @@ void SeriesRef::erase_chunks(TimeRange range, bool cuts) {
   }
 }
 
+SeriesRef::Deletion SeriesRef::last_deletion() {
+  std::string scratch;
+  object::ByteReader in(parts_.part(kDeletionId.substr(1), scratch).value_or(""));
+  return {in.varint(), {in.varint(), in.varint()}};
+}
+
 void SeriesRef::erase(TimeRange range) {
-  write(kDeletionId.substr(1), {}, Notice::event);
+  std::string deletion;
+  for (const uint64_t number : {last_deletion().number + 1, range.from, range.to})
+    object::ByteWriter(deletion).varint(number);
+  write(kDeletionId.substr(1), deletion, Notice::event);
   if (range.from > range.to) return;
   erase_chunks(range, true);
   parts_.remove_range(with_time(kLoose, range.from), with_time(kLoose, range.to + 1));

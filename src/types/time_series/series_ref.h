@@ -2,10 +2,10 @@
 //
 //   name                                               payload
 //   (the root)                                         settings and links (series_root.h)
-//   0 'd'                                              empty; each deletion of samples rewrites it
-//   0 'l'                                              the labels
-//   1 class u8, first u64, last u64, count u16 [mark]  a chunk: the first value, compressed samples
-//   2 timestamp u64                                    a *loose* sample: its value
+//   0 'd'                                              the number of deletions, and the last one's
+//   range 0 'l'                                              the labels 1 class u8, first u64, last
+//   u64, count u16 [mark]  a chunk: the first value, compressed samples 2 timestamp u64 a *loose*
+//   sample: its value
 //
 // A write adds one loose sample, which hides a sample of a chunk with the same timestamp. When
 // there are many, all but the newest move into chunks. The chunks are the backlog that pages to
@@ -110,6 +110,11 @@ class SeriesRef {
   // Adds or replaces a sample.
   void put(Sample sample, Notice notice = Notice::event);
   void erase(TimeRange range);
+  struct Deletion {
+    uint64_t number = 0;
+    TimeRange range = {};
+  };
+  Deletion last_deletion();
   // Adds a chunk. The caller then put()s the newest sample.
   void put_chunk(const Chunk& chunk);
 

@@ -31,18 +31,43 @@ std::string fixed_part(const Root& root) {
   return fixed.encode({});
 }
 
-void save_fixed_part(KeyChanges& changes, coordinator::KeySpace& space,
-                     const coordinator::KeyRef& key, std::string_view id) {
-  if (id.size() == 1) changes.replica_state = fixed_part(SeriesRef(space, key).root());
+// What the replica has. A field is only valid if its part has changed.
+struct SentSeries {
+  std::string fixed_part;
+  uint64_t deletions = 0;
+};
+
+void save_sent_series(KeyChanges& changes, coordinator::KeySpace& space,
+                      const coordinator::KeyRef& key, std::string_view id) {
+  if (id.size() != 1 && id != SeriesRef::kDeletionId) return;
+  if (!changes.replica_state.has_value()) changes.replica_state = SentSeries();
+  auto& sent = std::any_cast<SentSeries&>(changes.replica_state);
+  SeriesRef series(space, key);
+  if (id.size() == 1) {
+    sent.fixed_part = fixed_part(series.root());
+  } else {
+    sent.deletions = series.last_deletion().number;
+  }
+}
+
+// Whether one TS.DEL has made all removals. Those of other regions may have left other samples.
+bool has_one_deletion(const KeyChanges& changes, SeriesRef& series) {
+  const auto* const sent = std::any_cast<SentSeries>(&changes.replica_state);
+  const auto may_be_merged = [](const auto& element) {
+    const std::optional<Chunk> chunk = Chunk::named(std::string_view(element.first).substr(1));
+    return chunk && chunk->has_mark();
+  };
+  return sent != nullptr && sent->deletions + 1 == series.last_deletion().number &&
+         std::ranges::none_of(changes.elements, may_be_merged);
 }
 
 // A series that another region has replaced has a new root too, and lacks parts.
 bool can_be_altered(const ReplicaCopy& copy, const KeyChanges& changes, const Root& root) {
-  const auto* const before = std::any_cast<std::string>(&changes.replica_state);
+  const auto* const before = std::any_cast<SentSeries>(&changes.replica_state);
   const auto exists = [&copy](const auto& element) {
     return copy.space.element(copy.key, element.first).has_value();
   };
-  return before != nullptr && *before == fixed_part(root) && !changes.overlaps_copy &&
+  return before != nullptr && before->fixed_part == fixed_part(root) && !changes.overlaps_copy &&
          std::ranges::all_of(changes.elements, exists);
 }
 
@@ -98,9 +123,13 @@ bool write_series_changes(const ReplicaCopy& copy, const KeyChanges& changes,
   if (has_new_root || changes.elements.contains(SeriesRef::kLabelsId))
     add_alter_command(commands, copy.name, series);
   if (ignores) commands.add({"TS.ALTER", copy.name, "IGNORE", "0", "0"});
-  for (const TimeRange range : changed_times(changes, has_deletion)) {
-    if (has_deletion)
-      commands.add({"TS.DEL", copy.name, std::to_string(range.from), std::to_string(range.to)});
+  const auto erase = [&](TimeRange range) {
+    commands.add({"TS.DEL", copy.name, std::to_string(range.from), std::to_string(range.to)});
+  };
+  const bool knows_deletion = has_deletion && has_one_deletion(changes, series);
+  if (knows_deletion) erase(series.last_deletion().range);
+  for (const TimeRange range : changed_times(changes, has_deletion && !knows_deletion)) {
+    if (has_deletion && !knows_deletion) erase(range);
     series.visit({std::max(range.from, retained_from), range.to}, Direction::forward,
                  [&](Sample sample) {
                    commands.add({"TS.ADD", copy.name, std::to_string(sample.time),
@@ -125,7 +154,7 @@ constinit const ReplicaOps kSeriesReplica{
     .write_whole = write_restore,
     .write_details = write_no_details,
     .details_visit_all = false,
-    .before_change = save_fixed_part,
+    .before_change = save_sent_series,
     .write_changes = write_series_changes,
     .write_piece = restore_as_one_piece<kSeriesRdb>,
 };

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include "quorate/runtime/log.h"
+#include "quorate/runtime/readable_numbers.h"
 
 namespace quorate::runtime {
 namespace {
@@ -24,6 +25,13 @@ std::string ProgressStats::text(std::string_view unit) const {
   const auto left = seconds_left();
   return fmt::format("{} of {} {}{}", done, all, unit,
                      left ? fmt::format(", about {} s left", *left) : "");
+}
+
+std::string ProgressStats::percent_text() const {
+  const auto left = seconds_left();
+  return fmt::format(
+      "{} %{}", 100 * std::min(done, all) / all,
+      left ? ", about " + readable_duration(static_cast<double>(*left)) + " left" : "");
 }
 
 void ProgressStats::add(const ProgressStats& other) {

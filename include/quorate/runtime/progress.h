@@ -23,6 +23,8 @@ struct ProgressStats {
   std::optional<uint64_t> seconds_left() const;
   // "120 of 4096 slots, about 12 s left"
   std::string text(std::string_view unit) const;
+  // "3 %, about 12 s left". REQUIRES: `all` is not 0.
+  std::string percent_text() const;
   // Adds another shard's part of the same work.
   void add(const ProgressStats& other);
 };

@@ -95,6 +95,8 @@ constexpr ToolOption kToolOptions[] = {
      [](ToolArguments& into, std::string_view) { return into.delete_extra_keys = true; }},
     {"--follow", for_tools({ToolAction::import_keys}), "",
      [](ToolArguments& into, std::string_view) { return into.follow = true; }},
+    {"--dry-run", for_tools({ToolAction::restore}), "",
+     [](ToolArguments& into, std::string_view) { return into.dry_run = true; }},
     {"--users", for_tools({ToolAction::import_keys, ToolAction::restore}), "",
      [](ToolArguments& into, std::string_view) { return into.copy_users = true; }},
     {"--users-only", for_tools({ToolAction::import_keys, ToolAction::restore}), "",

@@ -7,6 +7,7 @@
 #include <optional>
 #include <utility>
 
+#include "quorate/runtime/progress.h"
 #include "quorate/runtime/random.h"
 #include "quorate/runtime/utc_time.h"
 #include "quorate/server/process/log.h"
@@ -22,11 +23,13 @@ namespace {
 
 redis::BackupFolder::Progress verification_progress(runtime::UvLoop& loop) {
   constexpr uint64_t kReportUs = 2'000'000;
-  return [&loop, reported_us = loop.clock().monotonic_us()](uint64_t done, uint64_t all) mutable {
-    const uint64_t now_us = loop.clock().monotonic_us();
+  return [&loop, began_us = loop.clock().latest_us(), reported_us = loop.clock().latest_us()](
+             uint64_t done, uint64_t all) mutable {
+    const uint64_t now_us = loop.clock().latest_us();
     if (now_us < reported_us + kReportUs) return;
     reported_us = now_us;
-    ToolRunner::say(fmt::format("Verifying the backup: {} %", 100 * done / all));
+    const runtime::ProgressStats progress{true, done, all, (now_us - began_us) / 1000};
+    ToolRunner::say("Verifying the backup: " + progress.percent_text());
     loop.run_ready();  // It handles signals.
   };
 }
@@ -59,6 +62,14 @@ runtime::Result<redis::RestoreJob> restore_job(const CommandLine& command_line, 
                                        .needs_a_match = !command_line.pattern.empty()},
                            .files = files,
                            .upload_id = runtime::make_system_random()->next() >> 1};
+}
+
+// An operator who names a time has chosen it.
+std::string warning_for(const CommandLine& command_line, const redis::BackupFolder& folder,
+                        const redis::RestorePoint& point) {
+  if (command_line.until_s || !command_line.copy_keys) return {};
+  const auto generations = folder.generations();
+  return generations ? redis::flush_warning(*generations, point) : "";
 }
 
 // A wrong URL or password is reported before the replay, which may take long.
@@ -133,6 +144,8 @@ runtime::Status run_restore(const CommandLine& command_line) {
   time.insert(time.size() - 1, fmt::format(".{:03}", point->time_ms % 1000));
   const auto users = command_line.copy_users ? folder.users_at(*point) : std::string();
   if (!users) return std::unexpected(users.error());
+  const std::string warning = warning_for(command_line, folder, *point);
+  if (!warning.empty()) ToolRunner::say(warning);
   if (command_line.copy_keys) {
     ToolRunner::say("The backup is intact. Replaying it up to " + time);
     const auto url = staging->start(command_line.config, runner.loop());
@@ -140,7 +153,14 @@ runtime::Status run_restore(const CommandLine& command_line) {
     job->copying.source = {*url, &runner.loop()};
     job->copying.source.url.db = job->copying.target.url.db;
     job->staging_dump = staging->dump_path();
-    status = runner.run([&](auto done) { restore_keys(*job, std::move(done)); });
+    const auto restore = command_line.dry_run ? &redis::preview_restore : &redis::restore_keys;
+    status = runner.run([&](auto done) { restore(*job, std::move(done)); });
+  }
+  if (status && command_line.dry_run) {
+    if (command_line.copy_users)
+      ToolRunner::say(fmt::format("It would write {} users.", std::ranges::count(*users, '\n')));
+    ToolRunner::say("The restore would go to " + time + ". Nothing was changed.");
+    return status;
   }
   if (status && command_line.copy_users) {
     ToolRunner second(command_line.config);  // A loop runs only once.

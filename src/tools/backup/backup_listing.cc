@@ -3,10 +3,26 @@
 #include <algorithm>
 #include <cstdint>
 #include <fmt/format.h>
+#include <iterator>
+#include <map>
 
 #include "quorate/runtime/utc_time.h"
 
 namespace quorate::redis {
+namespace {
+
+// Two generations overlap for a moment, and then both have the flush.
+std::map<uint64_t, std::string> flushes_by_second(
+    const std::vector<BackupGeneration>& generations) {
+  std::map<uint64_t, std::string> flushes;
+  for (const BackupGeneration& generation : generations) {
+    for (const BackupFlush& flush : generation.flushes)
+      flushes[flush.after_ms / 1000] = flush.command;
+  }
+  return flushes;
+}
+
+}  // namespace
 
 std::vector<std::string> backup_listing(const std::vector<BackupGeneration>& generations) {
   std::vector<uint64_t> seconds;
@@ -23,10 +39,25 @@ std::vector<std::string> backup_listing(const std::vector<BackupGeneration>& gen
         fmt::format("{} to {}", runtime::format_utc_time(*first), runtime::format_utc_time(*last)));
     first = last + 1;
   }
+  for (const auto& [second, command] : flushes_by_second(generations)) {
+    lines.push_back(fmt::format("{} after {}", command, runtime::format_utc_time(second)));
+  }
   for (const BackupGeneration& generation : generations) {
     if (!generation.damage.empty()) lines.push_back("Damage: " + generation.damage);
   }
   return lines;
+}
+
+std::string flush_warning(const std::vector<BackupGeneration>& generations,
+                          const RestorePoint& point) {
+  const auto flushes = flushes_by_second(generations);
+  const auto later = flushes.lower_bound(point.second());
+  if (later == flushes.begin()) return {};
+  const auto& [second, command] = *std::prev(later);
+  return fmt::format(
+      "Warning: the newest restore point follows a {}, so it lacks the keys that were flushed.\n"
+      "The last point before that flush: --until {}",
+      command, runtime::format_utc_time(second));
 }
 
 }  // namespace quorate::redis

@@ -1,19 +1,24 @@
 // quorate-server --restore moves the keys of the staging node to the target.
 
+#include <algorithm>
 #include <fmt/format.h>
 #include <memory>
 #include <tuple>
 #include <utility>
 #include <vector>
 
+#include "quorate/object/counter.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/index_texts.h"
 #include "quorate/psync/remote/import_ops.h"
 #include "quorate/psync/remote/reply_parts.h"
 #include "quorate/rdb/rdb_file.h"
+#include "quorate/runtime/progress.h"
+#include "quorate/runtime/readable_numbers.h"
 #include "quorate/tools/backup/backup_tools.h"
 
+#include "tools/import/key_pages.h"
 #include "tools/import/remote_server.h"
 #include "tools/import/search_indexes.h"
 
@@ -46,6 +51,7 @@ class Restoring {
   runtime::Status wait_for_staging();
   runtime::Status replace_all_keys();
   runtime::Status create_missing_indexes();
+  runtime::Status preview();
 
  private:
   static runtime::Status call(Worker& worker, RemoteServer& server,
@@ -54,14 +60,16 @@ class Restoring {
   runtime::Status upload_dump();
   runtime::Status load_upload();
   runtime::Result<bool> report_loading(RemoteServer& server, std::string_view what);
-  void report(std::string_view what, std::string_view percent);
+  runtime::Status preview_matching_keys(const Topologies& both);
+  void report(std::string_view what, uint64_t done, uint64_t all);
 
   const RestoreJob job_;
   const Steps steps_;
   Worker* worker_ = nullptr;
   RemoteServer staging_{*job_.copying.source.connector, job_.copying.source.url};
   RemoteServer target_{*job_.copying.target.connector, job_.copying.target.url};
-  uint64_t reported_us_ = job_.copying.loop.clock().monotonic_us();
+  std::string_view step_;  // the one that report() was last called for
+  uint64_t step_began_us_ = 0, reported_us_ = job_.copying.loop.clock().monotonic_us();
 };
 
 runtime::Status Restoring::call(Worker& worker, RemoteServer& server,
@@ -72,19 +80,24 @@ runtime::Status Restoring::call(Worker& worker, RemoteServer& server,
   return {};
 }
 
-void Restoring::report(std::string_view what, std::string_view percent) {
+void Restoring::report(std::string_view what, uint64_t done, uint64_t all) {
   const uint64_t now_us = job_.copying.loop.clock().monotonic_us();
-  if (now_us < reported_us_ + kRestoreReportUs) return;
+  if (std::exchange(step_, what) != what) step_began_us_ = now_us;
+  if (all == 0 || now_us < std::max(reported_us_, step_began_us_) + kRestoreReportUs) return;
   reported_us_ = now_us;
-  job_.copying.say(fmt::format("{}: {} %", what, percent.substr(0, percent.find('.'))));
+  const runtime::ProgressStats progress{true, done, all, (now_us - step_began_us_) / 1000};
+  job_.copying.say(fmt::format("{}: {}", what, progress.percent_text()));
 }
 
 // Returns whether the server is loading.
 runtime::Result<bool> Restoring::report_loading(RemoteServer& server, std::string_view what) {
   const auto reply = server.execute(*worker_, 0, {"INFO", "persistence"});
   if (!reply) return std::unexpected(reply.error());
-  const std::string_view percent = info_field((*reply)->text, "loading_loaded_perc");
-  if (!percent.empty()) report(what, percent);
+  const auto number = [&](std::string_view field) {
+    return static_cast<uint64_t>(
+        object::parse_integer(info_field((*reply)->text, field)).value_or(0));
+  };
+  report(what, number("loading_loaded_bytes"), number("loading_total_bytes"));
   return info_field((*reply)->text, "loading") != "0";
 }
 
@@ -112,7 +125,7 @@ runtime::Status Restoring::upload_dump() {
     const auto read = (*file)->read_at(offset, part);
     if (!read) return std::unexpected(read.error());
     if (auto sent = upload(offset, {part.data(), *read}); !sent) return sent;
-    report("Uploading", std::to_string(100 * offset / *bytes));
+    report("Uploading", offset, *bytes);
   }
   return {};
 }
@@ -143,7 +156,10 @@ runtime::Status Restoring::replace_all_keys() {
     std::ignore = upload(0, "");
     return runtime::fail(uploaded.error().message + "\nThe server is unchanged.");
   }
-  job_.copying.say("Replacing all keys of " + target_.url().address());
+  const auto keys = count_keys(*worker_, staging_, std::nullopt);
+  if (!keys) return std::unexpected(keys.error());
+  job_.copying.say(fmt::format("Replacing all keys of {} with the backup's {} keys",
+                               target_.url().address(), runtime::readable_count(*keys)));
   if (const auto loaded = load_upload(); !loaded) {
     return runtime::fail(loaded.error().message +
                          "\nIf the server replies -LOADING from now on, repeat the restore.");
@@ -187,6 +203,53 @@ runtime::Status Restoring::create_missing_indexes() {
   return {};
 }
 
+runtime::Status Restoring::preview() {
+  if (auto replayed = wait_for_staging(); !replayed) return replayed;
+  if (!job_.copying.pattern.empty()) {
+    const auto both = read_topologies(*worker_, job_.copying);
+    return both ? preview_matching_keys(*both) : std::unexpected(both.error());
+  }
+  const auto restored = count_keys(*worker_, staging_, std::nullopt);
+  if (!restored) return std::unexpected(restored.error());
+  const auto replaced = count_keys(*worker_, target_, std::nullopt);  // A load may be interrupted.
+  job_.copying.say(fmt::format(
+      "The backup has {} keys at that time. They would replace all {}keys of {}.",
+      runtime::readable_count(*restored), replaced ? runtime::readable_count(*replaced) + " " : "",
+      target_.url().address()));
+  return {};
+}
+
+runtime::Status Restoring::preview_matching_keys(const Topologies& both) {
+  uint64_t restored = 0, replaced = 0, present = 0;
+  const auto look_up = [&](Worker& own, Servers& servers, const KeyPage& page) -> runtime::Status {
+    CommandPipeline pipeline;
+    for (const std::string& key : page.keys) pipeline.add({"EXISTS", key});
+    const auto replies = servers.target.execute(own, page.db, pipeline);
+    if (!replies) return std::unexpected(replies.error());
+    for (const std::string_view reply : (*replies)->each) {
+      if (is_error(reply)) return servers.target.refusal("EXISTS", reply);
+      if (integer_in_reply(reply) == 1) ++replaced;
+    }
+    restored += page.keys.size();
+    return {};
+  };
+  const auto count = [&present](Worker&, Servers&, const KeyPage& page) {
+    present += page.keys.size();
+    return runtime::Status();
+  };
+  const bool deletes = job_.copying.delete_extra_keys;
+  runtime::Status status = for_each_page(*worker_, job_.copying, both, Side::source, look_up);
+  if (status && deletes) status = for_each_page(*worker_, job_.copying, both, Side::target, count);
+  if (!status) return status;
+  const std::string removal =
+      " and remove " + runtime::readable_count(present - std::min(present, replaced));
+  job_.copying.say(fmt::format(
+      "The backup has {} matching keys at that time. They would replace {} keys of {}{}.",
+      runtime::readable_count(restored), runtime::readable_count(replaced), target_.url().address(),
+      deletes ? "," + removal : ""));
+  return {};
+}
+
 void run_restoring(const RestoreJob& job, Restoring::Steps steps, ImportDone done) {
   run_job(std::make_shared<Restoring>(job, steps), job.copying.loop, std::move(done));
 }
@@ -195,6 +258,10 @@ void run_restoring(const RestoreJob& job, Restoring::Steps steps, ImportDone don
 
 void check_restore_target(const RestoreJob& job, ImportDone done) {
   run_restoring(job, &Restoring::check_target, std::move(done));
+}
+
+void preview_restore(const RestoreJob& job, ImportDone done) {
+  run_restoring(job, &Restoring::preview, std::move(done));
 }
 
 void restore_keys(const RestoreJob& job, ImportDone done) {

@@ -18,6 +18,8 @@
 #include "quorate/rdb/dump_payload.h"
 #include "quorate/rdb/rdb_reader.h"
 #include "quorate/rdb/value_pieces.h"
+#include "quorate/runtime/progress.h"
+#include "quorate/runtime/readable_numbers.h"
 #include "quorate/tools/import/import_tool.h"
 
 #include "tools/import/findings.h"
@@ -45,6 +47,7 @@ class Import {
   runtime::Status run(Worker& worker) {
     const auto both = read_topologies(worker, copying_);
     if (!both) return std::unexpected(both.error());
+    estimate_keys(worker, both->source);
     while (pass_ < 2 || (pass_ < kImportPassesMax && changed_.count() != 0)) {
       if (auto status = run_pass(worker, *both); !status) return status;
     }
@@ -72,9 +75,19 @@ class Import {
     bool is_change = false;  // False if only the encoding differs, such as the order of elements.
   };
 
+  // A source that refuses DBSIZE only gets no estimate of the time.
+  void estimate_keys(Worker& worker, const Topology& source) {
+    for (const ServerUrl& url : source.nodes) {
+      RemoteServer node(*source.server.connector, url);
+      node.set_options({.attempts = 1});
+      keys_in_pass_ += count_keys(worker, node, copying_.source.url.db).value_or(0);
+    }
+  }
+
   runtime::Status run_pass(Worker& worker, const Topologies& both) {
-    ++pass_;
-    seen_ = 0;
+    if (++pass_ > 1) keys_in_pass_ = scanned_;
+    seen_ = scanned_ = 0;
+    pass_began_us_ = now_us();
     failed_.clear();
     not_removed_.clear();
     changed_.clear();
@@ -98,6 +111,7 @@ class Import {
     const auto values = read_values(copying_.types, worker, servers.source, page.db, page.keys);
     if (!values) return std::unexpected(values.error());
     seen_ += page.keys.size();
+    scanned_ += page.scanned;
     CommandPipeline writes;
     std::vector<Restore> restores;
     for (size_t i = 0; i < page.keys.size(); ++i) {
@@ -312,8 +326,18 @@ class Import {
     changed_.add("Still being written: " + name_of_key(db, key));
   }
 
+  // The first pass is always followed by a second one, which reads as much.
   void print_progress() {
-    copying_.say(fmt::format("Pass {}: {} keys read, {} copied in all", pass_, seen_, copied_));
+    const uint64_t keys = std::max(keys_in_pass_, scanned_);
+    const runtime::ProgressStats progress{true, scanned_, pass_ == 1 ? 2 * keys : keys,
+                                          (now_us() - pass_began_us_) / 1000};
+    std::string line =
+        fmt::format("Pass {}: {} keys read, {} copied in all", pass_, seen_, copied_);
+    if (const auto left = progress.seconds_left(); left && keys_in_pass_ != 0) {
+      line += fmt::format("; {} % of this pass, and about {} left in all", 100 * scanned_ / keys,
+                          runtime::readable_duration(static_cast<double>(*left)));
+    }
+    copying_.say(line);
   }
   void report() {
     const auto is_copied = [](const auto& of) { return of.second.payload_hash != 0; };
@@ -335,6 +359,7 @@ class Import {
   boost::unordered_flat_map<uint64_t, Copy> copies_;
   unsigned pass_ = 0;
   uint64_t seen_ = 0, copied_ = 0, copied_again_ = 0, removed_ = 0;
+  uint64_t keys_in_pass_ = 0, scanned_ = 0, pass_began_us_ = 0;  // KeyPage::scanned is their unit.
   // These three cover only the current pass, because the next one retries their keys.
   Findings failed_{"keys could not be copied"};
   Findings not_removed_{"keys could not be removed"};

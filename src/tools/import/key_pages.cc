@@ -12,7 +12,7 @@ namespace quorate::redis {
 namespace {
 
 constexpr size_t kWorkers = 4;
-constexpr std::string_view kKeysAtATime = "512";
+constexpr uint64_t kKeysAtATime = 512;
 
 // Scans one node and hands its pages to several workers, within the rate limit.
 class PageQueue {
@@ -41,7 +41,8 @@ class PageQueue {
 
  private:
   std::optional<KeyPage> scan(Worker& worker, RemoteServer& server) {
-    std::vector<std::string_view> command{"SCAN", cursor_, "COUNT", kKeysAtATime};
+    const std::string count = std::to_string(kKeysAtATime);
+    std::vector<std::string_view> command{"SCAN", cursor_, "COUNT", count};
     if (!pattern_.empty()) command.insert(command.end(), {"MATCH", pattern_});
     CommandPipeline pipeline;
     pipeline.add(command);
@@ -64,7 +65,10 @@ class PageQueue {
       return std::nullopt;
     }
     if (cursor_ == "0") databases_.erase(databases_.begin());
-    return page.keys.empty() ? std::nullopt : std::optional(std::move(page));
+    scanned_ += pattern_.empty() ? page.keys.size() : kKeysAtATime;
+    if (page.keys.empty()) return std::nullopt;
+    page.scanned = std::exchange(scanned_, 0);
+    return page;
   }
 
   void throttle(Worker& worker, size_t keys) {
@@ -80,7 +84,7 @@ class PageQueue {
   std::string cursor_ = "0";
   bool scanning_ = false;
   std::vector<Worker*> waiting_;
-  uint64_t free_at_us_ = 0;
+  uint64_t free_at_us_ = 0, scanned_ = 0;
 };
 
 runtime::Result<PageQueue> queue_of(Worker& worker, const ImportJob& copying, RemoteServer& node) {
@@ -131,6 +135,21 @@ runtime::Result<Topologies> read_topologies(Worker& worker, const ImportJob& cop
   return Topologies{*std::move(source), *std::move(target)};
 }
 
+runtime::Result<uint64_t> count_keys(Worker& worker, RemoteServer& node,
+                                     std::optional<unsigned> db) {
+  const auto databases = db ? std::vector{*db} : databases_of_node(worker, node);
+  if (!databases) return std::unexpected(databases.error());
+  uint64_t keys = 0;
+  for (const unsigned each : *databases) {
+    const auto reply = node.execute(worker, each, {"DBSIZE"});
+    if (!reply) return std::unexpected(reply.error());
+    const auto count = integer_in_reply((*reply)->text);
+    if (!count) return node.refusal("DBSIZE", (*reply)->text);
+    keys += static_cast<uint64_t>(*count);
+  }
+  return keys;
+}
+
 runtime::Status for_each_page(Worker& worker, const ImportJob& copying, const Topologies& both,
                               Side side, const VisitPage& visit) {
   const Topology& scanned = side == Side::source ? both.source : both.target;
@@ -149,7 +168,8 @@ runtime::Status visit_parts(Worker& worker, Servers& servers, const KeyPage& pag
     const uint64_t before = servers.source.received_bytes();
     const auto first = page.keys.begin() + static_cast<ptrdiff_t>(at);
     const auto last = page.keys.begin() + static_cast<ptrdiff_t>(end);
-    if (auto visited = visit(worker, servers, {page.db, {first, last}}); !visited) return visited;
+    const KeyPage part{page.db, {first, last}, end == page.keys.size() ? page.scanned : 0};
+    if (auto visited = visit(worker, servers, part); !visited) return visited;
     const uint64_t each = (servers.source.received_bytes() - before) / (end - at) + 1;
     servers.keys_at_once = std::clamp<uint64_t>(kPartBytes / each, 1, 8 * servers.keys_at_once);
     at = end;

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,6 +21,7 @@ namespace quorate::redis {
 struct KeyPage {
   unsigned db = 0;
   std::vector<std::string> keys = {};
+  uint64_t scanned = 0;  // about how many keys the scan has passed for it, matching or not
 };
 
 struct Topologies {
@@ -27,6 +29,10 @@ struct Topologies {
 };
 
 runtime::Result<Topologies> read_topologies(Worker& worker, const ImportJob& copying);
+
+// Returns the number of keys in that database of the node, or in all of them.
+runtime::Result<uint64_t> count_keys(Worker& worker, RemoteServer& node,
+                                     std::optional<unsigned> db);
 
 // The connections of one worker. REQUIRES: the topologies outlive them.
 struct Servers {

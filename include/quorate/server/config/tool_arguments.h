@@ -38,7 +38,7 @@ struct ToolArguments {
   uint64_t keys_per_second = 50'000;
   std::string pattern;  // Empty means all keys.
   bool delete_extra_keys = false;
-  bool follow = false;
+  bool follow = false, dry_run = false;
   bool copy_users = false, copy_keys = true;
   uint64_t base_every_s = 86'400;
   uint64_t keep_s = 7 * 86'400;

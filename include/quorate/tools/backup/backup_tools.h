@@ -40,5 +40,7 @@ void check_restore_target(const RestoreJob& job, ImportDone done);
 // without a pattern replaces all keys and functions of the target with DYN.LOAD. With the pattern
 // "*" it also creates the search indexes that the target lacks.
 void restore_keys(const RestoreJob& job, ImportDone done);
+// Prints how many keys restore_keys() would write and replace. It only reads from the target.
+void preview_restore(const RestoreJob& job, ImportDone done);
 
 }  // namespace quorate::redis

@@ -36,6 +36,8 @@ class GenerationWriter {
   runtime::Status add_point(uint64_t time_ms, uint64_t offset);
   // Stores the lines of ACL LIST for the restore points that follow.
   runtime::Status store_users(std::string_view lines);
+  // Marks that the command follows the last restore point. REQUIRES: there is one.
+  runtime::Status mark_flush(std::string_view command);
 
   const std::string& path() const { return generation_.path; }
   uint64_t base_bytes() const { return generation_.index.base.bytes; }
@@ -56,6 +58,7 @@ class GenerationWriter {
   FilePrefix written_;     // of the increments
   std::string unwritten_;  // follows that
   std::optional<RestorePoint> first_, last_;
+  uint64_t marked_ms_ = 0;       // the last restore point after which a flush is marked
   bool point_in_doubt_ = false;  // The index may list a point after `last_`.
 };
 

@@ -74,6 +74,15 @@ DESCRIPTIONS = {
         large collection returns an integer instead: the version of a list or stream, and otherwise 0. With `FROM`,
         the reply is an array of the header, the number of items in the piece, the piece and the next cursor.""",
     ),
+    "dyn.events": Description(
+        "Lists the newest events of the cluster.",
+        """`count` defaults to 100. Every node has a copy of [the log](../operating/monitoring.md#events), and replies
+        without asking the others. The texts are meant for people, and may change.""",
+        """an array of maps, the newest first, with `time-ms`, `node` (the address of the node that the event is about),
+        `kind`, `severity`, `text` and `outage-ms` (the length of an outage that has ended with the event, or 0). The
+        kinds are `election`, `health`, `membership`, `restart`, `damage`, `refusal`, `configuration`, `backup`,
+        `restore` and `flush`.""",
+    ),
     "dyn.get": Description(
         "Returns all values of a string key, including siblings, with their causal context.",
         """Pass the context to DYN.PUT or DYN.DEL. It is opaque, and valid only for this key, database and cluster.
@@ -130,6 +139,17 @@ DESCRIPTIONS = {
         them.""",
         """an array with one map per member: `id`, `ip`, `port`, `bus-port`, `zone`, `host`, `status`, `liveness`,
         `weight`, `epoch` and `myself` (1 for the local node).""",
+    ),
+    "dyn.prefixes": Description(
+        "Estimates how many keys and how much memory each key prefix has.",
+        """A prefix ends with the first colon. With `prefix`, only the keys that begin with it count, and are divided at
+        their next colon. The command covers all databases of the cluster, and counts each key as it is in the memory of
+        its coordinator. It leaves out the keys that the user may not read. Each shard samples 30,000 keys, and more
+        until the standard error is below 0.7 % of the bytes. So a few huge keys or a rare `prefix` make it visit all
+        keys, a few thousand at a time.""",
+        """a map with `keys`, `bytes`, `keys-without-expiry`, `bytes-without-expiry`, `sampled-keys`, `keys-on-disk`
+        and `prefixes`. That is an array of the 20 largest, as maps with `prefix`, `db` and the first four fields. Keys
+        that are only on disk count only in `keys-on-disk`, whatever their names.""",
     ),
     "dyn.preflist": Description(
         "Returns the preference list of a key: the nodes that store it.",
@@ -203,8 +223,8 @@ DESCRIPTIONS = {
         `severity`, `problem`, `advice` and `command`, the worst first. `summary` maps `nodes`, `keys`, `slots`, `disk`,
         `source` and `backup` to a line of text. `nodes` has one map per member: `id`, `address`, `zone`, `status`,
         `liveness`, `readiness`, `version`, `uptime-seconds`, `clients`, `commands-per-second`, `memory-bytes`,
-        `maxmemory-bytes`, `disk-free-bytes` and `disk-total-bytes`. An unknown text is empty, and an unknown number is
-        null.""",
+        `maxmemory-bytes`, `disk-free-bytes`, `disk-total-bytes`, `coordinated-slots` and `lag-ms`. An unknown text is
+        empty, and an unknown number is null.""",
     ),
     "dyn.wait": Description(
         "Waits until other regions have the writes of this connection.",

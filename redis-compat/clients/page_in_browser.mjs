@@ -21,7 +21,7 @@ try {
   await shows('#findings li:first-child code', 'CLUSTER FORGET');
   await shows('#summary', '16,384 of 16,384 lack copies');
   await shows('#summary', 'free of');
-  await shows('#nodes tr', `${down}dead`);
+  await shows('#nodes tbody tr:first-child', `${down}dead`);
   await shows('#largest tbody tr:first-child', key);
   await shows('#hotkeys tbody tr:first-child', key);
   await shows('#slowest tbody tr:first-child', 'EVAL for i = 1');
@@ -30,7 +30,7 @@ try {
 
   // By keyboard alone.
   for (let tabs = 0; await page.evaluate(() => document.activeElement.name) !== 'key'; ++tabs) {
-    assert.ok(tabs < 20, 'the field for a key cannot be reached');
+    assert.ok(tabs < 40, 'the field for a key cannot be reached');
     await page.keyboard.press('Tab');
   }
   await page.keyboard.type(key);
@@ -38,7 +38,7 @@ try {
   await shows('#why tr', 'coordinatorvalue');
 
   assert.equal(await page.locator('main img, main b').count(), 0, 'a name has become markup');
-  assert.equal(await page.evaluate(() => Object.keys(Chart.instances).length), 4);
+  assert.equal(await page.evaluate(() => Object.keys(Chart.instances).length), 5);
   assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), 'too wide for a phone');
   const background = async (colorScheme) => {
     await page.emulateMedia({ colorScheme });

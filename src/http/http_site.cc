@@ -1,6 +1,7 @@
 #include "quorate/http/http_site.h"
 
 #include <algorithm>
+#include <fmt/format.h>
 #include <map>
 #include <optional>
 #include <string>
@@ -18,7 +19,6 @@
 
 #include "http/http_exchange.h"
 #include "http/metric_histograms.h"
-#include "http/metric_history.h"
 #include "http/metrics.h"
 #include "http/page_files.h"
 #include "http/reply_json.h"
@@ -33,26 +33,28 @@ constexpr std::string_view kJsonType = "application/json";
 // that command, or INFO if the reply has only what INFO says on the members.
 struct CommandPath {
   std::string_view path, command;
-  bool takes_key = false;
+  std::string_view parameter = {};  // the one that is appended to the command, if any
   bool needs_only_info = false;
 };
 constexpr CommandPath kCommandPaths[] = {
-    {"/api/clients", "client list"},
-    {"/api/hotkeys", "hotkeys get"},
-    {"/api/largest", "dyn.largest"},
-    {"/api/members", "dyn.members"},
-    {"/api/progress", "dyn.progress"},
-    {"/api/ring", "dyn.ring"},
-    {"/api/slowlog", "slowlog get 128"},
-    {"/api/why", "dyn.why", true},
-    {"/api/status", "dyn.status 0", false, true},
-    {"/api/watch", "dyn.status 2000", false, true},
+    {"/api/clients", "client list"},           {"/api/events", "dyn.events", "count"},
+    {"/api/hotkeys", "hotkeys get"},           {"/api/largest", "dyn.largest"},
+    {"/api/members", "dyn.members"},           {"/api/prefixes", "dyn.prefixes", "prefix"},
+    {"/api/progress", "dyn.progress"},         {"/api/ring", "dyn.ring"},
+    {"/api/slowlog", "slowlog get 128"},       {"/api/why", "dyn.why", "key"},
+    {"/api/status", "dyn.status 0", {}, true}, {"/api/watch", "dyn.status 2000", {}, true},
 };
 constexpr std::string_view kInfoCall[] = {"info"};
 
 std::string_view content_type(std::string_view name) {
   if (name.ends_with(".html")) return "text/html; charset=utf-8";
   return name.ends_with(".css") ? "text/css; charset=utf-8" : "text/javascript; charset=utf-8";
+}
+
+// Returns -1 if the parameter is no number.
+int64_t number_in_query(const HttpRequest& request, const std::string& name, int64_t if_absent) {
+  const auto at = request.query.find(name);
+  return at == request.query.end() ? if_absent : object::parse_integer(at->second).value_or(-1);
 }
 
 // Under any other host name, another website could read the page through a visitor's browser (DNS
@@ -65,9 +67,7 @@ bool is_address_or_localhost(std::string_view host) {
 
 class Site final : public HttpSite {
  public:
-  explicit Site(ShardEngine& engine)
-      : engine_(engine),
-        sampling_(engine.loop().start_timer(0, MetricHistory::kIntervalUs, [this] { sample(); })) {}
+  explicit Site(ShardEngine& engine) : engine_(engine) {}
 
   void accept(std::unique_ptr<runtime::Stream> stream, Guards guards) override;
 
@@ -75,7 +75,7 @@ class Site final : public HttpSite {
   using User = std::shared_ptr<const AclUser>;
   // The state that must stay alive until a command has replied.
   struct Call {
-    std::string key;
+    std::string argument;
     std::vector<std::string_view> args;
     ClientState client;
     OutputBuffer reply;
@@ -86,18 +86,15 @@ class Site final : public HttpSite {
                                                  const HttpRequest& request, Guards guards);
   bool may_run(uint64_t id, const AclUser& user, Args args);
   void serve_metrics(uint64_t id);
+  void serve_history(uint64_t id, const HttpRequest& request);
   void serve_command(uint64_t id, const HttpRequest& request, const CommandPath& path,
                      const AclUser& user);
   void run(uint64_t id, const std::shared_ptr<Call>& call);
   void respond(uint64_t id, const HttpResponse& response);
-  void sample();
 
   ShardEngine& engine_;
   std::map<uint64_t, HttpExchange> exchanges_;  // Ids increase, so the oldest is first.
   uint64_t accepted_ = 0;
-  MetricHistory history_;
-  bool is_sampling_ = false;
-  const std::unique_ptr<runtime::Timer> sampling_;
 };
 
 // At the connection limit the oldest connection is closed, so that idle connections cannot lock out
@@ -129,7 +126,7 @@ void Site::serve(uint64_t id, const HttpRequest& request, Guards guards) {
   if (path == "/metrics" || path == "/api/history") {
     if (!may_run(id, **user, kInfoCall)) return;
     if (path == "/metrics") return serve_metrics(id);
-    return respond(id, {200, history_.json(), kJsonType});
+    return serve_history(id, request);
   }
   const auto* const command = std::ranges::find(kCommandPaths, path, &CommandPath::path);
   if (command != std::end(kCommandPaths)) return serve_command(id, request, *command, **user);
@@ -191,11 +188,13 @@ void Site::serve_metrics(uint64_t id) {
   });
 }
 
-void Site::sample() {
-  if (std::exchange(is_sampling_, true)) return;
-  gather_node_stats(engine_, KeysOf::node, [this](const NodeStats& stats) {
-    is_sampling_ = false;
-    history_.add(stats.now_ms, all_info_fields(stats));
+void Site::serve_history(uint64_t id, const HttpRequest& request) {
+  const auto span_s = static_cast<uint64_t>(number_in_query(request, "span", 10));
+  const auto since_s = static_cast<uint64_t>(number_in_query(request, "since", 0));
+  engine_.control().executor().post([this, id, span_s, since_s] {
+    std::string json = json_of_samples(engine_.control().samples().since(span_s, since_s));
+    engine_.loop().post(
+        [this, id, json = std::move(json)] { respond(id, {200, json, kJsonType}); });
   });
 }
 
@@ -205,15 +204,15 @@ void Site::serve_command(uint64_t id, const HttpRequest& request, const CommandP
   call->args = rules_in(path.command);
   call->client.protocol = 3;
   call->client.local_address = exchanges_.at(id).stream().local_address();
-  if (path.takes_key) {
-    const auto key = request.query.find("key"), db = request.query.find("db");
-    const int64_t shown =
-        db == request.query.end() ? 0 : object::parse_integer(db->second).value_or(-1);
-    if (key == request.query.end() || shown < 0 || shown >= engine_.settings().databases) {
-      return respond(id, {400, "Name a key, and perhaps a database: ?key=name&db=0\n"});
+  call->client.restricted_as = user.may_do_all() ? 0 : user.number();
+  if (!path.parameter.empty()) {
+    const auto given = request.query.find(std::string(path.parameter));
+    const int64_t shown = number_in_query(request, "db", 0);
+    if (given == request.query.end() || shown < 0 || shown >= engine_.settings().databases) {
+      return respond(id, {400, fmt::format("Give ?{}=…, and perhaps &db=0\n", path.parameter)});
     }
-    call->key = key->second;
-    call->args.emplace_back(call->key);
+    call->argument = given->second;
+    call->args.emplace_back(call->argument);
     call->client.db = engine_.databases().stored(static_cast<uint16_t>(shown));
   }
   if (may_run(id, user, path.needs_only_info ? Args(kInfoCall) : Args(call->args))) run(id, call);
@@ -225,6 +224,7 @@ void Site::run(uint64_t id, const std::shared_ptr<Call>& call) {
   request.args = call->args;
   request.db = call->client.db;
   request.protocol = call->client.protocol;
+  request.restricted_as = call->client.restricted_as;
   if (engine_.availability().loading() && !request.spec->has(command_flag::kLoading)) {
     return respond(id, {503, "The node is loading its keys.\n"});
   }

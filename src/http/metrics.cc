@@ -91,14 +91,4 @@ std::string metrics_text(const InfoFields& fields) {
   return text;
 }
 
-double metric_sum(const InfoFields& fields, std::string_view name) {
-  double sum = 0;
-  for (const Metric& metric : all_metrics()) {
-    if (metric.name != name) continue;
-    for (const InfoField& field : fields)
-      sum += matches_field(metric, field) ? value_of(metric, field) : 0;
-  }
-  return sum;
-}
-
 }  // namespace quorate::redis

@@ -5,14 +5,11 @@
 #pragma once
 
 #include <string>
-#include <string_view>
 
 #include "quorate/commands/admin/info_section.h"
 
 namespace quorate::redis {
 
 std::string metrics_text(const InfoFields& fields);
-// Returns the sum of all series of the metric with that name.
-double metric_sum(const InfoFields& fields, std::string_view name);
 
 }  // namespace quorate::redis

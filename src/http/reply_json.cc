@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <fmt/format.h>
 #include <iterator>
+#include <span>
 
 #include "quorate/object/counter.h"
 
@@ -59,6 +60,27 @@ bool append_json(std::string& json, std::string_view& rest, unsigned depth) {
 }
 
 }  // namespace
+
+std::string json_of_samples(const std::vector<NodeSample>& samples) {
+  std::string json = "[";
+  const auto out = std::back_inserter(json);
+  for (const NodeSample& sample : samples) {
+    fmt::format_to(out, "{}{{\"time\":{},\"node\":", json.size() == 1 ? "" : ",",
+                   sample.time_s * 1000);
+    append_json_string(json, sample.node);
+    std::span<const uint64_t> values = sample.values;
+    for (const std::string_view name : NodeSample::kFields) {
+      fmt::format_to(out, ",\"{}\":{}", name, values.front());
+      values = values.subspan(1);
+    }
+    for (const std::string_view name : NodeSample::kHistograms) {
+      fmt::format_to(out, ",\"{}\":[{}]", name, fmt::join(values.first(NodeSample::kBuckets), ","));
+      values = values.subspan(NodeSample::kBuckets);
+    }
+    json += '}';
+  }
+  return json + "]";
+}
 
 std::string json_of_reply(std::string_view reply) {
   std::string json;

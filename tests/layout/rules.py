@@ -52,7 +52,7 @@ FOLDERS = {
     "tools": ("import", "backup", "status"),
     "search": ("base", "text", "vector", "shape", "aggregate", "index", "query", "shard", "vector_set"),
     "commands": ("generic", "admin"),
-    "server": ("config", "process", "membership", "node"),
+    "server": ("config", "process", "membership", "history", "node"),
 }
 # tests/redis tests the modules from protocol to http, and tools, which share a namespace.
 TEST_DIRECTORIES = (*DIRECTLY_BELOW, "redis", "sim", "fuzz", "bench", "history", "layout", "mutants")

@@ -31,7 +31,7 @@ ClusterStatus status_with_info(const std::vector<std::string>& texts) {
 DiagnosisLines diagnosis_lines(const ClusterStatus& status) {
   DiagnosisLines lines;
   for (const Problem& problem : diagnose(status)) {
-    lines.push_back(fmt::format("{}: {}", severity_text(problem.severity), problem.headline));
+    lines.push_back(fmt::format("{}: {}", runtime::name_of(problem.severity), problem.headline));
   }
   return lines;
 }
@@ -48,6 +48,22 @@ TEST(Diagnosis, ADiskIsShortOnlyByShareAndByBytesAndTheFullestComesFirst) {
             (DiagnosisLines{"critical: The disk of 10.0.0.1:4 is nearly full.",
                             "warning: The disk of 10.0.0.1:3 is nearly full."}));
   EXPECT_EQ(status.summary().at(3).second, "200 MiB free of 256 MiB on 10.0.0.1:2 (the least)");
+}
+
+TEST(Diagnosis, AnUpgradeHasItsStateAndItsNextStep) {
+  ClusterStatus status = status_with_info({"quorate_version:0.9.0 coordinated_slots:16384",
+                                           "quorate_version:0.9.0", "quorate_version:0.14.0"});
+  EXPECT_EQ(
+      diagnosis_lines(status),
+      DiagnosisLines{"notice: An upgrade is under way: version 0.14.0 runs on 1 of 3 nodes."});
+  EXPECT_EQ(diagnose(status).at(0).advice, "Restart 10.0.0.1:2 with version 0.14.0 next.");
+  status.members[2].readiness = "returning";
+  EXPECT_TRUE(diagnose(status).back().advice.starts_with("Wait until"));
+
+  status = status_with_info({"quorate_version:0.14.0", "quorate_version:0.14.0"});
+  EXPECT_EQ(diagnosis_lines(status), DiagnosisLines());
+  status.members[1].node.data_format = cluster::kNewestDataFormat - 1;
+  EXPECT_TRUE(diagnose(status).at(0).command.ends_with("hold-data-format no NODES ALL"));
 }
 
 TEST(Diagnosis, ASaturatedThreadGetsTheAdviceThatFitsTheCores) {

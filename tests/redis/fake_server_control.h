@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "quorate/dispatch/engine/cluster_replies.h"
+#include "quorate/dispatch/engine/sample_history.h"
 #include "quorate/dispatch/engine/server_control.h"
 #include "quorate/protocol/table/glob.h"
 
@@ -145,8 +146,11 @@ class FakeServerControl final : public ServerControl {
     dump_facts = {0, 0, !status, now_ms, dump_facts.saves + 1, 0};
     dump_ended(status);
   }
+  std::vector<runtime::Event> events(size_t /*count*/) const override { return {}; }
+  const SampleHistory& samples() const override { return history; }
   void connection_closed() override { ++closed_connections; }
 
+  SampleHistory history;
   ServerInfo server;
   MemoryStats memory_facts;
   ConnectionStats connection_facts;

@@ -45,6 +45,8 @@ struct NodeAddress {
 };
 // Returns "ip:port@peer_port", as in CLUSTER NODES.
 std::string node_address_text(const NodeAddress& address);
+// Returns "ip:port", or "port N" if the IP address is unknown. Operators know a node by this.
+std::string client_address_text(const NodeAddress& address);
 
 struct Member {
   static constexpr size_t kNameBytesMax = 255;  // for the address, the zone and the host

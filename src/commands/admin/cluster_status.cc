@@ -85,12 +85,6 @@ std::string backup_summary(const ClusterStatus::Backup& backup) {
 
 }  // namespace
 
-std::string MemberReport::address() const {
-  const auto& [ip, port, peer_port] = node.address;
-  if (ip.empty()) return fmt::format("port {}", port);
-  return ip.contains(':') ? fmt::format("[{}]:{}", ip, port) : fmt::format("{}:{}", ip, port);
-}
-
 size_t ClusterStatus::copies() const {
   const auto has_slots = [](const MemberReport& of) {
     return of.node.status != cluster::MemberStatus::joining;
@@ -106,6 +100,14 @@ uint64_t ClusterStatus::largest(std::string_view field) const {
   uint64_t value = 0;
   for (const MemberReport& member : members) value = std::max(value, member.report.number(field));
   return value;
+}
+
+uint64_t ClusterStatus::lag_ms(const MemberReport& member) const {
+  const std::string peer = "peer_" + object::node_id_text(member.node.id);
+  uint64_t lag = 0;
+  for (const MemberReport& sender : members)
+    lag = std::max(lag, sender.report.number(peer, "lag_ms"));
+  return lag;
 }
 
 std::optional<ClusterStatus::Source> ClusterStatus::source() const {

@@ -23,8 +23,7 @@ struct MemberReport {
   // From the report. It is empty if the member has sent none.
   std::string readiness = {};
 
-  // Returns "ip:port", or "port N" if the address is unknown.
-  std::string address() const;
+  std::string address() const { return cluster::client_address_text(node.address); }
 };
 
 struct ClusterStatus {
@@ -53,6 +52,8 @@ struct ClusterStatus {
   bool has_only_healthy_members() const;
   // Returns the largest value that a member reports for the field.
   uint64_t largest(std::string_view field) const;
+  // Returns the age of the oldest change that the member has not acknowledged to another one.
+  uint64_t lag_ms(const MemberReport& member) const;
   std::optional<Source> source() const;
   Backup backup() const;
   // Returns one line each about the nodes, a single coordinator, the keys, slots, disks, source,

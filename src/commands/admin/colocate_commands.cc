@@ -5,16 +5,24 @@
 
 #include "quorate/dispatch/colocation/rule_changes.h"
 #include "quorate/dispatch/engine/arguments.h"
+#include "quorate/dispatch/routing/client_events.h"
+#include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/runtime/events.h"
 
 namespace quorate::redis {
 namespace {
 
-runtime::Async<bool> change_rules(ShardEngine& engine, RuleChanges::Edit edit, Finish finish) {
+runtime::Async<bool> change_rules(ShardEngine& engine, RuleChanges::Edit edit, std::string event,
+                                  Finish finish) {
   runtime::Async<bool> handler_returns = runtime::yield(engine.loop());
   co_await handler_returns;
   runtime::Async<runtime::Status> changing = engine.rule_changes().change(std::move(edit));
   const runtime::Status status = co_await changing;
+  if (status) {
+    runtime::report_event(
+        {runtime::EventKind::configuration, runtime::Severity::notice, std::move(event)});
+  }
   finish([&](ReplyWriter& reply) {
     if (!status) return reply.error(status.error().message);
     reply.ok();
@@ -44,7 +52,11 @@ void dyn_colocate_command(CommandContext& context) {
                   const cluster::ColocationRules& rules) {
     return adds ? rules.with(words) : rules.without(words);
   };
-  engine.coroutines().start(change_rules(engine, std::move(edit), context.defer()));
+  std::string event = "The colocation rules";
+  for (const std::string_view rule : args.subspan(2)) event += " " + redis::quoted(rule);
+  event += (adds ? " were added by " : " were removed by ") + sender_text(context.client);
+  engine.coroutines().start(
+      change_rules(engine, std::move(edit), std::move(event), context.defer()));
 }
 
 // ---- the table's entries

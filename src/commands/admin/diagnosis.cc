@@ -1,7 +1,6 @@
 #include "commands/admin/diagnosis.h"
 
 #include <algorithm>
-#include <array>
 #include <cmath>
 #include <fmt/format.h>
 #include <functional>
@@ -15,6 +14,7 @@
 
 #include "commands/admin/region_diagnosis.h"
 #include "commands/admin/speed_diagnosis.h"
+#include "commands/admin/upgrade_diagnosis.h"
 
 namespace quorate::redis {
 namespace {
@@ -83,6 +83,7 @@ class Diagnosis {
     check_clients();
     check_reports();
     check_settings();
+    std::ranges::move(diagnose_upgrade(status_), std::back_inserter(problems_));
     std::ranges::move(diagnose_speed(status_), std::back_inserter(problems_));
     std::ranges::stable_sort(problems_, {}, &Problem::severity);
     return std::move(problems_);
@@ -522,11 +523,6 @@ ReportedMembers lagging_behind(const ClusterStatus& status, const MemberReport& 
     if (member.node.healthy() && lag_s > seconds) lagging.push_back(&member);
   }
   return lagging;
-}
-
-std::string_view severity_text(Problem::Severity severity) {
-  constexpr std::array<std::string_view, 3> kNames{"critical", "warning", "notice"};
-  return kNames.at(static_cast<size_t>(severity));
 }
 
 std::vector<Problem> diagnose(const ClusterStatus& status) { return Diagnosis(status).run(); }

@@ -10,13 +10,15 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/runtime/events.h"
+
 #include "commands/admin/cluster_status.h"
 
 namespace quorate::redis {
 
 struct Problem {
   // A cluster is healthy if it has nothing worse than notices.
-  enum class Severity : uint8_t { critical, warning, notice };
+  using Severity = runtime::Severity;
 
   Severity severity;
   std::string headline, advice;
@@ -24,8 +26,6 @@ struct Problem {
   // contains text that a client has chosen.
   std::string command = {};
 };
-
-std::string_view severity_text(Problem::Severity severity);
 
 // Returns the problems, the worst one first.
 std::vector<Problem> diagnose(const ClusterStatus& status);

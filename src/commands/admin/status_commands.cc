@@ -45,14 +45,15 @@ void write_status_problems(const std::vector<Problem>& problems, ReplyWriter& re
   for (const Problem& problem : problems) {
     reply.map(4);
     for (const std::string_view text : std::initializer_list<std::string_view>{
-             "severity", severity_text(problem.severity), "problem", problem.headline, "advice",
+             "severity", runtime::name_of(problem.severity), "problem", problem.headline, "advice",
              problem.advice, "command", problem.command}) {
       reply.bulk(text);
     }
   }
 }
 
-void write_status_member(const MemberReport& member, ReplyWriter& reply) {
+void write_status_member(const ClusterStatus& status, const MemberReport& member,
+                         ReplyWriter& reply) {
   const std::pair<std::string_view, std::string> texts[] = {
       {"id", object::node_id_text(member.node.id)},
       {"address", member.address()},
@@ -68,7 +69,7 @@ void write_status_member(const MemberReport& member, ReplyWriter& reply) {
       {"memory-bytes", "used_memory"},         {"maxmemory-bytes", "maxmemory"},
       {"disk-free-bytes", "disk_free_bytes"},  {"disk-total-bytes", "disk_total_bytes"},
   };
-  reply.map(std::size(texts) + std::size(kNumbers));
+  reply.map(std::size(texts) + std::size(kNumbers) + 1);
   for (const auto& [name, text] : texts) {
     reply.bulk(name);
     reply.bulk(text);
@@ -81,6 +82,8 @@ void write_status_member(const MemberReport& member, ReplyWriter& reply) {
       reply.null();
     }
   }
+  reply.bulk("lag-ms");
+  reply.integer(static_cast<int64_t>(status.lag_ms(member)));
 }
 
 void write_status(const ClusterStatus& status, ReplyWriter& reply) {
@@ -100,7 +103,7 @@ void write_status(const ClusterStatus& status, ReplyWriter& reply) {
   }
   reply.bulk("nodes");
   reply.array(status.members.size());
-  for (const MemberReport& member : status.members) write_status_member(member, reply);
+  for (const MemberReport& member : status.members) write_status_member(status, member, reply);
 }
 
 // Returns the IP address of "ip:port" or "[ip]:port", and nothing for a Unix socket.

@@ -20,7 +20,7 @@
 #include "quorate/dispatch/engine/text_changes.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
-#include "quorate/dispatch/routing/flush_log.h"
+#include "quorate/dispatch/routing/client_events.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"

@@ -1,10 +1,11 @@
 #include "coordinator/election/candidate.h"
 
 #include <algorithm>
+#include <fmt/format.h>
 #include <memory>
 #include <utility>
 
-#include "quorate/runtime/log.h"
+#include "quorate/runtime/events.h"
 
 #include "coordinator/election/group_table.h"
 
@@ -262,15 +263,18 @@ void Candidate::install(const Ballot& ballot, ElectionPlan& plan) {
     const bool has_all = plan.installers.size() + 1 == parts_.voters().size();
     reach(has_all ? runtime::Probe::rollback_of_all : runtime::Probe::rollback_without_a_voter);
     if (plan.compares_with) reach(runtime::Probe::rollback_to_another_voter);
-    spdlog::warn(
-        "A majority of the group of slot {} has lost power: it goes on after turn {} of term {}, "
-        "and any later writes are undone",
-        parts_.slots().first(), plan.rolls_back_to->turn, plan.rolls_back_to->term.round);
+    runtime::log_event(runtime::EventKind::damage, runtime::Severity::warning,
+                       fmt::format("A majority of the group of slot {} has lost power: it goes on "
+                                   "after turn {} of term {}, "
+                                   "and any later writes are undone",
+                                   parts_.slots().first(), plan.rolls_back_to->turn,
+                                   plan.rolls_back_to->term.round));
   } else if (plan.is_unverified) {
-    spdlog::warn(
-        "The group of slot {} goes on with what its remaining replicas have, which may lack its "
-        "last writes",
-        parts_.slots().first());
+    runtime::log_event(runtime::EventKind::damage, runtime::Severity::warning,
+                       fmt::format("The group of slot {} goes on with what its remaining replicas "
+                                   "have, which may lack its "
+                                   "last writes",
+                                   parts_.slots().first()));
   }
   std::erase_if(plan.rollback.quarantined, [this](const NodeId& node) {
     return parts_.view().find(node) == cluster::ClusterView::kNobody;

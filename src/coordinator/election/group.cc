@@ -60,6 +60,7 @@ void Group::follow_view(bool is_current) {
     role_since_us_ = parts_.shard.now_us();
   }
   if (is_stuck()) step_down(kInstallersFailed);
+  if (!is_chosen()) candidature_.reset();
   if (!parts_.takes_part() || (is_current && !is_chosen()))
     step_down("the view names another node");
 }
@@ -164,6 +165,10 @@ void Group::end_turn() {
         is_current() ? "because its view names it" : "to decide about the tail that is left");
     role_ = Role::candidate;
     role_since_us_ = parts_.shard.now_us();
+    if (!candidature_) {
+      candidature_ = candidature_of(parts_.view(), standing().installed.ballot.node,
+                                    voter_.last_turn_us(), role_since_us_);
+    }
     campaign_ = campaign();
     campaign_.start();
   }
@@ -233,6 +238,8 @@ void Group::on_followers_changed() {
   tail_.commit(log_->term().ballot, log_->committed());
   if (!is_current()) return reach(runtime::Probe::group_drained);
   ++won_;
+  if (const auto candidature = std::exchange(candidature_, std::nullopt))
+    report_election(parts_.view(), *candidature, parts_.slots().size(), parts_.shard.now_us());
   spdlog::log(parts_.log_level(), "Shard {} coordinates the group of slot {} in term {}",
               parts_.shape().shard, first_slot_, log_->term().ballot.round);
   if (followers_->has_announced_completeness()) recovery_.follow(log_->term().ballot);

@@ -25,6 +25,7 @@
 #include "quorate/runtime/async.h"
 
 #include "coordinator/election/candidate.h"
+#include "coordinator/election/election_event.h"
 #include "coordinator/election/election_parts.h"
 #include "coordinator/election/followers.h"
 #include "coordinator/election/mixed_writes.h"
@@ -169,6 +170,7 @@ class Group {
   uint64_t role_since_us_ = 0;
   unsigned drain_attempts_ = 0;  // the ballots that it has promised since it left the view
   runtime::Async<runtime::Status> campaign_;
+  std::optional<Candidature> candidature_;  // It lasts while the view names this node.
   // These describe the last term that this node has won. Its turns may commit after it has ended.
   std::shared_ptr<TermLog> log_;
   std::shared_ptr<Followers> followers_;      // null unless the role is `proposed` or `established`

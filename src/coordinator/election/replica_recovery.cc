@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 
 namespace quorate::coordinator {
@@ -146,6 +147,8 @@ Async<Status> ReplicaRecovery::catch_up(Ballot term) {
     reach(runtime::Probe::recovered_by_catch_up);
     spdlog::log(parts_.log_level(), "The group of slot {} has recovered here in term {}",
                 parts_.slots().first(), term.round);
+    runtime::report_event({.kind = runtime::EventKind::damage,
+                           .text = "This node has fetched the writes that it may have lost"});
   }
   barrier_ = Barrier{*turn, repairs};
   pass_barrier();

@@ -158,6 +158,7 @@ void Voter::accept(const TurnHeader& header) {
         header.keys && (!header.keys->empty() || parts_.view().has_strict_writes());
     if (has_keys) parts_.tail.add(header.turn, *header.keys);
     position_ = header.turn;
+    last_turn_us_ = parts_.shard.now_us();
   }
   if (header.ballot == standing().installed.ballot)
     recovery_.note_turn(header.turn, header.previous);

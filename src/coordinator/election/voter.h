@@ -40,6 +40,7 @@ class Voter {
 
   // This replica has all turns of the promised term up to this one, or they are committed.
   uint64_t position() const { return position_; }
+  uint64_t last_turn_us() const { return last_turn_us_; }
   Receipts& receipts() { return receipts_; }
 
   // Returns the vote for this node or another one. If the request has a ballot and the vote is
@@ -80,7 +81,7 @@ class Voter {
   Divergence& divergence_;
   Receipts& receipts_;
   const std::function<void()> on_promise_;
-  uint64_t position_ = 0;
+  uint64_t position_ = 0, last_turn_us_ = 0;
   std::optional<uint64_t> committed_;  // the last turn of that term that is known to be committed
   runtime::Async<runtime::Status> installation_, poll_;
   uint64_t catch_up_until_us_ = 0;  // It is 0 until the promised term is proposed.

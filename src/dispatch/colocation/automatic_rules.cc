@@ -6,6 +6,7 @@
 
 #include "quorate/dispatch/colocation/rule_changes.h"
 #include "quorate/dispatch/colocation/spanning_writes.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 
@@ -103,7 +104,9 @@ runtime::Async<bool> AutomaticRules::add(Rules rules, std::string reason) {
       [&](const cluster::ColocationRules& present) { return present.with(rules); });
   const runtime::Status status = co_await changing;
   if (status) {
-    spdlog::info("Added the colocation rules '{}', because {}", fmt::join(rules, " "), reason);
+    runtime::log_event(
+        runtime::EventKind::configuration, runtime::Severity::notice,
+        fmt::format("Added the colocation rules '{}', because {}", fmt::join(rules, " "), reason));
   } else {
     spdlog::warn("The colocation rules '{}' cannot be added yet: {}", fmt::join(rules, " "),
                  status.error().message);

@@ -8,9 +8,9 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
+#include "quorate/dispatch/routing/client_events.h"
 #include "quorate/dispatch/routing/cluster_scan.h"
 #include "quorate/dispatch/routing/command_runner.h"
-#include "quorate/dispatch/routing/flush_log.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/runtime/assert.h"

@@ -7,8 +7,11 @@
 #include <utility>
 
 #include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/dispatch/routing/client_events.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/object/codec.h"
+#include "quorate/protocol/resp/quoted_text.h"
+#include "quorate/runtime/events.h"
 
 namespace quorate::redis {
 namespace {
@@ -274,6 +277,15 @@ void serve_proposal(ShardEngine& engine, std::string_view body, cluster::PeerCal
   });
 }
 
+// The rules are left out, because they have the hashes of passwords.
+void report_changed_users(const cluster::SharedTexts& changes, const std::string& sender) {
+  for (const auto& [name, rules] : changes) {
+    runtime::report_event({runtime::EventKind::configuration, runtime::Severity::notice,
+                           fmt::format("The user {} was {} by {}", redis::quoted(name),
+                                       rules.empty() ? "deleted" : "created or changed", sender)});
+  }
+}
+
 }  // namespace
 
 void commit_texts(ShardEngine& engine, TextKind kind, TextChange change, TextsChanged changed) {
@@ -283,7 +295,10 @@ void commit_texts(ShardEngine& engine, TextKind kind, TextChange change, TextsCh
 }
 
 void commit_texts(CommandContext& context, TextKind kind, TextChange change, std::string reply) {
-  auto changed = [reply = std::move(reply), finish = context.defer()](const auto& changes) mutable {
+  const bool is_of_users = kind == TextKind::user && context.slots == nullptr;
+  auto changed = [reply = std::move(reply), sender = is_of_users ? sender_text(context.client) : "",
+                  finish = context.defer()](const auto& changes) mutable {
+    if (changes && !sender.empty()) report_changed_users(*changes, sender);
     finish([&](ReplyWriter& writer) {
       if (!changes) return writer.error(error_reply_of(changes.error()));
       writer.raw(reply);

@@ -1,4 +1,4 @@
-// Parses /metrics, and formats numbers for display.
+// Parses /metrics, adds samples, and formats numbers for display.
 
 export class Metrics {
   constructor(text) {
@@ -21,43 +21,52 @@ export class Metrics {
   }
 }
 
-// Computes how counters have changed between two readings.
-export class Interval {
-  constructor(before, now) {
-    this.before = before;
-    this.now = now;
+// Adds the samples of api/history. Several nodes have run side by side, so their rates add up.
+export class Total {
+  constructor(samples) {
+    this.samples = samples;
   }
 
-  increase(name, labels) {
-    return Math.max(0, this.now.sum(name, labels) - this.before.sum(name, labels));
+  sum(field) {
+    return this.samples.reduce((sum, of) => sum + of[field], 0);
   }
 
-  rate(name, labels) {
-    return this.now.time > this.before.time ? this.increase(name, labels) * 1000 / (this.now.time - this.before.time) : 0;
+  rate(field) {
+    return this.samples.reduce((sum, of) => sum + of[field] * 1000 / Math.max(of.milliseconds, 1), 0);
   }
 
-  // Returns null if `count` did not increase.
-  mean(total, count) {
-    return this.increase(count) === 0 ? null : this.increase(total) / this.increase(count);
+  // Returns seconds, or null if the histogram is empty. Bucket i ends at 2^i µs.
+  percentile(histogram, fraction) {
+    const counts = this.samples[0]?.[histogram].map((_, i) => this.samples.reduce((sum, of) => sum + of[histogram][i], 0)) ?? [];
+    let rest = fraction * counts.reduce((sum, of) => sum + of, 0);
+    for (const [i, inBucket] of counts.entries()) {
+      const from = i === 0 ? 0 : 2 ** (i - 1);
+      if (inBucket > 0 && rest <= inBucket) return (from + (2 ** i - from) * rest / inBucket) / 1e6;
+      rest -= inBucket;
+    }
+    return null;
   }
 
-  commandRate() {
-    return this.rate('redis_commands_processed_total');
+  // Returns a percentage, or null without reads.
+  hitRate() {
+    const reads = this.sum('hits') + this.sum('misses');
+    return reads ? this.sum('hits') * 100 / reads : null;
   }
 
-  runTime() {
-    return this.mean('redis_commands_duration_seconds_total', 'redis_commands_processed_total');
-  }
-
-  // `what` is 'read' or 'write'.
-  quorumWait(what) {
-    return this.mean(`quorate_quorum_${what}_wait_seconds_total`, `quorate_quorum_${what}_waits_total`);
+  // A client refills a key after a miss, and the nodes know which of those a larger cache would have kept.
+  hitRateAtDoubleSize() {
+    if (!this.sum('refills') || this.hitRate() === null) return null;
+    return 100 - (100 - this.hitRate()) * (1 - Math.min(this.sum('refills-saved') / this.sum('refills'), 1));
   }
 }
 
 const rounded = (number) => Number(number.toPrecision(3));
 
 export const count = (number) => Math.round(number).toLocaleString('en');
+
+export const perSecond = (number) => number < 10 ? String(rounded(Number(number.toFixed(1)))) : count(number);
+
+export const percent = (number) => number === null ? '–' : `${Math.round(number)} %`;
 
 export function bytes(number) {
   const power = number < 1 ? 0 : Math.min(4, Math.floor(Math.log2(number) / 10));
@@ -73,5 +82,3 @@ export function duration(seconds) {
 
 // Formats a time, and omits the date if it is today.
 export const moment = (ms) => new Date(ms).toLocaleString('sv').replace(`${new Date().toLocaleDateString('sv')} `, '');
-
-export const addressOf = (member) => member.ip ? `${member.ip}:${member.port}` : `port ${member.port}`;

@@ -1,11 +1,14 @@
-// Polls the node and renders the status page. Strings always become text nodes, never markup,
-// because clients choose key names and client names.
+// Renders the panels about the whole cluster: its state, its events, its charts and its nodes.
 import { colourOf, drawHistory, drawRing } from './charts.mjs';
-import { Interval, Metrics, addressOf, bytes, count, duration, moment } from './figures.mjs';
+import { startDetails } from './details.mjs';
+import { Total, bytes, count, duration, moment, percent, perSecond } from './figures.mjs';
+import { COLOURS, ROWS, element, panel, request, show, table } from './panels.mjs';
 
-const STATE_MS = 2000, DETAILS_MS = 10000, TIMEOUT_MS = 8000;
-const READINGS = 6; // Rates are computed over these readings, which span ten seconds.
-const ROWS = 10, NAME_LENGTH = 200, SLOTS = 16384, SATURATED = 0.9;
+const STATE_MS = 1000, EVENTS_MS = 3000, HISTORY_MS = 5000;
+const SLOTS = 16384, EVENTS_SHOWN_AT_ONCE = 100;
+const FINE_SPAN_S = 10, KEPT_S = { 10: 3600, 300: 86400 };
+const LATE_SAMPLE_MS = 1500; // The samples of one time arrive from all nodes within this.
+const CACHE_WINDOW_MS = 300000; // Refilled keys are sampled, and need a longer time than other figures.
 const WORK = {
   loading: 'is loading its keys',
   following: 'is receiving a full sync from the master',
@@ -14,169 +17,47 @@ const WORK = {
   repair: 'is repairing slots',
 };
 
-const COLOURS = { critical: 'bad', warning: 'warning', notice: 'notice' };
 const SUMMARY = { slots: 'Slots', disk: 'Disk', source: 'Replication source', backup: 'Backup', regions: 'Other regions' };
 
-const readings = [];
-let members = [];
-let reports = []; // The nodes of the last DYN.STATUS.
+const view = document.getElementById('view');
+const histories = { 10: [], 300: [] }; // the samples of each span, oldest first
+let status = { nodes: [], summary: {} }; // the last DYN.STATUS
+let ring, ownId;
+let events = [], eventRows = ROWS;
 
-function element(tag, className, ...children) {
-  const made = document.createElement(tag);
-  if (className) made.className = className;
-  made.append(...children);
-  return made;
-}
+const nodeName = (id) => status.nodes.find((of) => of.id === id)?.address ?? id.slice(0, 12);
+const isJoining = (node) => ['joining', 'handover'].includes(node.status);
+const definitions = (entries) => entries.map(([title, value]) => element('div', '', element('dt', '', title), element('dd', '', value)));
 
-const show = (id, ...children) => document.getElementById(id).replaceChildren(...children);
-const name = (text) => element('td', 'name', text.length > NAME_LENGTH ? `${text.slice(0, NAME_LENGTH)}…` : text);
-
-const isJoining = (member) => ['joining', 'handover'].includes(member.status);
-
-function nodeName(id) {
-  const member = members.find((of) => of.id === id);
-  return member ? addressOf(member) : id.slice(0, 12);
-}
-
-function table(titles, rows, none) {
-  if (rows.length === 0) return element('p', 'faint', none);
-  const cell = (of) => of instanceof HTMLTableCellElement ? of : element('td', '', of);
-  return element('table', '',
-    element('thead', '', element('tr', '', ...titles.map((title) => element('th', '', title)))),
-    element('tbody', '', ...rows.map((row) => element('tr', '', ...row.map(cell)))));
-}
-
-async function request(path) {
-  // fetch() rejects a URL that contains credentials, so they are left out. The browser still sends them.
-  const response = await fetch(new URL(path, location.origin + location.pathname), { signal: AbortSignal.timeout(TIMEOUT_MS) });
-  if (!response.ok) throw new Error(await response.text());
-  return path.startsWith('api/') ? response.json() : new Metrics(await response.text());
-}
-
-// Fills an element with the rendered response, or with the error message if the request fails.
-async function fill(id, path, make) {
-  try {
-    show(id, ...[await make(await request(path))].flat());
-  } catch (error) {
-    show(id, element('p', 'warning', error.message));
-  }
+// Returns the samples of the last `ms`, of one node or of all. A lone node may not know its address.
+function recent(ms, node) {
+  const samples = histories[FINE_SPAN_S];
+  const isOf = (sample) => !node || status.nodes.length === 1 || sample.node === node.address;
+  return new Total(samples.filter((of) => of.time > samples.at(-1).time - ms && isOf(of)));
 }
 
 // ---- the state
-
-const definitions = (entries) => entries.map(([title, value]) => element('div', '', element('dt', '', title), element('dd', '', value)));
 
 function finding(className, headline, advice = '', command = '') {
   return element('li', className, element('strong', '', headline), ' ', element('span', '', advice),
     command ? element('code', '', command) : '');
 }
 
-// Keeps the items that have not changed, so that a selected command can be copied.
-function showFindings(items) {
-  const list = document.getElementById('findings');
-  items.forEach((item, i) => {
-    const shown = list.children[i];
-    if (!shown) list.append(item);
-    else if (!shown.isEqualNode(item)) shown.replaceWith(item);
-  });
-  while (list.children.length > items.length) list.lastChild.remove();
-}
-
-// Shows the node's diagnosis (DYN.STATUS). Returns whether it has arrived.
-async function showStatus(path) {
-  let status;
-  try {
-    status = await request(path);
-  } catch (error) {
-    showFindings([finding('bad', 'This node sends no status; the data below may be stale.', error.message)]);
-    return false;
-  }
-  reports = status.nodes;
-  showFindings([...status.healthy ? [finding('good', 'The cluster is healthy.')] : [],
-    ...status.problems.map((of) => finding(COLOURS[of.severity], of.problem, of.advice, of.command))]);
-  show('summary', ...definitions(Object.entries(SUMMARY).filter(([field]) => field in status.summary)
-    .map(([field, title]) => [title, status.summary[field]])));
-  return true;
-}
-
-// The node responds to api/watch after it has observed the cluster for two seconds.
-async function watchStatus() {
-  if (!await showStatus('api/watch')) await new Promise((later) => setTimeout(later, STATE_MS));
-}
-
-// The counts of refilled keys are samples, which need a longer time than one interval.
-function hitRateAtDoubleSize(now, hitRate) {
-  const refilled = now.sum('quorate_refilled_keys_total');
-  if (!refilled) return {};
-  const saved = Math.min(now.sum('quorate_refilled_keys_saved_at_double_size_total') / refilled, 1);
-  return { 'Hit rate at twice the size': `about ${Math.round(100 - (100 - hitRate) * (1 - saved))} %` };
-}
-
-function threadsTable(interval) {
-  const rows = interval.now.all('quorate_thread_clients').map(({ labels, value }) => {
-    const share = Math.min(interval.rate('quorate_thread_busy_seconds_total', labels), 1);
-    return [labels.thread, element('span', share < SATURATED ? '' : 'warning', `${Math.round(share * 100)} %`), count(value)];
-  });
-  return table(['Thread', 'Busy', 'Clients'], rows, '');
-}
-
-function showFigures(interval) {
-  const { now } = interval;
-  const { labels } = now.all('redis_instance_info')[0];
-  show('node', `This node: ${nodeName(labels.node_id)} · version ${labels.quorate_version} · ` +
-    `up for ${duration(now.sum('redis_uptime_in_seconds'))} · ${moment(now.time)}`);
-  const hits = interval.increase('redis_keyspace_hits_total');
-  const reads = hits + interval.increase('redis_keyspace_misses_total');
-  const limit = now.sum('redis_memory_max_bytes');
+function showFigures() {
+  const now = recent(1), cache = recent(CACHE_WINDOW_MS);
+  const sum = (field) => status.nodes.reduce((total, of) => total + (of[field] ?? 0), 0);
+  const atDoubleSize = cache.hitRateAtDoubleSize();
   show('figures', ...definitions(Object.entries({
-    'Healthy nodes': `${now.sum('quorate_members_healthy')} of ${now.sum('quorate_members')}`,
-    'Keys': count(now.sum('redis_db_keys')),
-    'Commands per second': count(interval.commandRate()),
-    'Hit rate': reads ? `${Math.round(hits * 100 / reads)} %` : '–',
-    ...reads ? hitRateAtDoubleSize(now, hits * 100 / reads) : {},
-    'Write quorum wait': duration(interval.quorumWait('write')),
-    'Memory': bytes(now.sum('redis_memory_used_bytes')) + (limit ? ` of ${bytes(limit)}` : ''),
-    'Clients': count(now.sum('redis_connected_clients')),
+    'Nodes': status.summary.nodes ?? '–',
+    'Keys': status.summary.keys ?? '–',
+    'Commands per second': count(sum('commands-per-second')),
+    'Execution p50, p99': `${duration(now.percentile('execution', 0.5))}, ${duration(now.percentile('execution', 0.99))}`,
+    'Errors per second': perSecond(now.rate('errors')),
+    'Memory of all nodes': bytes(sum('memory-bytes')) + (sum('maxmemory-bytes') ? ` of ${bytes(sum('maxmemory-bytes'))}` : ''),
+    'Hit rate': percent(cache.hitRate()),
+    ...atDoubleSize === null ? {} : { 'With twice the memory': `about ${percent(atDoubleSize)}` },
+    'Clients': count(sum('clients')),
   })));
-}
-
-function replicationLag(member, now) {
-  const peer = { peer: member.id };
-  const queued = now.sum('quorate_peer_unacknowledged_bytes', peer);
-  if (now.sum('quorate_peer_behind', peer) > 0) return 'too far behind: it must catch up';
-  return queued ? `${bytes(queued)}, for ${duration(now.sum('quorate_peer_lag_seconds', peer))}` : '–';
-}
-
-function freeDisk(member) {
-  const report = reports.find((of) => of.id === member.id);
-  return report?.['disk-total-bytes'] ? `${bytes(report['disk-free-bytes'])} of ${bytes(report['disk-total-bytes'])}` : '–';
-}
-
-function coordinatedShare(member) {
-  const slots = reports.find((of) => of.id === member.id)?.['coordinated-slots'];
-  if (!slots) return '–';
-  return slots === SLOTS ? 'all keys' : `${Math.round(slots * 100 / SLOTS)} % of the keys`;
-}
-
-function nodesTable(ring, now) {
-  drawRing(ring, members);
-  show('ring-caption', `Colours show which nodes hold each range of keys. Reads need ${ring.r} of ${ring.n} replicas, writes ${ring.w}.`);
-  const share = (id) => ring.ranges.reduce((sum, [first, last, ids]) => sum + (ids.includes(id) ? last - first + 1 : 0), 0);
-  const severity = { alive: 'good', returning: 'warning' };
-  return table(['Node', 'Health', 'Status', 'Zone', 'Holds', 'Coordinates', 'Free disk', 'Lag behind this node'], members.map((member) => {
-    const swatch = element('span', 'swatch');
-    swatch.style.background = colourOf(member);
-    return [
-      element('td', '', swatch, addressOf(member), element('span', 'faint', member.myself ? ' this node' : '')),
-      element('strong', severity[member.liveness] ?? 'bad', member.liveness),
-      element('span', member.status === 'normal' ? '' : 'warning', member.status),
-      member.zone || '–',
-      `${Math.round(share(member.id) * 100 / SLOTS)} % of the keys`,
-      coordinatedShare(member),
-      freeDisk(member),
-      replicationLag(member, now),
-    ];
-  }), 'This user may not see the members.');
 }
 
 function workBar(node, work) {
@@ -184,9 +65,9 @@ function workBar(node, work) {
   const left = work['seconds-left'];
   const bar = element('progress');
   if (work.all) Object.assign(bar, { max: work.all, value: work.done });
-  const mover = members.find((of) => of.status !== 'normal' && (of.id === node || !isJoining(of)));
+  const mover = status.nodes.find((of) => of.status !== 'normal' && (of.id === node || !isJoining(of)));
   const purpose = work.name === 'moving' && mover
-    ? isJoining(mover) ? ' to join' : ` from ${addressOf(mover)}, which is leaving` : '';
+    ? isJoining(mover) ? ' to join' : ` from ${mover.address}, which is leaving` : '';
   return element('label', '',
     element('strong', '', `Node ${nodeName(node)} ${WORK[work.name] ?? work.name}${purpose}`,
       left === null ? '.' : `: about ${duration(left)} left.`),
@@ -195,92 +76,139 @@ function workBar(node, work) {
 
 const workBars = (nodes) => nodes.flatMap(({ node, work }) => work.map((of) => workBar(node, of)));
 
-async function showState() {
-  let now;
-  try {
-    [now, members] = await Promise.all([request('metrics'), request('api/members').catch(() => [])]);
-  } catch {
-    return; // showStatus() reports the failure.
-  }
-  members.sort((a, b) => a.id.localeCompare(b.id));
-  if (readings.push(now) > READINGS) readings.shift();
-  const interval = new Interval(readings[0], now);
-  showFigures(interval);
-  show('threads', threadsTable(interval));
-  await Promise.all([fill('nodes', 'api/ring', (ring) => nodesTable(ring, now)), fill('work', 'api/progress', workBars)]);
+// The node responds to api/watch after it has observed the cluster for two seconds.
+async function loadState() {
+  const path = status.nodes.length ? 'api/watch' : 'api/status';
+  const loaded = await request(path);
+  showState(loaded);
+  // The findings name the same tasks, so a failure only leaves out the bars.
+  show('work', ...workBars(await request('api/progress').catch(() => [])));
 }
 
-// ---- details
-
-function slowestTable(log) {
-  const rows = log.sort((a, b) => b[2] - a[2]).slice(0, ROWS)
-    .map(([, seconds, us, args]) => [duration(us / 1e6), name(args.join(' ')), moment(seconds * 1000)]);
-  return table(['Duration', 'Command', 'When'], rows, 'No command took longer than slowlog-log-slower-than.');
+function showState(loaded) {
+  status = loaded;
+  show('findings', ...status.healthy ? [finding('good', 'The cluster is healthy.')] : [],
+    ...status.problems.map((of) => finding(COLOURS[of.severity], of.problem, of.advice, of.command)));
+  show('summary', ...definitions(Object.entries(SUMMARY).filter(([field]) => field in status.summary)
+    .map(([field, title]) => [title, status.summary[field]])));
+  showFigures();
+  showNodes();
 }
 
-function largestTable(keys) {
-  return table(['Size', 'Key', 'Type', 'Database'], keys.map((of) => [bytes(of.bytes), name(of.key), of.type, of.db]),
-    'There are no keys in memory.');
+// ---- the nodes
+
+function roleOf(node) {
+  const slots = node['coordinated-slots'];
+  if (node.status !== 'normal') return element('span', 'warning', node.status);
+  if (slots === null) return '–';
+  if (slots === 0) return 'replica';
+  return slots === SLOTS ? 'coordinator' : `coordinates ${percent(slots * 100 / SLOTS)}`;
 }
 
-function hotKeysTables(reply) {
-  if (!reply) {
-    return element('p', 'faint', 'Keys are not being tracked. To track them for a minute, run ',
-      element('code', '', 'HOTKEYS START METRICS 2 CPU NET DURATION 60'));
-  }
-  const [report] = reply;
-  const ranking = (title, pairs, amount) => pairs ? table([title, 'Key'],
-    pairs.flatMap((key, i) => i % 2 ? [] : [[amount(pairs[i + 1] * report['sample-ratio']), name(key)]]), 'No key has been used.') : '';
+function nodeRow(node) {
+  const swatch = element('span', 'swatch');
+  swatch.style.background = colourOf(node.address);
+  const known = (field, format) => node[field] === null ? '–' : format(node[field]);
+  const now = recent(1, node);
+  const held = ring?.ranges.reduce((sum, [first, last, ids]) => sum + (ids.includes(node.id) ? last - first + 1 : 0), 0);
+  const isSilent = node.liveness === 'alive' && !node.version;
   return [
-    element('p', 'faint', `${report['tracking-active'] ? 'Tracking' : 'Tracked'} for ${duration(report['collection-duration-ms'] / 1000)}, ` +
-      `from ${moment(report['collection-start-time-unix-ms'])}.`),
-    ranking('CPU time', report['by-cpu-time-us'], (us) => duration(us / 1e6)),
-    ranking('Network', report['by-net-bytes'], bytes),
+    element('td', '', swatch, node.address, element('span', 'faint', node.id === ownId ? ' this node' : '')),
+    element('strong', isSilent ? 'warning' : { alive: 'good', returning: 'warning' }[node.liveness] ?? 'bad', isSilent ? 'no status' : node.liveness),
+    roleOf(node),
+    node.version || '–',
+    known('uptime-seconds', duration),
+    known('commands-per-second', count),
+    duration(now.percentile('execution', 0.5)),
+    duration(now.percentile('execution', 0.99)),
+    now.samples.length ? perSecond(now.rate('errors')) : '–',
+    known('memory-bytes', bytes) + (node['maxmemory-bytes'] ? ` of ${bytes(node['maxmemory-bytes'])}` : ''),
+    duration(node['lag-ms'] / 1000),
+    known('disk-free-bytes', bytes),
+    ring ? percent(held * 100 / SLOTS) : '–',
+    node.zone || '–',
   ];
 }
 
-function clientsTable(list) {
-  const clients = list.split('\n').filter(Boolean)
-    .map((line) => Object.fromEntries([...line.matchAll(/([^ =]+)=(\S*)/g)].map(([, field, value]) => [field, value])))
-    .sort((a, b) => b['tot-mem'] - a['tot-mem']);
-  const rows = clients.slice(0, ROWS)
-    .map((of) => [of.addr, name(of.name || '–'), of.cmd, duration(Number(of.idle)), bytes(Number(of['tot-mem']))]);
-  const more = clients.length > ROWS ? `And ${count(clients.length - ROWS)} more, with less memory each.` : '';
-  return [table(['Address', 'Name', 'Last command', 'Idle', 'Memory'], rows, 'No client is connected.'), element('p', 'faint', more)];
+// Nodes that need attention come first, so that they are found among thirty.
+function showNodes() {
+  const isWell = (node) => Number(node.liveness === 'alive' && node.status === 'normal');
+  const titles = ['Node', 'Health', 'Role', 'Version', 'Up', 'Commands/s', 'p50', 'p99', 'Errors/s', 'Memory', 'Lag', 'Free disk', 'Holds', 'Zone'];
+  show('nodes', table(titles, [...status.nodes].sort((a, b) => isWell(a) - isWell(b)).map(nodeRow), 'The nodes appear with the state.'));
+  if (ring) drawRing(ring, status.nodes);
 }
 
-function whyTable(replicas) {
-  return table(['Node', 'Role', 'State', 'Changed by', 'When'], replicas.map((of) => [
-    nodeName(of.node), of.role, of.values > 1 ? `${of.values} siblings` : of.state,
-    of['changed-by'] ? nodeName(of['changed-by']) : '–', of['changed-ms'] ? moment(of['changed-ms']) : '–',
-  ]));
+async function loadRing() {
+  ring = await request('api/ring');
+  show('ring-caption', `Colours show which nodes hold each range of keys. Reads need ${ring.r} of ${ring.n} replicas, writes ${ring.w}.`);
+  showNodes();
 }
 
-function showDetails() {
-  return Promise.allSettled([
-    fill('slowest', 'api/slowlog', slowestTable),
-    fill('hotkeys', 'api/hotkeys', hotKeysTables),
-    request('api/history').then(drawHistory),
-  ]);
+// ---- events and charts
+
+function showCharts() {
+  const spanS = Number(view.elements.span.value), node = view.elements.node.value;
+  drawHistory(histories[spanS].filter((of) => !node || of.node === node), spanS * 1000, events.slice(0, eventRows));
 }
 
-// Repeats a task while the page is visible, so that a hidden tab costs the node nothing.
-async function repeat(task, ms) {
-  if (document.hidden) await new Promise((seen) => document.addEventListener('visibilitychange', seen, { once: true }));
-  await task();
-  setTimeout(repeat, ms, task, ms);
+function eventRow(event) {
+  const ago = Math.max(Math.round((Date.now() - event['time-ms']) / 1000), 0);
+  // A text that begins with "This node" is about the node of its event, and not the one of the page.
+  const text = event.text.replace(/^This node/, `Node ${event.node}`);
+  return [
+    element('strong', COLOURS[event.severity], event.number),
+    element('td', '', moment(event['time-ms']), element('span', 'faint', ago < 60 ? ' just now' : ` ${duration(ago - ago % 60)} ago`)),
+    element('span', COLOURS[event.severity], event.kind),
+    element('td', 'text', text.includes(`ode ${event.node}`) ? text : `On node ${event.node}: ${text}`),
+  ];
 }
 
-// These requests get more expensive as the node grows, so they run once and then only on a click.
-for (const [id, make] of [['largest', largestTable], ['clients', clientsTable]]) {
-  const refresh = () => fill(id, `api/${id}`, make);
-  document.querySelector(`#${id} + button`).addEventListener('click', refresh);
-  refresh();
+async function loadEvents() {
+  const loaded = await request(`api/events?count=${eventRows + 1}`);
+  events = loaded.map((event, i) => ({ ...event, number: i + 1 }));
+  show('events', table(['No.', 'When, newest first', 'Kind', 'Event'], events.slice(0, eventRows).map(eventRow), 'No event is known.'));
+  document.querySelector('#events + button').hidden = events.length <= eventRows;
+  showCharts();
 }
-document.getElementById('ask').addEventListener('submit', (event) => {
-  event.preventDefault();
-  fill('why', `api/why?${new URLSearchParams(new FormData(event.target))}`, whyTable);
+
+// The last samples are loaded again, because a slow node may have added some.
+async function loadSamples(spanS) {
+  const since = Math.max((histories[spanS].at(-1)?.time ?? 0) - 3 * spanS * 1000, 0);
+  addSamples(spanS, since, await request(`api/history?span=${spanS}&since=${since / 1000}`));
+}
+
+function addSamples(spanS, since, loaded) {
+  const known = histories[spanS];
+  const newest = loaded.at(-1)?.time ?? 0;
+  // The total of a time would be too low while some of its samples are under way.
+  const isEarly = (of) => of.time === newest && Math.abs(Date.now() - newest) < LATE_SAMPLE_MS;
+  histories[spanS] = [...known.filter((of) => of.time < since && of.time >= newest - KEPT_S[spanS] * 1000), ...loaded.filter((of) => !isEarly(of))];
+}
+
+async function loadHistory() {
+  await Promise.all([...new Set([FINE_SPAN_S, Number(view.elements.span.value)])].map(loadSamples));
+  const choice = view.elements.node;
+  for (const node of [...new Set(histories[FINE_SPAN_S].map((of) => of.node))].sort()) {
+    if (![...choice.options].some((option) => option.value === node)) choice.add(new Option(node, node));
+  }
+  showCharts();
+}
+
+function showOwnNode(metrics) {
+  const { labels } = metrics.all('redis_instance_info')[0];
+  ownId = labels.node_id;
+  show('node', `Served by ${nodeName(ownId)} · version ${labels.quorate_version} · ${moment(metrics.time)}`);
+}
+
+const refreshEvents = panel('events', 'The events', loadEvents, EVENTS_MS);
+const refreshCharts = panel('charts', 'The charts', loadHistory, HISTORY_MS);
+document.querySelector('#events + button').addEventListener('click', () => {
+  eventRows += EVENTS_SHOWN_AT_ONCE;
+  refreshEvents();
 });
-showStatus('api/status').then(() => repeat(watchStatus, 0));
-repeat(showState, STATE_MS);
-repeat(showDetails, DETAILS_MS);
+view.addEventListener('change', refreshCharts);
+panel('state', 'The state and the table of nodes', loadState, STATE_MS)();
+panel('ring', 'The ring', loadRing, HISTORY_MS)();
+refreshEvents();
+refreshCharts();
+startDetails(nodeName, showOwnNode);

@@ -1,11 +1,12 @@
 #include "quorate/psync/master/restore_points.h"
 
 #include <algorithm>
+#include <fmt/format.h>
 #include <string_view>
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/object/counter.h"
-#include "quorate/runtime/log.h"
+#include "quorate/runtime/events.h"
 
 namespace quorate::redis {
 namespace {
@@ -54,6 +55,8 @@ void RestorePoints::confirmed(uint64_t client, uint64_t offset, uint64_t time_ms
   const bool is_first = !is_wanted();
   if (backups_.insert_or_assign(client, Backup{offset}).second) {  // It may be one that returns.
     std::erase_if(backups_, [](const auto& of) { return of.second.absent_s.has_value(); });
+    runtime::report_event({runtime::EventKind::backup, runtime::Severity::notice,
+                           "A continuous backup has connected"});
   }
   if (is_first) start_attempts();
 }
@@ -66,7 +69,11 @@ void RestorePoints::request_one(uint64_t client) {
 
 void RestorePoints::left(uint64_t client) {
   if (requesting_.erase(client) != 0 && !is_wanted()) clear();
-  if (const auto at = backups_.find(client); at != backups_.end()) at->second.absent_s = 0;
+  const auto at = backups_.find(client);
+  if (at == backups_.end()) return;
+  at->second.absent_s = 0;
+  runtime::report_event({runtime::EventKind::backup, runtime::Severity::warning,
+                         "A continuous backup has disconnected"});
 }
 
 void RestorePoints::each_second() {
@@ -81,8 +88,9 @@ void RestorePoints::each_second() {
     if (backup.absent_s) ++*backup.absent_s;
   }
   if (++seconds_without_point_ == kWarnWithoutPointS) {
-    spdlog::warn("The backup has had no restore point for {} s, because {}", kWarnWithoutPointS,
-                 last_refusal_);
+    runtime::log_event(runtime::EventKind::backup, runtime::Severity::warning,
+                       fmt::format("The backup has had no restore point for {} s, because {}",
+                                   kWarnWithoutPointS, last_refusal_));
   }
 }
 
@@ -153,7 +161,8 @@ uint64_t RestorePoints::end_attempt(const SnapshotResponse& outcome) {
   if (outcome.kind > Kind::unavailable) return 1000;
   if (outcome.is_refusal()) return kPointRefusalDelayMs;
   if (std::exchange(seconds_without_point_, 0) >= kWarnWithoutPointS) {
-    spdlog::info("The backup gets restore points again");
+    runtime::log_event(runtime::EventKind::backup, runtime::Severity::notice,
+                       "The backup gets restore points again");
   }
   failed_pauses_ = 0;
   last_point_s_ = observed_ms_ / 1000;

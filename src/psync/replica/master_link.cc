@@ -10,6 +10,7 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/local_client.h"
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 
 #include "psync/replica/left_out_counter.h"
@@ -271,7 +272,9 @@ void MasterLinkImpl::load() {
   loading_files_ = std::move(files.downloads);
   loading_ = true;
   update_stats();
-  spdlog::warn("All local keys are replaced by those of the master {}", named().text());
+  runtime::log_event(
+      runtime::EventKind::restore, runtime::Severity::warning,
+      fmt::format("All local keys are replaced by those of the master {}", named().text()));
   ServerControl& control = parts_.engine.control();
   control.executor().post([this, &control, names = std::move(files.names)] {
     control.load_dump(names, [this](const runtime::Status& status) {

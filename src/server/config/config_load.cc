@@ -352,6 +352,7 @@ std::string command_line_help() {
        quorate-server --compare redis://old:6379 (name the keys that differ)
        quorate-server --backup redis://host:6379 FOLDER [--keep 7d] [--base-every 1d]
        quorate-server --restore FOLDER redis://host:6379 [--until TIME] [--match PATTERN] [--users]
+       quorate-server --restore FOLDER redis://host:6379 --dry-run (show what it would do)
        quorate-server --list-backup FOLDER (show the times that can be restored)
        quorate-server --verify-backup FOLDER (check all checksums; exit 1 if there is damage)
 

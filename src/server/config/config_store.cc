@@ -5,6 +5,7 @@
 
 #include "quorate/dispatch/acl/acl_text.h"
 #include "quorate/protocol/table/glob.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 #include "quorate/server/config/config.h"
 
@@ -85,6 +86,18 @@ runtime::Status check_names(std::span<const redis::Settings::Change> changes,
   return {};
 }
 
+// A URL or a path may have a secret too, so only a plain word or number is shown.
+void report_change(const Directive& directive, const Config& before, const Config& config) {
+  constexpr std::string_view kPlain = "abcdefghijklmnopqrstuvwxyz0123456789-";
+  const std::string value = directive.get(config);
+  if (value == directive.get(before)) return;
+  const bool is_shown = !directive.has(kSensitive) && !value.empty() &&
+                        value.find_first_not_of(kPlain) == std::string::npos;
+  runtime::report_event(
+      {runtime::EventKind::configuration, runtime::Severity::notice,
+       fmt::format("CONFIG SET has changed {}{}", directive.name, is_shown ? " to " + value : "")});
+}
+
 }  // namespace
 
 uint32_t shard_threads(const Config& config, uint32_t cores) {
@@ -119,7 +132,12 @@ void ConfigStore::get(std::span<const std::string_view> patterns, const Sink& si
 }
 
 runtime::Status ConfigStore::set(std::span<const Change> changes) {
-  return change(changes, Origin::client);
+  const Snapshot before = current_;
+  runtime::Status status = change(changes, Origin::client);
+  if (!status) return status;
+  for (const auto& [name, value] : changes)
+    report_change(*find_directive(name), *before, *current_);
+  return status;
 }
 
 // The cluster's directives arrive one by one, so only a client's are checked against the others.

@@ -2,11 +2,12 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <fmt/format.h>
 #include <string>
 #include <utility>
 
 #include "quorate/object/codec.h"
-#include "quorate/runtime/log.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/readable_numbers.h"
 
 #include "server/membership/gossip_lane.h"
@@ -166,12 +167,16 @@ void ClockWatch::log_verdict(const ClockCheck& check) {
   if (check.status == ClockStatus::unchecked || std::exchange(is_wrong_, is_wrong) == is_wrong) {
     return;
   }
-  if (!is_wrong) return spdlog::info("The clock of this node agrees with the cluster again");
-  spdlog::error(
-      "The clock of this node is {} {} those of the other members. Until it is corrected, the node "
-      "coordinates nothing, expires no keys and forwards all reads",
-      runtime::readable_duration(static_cast<double>(std::abs(check.offset_ms)) / 1000),
-      check.offset_ms > 0 ? "ahead of" : "behind");
+  if (!is_wrong)
+    return runtime::log_event(runtime::EventKind::damage, runtime::Severity::notice,
+                              "The clock of this node agrees with the cluster again");
+  runtime::log_event(
+      runtime::EventKind::damage, runtime::Severity::critical,
+      fmt::format("The clock of this node is {} {} those of the other members. Until it is "
+                  "corrected, the node "
+                  "coordinates nothing, expires no keys and forwards all reads",
+                  runtime::readable_duration(static_cast<double>(std::abs(check.offset_ms)) / 1000),
+                  check.offset_ms > 0 ? "ahead of" : "behind"));
 }
 
 }  // namespace quorate::server

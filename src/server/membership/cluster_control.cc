@@ -75,6 +75,9 @@ class ClusterControlImpl final : public ClusterControl,
   }
   void elected(uint64_t round) override { incumbency_.on_elected(*gossip_, *view_, round); }
   void step_down() override { set_liveness(0, Liveness::impaired); }
+  void send_history(const NodeId& to, std::string_view message) override {
+    links_.send(to, kHistoryMessage, message);
+  }
   const MemberList& members() const override { return gossip_->members(); }
   const std::shared_ptr<const cluster::ClusterView>& view() const override { return view_; }
   void update_peer_credentials() override {
@@ -475,6 +478,7 @@ std::optional<cluster::NodeAddress> ClusterControlImpl::address_of(const NodeId&
 
 void ClusterControlImpl::on_message(const NodeId& from, uint8_t type, std::string_view body) {
   if (type == kGossipMessage && belongs(from)) return gossip_->receive(from, body);
+  if (type == kHistoryMessage && belongs(from)) return parts_.host.history_received(from, body);
   if (belongs(from) && clocks_.receive(from, type, body)) {
     // A node compares its clock only with those of its members.
     return introductions_.note_mutual(from);

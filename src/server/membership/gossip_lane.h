@@ -15,6 +15,7 @@ inline constexpr uint8_t kRefusal = 3;
 inline constexpr uint8_t kJoinFirst = 4;
 // These two compare wall clocks (clock_watch.h).
 inline constexpr uint8_t kClockRequest = 5, kClockResponse = 6;
+inline constexpr uint8_t kHistoryMessage = 7;  // server/history/cluster_history.h
 inline constexpr size_t kRefusalBytesMax = 512;
 
 }  // namespace quorate::server

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/runtime/log.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/runtime/probes.h"
 
@@ -61,9 +61,11 @@ bool StallWatch::update(const cluster::ClusterView& view) {
   if (std::exchange(is_stalled_, is_stalled) == is_stalled) return false;
   if (is_stalled) {
     reach(runtime::Probe::stalled_disk_deposed);
-    spdlog::warn("The disk does not respond, so other nodes take over until it does");
+    runtime::log_event(runtime::EventKind::damage, runtime::Severity::warning,
+                       "The disk does not respond, so other nodes take over until it does");
   } else if (overdue_samples_ == 0) {
-    spdlog::info("The disk responds again");
+    runtime::log_event(runtime::EventKind::damage, runtime::Severity::notice,
+                       "The disk responds again");
   } else {
     // Nodes that share a disk would otherwise keep stepping down for each other.
     postponed_until_ = 2 * overdue_samples_ + kStallSamples;

@@ -1,13 +1,29 @@
 #include "server/node/banner.h"
 
 #include <string>
+#include <utility>
 
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 
 #include "server/config/access.h"
 #include "server/node/settings_of.h"
 
 namespace quorate::server {
+
+void report_start(const redis::ServerInfo& info, uint64_t starts, bool has_stopped_cleanly) {
+  const bool has_crashed = starts > 1 && !has_stopped_cleanly;
+  std::string text = fmt::format("This node has started with version {}", info.version);
+  if (has_crashed) {
+    text += ", after it had crashed or was killed. Its log or the kernel's may say why";
+  } else {
+    text += starts > 1 ? ", after a clean shutdown" : ", without data of its own";
+  }
+  runtime::report_event(
+      {.kind = runtime::EventKind::restart,
+       .severity = has_crashed ? runtime::Severity::warning : runtime::Severity::notice,
+       .text = std::move(text)});
+}
 
 void log_banner(const redis::ServerInfo& info, const Config& config, const StartFacts& facts) {
   spdlog::info("Quorate {} (answers as Redis {}), pid {}, node {} epoch {}", info.version,

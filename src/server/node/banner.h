@@ -15,5 +15,7 @@ struct StartFacts {
 };
 
 void log_banner(const redis::ServerInfo& info, const Config& config, const StartFacts& facts);
+// `starts` includes this one.
+void report_start(const redis::ServerInfo& info, uint64_t starts, bool has_stopped_cleanly);
 
 }  // namespace quorate::server

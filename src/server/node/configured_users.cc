@@ -8,6 +8,7 @@
 
 #include "quorate/dispatch/acl/acl_text.h"
 #include "quorate/dispatch/acl/acl_user.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 
 namespace quorate::server {
@@ -76,7 +77,9 @@ cluster::SharedTexts ConfiguredUsers::user_changes(const cluster::SharedTexts& s
   if (changes.empty()) return {};
   const std::string names = fmt::format("{}", fmt::join(changes | std::views::keys, ", "));
   if (is_new) {
-    spdlog::info("'{}' is new to the cluster, and changes these users: {}", source_, names);
+    runtime::log_event(
+        runtime::EventKind::configuration, runtime::Severity::notice,
+        fmt::format("'{}' is new to the cluster, and changes these users: {}", source_, names));
     return changes;
   }
   spdlog::warn(
@@ -100,7 +103,9 @@ cluster::SharedTexts ConfiguredUsers::password_change(const cluster::SharedTexts
                                 : redis::default_rules(requirepass);
   if (has_rules && rules == user->second) return {};
   if (is_new) {
-    spdlog::info("requirepass is new to the cluster, and replaces the default user's passwords");
+    runtime::log_event(
+        runtime::EventKind::configuration, runtime::Severity::notice,
+        "requirepass is new to the cluster, and replaces the default user's passwords");
     return {{std::string(redis::kDefaultUser), std::move(rules)}};
   }
   spdlog::warn(

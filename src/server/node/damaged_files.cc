@@ -4,6 +4,7 @@
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/member_list.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/remove_tree.h"
 #include "quorate/storage/lmdb/row_store.h"
@@ -30,10 +31,11 @@ bool DamagedFiles::give_up(const runtime::Error& failure, const Config& config) 
   if (replicas < kReplicasWithSpare || !files_.make_directory(path(kUnfinishedFolder)))
     return false;
   spdlog::error("{}", failure.message);
-  spdlog::error(
-      "This node moves its files to '{}', and fetches all keys from the other members. That folder "
-      "can be deleted once the node is ready",
-      path(kDamagedFolder));
+  runtime::log_event(runtime::EventKind::damage, runtime::Severity::critical,
+                     fmt::format("This node moves its files to '{}', and fetches all keys from the "
+                                 "other members. That folder "
+                                 "can be deleted once the node is ready",
+                                 path(kDamagedFolder)));
   return true;
 }
 

@@ -10,6 +10,7 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 
 namespace quorate::server {
@@ -140,7 +141,9 @@ void DumpLoad::start(const Shards& shards, uint64_t client_id,
   ended_ = std::move(ended);
   auto files = open();
   if (!files) return finish(std::unexpected(files.error()));
-  spdlog::info("Loading '{}', {} MiB", fmt::join(found_.paths, "', '"), files->bytes() >> 20);
+  runtime::log_event(
+      runtime::EventKind::restore, runtime::Severity::notice,
+      fmt::format("Loading '{}', {} MiB", fmt::join(found_.paths, "', '"), files->bytes() >> 20));
   if (!found_.left.empty()) spdlog::info("'{}' also exists, and is not loaded", found_.left);
   const std::string& last = found_.paths.back();
   fence_.raise(last.substr(last.rfind('/') + 1),
@@ -212,6 +215,12 @@ void DumpLoad::synced() {
 }
 
 void DumpLoad::finish(const runtime::Status& status) {
+  runtime::report_event(
+      {runtime::EventKind::restore,
+       status ? runtime::Severity::warning : runtime::Severity::critical,
+       status ? fmt::format("A load has replaced all keys. It had {} keys in its dump",
+                            loading_.stats().rdb_keys)
+              : std::string("A load has failed. This node's log says why")});
   if (status) return ended_({});
   fence_.abandon();
   ended_(runtime::fail("Can't load what a Redis has left: " + status.error().message));

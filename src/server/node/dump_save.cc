@@ -1,11 +1,12 @@
 #include "server/node/dump_save.h"
 
+#include <fmt/format.h>
 #include <utility>
 
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/session/dump_client.h"
 #include "quorate/dispatch/session/session_table.h"
-#include "quorate/runtime/log.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/uv_loop.h"
 
 namespace quorate::server {
@@ -61,9 +62,12 @@ void DumpSave::finish(runtime::Status status) {
     last_ms_ = saved_ms_ - began_ms_;
     ++saves_;
     changes_saved_ = changes_before_;
-    spdlog::info("Saved all keys to '{}' in {} ms", path_, last_ms_.load());
+    runtime::log_event(runtime::EventKind::backup, runtime::Severity::notice,
+                       fmt::format("Saved all keys to '{}' in {} ms", path_, last_ms_.load()));
   } else {
-    spdlog::error("Can't save all keys to '{}': {}", path_, status.error().message);
+    runtime::log_event(
+        runtime::EventKind::backup, runtime::Severity::critical,
+        fmt::format("Can't save all keys to '{}': {}", path_, status.error().message));
   }
   began_ms_ = 0;
   std::exchange(ended_, nullptr)(std::move(status));

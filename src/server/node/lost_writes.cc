@@ -1,6 +1,6 @@
 #include "server/node/lost_writes.h"
 
-#include "quorate/runtime/log.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/store/election_store.h"
 #include "quorate/storage/store/turn_history.h"
@@ -15,9 +15,11 @@ void note_losses(const cluster::NodeIdentity& identity, bool has_stopped_cleanly
       !recovery.torn.empty() && recovery.last_torn_generation + 1 == identity.starts;
   const bool has_damage = recovery.has_damage || (has_stopped_cleanly && is_last_journal_torn);
   if (has_damage) {
-    spdlog::error("The journal is damaged, and this node has lost acknowledged writes");
+    runtime::log_event(runtime::EventKind::damage, runtime::Severity::critical,
+                       "The journal is damaged, and this node has lost acknowledged writes");
   } else if (identity.power_loss_start == identity.starts) {
-    spdlog::warn(
+    runtime::log_event(
+        runtime::EventKind::restart, runtime::Severity::warning,
         "The machine has rebooted, and this node may have lost writes that were not synced");
   }
   if (!task.has_replicas || runtime::mutant(runtime::Mutant::power_loss_unnoticed)) return;

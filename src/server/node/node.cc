@@ -167,6 +167,7 @@ runtime::Status NodeImpl::open_cluster() {
   if (!control) return std::unexpected(control.error());
   cluster_ = std::move(*control);
   config_.adopt_shared(cluster_->members());
+  open_history();
   load_fence_ = std::make_unique<LoadFence>(*loop_, *cluster_, data_.identity().node);
   loop_->set_turn_end([this] { cluster_->end_turn(); });
   peer_acceptor_ = std::make_unique<PeerAcceptor>(
@@ -181,6 +182,21 @@ runtime::Status NodeImpl::open_cluster() {
                                                               kPeerKeepAliveS);
           }});
   return {};
+}
+
+void NodeImpl::open_history() {
+  auto sample = [this](ClusterHistory::Sampled done) {
+    redis::ShardEngine& engine = shards_[0]->engine();
+    engine.loop().post([this, &engine, done = std::move(done)] {
+      gather_node_stats(engine, redis::KeysOf::node, [this, done](const redis::NodeStats& stats) {
+        loop_->post(std::bind_front(done, NodeSampler::totals_of(stats)));
+      });
+    });
+  };
+  history_ = std::make_unique<ClusterHistory>(
+      ClusterHistory::Parts{*loop_, workers_.sync_thread(), data_.state_files(), *random_,
+                            *cluster_, std::move(sample)},
+      data_.path("events"));
 }
 
 runtime::Status NodeImpl::read_configured_users(ClusterControlSettings& settings) {
@@ -405,6 +421,7 @@ void NodeImpl::view_changed(std::shared_ptr<const cluster::ClusterView> view) {
   config_.adopt_shared(cluster_->members());
   actors_->expect(*view);
   update_heartbeat();
+  history_->view_changed();
   auto replies = std::make_shared<const redis::ClusterReplies>(std::move(view));
   publish_proof();
   for (auto& shard : shards_) shard->set_view(replies);
@@ -507,10 +524,12 @@ bool NodeImpl::run() {
   for (auto& shard : shards_) shard->run();
   log_banner(info_, *config_.current(),
              {data_.identity().epoch, recovery_.records, cluster_->proof().open()});
+  report_start(info_, data_.identity().starts, data_.has_stopped_cleanly());
   dump_load_ != nullptr ? load_found_dump() : loaded();
   loop_->run();
   for (auto& shard : shards_) shard->join();
   io_threads_.stop();
+  history_->close();
   // If a write after a shard's last sync were lost, a clean start would issue its dots again.
   if (clean_) {
     data_.identity().clean = true;

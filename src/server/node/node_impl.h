@@ -16,6 +16,7 @@
 #include "quorate/storage/store/recovery.h"
 
 #include "server/config/access.h"
+#include "server/history/cluster_history.h"
 #include "server/membership/load_fence.h"
 #include "server/membership/peer_acceptor.h"
 #include "server/node/client_acceptor.h"
@@ -97,6 +98,10 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   void load_dump(const std::vector<std::string>& names,
                  std::move_only_function<void(runtime::Status)> ended) override;
   runtime::Status upload_dump(uint64_t id, uint64_t offset, const std::string& bytes) override;
+  std::vector<runtime::Event> events(size_t count) const override {
+    return history_->events().newest(count);
+  }
+  const redis::SampleHistory& samples() const override { return history_->samples(); }
   void connection_closed() override {
     clients_.count_closed();
     drain_.connection_closed();
@@ -107,6 +112,9 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   bool holds_data() override { return holds_data_; }
   bool adopt_cluster_key(uint64_t key, bool force) override;
   void view_changed(std::shared_ptr<const cluster::ClusterView> view) override;
+  void history_received(const object::NodeId& from, std::string_view message) override {
+    history_->receive(from, message);
+  }
   void left() override;
   void start_over() override;
   bool is_short_of_memory() const override { return memory_.is_short(); }
@@ -136,6 +144,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   runtime::Status open_shards();
   void fill_info(unsigned threads);
   runtime::Status open_cluster();
+  void open_history();
   runtime::Status listen();
   runtime::Status recover();
   runtime::Status find_dump();
@@ -178,6 +187,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   std::shared_ptr<NodeTls> node_tls_;                  // null if peers use plain text
   std::unique_ptr<runtime::Connector> tls_connector_;  // to peers; null without TLS
   std::unique_ptr<ClusterControl> cluster_;
+  std::unique_ptr<ClusterHistory> history_;
   std::unique_ptr<LoadFence> load_fence_;
   redis::ServerInfo info_;
   StorageThreads workers_;

@@ -53,6 +53,7 @@ void NodeImpl::stop() {
 
 void NodeImpl::stop_now() {
   if (std::exchange(stopping_, true)) return;
+  history_->announce_stop();
   dumps_.stop();
   if (dump_load_ != nullptr) dump_load_->leave();
   drain_.end();

@@ -258,6 +258,7 @@ void ShardAssembly::every_second() {
   batch_order_->forget_idle();
   engine_.statistics().sample_rates();
   spanning_writes_->each_second();
+  refusals_.each_second(engine_);
   check_colocation();
   if (merged_samples_ != nullptr) merged_samples_->recompute();
   // A key that other nodes filled while this one was down arrives by anti-entropy, which wakes no

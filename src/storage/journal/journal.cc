@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 
 #include "storage/journal/journal_segment.h"
@@ -434,8 +435,10 @@ void SegmentedJournal::finish_sync(SyncOutcome outcome) {
   syncing_ = false;
   if (outcome.error) {
     ++statistics_.sync_failures;
-    spdlog::error("journal: {}; writes are refused until a checkpoint has saved all data",
-                  outcome.error->message);
+    runtime::log_event(
+        runtime::EventKind::damage, runtime::Severity::critical,
+        fmt::format("journal: {}; writes are refused until a checkpoint has saved all data",
+                    outcome.error->message));
     sync_error_ = std::move(outcome.error);
     update_blocked();
     if (on_failed_) on_failed_();

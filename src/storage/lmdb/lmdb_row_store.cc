@@ -14,6 +14,7 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/runtime/disk_space.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 #include "quorate/storage/lmdb/row_store.h"
 
@@ -529,8 +530,11 @@ Status repair_lost_pages(const EnvironmentRef& use) {
     }
   }
   if (lost.empty()) return {};
-  spdlog::error("{} pages of the row store in {} are unreadable or damaged, and may have lost keys",
-                lost.size(), environment.directory);
+  runtime::log_event(
+      runtime::EventKind::damage, runtime::Severity::critical,
+      fmt::format(
+          "{} pages of the row store in {} are unreadable or damaged, and may have lost keys",
+          lost.size(), environment.directory));
   // Record the lost ranges first. Otherwise their rows would appear absent after a crash.
   if (auto recorded = record_lost_ranges(use, ranges); !recorded) return recorded;
   for (const auto& [page, leaf] : lost) {

@@ -2,10 +2,11 @@
 
 #include <algorithm>
 #include <boost/container/static_vector.hpp>
+#include <fmt/format.h>
 #include <utility>
 
 #include "quorate/runtime/assert.h"
-#include "quorate/runtime/log.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/compression/compressor.h"
 #include "quorate/storage/store/cache_budget.h"
@@ -551,7 +552,9 @@ void Checkpointer::write_batch() {
 
 void Checkpointer::fail(const std::string& reason, std::function<void()> retry) {
   if (!std::exchange(failing_, true)) {
-    spdlog::warn("Checkpoint of shard {} failed, trying again: {}", store_.shape().shard, reason);
+    runtime::log_event(runtime::EventKind::damage, runtime::Severity::warning,
+                       fmt::format("Checkpoint of shard {} failed, trying again: {}",
+                                   store_.shape().shard, reason));
   }
   refusal_ = "the checkpoint cannot be written and its backlog is full: " + reason;
   ++core_.statistics().checkpoint_failures;
@@ -560,7 +563,9 @@ void Checkpointer::fail(const std::string& reason, std::function<void()> retry) 
 
 void Checkpointer::committed(runtime::Status status) {
   if (!status) return fail(status.error().message, [this] { write_batch(); });
-  if (failing_) spdlog::info("Checkpoint of shard {} has resumed", store_.shape().shard);
+  if (failing_)
+    runtime::log_event(runtime::EventKind::damage, runtime::Severity::notice,
+                       fmt::format("Checkpoint of shard {} has resumed", store_.shape().shard));
   failing_ = false;
   ++commits_;
   if (!batch_->stale.empty()) store_.workers().residency->invalidate_reads();

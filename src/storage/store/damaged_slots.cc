@@ -1,8 +1,9 @@
 #include "quorate/storage/store/damaged_slots.h"
 
+#include <fmt/format.h>
 #include <utility>
 
-#include "quorate/runtime/log.h"
+#include "quorate/runtime/events.h"
 
 namespace quorate::storage {
 
@@ -10,8 +11,16 @@ void DamagedSlots::note_damaged_row(uint16_t slot) {
   ++core_.statistics().damaged_rows;
   const bool is_first = damaged_.empty();
   if (damaged_.try_emplace(slot, false).second && is_first) {
-    spdlog::error("Slot {} has a damaged row on disk, whose keys cannot be read here", slot);
+    runtime::log_event(
+        runtime::EventKind::damage, runtime::Severity::critical,
+        fmt::format("Slot {} has a damaged row on disk, whose keys cannot be read here", slot));
   }
+}
+
+void DamagedSlots::note_repaired(uint16_t slot) {
+  if (damaged_.erase(slot) == 0 || !damaged_.empty()) return;
+  runtime::log_event(runtime::EventKind::damage, runtime::Severity::notice,
+                     "The damaged slots have been repaired from other replicas");
 }
 
 bool DamagedSlots::note_if_needed(const RowKey& row) {

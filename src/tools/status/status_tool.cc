@@ -4,11 +4,13 @@
 #include <array>
 #include <fmt/format.h>
 #include <memory>
+#include <ranges>
 #include <utility>
 #include <vector>
 
 #include "quorate/psync/remote/reply_parts.h"
 #include "quorate/runtime/readable_numbers.h"
+#include "quorate/runtime/utc_time.h"
 
 #include "tools/import/remote_server.h"
 
@@ -16,6 +18,7 @@ namespace quorate::redis {
 namespace {
 
 constexpr size_t kScreenColumns = 100, kScreenIndent = 10;
+constexpr std::string_view kScreenEvents = "5";
 constexpr uint64_t kStatusResponseTimeoutUs = 10'000'000;
 
 // Zones and host names are chosen by users, and must not control the terminal.
@@ -94,6 +97,22 @@ void append_nodes(std::string& screen, std::string_view nodes) {
   }
 }
 
+// Returns nothing if the node has an older release, or the user may not read the events.
+std::string events_screen(std::string_view reply) {
+  std::string screen;
+  const auto events = elements_in_reply(reply);
+  for (const std::string_view event : std::views::reverse(events)) {
+    const int64_t time_ms = integer_in_reply(field_in_reply(event, "time-ms")).value_or(0);
+    screen +=
+        fmt::format("{}  {}\n", runtime::format_utc_time(static_cast<uint64_t>(time_ms) / 1000),
+                    screen_field(event, "node"));
+    append_paragraph(screen, "", screen_field(event, "text"));
+  }
+  if (screen.empty()) return screen;
+  screen.pop_back();
+  return "\n\nLAST EVENTS\n" + screen;
+}
+
 struct StatusJob {
   ServerAccess server;
   std::function<void(const std::string&)> say;
@@ -111,7 +130,8 @@ struct StatusJob {
     }
     const auto screen = status_screen(reply);
     if (!screen) return node.refusal("DYN.STATUS", reply);
-    say(screen->text);
+    const auto events = node.execute(worker, 0, {"DYN.EVENTS", kScreenEvents});
+    say(screen->text + (events ? events_screen((*events)->text) : ""));
     return screen->healthy ? runtime::Status() : runtime::fail("The cluster is not healthy.");
   }
 };

@@ -1,23 +1,27 @@
 // ServerControl is the interface through which commands reach the process as a whole: its settings,
 // its statistics, saves, loads and shutdown.
 //
-// The server module implements it. Thread: executor() is the control thread. settings(), cluster()
-// and the functions that stop, save or load may be called only there; the others from any thread.
-// Units: bytes, Unix ms.
+// The server module implements it. Thread: executor() is the control thread. settings(), cluster(),
+// events(), samples() and the functions that stop, save or load may be called only there; the
+// others from any thread. Units: bytes, Unix ms.
 #pragma once
 
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "quorate/dispatch/engine/cluster_admin.h"
 #include "quorate/dispatch/engine/settings.h"
 #include "quorate/runtime/error.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/executor.h"
 #include "quorate/runtime/files.h"
 
 namespace quorate::redis {
+
+class SampleHistory;
 
 // The information that does not change while the server runs.
 struct ServerInfo {
@@ -112,6 +116,9 @@ class ServerControl {
                          std::move_only_function<void(runtime::Status)> ended) = 0;
   // Stores a part of the RDB file upload-<id>.rdb in the data directory, for a later load_dump().
   virtual runtime::Status upload_dump(uint64_t id, uint64_t offset, const std::string& bytes) = 0;
+  // Returns the newest events of the cluster, the newest first.
+  virtual std::vector<runtime::Event> events(size_t count) const = 0;
+  virtual const SampleHistory& samples() const = 0;
   // Reports that a client's connection has closed.
   virtual void connection_closed() = 0;
 };

@@ -38,6 +38,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "quorate/cluster/cluster_view.h"
@@ -68,6 +69,8 @@ class ClusterHost {
   // on.
   virtual bool adopt_cluster_key(uint64_t key, bool force) = 0;
   virtual void view_changed(std::shared_ptr<const cluster::ClusterView> view) = 0;
+  // Receives what a member has passed to ClusterControl::send_history().
+  virtual void history_received(const object::NodeId& /*from*/, std::string_view /*message*/) {}
   // Returns the clients' password, which applies unless ACL rules define another one.
   virtual std::string requirepass() const = 0;
   // Whether every client needs a certificate, although nodes can connect without one.
@@ -158,6 +161,9 @@ class ClusterControl : public redis::ClusterAdmin {
   // Marks this node as impaired, so that others coordinate its slots. REQUIRES: the shards have
   // stopped.
   virtual void step_down() = 0;
+
+  // The message may be lost.
+  virtual void send_history(const object::NodeId& to, std::string_view message) = 0;
 
   virtual const cluster::MemberList& members() const = 0;
   // The latest view. Before start() it is a preliminary one that has not been published.

@@ -13,6 +13,7 @@
 #include "quorate/dispatch/colocation/automatic_rules.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/dispatch/routing/refusal_watch.h"
 #include "quorate/regions/link_connector.h"
 #include "quorate/types/time_series/merged_samples.h"
 
@@ -80,6 +81,7 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   std::unique_ptr<redis::RuleChanges> rule_changes_;
   std::unique_ptr<redis::SpanningWrites> spanning_writes_;
   redis::AutomaticRules automatic_rules_{engine_};
+  redis::RefusalWatch refusals_;
   bool has_view_ = false;
   unsigned seconds_ = 0;
   std::unique_ptr<runtime::Timer> second_timer_;

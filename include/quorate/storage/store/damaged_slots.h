@@ -29,7 +29,7 @@ class DamagedSlots {
   void note_dropped(uint16_t slot) {
     if (const auto at = damaged_.find(slot); at != damaged_.end()) at->second = true;
   }
-  void note_repaired(uint16_t slot) { damaged_.erase(slot); }
+  void note_repaired(uint16_t slot);
 
  private:
   StoreCore& core_;

@@ -1,17 +1,18 @@
-#include "quorate/dispatch/routing/flush_log.h"
+#include "quorate/dispatch/routing/client_events.h"
 
 #include <fmt/format.h>
 #include <string>
+#include <utility>
 
 #include "quorate/dispatch/acl/acl_user.h"
 #include "quorate/protocol/resp/quoted_text.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/utc_time.h"
 
 namespace quorate::redis {
-namespace {
 
-std::string sender_of_flush(const ClientState* client) {
+std::string sender_text(const ClientState* client) {
   if (client != nullptr && client->is_internal) return "a load or the master";
   if (client == nullptr || client->peer_address.empty()) return "a script";
   return fmt::format("the client id={} addr={} name={} user={}", client->id, client->peer_address,
@@ -19,17 +20,18 @@ std::string sender_of_flush(const ClientState* client) {
                      redis::quoted(client->user == nullptr ? "" : client->user->name()));
 }
 
-}  // namespace
-
 void log_flush(ShardEngine& engine, const CommandSpec& spec, uint16_t db,
                const ClientState* client) {
   const std::string what =
       spec.code == CommandCode::flushall
           ? "FLUSHALL"
           : fmt::format("FLUSHDB of database {}", engine.databases().shown(db));
-  spdlog::info("{} at {} by {}", what,
-               runtime::format_utc_time(engine.loop().clock().wall_ms() / 1000),
-               sender_of_flush(client));
+  std::string text = fmt::format("{} at {} by {}", what,
+                                 runtime::format_utc_time(engine.loop().clock().wall_ms() / 1000),
+                                 sender_text(client));
+  spdlog::info("{}", text);
+  if (client == nullptr || !client->is_internal)
+    runtime::report_event({runtime::EventKind::flush, runtime::Severity::warning, std::move(text)});
 }
 
 }  // namespace quorate::redis

@@ -1,0 +1,25 @@
+// report_election() tells the operator why a node has taken over a group, and how long its writes
+// have had to wait. Thread: the shard's.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+#include "quorate/cluster/cluster_view.h"
+
+namespace quorate::coordinator {
+
+// What a candidate knows when it first stands.
+struct Candidature {
+  object::NodeId predecessor{};  // all zeros if the group has had no term
+  cluster::Liveness its_liveness = cluster::Liveness::alive;
+  uint64_t unserved_since_us = 0;
+};
+
+// `last_turn_us` is when this replica has last accepted a turn of the predecessor.
+Candidature candidature_of(const cluster::ClusterView& view, const object::NodeId& predecessor,
+                           uint64_t last_turn_us, uint64_t now_us);
+void report_election(const cluster::ClusterView& view, const Candidature& candidature, size_t slots,
+                     uint64_t now_us);
+
+}  // namespace quorate::coordinator

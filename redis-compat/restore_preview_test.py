@@ -26,7 +26,7 @@ class Preview(ReplicationCase):
         backup.next_second()
         flushes = [line for line in run_tool("--list-backup", backup.folder).splitlines() if "FLUSH" in line]
         self.assertEqual(len(flushes), 1, backup.log())
-        last_point = flushes[0].removeprefix("FLUSHALL after ")
+        last_point = flushes[0].removeprefix("FLUSHALL or FLUSHDB after ")
         self.assertIn(last_point, map(utc, backup.seconds()))
         for options in (("--dry-run",), ()):
             status, said = backup.restore(node, *options)

@@ -26,15 +26,13 @@ uint64_t size_or_zero(runtime::FileSystem& files, const std::string& path) {
   return file ? (*file)->size().value_or(0) : 0;
 }
 
-std::vector<BackupFlush> flushes_of(runtime::FileSystem& files,
-                                    const BackupGeneration& generation) {
-  std::vector<BackupFlush> flushes;
+std::vector<uint64_t> flushes_of(runtime::FileSystem& files, const BackupGeneration& generation) {
+  std::vector<uint64_t> flushes;
   for (const std::string& name : files.list(generation.path).value_or(std::vector<std::string>())) {
-    if (!name.starts_with(BackupFlush::kFilePrefix)) continue;
-    const auto after_ms = object::parse_integer(name.substr(BackupFlush::kFilePrefix.size()));
-    if (!after_ms) continue;
-    const bool is_of_all = runtime::read_file(files, generation.file(name)) == "FLUSHALL";
-    flushes.push_back({static_cast<uint64_t>(*after_ms), is_of_all ? "FLUSHALL" : "FLUSHDB"});
+    if (!name.starts_with(BackupGeneration::kFlushMark)) continue;
+    if (const auto after_ms =
+            object::parse_integer(name.substr(BackupGeneration::kFlushMark.size())))
+      flushes.push_back(static_cast<uint64_t>(*after_ms));
   }
   return flushes;
 }
@@ -153,7 +151,7 @@ BackupGeneration BackupFolder::read_generation(const std::string& name) const {
     return generation;
   }
   generation.index = *std::move(index);
-  generation.flushes = flushes_of(files_, generation);
+  generation.flushed_after_ms = flushes_of(files_, generation);
   if (generation.index.last_line_is_damaged) damaged(BackupGeneration::kIndex, "is damaged");
   std::vector<RestorePoint>& points = generation.index.points;
   const uint64_t bytes = size_or_zero(files_, generation.file(BackupGeneration::kIncrements));

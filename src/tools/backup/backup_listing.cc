@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <fmt/format.h>
 #include <iterator>
-#include <map>
+#include <set>
 
 #include "quorate/runtime/utc_time.h"
 
@@ -12,12 +12,10 @@ namespace quorate::redis {
 namespace {
 
 // Two generations overlap for a moment, and then both have the flush.
-std::map<uint64_t, std::string> flushes_by_second(
-    const std::vector<BackupGeneration>& generations) {
-  std::map<uint64_t, std::string> flushes;
+std::set<uint64_t> seconds_before_flushes(const std::vector<BackupGeneration>& generations) {
+  std::set<uint64_t> flushes;
   for (const BackupGeneration& generation : generations) {
-    for (const BackupFlush& flush : generation.flushes)
-      flushes[flush.after_ms / 1000] = flush.command;
+    for (const uint64_t after_ms : generation.flushed_after_ms) flushes.insert(after_ms / 1000);
   }
   return flushes;
 }
@@ -39,9 +37,8 @@ std::vector<std::string> backup_listing(const std::vector<BackupGeneration>& gen
         fmt::format("{} to {}", runtime::format_utc_time(*first), runtime::format_utc_time(*last)));
     first = last + 1;
   }
-  for (const auto& [second, command] : flushes_by_second(generations)) {
-    lines.push_back(fmt::format("{} after {}", command, runtime::format_utc_time(second)));
-  }
+  for (const uint64_t second : seconds_before_flushes(generations))
+    lines.push_back("FLUSHALL or FLUSHDB after " + runtime::format_utc_time(second));
   for (const BackupGeneration& generation : generations) {
     if (!generation.damage.empty()) lines.push_back("Damage: " + generation.damage);
   }
@@ -50,14 +47,14 @@ std::vector<std::string> backup_listing(const std::vector<BackupGeneration>& gen
 
 std::string flush_warning(const std::vector<BackupGeneration>& generations,
                           const RestorePoint& point) {
-  const auto flushes = flushes_by_second(generations);
+  const auto flushes = seconds_before_flushes(generations);
   const auto later = flushes.lower_bound(point.second());
   if (later == flushes.begin()) return {};
-  const auto& [second, command] = *std::prev(later);
   return fmt::format(
-      "Warning: the newest restore point follows a {}, so it lacks the keys that were flushed.\n"
+      "Warning: the newest restore point follows a FLUSHALL or FLUSHDB, so it lacks the keys that "
+      "were flushed.\n"
       "The last point before that flush: --until {}",
-      command, runtime::format_utc_time(second));
+      runtime::format_utc_time(*std::prev(later)));
 }
 
 }  // namespace quorate::redis

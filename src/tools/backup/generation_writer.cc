@@ -109,12 +109,11 @@ runtime::Status GenerationWriter::store_users(std::string_view lines) {
   return runtime::replace_file(folder_.files(), generation_.file(name), lines);
 }
 
-runtime::Status GenerationWriter::mark_flush(std::string_view command) {
+runtime::Status GenerationWriter::mark_flush() {
   QUORATE_ASSERT(last_.has_value());
-  if (std::exchange(marked_ms_, last_->time_ms) == last_->time_ms && command != "FLUSHALL")
-    return {};
-  const std::string name = fmt::format("{}{}", BackupFlush::kFilePrefix, marked_ms_);
-  return runtime::replace_file(folder_.files(), generation_.file(name), command);
+  if (std::exchange(marked_ms_, last_->time_ms) == last_->time_ms) return {};
+  const std::string name = fmt::format("{}{}", BackupGeneration::kFlushMark, marked_ms_);
+  return runtime::replace_file(folder_.files(), generation_.file(name), "");
 }
 
 runtime::Status GenerationWriter::append_to_index(const std::string& line) {

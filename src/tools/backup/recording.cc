@@ -101,9 +101,9 @@ runtime::Status Recording::add_optional_command(Args words) {
 
 runtime::Status Recording::on_command(Args words, std::string_view encoded) {
   if (is_index_command(words[0])) return add_optional_command(words);
-  for (const std::string_view flush : {"FLUSHALL", "FLUSHDB"}) {
-    if (!same_name(words[0], flush) || !writer_->last_point()) continue;
-    if (auto marked = checked(writer_->mark_flush(flush)); !marked) return marked;
+  // The stream has a FLUSHALL as one FLUSHDB for each database.
+  if (same_name(words[0], "FLUSHDB") && writer_->last_point()) {
+    if (auto marked = checked(writer_->mark_flush()); !marked) return marked;
   }
   if (!same_name(words[0], "PING")) return checked(writer_->add_command(encoded));
   if (words.back() == kUsersChangedMark) return store_users();

@@ -19,16 +19,10 @@
 
 namespace quorate::redis {
 
-// A file of its generation marks it, and has the name of the command.
-struct BackupFlush {
-  static constexpr std::string_view kFilePrefix = "flush-after-";
-
-  uint64_t after_ms = 0;  // the last restore point before it
-  std::string command = {};
-};
-
 struct BackupGeneration {
   static constexpr std::string_view kManifest = "appendonly.aof.manifest";
+  // An empty file with this name and the time of a restore point says that a flush has followed it.
+  static constexpr std::string_view kFlushMark = "flush-after-";
   static constexpr std::string_view kBase = "appendonly.aof.1.base.rdb";
   static constexpr std::string_view kIncrements = "appendonly.aof.1.incr.aof";
   static constexpr std::string_view kIndex = "restore-points";
@@ -37,7 +31,7 @@ struct BackupGeneration {
   // Its points are limited to those for which the files are long enough. There may be none.
   BackupIndex index = {};
   std::string damage = {};  // why restore points are missing at its end; empty if none is
-  std::vector<BackupFlush> flushes = {};  // oldest first
+  std::vector<uint64_t> flushed_after_ms = {};  // the last restore point before each flush
 
   // The name of the ACL file for the restore points after that one, or with 0 for the first.
   static std::string users_file(uint64_t after_ms);

@@ -36,8 +36,8 @@ class GenerationWriter {
   runtime::Status add_point(uint64_t time_ms, uint64_t offset);
   // Stores the lines of ACL LIST for the restore points that follow.
   runtime::Status store_users(std::string_view lines);
-  // Marks that the command follows the last restore point. REQUIRES: there is one.
-  runtime::Status mark_flush(std::string_view command);
+  // Marks that a flush follows the last restore point. REQUIRES: there is one.
+  runtime::Status mark_flush();
 
   const std::string& path() const { return generation_.path; }
   uint64_t base_bytes() const { return generation_.index.base.bytes; }

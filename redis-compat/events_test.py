@@ -97,6 +97,12 @@ class Events(ReplicationCase):
             self.addCleanup(node.process.send_signal, signal.SIGCONT)
         wait_until("a refusal", lambda: "NOQUORUM" in str(call(first, "SET", "k", 1)))
         wait_for_event(first, "Requests fail with NOQUORUM")
+        counted = first.info("errorstats")["errorstat_NOQUORUM"]
+        refused = [("SET", "k", 1), ("GET", "k"), ("MSET", "a", 1, "b", 2), ("DBSIZE",), ("PUBLISH", "a", "b")]
+        for command in refused:
+            self.assertIn("NOQUORUM", str(call(first, *command)))
+        self.assertEqual(first.info("errorstats")["errorstat_NOQUORUM"],
+                         f"count={int(counted.removeprefix('count=')) + len(refused)}")
         for node in others:
             node.process.send_signal(signal.SIGCONT)
         self.assertEqual(wait_for_event(others[0], "The NOQUORUM errors have ended")["node"], address(first))

@@ -13,29 +13,25 @@ namespace quorate::redis {
 namespace {
 
 constexpr uint64_t kQuietSecondsAtEnd = 5;
-constexpr std::string_view kUncertainCode = "UNCERTAIN";
 
 struct RefusalCode {
   std::string_view code, cause;
 };
 constexpr std::array<RefusalCode, RefusalWatch::kCodes> kRefusalCodes{{
     {"NOQUORUM", "too few replicas are reachable"},
-    {kUncertainCode, "too few replicas acknowledge writes in time"},
+    {"UNCERTAIN", "too few replicas acknowledge writes in time"},
     {"OOM", "the data has reached maxmemory or max-disk"},
     {"MISCONF", "the disk is full or fails"},
 }};
 
-// A reply becomes UNCERTAIN after its command has run, so the counters of errors lack it.
 uint64_t refusals_with(ShardEngine& engine, std::string_view code) {
-  if (code == kUncertainCode && engine.shard_cluster() != nullptr)
-    return engine.shard_cluster()->replicator().write_quorum().turns_timed_out();
   const auto& errors = engine.statistics().errors;
   const auto found = errors.find(code);
   return found == errors.end() ? 0 : found->second;
 }
 
 std::string describe_refusals(uint64_t errors, uint64_t outage_ms) {
-  return fmt::format("There were at least {} within {}.", runtime::readable_count(errors),
+  return fmt::format("There were {} within {}.", runtime::readable_count(errors),
                      runtime::readable_duration(static_cast<double>(outage_ms) / 1000));
 }
 

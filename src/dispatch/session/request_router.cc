@@ -23,6 +23,7 @@
 
 #include "dispatch/routing/moved_reply.h"
 #include "dispatch/routing/split_request.h"
+#include "dispatch/session/cluster_errors.h"
 #include "dispatch/session/direct_requests.h"
 #include "dispatch/session/pipeline.h"
 #include "dispatch/transactions/distributed_transaction.h"
@@ -394,6 +395,7 @@ Dispatch RequestRouter::watch_in_cluster(const Request& request) {
 
 void RequestRouter::replied(PendingReply& place, std::string_view reply) {
   flight_bytes_ -= place.request_bytes;
+  count_cluster_error(engine_, reply);
   replies_.fill(place, reply);
   session_.reply_done(place);
 }

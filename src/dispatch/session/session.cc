@@ -22,6 +22,7 @@
 
 #include "dispatch/session/blocking_pop.h"
 #include "dispatch/session/client_user.h"
+#include "dispatch/session/cluster_errors.h"
 #include "dispatch/session/keyless_request.h"
 #include "dispatch/session/multi_exec.h"
 #include "dispatch/session/turn_input.h"
@@ -456,7 +457,9 @@ Finish Session::defer(Messages messages) {
                         : place != nullptr ? place->bytes
                                            : self->replies_.ready();
     ReplyWriter reply(out, self->client_.protocol);
+    const size_t begin = out.size();
     write(reply);
+    if (muted || place == nullptr) count_cluster_error(self->engine_, out.view().substr(begin));
     if (place != nullptr) {
       self->reply_done(*place);
     } else if (self->limits_.enabled()) {
@@ -474,7 +477,8 @@ Finish Session::counting_errors(Finish finish) {
       const size_t begin = reply.buffer().size();
       write(reply);
       const std::string_view text = reply.buffer().view().substr(begin);
-      if (text.starts_with('-')) self->engine_.statistics().count_error(text.substr(1));
+      if (text.starts_with('-') && !is_cluster_error(text))
+        self->engine_.statistics().count_error(text.substr(1));
     });
   };
 }
@@ -497,6 +501,7 @@ void Session::push(std::string_view message) {
 }
 
 void Session::reply_done(PendingReply& reply) {
+  count_cluster_error(engine_, reply.bytes.view());
   if (!replies_.complete(reply)) {
     if (limits_.enabled()) limits_.enforce_hard_limits();
     return;

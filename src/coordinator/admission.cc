@@ -15,12 +15,12 @@
 namespace quorate::coordinator {
 namespace {
 
+using runtime::ErrorCode;
+
 // A gap between turns of this length counts as a pause. A shard runs a turn at least every 100 ms,
 // and no node takes over sooner than this.
 constexpr uint64_t kPauseUs = cluster::PeerCalls::kSilenceUs;
-constexpr std::string_view kNoReadQuorum = "NOQUORUM not enough replicas of the key answer";
-constexpr std::string_view kAwaitsElection =
-    "TRYAGAIN the last write of the key is waiting for an election";
+constexpr std::string_view kAwaitsElection = "the last write of the key is waiting for an election";
 
 // How long a read of a collection waits for its slot to be settled, before it tries a quorum.
 constexpr uint64_t kSettleWaitUs = 100'000;
@@ -30,7 +30,7 @@ bool is_blind() { return runtime::mutant(runtime::Mutant::all_slots_assumed_sett
 // The client should retry: soon all nodes know that this one is impaired, and another coordinates.
 runtime::Status can_store(const storage::ShardStore& store) {
   if (store.write_refusal().empty()) return {};
-  return runtime::fail("TRYAGAIN this node's storage does not accept writes");
+  return runtime::fail(ErrorCode::try_again, "this node's storage does not accept writes");
 }
 
 }  // namespace
@@ -59,8 +59,8 @@ struct Admission::Ticket {
   bool changes() const { return need != Need::read; }
   bool looks_ahead() const { return run == nullptr; }
   // Returns false, because a refused command does not wait.
-  bool refuse(std::string_view reply) {
-    status = runtime::fail(std::string(reply));
+  bool refuse(std::string_view reason, ErrorCode code = ErrorCode::try_again) {
+    status = runtime::fail(code, std::string(reason));
     return false;
   }
 };
@@ -295,7 +295,7 @@ bool Admission::check_key(const TicketRef& ticket, Progress& at) {
   at.loaded = true;
   if (view_->alone()) return false;
   if (waits_for_intent(*ticket, key)) {
-    return ticket->refuse("TRYAGAIN a transaction on the key is not complete yet");
+    return ticket->refuse("a transaction on the key is not complete yet");
   }
   // Stand-ins hold no elections. Concurrent writes at other nodes become siblings.
   if (!ticket->changes() || has_stand_ins(*ticket, key)) return await_read(ticket, at);
@@ -328,8 +328,8 @@ bool Admission::await_load(const TicketRef& ticket, Progress& at) {
     at.loaded = true;
     if (!loaded && parts_.coordinator.store().damage().is_damaged(at.key.slot) &&
         parts_.sweep.repair_damage()) {
-      loaded =
-          runtime::fail("TRYAGAIN the key is damaged on this node's disk, and is being repaired");
+      loaded = runtime::fail(ErrorCode::try_again,
+                             "the key is damaged on this node's disk, and is being repaired");
     }
     if (!loaded) ticket->status = std::move(loaded);
     resume(ticket);
@@ -339,8 +339,7 @@ bool Admission::await_load(const TicketRef& ticket, Progress& at) {
 
 bool Admission::await_claim(const TicketRef& ticket, Progress& at) {
   if (!parts_.settled.worth_waiting(at.key.slot)) {
-    return ticket->refuse(
-        "TRYAGAIN a replica of the key has not accepted this node as its coordinator");
+    return ticket->refuse("a replica of the key has not accepted this node as its coordinator");
   }
   ++ticket->waits;
   at.loaded = false;
@@ -374,7 +373,8 @@ bool Admission::await_read(const TicketRef& ticket, Progress& at) {
   const object::Key& key = at.key;
   if (is_stale(*ticket, at)) {
     const bool has_quorum = view_->healthy_replicas(key.slot) >= read_quorum(*ticket, at);
-    return ticket->refuse(has_quorum ? kAwaitsElection : kNoReadQuorum);
+    if (has_quorum) return ticket->refuse(kAwaitsElection);
+    return ticket->refuse("not enough replicas of the key answer", ErrorCode::no_quorum);
   }
   const bool may_use_lease = ticket->own.empty() || is_collection(key);
   if (at.read) return false;
@@ -386,10 +386,10 @@ bool Admission::await_read(const TicketRef& ticket, Progress& at) {
   // Only the coordinator's copy stays current after a quorum read.
   if (ticket->looks_ahead() && !stands_in && !view_->self_coordinates(key.slot)) return false;
   if (!view_->self_coordinates(key.slot) && !stands_in && has_expired(key)) {
-    return ticket->refuse("TRYAGAIN only the key's coordinator can decide whether it has expired");
+    return ticket->refuse("only the key's coordinator can decide whether it has expired");
   }
   if (!stands_in && belongs_to_coordinator(*ticket, key)) {
-    return ticket->refuse("TRYAGAIN only the coordinator can answer for the key now");
+    return ticket->refuse("only the coordinator can answer for the key now");
   }
   const unsigned read = read_quorum(*ticket, at);
   return (read > 1 && await_lease(ticket, at)) || await_quorum(ticket, at, read);
@@ -461,10 +461,10 @@ bool Admission::await_quorum(const TicketRef& ticket, Progress& at, unsigned rea
     at.reads_all = false;  // a healthy replica may be gone by now
     const bool fewer_suffice = read_quorum(*ticket, at) < read;
     // Replicas do not show their tails while an election decides about them.
-    const bool may_be_in_election = view_->has_strict_writes() && agreed.error().code == 0 &&
+    const bool may_be_in_election = view_->has_strict_writes() && agreed.error().errno_value == 0 &&
                                     ticket->own.empty() && view_->healthy_replicas(slot) >= read;
     if (may_be_in_election)
-      agreed = runtime::fail("TRYAGAIN the replicas of the key do not agree yet");
+      agreed = runtime::fail(ErrorCode::try_again, "the replicas of the key do not agree yet");
     if (!lease_may_come && !claimed_anew && !fewer_suffice) ticket->status = std::move(agreed);
     resume(ticket);
   });
@@ -535,25 +535,26 @@ bool Admission::has_stand_ins(const Ticket& ticket, const object::Key& key) cons
 runtime::Status Admission::refusal(const Ticket& ticket, const object::Key& key) const {
   if (view_->alone()) return {};
   if (!trusts_clock())
-    return runtime::fail("TRYAGAIN the other nodes do not confirm this node's clock");
+    return runtime::fail(ErrorCode::try_again, "the other nodes do not confirm this node's clock");
   const unsigned write = ticket.own.in(view_->quorum()).write;
   if (has_stand_ins(ticket, key)) {
     const auto stand_ins = view_->stand_ins(key);
     if (is_closed() || stand_ins[0] != view_->self()) {
-      return runtime::fail("TRYAGAIN this node is no longer a stand-in for the key");
+      return runtime::fail(ErrorCode::try_again, "this node is no longer a stand-in for the key");
     }
     if (!ticket.changes()) return {};
     if (stand_ins.size() >= write) return can_store(parts_.coordinator.store());
-    return runtime::fail(
-        fmt::format("NOQUORUM {} nodes can be reached, {} are needed", stand_ins.size(), write));
+    return runtime::fail(ErrorCode::no_quorum, fmt::format("{} nodes can be reached, {} are needed",
+                                                           stand_ins.size(), write));
   }
   if (!ticket.changes()) {
     const auto list = view_->preference_list(key.slot);
     if (!is_closed() && std::ranges::find(list, view_->self()) != list.end()) return {};
-    return runtime::fail("TRYAGAIN this node is no longer a replica of the key");
+    return runtime::fail(ErrorCode::try_again, "this node is no longer a replica of the key");
   }
   if (is_closed() || !view_->self_coordinates(key.slot)) {
-    return runtime::fail("TRYAGAIN this node does not coordinate the slot of the key any more");
+    return runtime::fail(ErrorCode::try_again,
+                         "this node does not coordinate the slot of the key any more");
   }
   const auto enough = enough_replicas(key.slot, write, "the key");
   return enough ? can_store(parts_.coordinator.store()) : enough;
@@ -564,8 +565,9 @@ runtime::Status Admission::enough_replicas(uint16_t slot, unsigned write,
   const unsigned healthy = view_->healthy_replicas(slot);
   if (healthy >= write) return {};
   return runtime::fail(
-      fmt::format("NOQUORUM {} of {} replicas of {} can be reached, {} are needed to write it",
-                  healthy, view_->preference_list(slot).size(), of, write));
+      ErrorCode::no_quorum,
+      fmt::format("{} of {} replicas of {} can be reached, {} are needed to write it", healthy,
+                  view_->preference_list(slot).size(), of, write));
 }
 
 runtime::Status Admission::enough_replicas(const object::SlotSet& slots) const {
@@ -580,7 +582,7 @@ runtime::Status Admission::enough_replicas(const object::SlotSet& slots) const {
 
 runtime::Status Admission::has_all_keys(const object::SlotSet& slots, QuorumChoice own) {
   if (is_closed() || !view_->self_coordinates(slots)) {
-    return runtime::fail("TRYAGAIN this node does not coordinate all of the slots");
+    return runtime::fail(ErrorCode::try_again, "this node does not coordinate all of the slots");
   }
   if (view_->alone() || runtime::mutant(runtime::Mutant::unsettled_slots_read)) return {};
   check_for_pause();
@@ -595,12 +597,13 @@ runtime::Status Admission::has_all_keys(const object::SlotSet& slots, QuorumChoi
     if (healthy >= view_->quorum().read) {
       waits = parts_.settles;
     } else if (healthy < needed) {
-      status = runtime::fail(fmt::format(
-          "NOQUORUM {} of {} replicas of slot {} can be reached, {} are needed to read it", healthy,
-          view_->preference_list(slot).size(), slot, needed));
+      status = runtime::fail(
+          ErrorCode::no_quorum,
+          fmt::format("{} of {} replicas of slot {} can be reached, {} are needed to read it",
+                      healthy, view_->preference_list(slot).size(), slot, needed));
     }
   });
-  return status && waits ? runtime::fail(std::string(kUnsettled)) : status;
+  return status && waits ? runtime::fail(ErrorCode::unsettled, std::string(kUnsettled)) : status;
 }
 
 bool Admission::leases_all_slots() {
@@ -617,18 +620,21 @@ bool Admission::leases_all_slots() {
 
 runtime::Status Admission::may_change(const object::SlotSet& slots) const {
   if (is_closed() || !view_->self_coordinates(slots)) {
-    return runtime::fail("TRYAGAIN this node does not coordinate all of the slots any more");
+    return runtime::fail(ErrorCode::try_again,
+                         "this node does not coordinate all of the slots any more");
   }
   const storage::ShardStore& store = parts_.coordinator.store();
-  if (has_orphan_in(slots)) return runtime::fail("TRYAGAIN a transaction is not complete yet");
+  if (has_orphan_in(slots))
+    return runtime::fail(ErrorCode::try_again, "a transaction is not complete yet");
   runtime::Status status = can_store(store);
   slots.for_each([&](uint16_t slot) {
     if (!status || !store.shape().owns(slot)) return;
     if (!view_->alone() && (!parts_.settled.claimed(slot) || parts_.elections.lacks_term(slot))) {
-      status = runtime::fail("TRYAGAIN another node may still hold a lease on some of the slots");
+      status = runtime::fail(ErrorCode::try_again,
+                             "another node may still hold a lease on some of the slots");
     } else if (store.damage().is_lost(slot)) {
-      status =
-          runtime::fail("TRYAGAIN a slot with a damaged row is being repaired from other replicas");
+      status = runtime::fail(ErrorCode::try_again,
+                             "a slot with a damaged row is being repaired from other replicas");
     }
   });
   return status ? enough_replicas(slots) : status;

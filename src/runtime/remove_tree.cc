@@ -6,7 +6,8 @@ namespace quorate::runtime {
 
 Status remove_tree(FileSystem& files, const std::string& path) {
   Status removed = files.remove(path);
-  if (removed || (removed.error().code != ENOTEMPTY && removed.error().code != EEXIST)) {
+  if (removed ||
+      (removed.error().errno_value != ENOTEMPTY && removed.error().errno_value != EEXIST)) {
     return removed;
   }
   const auto names = files.list(path);

@@ -8,6 +8,7 @@
 
 #include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/search/shard_search.h"
 
@@ -51,7 +52,7 @@ std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64
   const auto live = engine.search().catalog().find_by_id(share.index_id);
   if (live == nullptr) return std::unexpected(std::string(kOtherDefinition));
   if (auto usable = check_slots(engine, share); !usable)
-    return std::unexpected(usable.error().message);
+    return std::unexpected(error_text(usable.error()));
   live->refresh();
   if (share.plan.is_query && !live->is_built()) {
     if (share.needs_leases) return std::unexpected(std::string(kNotLeased));
@@ -74,7 +75,7 @@ std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64
   if (live->is_dropped()) return std::unexpected(std::string(kOtherDefinition));
   // Slots may have moved away while the fiber was suspended.
   const runtime::Status complete = check_slots(engine, share);
-  return complete ? Part(std::move(part)) : std::unexpected(complete.error().message);
+  return complete ? Part(std::move(part)) : std::unexpected(error_text(complete.error()));
 }
 
 void submit_part(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
@@ -191,7 +192,7 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
     GatheredRequest::start(engine_, request, GatheredRequest::Missing::fail,
                            [self](const runtime::Status& status, const GatheredReply& reply) {
                              if (!status)
-                               return self->gathered(std::unexpected(status.error().message));
+                               return self->gathered(std::unexpected(error_text(status.error())));
                              std::vector<std::string> parts;
                              for (const std::string& elements : reply.elements()) {
                                for (ReplyReader in(elements); !in.rest().empty();)

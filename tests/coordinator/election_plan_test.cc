@@ -55,7 +55,7 @@ class ElectionPlanAfterPowerLoss : public ElectionPlanTest {
   }
   bool waits(const std::vector<Vote>& votes) {
     const auto planned = plan_election(votes, electorate_);
-    return !planned && planned.error().code == kAwaitsAbsentVoter;
+    return !planned && planned.error().code == runtime::ErrorCode::awaits_absent_voter;
   }
 };
 
@@ -109,7 +109,8 @@ TEST_F(ElectionPlanTest, MergesNoOldTailAfterTheOnlyCompleteVoterWasGivenUp) {
   Vote behind = vote_of(c_, second_);
   behind.standing.complete = first_;
   const std::vector<Vote> votes{behind, vote_of(a_, first_, "old")};
-  EXPECT_EQ(plan_election(votes, electorate_).error().code, kAwaitsAbsentVoter);
+  EXPECT_EQ(plan_election(votes, electorate_).error().code,
+            runtime::ErrorCode::awaits_absent_voter);
   electorate_ = {.majority = 2, .voters = 2, .removed = 1};
   EXPECT_TRUE(plan(votes).is_unverified);
   EXPECT_TRUE(plan(votes).sources.empty());

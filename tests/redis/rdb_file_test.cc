@@ -195,7 +195,7 @@ TEST_F(RdbFile, SaysThatTheDiskIsFull) {
   }
   const runtime::Status status = writer.finish();
   ASSERT_FALSE(status);
-  EXPECT_EQ(status.error().code, ENOSPC);
+  EXPECT_EQ(status.error().errno_value, ENOSPC);
 }
 
 }  // namespace

@@ -75,15 +75,15 @@ TEST_F(FilesTest, ReadsFewerBytesOnlyAtTheEnd) {
 }
 
 TEST_F(FilesTest, OpenModesSayWhatMustExist) {
-  EXPECT_EQ(files_->open(path("a"), OpenMode::read_only).error().code, ENOENT);
-  EXPECT_EQ(files_->open(path("a"), OpenMode::read_write).error().code, ENOENT);
+  EXPECT_EQ(files_->open(path("a"), OpenMode::read_only).error().errno_value, ENOENT);
+  EXPECT_EQ(files_->open(path("a"), OpenMode::read_write).error().errno_value, ENOENT);
   EXPECT_TRUE(files_->open(path("a"), OpenMode::create_new).has_value());
-  EXPECT_EQ(files_->open(path("a"), OpenMode::create_new).error().code, EEXIST);
+  EXPECT_EQ(files_->open(path("a"), OpenMode::create_new).error().errno_value, EEXIST);
   EXPECT_TRUE(files_->open(path("a"), OpenMode::create).has_value());
   EXPECT_TRUE(files_->open(path("a"), OpenMode::read_write).has_value());
   auto read_only = files_->open(path("a"), OpenMode::read_only);
   ASSERT_TRUE(read_only.has_value());
-  EXPECT_EQ((*read_only)->write_at(0, "x").error().code, EBADF);
+  EXPECT_EQ((*read_only)->write_at(0, "x").error().errno_value, EBADF);
 }
 
 TEST_F(FilesTest, OpeningDoesNotCutTheFile) {
@@ -102,7 +102,7 @@ TEST_F(FilesTest, AFullDiskIsNoSpace) {
   if (!full) GTEST_SKIP() << "no /dev/full here";
   const auto written = (*full)->write_at(0, "x");
   ASSERT_FALSE(written.has_value());
-  EXPECT_EQ(written.error().code, ENOSPC);
+  EXPECT_EQ(written.error().errno_value, ENOSPC);
   EXPECT_THAT(written.error().message, HasSubstr("/dev/full at offset 0"));
 }
 
@@ -129,7 +129,7 @@ TEST_F(FilesTest, AllocateThatFailsLeavesTheSize) {
   ASSERT_TRUE(file->write_at(0, "data"));
   const auto refused = file->allocate(uint64_t{1} << 62);
   ASSERT_FALSE(refused.has_value());
-  EXPECT_THAT(refused.error().code, testing::AnyOf(ENOSPC, EFBIG));
+  EXPECT_THAT(refused.error().errno_value, testing::AnyOf(ENOSPC, EFBIG));
   EXPECT_EQ(file->size(), 4u);
 }
 
@@ -179,15 +179,15 @@ TEST_F(FilesTest, RenameReplacesAndRemoveRemoves) {
   EXPECT_EQ(read_file(*files_, path("b")), "new");
   ASSERT_TRUE(files_->remove(path("b")));
   EXPECT_FALSE(files_->exists(path("b")));
-  EXPECT_EQ(files_->remove(path("b")).error().code, ENOENT);
-  EXPECT_EQ(files_->rename(path("a"), path("b")).error().code, ENOENT);
+  EXPECT_EQ(files_->remove(path("b")).error().errno_value, ENOENT);
+  EXPECT_EQ(files_->rename(path("a"), path("b")).error().errno_value, ENOENT);
 }
 
 TEST_F(FilesTest, ListIsSortedAndHoldsNamesOnly) {
   for (const char* name : {"b", "a10", "c", "a9"}) make(name);
   ASSERT_TRUE(files_->make_directory(path("sub")));
   EXPECT_THAT(files_->list(directory_).value(), ElementsAre("a10", "a9", "b", "c", "sub"));
-  EXPECT_EQ(files_->list(path("none")).error().code, ENOENT);
+  EXPECT_EQ(files_->list(path("none")).error().errno_value, ENOENT);
 }
 
 TEST_F(FilesTest, MakeDirectoryMakesParentsAndAcceptsExistingOnes) {
@@ -196,8 +196,8 @@ TEST_F(FilesTest, MakeDirectoryMakesParentsAndAcceptsExistingOnes) {
   EXPECT_TRUE(files_->exists(path("x/y/z")));
   EXPECT_TRUE(files_->sync_directory(path("x/y")));
   make("file");
-  EXPECT_EQ(files_->make_directory(path("file/below")).error().code, ENOTDIR);
-  EXPECT_EQ(files_->sync_directory(path("none")).error().code, ENOENT);
+  EXPECT_EQ(files_->make_directory(path("file/below")).error().errno_value, ENOTDIR);
+  EXPECT_EQ(files_->sync_directory(path("none")).error().errno_value, ENOENT);
 }
 
 TEST_F(FilesTest, ALockExcludesAnotherOfTheSameProcessUntilReleased) {
@@ -205,7 +205,7 @@ TEST_F(FilesTest, ALockExcludesAnotherOfTheSameProcessUntilReleased) {
   ASSERT_TRUE(first.has_value());
   const auto second = files_->lock(path("lock"));
   ASSERT_FALSE(second.has_value());
-  EXPECT_EQ(second.error().code, EWOULDBLOCK);
+  EXPECT_EQ(second.error().errno_value, EWOULDBLOCK);
   first->reset();
   EXPECT_TRUE(files_->lock(path("lock")).has_value());
 }
@@ -232,7 +232,7 @@ TEST_F(FilesTest, ReplaceFileThatFailsLeavesTheOldContents) {
 }
 
 TEST_F(FilesTest, ReadFileOfAMissingOneFails) {
-  EXPECT_EQ(read_file(*files_, path("a")).error().code, ENOENT);
+  EXPECT_EQ(read_file(*files_, path("a")).error().errno_value, ENOENT);
   make("a");
   EXPECT_EQ(read_file(*files_, path("a")), "");
 }

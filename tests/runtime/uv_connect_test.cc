@@ -103,7 +103,7 @@ TEST_F(UvConnect, SaysThatNobodyListens) {
   const int reserved = bound_socket(address);
   const auto result = connect("127.0.0.1", ntohs(address.sin_port));
   ASSERT_FALSE(result);
-  EXPECT_EQ(result.error().code, ECONNREFUSED);
+  EXPECT_EQ(result.error().errno_value, ECONNREFUSED);
   EXPECT_EQ(result.error().message,
             "connecting to 127.0.0.1:" + std::to_string(ntohs(address.sin_port)) +
                 ": Connection refused");
@@ -115,7 +115,7 @@ TEST_F(UvConnect, SaysThatANameMeansNothing) {
   for (const size_t length : {70, 5000}) {
     const auto result = connect(std::string(length, 'x'), 7000);
     ASSERT_FALSE(result);
-    EXPECT_EQ(result.error().code, EADDRNOTAVAIL) << result.error().message;
+    EXPECT_EQ(result.error().errno_value, EADDRNOTAVAIL) << result.error().message;
   }
 }
 
@@ -133,7 +133,7 @@ TEST_F(UvConnect, GivesUpWhenNobodyAnswersInTime) {
   }
   const auto result = connect("127.0.0.1", ntohs(address.sin_port), 20'000);
   ASSERT_FALSE(result);
-  EXPECT_EQ(result.error().code, ETIMEDOUT);
+  EXPECT_EQ(result.error().errno_value, ETIMEDOUT);
   for (const int other : others) close(other);
   close(silent);
 }

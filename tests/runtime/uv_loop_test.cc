@@ -302,7 +302,7 @@ TEST(UvLoop, SaysWhyItCannotListen) {
   ASSERT_TRUE(first);
   const auto second = loop->listen_tcp("127.0.0.1", (*first)->port(), 16, [](int) {});
   ASSERT_FALSE(second);
-  EXPECT_EQ(second.error().code, EADDRINUSE);
+  EXPECT_EQ(second.error().errno_value, EADDRINUSE);
   EXPECT_NE(second.error().message.find("Address already in use"), std::string::npos);
 }
 

@@ -94,7 +94,7 @@ TEST_F(UvPeek, WhatNeverSaysEnoughIsClosed) {
   look(kPatient);
   loop_->run();
   ASSERT_TRUE(result_ && !*result_);
-  EXPECT_EQ(result_->error().code, EMSGSIZE);
+  EXPECT_EQ(result_->error().errno_value, EMSGSIZE);
   char byte = 0;
   EXPECT_EQ(::recv(theirs_, &byte, 1, 0), -1) << "unread bytes reset the connection";
 }
@@ -104,7 +104,7 @@ TEST_F(UvPeek, WhoTakesTooLongIsLetGo) {
   look({8, 30'000});
   loop_->run();
   ASSERT_TRUE(result_ && !*result_);
-  EXPECT_EQ(result_->error().code, ETIMEDOUT);
+  EXPECT_EQ(result_->error().errno_value, ETIMEDOUT);
 }
 
 TEST_F(UvPeek, WhoEndsIsLetGo) {
@@ -112,7 +112,7 @@ TEST_F(UvPeek, WhoEndsIsLetGo) {
   look(kPatient);
   loop_->run();
   ASSERT_TRUE(result_ && !*result_);
-  EXPECT_EQ(result_->error().code, ECONNRESET);
+  EXPECT_EQ(result_->error().errno_value, ECONNRESET);
 }
 
 TEST_F(UvPeek, ForgettingALookClosesTheSocket) {

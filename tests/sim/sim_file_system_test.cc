@@ -75,7 +75,7 @@ TEST(SimFileSystem, SyncedDataSurvivesAndUnsyncedIsKeptLostOrTornInAnyOrder) {
     ASSERT_TRUE(file->write_at(1000, std::string(1000, 'a')));
     ASSERT_TRUE(file->write_at(2000, std::string(1000, 'b')));
     files->lose_power();
-    EXPECT_EQ(file->sync_data().error().code, EBADF) << "a handle of before";
+    EXPECT_EQ(file->sync_data().error().errno_value, EBADF) << "a handle of before";
     const std::string after = files->contents(kPath).value();
     ASSERT_EQ(after.size(), 3000u);
     EXPECT_EQ(after.substr(0, 1000), std::string(1000, 's'));
@@ -113,7 +113,7 @@ TEST(SimFileSystem, AProcessCrashLosesHandlesAndLocksButNoData) {
   const auto files = with_file(1, 10);
   auto file = files->open(kPath, OpenMode::read_write).value();
   const auto lock = files->lock("/d/lock").value();
-  EXPECT_EQ(files->lock("/d/lock").error().code, EWOULDBLOCK);
+  EXPECT_EQ(files->lock("/d/lock").error().errno_value, EWOULDBLOCK);
   ASSERT_TRUE(file->write_at(0, "0123456789"));
   files->crash_process();
   EXPECT_FALSE(file->write_at(0, "x"));
@@ -130,7 +130,7 @@ TEST(SimFileSystem, OperationsFailWhereTold) {
   auto file = files->open(kPath, OpenMode::read_write).value();
   files->fail_next(FileOperation::sync_data, EIO, 2, 1, "file");
   EXPECT_TRUE(file->sync_data());
-  EXPECT_EQ(file->sync_data().error().code, EIO);
+  EXPECT_EQ(file->sync_data().error().errno_value, EIO);
   EXPECT_FALSE(file->sync_data());
   EXPECT_TRUE(file->sync_data());
   files->fail_next(FileOperation::write, EIO, 1, 0, "elsewhere");
@@ -148,8 +148,8 @@ TEST(SimFileSystem, ADiskHasACapacity) {
   const auto files = with_file(1, 100);
   auto file = files->open(kPath, OpenMode::read_write).value();
   files->set_capacity(150);
-  EXPECT_EQ(file->allocate(151).error().code, ENOSPC);
-  EXPECT_EQ(file->write_at(100, std::string(51, 'x')).error().code, ENOSPC);
+  EXPECT_EQ(file->allocate(151).error().errno_value, ENOSPC);
+  EXPECT_EQ(file->write_at(100, std::string(51, 'x')).error().errno_value, ENOSPC);
   EXPECT_TRUE(file->write_at(0, std::string(150, 'x')));
   EXPECT_EQ(files->used_bytes(), 150u);
   EXPECT_TRUE(file->truncate(10));

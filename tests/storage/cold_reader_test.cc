@@ -284,7 +284,7 @@ TEST_F(ColdReaderTest, DamageAndFailuresAreNotAbsence) {
   ASSERT_EQ(results_.size(), 2u);
   EXPECT_EQ(results_[0].kind, Kind::damaged);
   EXPECT_EQ(results_[1].kind, Kind::failed);
-  EXPECT_EQ(results_[1].error.code, kDamaged);
+  EXPECT_EQ(results_[1].error.errno_value, kDamaged);
   reader.scan({1, 0, 5}, 10, SIZE_MAX, shard_, keep_scan());
   settle();
   ASSERT_EQ(results_.size(), 2u);
@@ -296,10 +296,10 @@ TEST_F(ColdReaderTest, DamageAndFailuresAreNotAbsence) {
   reader.read({{1, 0, 1}}, shard_, keep());
   settle();
   EXPECT_EQ(results_.at(0).kind, Kind::failed);
-  EXPECT_EQ(results_.at(0).error.code, EAGAIN);
+  EXPECT_EQ(results_.at(0).error.errno_value, EAGAIN);
   reader.scan({1, 0, 5}, 10, SIZE_MAX, shard_, keep_scan());
   settle();
-  EXPECT_EQ(results_.at(0).error.code, EAGAIN);
+  EXPECT_EQ(results_.at(0).error.errno_value, EAGAIN);
 }
 
 TEST_F(ColdReaderTest, ATransactionThatCannotBeRenewedIsMadeAnew) {

@@ -312,7 +312,7 @@ TEST(JournalReader, AnUnreadableSectorStopsTheStartUnlessToldToRepair) {
   rig.files.fail_next(FileOperation::read, EIO, 1, header_reads + 1);
   const Recovery failed = recover(rig.files);
   ASSERT_FALSE(failed.survey);
-  EXPECT_EQ(failed.survey.error().code, EIO);
+  EXPECT_EQ(failed.survey.error().errno_value, EIO);
   EXPECT_NE(failed.survey.error().message.find(rig.segment_path(1, 0, 0)), std::string::npos);
   rig.files.fail_next(FileOperation::read, EIO, 100, header_reads + 1);
   const Recovery repaired = recover(rig.files, true);

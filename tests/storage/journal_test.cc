@@ -148,7 +148,7 @@ TEST(Journal, AFullDiskBlocksEarlyKeepsTheBatchAndResumes) {
   while (rig.write(500)) ++written;
   const auto failed = rig.journal->write_batch();
   ASSERT_FALSE(failed);
-  EXPECT_EQ(failed.error().code, ENOSPC);
+  EXPECT_EQ(failed.error().errno_value, ENOSPC);
   EXPECT_GT(rig.journal->end_position(), rig.journal->written_position());
   rig.files.set_capacity(UINT64_MAX);
   rig.world.run_for(2'000'000);
@@ -305,7 +305,7 @@ TEST(Journal, OpenFailsWithTheReasonAndLeavesNothing) {
   options.directory = kDirectory;
   const auto failed = Journal::open(rig.files, *loop, *worker, options);
   ASSERT_FALSE(failed);
-  EXPECT_EQ(failed.error().code, ENOSPC);
+  EXPECT_EQ(failed.error().errno_value, ENOSPC);
   EXPECT_TRUE(rig.segments().empty());
   ASSERT_TRUE(Journal::open(rig.files, *loop, *worker, options));
   EXPECT_FALSE(Journal::open(rig.files, *loop, *worker, options)) << "a generation is used once";

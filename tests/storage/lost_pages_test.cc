@@ -109,7 +109,7 @@ TEST_F(LostPagesTest, ABlockThatCannotBeReadDamagesItsRowsAlone) {
   EXPECT_EQ(count_damaged(rows), damaged + 1);
   const auto scanned = (*store_->begin_read())->scan({}, [](const auto&) { return true; });
   ASSERT_FALSE(scanned);
-  EXPECT_EQ(scanned.error().code, kDamaged);
+  EXPECT_EQ(scanned.error().errno_value, kDamaged);
   // The disk is well again: the next writer finds out.
   ASSERT_TRUE(put_all({{{1, 1, 1}, "new"}}));
   EXPECT_EQ(count_damaged(rows), 0U);
@@ -182,7 +182,7 @@ TEST_F(LostPagesTest, NoLostPageEndsTheProcessOrHidesARow) {
     std::ofstream(data_file(), std::ios::binary) << bytes;
     auto opened = RowStore::open(options_);
     if (!opened) {
-      EXPECT_EQ(opened.error().code, kDamaged) << opened.error().message;
+      EXPECT_EQ(opened.error().errno_value, kDamaged) << opened.error().message;
       continue;
     }
     store_ = std::move(*opened);

@@ -61,7 +61,7 @@ TEST_F(RowStoreDisk, ACommitThatCannotBeWrittenLeavesTheStoreUsable) {
     for (uint64_t i = 2; i < 1000; ++i) ASSERT_TRUE(write->put({1, 0, i}, std::string(900, 'x')));
     const auto committed = write->commit();
     ASSERT_FALSE(committed.has_value());
-    EXPECT_EQ(committed.error().code, EFBIG);  // and not EIO, as LMDB says
+    EXPECT_EQ(committed.error().errno_value, EFBIG);  // and not EIO, as LMDB says
     EXPECT_THAT(committed.error().message, HasSubstr("File too large"));
     EXPECT_THAT(collect_all(), ElementsAre(Pair(RowKey{1, 0, 1}, "kept")));
   }
@@ -104,7 +104,7 @@ TEST_F(RowStoreDisk, AFailedWriteOfTheRootsIsOverWithTheNextTransaction) {
     ASSERT_TRUE(write->put({1, 0, 2}, "refused"));
     const auto committed = write->commit();
     ASSERT_FALSE(committed);
-    EXPECT_EQ(committed.error().code, EBADF);
+    EXPECT_EQ(committed.error().errno_value, EBADF);
   }
   EXPECT_THAT(collect(*read), ElementsAre(Pair(RowKey{1, 0, 1}, "kept")));
   // The next one waits for the reader.

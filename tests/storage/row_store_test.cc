@@ -149,7 +149,7 @@ TEST_F(RowStoreTest, AbortLeavesNothing) {
 
 TEST_F(RowStoreTest, OneWriterAtATimeAndOnlyOneCommit) {
   auto first = begin_write();
-  EXPECT_EQ(store_->begin_write().error().code, EBUSY);
+  EXPECT_EQ(store_->begin_write().error().errno_value, EBUSY);
   ASSERT_TRUE(first->put({1, 0, 1}, "a"));
   ASSERT_TRUE(first->commit());
   EXPECT_FALSE(first->commit().has_value());
@@ -200,8 +200,9 @@ TEST_F(RowStoreTest, MetaRecordsCommitWithTheRowsAndComeByPrefix) {
 
 TEST_F(RowStoreTest, MetaNamesHaveALimit) {
   auto write = begin_write();
-  EXPECT_EQ(write->put_meta(std::string(512, 'n'), "").error().code, EINVAL);
-  EXPECT_EQ(write->commit().error().code, EINVAL) << "a failed transaction repeats its reason";
+  EXPECT_EQ(write->put_meta(std::string(512, 'n'), "").error().errno_value, EINVAL);
+  EXPECT_EQ(write->commit().error().errno_value, EINVAL)
+      << "a failed transaction repeats its reason";
   EXPECT_TRUE(begin_write()->put_meta(std::string(511, 'n'), "").has_value());
 }
 
@@ -310,7 +311,7 @@ TEST_F(RowStoreTest, AFlippedBitInAMetaRecordIsDamage) {
   flip_bit_of("the marked value");
   const auto opened = RowStore::open(options_);
   ASSERT_FALSE(opened.has_value());
-  EXPECT_EQ(opened.error().code, kDamaged);
+  EXPECT_EQ(opened.error().errno_value, kDamaged);
 }
 
 // The first 32 bytes of a page have its header and the offsets of its first rows.
@@ -363,7 +364,7 @@ TEST_F(RowStoreTest, AFreePageBeyondTheFileIsDamage) {
   file.seekp((leaf + 1) * kPageBytes - 1).put(1).flush();
   const auto opened = RowStore::open(options_);
   ASSERT_FALSE(opened.has_value());
-  EXPECT_EQ(opened.error().code, kDamaged);
+  EXPECT_EQ(opened.error().errno_value, kDamaged);
 }
 
 TEST_F(RowStoreTest, AFileThatIsNoneOfLmdbIsDamage) {
@@ -371,7 +372,7 @@ TEST_F(RowStoreTest, AFileThatIsNoneOfLmdbIsDamage) {
   std::ofstream(data_file(), std::ios::binary) << std::string(20000, 'g');
   const auto opened = RowStore::open(options_);
   ASSERT_FALSE(opened.has_value());
-  EXPECT_EQ(opened.error().code, kDamaged);
+  EXPECT_EQ(opened.error().errno_value, kDamaged);
   EXPECT_THAT(opened.error().message, HasSubstr(options_.directory));
 }
 
@@ -383,13 +384,13 @@ TEST_F(RowStoreTest, ACutFileIsDamageAndNotASignal) {
   std::filesystem::resize_file(data_file(), 3 * 4096);  // the two meta pages and a bit
   const auto opened = RowStore::open(options_);
   if (!opened) {
-    EXPECT_EQ(opened.error().code, kDamaged);
+    EXPECT_EQ(opened.error().errno_value, kDamaged);
     return;
   }
   auto read = (*opened)->begin_read();
   ASSERT_TRUE(read.has_value());
   const auto row = (*read)->get(rows.begin()->first);
-  EXPECT_TRUE(!row.has_value() ? row.error().code == kDamaged
+  EXPECT_TRUE(!row.has_value() ? row.error().errno_value == kDamaged
                                : row->has_value() && (*row)->damaged);
 }
 
@@ -406,9 +407,9 @@ TEST_F(RowStoreTest, AFullMapIsNoSpaceAndLaterTransactionsSucceed) {
       status = write->put({1, 0, i}, std::string(3000, 'x'));
     }
     ASSERT_FALSE(status.has_value());
-    EXPECT_EQ(status.error().code, ENOSPC);
-    EXPECT_EQ(write->erase({1, 0, 1}).error().code, ENOSPC);
-    EXPECT_EQ(write->commit().error().code, ENOSPC);
+    EXPECT_EQ(status.error().errno_value, ENOSPC);
+    EXPECT_EQ(write->erase({1, 0, 1}).error().errno_value, ENOSPC);
+    EXPECT_EQ(write->commit().error().errno_value, ENOSPC);
   }
   EXPECT_THAT(collect_all(), ElementsAre(Pair(RowKey{1, 0, 1}, "kept")));
   put_all({{{1, 0, 2}, "fits"}});
@@ -474,7 +475,7 @@ TEST_F(RowStoreTest, ReadersAreLimited) {
   open();
   auto first = begin_read();
   auto second = begin_read();
-  EXPECT_EQ(store_->begin_read().error().code, EAGAIN);
+  EXPECT_EQ(store_->begin_read().error().errno_value, EAGAIN);
   second.reset();
   EXPECT_TRUE(store_->begin_read().has_value());
 }

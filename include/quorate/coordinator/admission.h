@@ -128,12 +128,12 @@ class Admission {
   // Whether a read without a quorum may show a change that has not committed yet.
   bool shows_uncommitted(const object::Key& key) const;
 
-  // Succeeds if this shard has every acknowledged key of its part of these slots. The error is
-  // kUnsettled if it will have them soon. A connection that has lowered R gets the local keys of
+  // Succeeds if this shard has every acknowledged key of its part of these slots. The code is
+  // `unsettled` if it will have them soon. A connection that has lowered R gets the local keys of
   // slots that cannot be settled because too few replicas are healthy.
   runtime::Status has_all_keys(const object::SlotSet& slots, QuorumChoice own);
   static constexpr std::string_view kUnsettled =
-      "TRYAGAIN the coordinator of some slots is still catching up with their replicas";
+      "the coordinator of some slots is still catching up with their replicas";
   // Whether this shard has a coordinator lease or a read lease on each of its slots, and so has
   // every acknowledged change of them. It may also have changes that have not committed yet.
   // Missing read leases are requested.

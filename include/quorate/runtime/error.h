@@ -1,11 +1,11 @@
 // Errors are values: every function of Quorate that can fail returns a Result or a Status.
 //
-// An Error has a message with the place and the reason, suitable for a log line or a client. It
-// also has the underlying errno (0 if none), so a caller can distinguish a full disk from a damaged
-// one without parsing text. Success is cheap: checking a Status tests one flag. Thread: values, no
-// shared state.
+// An Error has a message with the place and the reason, suitable for a log line or a client. A
+// caller decides by its code or its errno, and never by the message. Success is cheap: checking a
+// Status tests one flag. Thread: values, no shared state.
 #pragma once
 
+#include <cstdint>
 #include <cstring>
 #include <expected>
 #include <string>
@@ -13,13 +13,45 @@
 
 namespace quorate::runtime {
 
-struct Error {
-  int code = 0;         // an errno value, or 0 when no system call was involved
-  std::string message;  // what failed, where and why; no trailing newline
+// protocol/resp/error_reply.h has the words with which the codes begin an error reply.
+enum class ErrorCode : uint8_t {
+  other,
+  // The cluster cannot serve the request.
+  try_again,  // It has had no effect, and may succeed soon.
+  unsettled,  // The same, because a new coordinator is still catching up.
+  locked,     // The same, because other transactions have locked its keys.
+  no_quorum,
+  uncertain,  // It may have taken effect.
+  cluster_down,
+  // The node refuses the request, whatever its keys contain.
+  loading,
+  disk_failed,
+  out_of_memory,
+  read_only,
+  not_owner,
+  busy,
+  no_script,
+  moved,
+  no_permission,
+  exec_aborted,
+  // The key holds another type.
+  wrong_type,
+  // The following codes never reach a client.
+  refused,              // Another server has refused a tool, and would do so again.
+  awaits_absent_voter,  // Only an absent voter may have some acknowledged changes.
+};
 
-  // "<what>: <strerror(code)>" for a failed system call.
-  static Error from_errno(int code, const std::string& what) {
-    return Error{code, what + ": " + std::strerror(code)};
+struct Error {
+  int errno_value = 0;  // 0 when no system call was involved
+  std::string message;  // what failed, where and why; no trailing newline
+  ErrorCode code = ErrorCode::other;
+
+  static Error with_code(ErrorCode code, std::string message) {
+    return Error{0, std::move(message), code};
+  }
+  // "<what>: <strerror(errno_value)>" for a failed system call.
+  static Error from_errno(int errno_value, const std::string& what) {
+    return Error{errno_value, what + ": " + std::strerror(errno_value)};
   }
 };
 
@@ -31,8 +63,12 @@ inline std::unexpected<Error> fail(std::string message) {
   return std::unexpected(Error{0, std::move(message)});
 }
 
-inline std::unexpected<Error> fail_errno(int code, const std::string& what) {
-  return std::unexpected(Error::from_errno(code, what));
+inline std::unexpected<Error> fail(ErrorCode code, std::string message) {
+  return std::unexpected(Error::with_code(code, std::move(message)));
+}
+
+inline std::unexpected<Error> fail_errno(int errno_value, const std::string& what) {
+  return std::unexpected(Error::from_errno(errno_value, what));
 }
 
 }  // namespace quorate::runtime

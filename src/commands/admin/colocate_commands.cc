@@ -6,6 +6,7 @@
 #include "quorate/dispatch/colocation/rule_changes.h"
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/routing/client_events.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/events.h"
@@ -24,7 +25,7 @@ runtime::Async<bool> change_rules(ShardEngine& engine, RuleChanges::Edit edit, s
         {runtime::EventKind::configuration, runtime::Severity::notice, std::move(event)});
   }
   finish([&](ReplyWriter& reply) {
-    if (!status) return reply.error(status.error().message);
+    if (!status) return reply.error(error_text(status.error()));
     reply.ok();
   });
   co_return true;

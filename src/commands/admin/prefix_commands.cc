@@ -10,6 +10,7 @@
 
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -109,7 +110,7 @@ void dyn_prefixes_command(CommandContext& context) {
                          [finish = context.defer()](const runtime::Status& status,
                                                     const GatheredReply& gathered) mutable {
                            finish([&](ReplyWriter& reply) {
-                             if (!status) return reply.error(status.error().message);
+                             if (!status) return reply.error(error_text(status.error()));
                              write_gathered_prefixes(reply, gathered);
                            });
                          });

@@ -22,6 +22,7 @@
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/dispatch/routing/client_events.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -198,7 +199,7 @@ std::string flush_refusal(ShardEngine& engine, const object::SlotSet* slots) {
   const std::string& refusal = engine.store().write_refusal();
   if (slots == nullptr) return refusal.empty() ? std::string() : misconf_text(refusal);
   const runtime::Status may = engine.shard_cluster()->admission().may_change(*slots);
-  return may ? std::string() : may.error().message;
+  return may ? std::string() : error_text(may.error());
 }
 
 // Flushes a shard. `done` is called when the reply may be sent, with whether the flush was

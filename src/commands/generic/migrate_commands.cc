@@ -21,6 +21,7 @@
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/resp/credentials.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/migrate_options.h"
@@ -119,7 +120,7 @@ class KeyMigration {
     if (copy_ || !refusal->empty()) co_return Status();
 
     if (engine_.role().is_read_only()) {
-      co_return runtime::fail("READONLY You can't write against a read only replica.");
+      co_return runtime::fail(ErrorCode::read_only, "You can't write against a read only replica.");
     }
     KeyLock::Reply removing = run_locked(lock, "del");
     const std::string removed = co_await removing;
@@ -184,7 +185,7 @@ Async<bool> reply_to_migration(std::unique_ptr<KeyMigration> migration, Finish f
   auto running = migration->run();
   const runtime::Result<std::string_view> result = co_await running;
   finish([&](ReplyWriter& reply) {
-    if (!result) return reply.error(result.error().message);
+    if (!result) return reply.error(error_text(result.error()));
     reply.simple(*result);
   });
   co_return true;

@@ -54,7 +54,7 @@ Async<Attempt> Candidate::stand(uint64_t since_us) {
     co_return runtime::fail("a replica is not ready for another coordinator");
   }
   auto plan = plan_election(probe.granted, electorate(probe));
-  awaits_absent_voter_ = !plan && plan.error().code == kAwaitsAbsentVoter;
+  awaits_absent_voter_ = !plan && plan.error().code == runtime::ErrorCode::awaits_absent_voter;
   if (awaits_absent_voter_) reach(runtime::Probe::absent_voter_awaited);
   if (!plan) co_return std::unexpected(plan.error());
 

@@ -19,7 +19,7 @@ size_t count_with(const Votes& votes, Memory memory) {
 }
 
 std::unexpected<runtime::Error> await_absent_voter(const char* reason) {
-  return std::unexpected(runtime::Error{kAwaitsAbsentVoter, reason});
+  return runtime::fail(runtime::ErrorCode::awaits_absent_voter, reason);
 }
 
 class Planner {

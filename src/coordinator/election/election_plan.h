@@ -65,9 +65,6 @@ struct Electorate {
   bool has_waited = false;  // for absent voters, as long as a rollback has to
 };
 
-// The code of the error that says that only an absent voter may have some acknowledged changes.
-inline constexpr int kAwaitsAbsentVoter = 1'000'002;
-
 // `votes` are granted and begin with the candidate's own. The error says which voter is missing.
 runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,
                                             const Electorate& electorate);

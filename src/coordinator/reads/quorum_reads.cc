@@ -449,7 +449,8 @@ void QuorumReads::agreed_and_ready(const CheckRef& check) {
   }
   if (!holder_may_lack(check->key)) return finish(check, {});
   if (view_->self_coordinates(check->key.slot)) return restart(check);
-  finish(check, runtime::fail("TRYAGAIN the key has changed while its replicas were compared"));
+  finish(check, runtime::fail(runtime::ErrorCode::try_again,
+                              "the key has changed while its replicas were compared"));
 }
 
 // Whether the last change of the key may be unknown to the holder of a read lease. A reply waits
@@ -467,8 +468,9 @@ bool QuorumReads::holder_may_lack(const object::Key& key) const {
 void QuorumReads::fail(const CheckRef& check) {
   if (!check->done) return;
   ++statistics_.failed;
-  finish(check, runtime::fail("NOQUORUM not enough replicas of the key answer: " +
-                              std::to_string(check->quorum) + " are needed to read it"));
+  finish(check, runtime::fail(runtime::ErrorCode::no_quorum,
+                              "not enough replicas of the key answer: " +
+                                  std::to_string(check->quorum) + " are needed to read it"));
 }
 
 void QuorumReads::finish(const CheckRef& check, const runtime::Status& status) {

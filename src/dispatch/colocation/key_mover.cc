@@ -102,7 +102,7 @@ Async<Status> KeyMover::prepare_call(const Request& call) {
 Async<Status> KeyMover::prepare_names(Names names, Caller caller) {
   const KeyPlacement& placement = engine_.placement();
   const runtime::Clock& clock = engine_.loop().clock();
-  Status status = runtime::fail(kKeysAreMoving);
+  Status status = keys_are_moving();
   for (const uint64_t deadline_us = clock.monotonic_us() + kPrepareTimeoutUs;;) {
     Names unmoved = names;
     std::erase_if(unmoved, [&](const std::string& name) {

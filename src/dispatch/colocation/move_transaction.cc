@@ -5,6 +5,7 @@
 
 #include "quorate/dispatch/colocation/rule_changes.h"
 #include "quorate/dispatch/engine/own_key.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 
 #include "dispatch/transactions/locked_commands.h"
@@ -88,21 +89,22 @@ class MoveTransaction {
     if (locks_.transaction != nullptr) {
       Async<Outcome> ending = status ? locks_.transaction->end() : locks_.transaction->abort();
       const Outcome outcome = co_await ending;
-      if (status && outcome != Outcome::done) status = runtime::fail(kKeysAreMoving);
+      if (status && outcome != Outcome::done) status = keys_are_moving();
     }
     if (!status || !has_work()) co_return status;
     engine_.statistics().relocated_keys += moves_.size();
     // An old copy that a power cut brought back would replace the new one.
     Async<bool> syncing = engine_.rule_changes().sync_members();
     const bool is_synced = co_await syncing;
-    if (!is_synced) status = runtime::fail(kKeysAreMoving);
+    if (!is_synced) status = keys_are_moving();
     co_return status;
   }
 
   // The new copy is not locked unless the old one exists, because the caller may have locked it.
   Async<Status> choose_keys() {
     if (locks_.transaction != nullptr && locks_.transaction->is_loose()) {
-      co_return runtime::fail("NOQUORUM a colocation rule cannot move the keys without a majority");
+      co_return runtime::fail(ErrorCode::no_quorum,
+                              "a colocation rule cannot move the keys without a majority");
     }
     moves_.push_back(on_record("get"));
     Async<Status> measuring = run_steps(moves_, &Move::from);
@@ -159,7 +161,7 @@ class MoveTransaction {
   Async<Status> remove_old_copies() {
     Async<bool> syncing = engine_.rule_changes().sync_members();
     const bool is_synced = co_await syncing;
-    if (!is_synced) co_return runtime::fail(kKeysAreMoving);
+    if (!is_synced) co_return keys_are_moving();
     std::vector<Move> removals = moves_;
     for (Move& move : removals) move = {move.from, move.to, "replace"};
     removals.push_back(on_record("replace"));
@@ -173,7 +175,7 @@ class MoveTransaction {
     if (!status || locks_.transaction == nullptr) co_return status;
     Async<bool> committing = locks_.transaction->commit_so_far();
     const bool has_committed = co_await committing;
-    if (!has_committed) status = runtime::fail(kKeysAreMoving);
+    if (!has_committed) status = keys_are_moving();
     co_return status;
   }
 
@@ -198,7 +200,8 @@ class MoveTransaction {
       ReplyReader result(reply);
       moves[i].value = result.bulk();
       if (!result.ok())
-        co_return runtime::fail(std::string(is_error(reply) ? reason_of(reply) : kKeysAreMoving));
+        co_return is_error(reply) ? std::unexpected(error_in_text(reason_of(reply)))
+                                  : keys_are_moving();
     }
     co_return Status();
   }
@@ -222,7 +225,7 @@ Async<Status> move_keys(ShardEngine& engine, KeyMover::Names names, KeyMover::Ca
   size_t count = kMovedKeysMax;
   for (std::span<const std::string> rest = names; !rest.empty();) {
     if (placement.phase() != KeyPlacement::Phase::moving || placement.state().change != change) {
-      co_return runtime::fail(kKeysAreMoving);
+      co_return keys_are_moving();
     }
     MoveTransaction transaction(engine, rest.first(std::min(count, rest.size())), caller);
     Async<Status> running = transaction.run();

@@ -4,6 +4,7 @@
 
 #include "quorate/dispatch/colocation/key_mover.h"
 #include "quorate/dispatch/routing/shared_definitions.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/log.h"
 
 #include "dispatch/colocation/member_steps.h"
@@ -89,11 +90,12 @@ Status RuleChanges::may_begin() const {
         "ERR colocation rules need all nodes to be upgraded, and hold-data-format to be off");
   }
   if (engine_.availability().loading() || view.healthy_members() != view.members().size()) {
-    return runtime::fail(
-        "TRYAGAIN the colocation rules can change only while all nodes are healthy");
+    return runtime::fail(ErrorCode::try_again,
+                         "the colocation rules can change only while all nodes are healthy");
   }
   if (engine_.placement().is_changing()) {
-    return runtime::fail("TRYAGAIN another change of the colocation rules is under way");
+    return runtime::fail(ErrorCode::try_again,
+                         "another change of the colocation rules is under way");
   }
   return {};
 }
@@ -120,7 +122,8 @@ Async<Status> RuleChanges::change(Edit edit) {
     co_await pause;
   }
   co_return runtime::fail(
-      "TRYAGAIN the change was cancelled, because a node has not ended its requests in time");
+      ErrorCode::try_again,
+      "the change was cancelled, because a node has not ended its requests in time");
 }
 
 // Returns the state that follows the closed stage, or that of a change which has come between.

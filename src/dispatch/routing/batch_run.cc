@@ -16,6 +16,7 @@
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/speculation.h"
+#include "quorate/protocol/resp/error_reply.h"
 
 #include "dispatch/routing/commit_wait.h"
 #include "dispatch/routing/key_prefetch.h"
@@ -24,15 +25,14 @@
 namespace quorate::redis {
 namespace {
 
-constexpr std::string_view kCongested = "TRYAGAIN the link to the requesting node is congested";
+constexpr const char* kCongested = "the link to the requesting node is congested";
 constexpr uint64_t kOwnQuorumUs = 2'000'000;
 // When more bytes of replies than this wait for a peer, requests that have not run are refused with
 // -TRYAGAIN. A response must not exceed what the link can carry.
 constexpr size_t kResponseBytesMax = size_t{32} << 20;
 
-constexpr std::string_view kNeedsTransaction =
-    "TRYAGAIN the request must run as a distributed transaction";
-constexpr std::string_view kOtherTerm = "TRYAGAIN the coordinator of the key has just changed";
+constexpr const char* kNeedsTransaction = "the request must run as a distributed transaction";
+constexpr const char* kOtherTerm = "the coordinator of the key has just changed";
 constexpr std::string_view kSkipped =
     "-TRYAGAIN an earlier request of the connection could not run\r\n";
 // How many requests of a batch may wait for loads and quorum reads at the same time.
@@ -161,11 +161,7 @@ void BatchRun::write_reply(size_t i, const Write& write) {
 void BatchRun::run(size_t i, const runtime::Status& status) {
   write_reply(i, [&] {
     ReplyWriter reply(replies_, request(i).protocol);
-    if (!status) {
-      // An error with a code comes from reading the disk; any other is the reply's whole text.
-      const runtime::Error& error = status.error();
-      return reply.error(error.code != 0 ? load_error_text(error) : error.message);
-    }
+    if (!status) return reply.error(admission_error_text(status.error()));
     const bool full = (i < parts_ && part_bytes_ > reply_bytes_max(engine_)) ||
                       (charge_.budget() != nullptr && charge_.budget()->is_exceeded());
     if (full && is_refusable_read(*request(i).spec)) return reply.error(kReplyTooLarge);
@@ -349,12 +345,12 @@ coordinator::Receipts* BatchRun::receipts_for(size_t i) const {
 }
 
 void BatchRun::run_admitted(size_t i, Need admitted) {
-  if (is_congested()) return refuse(i, runtime::fail(std::string(kCongested)));
-  if (engine_.placement().refuses(request(i))) return refuse(i, runtime::fail(kKeysAreMoving));
+  if (is_congested()) return refuse(i, runtime::fail(ErrorCode::try_again, kCongested));
+  if (engine_.placement().refuses(request(i))) return refuse(i, keys_are_moving());
   if (has_receipt(i)) {
     coordinator::Receipts* const receipts = receipts_for(i);
     if (receipts == nullptr || !receipts->may_run(receipt(states_[i].batch))) {
-      return refuse(i, runtime::fail(std::string(kOtherTerm)));
+      return refuse(i, runtime::fail(ErrorCode::try_again, kOtherTerm));
     }
   }
   if (request(i).keys.size() > 1 && !is_script(i) &&
@@ -416,15 +412,14 @@ void BatchRun::drop_replies_from(size_t offset) {
 }
 
 void BatchRun::demand_transaction(size_t i) {
-  refuse(i, runtime::fail(std::string(kNeedsTransaction)), BatchEnding::needs_transaction);
+  refuse(i, runtime::fail(ErrorCode::try_again, kNeedsTransaction), BatchEnding::needs_transaction);
 }
 
 // The request has not run. After -TRYAGAIN it is sent again. So it may be after -NOQUORUM, because
 // a node that was just cut off still suspects the others. Any other error is its reply.
 void BatchRun::refuse(size_t i, const runtime::Status& why, BatchEnding ending) {
   run(i, why);
-  const bool may_lag =
-      has_id(i) && !has_own_quorum(i) && why.error().message.starts_with("NOQUORUM");
+  const bool may_lag = has_id(i) && !has_own_quorum(i) && why.error().code == ErrorCode::no_quorum;
   step_past(i, is_refusal(i) || may_lag ? ending : BatchEnding::complete);
 }
 
@@ -432,7 +427,9 @@ std::string_view BatchRun::written_reply(size_t i) const {
   return replies_.view().substr(states_[i].begin, states_[i].end - states_[i].begin);
 }
 
-bool BatchRun::is_refusal(size_t i) const { return written_reply(i).starts_with(kTryAgain); }
+bool BatchRun::is_refusal(size_t i) const {
+  return asks_for_retry(code_in_reply(written_reply(i)));
+}
 
 void BatchRun::step_past(size_t i, BatchEnding ending) {
   BatchState& batch = batches_[states_[i].batch];
@@ -468,7 +465,7 @@ Finish BatchRun::defer(size_t i) {
     ReplyWriter reply(self->replies_, self->request(i).protocol);
     self->write_reply(i, [&] { write(reply); });
     // The receipt may tell the outcome that the transaction has not learned.
-    if (self->has_receipt(i) && self->written_reply(i).starts_with("-UNCERTAIN ")) {
+    if (self->has_receipt(i) && code_in_reply(self->written_reply(i)) == ErrorCode::uncertain) {
       self->batches_[self->states_[i].batch].reads_uncertain = true;
     }
     const BatchEnding after_reply = self->has_id(i) ? BatchEnding::skipped : BatchEnding::complete;

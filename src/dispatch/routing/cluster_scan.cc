@@ -10,6 +10,7 @@
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/slot_requests.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"
 
 namespace quorate::redis {
@@ -61,7 +62,7 @@ runtime::Async<bool> ClusterScan::run() {
   const runtime::Status status = co_await scanning;
   finish_([&](ReplyWriter& reply) {
     if (status) return write_page(reply);
-    reply.error(status.error().message);
+    reply.error(error_text(status.error()));
   });
   co_return true;
 }
@@ -96,7 +97,7 @@ runtime::Async<runtime::Status> ClusterScan::scan() {
       co_await pause;
     }
   }
-  co_return runtime::fail("TRYAGAIN this node is no longer a member of the cluster");
+  co_return runtime::fail(ErrorCode::try_again, "this node is no longer a member of the cluster");
 }
 
 // Advances the cursor if the scan covers only this node's keys. Returns whether a slot is left.
@@ -117,7 +118,7 @@ runtime::Status ClusterScan::request_page(cluster::PeerCalls::Done done) {
   const bool own = place == view.self();
   const bool down =
       place == ClusterView::kNobody || (!own && is_down(view.member(place), is_retry_));
-  if (down) return runtime::fail("CLUSTERDOWN Hash slot not served");
+  if (down) return runtime::fail(ErrorCode::cluster_down, "Hash slot not served");
   is_retry_ = true;
   object::SlotSet run;
   for (; run_end_ < object::kSlots && run_end_ - run_begin_ < run_max_; ++run_end_) {
@@ -137,15 +138,18 @@ runtime::Status ClusterScan::request_page(cluster::PeerCalls::Done done) {
 }
 
 runtime::Result<ClusterScan::Next> ClusterScan::on_response(cluster::PeerCalls::Response response) {
-  if (!response) return on_refusal("CLUSTERDOWN the coordinator of the slot cannot be reached");
+  if (!response) {
+    return on_refusal(runtime::Error::with_code(ErrorCode::cluster_down,
+                                                "the coordinator of the slot cannot be reached"));
+  }
   if (response->starts_with(kSplit) && run_max_ > 1) {
     run_max_ = (run_end_ - run_begin_ + 1) / 2;
     return Next::request;
   }
   if (response->starts_with('-')) {
-    const std::string_view error = response->substr(1, response->find("\r\n") - 1);
-    if (response->starts_with(kTryAgain)) return on_refusal(error);
-    return runtime::fail(std::string(error));
+    const runtime::Error error = error_of_part(*response);
+    if (asks_for_retry(error.code)) return on_refusal(error);
+    return std::unexpected(error);
   }
   const auto page = ScanPage::parse(*response);
   const auto is_in_run = [this](Position position) {
@@ -157,13 +161,13 @@ runtime::Result<ClusterScan::Next> ClusterScan::on_response(cluster::PeerCalls::
   return add_page(*page);
 }
 
-runtime::Result<ClusterScan::Next> ClusterScan::on_refusal(std::string_view why) {
-  if (is_unsettled(why) && now_us() < unsettled_deadline_us_)
+runtime::Result<ClusterScan::Next> ClusterScan::on_refusal(const runtime::Error& why) {
+  if (why.code == ErrorCode::unsettled && now_us() < unsettled_deadline_us_)
     deadline_us_ = now_us() + kScanTimeoutUs;
   if (now_us() + kSlotRetryUs <= deadline_us_) return Next::pause;
   // If some runs have been scanned, return them as a page instead of failing.
   if (runs_ > 0) return Next::reply;
-  return runtime::fail(std::string(why));
+  return std::unexpected(why);
 }
 
 ClusterScan::Next ClusterScan::add_page(const ScanPage& page) {

@@ -13,6 +13,7 @@
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/slot_requests.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
@@ -25,11 +26,6 @@ constexpr uint64_t kPartTimeoutUs = 2'000'000;
 constexpr uint64_t kKeysTimeoutUs = 30'000'000;         // for commands that visit all keys
 constexpr uint64_t kWriteTimeoutUs = 5'000'000;         // longer than the timeout of a commit
 constexpr uint64_t kOptionalPartTimeoutUs = 1'000'000;  // for Missing::leave_out
-
-// The text of an error reply.
-std::string text_of(std::string_view reply) {
-  return std::string(reply.substr(1, reply.find("\r\n") - 1));
-}
 
 void run_handler(ShardEngine& engine, const Request& request, Finish finish) {
   OutputBuffer reply;
@@ -66,10 +62,10 @@ runtime::Async<bool> GatheredRequest::run() {
   runtime::Status status = co_await gathering;
   if (writes()) --engine_.flushes_in_flight();
   const bool is_partial =
-      !status && writes() && some_done_ && !status.error().message.starts_with("UNCERTAIN");
+      !status && writes() && some_done_ && status.error().code != ErrorCode::uncertain;
   if (is_partial) {
-    status = runtime::fail("UNCERTAIN the command was applied to only some slots: " +
-                           status.error().message);
+    status = runtime::fail(ErrorCode::uncertain, "the command was applied to only some slots: " +
+                                                     error_text(status.error()));
   }
   done_(status, reply_);
   co_return true;
@@ -91,17 +87,18 @@ runtime::Async<runtime::Status> GatheredRequest::gather() {
       on_response(*response.first, response.second);
     }
     if (!status_ || remaining_.empty()) co_return status_;
-    if (refusal_.empty()) continue;  // with the rest of a part that was split
+    if (!refusal_) continue;  // with the rest of a part that was split
 
     if (now_us() + kSlotRetryUs > deadline_us_) {
       if (missing_ == Missing::leave_out) co_return runtime::Status();
-      co_return runtime::fail(refusal_);
+      co_return std::unexpected(*refusal_);
     }
-    refusal_.clear();
+    refusal_.reset();
     runtime::Async<bool> pause = runtime::delay(engine_.loop(), kSlotRetryUs);
     co_await pause;
     if (!engine_.clustered()) {
-      co_return runtime::fail("CLUSTERDOWN this node is no longer a member of the cluster");
+      co_return runtime::fail(ErrorCode::cluster_down,
+                              "this node is no longer a member of the cluster");
     }
   }
 }
@@ -143,7 +140,7 @@ runtime::Result<std::vector<GatheredRequest::Part>> GatheredRequest::assign_slot
     if (part.size != 0) parts.push_back(part);
   }
   if (!unserved.empty() && missing_ == Missing::fail) {
-    return runtime::fail("CLUSTERDOWN Hash slot not served");
+    return runtime::fail(ErrorCode::cluster_down, "Hash slot not served");
   }
   remaining_.remove(unserved);
   return parts;
@@ -153,15 +150,17 @@ void GatheredRequest::on_response(const Part& part, cluster::PeerCalls::Response
   if (response) {
     part_done(*response, part);
   } else if (response.error() == cluster::CallFailure::no_response && writes()) {
-    status_ = runtime::fail(
-        "UNCERTAIN the coordinator of some slots does not answer; the write may take effect");
+    status_ =
+        runtime::fail(ErrorCode::uncertain,
+                      "the coordinator of some slots does not answer; the write may take effect");
   } else {
-    refused(part, "CLUSTERDOWN the coordinator of some slots cannot be reached");
+    refused(part, runtime::Error::with_code(ErrorCode::cluster_down,
+                                            "the coordinator of some slots cannot be reached"));
   }
 }
 
 void GatheredRequest::part_done(std::string_view reply, const Part& part) {
-  if (reply.starts_with(kTryAgain)) return refused(part, text_of(reply));
+  if (asks_for_retry(code_in_reply(reply))) return refused(part, error_of_part(reply));
   if (reply.starts_with(kSplit) && part.size > 1) {
     size_t pieces = 0;
     std::from_chars(reply.data() + kSplit.size(), reply.data() + reply.size(), pieces);
@@ -170,24 +169,24 @@ void GatheredRequest::part_done(std::string_view reply, const Part& part) {
   }
   if (reply.starts_with('-')) {
     // An UNCERTAIN error takes precedence over errors that mean that nothing was done.
-    if (status_ || !status_.error().message.starts_with("UNCERTAIN")) {
-      status_ = runtime::fail(text_of(reply));
+    if (status_ || status_.error().code != ErrorCode::uncertain) {
+      status_ = std::unexpected(error_of_part(reply));
     }
     return;
   }
   if (!reply_.add(reply)) {
-    status_ = runtime::fail(writes() ? "UNCERTAIN invalid response from another node"
-                                     : "ERR invalid response from another node");
+    status_ = writes() ? runtime::fail(ErrorCode::uncertain, "invalid response from another node")
+                       : runtime::fail("ERR invalid response from another node");
     return;
   }
   some_done_ = true;
   deadline_us_ = now_us() + timeout_us();
 }
 
-void GatheredRequest::refused(const Part& part, std::string_view why) {
+void GatheredRequest::refused(const Part& part, const runtime::Error& why) {
   remaining_.add(part.slots);
   refusal_ = why;
-  if (is_unsettled(why) && now_us() < unsettled_deadline_us_)
+  if (why.code == ErrorCode::unsettled && now_us() < unsettled_deadline_us_)
     deadline_us_ = now_us() + timeout_us();
 }
 
@@ -246,7 +245,7 @@ void reply_from_cluster(ShardEngine& engine, const Request& request, const Clien
         }
         finish([&](ReplyWriter& to) {
           if (status) return reply.write(to);
-          to.error(status.error().message);
+          to.error(error_text(status.error()));
         });
       },
       slots);

@@ -8,6 +8,7 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/protocol/resp/error_reply.h"
 
 namespace quorate::redis {
 namespace {
@@ -169,11 +170,7 @@ runtime::Status load_keys_blocking(ShardEngine& engine, const Request& request) 
 }
 
 bool is_independent_of_data(std::string_view reply) {
-  constexpr std::array<std::string_view, 14> kRefusals{
-      "-TRYAGAIN ", "-NOQUORUM ", "-UNCERTAIN ", "-CLUSTERDOWN ", "-LOADING ",
-      "-MISCONF ",  "-OOM ",      "-READONLY ",  "-NOTOWNER ",    "-BUSY ",
-      "-NOSCRIPT ", "-MOVED ",    "-NOPERM ",    "-EXECABORT "};
-  return std::ranges::any_of(kRefusals, [reply](auto code) { return reply.starts_with(code); });
+  return is_refusal_code(code_in_reply(reply));
 }
 
 // A lone node copies any string at once. In a cluster a large one would delay the replication of

@@ -10,6 +10,7 @@
 #include "quorate/dispatch/routing/client_events.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/object/codec.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/events.h"
 
@@ -29,8 +30,6 @@ constexpr uint64_t kVersionsPerBallot = 1 << 12, kVersionsPerRound = kVersionsPe
 constexpr uint64_t kAcceptorTimeoutUs = 5'000'000;
 constexpr uint64_t kProposalTimeoutUs = 5'000'000;
 constexpr uint64_t kProposalBackoffUsMin = 10'000, kProposalBackoffUsMax = 500'000;
-// The message of an error with this code is the whole error reply.
-constexpr int kNotCommitted = 1'000'003;
 
 enum class ProposalPhase : uint8_t { prepare, accept, read };
 
@@ -190,7 +189,7 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
 
   void retry() {
     if (engine_.loop().clock().monotonic_us() >= deadline_us_) {
-      return fail("TRYAGAIN", "other nodes keep changing the cluster's definitions");
+      return fail(ErrorCode::try_again, "other nodes keep changing the cluster's definitions");
     }
     backoff_us_ = std::clamp(2 * backoff_us_, kProposalBackoffUsMin, kProposalBackoffUsMax);
     engine_.run_after(engine_.random().below(backoff_us_),
@@ -198,16 +197,14 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
   }
 
   void fail_without_majority(ptrdiff_t members) {
-    fail("NOQUORUM",
+    fail(ErrorCode::no_quorum,
          fmt::format("{} members can be reached, {} are needed to change what they share", members,
                      needed()));
   }
 
-  void fail(std::string_view code, std::string_view reason) {
-    const std::string reply = written_.empty()
-                                  ? fmt::format("{} {}", code, reason)
-                                  : fmt::format("UNCERTAIN the change may take effect: {}", reason);
-    changed_(std::unexpected(runtime::Error{kNotCommitted, reply}));
+  void fail(ErrorCode code, const std::string& reason) {
+    if (written_.empty()) return changed_(runtime::fail(code, reason));
+    changed_(runtime::fail(ErrorCode::uncertain, "the change may take effect: " + reason));
   }
 
   ShardEngine& engine_;
@@ -311,7 +308,7 @@ void commit_texts(CommandContext& context, TextKind kind, TextChange change, std
 }
 
 std::string error_reply_of(const runtime::Error& failure) {
-  return failure.code == kNotCommitted ? failure.message : "ERR " + failure.message;
+  return is_cluster_error(failure.code) ? error_text(failure) : "ERR " + failure.message;
 }
 
 bool has_definition_quorum(const cluster::ClusterView& view) {
@@ -358,7 +355,7 @@ void share_directives(ShardEngine& engine, std::vector<std::string> names, Finis
     const bool is_alone = !engine.clustered() && !engine.cluster().view().yet_to_join();
     finish([&](ReplyWriter& reply) {
       if (changes || is_alone) return reply.ok();
-      reply.error("ERR CONFIG SET has changed only this node: " + changes.error().message);
+      reply.error("ERR CONFIG SET has changed only this node: " + error_text(changes.error()));
     });
   };
   engine.control().executor().post([&engine, names = std::move(names),

@@ -12,6 +12,7 @@
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_copies.h"
+#include "quorate/protocol/resp/error_reply.h"
 
 namespace quorate::redis {
 namespace {
@@ -71,7 +72,7 @@ Async<bool> run_if_settled(ShardEngine& engine, const Request& request, OutputBu
   Async<runtime::Result<Promises>> checking = check_settled(engine, request, *request.slots);
   const runtime::Result<Promises> promises = co_await checking;
   if (!promises) {
-    ReplyWriter(part, request.protocol).error(promises.error().message);
+    ReplyWriter(part, request.protocol).error(error_text(promises.error()));
     co_return false;
   }
   const bool must_confirm = needs_confirmation(engine, request);

@@ -7,6 +7,7 @@
 
 #include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/assert.h"
 
@@ -60,11 +61,11 @@ bool SplitRequest::must_run_per_key(ShardEngine& engine, const Request& request)
          std::ranges::any_of(request.keys, has_stand_ins);
 }
 
-bool SplitRequest::may_retry(ShardEngine& engine, const Request& request, std::string_view error) {
+bool SplitRequest::may_retry(ShardEngine& engine, const Request& request, ErrorCode code) {
   const auto& policies = engine.shard_cluster()->view()->conflict_policies();
   const auto is_sloppy = [&](const object::Key& key) { return policies.sloppy(key.name); };
-  return error.starts_with("TRYAGAIN") ||
-         (error.starts_with("NOQUORUM") && std::ranges::any_of(request.keys, is_sloppy));
+  return asks_for_retry(code) ||
+         (code == ErrorCode::no_quorum && std::ranges::any_of(request.keys, is_sloppy));
 }
 
 SplitRequest::SplitRequest(const ShardEngine& engine, const Request& request,

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "quorate/dispatch/engine/request.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_sink.h"
 #include "quorate/protocol/table/command_table.h"
 
@@ -48,7 +49,7 @@ class SplitRequest {
   static bool must_run_per_key(ShardEngine& engine, const Request& request);
   // Whether a later attempt may succeed after this error. Sloppy keys get stand-ins as soon as the
   // failure of their replicas is detected.
-  static bool may_retry(ShardEngine& engine, const Request& request, std::string_view error);
+  static bool may_retry(ShardEngine& engine, const Request& request, ErrorCode code);
   // `reply_sink` gets the combined reply. REQUIRES: divides(request), and the request's arguments
   // and keys stay valid until the last part() has been used.
   SplitRequest(const ShardEngine& engine, const Request& request,

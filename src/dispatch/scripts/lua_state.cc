@@ -14,6 +14,7 @@
 extern "C" {
 #include <lua-bitop.h>
 
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/log.h"
 }
 

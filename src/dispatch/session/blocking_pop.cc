@@ -18,6 +18,7 @@
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_sink.h"
 
 #include "dispatch/routing/single_key_pop.h"
@@ -167,7 +168,7 @@ runtime::Async<bool> BlockingPop::follow_moving_keys() {
   auto preparing = engine_.key_mover().prepare(request().keys, KeyMover::Caller::client);
   const runtime::Status status = co_await preparing;
   if (state_ == State::ended) co_return false;
-  if (!status) reply_ = "-" + status.error().message + "\r\n";
+  if (!status) reply_ = error_reply(status.error());
   for (size_t i = 0; i < keys_.size(); ++i) stop_waiting(i);
   copies_.follow_rules(engine_.placement());
   for (KeyState& each : keys_) each.due = each.woken = true;
@@ -404,7 +405,7 @@ bool BlockingPop::has_nothing(size_t i, std::string_view reply) {
   // A client that waits for a list keeps waiting if a value of another type takes the key.
   const bool goes_on =
       keys_[i].woken && spec().pops_first && awaited_type(spec()) != KeyWaits::kAnyChange;
-  if (goes_on && reply.starts_with("-WRONGTYPE")) return true;
+  if (goes_on && code_in_reply(reply) == ErrorCode::wrong_type) return true;
   if (keys_[i].from != kLastStreamId || !reply.starts_with('+')) return is_null_reply(reply);
   keys_[i].from = reply.substr(1, reply.find('\r') - 1);
   return true;

@@ -6,17 +6,12 @@
 #include <string_view>
 
 #include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/protocol/resp/error_reply.h"
 
 namespace quorate::redis {
 
-inline bool is_cluster_error(std::string_view reply) {
-  return reply.starts_with('-') &&
-         (reply.starts_with("-NOQUORUM ") || reply.starts_with("-UNCERTAIN ") ||
-          reply.starts_with("-TRYAGAIN ") || reply.starts_with("-CLUSTERDOWN "));
-}
-
 inline void count_cluster_error(ShardEngine& engine, std::string_view reply) {
-  if (is_cluster_error(reply)) [[unlikely]]
+  if (is_cluster_error(code_in_reply(reply))) [[unlikely]]
     engine.statistics().count_error(reply.substr(1));
 }
 

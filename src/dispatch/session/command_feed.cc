@@ -5,6 +5,7 @@
 #include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/session/propagated_command.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
@@ -103,8 +104,9 @@ void CommandFeed::refused(std::string_view error) {
   const bool of_index = same_name(command[0].substr(0, 3), "FT.");
   if (of_index && command.size() > 1) text += " " + quoted(command[1]);
   text += " was refused: " + std::string(error);
-  const bool skipped = of_index ? source_->skips_search_commands()
-                                : error.starts_with("WRONGTYPE") && source_->skips_wrong_type();
+  const bool skipped =
+      of_index ? source_->skips_search_commands()
+               : code_in_text(error) == ErrorCode::wrong_type && source_->skips_wrong_type();
   if (!skipped && (spec == nullptr || !runs_script(*spec))) return end(runtime::fail(text));
   spdlog::warn("{}", text);
   source_->command_failed();

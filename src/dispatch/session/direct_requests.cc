@@ -9,6 +9,7 @@
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/protocol/resp/error_reply.h"
 
 #include "dispatch/routing/commit_wait.h"
 
@@ -57,7 +58,7 @@ DirectRequests::Outcome DirectRequests::run(Session& session, const Request& req
 
   // A read moves the journal too if it removes an expired key.
   const bool has_written = spec.may_write() && engine_.store().journal().end_position() != position;
-  if (!has_written && (commit.bytes.view().substr(begin).starts_with(kTryAgain) ||
+  if (!has_written && (asks_for_retry(code_in_reply(commit.bytes.view().substr(begin))) ||
                        (!may_publish(spec) && !is_leased(request)))) {
     commit.bytes.truncate(begin);
     return Outcome::no_effect;

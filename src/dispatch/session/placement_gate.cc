@@ -12,6 +12,7 @@
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/sort_script.h"
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/log.h"
 
 #include "dispatch/session/blocking_pop.h"
@@ -69,7 +70,7 @@ std::optional<Dispatch> PlacementGate::intercept(Session& session, const Request
   if (!must_wait(session, request, uses_any_keys)) return std::nullopt;
   if (const auto result = waited.empty() ? std::nullopt : waited.mapped()) {
     if (*result) return std::nullopt;
-    ReplyWriter(session.replies().tail(), request.protocol).error(result->error().message);
+    ReplyWriter(session.replies().tail(), request.protocol).error(error_text(result->error()));
     return Dispatch::go_on;
   }
   session.block();

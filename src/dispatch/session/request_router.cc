@@ -18,6 +18,7 @@
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/session/session.h"
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/assert.h"
 
@@ -358,7 +359,8 @@ void RequestRouter::run_divisible(const Request& request, std::shared_ptr<ReplyS
   auto note_slots = [this, keys = std::vector(request.keys.begin(), request.keys.end()),
                      sink = std::move(sink)](const auto& replies) {
     const coordinator::ShardCluster& cluster = *engine_.shard_cluster();
-    const bool refused = replies[0].starts_with('-') && !replies[0].starts_with("-UNCERTAIN");
+    const bool refused =
+        replies[0].starts_with('-') && code_in_reply(replies[0]) != ErrorCode::uncertain;
     for (size_t i = 0; !refused && i < keys.size(); ++i) {
       const uint16_t slot = keys[i].slot;
       client_.written.note(
@@ -485,7 +487,7 @@ Finish RequestRouter::defer_script(const Request& request) {
     OutputBuffer reply;
     ReplyWriter writer(reply, copy->request(0).protocol);
     write(writer);
-    if (!reply.view().starts_with(kTryAgain) || !engine_.clustered())
+    if (!asks_for_retry(code_in_reply(reply.view())) || !engine_.clustered())
       return sink->replied(reply.view());
     run_alone(copy->request(0), sink);
     send_batches();

@@ -13,6 +13,7 @@
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/dispatch/session/session_table.h"
 #include "quorate/object/codec.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/prefetch.h"
 
@@ -22,7 +23,6 @@
 namespace quorate::redis {
 namespace {
 
-constexpr std::string_view kMayBeDone = "-UNCERTAIN ";
 constexpr std::string_view kNoResponse =
     "-UNCERTAIN the coordinator of the key does not answer; the write may take effect\r\n";
 constexpr std::string_view kNoResponseToScript =
@@ -303,13 +303,13 @@ void RoutedBatch::prefetch_places() const {
 void RoutedBatch::replied(size_t i, std::string_view reply, BatchEnding ending) {
   if (!unfinished_.empty()) [[unlikely]]
     return unfinished_.push_back({i, BatchEnding::skipped});
-  if (reply.starts_with(kMayBeDone) && may_repeat_from(i)) [[unlikely]]
+  if (code_in_reply(reply) == ErrorCode::uncertain && may_repeat_from(i)) [[unlikely]]
     return unfinished_.push_back({i, BatchEnding::refused, reply});
   if (ending <= BatchEnding::skipped) [[likely]]
     return finish(i, reply);
   const cluster::ClusterView& view = origin_.cluster().view();
   const bool lacks_quorum = view.healthy_replicas(items_[i].slot) < view.quorum().write;
-  if (lacks_quorum && reply.starts_with("-NOQUORUM ")) return finish(i, reply);
+  if (lacks_quorum && code_in_reply(reply) == ErrorCode::no_quorum) return finish(i, reply);
   unfinished_.push_back({i, ending, reply});
 }
 
@@ -323,7 +323,7 @@ bool RoutedBatch::may_repeat_from(size_t first) const {
 
 void RoutedBatch::finish(size_t i, std::string_view reply) {
   const Item& item = items_[i];
-  const bool refused = reply.starts_with('-') && !reply.starts_with(kMayBeDone);
+  const bool refused = reply.starts_with('-') && code_in_reply(reply) != ErrorCode::uncertain;
   WrittenSlots& written = pipeline_->session().client().written;
   if (item.changes && !refused && !written.everywhere()) {
     written.note(writer_, item.slot);

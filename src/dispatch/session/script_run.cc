@@ -14,6 +14,7 @@
 #include "quorate/dispatch/routing/sort_script.h"
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/object/counter.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_sink.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/assert.h"
@@ -234,7 +235,7 @@ Async<std::string> ScriptRun::run_and_commit() {
     const runtime::Status locked = co_await running;
     if (busy_) set_busy(false);
     if (!locked && is_irrevocable()) co_return std::string(kUncertainTransaction);
-    if (!locked) write_error(locked.error().message);
+    if (!locked) write_error(error_text(locked.error()));
     if (slot_lock_ != nullptr) slot_lock_->end(is_irrevocable());
     if (uses_undeclared_ && engine_.clustered()) reach() = Script::Reach::any;
     if (locked_by_caller_ || transaction_ == nullptr) co_return std::string(reply_.view());
@@ -347,7 +348,7 @@ Async<std::string> ScriptRun::call_elsewhere() {
     auto preparing = engine_.key_mover().prepare_call(call);
     const runtime::Status prepared = co_await preparing;
     if (!prepared && transaction_ != nullptr) transaction_->refuse_commit();
-    if (!prepared) co_return "-" + prepared.error().message + "\r\n";
+    if (!prepared) co_return error_reply(prepared.error());
   }
   call_.follow_rules(engine_.placement());
   if (engine_.clustered() && is_gathered(*call.spec)) {

@@ -18,6 +18,7 @@
 #include "quorate/dispatch/routing/sort_script.h"
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/dispatch/session/session_table.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
 
 #include "dispatch/session/blocking_pop.h"
@@ -477,7 +478,7 @@ Finish Session::counting_errors(Finish finish) {
       const size_t begin = reply.buffer().size();
       write(reply);
       const std::string_view text = reply.buffer().view().substr(begin);
-      if (text.starts_with('-') && !is_cluster_error(text))
+      if (text.starts_with('-') && !is_cluster_error(code_in_reply(text)))
         self->engine_.statistics().count_error(text.substr(1));
     });
   };

@@ -5,6 +5,7 @@
 
 #include "quorate/dispatch/engine/own_key.h"
 #include "quorate/dispatch/transactions/key_lock.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
@@ -231,7 +232,7 @@ runtime::Async<bool> ShardSnapshot::scan() {
                });
   runtime::Async<runtime::Result<Position>> walking = walk.run();
   const runtime::Result<Position> reached = co_await walking;
-  if (!reached) fail(Kind::failed, reached.error().message);
+  if (!reached) fail(Kind::failed, error_text(reached.error()));
   scanned_ = {passed_.first, reached.value_or(0)};
   runtime::Async<bool> clients = runtime::yield(engine_.loop());
   co_return co_await clients;
@@ -254,7 +255,7 @@ runtime::Async<bool> ShardSnapshot::capture_found() {
   }
   for (; loading > 0; --loading) {
     const Loaded loaded = co_await loads;
-    if (!loaded.second) fail(Kind::failed, loaded.second.error().message);
+    if (!loaded.second) fail(Kind::failed, error_text(loaded.second.error()));
     if (!failure_) capture_or_postpone(loaded.first);
   }
   co_return true;
@@ -274,7 +275,7 @@ runtime::Async<bool> ShardSnapshot::capture_postponed() {
     const runtime::Channel<runtime::Status> loaded;
     store_.load(key, loaded.sender());
     const runtime::Status status = co_await loaded;
-    if (!status) fail(Kind::failed, status.error().message);
+    if (!status) fail(Kind::failed, error_text(status.error()));
     if (!failure_) capture(key);
   }
   co_return true;
@@ -300,7 +301,7 @@ runtime::Async<SnapshotResponse> ShardSnapshot::next_piece() {
     const runtime::Channel<runtime::Status> loaded;
     store_.load(dump.key(), loaded.sender());
     const runtime::Status status = co_await loaded;
-    if (!status) fail(Kind::failed, status.error().message);
+    if (!status) fail(Kind::failed, error_text(status.error()));
     if (failure_) co_return *failure_;
   }
   try {

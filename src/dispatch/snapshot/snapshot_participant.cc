@@ -6,6 +6,7 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/mutants.h"
 
 #include "dispatch/snapshot/shard_snapshot.h"
@@ -151,8 +152,8 @@ SnapshotResponse SnapshotParticipant::check_ready(const Part& part) {
   if (!engine_.clustered()) return {};
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   if (const auto all = cluster.admission().has_all_keys(plan.coordinated, quorums_of(plan)); !all) {
-    const std::string& reason = all.error().message;
-    return {is_unsettled(reason) ? Kind::busy : Kind::unavailable, reason};
+    const bool is_unsettled = all.error().code == ErrorCode::unsettled;
+    return {is_unsettled ? Kind::busy : Kind::unavailable, error_text(all.error())};
   }
   if (cluster.terms().has_frozen_tail()) return {Kind::busy, "some writes await an election"};
   if (!has_complete_copies(part)) return {Kind::busy, "a node is still receiving slots"};

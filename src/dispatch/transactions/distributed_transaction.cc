@@ -8,6 +8,7 @@
 #include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/request_codec.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
 
 #include "dispatch/transactions/locked_commands.h"
@@ -111,8 +112,9 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_on_lone_node(
     text = co_await running;
   } else {
     const runtime::Error& error = status.error();
-    text =
-        "-" + (error.code == EROFS ? misconf_text(error.message) : load_error_text(error)) + "\r\n";
+    text = "-" +
+           (error.errno_value == EROFS ? misconf_text(error.message) : load_error_text(error)) +
+           "\r\n";
   }
 
   const bool has_changed = locks.slots->end(any_keys_ && spec.code != CommandCode::swapdb);
@@ -133,7 +135,7 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() 
     run_per_key_(request(), sink_);
     co_return Attempt::replied;
   }
-  if (!status) co_return reply("-" + status.error().message + "\r\n");
+  if (!status) co_return reply(error_reply(status.error()));
   if (follow_swapdb()) {
     Async<Outcome> ending = transaction->end();
     co_await ending;
@@ -168,7 +170,7 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() 
 std::shared_ptr<TransactionCoordinator> DistributedTransaction::make_coordinator() {
   auto transaction = std::make_shared<TransactionCoordinator>(origin_, request().keys, any_keys_);
   if (is_divisible()) {
-    transaction->stop_locking_if([this](std::string_view refusal) {
+    transaction->stop_locking_if([this](ErrorCode refusal) {
       return !SplitRequest::may_retry(origin_, request(), refusal) ||
              SplitRequest::must_run_per_key(origin_, request());
     });

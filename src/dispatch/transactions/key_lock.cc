@@ -6,6 +6,7 @@
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_sink.h"
 #include "quorate/runtime/assert.h"
 
@@ -40,7 +41,7 @@ KeyLock::Reply KeyLock::take_in_cluster() {
   const auto transaction = std::make_shared<TransactionCoordinator>(origin_, options_.keys, false);
   runtime::Async<runtime::Status> locking = transaction->lock();
   const runtime::Status status = co_await locking;
-  if (!status) co_return "-" + status.error().message + "\r\n";
+  if (!status) co_return error_reply(status.error());
   transaction_ = transaction;
   transaction_->set_prepares(false);
   co_return std::string();

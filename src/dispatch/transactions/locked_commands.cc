@@ -12,6 +12,7 @@
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/linked_keys.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/assert.h"
 
@@ -186,7 +187,7 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
   if (any_keys_ && origin_.placement().is_changing() && is_gathered(*command.spec)) {
     Async<runtime::Status> completing = origin_.placement().complete_move();
     const runtime::Status status = co_await completing;
-    if (!status) co_return "-" + status.error().message + "\r\n";
+    if (!status) co_return error_reply(status.error());
   }
   const cluster::DatabaseMap databases = origin_.databases();
   OutputBuffer reply;
@@ -322,7 +323,7 @@ LockedCommands::Reply LockedCommands::run_steps(const Request& command) {
   if (origin_.placement().is_changing()) {
     Async<runtime::Status> completing = origin_.placement().complete_move();
     const runtime::Status status = co_await completing;
-    if (!status) co_return "-" + status.error().message + "\r\n";
+    if (!status) co_return error_reply(status.error());
   }
   const bool writes = command.spec->may_write();
   std::vector<LinkStep> steps = first_steps(command);

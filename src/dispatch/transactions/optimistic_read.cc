@@ -9,6 +9,7 @@
 #include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/request_copies.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 
@@ -59,7 +60,8 @@ class OptimisticRead {
         lock();
       } else if (SplitRequest::must_run_per_key(origin_, request())) {
         run_per_key_(request(), sink_);
-      } else if (is_late || !SplitRequest::may_retry(origin_, request(), result.error)) {
+      } else if (is_late ||
+                 !SplitRequest::may_retry(origin_, request(), code_in_text(result.error))) {
         sink_->replied("-" + result.error + "\r\n");
       } else {
         Async<bool> pause = runtime::delay(origin_.loop(), kOptimisticRetryUs);

@@ -11,6 +11,7 @@
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/object/codec.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 
@@ -163,8 +164,8 @@ Async<runtime::Status> TransactionCoordinator::lock_all() {
     runtime::Status status = co_await locking;
     if (status) co_return status;
     release_branches();
-    const std::string& why = status.error().message;
-    if (why == TransactionParticipant::kLockedByOthers) {
+    const ErrorCode why = status.error().code;
+    if (why == ErrorCode::locked) {
       const uint64_t now_us = clock.monotonic_us();
       is_contended = is_final_ || now_us > began_us + kShortLockWaitsUs;
 
@@ -240,7 +241,10 @@ Async<runtime::Status> TransactionCoordinator::lock_in_order(bool is_contended) 
     Async<Response> locking = call_step(
         origin_, step(participant, flags | Flags::kPrepare, participants_[participant].keys));
     const Response response = co_await locking;
-    if (response.outcome != Outcome::done) co_return runtime::fail(response.body);
+    if (response.outcome == Outcome::done) continue;
+    runtime::Error refusal = error_in_text(response.body);
+    if (refusal.message == Flags::kLockedByOthers) refusal.code = ErrorCode::locked;
+    co_return std::unexpected(std::move(refusal));
   }
   co_return runtime::Status();
 }

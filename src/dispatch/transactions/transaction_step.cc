@@ -19,6 +19,7 @@
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/object/codec.h"
+#include "quorate/protocol/resp/error_reply.h"
 
 #include "dispatch/transactions/change_applier.h"
 
@@ -28,9 +29,18 @@ namespace {
 constexpr uint64_t kLongLockWaitUs = 2'000'000;
 
 constexpr std::string_view kMalformed = "ERR this node cannot decode the transaction's request";
-constexpr std::string_view kLocksLost = "TRYAGAIN the transaction no longer holds its locks";
-constexpr std::string_view kCoordinatorChanged =
-    "TRYAGAIN the coordinator of the keys has just changed";
+
+std::unexpected<runtime::Error> locks_lost() {
+  return runtime::fail(ErrorCode::try_again, "the transaction no longer holds its locks");
+}
+
+std::unexpected<runtime::Error> coordinator_changed() {
+  return runtime::fail(ErrorCode::try_again, "the coordinator of the keys has just changed");
+}
+
+std::unexpected<runtime::Error> locked_by_others() {
+  return runtime::fail(ErrorCode::locked, std::string(TransactionParticipant::kLockedByOthers));
+}
 
 }  // namespace
 
@@ -94,7 +104,7 @@ class TransactionStep {
   Async<bool> run() {
     Async<runtime::Status> running = choose_handler();
     const runtime::Status status = co_await running;
-    if (!status) refuse(status.error().message);
+    if (!status) refuse(error_text(status.error()));
     co_return true;
   }
 
@@ -122,7 +132,7 @@ class TransactionStep {
   // The keys need no lease and no quorum read, because the transaction commits a turn in each of
   // their terms before it replies.
   Async<runtime::Status> lock_free_keys() {
-    if (!open_branch() || branch_->locking) co_return runtime::fail(std::string(kLocksLost));
+    if (!open_branch() || branch_->locking) co_return locks_lost();
     const std::vector<object::Key> keys = std::exchange(keys_, {});
     Async<bool> arriving = lock_and_load();
     const bool has_arrived = co_await arriving;
@@ -141,12 +151,12 @@ class TransactionStep {
   }
 
   Async<runtime::Status> lock_and_run() {
-    if (!open_branch()) co_return runtime::fail(std::string(kLocksLost));
+    if (!open_branch()) co_return locks_lost();
     std::ranges::copy_if(keys_, std::back_inserter(keys_to_lock_),
                          [&](const object::Key& key) { return !branch_->has_locked(key); });
     if (!keys_to_lock_.empty() || takes_script_lock()) {
       if (branch_->locking || (is_no_wait() && is_contended())) {
-        co_return runtime::fail(std::string(Participant::kLockedByOthers));
+        co_return locked_by_others();
       }
       Async<bool> locking = lock_and_load();
       locking.start();
@@ -237,8 +247,7 @@ class TransactionStep {
     for (unadmitted_ = admit_keys(key_is_ready.sender()); unadmitted_ > 0; --unadmitted_) {
       const runtime::Status status = co_await key_is_ready;
       if (status) continue;
-      const runtime::Error& error = status.error();
-      refuse(error.code != 0 ? load_error_text(error) : error.message);
+      refuse(admission_error_text(status.error()));
     }
 
     for (;;) {
@@ -277,7 +286,7 @@ class TransactionStep {
       co_await pause;
       advances = unadmitted_ != 0 && unadmitted_ < before;
     }
-    if (waiting_ != Waiting::no) refuse(Participant::kLockedByOthers);
+    if (waiting_ != Waiting::no) refuse(error_text(locked_by_others().error()));
     co_return true;
   }
   void register_keys() {
@@ -324,7 +333,7 @@ class TransactionStep {
     for (const object::Key& key : keys) {
       const auto other = participant_.no_wait_steps_.find(key.id());
       if (other == participant_.no_wait_steps_.end() || other->second == this) continue;
-      other->second->refuse(Participant::kLockedByOthers);
+      other->second->refuse(error_text(locked_by_others().error()));
     }
     participant_.lock(*branch_, keys);
   }
@@ -341,7 +350,7 @@ class TransactionStep {
 
   // Returns whether the step has responded or its branch has ended, and cleans up in that case.
   bool is_over() {
-    if (branch_->ended) refuse(kLocksLost);
+    if (branch_->ended) refuse(error_text(locks_lost().error()));
     if (done_) return false;
     branch_->locking = false;
     if (branch_->ended) participant_.release(*branch_);
@@ -359,12 +368,12 @@ class TransactionStep {
     if (must_lead &&
         (!admission().rely_on(branch_->slots) || !join_terms() || run_->has_obsolete_key())) {
       if (has(Participant::kEndBranch)) participant_.end(transaction_id_);
-      return runtime::fail(std::string(kCoordinatorChanged));
+      return coordinator_changed();
     }
     // The previous holder of a lock may have left an intent behind.
     const auto has_intent = [this](const object::Key& key) { return admission().has_intent(key); };
     if (std::ranges::any_of(keys_to_lock_, has_intent)) {
-      return runtime::fail(std::string(Participant::kLockedByOthers));
+      return locked_by_others();
     }
     if (has(Participant::kPrepare) && run_->size() != 0) {
       branch_->origin = run_->request(0).origin;
@@ -431,7 +440,7 @@ class TransactionStep {
       // After a failover the step also has the changes of keys that the failed node had locked.
       if (is_active && !has(Participant::kOnePhase)) applier_->apply_as_replica(is_locked);
       if (is_active) participant_.end(transaction_id_);
-      if (has(Participant::kOnePhase)) co_return runtime::fail(std::string(kCoordinatorChanged));
+      if (has(Participant::kOnePhase)) co_return coordinator_changed();
       const runtime::Channel<runtime::Status> admitted;
       admission().admit(applier_->keys(), Need::change, {}, admitted.sender());
       status = co_await admitted;

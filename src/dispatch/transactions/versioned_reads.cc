@@ -122,10 +122,7 @@ class LocalReads {
                                !settled && writable ? Need::read_and_change : Need::read, {},
                                admitted.sender());
     const runtime::Status status = co_await admitted;
-    if (!status) {
-      const runtime::Error& error = status.error();
-      co_return fail(error.code != 0 ? load_error_text(error) : error.message);
-    }
+    if (!status) co_return fail(admission_error_text(status.error()));
     if (settled && !is_settled(key.key)) co_return fail(kReadMoved);
     read(key);
     co_return true;

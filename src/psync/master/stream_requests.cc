@@ -7,6 +7,7 @@
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/object/codec.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/psync/master/replication_stream.h"
 
 namespace quorate::redis {
@@ -96,7 +97,7 @@ void flush_own_stream(ShardEngine& engine, std::function<void(const runtime::Sta
 void flush_all_streams(ShardEngine& engine,
                        std::function<void(std::optional<std::string> failure)> done) {
   flush_own_stream(engine, [&engine, done = std::move(done)](const runtime::Status& own) {
-    if (!own) return done(own.error().message);
+    if (!own) return done(error_text(own.error()));
     call_other_nodes(
         engine, cluster::PeerService::replication_stream, kStreamFlushRequest,
         StreamFlush::kTimeoutUs + kNodeResponseTimeoutUs,
@@ -139,7 +140,7 @@ void serve_stream_requests(ShardEngine& engine, cluster::PeerCalls& calls) {
       [&engine](const object::NodeId&, std::string_view body, cluster::PeerCalls::Reply reply) {
         if (body == kStreamFlushRequest) {
           flush_own_stream(engine, [reply](const runtime::Status& status) {
-            reply(status ? "+OK\r\n" : "-" + status.error().message + "\r\n");
+            reply(status ? "+OK\r\n" : error_reply(status.error()));
           });
         } else if (body == kStreamStatsRequest) {
           // The other shards are not involved, so a busy one does not delay INFO.

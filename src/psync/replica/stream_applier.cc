@@ -5,6 +5,7 @@
 
 #include "quorate/dispatch/engine/own_key.h"
 #include "quorate/dispatch/session/propagated_command.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/assert.h"
@@ -16,9 +17,10 @@ constexpr const char* kOvertaken = "another node has gone on with the master's s
 
 // Whether the same command may succeed later.
 bool is_transient(std::string_view error) {
-  constexpr std::string_view kCodes[] = {"BUSY",     "CLUSTERDOWN", "LOADING",  "MISCONF",
-                                         "NOQUORUM", "OOM",         "TRYAGAIN", "UNCERTAIN"};
-  return std::ranges::find(kCodes, error.substr(0, error.find(' '))) != std::end(kCodes);
+  using enum runtime::ErrorCode;
+  const ErrorCode code = code_in_text(error);
+  return is_cluster_error(code) || code == busy || code == loading || code == disk_failed ||
+         code == out_of_memory;
 }
 
 // Each SELECT within a distributed transaction costs a round trip. Commands in different databases

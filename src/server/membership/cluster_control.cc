@@ -270,7 +270,8 @@ runtime::Status ClusterControlImpl::open() {
   MemberList list = list_at_start(settings_, std::move(*loaded));
   // On a full disk the node starts all the same, and the save is retried in the background.
   auto saved = expelled_ ? runtime::Status() : file_.save_now(list);
-  if (!saved && saved.error().code != ENOSPC && saved.error().code != EDQUOT) return saved;
+  if (!saved && saved.error().errno_value != ENOSPC && saved.error().errno_value != EDQUOT)
+    return saved;
   own_.assign(settings_.shards, list.size() > 1 ? Liveness::returning : Liveness::alive);
   make_gossip(std::move(list));
   view_ = cluster::ClusterView::make({members(), settings_.node, liveness()}, nullptr);

@@ -22,7 +22,7 @@ constexpr size_t kReplicasWithSpare = 3;
 }  // namespace
 
 bool DamagedFiles::give_up(const runtime::Error& failure, const Config& config) {
-  if (failure.code != storage::kDamaged && failure.code != EBADMSG) return false;
+  if (failure.errno_value != storage::kDamaged && failure.errno_value != EBADMSG) return false;
   size_t replicas = std::min<size_t>(config.cluster_seeds.size(), config.replicas);
   if (const auto members = cluster::load_members(files_, path("members"))) {
     if (!*members) return false;

@@ -70,7 +70,7 @@ runtime::Status DataDirectory::lock() {
   }
   auto locked = files_.lock(path("quorate.lock"));
   if (!locked) {
-    if (locked.error().code == EWOULDBLOCK) {
+    if (locked.error().errno_value == EWOULDBLOCK) {
       return runtime::fail("Another instance is using the data directory '" + directory_ + "'");
     }
     return runtime::fail("Can't lock the data directory: " + locked.error().message + kWithoutDisk);

@@ -73,7 +73,7 @@ runtime::Status Listeners::listen_on(const Config& config, uint16_t port, const 
       open.push_back(std::move(*listener));
       continue;
     }
-    const int code = listener.error().code;
+    const int code = listener.error().errno_value;
     const bool unavailable = code == EADDRNOTAVAIL || code == EAFNOSUPPORT;
     if (!optional || !unavailable) return std::unexpected(listener.error());
   }

@@ -222,7 +222,7 @@ void SegmentedJournal::make_room(uint64_t bytes) {
 
 Status SegmentedJournal::write_batch() {
   if (pending_bytes() == 0) return {};
-  if (sync_error_) return std::unexpected(Error{sync_error_->code, blocked_reason_});
+  if (sync_error_) return std::unexpected(Error{sync_error_->errno_value, blocked_reason_});
   Status written = write_pending();
   if (written) {
     write_error_.reset();
@@ -499,7 +499,7 @@ void SegmentedJournal::maybe_start_removal() {
         RemovalOutcome outcome;
         for (const std::string& path : paths) {
           Status done = files.remove(path);
-          if (!done && done.error().code == ENOENT) done = {};
+          if (!done && done.error().errno_value == ENOENT) done = {};
           // Make each removal durable before the next, so that a crash leaves no gap in the middle.
           if (done) done = files.sync_directory(directory);
           if (!done) {
@@ -559,7 +559,7 @@ Result<std::unique_ptr<Journal>> Journal::open(runtime::FileSystem& files, runti
   uint64_t bytes = std::min(options.segment_bytes, options.segment_bytes_max);
   auto first = create_segment(files, options.directory, header, bytes);
   // On a full disk, fall back to smaller segments so that the node can start and serve reads.
-  while (!first && first.error().code == ENOSPC && bytes > kSegmentBytesMin) {
+  while (!first && first.error().errno_value == ENOSPC && bytes > kSegmentBytesMin) {
     bytes = std::max(bytes / 4, kSegmentBytesMin);
     first = create_segment(files, options.directory, header, bytes);
   }

@@ -158,8 +158,8 @@ class Chain {
   Status make_durable(SegmentFile& segment);
 
   static std::unexpected<Error> unreadable(const SegmentFile& segment, const Error& error) {
-    return std::unexpected(Error{
-        error.code, fmt::format("journal {}: {}{}", segment.path, error.message, kRepairHint)});
+    return std::unexpected(Error{error.errno_value, fmt::format("journal {}: {}{}", segment.path,
+                                                                error.message, kRepairHint)});
   }
 
   runtime::FileSystem& files_;

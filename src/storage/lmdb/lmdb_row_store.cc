@@ -257,7 +257,8 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
   std::unexpected<Error> fail_permanently(int result, const char* what) {
     auto failure = environment_.failure(result, what);
     failed_ = failure.error();
-    if (failed_->code == EIO || failed_->code == kDamaged) environment_.lost_rows.suspect(at_);
+    if (failed_->errno_value == EIO || failed_->errno_value == kDamaged)
+      environment_.lost_rows.suspect(at_);
     return failure;
   }
 
@@ -396,7 +397,7 @@ class LmdbReadTransaction final : public RowStore::ReadTransaction {
   // LMDB rejects further reads in a transaction that has hit damage.
   Result<std::optional<RowStore::Row>> failed_get(const RowKey& key, const Error& error) {
     if (auto renewed = refresh(); !renewed) return std::unexpected(renewed.error());
-    if (error.code != kDamaged) return std::unexpected(error);
+    if (error.errno_value != kDamaged) return std::unexpected(error);
     return damaged(key);
   }
 

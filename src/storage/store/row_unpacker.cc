@@ -33,7 +33,7 @@ void RowUnpacker::unpack(ColdResult& result, RowStore::ReadTransaction& rows) co
     result.entries = std::move(entries);
     result.row = {};
   } else if (is_head) {  // the shard itself detects damage in other rows
-    const bool may_pass = !result.error.message.empty() && result.error.code != kDamaged;
+    const bool may_pass = !result.error.message.empty() && result.error.errno_value != kDamaged;
     result.kind = may_pass ? ColdResult::Kind::failed : ColdResult::Kind::damaged;
   }
 }

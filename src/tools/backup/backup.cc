@@ -58,7 +58,7 @@ runtime::Status ContinuousBackup::run(Worker& worker) {
   const BackupFolder& folder = job_.folder;
   if (auto made = folder.files().make_directory(folder.path()); !made) return made;
   const auto lock = folder.files().lock(folder.path() + "/lock");
-  if (!lock && lock.error().code == EWOULDBLOCK) {
+  if (!lock && lock.error().errno_value == EWOULDBLOCK) {
     return runtime::fail("Another backup is running in '" + folder.path() + "'");
   }
   if (!lock) return std::unexpected(lock.error());
@@ -99,7 +99,7 @@ runtime::Status ContinuousBackup::step() {
 runtime::Status ContinuousBackup::connect() {
   const auto node = nodes_.choose(*worker_);
   if (!node) {
-    const bool is_fatal = node.error().code == SourceNodes::kRefused && !has_had_point_;
+    const bool is_fatal = node.error().code == runtime::ErrorCode::refused && !has_had_point_;
     return is_fatal ? std::unexpected(node.error()) : reconnect_later(node.error());
   }
   auto generations = job_.folder.generations();

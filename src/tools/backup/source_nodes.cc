@@ -41,8 +41,8 @@ runtime::Result<SourceNodes::Probe> SourceNodes::probe(Worker& worker, const Ser
   if (!replies) return std::unexpected(replies.error());
   const std::string_view info = (*replies)->each[0];
   if (!is_error(info) && info_field(info, "backup_last_time").empty()) {
-    return std::unexpected(
-        runtime::Error{kRefused, url.address() + ": a backup needs Quorate 0.12.1 or later"});
+    return runtime::fail(runtime::ErrorCode::refused,
+                         url.address() + ": a backup needs Quorate 0.12.1 or later");
   }
   Probe probed{.readiness = std::string(info_field(info, "readiness"))};
   for (std::string_view lines = text_in_reply((*replies)->each[1]); !lines.empty();) {
@@ -56,7 +56,8 @@ runtime::Result<SourceNodes::Probe> SourceNodes::probe(Worker& worker, const Ser
 runtime::Result<ServerUrl> SourceNodes::choose(Worker& worker) {
   const ServerUrl& url = job_.source.url;
   const runtime::Result<Probe> entry = probe(worker, url);
-  if (!entry && entry.error().code == kRefused) return std::unexpected(entry.error());
+  if (!entry && entry.error().code == runtime::ErrorCode::refused)
+    return std::unexpected(entry.error());
   std::vector<Member> candidates = members_;
   if (entry) {
     // The URL may be that of a load balancer, so even its node is addressed directly if possible.

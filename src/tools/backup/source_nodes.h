@@ -20,9 +20,6 @@ namespace quorate::redis {
 
 class SourceNodes {
  public:
-  // The error code if the server at the URL refuses the credentials or has no backups.
-  static constexpr int kRefused = RemoteServer::kRefused;
-
   // REQUIRES: the job outlives this object.
   explicit SourceNodes(const BackupJob& job);
 

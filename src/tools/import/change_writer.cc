@@ -86,8 +86,7 @@ runtime::Status ChangeWriter::flush(Worker& worker) {
     if (auto executed = execute(worker, db, batch); !executed) return executed;
   }
   if (stale_.count() <= kStaleKeysMax) return {};
-  return std::unexpected(
-      runtime::Error{RemoteServer::kRefused, "More than 100,000 keys could not be copied"});
+  return runtime::fail(runtime::ErrorCode::refused, "More than 100,000 keys could not be copied");
 }
 
 runtime::Status ChangeWriter::execute(Worker& worker, unsigned db, const Batch& batch) {

@@ -33,7 +33,7 @@ constexpr uint64_t kStopTimeoutUs = 8'000'000;
 constexpr unsigned kRemovalScansMax = 10;
 
 std::unexpected<runtime::Error> fatal_error(std::string message) {
-  return std::unexpected(runtime::Error{RemoteServer::kRefused, std::move(message)});
+  return runtime::fail(runtime::ErrorCode::refused, std::move(message));
 }
 
 class Follow final : private StreamReader::Listener {
@@ -119,7 +119,7 @@ runtime::Status Follow::run(Worker& worker) {
       return {};
     }
     const runtime::Error& error = status.error();
-    if (!has_connected_ || error.code == RemoteServer::kRefused ||
+    if (!has_connected_ || error.code == runtime::ErrorCode::refused ||
         error.message.contains("NOPERM")) {
       const Findings stale = stale_.findings();
       std::ignore = conclude(copying_, {&stale});

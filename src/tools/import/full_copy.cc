@@ -36,8 +36,7 @@ runtime::Result<std::string> read_payload(RdbFileReader& reader, RdbEncoding enc
 
 // An unreadable file would be unreadable again.
 std::unexpected<runtime::Error> unreadable_rdb(const runtime::Error& error) {
-  return std::unexpected(
-      runtime::Error{RemoteServer::kRefused, "The source's RDB file: " + error.message});
+  return runtime::fail(runtime::ErrorCode::refused, "The source's RDB file: " + error.message);
 }
 
 }  // namespace

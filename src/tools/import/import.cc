@@ -287,7 +287,7 @@ class Import {
     }
     RemoteServer source(*copying_.source.connector, both.source.nodes[0]);
     const auto indexes = read_indexes(worker, source);
-    if (!indexes && indexes.error().code == EACCES) {
+    if (!indexes && indexes.error().errno_value == EACCES) {
       copying_.say("No search index is copied, because " + indexes.error().message);
       return {};
     }

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/object/counter.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/tls.h"
 
@@ -73,8 +74,8 @@ runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute_here(
     if (status) return std::move(replies_);
     drop();
     if (refused_ || !reached_ || !options_.reconnects || attempt_number >= options_.attempts) {
-      return std::unexpected(
-          runtime::Error{refused_ ? kRefused : 0, url_.address() + ": " + status.error().message});
+      return runtime::fail(refused_ ? ErrorCode::refused : ErrorCode::other,
+                           url_.address() + ": " + status.error().message);
     }
     worker.sleep(kRetryDelayUs);
   }

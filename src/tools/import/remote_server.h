@@ -72,9 +72,6 @@ ServerUrl url_of_node(const ServerUrl& sender, std::string_view address);
 
 class RemoteServer final : private runtime::StreamHandler {
  public:
-  // The code of an error that a retry cannot cure: the server has refused the login or a command.
-  static constexpr int kRefused = -1;
-
   struct Options {
     uint64_t response_timeout_us = 60'000'000;  // the longest time without a byte of the replies
     unsigned attempts = 30;                     // how often commands are sent at most
@@ -95,8 +92,8 @@ class RemoteServer final : private runtime::StreamHandler {
   uint64_t received_bytes() const { return received_bytes_; }
   // Returns the error for a refusal or a malformed reply.
   std::unexpected<runtime::Error> refusal(std::string_view command, std::string_view reply) const {
-    return std::unexpected(
-        runtime::Error{kRefused, url_.address() + ": " + failure_of(command, reply)});
+    return runtime::fail(runtime::ErrorCode::refused,
+                         url_.address() + ": " + failure_of(command, reply));
   }
   // Executes the commands in database `db`, and suspends the worker until all replies have arrived.
   runtime::Result<std::unique_ptr<PipelineReplies>> execute(Worker& worker, unsigned db,

@@ -98,8 +98,8 @@ runtime::Status TargetMasters::check(Worker& worker) {
     const std::string_view evicted = info_field((*replies)->each[1], "evicted_keys");
     const std::string before = std::exchange(master.evicted_keys, evicted);
     if (!before.empty() && !evicted.empty() && evicted != before && evicted != "0") {
-      return std::unexpected(runtime::Error{
-          RemoteServer::kRefused, address + ": it evicts keys, so it cannot hold all of them"});
+      return runtime::fail(runtime::ErrorCode::refused,
+                           address + ": it evicts keys, so it cannot hold all of them");
     }
   }
   return {};

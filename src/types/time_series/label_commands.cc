@@ -12,6 +12,7 @@
 
 #include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 
 #include "types/time_series/compaction.h"
@@ -183,7 +184,7 @@ class ScatteredQuery : public std::enable_shared_from_this<ScatteredQuery> {
   }
 
   void gathered(Round round, Parts parts) {
-    if (!parts) return fail(parts.error().message);
+    if (!parts) return fail(error_text(parts.error()));
     if (round != Round::rows) {
       std::string pairs;
       for (const std::string& part : *parts) pairs += part;
@@ -224,7 +225,7 @@ void label_command(CommandContext& context) {
   examine_node(context.engine, std::move(task), context.args[1],
                [finish = std::make_shared<Finish>(context.defer())](const Parts& parts) {
                  (*finish)([&](ReplyWriter& reply) {
-                   if (!parts) return reply.error(parts.error().message);
+                   if (!parts) return reply.error(error_text(parts.error()));
                    reply.array(parts->size());
                    for (const std::string& part : *parts) reply.bulk(part);
                  });

@@ -11,10 +11,13 @@
 #include "quorate/dispatch/engine/request.h"
 #include "quorate/object/key.h"
 #include "quorate/runtime/async.h"
+#include "quorate/runtime/error.h"
 
 namespace quorate::redis {
 
-inline constexpr const char* kKeysAreMoving = "TRYAGAIN a colocation rule is moving the keys";
+inline std::unexpected<runtime::Error> keys_are_moving() {
+  return runtime::fail(runtime::ErrorCode::try_again, "a colocation rule is moving the keys");
+}
 
 class KeyPlacement {
  public:

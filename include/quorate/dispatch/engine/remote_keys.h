@@ -28,6 +28,7 @@
 #include "quorate/dispatch/engine/request.h"
 #include "quorate/object/codec.h"
 #include "quorate/object/key.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/storage/store/shard_store.h"
 
 namespace quorate::redis {

@@ -50,7 +50,7 @@ class ClusterScan {
   bool skip_slots_of_other_nodes();
   runtime::Status request_page(cluster::PeerCalls::Done done);
   runtime::Result<Next> on_response(cluster::PeerCalls::Response response);
-  runtime::Result<Next> on_refusal(std::string_view why);
+  runtime::Result<Next> on_refusal(const runtime::Error& why);
   Next add_page(const ScanPage& page);
   void write_page(ReplyWriter& reply) const;
   uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }

@@ -58,7 +58,7 @@ class GatheredRequest {
   runtime::Result<std::vector<Part>> assign_slots(bool is_retry);
   void on_response(const Part& part, cluster::PeerCalls::Response response);
   void part_done(std::string_view reply, const Part& part);
-  void refused(const Part& part, std::string_view why);
+  void refused(const Part& part, const runtime::Error& why);
   bool writes() const { return request_.request(0).spec->has(command_flag::kWrite); }
   uint64_t part_timeout_us() const;
   // Leaves time for one node to time out and for another to be tried.
@@ -74,8 +74,8 @@ class GatheredRequest {
   size_t slots_per_part_ = object::kSlots;  // the limit for another node; lowered after -SPLIT
   bool some_done_ = false;
   uint64_t deadline_us_ = 0;
-  uint64_t unsettled_deadline_us_ = 0;  // until then unsettled slots do not use up the timeout
-  std::string refusal_;                 // why some slots must be requested again
+  uint64_t unsettled_deadline_us_ = 0;     // until then unsettled slots do not use up the timeout
+  std::optional<runtime::Error> refusal_;  // why some slots must be requested again
   runtime::Status status_;
 };
 

@@ -33,8 +33,6 @@ namespace quorate::redis {
 class ShardEngine;
 class TurnBatches;
 
-inline constexpr std::string_view kTryAgain = "-TRYAGAIN ";
-
 inline constexpr uint8_t kBatchEndingMask = 0x0f;
 // The batch names another ballot than the coordinator's.
 inline constexpr uint8_t kBatchOfOtherTerm = 0x40;

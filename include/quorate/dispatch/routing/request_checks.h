@@ -6,6 +6,7 @@
 
 #include "quorate/dispatch/engine/client_state.h"
 #include "quorate/dispatch/engine/request.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_writer.h"
 
 namespace quorate::redis {
@@ -38,6 +39,10 @@ runtime::Status load_keys_blocking(ShardEngine& engine, const Request& request);
 // The error for a key that could not be loaded from disk.
 inline std::string load_error_text(const runtime::Error& error) {
   return "ERR the key could not be read from disk: " + error.message;
+}
+// The error for a request that was not admitted. One with an errno comes from reading the disk.
+inline std::string admission_error_text(const runtime::Error& error) {
+  return error.errno_value != 0 ? load_error_text(error) : error_text(error);
 }
 // The error while a script runs for long. `killer` is the command that stops it.
 inline std::string busy_text(std::string_view killer) {

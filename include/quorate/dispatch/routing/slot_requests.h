@@ -25,6 +25,8 @@
 #include "quorate/coordinator/admission.h"
 #include "quorate/dispatch/engine/request.h"
 #include "quorate/object/slot_set.h"
+#include "quorate/protocol/resp/error_reply.h"
+#include "quorate/protocol/resp/reply_reader.h"
 
 namespace quorate::redis {
 
@@ -37,8 +39,11 @@ inline constexpr uint64_t kSlotRetryUs = 20'000;
 // How long a request waits for a coordinator that is still catching up.
 inline constexpr uint64_t kUnsettledTimeoutUs = 30'000'000;
 
-inline bool is_unsettled(std::string_view error_text) {
-  return error_text == coordinator::Admission::kUnsettled;
+// Returns the error with which a coordinator has responded. REQUIRES: is_error(reply).
+inline runtime::Error error_of_part(std::string_view reply) {
+  runtime::Error error = error_in_text(reason_of(reply));
+  if (error.message == coordinator::Admission::kUnsettled) error.code = ErrorCode::unsettled;
+  return error;
 }
 
 // Whether a request to the node is pointless: it is considered dead, or it is not healthy and an

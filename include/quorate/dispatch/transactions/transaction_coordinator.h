@@ -75,7 +75,7 @@ class TransactionCoordinator {
 
   // Makes locking fail as soon as `is_final` returns true for a refusal.
   // REQUIRES: locking has not begun.
-  using IsFinal = std::move_only_function<bool(std::string_view refusal)>;
+  using IsFinal = std::move_only_function<bool(runtime::ErrorCode refusal)>;
   void stop_locking_if(IsFinal is_final) { is_final_ = std::move(is_final); }
   // Locks the keys. On failure nothing is locked, and the error is the text of the client's reply.
   // REQUIRES: the keys and their names stay valid until it ends.

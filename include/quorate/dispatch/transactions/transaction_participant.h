@@ -40,6 +40,7 @@
 #include "quorate/dispatch/transactions/commit_plan.h"
 #include "quorate/dispatch/upgrade/transaction_records.h"
 #include "quorate/object/slot_set.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/loop.h"
 
 namespace quorate::redis {
@@ -65,7 +66,8 @@ class TransactionParticipant {
 
   // The error text of a step that did not get a lock.
   // Nodes of different releases compare this text.
-  static constexpr std::string_view kLockedByOthers = "TRYAGAIN other operations hold the keys";
+  // In a response, only this message tells ErrorCode::locked from other refusals.
+  static constexpr std::string_view kLockedByOthers = "other operations hold the keys";
 
   // ---- the flags of a step
 

@@ -26,6 +26,21 @@
 
 namespace quorate::runtime {
 
+// The part of a coroutine's promise that holds its result.
+template <class T>
+struct AsyncResult {
+  std::optional<T> result;
+
+  void return_value(T value) { result.emplace(std::move(value)); }
+  T take() { return std::move(result).value(); }
+};
+
+template <>
+struct AsyncResult<void> {
+  void return_void() const {}
+  void take() const {}
+};
+
 template <class T>
 class [[nodiscard]] Async {
  public:
@@ -37,15 +52,13 @@ class [[nodiscard]] Async {
       return ended.promise().caller;
     }
   };
-  struct promise_type {  // NOLINT(readability-identifier-naming)
-    std::optional<T> result;
+  struct promise_type : AsyncResult<T> {  // NOLINT(readability-identifier-naming)
     std::coroutine_handle<> caller = std::noop_coroutine();
     bool is_started = false;
 
     Async get_return_object() { return Async(Handle::from_promise(*this)); }
     std::suspend_always initial_suspend() const noexcept { return {}; }
     ResumeCaller final_suspend() const noexcept { return {}; }
-    void return_value(T value) { result.emplace(std::move(value)); }
     void unhandled_exception() const { std::terminate(); }
   };
 
@@ -71,7 +84,7 @@ class [[nodiscard]] Async {
 
     bool await_ready() const { return handle.done(); }
     void await_suspend(std::coroutine_handle<> caller) const { handle.promise().caller = caller; }
-    T await_resume() const { return std::move(handle.promise().result).value(); }
+    T await_resume() const { return handle.promise().take(); }
   };
   Awaiter operator co_await() {
     start();
@@ -219,40 +232,37 @@ class AsyncSet {
   void cancel() { running_.clear(); }
 
  private:
-  using List = std::list<Async<bool>>;
+  using List = std::list<Async<void>>;
 
   template <class Job>
-  static Async<bool> run_job(std::unique_ptr<Job> job) {
+  static Async<void> run_job(std::unique_ptr<Job> job) {
     auto running = job->run();
     co_await running;
-    co_return true;
   }
 
   // This coroutine cannot destroy itself, so the next one that ends does that.
   template <class T>
-  Async<bool> run(Async<T> work, List::iterator at) {
+  Async<void> run(Async<T> work, List::iterator at) {
     co_await work;
     work = {};
     ended_.clear();
     ended_.splice(ended_.end(), running_, at);
-    co_return true;
   }
 
   List running_, ended_;
 };
 
-inline Async<bool> delay(Loop& loop, uint64_t delay_us) {
+inline Async<void> delay(Loop& loop, uint64_t delay_us) {
   Future<bool> is_over(loop);
   is_over.set_after(delay_us, true);
-  co_return co_await is_over;
+  co_await is_over;
 }
 
 // Lets the loop serve its connections before the caller continues.
-inline Async<bool> yield(Loop& loop) {
+inline Async<void> yield(Loop& loop) {
   const Signal is_due;
   loop.post(is_due.sender());
   co_await is_due;
-  co_return true;
 }
 
 // Runs the coroutines concurrently, and returns their results in the same order.

@@ -14,9 +14,9 @@
 namespace quorate::redis {
 namespace {
 
-runtime::Async<bool> change_rules(ShardEngine& engine, RuleChanges::Edit edit, std::string event,
+runtime::Async<void> change_rules(ShardEngine& engine, RuleChanges::Edit edit, std::string event,
                                   Finish finish) {
-  runtime::Async<bool> handler_returns = runtime::yield(engine.loop());
+  runtime::Async<void> handler_returns = runtime::yield(engine.loop());
   co_await handler_returns;
   runtime::Async<runtime::Status> changing = engine.rule_changes().change(std::move(edit));
   const runtime::Status status = co_await changing;
@@ -28,7 +28,6 @@ runtime::Async<bool> change_rules(ShardEngine& engine, RuleChanges::Edit edit, s
     if (!status) return reply.error(error_text(status.error()));
     reply.ok();
   });
-  co_return true;
 }
 
 void dyn_colocate_command(CommandContext& context) {

@@ -57,12 +57,11 @@ void write_prefixes(ReplyWriter& reply, PrefixSample sample) {
   }
 }
 
-runtime::Async<bool> report_prefixes(ShardEngine& engine, PrefixQuery query,
+runtime::Async<void> report_prefixes(ShardEngine& engine, PrefixQuery query,
                                      ShardEngine::Continuation<PrefixSample> done) {
   runtime::Async<PrefixSample> sampling = sample_prefixes(engine, std::move(query));
   PrefixSample sample = co_await sampling;
   done(std::move(sample));
-  co_return true;
 }
 
 void sample_this_node(CommandContext& context) {

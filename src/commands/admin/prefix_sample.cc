@@ -141,7 +141,7 @@ runtime::Async<PrefixSample> PrefixSampler::run() {
     const uint64_t end = fraction >= 1 ? UINT64_MAX : static_cast<uint64_t>(fraction * 0x1p64);
     for (const Place place : places_) {
       for (uint64_t from = begin; budget_ == 0 || !visit(place, from, end);) {
-        runtime::Async<bool> clients = runtime::yield(engine_.loop());
+        runtime::Async<void> clients = runtime::yield(engine_.loop());
         co_await clients;
         budget_ = kKeysPerTurn;
       }

@@ -181,14 +181,13 @@ class KeyMigration {
   std::string refusal_;  // the first one of a key
 };
 
-Async<bool> reply_to_migration(std::unique_ptr<KeyMigration> migration, Finish finish) {
+Async<void> reply_to_migration(std::unique_ptr<KeyMigration> migration, Finish finish) {
   auto running = migration->run();
   const runtime::Result<std::string_view> result = co_await running;
   finish([&](ReplyWriter& reply) {
     if (!result) return reply.error(error_text(result.error()));
     reply.simple(*result);
   });
-  co_return true;
 }
 
 void migrate_command(CommandContext& context) {

@@ -38,9 +38,9 @@ bool lacks_later_winner(const std::vector<Vote>& votes) {
 Async<Attempt> Candidate::stand(uint64_t since_us) {
   // A ballot deposes the coordinator, so none is taken before the election is likely to succeed.
   const uint64_t waited_us = parts_.shard.now_us() - since_us;
-  const uint64_t patience_us = kPatienceUs - std::min(waited_us, kPatienceUs);
+  const uint64_t timeout_us = kAllVotesTimeoutUs - std::min(waited_us, kAllVotesTimeoutUs);
   const Ballot no_ballot;
-  Async<Poll> probing = poll(no_ballot, patience_us);
+  Async<Poll> probing = poll(no_ballot, timeout_us);
   const Poll probe = co_await probing;
   if (probe.is_retired) parts_.shard.groups.retire_later(parts_.id());
   if (probe.granted.size() < parts_.majority()) {
@@ -50,7 +50,7 @@ Async<Attempt> Candidate::stand(uint64_t since_us) {
   }
   awaits_absent_voter_ = false;
   const bool are_all_ready = probe.is_unanimous && !lacks_later_winner(probe.granted);
-  if (probe.granted.empty() || (patience_us != 0 && !are_all_ready)) {
+  if (probe.granted.empty() || (timeout_us != 0 && !are_all_ready)) {
     co_return runtime::fail("a replica is not ready for another coordinator");
   }
   auto plan = plan_election(probe.granted, electorate(probe));
@@ -118,7 +118,7 @@ Electorate Candidate::electorate(const Poll& poll) const {
   return electorate;
 }
 
-Async<Candidate::Poll> Candidate::poll(Ballot ballot, uint64_t patience_us) {
+Async<Candidate::Poll> Candidate::poll(Ballot ballot, uint64_t timeout_us) {
   const NodeId self = parts_.view().self_id();
   const VoteRequest request{ballot, !parts_.is_current};
   Vote own = voter_.vote(self, request);
@@ -146,7 +146,7 @@ Async<Candidate::Poll> Candidate::poll(Ballot ballot, uint64_t patience_us) {
   }
   const bool has_responses = co_await has_majority;
   if (!has_responses) co_return *result;
-  has_all.set_after(std::max(patience_us, kLateVoteUs), false);
+  has_all.set_after(std::max(timeout_us, kLateVoteUs), false);
   co_await has_all;
   co_await is_synced;
   result->is_unanimous = result->granted.size() + result->released.size() == 1 + others.size();

@@ -22,7 +22,7 @@ class Candidate {
  public:
   // For this long a candidate waits for all healthy replicas, so that a coordinator which hands
   // over can finish its writes. After that a majority is enough.
-  static constexpr uint64_t kPatienceUs = 1'000'000;
+  static constexpr uint64_t kAllVotesTimeoutUs = 1'000'000;
 
   // For this long a majority that has lost power waits for the other voters.
   static constexpr uint64_t kRollbackDelayUs = 10'000'000;
@@ -56,7 +56,7 @@ class Candidate {
   // Returns the distinct sets of replicas that the group's slots had before a handover.
   std::set<Nodes> previous_replicas() const;
   Electorate electorate(const Poll& poll) const;
-  runtime::Async<Poll> poll(Ballot ballot, uint64_t patience_us);
+  runtime::Async<Poll> poll(Ballot ballot, uint64_t timeout_us);
   void request_votes(const VoteRequest& request, const std::set<object::NodeId>& nodes,
                      const std::shared_ptr<Poll>& poll, const runtime::Future<bool>& has_majority,
                      const runtime::Future<bool>& has_all);

@@ -82,7 +82,7 @@ struct ReceiptRequest {
 };
 struct ReceiptResponse {
   enum class State : uint8_t {
-    undecided,  // An election or a commit is still open, so the question must be repeated.
+    undecided,  // An election or a commit is still open, so the request must be repeated.
     unknown,    // The receipts do not reach back far enough.
     known,
   };

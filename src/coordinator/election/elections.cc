@@ -354,8 +354,8 @@ void Elections::serve(const NodeId& from, std::string_view body, cluster::PeerCa
   if (auto* const access = std::get_if<ShareRequest>(&request->fields)) {
     return group->share(from, std::move(*access), reply);
   }
-  if (const auto* const question = std::get_if<ReceiptRequest>(&request->fields)) {
-    return group->receipts().serve(from, *question, reply);
+  if (const auto* const for_receipt = std::get_if<ReceiptRequest>(&request->fields)) {
+    return group->receipts().serve(from, *for_receipt, reply);
   }
   if (const auto* const barrier = std::get_if<BarrierRequest>(&request->fields)) {
     return group->commit_barrier(barrier->term, [reply](std::optional<uint64_t> turn) {

@@ -104,7 +104,7 @@ bool Group::may_order_writes() const {
   if (size_t{2} * parts_.view().healthy_replicas(first_slot_) <= parts_.voters().size())
     return true;
   return role_ != Role::follower && role_ != Role::established &&
-         parts_.shard.now_us() > role_since_us_ + 2 * Candidate::kPatienceUs;
+         parts_.shard.now_us() > role_since_us_ + 2 * Candidate::kAllVotesTimeoutUs;
 }
 
 // The barrier is posted, because the present turn may have been sent already.
@@ -184,7 +184,7 @@ Async<Status> Group::campaign() {
   std::vector<NodeId> installers;
   // The journal has been written for this turn, so nothing may be promised before the next one.
   for (uint64_t delay_us = 0;;) {
-    Async<bool> pause = runtime::delay(parts_.loop(), delay_us);
+    Async<void> pause = runtime::delay(parts_.loop(), delay_us);
     co_await pause;
     if (standing().torn) adopted_receipts_.clear();
     auto attempt = candidate_.stand(role_since_us_);
@@ -470,7 +470,7 @@ bool Group::shares_with(const NodeId& node, uint16_t slot) const {
 bool Group::can_replace_tails() {
   const storage::Term& term = standing().installed;
   if (standing().complete == term.ballot || term.base == term.ballot) return true;
-  if (parts_.shard.now_us() > role_since_us_ + Candidate::kPatienceUs) {
+  if (parts_.shard.now_us() > role_since_us_ + Candidate::kAllVotesTimeoutUs) {
     step_down("a voter needs keys that this node has not fetched");
   }
   return false;

@@ -12,7 +12,7 @@ namespace {
 
 constexpr uint64_t kRecoveryTimeoutUs = 5'000'000;
 constexpr uint64_t kReceiptCallUs = 1'000'000;
-// The delay before a question is repeated, while the view still names a failed coordinator.
+// The delay before a request is repeated, while the view still names a failed coordinator.
 constexpr uint64_t kReceiptRetryUs = 20'000;
 // The position advances, and an old one may lie before a gap in the receipts of some voter.
 constexpr uint64_t kTermRefreshUs = 1'000'000;
@@ -125,12 +125,12 @@ void ReceiptClient::recover(const Claim& claim, Recovered done) {
   recoveries_.start(run_recovery(claim, std::move(done)));
 }
 
-runtime::Async<bool> ReceiptClient::run_recovery(Claim claim, Recovered done) {
+runtime::Async<void> ReceiptClient::run_recovery(Claim claim, Recovered done) {
   using State = ReceiptResponse::State;
   const uint64_t deadline_us = parts_.now_us() + kRecoveryTimeoutUs;
   ReceiptResponse response;
   for (uint64_t delay_us = 0; response.state == State::undecided; delay_us = kReceiptRetryUs) {
-    runtime::Async<bool> pause = runtime::delay(parts_.loop(), delay_us);
+    runtime::Async<void> pause = runtime::delay(parts_.loop(), delay_us);
     co_await pause;
     runtime::Future<ReceiptResponse> asking(parts_.loop());
     if (parts_.now_us() > deadline_us || !ask_for_receipt(claim, asking)) break;
@@ -140,7 +140,6 @@ runtime::Async<bool> ReceiptClient::run_recovery(Claim claim, Recovered done) {
   std::optional<RecordedReplies> replies;
   if (response.state == State::known) replies = std::move(response.replies);
   std::exchange(done, nullptr)(std::move(replies));
-  co_return true;
 }
 
 bool ReceiptClient::ask_for_receipt(const Claim& claim,

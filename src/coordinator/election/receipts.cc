@@ -17,12 +17,12 @@ constexpr size_t kDecidedTermsMax = 4;
 constexpr size_t kPrunedBytesMin = size_t{64} << 10;
 // One batch that stays open keeps all later records. Beyond this, the replies of reads are omitted.
 constexpr size_t kUnsentBytesMax = size_t{1} << 20;
-// A question waits this long for an election or a commit, and is then asked again.
-constexpr uint64_t kQuestionWaitUs = 500'000;
+// A request waits this long for an election or a commit, and is then sent again.
+constexpr uint64_t kPendingRequestTimeoutUs = 500'000;
 
 }  // namespace
 
-struct Receipts::Question {
+struct Receipts::PendingRequest {
   object::NodeId from;
   ReceiptRequest request;
   cluster::PeerCalls::Reply reply;
@@ -129,34 +129,35 @@ void Receipts::serve(const object::NodeId& from, const ReceiptRequest& request,
       is_of_term({.round = request.term.round})) {
     sender_of(request.sender, request.term.round).withdrawn.insert(request.number);
   }
-  questions_.push_back(
-      {from, request, reply, parts_.loop().clock().monotonic_us() + kQuestionWaitUs});
+  pending_requests_.push_back(
+      {from, request, reply, parts_.loop().clock().monotonic_us() + kPendingRequestTimeoutUs});
 }
 
 void Receipts::end_turn(const TermLog* served) {
-  if (questions_.empty()) [[likely]]
+  if (pending_requests_.empty()) [[likely]]
     return;
   const uint64_t now_us = parts_.loop().clock().monotonic_us();
   const uint64_t first_pending_turn = parts_.host().first_pending_turn(parts_.slots().first());
-  for (const Question& question : std::exchange(questions_, {})) {
+  for (const PendingRequest& pending : std::exchange(pending_requests_, {})) {
     const auto response =
-        served == nullptr ? std::nullopt : answer(question, *served, first_pending_turn);
-    if (response || now_us >= question.deadline_us) {
-      question.reply(encode_receipt_response(response.value_or(ReceiptResponse())));
+        served == nullptr ? std::nullopt : response_to(pending, *served, first_pending_turn);
+    if (response || now_us >= pending.deadline_us) {
+      pending.reply(encode_receipt_response(response.value_or(ReceiptResponse())));
     } else {
-      questions_.push_back(question);
+      pending_requests_.push_back(pending);
     }
   }
 }
 
 // Returns nothing while the answer depends on a turn that has not committed.
-std::optional<ReceiptResponse> Receipts::answer(const Question& question, const TermLog& served,
-                                                uint64_t first_pending_turn) {
+std::optional<ReceiptResponse> Receipts::response_to(const PendingRequest& pending,
+                                                     const TermLog& served,
+                                                     uint64_t first_pending_turn) {
   using State = ReceiptResponse::State;
-  const ReceiptRequest& request = question.request;
+  const ReceiptRequest& request = pending.request;
   const Ballot& term = served.term().ballot;
   const uint64_t undelivered =
-      parts_.shard.observer->first_undelivered_turn(parts_.id(), question.from);
+      parts_.shard.observer->first_undelivered_turn(parts_.id(), pending.from);
   if (request.term > term || undelivered == 0) return std::nullopt;
   ReceiptResponse response{State::known};
   if (request.term < term) {

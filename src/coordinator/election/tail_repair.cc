@@ -82,7 +82,7 @@ Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
   if (!batch) {
     parts_.tail.tear();
   } else if (!batch->empty()) {
-    Async<bool> applying = apply_staged(std::move(tail), *std::move(batch), tail_version);
+    Async<void> applying = apply_staged(std::move(tail), *std::move(batch), tail_version);
     co_await applying;
   }
   co_return Status();
@@ -90,7 +90,7 @@ Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
 
 // The channel resumes this within the turn of the changes, so a failure tears the tail in their
 // journal batch. The tail has another version if a loose change has reached one of its keys.
-Async<bool> TailRepair::apply_staged(AdoptedTail tail, std::string batch, uint64_t tail_version) {
+Async<void> TailRepair::apply_staged(AdoptedTail tail, std::string batch, uint64_t tail_version) {
   using Applied = repair::ReplicaAccess::Applied;
   const runtime::Channel<Applied> result;
   parts_.host().apply_whole(
@@ -110,8 +110,8 @@ Async<bool> TailRepair::apply_staged(AdoptedTail tail, std::string batch, uint64
       result.sender());
   const Applied applied = co_await result;
   if (applied != Applied::yes) parts_.tail.tear();
-  Async<bool> next_turn = runtime::yield(parts_.loop());
-  co_return co_await next_turn;
+  Async<void> next_turn = runtime::yield(parts_.loop());
+  co_await next_turn;
 }
 
 Async<Status> TailRepair::request_access(NodeId source, ShareRequest request) {

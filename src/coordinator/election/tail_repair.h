@@ -45,7 +45,7 @@ class TailRepair {
  private:
   runtime::Async<runtime::Status> request_access(object::NodeId source, ShareRequest request);
   runtime::Async<runtime::Status> copy(Ballot ballot, AdoptedTail tail);
-  runtime::Async<bool> apply_staged(AdoptedTail tail, std::string batch, uint64_t tail_version);
+  runtime::Async<void> apply_staged(AdoptedTail tail, std::string batch, uint64_t tail_version);
   runtime::Async<runtime::Status> discard(Task task, TailKeys own);
 
   const ElectionParts& parts_;

@@ -98,7 +98,7 @@ bool AutomaticRules::is_small(const std::string& prefix) {
   return static_cast<double>(of_all_nodes) < kQueueMemoryShareMax * static_cast<double>(memory);
 }
 
-runtime::Async<bool> AutomaticRules::add(Rules rules, std::string reason) {
+runtime::Async<void> AutomaticRules::add(Rules rules, std::string reason) {
   next_attempt_us_ = UINT64_MAX;
   auto changing = engine_.rule_changes().change(
       [&](const cluster::ColocationRules& present) { return present.with(rules); });
@@ -113,7 +113,6 @@ runtime::Async<bool> AutomaticRules::add(Rules rules, std::string reason) {
   }
   backoff_us_ = std::clamp(status ? 0 : 2 * backoff_us_, kRuleBackoffUsMin, kRuleBackoffUsMax);
   next_attempt_us_ = engine_.loop().clock().monotonic_us() + backoff_us_;
-  co_return status.has_value();
 }
 
 }  // namespace quorate::redis

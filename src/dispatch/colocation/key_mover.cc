@@ -32,10 +32,10 @@ Async<runtime::Result<uint64_t>> list_unmoved(ShardEngine& engine, uint64_t curs
                        finish_into(reply, request.protocol, replied.sender()));
     co_await replied;
   } else {
-    Async<bool> scanning = engine.runner().run_to_end(request, reply, nullptr);
+    Async<void> scanning = engine.runner().run_to_end(request, reply, nullptr);
     co_await scanning;
   }
-  Async<bool> clients = runtime::yield(engine.loop());
+  Async<void> clients = runtime::yield(engine.loop());
   co_await clients;
   const auto page = ScanPage::parse(reply.view());
   if (!page) co_return runtime::fail(std::string(reason_of(reply.view())));
@@ -123,7 +123,7 @@ Async<Status> KeyMover::prepare_names(Names names, Caller caller) {
     if (version != placement.state().version()) continue;
     if (moved) co_return moved;
     status = std::move(moved);
-    Async<bool> pause = runtime::delay(engine_.loop(), kMoveRetryUs);
+    Async<void> pause = runtime::delay(engine_.loop(), kMoveRetryUs);
     co_await pause;
   }
 }
@@ -143,9 +143,9 @@ Async<Status> KeyMover::move_with_others(Names names) {
   co_return co_await moved;
 }
 
-Async<bool> KeyMover::move_wanted() {
+Async<void> KeyMover::move_wanted() {
   while (!waiters_.empty()) {
-    Async<bool> other_requests = runtime::yield(engine_.loop());
+    Async<void> other_requests = runtime::yield(engine_.loop());
     co_await other_requests;
     const auto waiters = std::exchange(waiters_, {});
     Async<Status> moving = move({wanted_.begin(), wanted_.end()}, Caller::client);
@@ -154,7 +154,6 @@ Async<bool> KeyMover::move_wanted() {
     for (const auto& resume : waiters) resume(status);
   }
   is_moving_wanted_ = false;
-  co_return true;
 }
 
 Async<Status> KeyMover::move(Names names, Caller caller) {

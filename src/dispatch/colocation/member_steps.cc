@@ -19,10 +19,9 @@ using runtime::Async;
 constexpr std::string_view kStepConfirmed = "1";
 constexpr uint64_t kSealTimeoutUs = 500'000, kStepTimeoutUs = 2'000'000;
 
-Async<bool> report_step(Async<bool> step, ShardEngine::Continuation<bool> done) {
+Async<void> report_step(Async<bool> step, ShardEngine::Continuation<bool> done) {
   const bool is_taken = co_await step;
   done(is_taken);
-  co_return is_taken;
 }
 
 }  // namespace

@@ -193,7 +193,7 @@ class MoveTransaction {
     LockedCommands locked(engine_, locks_, nullptr);
     PendingReplies replies(moves.size());
     for (size_t i = 0; i < moves.size(); ++i) locked.add(commands[i], replies.sink(i));
-    Async<bool> running = locked.send_and_receive(replies);
+    Async<void> running = locked.send_and_receive(replies);
     co_await running;
     for (size_t i = 0; i < moves.size(); ++i) {
       const std::string& reply = replies.all()[i];

@@ -46,7 +46,7 @@ Async<bool> RuleChanges::sync_members() {
     Async<bool> syncing = steps_->take_everywhere(MemberStep::sync, {});
     const bool is_synced = co_await syncing;
     if (is_synced || clock.monotonic_us() >= deadline_us) co_return is_synced;
-    Async<bool> pause = runtime::delay(engine_.loop(), kMemberSyncRetryUs);
+    Async<void> pause = runtime::delay(engine_.loop(), kMemberSyncRetryUs);
     co_await pause;
   }
 }
@@ -118,7 +118,7 @@ Async<Status> RuleChanges::change(Edit edit) {
       co_await publishing;
       co_return Status();
     }
-    Async<bool> pause = runtime::delay(engine_.loop(), kChangeRetryUs);
+    Async<void> pause = runtime::delay(engine_.loop(), kChangeRetryUs);
     co_await pause;
   }
   co_return runtime::fail(
@@ -159,7 +159,7 @@ void RuleChanges::check() {
     engine_.coroutines().start(finish_change());
 }
 
-Async<bool> RuleChanges::finish_change() {
+Async<void> RuleChanges::finish_change() {
   std::string logged;
   while (has_work()) {
     const Colocation state = engine_.placement().state();
@@ -188,7 +188,6 @@ Async<bool> RuleChanges::finish_change() {
     co_await pause;
   }
   is_finishing_ = false;
-  co_return true;
 }
 
 }  // namespace quorate::redis

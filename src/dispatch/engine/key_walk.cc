@@ -21,11 +21,10 @@ constexpr size_t kSlotsPerTurn = 4096;
 constexpr size_t kRowsPerRead = 256;
 constexpr size_t kRowBytesPerRead = 256 * 1024;
 
-runtime::Async<bool> walk_and_report(KeyWalk walk, KeyWalk::Done done) {
+runtime::Async<void> walk_and_report(KeyWalk walk, KeyWalk::Done done) {
   runtime::Async<runtime::Result<Position>> walking = walk.run();
   runtime::Result<Position> reached = co_await walking;
   done(std::move(reached));
-  co_return true;
 }
 
 }  // namespace
@@ -45,7 +44,7 @@ KeyWalk::KeyWalk(ShardEngine& engine, Range range, Visit visit)
 runtime::Async<runtime::Result<Position>> KeyWalk::run() {
   for (SliceEnd end = walk_slice(); end != SliceEnd::walk_ended; end = walk_slice()) {
     if (end == SliceEnd::budget_spent) {
-      runtime::Async<bool> others = runtime::yield(engine_.loop());
+      runtime::Async<void> others = runtime::yield(engine_.loop());
       co_await others;
       continue;
     }

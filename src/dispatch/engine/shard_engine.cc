@@ -74,11 +74,10 @@ void ShardEngine::run_after(uint64_t delay_us, runtime::Task task) {
   });
 }
 
-runtime::Async<bool> ShardEngine::await_commit() {
+runtime::Async<void> ShardEngine::await_commit() {
   const runtime::Signal committed;
   coordinator_.after_turn(loop_, committed.sender());
   co_await committed;
-  co_return true;
 }
 
 // The map is moved out first, because the destructor of a task may call run_after().

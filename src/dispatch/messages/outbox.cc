@@ -48,7 +48,7 @@ bool Outbox::receives(const object::SlotSet& slots) const {
 }
 
 // Shard 0 counts the subscription before the release, because the tasks of one sender are ordered.
-runtime::Async<bool> Outbox::request_messages(object::SlotSet slots, runtime::Task subscribe) {
+runtime::Async<void> Outbox::request_messages(object::SlotSet slots, runtime::Task subscribe) {
   const runtime::Signal reserved;
   engine_.engine(0).post(
       [slots, &origin = engine_.loop(), signal = reserved.sender()](ShardEngine& first) {
@@ -57,7 +57,6 @@ runtime::Async<bool> Outbox::request_messages(object::SlotSet slots, runtime::Ta
   co_await reserved;
   subscribe();
   engine_.engine(0).post([](ShardEngine& first) { first.outbox().interest_->release(); });
-  co_return true;
 }
 
 void Outbox::Bundle::seal_messages() {

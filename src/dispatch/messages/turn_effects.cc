@@ -142,12 +142,11 @@ void TurnEffects::when_delivered(runtime::Task done) {
   waiters_.emplace_back(batches, std::move(done));
 }
 
-runtime::Async<bool> TurnEffects::await_delivery() {
-  if (delivered_ == sent_ + queue_.size()) co_return true;
+runtime::Async<void> TurnEffects::await_delivery() {
+  if (delivered_ == sent_ + queue_.size()) co_return;
   const runtime::Signal delivered;
   when_delivered(delivered.sender());
   co_await delivered;
-  co_return true;
 }
 
 uint64_t TurnEffects::first_undelivered_turn(uint64_t group, const object::NodeId& node) const {

@@ -46,7 +46,7 @@ ClusterScan::ClusterScan(ShardEngine& engine, const Request& request, Finish fin
   request_.seal();
 }
 
-runtime::Async<bool> ClusterScan::run() {
+runtime::Async<void> ClusterScan::run() {
   const auto cursor = parse_cursor(request_.request(0).args[kCursorArg]);
   if (!cursor || position_in(*cursor) >= kWalkEnd) {
     // No scan can have returned this cursor. Running SCAN over no slots gives the error, or the
@@ -55,7 +55,7 @@ runtime::Async<bool> ClusterScan::run() {
     run_for_slots(engine_, request_.request(0), {}, ran.sender());
     const std::string_view page = co_await ran;
     finish_([&](ReplyWriter& reply) { reply.raw(page); });
-    co_return false;
+    co_return;
   }
   read_options(*cursor);
   runtime::Async<runtime::Status> scanning = scan();
@@ -64,7 +64,6 @@ runtime::Async<bool> ClusterScan::run() {
     if (status) return write_page(reply);
     reply.error(error_text(status.error()));
   });
-  co_return true;
 }
 
 void ClusterScan::read_options(uint64_t cursor) {
@@ -93,7 +92,7 @@ runtime::Async<runtime::Status> ClusterScan::scan() {
     if (!next) co_return std::unexpected(next.error());
     if (*next == Next::reply) co_return runtime::Status();
     if (*next == Next::pause) {
-      runtime::Async<bool> pause = runtime::delay(engine_.loop(), kSlotRetryUs);
+      runtime::Async<void> pause = runtime::delay(engine_.loop(), kSlotRetryUs);
       co_await pause;
     }
   }

@@ -176,7 +176,7 @@ void CommandRunner::notify_listeners(const Request& request) {
   keys_.clear_notified();
 }
 
-runtime::Async<bool> CommandRunner::run_to_end(const Request& request, OutputBuffer& out,
+runtime::Async<void> CommandRunner::run_to_end(const Request& request, OutputBuffer& out,
                                                ClientState* client) {
   const runtime::Signal replied;
   bool is_deferred = false;
@@ -185,7 +185,6 @@ runtime::Async<bool> CommandRunner::run_to_end(const Request& request, OutputBuf
     return finish_into(out, request.protocol, replied.sender());
   });
   if (is_deferred) co_await replied;
-  co_return true;
 }
 
 Finish finish_into(OutputBuffer& out, int protocol, runtime::Signal::Sender replied) {

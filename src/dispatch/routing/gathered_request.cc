@@ -56,7 +56,7 @@ GatheredRequest::GatheredRequest(ShardEngine& engine, const Request& request, Mi
   unsettled_deadline_us_ = now_us() + kUnsettledTimeoutUs;
 }
 
-runtime::Async<bool> GatheredRequest::run() {
+runtime::Async<void> GatheredRequest::run() {
   if (writes()) ++engine_.flushes_in_flight();
   runtime::Async<runtime::Status> gathering = gather();
   runtime::Status status = co_await gathering;
@@ -68,7 +68,6 @@ runtime::Async<bool> GatheredRequest::run() {
                                                      error_text(status.error()));
   }
   done_(status, reply_);
-  co_return true;
 }
 
 runtime::Async<runtime::Status> GatheredRequest::gather() {
@@ -94,7 +93,7 @@ runtime::Async<runtime::Status> GatheredRequest::gather() {
       co_return std::unexpected(*refusal_);
     }
     refusal_.reset();
-    runtime::Async<bool> pause = runtime::delay(engine_.loop(), kSlotRetryUs);
+    runtime::Async<void> pause = runtime::delay(engine_.loop(), kSlotRetryUs);
     co_await pause;
     if (!engine_.clustered()) {
       co_return runtime::fail(ErrorCode::cluster_down,
@@ -194,7 +193,7 @@ namespace {
 
 // A node drops its search indexes when it gets its part of a flush. So a node that coordinates no
 // slot gets an empty part. If that fails, gossip tells the node later.
-runtime::Async<bool> finish_flush(ShardEngine& engine, std::shared_ptr<RequestCopies> flush,
+runtime::Async<void> finish_flush(ShardEngine& engine, std::shared_ptr<RequestCopies> flush,
                                   Finish finish) {
   constexpr uint64_t kEmptyPartTimeoutUs = 2'000'000;
   const auto view = engine.shard_cluster()->view();
@@ -209,7 +208,6 @@ runtime::Async<bool> finish_flush(ShardEngine& engine, std::shared_ptr<RequestCo
   }
   for (; pending > 0; --pending) (void)co_await responses;
   finish([](ReplyWriter& to) { to.ok(); });
-  co_return true;
 }
 
 }  // namespace

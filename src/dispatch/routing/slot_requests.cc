@@ -68,30 +68,29 @@ Async<bool> confirm_read(ShardEngine& engine, const object::SlotSet& slots, Prom
   co_return std::ranges::find(all, false) == all.end();
 }
 
-Async<bool> run_if_settled(ShardEngine& engine, const Request& request, OutputBuffer& part) {
+Async<void> run_if_settled(ShardEngine& engine, const Request& request, OutputBuffer& part) {
   Async<runtime::Result<Promises>> checking = check_settled(engine, request, *request.slots);
   const runtime::Result<Promises> promises = co_await checking;
   if (!promises) {
     ReplyWriter(part, request.protocol).error(error_text(promises.error()));
-    co_return false;
+    co_return;
   }
   const bool must_confirm = needs_confirmation(engine, request);
-  Async<bool> running = engine.runner().run_to_end(request, part, nullptr);
+  Async<void> running = engine.runner().run_to_end(request, part, nullptr);
   co_await running;
-  if (!must_confirm) co_return true;
+  if (!must_confirm) co_return;
   Async<bool> confirming = confirm_read(engine, *request.slots, *promises);
   const bool is_confirmed = co_await confirming;
   if (!is_confirmed) {
     part.clear();
     part.append(kNotCoordinator);
   }
-  co_return is_confirmed;
 }
 
 enum class Slots : uint8_t { any, settled };
 
 // It copies the request before it waits.
-Async<bool> run_part(ShardEngine& engine, Request request, object::SlotSet slots, Slots required,
+Async<void> run_part(ShardEngine& engine, Request request, object::SlotSet slots, Slots required,
                      PartDone done) {
   RequestCopies copies;
   copies.add(request);
@@ -101,13 +100,12 @@ Async<bool> run_part(ShardEngine& engine, Request request, object::SlotSet slots
   OutputBuffer part;
   // INFO must respond at once, also while the cluster is in trouble.
   const bool checks = required == Slots::settled && request.spec->gather != Gather::sums;
-  Async<bool> running = checks ? run_if_settled(engine, request, part)
+  Async<void> running = checks ? run_if_settled(engine, request, part)
                                : engine.runner().run_to_end(request, part, nullptr);
   co_await running;
-  Async<bool> committing = engine.await_commit();
+  Async<void> committing = engine.await_commit();
   co_await committing;
   done(part.view());
-  co_return true;
 }
 
 void run_for_settled_slots(ShardEngine& engine, const Request& request,

@@ -112,14 +112,13 @@ BlockingPop::~BlockingPop() {
   if (state_ != State::ended) session_.set_blocking_pop(nullptr);  // The shard is shutting down.
 }
 
-runtime::Async<bool> BlockingPop::run() {
+runtime::Async<void> BlockingPop::run() {
   runtime::Async<std::string> popping = pop_or_wait();
   const std::string reply = co_await popping;
-  if (state_ == State::ended) co_return false;
+  if (state_ == State::ended) co_return;
   end_waits();
   finish_([&](ReplyWriter& writer) { writer.raw(reply); });
   engine_.tracking().replied_late(session_.client(), request(), invalidations_before_);
-  co_return true;
 }
 
 // Returns the reply, which is meaningless if the pop was dropped.
@@ -134,7 +133,7 @@ runtime::Async<std::string> BlockingPop::pop_or_wait() {
   }
   while (state_ != State::ended && !reply_) {
     if (is_leaving_keys_) {
-      runtime::Async<bool> following = follow_moving_keys();
+      runtime::Async<void> following = follow_moving_keys();
       co_await following;
       continue;
     }
@@ -161,19 +160,18 @@ runtime::Async<std::string> BlockingPop::pop_or_wait() {
 }
 
 // A wait at another node may end meanwhile, and is then renewed in the old slot.
-runtime::Async<bool> BlockingPop::follow_moving_keys() {
+runtime::Async<void> BlockingPop::follow_moving_keys() {
   state_ = State::trying;
   is_leaving_keys_ = false;
   for (size_t i = 0; i < keys_.size(); ++i) stop_waiting(i);
   auto preparing = engine_.key_mover().prepare(request().keys, KeyMover::Caller::client);
   const runtime::Status status = co_await preparing;
-  if (state_ == State::ended) co_return false;
+  if (state_ == State::ended) co_return;
   if (!status) reply_ = error_reply(status.error());
   for (size_t i = 0; i < keys_.size(); ++i) stop_waiting(i);
   copies_.follow_rules(engine_.placement());
   for (KeyState& each : keys_) each.due = each.woken = true;
   parks_ = may_wait_ && can_park();
-  co_return true;
 }
 
 // XREADGROUP must fail before it delivers the entries of any stream. Reading the consumer's history

@@ -44,7 +44,7 @@ class BlockingPop {
   ~BlockingPop();
   BlockingPop(const BlockingPop&) = delete;
   BlockingPop& operator=(const BlockingPop&) = delete;
-  runtime::Async<bool> run();
+  runtime::Async<void> run();
 
   // Whether all keys were found empty at least once.
   bool has_waited() const { return has_waited_; }
@@ -91,7 +91,7 @@ class BlockingPop {
   bool is_paused() const;
 
   runtime::Async<std::string> pop_or_wait();
-  runtime::Async<bool> follow_moving_keys();
+  runtime::Async<void> follow_moving_keys();
   runtime::Async<std::string> check_groups();
   runtime::Async<std::string> try_due_keys();
   bool can_park() const;

@@ -37,18 +37,17 @@ void DefinitionRefresh::check() {
 }
 
 // The first calls after a pause often fail, because the other nodes have closed their links.
-runtime::Async<bool> DefinitionRefresh::refresh() {
+runtime::Async<void> DefinitionRefresh::refresh() {
   bool has_fetched = false;
   while (is_running() && has_definition_quorum(*engine_.shard_cluster()->view())) {
     runtime::Async<bool> fetching = fetch_definitions(engine_);
     has_fetched = co_await fetching;
     if (has_fetched) break;
-    runtime::Async<bool> pause = runtime::delay(engine_.loop(), kDefinitionRetryUs);
+    runtime::Async<void> pause = runtime::delay(engine_.loop(), kDefinitionRetryUs);
     co_await pause;
   }
   if (!has_fetched) is_due_ = true;
   release_sessions();
-  co_return has_fetched;
 }
 
 void DefinitionRefresh::release_sessions() {

@@ -100,7 +100,7 @@ class LargeRestore {
   runtime::Async<uint64_t> checksum() {
     uint64_t sum = 0;
     for (std::string_view rest = summed_part(payload_); !rest.empty();) {
-      runtime::Async<bool> others = runtime::yield(origin_.loop());
+      runtime::Async<void> others = runtime::yield(origin_.loop());
       co_await others;
       const std::string_view slice = rest.substr(0, kSummedPiecesPerTurn * piece_bytes(origin_));
       sum = crc64(sum, slice);
@@ -123,7 +123,7 @@ class LargeRestore {
   runtime::Async<bool> is_well_formed(OpenPayload opened) {
     begin_reading(opened);
     while (!pieces_.next().last) {
-      runtime::Async<bool> others = runtime::yield(origin_.loop());
+      runtime::Async<void> others = runtime::yield(origin_.loop());
       co_await others;
     }
     co_return !is_malformed_;
@@ -165,11 +165,10 @@ class LargeRestore {
   ValuePieces pieces_;
 };
 
-runtime::Async<bool> reply_to_large_restore(std::unique_ptr<LargeRestore> restore, Finish finish) {
+runtime::Async<void> reply_to_large_restore(std::unique_ptr<LargeRestore> restore, Finish finish) {
   KeyLock::Reply running = restore->run();
   const std::string reply = co_await running;
   finish([&](ReplyWriter& writer) { writer.raw(reply); });
-  co_return true;
 }
 
 }  // namespace

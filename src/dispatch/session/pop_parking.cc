@@ -73,14 +73,14 @@ void PopParking::stop(uint64_t id, PopRequest how) {
   if (at != waits_.end()) at->second.end(how == PopRequest::ran ? PopRequest::collect : how);
 }
 
-runtime::Async<bool> PopParking::run(Command command, Done done) {
+runtime::Async<void> PopParking::run(Command command, Done done) {
   std::optional<Claim> claim;
   const bool writes = command.writes;
   if (writes && command.at.node) {
     claim = receipts().open_lasting(command.at.group, *command.at.node);
     if (!claim) {
       done({PopStatus::waiting});
-      co_return false;
+      co_return;
     }
   }
   runtime::Async<Result> waiting = wait(std::move(command), claim);
@@ -93,7 +93,6 @@ runtime::Async<bool> PopParking::run(Command command, Done done) {
   }
   if (!writes && result.status == PopStatus::unknown) result.status = PopStatus::released;
   done(std::move(result));
-  co_return true;
 }
 
 runtime::Async<PopParking::Result> PopParking::wait(Command command, std::optional<Claim>& claim) {
@@ -111,7 +110,7 @@ runtime::Async<PopParking::Result> PopParking::wait(Command command, std::option
 
   if (ending == PopRequest::released) {
     const uint64_t waited_us = std::min(now_us() - began_us, kParkAgainUs);
-    runtime::Async<bool> pause = runtime::delay(engine_.loop(), kParkAgainUs - waited_us);
+    runtime::Async<void> pause = runtime::delay(engine_.loop(), kParkAgainUs - waited_us);
     co_await pause;
     co_return Result{PopStatus::released};
   }

@@ -59,7 +59,7 @@ class PopParking {
     std::function<void(PopRequest)> end;
   };
 
-  runtime::Async<bool> run(Command command, Done done);
+  runtime::Async<void> run(Command command, Done done);
   runtime::Async<Result> wait(Command command, std::optional<Claim>& claim);
   runtime::Async<Result> recover(Claim claim);
   void renew(uint64_t id, Wait& wait, PopRequest kind, std::string_view fields = {});

@@ -67,7 +67,7 @@ void RestoreRequests::abort() {
   if (open_ != nullptr && open_->next) open_->next->setter()(std::nullopt);
 }
 
-runtime::Async<bool> RestoreRequests::write_pieces(std::shared_ptr<Session> session) {
+runtime::Async<void> RestoreRequests::write_pieces(std::shared_ptr<Session> session) {
   PieceRestore& restore = open_->restore;
   while (!restore.has_ended()) {
     runtime::Async<std::optional<Piece>> waiting = next_piece();
@@ -80,7 +80,6 @@ runtime::Async<bool> RestoreRequests::write_pieces(std::shared_ptr<Session> sess
     if (piece) piece->finish([&](ReplyWriter& writer) { writer.raw(reply); });
   }
   open_ = nullptr;
-  co_return true;
 }
 
 // A client that sends no piece is disconnected, unless its piece waits for a CLIENT PAUSE.

@@ -218,13 +218,12 @@ void ScriptRun::wait(std::unique_ptr<ScriptRun> run, runtime::Executor& receiver
   engine.coroutines().start(send_reply(std::move(run), &receiver, std::move(ended)));
 }
 
-Async<bool> ScriptRun::send_reply(std::unique_ptr<ScriptRun> run, runtime::Executor* receiver,
+Async<void> ScriptRun::send_reply(std::unique_ptr<ScriptRun> run, runtime::Executor* receiver,
                                   Ended ended) {
   Async<std::string> running = run->run_and_commit();
   std::string reply = co_await running;
   run->engine_.coordinator().after_turn(
       *receiver, [ended = std::move(ended), reply = std::move(reply)]() mutable { ended(reply); });
-  co_return true;
 }
 
 // Returns the client's reply. A commit that no node has applied is followed by another run.
@@ -253,9 +252,9 @@ Async<std::string> ScriptRun::run_and_commit() {
       co_return std::string(TransactionCoordinator::reply_after(outcome, reply_.view()));
     }
 
-    Async<bool> pause = runtime::delay(engine_.loop(), kTryAgainUs);
+    Async<void> pause = runtime::delay(engine_.loop(), kTryAgainUs);
     co_await pause;
-    Async<bool> restarting = start_over();
+    Async<void> restarting = start_over();
     co_await restarting;
   }
 }
@@ -272,14 +271,14 @@ Async<runtime::Status> ScriptRun::run_to_end() {
     const bool lacks_script_lock =
         transaction_ != nullptr && !has_script_lock_ && needs_script_lock();
     if (state_ != State::awaits_reply && lacks_script_lock && !is_irrevocable()) {
-      Async<bool> restarting = start_over();
+      Async<void> restarting = start_over();
       co_await restarting;
       continue;
     }
     if (thread_ == nullptr) {
       begin();
     } else if (state_ == State::awaits_slice) {
-      Async<bool> slice = await_slice();
+      Async<void> slice = await_slice();
       co_await slice;
     } else {
       Async<std::string> calling =
@@ -330,14 +329,13 @@ Async<runtime::Status> ScriptRun::lock_all_slots() {
 }
 
 // Aborts the transaction, to take the script lock or because a slot has changed its coordinator.
-Async<bool> ScriptRun::start_over() {
+Async<void> ScriptRun::start_over() {
   drop_thread();
   state_ = State::awaits_keys;
   effects_ = Effects::none;
   const auto transaction = std::exchange(transaction_, nullptr);
   Async<TransactionCoordinator::Outcome> aborting = transaction->abort();
   co_await aborting;
-  co_return true;
 }
 
 Async<std::string> ScriptRun::call_elsewhere() {
@@ -399,12 +397,11 @@ const char* ScriptRun::poll() {
   return killed_;
 }
 
-Async<bool> ScriptRun::await_slice() {
+Async<void> ScriptRun::await_slice() {
   if (!busy_ && engine_.times().now_us() >= began_us_ + busy_after_us()) set_busy(true);
-  Async<bool> others = runtime::yield(engine_.loop());
+  Async<void> others = runtime::yield(engine_.loop());
   co_await others;
   slice_end_us_ = engine_.times().now_us() + kSliceUs;
-  co_return true;
 }
 
 void ScriptRun::set_busy(bool on) {

@@ -48,17 +48,16 @@ WaitRequest::WaitRequest(ShardEngine& engine, ClientState& client, int64_t wante
   ending_.set_after(timeout_us, Ending::with_count);
 }
 
-runtime::Async<bool> WaitRequest::run() {
+runtime::Async<void> WaitRequest::run() {
   runtime::AsyncSet concurrent;
   concurrent.start(serve_client_unblock());
   concurrent.start(count_all());
   const Ending ending = co_await ending_;
-  if (!is_connected()) co_return false;
+  if (!is_connected()) co_return;
   Session& session = *engine_.sessions().find(client_id_);
   session.client().unblock = nullptr;
   if (!are_enough(copies())) session.waited_in_vain();
   ended_(ending == Ending::with_count ? std::optional(copies()) : std::nullopt);
-  co_return true;
 }
 
 // A failed node cannot confirm its loose writes, which matters only until the next write.
@@ -93,7 +92,7 @@ void WaitRequest::add_parts(const Part& whole) {
   }
 }
 
-runtime::Async<bool> WaitRequest::count_all() {
+runtime::Async<void> WaitRequest::count_all() {
   for (;;) {
     parts_.clear();
     if (engine_.clustered()) collect();
@@ -106,7 +105,7 @@ runtime::Async<bool> WaitRequest::count_all() {
 }
 
 // Ends the request, unless this part has enough copies before the others or the view changes.
-runtime::Async<bool> WaitRequest::count_copies(Part& part,
+runtime::Async<void> WaitRequest::count_copies(Part& part,
                                                const runtime::Future<bool>& has_new_view) {
   const Counts counts;
   for (const uint64_t version = engine_.cluster().view().version();;) {
@@ -116,17 +115,16 @@ runtime::Async<bool> WaitRequest::count_copies(Part& part,
     part.responded = true;
     part.copies = std::max(part.copies, count.value_or(0));
     if (!is_connected() || (all_responded() && (are_enough(copies()) || is_unblocked_))) break;
-    if (are_enough(part.copies)) co_return true;
+    if (are_enough(part.copies)) co_return;
     if (has_advanced) continue;
-    runtime::Async<bool> pause = runtime::delay(engine_.loop(), kUnreachableUs);
+    runtime::Async<void> pause = runtime::delay(engine_.loop(), kUnreachableUs);
     co_await pause;
     if (is_unblocked_) break;
     if (version == engine_.cluster().view().version()) continue;
     has_new_view.setter()(true);
-    co_return false;
+    co_return;
   }
   end(Ending::with_count);
-  co_return true;
 }
 
 void WaitRequest::send_request(const Part& part, Counts::Sender respond) {
@@ -153,22 +151,21 @@ void WaitRequest::send_request(const Part& part, Counts::Sender respond) {
 }
 
 // If nothing was written, WAIT waits until enough replicas are healthy.
-runtime::Async<bool> WaitRequest::poll_healthy_replicas() {
+runtime::Async<void> WaitRequest::poll_healthy_replicas() {
   while (is_connected() && !are_enough(copies())) {
-    runtime::Async<bool> pause = runtime::delay(engine_.loop(), CopyWaits::kRequestTimeoutUs / 10);
+    runtime::Async<void> pause = runtime::delay(engine_.loop(), CopyWaits::kRequestTimeoutUs / 10);
     co_await pause;
   }
   end(Ending::with_count);
-  co_return true;
 }
 
-runtime::Async<bool> WaitRequest::serve_client_unblock() {
+runtime::Async<void> WaitRequest::serve_client_unblock() {
   for (;;) {
     const bool as_error = co_await unblocks_;
     is_unblocked_ = true;
     if (!as_error && !all_responded()) continue;
     end(as_error ? Ending::with_error : Ending::with_count);
-    co_return true;
+    co_return;
   }
 }
 

@@ -198,19 +198,19 @@ runtime::Async<SnapshotResponse> ShardSnapshot::next_part() {
     }
     if (is_full || passed_.first == engine_.settings().databases) co_return next_page();
     if (found_.empty() && !postponed_.empty()) {
-      runtime::Async<bool> waiting = capture_postponed();
+      runtime::Async<void> waiting = capture_postponed();
       co_await waiting;
       // An empty page keeps the reader from timing out.
       if (!failure_) co_return SnapshotResponse{Kind::keys, {}, passed_.first};
       break;
     }
-    runtime::Async<bool> advancing = found_.empty() ? scan() : capture_found();
+    runtime::Async<void> advancing = found_.empty() ? scan() : capture_found();
     co_await advancing;
   }
   co_return *failure_;
 }
 
-runtime::Async<bool> ShardSnapshot::scan() {
+runtime::Async<void> ShardSnapshot::scan() {
   QUORATE_ASSERT(found_.empty());
   const unsigned databases = engine_.settings().databases;
   passed_ = scanned_;
@@ -219,7 +219,7 @@ runtime::Async<bool> ShardSnapshot::scan() {
     passed_ = {passed_.first + 1, 0};
   }
   captured_.erase(captured_.begin(), captured_.lower_bound({passed_, {}}));
-  if (passed_.first == databases) co_return false;
+  if (passed_.first == databases) co_return;
   KeyWalk walk(engine_,
                {.db = static_cast<uint16_t>(passed_.first),
                 .from = passed_.second,
@@ -234,12 +234,12 @@ runtime::Async<bool> ShardSnapshot::scan() {
   const runtime::Result<Position> reached = co_await walking;
   if (!reached) fail(Kind::failed, error_text(reached.error()));
   scanned_ = {passed_.first, reached.value_or(0)};
-  runtime::Async<bool> clients = runtime::yield(engine_.loop());
-  co_return co_await clients;
+  runtime::Async<void> clients = runtime::yield(engine_.loop());
+  co_await clients;
 }
 
 // A loaded key may leave memory again after its callback, so it is captured within that call.
-runtime::Async<bool> ShardSnapshot::capture_found() {
+runtime::Async<void> ShardSnapshot::capture_found() {
   using Loaded = std::pair<repair::KeyName, runtime::Status>;
   const runtime::Channel<Loaded> loads;
   size_t loading = 0;
@@ -258,12 +258,11 @@ runtime::Async<bool> ShardSnapshot::capture_found() {
     if (!loaded.second) fail(Kind::failed, error_text(loaded.second.error()));
     if (!failure_) capture_or_postpone(loaded.first);
   }
-  co_return true;
 }
 
 // A set that has left the memory meanwhile would do so again, so it waits no longer.
-runtime::Async<bool> ShardSnapshot::capture_postponed() {
-  runtime::Async<bool> building = runtime::delay(engine_.loop(), kGraphWaitUs);
+runtime::Async<void> ShardSnapshot::capture_postponed() {
+  runtime::Async<void> building = runtime::delay(engine_.loop(), kGraphWaitUs);
   co_await building;
   const std::vector<repair::KeyName> names = std::exchange(postponed_, {});
   for (const repair::KeyName& name : names) {
@@ -278,7 +277,6 @@ runtime::Async<bool> ShardSnapshot::capture_postponed() {
     if (!status) fail(Kind::failed, error_text(status.error()));
     if (!failure_) capture(key);
   }
-  co_return true;
 }
 
 SnapshotResponse ShardSnapshot::next_page() {

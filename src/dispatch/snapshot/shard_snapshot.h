@@ -68,9 +68,9 @@ class ShardSnapshot final : private storage::StoreSubscriber {
   void fail(Kind kind, std::string reason);
 
   runtime::Async<SnapshotResponse> next_part();
-  runtime::Async<bool> scan();
-  runtime::Async<bool> capture_found();
-  runtime::Async<bool> capture_postponed();
+  runtime::Async<void> scan();
+  runtime::Async<void> capture_found();
+  runtime::Async<void> capture_postponed();
   SnapshotResponse next_page();
   runtime::Async<SnapshotResponse> next_piece();
 

@@ -36,7 +36,7 @@ runtime::Async<SnapshotResponse> SnapshotBarrier::pass() {
     if (worst.kind != Kind::changed) co_return worst;
     if (captures < kImmediateCaptures) continue;
     if (clock.monotonic_us() >= pause_end_us) co_return worst;
-    runtime::Async<bool> pause = runtime::delay(engine_.loop(), kCaptureIntervalUs);
+    runtime::Async<void> pause = runtime::delay(engine_.loop(), kCaptureIntervalUs);
     co_await pause;
   }
 }

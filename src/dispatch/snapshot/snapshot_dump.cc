@@ -75,14 +75,13 @@ void SnapshotDump::end_barrier() {
   if (barrier_ != nullptr) std::exchange(barrier_, nullptr)->notify_all(SnapshotRequest::Step::end);
 }
 
-Async<bool> SnapshotDump::run_and_report() {
+Async<void> SnapshotDump::run_and_report() {
   Async<Status> dumping = run();
   const Status status = co_await dumping;
   report_ = engine_.loop().start_timer(0, 0, [this, status] {
     const auto timer = std::move(report_);
     std::exchange(ended_, nullptr)(status);
   });
-  co_return true;
 }
 
 Async<Status> SnapshotDump::run() {
@@ -101,7 +100,7 @@ Async<Status> SnapshotDump::run() {
     }
 
     spdlog::warn("The snapshot starts again, because {}", outcome->bytes);
-    Async<bool> pause = runtime::delay(engine_.loop(), kRefusalDelayUs);
+    Async<void> pause = runtime::delay(engine_.loop(), kRefusalDelayUs);
     co_await pause;
   }
 }
@@ -132,7 +131,7 @@ Async<Status> SnapshotDump::pass_barrier() {
     }
     const bool was_too_short = outcome.kind == Kind::changed;
     if (was_too_short) ++failed_pauses;
-    Async<bool> pause =
+    Async<void> pause =
         runtime::delay(engine_.loop(), was_too_short ? kBarrierAttempts.at(attempt).delay_ms * 1000
                                                      : kRefusalDelayUs);
     co_await pause;

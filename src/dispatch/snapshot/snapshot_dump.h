@@ -42,7 +42,7 @@ class SnapshotDump {
 
   using Write = std::move_only_function<runtime::Status(Output&)>;
 
-  runtime::Async<bool> run_and_report();
+  runtime::Async<void> run_and_report();
   runtime::Async<runtime::Status> run();
   runtime::Async<runtime::Status> pass_barrier();
   // Returns Kind::done, or the refusal of a shard that has lost its snapshot.
@@ -62,7 +62,7 @@ class SnapshotDump {
   Ended ended_;
   std::unique_ptr<SnapshotBarrier> barrier_;  // It is null between attempts.
   std::unique_ptr<runtime::Timer> report_;    // calls ended_, which may cancel running_
-  runtime::Async<bool> running_;
+  runtime::Async<void> running_;
 };
 
 }  // namespace quorate::redis

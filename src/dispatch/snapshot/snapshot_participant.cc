@@ -19,12 +19,11 @@ constexpr uint64_t kSnapshotStepTimeoutUs = 2'000'000;
 constexpr uint64_t kSnapshotReadTimeoutUs = 600'000'000;
 
 // The coroutine shares the snapshot, which may be ended during the read.
-runtime::Async<bool> respond_with_part(std::shared_ptr<ShardSnapshot> snapshot,
+runtime::Async<void> respond_with_part(std::shared_ptr<ShardSnapshot> snapshot,
                                        SnapshotParticipant::Respond respond) {
   runtime::Async<SnapshotResponse> reading = snapshot->read();
   SnapshotResponse response = co_await reading;
   respond(std::move(response));
-  co_return true;
 }
 
 // A node without a quorum may still feed its replicas, but it may lack acknowledged writes.

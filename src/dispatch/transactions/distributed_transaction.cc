@@ -48,7 +48,7 @@ DistributedTransaction::DistributedTransaction(ShardEngine& origin, Request requ
   request_.seal();
 }
 
-Async<bool> DistributedTransaction::run() {
+Async<void> DistributedTransaction::run() {
   Attempt attempt = Attempt::again;
   // Only a two-phase commit can undo the other parts when one lacks its links.
   const bool has_links = follows_links(request());
@@ -67,7 +67,6 @@ Async<bool> DistributedTransaction::run() {
     Async<Attempt> trying = is_in_cluster ? try_in_cluster() : try_on_lone_node();
     attempt = co_await trying;
   }
-  co_return true;
 }
 
 Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_one_step() {
@@ -120,7 +119,7 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_on_lone_node(
   const bool has_changed = locks.slots->end(any_keys_ && spec.code != CommandCode::swapdb);
   if (lacks_links(request(), text) && !std::exchange(any_keys_, true)) co_return Attempt::again;
   if (has_changed) {
-    Async<bool> committing = origin_.await_commit();
+    Async<void> committing = origin_.await_commit();
     co_await committing;
   }
   co_return reply(text);
@@ -160,7 +159,7 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() 
   const uint64_t waited_us = now_us - first_abort_us_;
   // If a node has failed, a script may be the cause, and would crash the next coordinator too.
   if (did_nothing && !has_failed && !commands.has_sent_script() && waited_us < kRepeatTimeoutUs) {
-    Async<bool> pause = runtime::delay(origin_.loop(), std::min(waited_us, kRepeatPauseUsMax));
+    Async<void> pause = runtime::delay(origin_.loop(), std::min(waited_us, kRepeatPauseUsMax));
     co_await pause;
     co_return Attempt::again;
   }

@@ -37,7 +37,7 @@ class DistributedTransaction {
 
   DistributedTransaction(ShardEngine& origin, Request request, std::shared_ptr<ReplySink> sink,
                          bool any_keys, RunPerKey run_per_key);
-  runtime::Async<bool> run();
+  runtime::Async<void> run();
 
  private:
   enum class Attempt : uint8_t { replied, again };

@@ -80,7 +80,7 @@ Async<CommitVerdict> decide(ShardEngine& origin, Destination decider, CommitRequ
   CommitVerdict verdict = verdict_in(response);
   const uint64_t deadline_us = commit_clock_us(origin) + kCommitTimeoutUs;
   while (verdict == CommitVerdict::unknown && commit_clock_us(origin) < deadline_us) {
-    Async<bool> pause = runtime::delay(origin.loop(), kCommitRetryUs);
+    Async<void> pause = runtime::delay(origin.loop(), kCommitRetryUs);
     co_await pause;
     auto inquiry = inquire_outcome(origin, request.commit, request.deciding_slot);
     verdict = co_await inquiry;
@@ -105,7 +105,7 @@ Async<bool> apply_until_timeout(ShardEngine& origin, CommitRequest request) {
     request.slots = co_await applying;
     if (request.slots.empty()) co_return true;
     if (commit_clock_us(origin) > deadline_us) co_return false;
-    Async<bool> pause = runtime::delay(origin.loop(), kCommitRetryUs);
+    Async<void> pause = runtime::delay(origin.loop(), kCommitRetryUs);
     co_await pause;
   }
 }

@@ -35,7 +35,7 @@ bool IntentParticipant::is_valid(const CommitRequest& request) const {
   return request.kind <= CommitRequest::Kind::prepare || is_here(request.deciding_slot);
 }
 
-Async<bool> IntentParticipant::serve(object::NodeId from, CommitRequest request,
+Async<void> IntentParticipant::serve(object::NodeId from, CommitRequest request,
                                      TransactionParticipant::Done done) {
   using Kind = CommitRequest::Kind;
   CommitVerdict verdict = CommitVerdict::unknown;
@@ -55,7 +55,6 @@ Async<bool> IntentParticipant::serve(object::NodeId from, CommitRequest request,
   }
   const std::array<char, 2> response{0, static_cast<char>(verdict)};
   done({response.data(), response.size()});
-  co_return true;
 }
 
 bool IntentParticipant::holds_locks(const BranchRef& branch) const {
@@ -98,7 +97,7 @@ Async<IntentParticipant::Copies> IntentParticipant::commit_turns(std::vector<Ter
     if (!has_committed) co_return Copies::too_few;
   }
   // Another node may send the next events of these keys.
-  Async<bool> delivering = engine_.effects().await_delivery();
+  Async<void> delivering = engine_.effects().await_delivery();
   co_await delivering;
   const cluster::Quorum& quorum = engine_.shard_cluster()->view()->quorum();
   const bool may_lack_copies = quorum.write > quorum.replicas / 2 + 1 &&

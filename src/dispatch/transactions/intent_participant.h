@@ -31,7 +31,7 @@ class IntentParticipant {
   // REQUIRES: the engine has a cluster, and outlives this object.
   explicit IntentParticipant(ShardEngine& engine) : engine_(engine) {}
 
-  runtime::Async<bool> serve(object::NodeId from, CommitRequest request,
+  runtime::Async<void> serve(object::NodeId from, CommitRequest request,
                              TransactionParticipant::Done done);
   // REQUIRES: the transaction has committed, and the request's slots are of this shard.
   runtime::Async<CommitVerdict> apply(CommitRequest request);

@@ -67,7 +67,7 @@ void IntentRecovery::check() {
 
 // An outcome is erased only after all intents were applied. So `aborted` makes a record needless
 // even if the transaction has committed.
-runtime::Async<bool> IntentRecovery::resolve(storage::CommitId commit, uint16_t deciding_slot) {
+runtime::Async<void> IntentRecovery::resolve(storage::CommitId commit, uint16_t deciding_slot) {
   auto inquiry = inquire_outcome(engine_, commit, deciding_slot);
   const CommitVerdict verdict = co_await inquiry;
   if (verdict == CommitVerdict::aborted) {
@@ -75,15 +75,14 @@ runtime::Async<bool> IntentRecovery::resolve(storage::CommitId commit, uint16_t 
       engine_.shard_cluster()->terms().erase({slot, commit});
     }
   } else if (verdict == CommitVerdict::committed) {
-    runtime::Async<bool> completing = complete(commit, deciding_slot);
+    runtime::Async<void> completing = complete(commit, deciding_slot);
     co_await completing;
   }
   if (const auto at = commits_.find(commit); at != commits_.end()) at->second.is_resolving = false;
-  co_return true;
 }
 
 // If elections have been switched off meanwhile, each replica applies its own intents.
-runtime::Async<bool> IntentRecovery::complete(storage::CommitId commit, uint16_t deciding_slot) {
+runtime::Async<void> IntentRecovery::complete(storage::CommitId commit, uint16_t deciding_slot) {
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   CommitRequest request{CommitRequest::Kind::apply, commit, deciding_slot};
   for (const uint16_t slot : slots_of(commit)) {
@@ -100,13 +99,12 @@ runtime::Async<bool> IntentRecovery::complete(storage::CommitId commit, uint16_t
   const auto known = commits_.find(commit);
   if (!outcome || !cluster.view()->self_coordinates(deciding_slot) || known == commits_.end() ||
       engine_.loop().clock().monotonic_us() < known->second.since_us + kOutcomeKeptUs) {
-    co_return false;
+    co_return;
   }
   request.slots = outcome->slots;
   auto applying = apply_intents(engine_, std::move(request));
   const std::vector<uint16_t> failed = co_await applying;
   if (failed.empty()) cluster.terms().erase(id);
-  co_return failed.empty();
 }
 
 }  // namespace quorate::redis

@@ -41,8 +41,8 @@ class IntentRecovery {
   bool has_branch(const storage::CommitId& commit) const;
   // Returns the slots that have a record of the commit.
   std::vector<uint16_t> slots_of(const storage::CommitId& commit) const;
-  runtime::Async<bool> resolve(storage::CommitId commit, uint16_t deciding_slot);
-  runtime::Async<bool> complete(storage::CommitId commit, uint16_t deciding_slot);
+  runtime::Async<void> resolve(storage::CommitId commit, uint16_t deciding_slot);
+  runtime::Async<void> complete(storage::CommitId commit, uint16_t deciding_slot);
 
   ShardEngine& engine_;
   IntentParticipant& participant_;

@@ -77,7 +77,7 @@ KeyLock::Reply KeyLock::run(Args args) {
   const ShardHandle shard = transaction_ != nullptr ? origin_.engine(origin_.shard()) : owner();
   const auto batch = std::make_shared<BatchRun>(shard);
   batch->add(request_of(args));
-  runtime::Async<bool> running =
+  runtime::Async<void> running =
       transaction_ != nullptr
           ? transaction_->run(transaction_->participant_of(key_.slot), batch, nullptr)
           : run_on_lone_node(batch);
@@ -85,7 +85,7 @@ KeyLock::Reply KeyLock::run(Args args) {
   co_return std::string(batch->reply(0));
 }
 
-runtime::Async<bool> KeyLock::run_on_lone_node(std::shared_ptr<BatchRun> batch) {
+runtime::Async<void> KeyLock::run_on_lone_node(std::shared_ptr<BatchRun> batch) {
   const runtime::Signal ran;
   owner().post([batch, &origin = origin_.loop(), notify = ran.sender(),
                 lock = crash_ == Crash::all_or_nothing ? slot_lock_ : nullptr](ShardEngine& there) {
@@ -94,7 +94,6 @@ runtime::Async<bool> KeyLock::run_on_lone_node(std::shared_ptr<BatchRun> batch) 
     lock->work_on(there.coordinator(), start);
   });
   co_await ran;
-  co_return true;
 }
 
 KeyLock::Reply KeyLock::release() {
@@ -102,7 +101,7 @@ KeyLock::Reply KeyLock::release() {
   using Outcome = TransactionCoordinator::Outcome;
   if (transaction_ == nullptr) {
     release_on_lone_node();
-    runtime::Async<bool> committing = origin_.await_commit();
+    runtime::Async<void> committing = origin_.await_commit();
     co_await committing;
     co_return std::string();
   }

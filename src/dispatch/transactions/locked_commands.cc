@@ -108,7 +108,7 @@ Async<std::string> LockedCommands::run(const Request& request) {
     commands_.push_back(request);
   }
   PendingReplies replies(commands_.size());
-  Async<bool> running = run_in_order(replies);
+  Async<void> running = run_in_order(replies);
   co_await running;
   if (!is_exec_) co_return std::move(replies.all()[0]);
   std::string array = "*" + std::to_string(commands_.size()) + "\r\n";
@@ -125,7 +125,7 @@ Async<bool> LockedCommands::are_watched_keys_unchanged(const Request& exec) {
     add(derived_request(origin_, exec, Args(args).first(version.moment ? 3 : 2), {&key, 1}),
         versions.sink(i));
   }
-  Async<bool> receiving = send_and_receive(versions);
+  Async<void> receiving = send_and_receive(versions);
   co_await receiving;
   for (size_t i = 0; i < plan_.watched.size(); ++i) {
     const auto now = WatchVersion::parse(ReplyReader(versions.all()[i]).bulk());
@@ -136,12 +136,12 @@ Async<bool> LockedCommands::are_watched_keys_unchanged(const Request& exec) {
 
 // Each shard runs its batches in the order in which it receives them, so commands are pipelined.
 // Only a command that needs keys of several shards, or runs at the origin, waits for replies.
-Async<bool> LockedCommands::run_in_order(PendingReplies& replies) {
+Async<void> LockedCommands::run_in_order(PendingReplies& replies) {
   for (size_t i = 0; i < commands_.size(); ++i) {
     Request& command = commands_[i];
     const CommandSpec& spec = *command.spec;
     if (is_about_all(spec) || (any_keys_ && runs_script(spec))) {
-      Async<bool> earlier = send_and_receive(replies);
+      Async<void> earlier = send_and_receive(replies);
       co_await earlier;
       Reply running = run_at_origin(command);
       replies.all()[i] = co_await running;
@@ -159,7 +159,7 @@ Async<bool> LockedCommands::run_in_order(PendingReplies& replies) {
     }
     send_batches();
     if (!spec.pops_first) {
-      Async<bool> running = any_keys_ && spec.transfers_value ? transfer_with_links(i, replies)
+      Async<void> running = any_keys_ && spec.transfers_value ? transfer_with_links(i, replies)
                                                               : run_with_remote_keys(i, replies);
       co_await running;
       set_prepares(true);
@@ -171,8 +171,8 @@ Async<bool> LockedCommands::run_in_order(PendingReplies& replies) {
       add(command, replies.sink(i));
     }
   }
-  Async<bool> rest = send_and_receive(replies);
-  co_return co_await rest;
+  Async<void> rest = send_and_receive(replies);
+  co_await rest;
 }
 
 // Runs a command about all keys, or a script, which contacts the other shards and nodes itself.
@@ -198,11 +198,11 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
                        finish_into(reply, command.protocol, replied.sender()));
     co_await replied;
   } else {
-    Async<bool> running = origin_.runner().run_to_end(command, reply, command.client);
+    Async<void> running = origin_.runner().run_to_end(command, reply, command.client);
     co_await running;
   }
   // The next command must not begin within the handler of this one.
-  Async<bool> handler_returns = runtime::yield(origin_.loop());
+  Async<void> handler_returns = runtime::yield(origin_.loop());
   co_await handler_returns;
   if (databases != origin_.databases()) {
     apply_swapdb({databases, origin_.databases(), origin_.placement()});
@@ -240,7 +240,7 @@ LockedCommands::Reply LockedCommands::pop_from_first_key(const Request& command)
   const std::string& reply = popped.all()[0];
   for (size_t key = 0; key < command.keys.size() && !streams.is_complete(); ++key) {
     add(SingleKeyPop(command, key, {}, streams.budget()).request(), popped.sink(0));
-    Async<bool> receiving = send_and_receive(popped);
+    Async<void> receiving = send_and_receive(popped);
     co_await receiving;
     if (SingleKeyPop::reads_streams(*command.spec)) {
       streams.add(reply);
@@ -255,20 +255,20 @@ LockedCommands::Reply LockedCommands::pop_from_first_key(const Request& command)
 // Runs a command on one shard, with copies of the keys that are elsewhere. A large value takes one
 // pass of the loop for each piece. It has no prepare phase and cannot be undone, so the earlier
 // commands commit before it.
-Async<bool> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& replies) {
+Async<void> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& replies) {
   Request command = commands_[index];
   std::string& reply = replies.all()[index];
   for (std::string from;;) {
     RemoteKeys remote_keys(commands_[index], std::bind_front(&LockedCommands::target_of, this),
                            from);
-    Async<bool> fetching = fetch(commands_[index], remote_keys);
+    Async<void> fetching = fetch(commands_[index], remote_keys);
     co_await fetching;
     reply = remote_keys.error_reply();
-    if (!reply.empty()) co_return false;
+    if (!reply.empty()) co_return;
 
     const bool is_whole = !remote_keys.is_continuation() && remote_keys.next_part().empty();
     if (!is_whole && transaction_ != nullptr) {
-      Async<bool> earlier = replies.receive();
+      Async<void> earlier = replies.receive();
       co_await earlier;
     }
     if (!is_whole && transaction_ != nullptr && transaction_->must_commit_first()) {
@@ -276,24 +276,24 @@ Async<bool> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& r
       const bool has_committed = co_await committing;
       if (!has_committed) {
         reply = kNothingDone;
-        co_return false;
+        co_return;
       }
     }
     set_prepares(is_whole);
     if (is_whole && has_one_target(command)) {
       add(commands_[index], replies.sink(index));
-      co_return true;
+      co_return;
     }
 
     PendingReplies ran(1);
     command.remote_keys = &remote_keys;
     add_to(remote_keys.host(), command, ran.sink(0));
-    Async<bool> receiving = send_and_receive(ran);
+    Async<void> receiving = send_and_receive(ran);
     co_await receiving;
     if (!remote_keys.wants_more() || remote_keys.next_part().empty()) {
       Reply following = run_follow_ups(commands_[index], remote_keys, std::move(ran.all()[0]));
       reply = co_await following;
-      co_return true;
+      co_return;
     }
     // Other clients may use the other keys of the slots. An EXEC keeps them for its later commands.
     if (!remote_keys.is_continuation() && !is_exec_ && slot_lock_ != nullptr)
@@ -302,19 +302,19 @@ Async<bool> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& r
   }
 }
 
-Async<bool> LockedCommands::transfer_with_links(size_t index, PendingReplies& replies) {
-  Async<bool> trying = run_with_remote_keys(index, replies);
+Async<void> LockedCommands::transfer_with_links(size_t index, PendingReplies& replies) {
+  Async<void> trying = run_with_remote_keys(index, replies);
   co_await trying;
-  Async<bool> receiving = send_and_receive(replies);
+  Async<void> receiving = send_and_receive(replies);
   co_await receiving;
   std::string& reply = replies.all()[index];
-  if (!lacks_links(commands_[index], reply)) co_return true;
+  if (!lacks_links(commands_[index], reply)) co_return;
   set_prepares(true);
   Reply stepping = run_steps(commands_[index]);
   reply = co_await stepping;
-  if (!reply.empty()) co_return false;
-  Async<bool> repeating = run_with_remote_keys(index, replies);
-  co_return co_await repeating;
+  if (!reply.empty()) co_return;
+  Async<void> repeating = run_with_remote_keys(index, replies);
+  co_await repeating;
 }
 
 // Runs a command that follows links. The steps that one round returns are sent together as the
@@ -339,7 +339,7 @@ LockedCommands::Reply LockedCommands::run_steps(const Request& command) {
       if (!is_first || !command.spec->has(command_flag::kDenyOom)) request.may_exceed_memory = true;
       add_to(target_of(key), request, results.sink(i));
     }
-    Async<bool> receiving = send_and_receive(results);
+    Async<void> receiving = send_and_receive(results);
     co_await receiving;
     for (size_t i = 0; i < sent.size(); ++i) {
       const std::string& result = results.all()[i];
@@ -356,7 +356,7 @@ LockedCommands::Reply LockedCommands::run_steps(const Request& command) {
 
 // Each position of a repeated key gets a copy of its own, so without a limit a short command could
 // multiply a large value.
-Async<bool> LockedCommands::fetch(const Request& command, RemoteKeys& remote_keys) {
+Async<void> LockedCommands::fetch(const Request& command, RemoteKeys& remote_keys) {
   const std::vector<std::vector<size_t>> groups = remote_positions(command, remote_keys);
   PendingReplies copies(groups.size());
   for (size_t i = 0; i < groups.size(); ++i) {
@@ -364,7 +364,7 @@ Async<bool> LockedCommands::fetch(const Request& command, RemoteKeys& remote_key
     const std::vector<std::string_view> args = remote_keys.fetch_args(groups[i][0], key.name);
     add_to(target_of(key), derived_request(origin_, command, args, {&key, 1}), copies.sink(i));
   }
-  Async<bool> receiving = send_and_receive(copies);
+  Async<void> receiving = send_and_receive(copies);
   co_await receiving;
   size_t repeated_bytes = 0;
   for (size_t i = 0; i < groups.size(); ++i) {
@@ -376,7 +376,6 @@ Async<bool> LockedCommands::fetch(const Request& command, RemoteKeys& remote_key
       for (const size_t position : groups[i]) remote_keys.accept(position, copy);
     }
   }
-  co_return true;
 }
 
 // Runs the requests that the command has left for its remote keys. Returns the command's `reply`
@@ -398,7 +397,7 @@ LockedCommands::Reply LockedCommands::run_follow_ups(const Request& command,
     request.may_exceed_memory = true;  // the rest of the command has already run
     add_to(target_of(key), request, done.sink(i));
   }
-  Async<bool> receiving = send_and_receive(done);
+  Async<void> receiving = send_and_receive(done);
   co_await receiving;
   for (const std::string& one : done.all()) {
     if (one.starts_with('-')) co_return std::string(kUncertainTransaction);
@@ -455,7 +454,7 @@ ShardHandle LockedCommands::shard_of_target(size_t target) const {
   return origin_.engine(transaction_ == nullptr ? static_cast<unsigned>(target) : origin_.shard());
 }
 
-Async<bool> LockedCommands::send_and_receive(PendingReplies& replies) {
+Async<void> LockedCommands::send_and_receive(PendingReplies& replies) {
   send_batches();
   return replies.receive();
 }
@@ -497,12 +496,11 @@ void LockedCommands::run_on_shard(ShardHandle shard, Batch batch) {
 }
 
 // The last reply may end the transaction, so this coroutine does not belong to the object.
-Async<bool> LockedCommands::run_at_participant(std::shared_ptr<TransactionCoordinator> transaction,
+Async<void> LockedCommands::run_at_participant(std::shared_ptr<TransactionCoordinator> transaction,
                                                size_t participant, Batch batch) {
-  Async<bool> running = transaction->run(participant, batch.run, batch.remote_keys);
+  Async<void> running = transaction->run(participant, batch.run, batch.remote_keys);
   co_await running;
   for (size_t i = 0; i < batch.sinks.size(); ++i) batch.sinks[i]->replied(batch.run->reply(i));
-  co_return true;
 }
 
 }  // namespace quorate::redis

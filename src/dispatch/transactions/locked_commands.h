@@ -51,7 +51,7 @@ class LockedCommands {
   runtime::Async<std::string> run(const Request& request);
   // Adds the request to the batch of its target, or splits it by key over several batches.
   void add(const Request& request, const std::shared_ptr<ReplySink>& sink);
-  runtime::Async<bool> send_and_receive(PendingReplies& replies);
+  runtime::Async<void> send_and_receive(PendingReplies& replies);
   // Whether a script was sent to a participant.
   bool has_sent_script() const { return has_sent_script_; }
 
@@ -66,15 +66,15 @@ class LockedCommands {
   using Reply = runtime::Async<std::string>;
 
   runtime::Async<bool> are_watched_keys_unchanged(const Request& exec);
-  runtime::Async<bool> run_in_order(PendingReplies& replies);
+  runtime::Async<void> run_in_order(PendingReplies& replies);
   Reply run_at_origin(Request& command);
   void apply_client_options(const Request& command);
   void apply_swapdb(const DatabaseMove& move);
   Reply pop_from_first_key(const Request& command);
-  runtime::Async<bool> run_with_remote_keys(size_t index, PendingReplies& replies);
-  runtime::Async<bool> transfer_with_links(size_t index, PendingReplies& replies);
+  runtime::Async<void> run_with_remote_keys(size_t index, PendingReplies& replies);
+  runtime::Async<void> transfer_with_links(size_t index, PendingReplies& replies);
   Reply run_steps(const Request& command);
-  runtime::Async<bool> fetch(const Request& command, RemoteKeys& remote_keys);
+  runtime::Async<void> fetch(const Request& command, RemoteKeys& remote_keys);
   Reply run_follow_ups(const Request& command, const RemoteKeys& remote_keys, std::string reply);
   void set_prepares(bool on);
 
@@ -86,7 +86,7 @@ class LockedCommands {
   void send_batches();
   ShardHandle shard_of_target(size_t target) const;
   void run_on_shard(ShardHandle shard, Batch batch);
-  static runtime::Async<bool> run_at_participant(
+  static runtime::Async<void> run_at_participant(
       std::shared_ptr<TransactionCoordinator> transaction, size_t participant, Batch batch);
 
   ShardEngine& origin_;

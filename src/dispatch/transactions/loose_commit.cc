@@ -71,11 +71,10 @@ class ChangeDelivery {
   ChangeDelivery(ShardEngine& origin, CommitPlan plan, ChangesApplied applied)
       : origin_(origin), plan_(std::move(plan)), applied_(std::move(applied)) {}
 
-  Async<bool> run() {
+  Async<void> run() {
     Async<runtime::Status> delivering = deliver_all(std::move(plan_.branches));
     co_await delivering;
     report(uncertain_);
-    co_return true;
   }
 
  private:
@@ -101,7 +100,7 @@ class ChangeDelivery {
       if (origin_.loop().clock().monotonic_us() > deadline_us_) report(true);
       const uint64_t pause_us =
           std::min(kDeliveryPauseUs << std::min(retries_++, 6U), kDeliveryPauseMaxUs);
-      Async<bool> pause = runtime::delay(origin_.loop(), pause_us);
+      Async<void> pause = runtime::delay(origin_.loop(), pause_us);
       co_await pause;
       if (response.call_failed && origin_.shard_cluster()->seems_reachable(*parcel.to.node))
         continue;

@@ -23,13 +23,12 @@ constexpr uint64_t kOptimisticTimeoutUs = 5'000'000;
 constexpr uint64_t kOptimisticRetryUs = 20'000;
 
 // Runs on the shard of the keys, and posts the result to the origin.
-runtime::Async<bool> read_for_origin(ShardEngine& shard, VersionedReads reads,
+runtime::Async<void> read_for_origin(ShardEngine& shard, VersionedReads reads,
                                      runtime::Loop& origin,
                                      runtime::Channel<ReadResult>::Sender send) {
   runtime::Async<ReadResult> reading = read_versioned(shard, std::move(reads));
   const ReadResult result = co_await reading;
   origin.post(std::bind_front(std::move(send), result));
-  co_return true;
 }
 
 }  // namespace
@@ -47,7 +46,7 @@ class OptimisticRead {
     for (const object::Key& key : request_.request(0).keys) keys_.push_back({key});
   }
 
-  Async<bool> run() {
+  Async<void> run() {
     const runtime::Clock& clock = origin_.loop().clock();
     const uint64_t deadline_us = clock.monotonic_us() + kOptimisticTimeoutUs;
     for (;;) {
@@ -64,11 +63,11 @@ class OptimisticRead {
                  !SplitRequest::may_retry(origin_, request(), code_in_text(result.error))) {
         sink_->replied("-" + result.error + "\r\n");
       } else {
-        Async<bool> pause = runtime::delay(origin_.loop(), kOptimisticRetryUs);
+        Async<void> pause = runtime::delay(origin_.loop(), kOptimisticRetryUs);
         co_await pause;
         continue;
       }
-      co_return true;
+      co_return;
     }
   }
 

@@ -24,12 +24,11 @@ class PendingReplies {
     return std::make_shared<Sink>(arrivals_.sender(), i);
   }
   // Ends when no reply is pending.
-  runtime::Async<bool> receive() {
+  runtime::Async<void> receive() {
     for (; pending_ > 0; --pending_) {
       Arrival arrival = co_await arrivals_;
       replies_[arrival.index] = std::move(arrival.reply);
     }
-    co_return true;
   }
   std::vector<std::string>& all() { return replies_; }
 

@@ -99,17 +99,16 @@ void SharedTransactions::schedule(uint64_t delay_us) {
   origin_.coroutines().start(start_after(delay_us));
 }
 
-Async<bool> SharedTransactions::start_after(uint64_t delay_us) {
+Async<void> SharedTransactions::start_after(uint64_t delay_us) {
   const uint64_t starts = starts_;
-  Async<bool> pause =
+  Async<void> pause =
       delay_us == 0 ? runtime::yield(origin_.loop()) : runtime::delay(origin_.loop(), delay_us);
   co_await pause;
-  if (starts != starts_) co_return false;
+  if (starts != starts_) co_return;
   ++starts_;
   scheduled_delay_us_ = UINT64_MAX;
   expected_parts_ = 0;
   start_waiting_parts();
-  co_return true;
 }
 
 // No part overtakes an earlier one with the same key, so none starves.
@@ -156,18 +155,17 @@ SharedTransactions::Shared* SharedTransactions::place_for(const Part& part, Shar
 
 // ---- running them
 
-Async<bool> SharedTransactions::run_shared(std::unique_ptr<Shared> shared) {
+Async<void> SharedTransactions::run_shared(std::unique_ptr<Shared> shared) {
   running_parts_ += shared->parts.size();
   shared->transaction = std::make_shared<TransactionCoordinator>(origin_, shared->keys, false);
   Async<bool> locking = lock(*shared);
   const bool has_locks = co_await locking;
   if (has_locks) {
-    Async<bool> committing = run_and_commit(*shared);
+    Async<void> committing = run_and_commit(*shared);
     co_await committing;
   }
   running_parts_ -= shared->parts.size();
   end(*shared);
-  co_return true;
 }
 
 // A blocked client must be served between two parts that use its key, so only the first one runs.
@@ -207,7 +205,7 @@ Async<bool> SharedTransactions::lock(Shared& shared) {
 
 // An MSET that fails for one key must change none, and the limit on replies applies to each part.
 // In both cases the parts run again alone.
-Async<bool> SharedTransactions::run_and_commit(Shared& shared) {
+Async<void> SharedTransactions::run_and_commit(Shared& shared) {
   using Outcome = TransactionCoordinator::Outcome;
   size_t count = 0;
   for (const Part* const part : shared.running) count += part->commands().size();
@@ -217,7 +215,7 @@ Async<bool> SharedTransactions::run_and_commit(Shared& shared) {
   for (const Part* const part : shared.running) {
     for (const Request& command : part->commands()) commands.add(command, replies.sink(next++));
   }
-  Async<bool> receiving = commands.send_and_receive(replies);
+  Async<void> receiving = commands.send_and_receive(replies);
   co_await receiving;
 
   bool must_abort = shared.running.empty();
@@ -236,7 +234,6 @@ Async<bool> SharedTransactions::run_and_commit(Shared& shared) {
     if (outcome == Outcome::refused) part->reply.reset();
     if (outcome == Outcome::uncertain) part->reply = kUncertainTransaction;
   }
-  co_return true;
 }
 
 // A part is destroyed when its coroutine resumes.

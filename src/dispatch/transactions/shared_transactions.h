@@ -38,12 +38,12 @@ class SharedTransactions {
   bool may_share(const Request& request) const;
   uint64_t gathering_us() const;
   void schedule(uint64_t delay_us);
-  runtime::Async<bool> start_after(uint64_t delay_us);
+  runtime::Async<void> start_after(uint64_t delay_us);
   void start_waiting_parts();
   Shared* place_for(const Part& part, Shared& optimistic, Shared& contended) const;
-  runtime::Async<bool> run_shared(std::unique_ptr<Shared> shared);
+  runtime::Async<void> run_shared(std::unique_ptr<Shared> shared);
   runtime::Async<bool> lock(Shared& shared);
-  runtime::Async<bool> run_and_commit(Shared& shared);
+  runtime::Async<void> run_and_commit(Shared& shared);
   void end(const Shared& shared);
 
   ShardEngine& origin_;

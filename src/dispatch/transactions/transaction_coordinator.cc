@@ -175,7 +175,7 @@ Async<runtime::Status> TransactionCoordinator::lock_all() {
     if (clock.monotonic_us() + pause_us > deadline_us || (is_final_ && is_final_(why))) {
       co_return status;
     }
-    Async<bool> pause = runtime::delay(origin_.loop(), pause_us);
+    Async<void> pause = runtime::delay(origin_.loop(), pause_us);
     co_await pause;
   }
 }
@@ -268,7 +268,7 @@ void TransactionCoordinator::release_branches() {
 
 // ---- running commands
 
-Async<bool> TransactionCoordinator::run(size_t participant, std::shared_ptr<BatchRun> run,
+Async<void> TransactionCoordinator::run(size_t participant, std::shared_ptr<BatchRun> run,
                                         RemoteKeys* remote_keys) {
   QUORATE_ASSERT(state_ == State::running);
   run->seal();
@@ -289,7 +289,7 @@ Async<bool> TransactionCoordinator::run(size_t participant, std::shared_ptr<Batc
     refused_ = true;
     run->fail_all(response.body);
     if (response.lost && writes && !prepares) note(Effects::unknown);
-    co_return false;
+    co_return;
   }
   object::ByteReader in(response.body);
   if (response.has_messages) decision_.messages += in.sized();
@@ -301,7 +301,6 @@ Async<bool> TransactionCoordinator::run(size_t participant, std::shared_ptr<Batc
     note(Effects::irrevocable);
   }
   if (remote_keys != nullptr) remote_keys->decode_requests(in);
-  co_return true;
 }
 
 void TransactionCoordinator::begin_prepare(uint64_t request_origin) {
@@ -377,7 +376,7 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(L
   refused_ = refused_ || is_over;
   if (outcome == Outcome::refused || effects.messages.empty()) co_return outcome;
   origin_.effects().publish_captured(std::move(effects.messages));  // No turn has decided them.
-  Async<bool> delivering = origin_.effects().await_delivery();
+  Async<void> delivering = origin_.effects().await_delivery();
   co_await delivering;
   co_return outcome;
 }

@@ -101,11 +101,10 @@ class TransactionStep {
            std::ranges::all_of(keys_, [&](const auto& key) { return is_here(key); });
   }
 
-  Async<bool> run() {
+  Async<void> run() {
     Async<runtime::Status> running = choose_handler();
     const runtime::Status status = co_await running;
     if (!status) refuse(error_text(status.error()));
-    co_return true;
   }
 
   void refuse(std::string_view text) {
@@ -160,7 +159,7 @@ class TransactionStep {
       }
       Async<bool> locking = lock_and_load();
       locking.start();
-      Async<bool> timeout;
+      Async<void> timeout;
       if (waiting_ != Waiting::no) {
         if (is_no_wait()) register_keys();
         timeout = refuse_at_timeout();
@@ -176,7 +175,7 @@ class TransactionStep {
       Async<runtime::Status> responding = respond_when_replicated(branch_->begin);
       co_return co_await responding;
     }
-    Async<bool> writing = await_journal_or_replicas();
+    Async<void> writing = await_journal_or_replicas();
     co_await writing;
     respond(Outcome::done);
     co_return runtime::Status();
@@ -274,7 +273,7 @@ class TransactionStep {
   }
 
   // The timeout ends deadlocks. It is extended for a step that makes progress loading cold keys.
-  Async<bool> refuse_at_timeout() {
+  Async<void> refuse_at_timeout() {
     uint64_t timeout_us = has(Participant::kTakeScriptLock) || has(Participant::kLongWait)
                               ? kLongLockWaitUs
                               : Participant::kLockWaitUs;
@@ -282,12 +281,11 @@ class TransactionStep {
       timeout_us /= 2;
     for (bool advances = true; advances;) {
       const size_t before = unadmitted_;
-      Async<bool> pause = runtime::delay(engine_.loop(), timeout_us);
+      Async<void> pause = runtime::delay(engine_.loop(), timeout_us);
       co_await pause;
       advances = unadmitted_ != 0 && unadmitted_ < before;
     }
     if (waiting_ != Waiting::no) refuse(error_text(locked_by_others().error()));
-    co_return true;
   }
   void register_keys() {
     waiting_ = Waiting::registered;
@@ -403,7 +401,7 @@ class TransactionStep {
 
   // Only one piece of a large value is in flight to the replicas at a time, because the writes of
   // other clients queue behind it.
-  Async<bool> await_journal_or_replicas() {
+  Async<void> await_journal_or_replicas() {
     const runtime::Signal done;
     if (restores_piece() || (remote_keys_ != nullptr && remote_keys_->wants_more())) {
       engine_.coordinator().after_turn(engine_.loop(), done.sender());
@@ -417,7 +415,6 @@ class TransactionStep {
                                           done.sender());
       co_await done;
     }
-    co_return true;
   }
 
   // ---- committing a loose transaction
@@ -462,7 +459,7 @@ class TransactionStep {
 
   Async<runtime::Status> respond_when_replicated(uint64_t begin) {
     const uint64_t end = engine_.store().journal().end_position();
-    Async<bool> committing = engine_.await_commit();
+    Async<void> committing = engine_.await_commit();
     co_await committing;
     const auto& write_quorum = engine_.shard_cluster()->replicator().write_quorum();
     respond(write_quorum.timed_out(begin, end) ? Outcome::uncertain : Outcome::done);

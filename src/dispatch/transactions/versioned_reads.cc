@@ -72,7 +72,7 @@ class LocalReads {
   Async<ReadResult> run() {
     const uint64_t committed = std::min(engine_.store().journal().written_position(),
                                         cluster_.replicator().pending_from());
-    std::vector<Async<bool>> admissions;
+    std::vector<Async<void>> admissions;
     for (KeyRead* const key : reads_.keys) {
       if (is_readable_now(engine_, key->key)) {
         read(*key);
@@ -80,15 +80,15 @@ class LocalReads {
         admissions.emplace_back(admit_and_read(*key)).start();
       }
     }
-    const bool is_snapshot = std::ranges::none_of(admissions, &Async<bool>::is_running);
+    const bool is_snapshot = std::ranges::none_of(admissions, &Async<void>::is_running);
     if (!is_snapshot) result_.add({ReadOutcome::read});
-    for (Async<bool>& admission : admissions) co_await admission;
+    for (Async<void>& admission : admissions) co_await admission;
 
     // A key that had to be admitted may have writes that have not committed.
     const bool awaits_commit = !admissions.empty();
     if (result_.has_replies() && (awaits_commit || engine_.coordinator().syncs_always())) {
       const uint64_t end = engine_.store().journal().end_position();
-      Async<bool> committing = engine_.await_commit();
+      Async<void> committing = engine_.await_commit();
       co_await committing;
       if (awaits_commit && cluster_.replicator().write_quorum().timed_out(committed, end)) {
         fail(kReadUncommitted);
@@ -103,7 +103,7 @@ class LocalReads {
   // A new coordinator finds the intents of committed transactions only through its
   // election, so a slot that is not settled is admitted as for a write. That is not
   // needed without a write quorum, because then no transaction can commit either.
-  Async<bool> admit_and_read(KeyRead& key) {
+  Async<void> admit_and_read(KeyRead& key) {
     const cluster::ClusterView& view = *cluster_.view();
     const uint16_t slot = key.key.slot;
     if (!view.self_coordinates(slot)) co_return fail(kReadMoved);
@@ -125,13 +125,9 @@ class LocalReads {
     if (!status) co_return fail(admission_error_text(status.error()));
     if (settled && !is_settled(key.key)) co_return fail(kReadMoved);
     read(key);
-    co_return true;
   }
 
-  bool fail(std::string error) {
-    result_.add(read_failure(std::move(error)));
-    return false;
-  }
+  void fail(std::string error) { result_.add(read_failure(std::move(error))); }
 
   bool is_settled(const object::Key& key) const {
     return cluster_.admission().is_current(key, ReadCertainty::to_change);
@@ -274,7 +270,7 @@ std::vector<Async<ReadResult>> reads_by_node(ShardEngine& engine, const Versione
   return all;
 }
 
-Async<bool> serve_reads(ShardEngine& engine, object::NodeId from, std::string request,
+Async<void> serve_reads(ShardEngine& engine, object::NodeId from, std::string request,
                         cluster::PeerCalls::Reply reply) {
   PeerReads peer;
   peer.request = std::move(request);
@@ -293,7 +289,6 @@ Async<bool> serve_reads(ShardEngine& engine, object::NodeId from, std::string re
     result = co_await reading;
   }
   reply(peer.response(result));
-  co_return true;
 }
 
 }  // namespace

@@ -23,7 +23,7 @@ constexpr uint64_t kRecordTimeoutUs = 1'000'000;
 constexpr std::string_view kHasRecordResponse = "\1";
 
 // Sends the record to as many nodes as are needed, and to a further node for each one that fails.
-runtime::Async<bool> replicate_record(ShardEngine& origin, std::string request,
+runtime::Async<void> replicate_record(ShardEngine& origin, std::string request,
                                       std::vector<object::NodeId> nodes, size_t needed,
                                       TransactionRecords::Recorded recorded) {
   const runtime::Channel<std::pair<object::NodeId, bool>> responses;
@@ -44,7 +44,6 @@ runtime::Async<bool> replicate_record(ShardEngine& origin, std::string request,
     if (response.second) acknowledged.push_back(response.first);
   }
   recorded(std::move(acknowledged));
-  co_return true;
 }
 
 std::string record_request(uint8_t kind, uint64_t transaction_id) {

@@ -123,7 +123,7 @@ void RestorePoints::start_attempts() {
   attempts_.start();
 }
 
-runtime::Async<bool> RestorePoints::attempt_while_wanted() {
+runtime::Async<void> RestorePoints::attempt_while_wanted() {
   while (is_wanted()) {
     uint64_t delay_ms = 1000 - now_ms() % 1000;
     if (now_ms() / 1000 != last_point_s_) {
@@ -138,10 +138,9 @@ runtime::Async<bool> RestorePoints::attempt_while_wanted() {
       const SnapshotResponse outcome = co_await passing;
       delay_ms = end_attempt(outcome);
     }
-    runtime::Async<bool> pause = runtime::delay(engine_.loop(), delay_ms * 1000);
+    runtime::Async<void> pause = runtime::delay(engine_.loop(), delay_ms * 1000);
     co_await pause;
   }
-  co_return true;
 }
 
 // The shards confirm that the stream has all their changes, but one whose pause has timed out may

@@ -16,7 +16,7 @@ void StreamFlush::start(Done done) {
   running_.start();
 }
 
-runtime::Async<bool> StreamFlush::run() {
+runtime::Async<void> StreamFlush::run() {
   const runtime::Clock& clock = engine_.loop().clock();
   const uint64_t deadline_us = clock.monotonic_us() + kTimeoutUs;
   const SnapshotRequest prepare{.step = SnapshotRequest::Step::prepare_restore_point,
@@ -34,14 +34,13 @@ runtime::Async<bool> StreamFlush::run() {
       status = runtime::fail(outcome.bytes);
       break;
     }
-    runtime::Async<bool> pause = runtime::delay(engine_.loop(), kStreamFlushPauseUs);
+    runtime::Async<void> pause = runtime::delay(engine_.loop(), kStreamFlushPauseUs);
     co_await pause;
   }
   // A waiter may start the next flush, which destroys this coroutine.
   engine_.loop().post([waiters = std::exchange(waiters_, {}), status]() mutable {
     for (Done& done : waiters) done(status);
   });
-  co_return true;
 }
 
 void StreamFlush::end_barrier() {

@@ -24,7 +24,7 @@ constexpr uint64_t kSampleRoundTripUsMax = 2'000'000;
 // The sample of a member that is down still counts, until the clocks may have drifted apart.
 constexpr uint64_t kSampleLifeUs = 3'600'000'000;
 // Without a majority that agrees, the missing samples are awaited for this long.
-constexpr uint64_t kSamplePatienceUs = 1'000'000;
+constexpr uint64_t kSampleTimeoutUs = 1'000'000;
 // Smaller changes of the clock or of its offset are not published.
 constexpr int64_t kPublishedChangeMsMin = 500;
 // A lag is published in multiples of this. The margin of read leases covers a smaller one.
@@ -146,8 +146,8 @@ ClockCheck ClockWatch::judge() {
   const bool has_majority = 2 * agreeing > peers_.size() + 1;
   if (lacks_sample && !has_majority) {
     undecided_since_us_ = undecided_since_us_.value_or(now_us());
-    const bool is_patient = now_us() < *undecided_since_us_ + kSamplePatienceUs;
-    if (is_patient || epochs_ms.size() == 1) return {ClockStatus::unchecked, 0, own_ms};
+    const bool awaits_samples = now_us() < *undecided_since_us_ + kSampleTimeoutUs;
+    if (awaits_samples || epochs_ms.size() == 1) return {ClockStatus::unchecked, 0, own_ms};
   } else {
     undecided_since_us_.reset();
   }

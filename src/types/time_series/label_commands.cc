@@ -110,12 +110,11 @@ runtime::Async<Parts> examine_shard(ShardEngine& engine, std::shared_ptr<const S
   co_return parts;
 }
 
-runtime::Async<bool> report_shard(ShardEngine& engine, std::shared_ptr<const ShardTask> task,
+runtime::Async<void> report_shard(ShardEngine& engine, std::shared_ptr<const ShardTask> task,
                                   ShardEngine::Continuation<Parts> done) {
   runtime::Async<Parts> examining = examine_shard(engine, std::move(task));
   Parts parts = co_await examining;
   done(std::move(parts));
-  co_return true;
 }
 
 void examine_node(ShardEngine& engine, ShardTask task, std::string_view encoded_task,

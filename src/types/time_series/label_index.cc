@@ -80,7 +80,7 @@ std::optional<series::SeriesRef> LabelIndex::open(uint16_t db, const Id& id) {
 runtime::Async<runtime::Status> LabelIndex::load(uint16_t db, Id id) {
   constexpr uint64_t kLongTurnUs = 2000;
   if (engine_.loop().turn_us() > kLongTurnUs) {
-    runtime::Async<bool> others = runtime::yield(engine_.loop());
+    runtime::Async<void> others = runtime::yield(engine_.loop());
     co_await others;
   }
   const object::Key key = key_of(db, id);

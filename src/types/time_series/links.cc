@@ -54,9 +54,9 @@ bool Links::require(std::span<const std::string> names) {
   return !has_given_up_;
 }
 
-void Links::ask(Words question, const CommandContext& context) {
-  question.insert(question.end(), context.args.begin(), context.args.end());
-  then(std::move(question));
+void Links::ask(Words request, const CommandContext& context) {
+  request.insert(request.end(), context.args.begin(), context.args.end());
+  then(std::move(request));
 }
 
 void Links::answer(Args asker, std::string text) {

@@ -45,7 +45,7 @@ class Links {
   // Adds a step, whose words begin with its verb and its key.
   void then(Words step) { steps_.push_back(std::move(step)); }
   // Adds a step that ends by answering the running one, which then runs again.
-  void ask(Words question, const CommandContext& context);
+  void ask(Words request, const CommandContext& context);
   // `asker` has the words of the step that has asked.
   void answer(Args asker, std::string text);
   // The answer with which the step runs again. It is empty in the first run.

@@ -76,7 +76,7 @@ class ReceiptClient {
   // Returns whether the sender has a term of the coordinator.
   bool update_term(uint64_t group, const object::NodeId& coordinator, Sender& sender);
   bool has_majority(uint64_t group) const;
-  runtime::Async<bool> run_recovery(Claim claim, Recovered done);
+  runtime::Async<void> run_recovery(Claim claim, Recovered done);
   // Returns false if the group has no coordinator that could respond.
   bool ask_for_receipt(const Claim& claim, const runtime::Future<ReceiptResponse>& response);
 

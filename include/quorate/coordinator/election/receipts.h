@@ -6,7 +6,7 @@
 // last turn that it adopts.
 //
 // Invariant: a batch runs only in the term that its ReceiptId names, and not after its sender has
-// asked for its receipt. So the response to that question is final. Thread: the shard's.
+// asked for its receipt. So the response to that request is final. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -91,12 +91,12 @@ class Receipts {
     ReceiptLog log;
     storage::Ballot next;
   };
-  struct Question;
+  struct PendingRequest;
 
   Sender& sender_of(uint64_t id, uint64_t round);
   static void prune(Sender& sender);
-  std::optional<ReceiptResponse> answer(const Question& question, const TermLog& served,
-                                        uint64_t first_pending_turn);
+  std::optional<ReceiptResponse> response_to(const PendingRequest& pending, const TermLog& served,
+                                             uint64_t first_pending_turn);
 
   const ElectionParts& parts_;
   ReceiptLog log_;  // It covers the last term in which this replica has accepted turns.
@@ -106,7 +106,7 @@ class Receipts {
   boost::unordered_flat_map<uint64_t, Sender> senders_;
   std::vector<uint64_t> unsent_;  // the senders that have had records since the last turn
   std::string sections_;          // The header of the last turn points into this buffer.
-  std::vector<Question> questions_;
+  std::vector<PendingRequest> pending_requests_;
 };
 
 }  // namespace quorate::coordinator

@@ -25,7 +25,7 @@ class AutomaticRules {
   Rules missing_configured_rules();
   Rules rules_for_queues();
   bool is_small(const std::string& prefix);
-  runtime::Async<bool> add(Rules rules, std::string reason);
+  runtime::Async<void> add(Rules rules, std::string reason);
 
   ShardEngine& engine_;
   bool has_configured_rules_ = false, has_outgrown_replicas_ = false;

@@ -47,7 +47,7 @@ class KeyMover {
   runtime::Async<runtime::Status> prepare_names(Names names, Caller caller);
   runtime::Async<runtime::Status> move(Names names, Caller caller);
   runtime::Async<runtime::Status> move_with_others(Names names);
-  runtime::Async<bool> move_wanted();
+  runtime::Async<void> move_wanted();
 
   ShardEngine& engine_;
   uint64_t change_ = 0;  // `moved_` belongs to this change of the rules.

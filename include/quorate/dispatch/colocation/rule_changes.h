@@ -50,7 +50,7 @@ class RuleChanges {
   runtime::Async<Decision> decide_and_publish(cluster::Colocation from, cluster::Colocation to);
   runtime::Async<bool> await_later_than(uint64_t version, uint64_t timeout_us);
   bool has_work() const;
-  runtime::Async<bool> finish_change();
+  runtime::Async<void> finish_change();
 
   ShardEngine& engine_;
   const std::unique_ptr<MemberSteps> steps_;

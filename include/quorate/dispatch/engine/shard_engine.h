@@ -184,7 +184,7 @@ class ShardEngine {
   runtime::AsyncSet& coroutines() { return coroutines_; }
   TurnConditions& conditions() { return conditions_; }
   // Ends when replies may show all changes that this shard has made so far.
-  runtime::Async<bool> await_commit();
+  runtime::Async<void> await_commit();
   // Calls `task` once after the delay, unless the engine is destroyed first.
   void run_after(uint64_t delay_us, runtime::Task task);
   // Calls `work` on every shard's thread, and then `done` on this one with the results in the order

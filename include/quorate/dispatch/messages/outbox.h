@@ -58,7 +58,7 @@ class Outbox {
   // Whether a client can subscribe to channels of these slots at once, and miss no later message.
   bool receives(const object::SlotSet& slots) const;
   // Otherwise this calls `subscribe` in a later task, when it can.
-  runtime::Async<bool> request_messages(object::SlotSet slots, runtime::Task subscribe);
+  runtime::Async<void> request_messages(object::SlotSet slots, runtime::Task subscribe);
 
   // Whether the node lacks a message whose sender has its reply. That client's next message must
   // not start there, or it would overtake this one.

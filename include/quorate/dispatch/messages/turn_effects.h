@@ -54,7 +54,7 @@ class TurnEffects final : public coordinator::TermObserver {
 
   // Calls `done` in a later task, when the messages of earlier turns are delivered or have failed.
   void when_delivered(runtime::Task done);
-  runtime::Async<bool> await_delivery();
+  runtime::Async<void> await_delivery();
   // The number of turns with messages that have not committed in time.
   uint64_t failures() const { return failures_; }
 

@@ -39,7 +39,7 @@ class ClusterScan {
   static void start(ShardEngine& engine, const Request& request, Finish finish);
 
   ClusterScan(ShardEngine& engine, const Request& request, Finish finish);
-  runtime::Async<bool> run();
+  runtime::Async<void> run();
 
  private:
   // What follows a response.

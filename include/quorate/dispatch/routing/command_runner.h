@@ -49,7 +49,7 @@ class CommandRunner {
   void run(const Request& request, OutputBuffer& out, ClientState* client,
            std::function<Finish()> make_deferred);
   // Like run(), but also awaits a deferred reply. The arguments must stay valid until then.
-  runtime::Async<bool> run_to_end(const Request& request, OutputBuffer& out, ClientState* client);
+  runtime::Async<void> run_to_end(const Request& request, OutputBuffer& out, ClientState* client);
   // These two enclose several calls of run() that are atomic together, as in a script. Blocked
   // clients, subscribers and tracking clients are then notified only at the end.
   void begin_running() { ++depth_; }

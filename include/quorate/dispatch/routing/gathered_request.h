@@ -45,7 +45,7 @@ class GatheredRequest {
 
   GatheredRequest(ShardEngine& engine, const Request& request, Missing missing, Done done,
                   const object::SlotSet& slots);
-  runtime::Async<bool> run();
+  runtime::Async<void> run();
 
  private:
   struct Part {

@@ -30,13 +30,13 @@ class DefinitionRefresh {
   void add(std::shared_ptr<Session> session) { waiting_.push_back(std::move(session)); }
 
  private:
-  runtime::Async<bool> refresh();
+  runtime::Async<void> refresh();
   void release_sessions();
 
   ShardEngine& engine_;
   bool is_due_ = true;
   uint64_t view_version_ = 0, absences_ = 0;  // as of the last check
-  runtime::Async<bool> refresh_;
+  runtime::Async<void> refresh_;
   std::unique_ptr<runtime::Timer> timeout_;
   std::vector<std::shared_ptr<Session>> waiting_;
 };

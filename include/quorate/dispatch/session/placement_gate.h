@@ -32,7 +32,7 @@ class PlacementGate {
   struct InFlight;
 
   bool must_wait(const Session& session, const Request& request, bool uses_any_keys) const;
-  runtime::Async<bool> hold(std::shared_ptr<Session> session,
+  runtime::Async<void> hold(std::shared_ptr<Session> session,
                             runtime::Async<runtime::Status> preparing);
   bool has_watcher() const;
   bool has_ended(const InFlight& requests) const;

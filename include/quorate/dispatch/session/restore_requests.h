@@ -31,7 +31,7 @@ class RestoreRequests {
   struct OpenRestore;
 
   // `session` keeps this object alive.
-  runtime::Async<bool> write_pieces(std::shared_ptr<Session> session);
+  runtime::Async<void> write_pieces(std::shared_ptr<Session> session);
   runtime::Async<std::optional<Piece>> next_piece();
 
   Session& session_;

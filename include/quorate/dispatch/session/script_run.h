@@ -120,17 +120,17 @@ class ScriptRun final : public ScriptServer {
   uint64_t busy_after_us() const { return engine_.settings().busy_reply_threshold_ms * 1000; }
   void set_busy(bool on);
 
-  static runtime::Async<bool> send_reply(std::unique_ptr<ScriptRun> run,
+  static runtime::Async<void> send_reply(std::unique_ptr<ScriptRun> run,
                                          runtime::Executor* receiver, Ended ended);
   runtime::Async<std::string> run_and_commit();
   runtime::Async<runtime::Status> run_to_end();
   runtime::Async<runtime::Status> lock_in_cluster();
   runtime::Async<runtime::Status> lock_all_slots();
-  runtime::Async<bool> start_over();
+  runtime::Async<void> start_over();
   runtime::Async<std::string> call_elsewhere();
   runtime::Async<std::string> call_all_nodes();
   runtime::Async<std::string> deferred_reply();
-  runtime::Async<bool> await_slice();
+  runtime::Async<void> await_slice();
 
   bool is_declared(const object::Key& key) const;
   bool is_available(const object::Key& key);

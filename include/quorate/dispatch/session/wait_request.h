@@ -38,7 +38,7 @@ class WaitRequest {
 
   WaitRequest(ShardEngine& engine, ClientState& client, int64_t wanted, uint64_t timeout_ms,
               Ended ended);
-  runtime::Async<bool> run();
+  runtime::Async<void> run();
 
  private:
   struct Part {
@@ -55,11 +55,11 @@ class WaitRequest {
 
   void collect();
   void add_parts(const Part& whole);
-  runtime::Async<bool> count_all();
-  runtime::Async<bool> count_copies(Part& part, const runtime::Future<bool>& has_new_view);
+  runtime::Async<void> count_all();
+  runtime::Async<void> count_copies(Part& part, const runtime::Future<bool>& has_new_view);
   void send_request(const Part& part, Counts::Sender respond);
-  runtime::Async<bool> poll_healthy_replicas();
-  runtime::Async<bool> serve_client_unblock();
+  runtime::Async<void> poll_healthy_replicas();
+  runtime::Async<void> serve_client_unblock();
   void end(Ending ending);
   bool is_connected() const;
   bool all_responded() const { return std::ranges::all_of(parts_, &Part::responded); }

@@ -50,7 +50,7 @@ class KeyLock {
   ShardHandle owner() const { return origin_.engine_of(key_.slot); }
   Reply take_in_cluster();
   Reply take_on_lone_node();
-  runtime::Async<bool> run_on_lone_node(std::shared_ptr<BatchRun> batch);
+  runtime::Async<void> run_on_lone_node(std::shared_ptr<BatchRun> batch);
   void release_on_lone_node();
 
   ShardEngine& origin_;

@@ -111,7 +111,7 @@ class TransactionCoordinator {
 
   // Runs the requests of `run` at the participant. Their replies are in `run` afterwards, and are
   // errors if the step was refused. `remote_keys` is null, or belongs to the only request.
-  runtime::Async<bool> run(size_t participant, std::shared_ptr<BatchRun> run,
+  runtime::Async<void> run(size_t participant, std::shared_ptr<BatchRun> run,
                            RemoteKeys* remote_keys);
   // Commits or aborts, releases the locks, and returns when the client may get its reply.
   // Outcome::refused means that the transaction was aborted and changed nothing. Outcome::uncertain

@@ -84,7 +84,7 @@ class RestorePoints {
 
   bool is_wanted() const { return !backups_.empty() || !requesting_.empty(); }
   void start_attempts();
-  runtime::Async<bool> attempt_while_wanted();
+  runtime::Async<void> attempt_while_wanted();
   bool is_stream_unchanged();
   // Returns the delay before the next attempt.
   uint64_t end_attempt(const SnapshotResponse& outcome);
@@ -96,7 +96,7 @@ class RestorePoints {
   std::map<uint64_t, Backup> backups_;        // by client ID
   std::set<uint64_t> requesting_;             // The clients that wait for one mark.
   std::unique_ptr<SnapshotBarrier> barrier_;  // null between attempts
-  runtime::Async<bool> attempts_;
+  runtime::Async<void> attempts_;
   std::optional<StreamState> observed_;  // after the barrier's previous round
   uint64_t observed_ms_ = 0;             // when the stream was first seen in that state
   uint64_t last_point_s_ = 0, last_stored_ms_ = 0;

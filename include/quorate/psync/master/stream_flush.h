@@ -32,14 +32,14 @@ class StreamFlush {
   void start(Done done);
 
  private:
-  runtime::Async<bool> run();
+  runtime::Async<void> run();
   void end_barrier();
 
   ShardEngine& engine_;
   const Stream stream_;
   std::vector<Done> waiters_;
   std::unique_ptr<SnapshotBarrier> barrier_;  // null between attempts
-  runtime::Async<bool> running_;
+  runtime::Async<void> running_;
 };
 
 }  // namespace quorate::redis

@@ -60,7 +60,7 @@ Dispatch BlockingPop::dispatch(Session& session, const Request& request) {
     // `numkeys` does not fit the arguments. The command's handler replies with the error.
     Request malformed = request;
     malformed.keys = {};
-    session.run_here(malformed, session.replies().tail());
+    session.path().run_here(malformed, session.replies().tail());
     return Dispatch::go_on;
   }
   // Messages for a waiting client are sent at once, so no reply may be pending before them.
@@ -73,7 +73,7 @@ Dispatch BlockingPop::dispatch(Session& session, const Request& request) {
   if (here) {
     OutputBuffer& out = session.replies().tail();
     const size_t before = out.size();
-    session.run_here(request, out);
+    session.path().run_here(request, out);
     const bool ended = !is_null_reply(out.view().substr(before));
     if (ended || !may_wait) return Dispatch::go_on;
     out.truncate(before);
@@ -432,7 +432,7 @@ KeyWaits::WakeResult BlockingPop::pop_here(size_t i) {
     return result;
   }
   OutputBuffer reply;
-  session_.run_here(part.request(), reply);
+  session_.path().run_here(part.request(), reply);
   if (has_nothing(i, reply.view())) {
     engine_.statistics().uncount_call(spec());
     return KeyWaits::WakeResult::nothing;

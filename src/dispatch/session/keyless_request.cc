@@ -27,7 +27,7 @@ void run_publishing(Session& session, const Request& request) {
   Outbox& outbox = session.engine().outbox();
   const uint64_t added = outbox.added_messages();
   OutputBuffer out;
-  session.run_here(request, out);
+  session.path().run_here(request, out);
   if (out.empty()) return;  // The reply is deferred.
   if (outbox.added_messages() == added) return session.replies().tail().append(out.view());
   outbox.when_delivered(
@@ -67,7 +67,7 @@ Dispatch run_keyless(Session& session, const Request& request) {
     if (session.replies().has_pending()) return Dispatch::stop;
     run_publishing(session, request);
   } else {
-    session.run_here(request, session.replies().tail());
+    session.path().run_here(request, session.replies().tail());
   }
   return Dispatch::go_on;
 }

@@ -43,7 +43,7 @@ Dispatch MultiExec::run(const Request& request) {
   Transaction& transaction = *client_.transaction;
   const bool ends = request.spec != nullptr && request.spec->code == CommandCode::exec;
   OutputBuffer refusal;
-  if (!session_.check(request, refusal)) {
+  if (!session_.path().check(request, refusal)) {
     transaction.failed = true;
     if (ends) {
       end("EXECABORT Transaction discarded because of: " + reason_in(refusal.view()));
@@ -61,7 +61,7 @@ Dispatch MultiExec::run(const Request& request) {
   if (request.spec->code == CommandCode::watch) {
     reply.error("ERR WATCH inside MULTI is not allowed");
   } else if (!is_queued(*request.spec)) {
-    session_.run_here(request, session_.replies().tail());
+    session_.path().run_here(request, session_.replies().tail());
   } else if (!may_be_queued(*request.spec)) {
     transaction.failed = true;
     reply.error("ERR Command not allowed inside a transaction");
@@ -95,7 +95,7 @@ Dispatch MultiExec::exec(const Request& request) {
     return Dispatch::go_on;
   }
   const ExecRequest whole(client_, request, engine_);
-  if (!session_.passes_pause(whole.may_write())) return Dispatch::stop;
+  if (!session_.path().passes_pause(whole.may_write())) return Dispatch::stop;
   const bool are_keys_moving = engine_.placement().is_changing();
   if (are_keys_moving) {
     const auto next = engine_.sessions().gate().intercept(
@@ -119,7 +119,7 @@ Dispatch MultiExec::exec(const Request& request) {
     if (session_.replies().has_pending()) return Dispatch::stop;
     session_.router().run_over_shards(whole.request(),
                                       uses_any_keys || are_keys_moving || !engine_.clustered());
-  } else if (session_.run_admitted(whole.request()) == Dispatch::stop) {
+  } else if (session_.path().run_admitted(whole.request()) == Dispatch::stop) {
     return Dispatch::stop;
   }
   if (whole.may_write()) engine_.spanning_writes().note(whole.request());

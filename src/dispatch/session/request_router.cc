@@ -111,13 +111,13 @@ Dispatch RequestRouter::run_on_lone_node(const Request& request) {
   if (spec.has(command_flag::kNoMandatoryKeys)) [[unlikely]] {
     // A script moves to the owner of its keys by itself (script_commands.cc).
     if (replies_.has_pending()) return Dispatch::stop;
-    session_.run_here(request, replies_.tail());
+    session_.path().run_here(request, replies_.tail());
     return Dispatch::go_on;
   }
   if (spec.transfers_value || follows_links(request)) [[unlikely]]
     return run_with_links(request);
   if (engine_.coordinator().ready(request.keys)) [[likely]] {
-    session_.run_here(request, replies_.tail());
+    session_.path().run_here(request, replies_.tail());
     return Dispatch::go_on;
   }
   if (request.keys.size() == 1 && !spec.on_connection_shard) {
@@ -137,7 +137,7 @@ Dispatch RequestRouter::run_with_links(const Request& request) {
       !(request.spec->transfers_value && transfers_large_value(engine_, request))) {
     OutputBuffer& out = replies_.tail();
     const size_t begin = out.size();
-    session_.run_here(request, out);
+    session_.path().run_here(request, out);
     if (out.size() < begin || !lacks_links(request, out.view().substr(begin))) [[likely]]
       return Dispatch::go_on;
     out.truncate(begin);
@@ -202,7 +202,7 @@ Dispatch RequestRouter::publish(const Request& request) {
   Request local = request;
   local.slots = &kAllSlots;  // This keeps the handler from broadcasting the message.
   OutputBuffer reply;
-  session_.run_here(local, reply);
+  session_.path().run_here(local, reply);
   run_on_other_nodes(
       engine_, request,
       [this, session = session_.shared_from_this(), &place,
@@ -223,7 +223,7 @@ void RequestRouter::publish_through_outbox(const Request& request, PendingReply&
     --publishes_;
     return replied(place, "-NOQUORUM too few nodes can be reached to publish the message\r\n");
   }
-  session_.run_here(request, place.bytes);
+  session_.path().run_here(request, place.bytes);
   place.bytes.clear();
   engine_.outbox().when_delivered([this, session = session_.shared_from_this(), &place, copies](
                                       uint64_t receivers, unsigned nodes) {
@@ -278,7 +278,7 @@ Dispatch RequestRouter::run_in_cluster(const Request& request) {
   if (request.spec->restores && session_.restores().applies_to(request)) [[unlikely]]
     return session_.restores().run(request);
   if (can_read_locally(request)) {
-    session_.run_here(request, replies_.tail());
+    session_.path().run_here(request, replies_.tail());
     return Dispatch::go_on;
   }
   if (request.spec->quorums == nullptr) [[likely]]

@@ -5,7 +5,6 @@
 
 #include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/colocation/key_mover.h"
-#include "quorate/dispatch/colocation/spanning_writes.h"
 #include "quorate/dispatch/engine/database_move.h"
 #include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/monitor.h"
@@ -15,16 +14,13 @@
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_checks.h"
-#include "quorate/dispatch/routing/sort_script.h"
 #include "quorate/dispatch/scripts/command_times.h"
 #include "quorate/dispatch/session/session_table.h"
-#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
 
 #include "dispatch/session/blocking_pop.h"
 #include "dispatch/session/client_user.h"
 #include "dispatch/session/cluster_errors.h"
-#include "dispatch/session/keyless_request.h"
 #include "dispatch/session/multi_exec.h"
 #include "dispatch/session/turn_input.h"
 
@@ -34,8 +30,6 @@ namespace {
 constexpr size_t kReadBytesMin = 16 * 1024;
 // A session that cannot run its input stops reading when this much has accumulated.
 constexpr size_t kBlockedInputBytesMax = 1 << 20;
-// The number of replies that may be pending. The next request waits until all of them are complete.
-constexpr size_t kPendingMax = 4096;
 // The amount of buffered input that is run in one turn.
 constexpr size_t kWaitingBytesPerTurn = 64 * 1024;
 // When a turn has lasted this long, the rest of a read is left for the next turn, so that other
@@ -55,10 +49,7 @@ size_t resident_bytes(const Buffer& buffer) {
 
 Session::Session(ShardEngine& engine, std::unique_ptr<runtime::Stream> stream, uint64_t client_id,
                  InternalClient internal_client)
-    : engine_(engine),
-      table_(engine.sessions()),
-      runner_(engine.runner()),
-      stream_(std::move(stream)) {
+    : engine_(engine), table_(engine.sessions()), stream_(std::move(stream)) {
   client_.id = client_id;
   client_.peer_address = stream_->peer_address();
   client_.local_address = stream_->local_address();
@@ -247,8 +238,8 @@ size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end
       replies_.set_muted(!replies_anyway(request.spec, client_.replies));
     if (item.bad_keys && client_.transaction == nullptr) {
       // The command's handler reports what is wrong with the number of keys.
-      if (check(request, replies_.tail())) run_here(request, replies_.tail());
-    } else if (run_request(request) == Dispatch::stop) {
+      if (path_.check(request, replies_.tail())) path_.run_here(request, replies_.tail());
+    } else if (path_.run(request) == Dispatch::stop) {
       while (blocked_ && ++i < end) engine_.key_mover().expect(batch.keys(batch.item(i)));
       shown_to_monitor_ = is_monitored(engine_);
       replies_.set_muted(false);
@@ -299,7 +290,7 @@ void Session::end_read() {
 // Reading pauses while much input waits to run, which puts backpressure on the client.
 bool Session::may_read() const {
   const bool waits = blocked_ || yielded_ || replies_.has_pending();
-  return !input_ended_ && replies_.pending_count() < kPendingMax &&
+  return !input_ended_ && replies_.pending_count() < RequestPath::kPendingMax &&
          (!waits || input_end_ <= kBlockedInputBytesMax);
 }
 
@@ -362,88 +353,6 @@ size_t Session::run_batch(std::string_view input) {
   return done;
 }
 
-// ---- running
-
-Dispatch Session::run_request(const Request& request) {
-  if (table_.definitions().is_running() && needs_definitions(request, client_)) [[unlikely]] {
-    blocked_ = true;
-    table_.definitions().add(shared_from_this());
-    return Dispatch::stop;
-  }
-  if (client_.tracking != nullptr && !engine_.tracking().covers(request)) [[unlikely]] {
-    blocked_ = true;
-    engine_.tracking().cover_all([self = shared_from_this()] { self->unblock(); });
-    return Dispatch::stop;
-  }
-  if (client_.transaction != nullptr) [[unlikely]]
-    return MultiExec(*this).run(request);
-  if (!check(request, replies_.tail())) return Dispatch::go_on;
-  if (!passes_pause(request.spec->may_write())) return Dispatch::stop;
-  if (engine_.placement().is_changing()) [[unlikely]] {
-    if (const std::optional<Dispatch> next = table_.gate().intercept(*this, request)) return *next;
-  }
-  const Dispatch next = run_admitted(request);
-  if (request.keys.size() > 1 && next != Dispatch::stop) engine_.spanning_writes().note(request);
-  return next;
-}
-
-bool Session::passes_pause(bool writes) {
-  if (!table_.pause().applies_to(writes)) [[likely]]
-    return true;
-  blocked_ = true;
-  table_.pause().add(shared_from_this());
-  return false;
-}
-
-Dispatch Session::run_admitted(const Request& request) {
-  client_.last_command = request.spec;
-  if (replies_.pending_count() >= kPendingMax) return Dispatch::stop;
-  if (request.keys.empty()) return run_keyless(*this, request);
-  if (is_sort(*request.spec)) [[unlikely]] {
-    if (const SortScript script(request, engine_); script) return run_admitted(script.request());
-  }
-  if (request.spec->pops_first ||
-      request.spec->has(command_flag::kBlocking | command_flag::kMigrates)) [[unlikely]] {
-    if (!request.spec->has(command_flag::kMigrates)) return BlockingPop::dispatch(*this, request);
-    Request without_keys = request;
-    without_keys.keys = {};
-    return run_keyless(*this, without_keys);
-  }
-  if (engine_.clustered()) [[unlikely]]
-    return router_.run_in_cluster(request);
-  return router_.run_on_lone_node(request);
-}
-
-bool Session::check(const Request& request, OutputBuffer& out) {
-  if (request.spec != nullptr && request.spec->arity_fits(request.args.size()) &&
-      client_.restricted_as == 0 && !request.spec->has(command_flag::kProtected) &&
-      !engine_.availability().refuses_some() && client_.topics == nullptr) [[likely]] {
-    return true;
-  }
-  return passes_checks(engine_, client_, request, out);
-}
-
-void Session::run_here(const Request& request, OutputBuffer& out) {
-  std::function<Finish()> deferred;
-  if (request.keys.empty() || request.spec->has(command_flag::kNoMandatoryKeys)) {
-    deferred = [this, reads = !request.keys.empty() && client_.tracking != nullptr] {
-      return counting_errors(defer(reads ? Messages::behind_reply : Messages::at_once));
-    };
-  }
-  const bool writes = request.spec->may_write();
-  if (writes) runner_.prepare_journal(request);
-  if (limits_.enabled()) [[unlikely]] {
-    limits_.run_within_limits(request, out, std::move(deferred));
-  } else {
-    runner_.run(request, out, &client_, std::move(deferred));
-  }
-  if (writes) client_.written.note_everywhere();  // This matters once the node has peers.
-  if (writes || (engine_.coordinator().syncs_always() && request.spec->uses_data())) {
-    reply_position_ = engine_.store().journal().end_position();
-  }
-  if (request.spec->has(command_flag::kNoAuth)) update_limits();
-}
-
 // ---- replies
 
 Finish Session::defer(Messages messages) {
@@ -467,20 +376,6 @@ Finish Session::defer(Messages messages) {
       self->limits_.enforce_hard_limits();
     }
     self->unblock();
-  };
-}
-
-// Counts the error if the deferred reply is one. CommandRunner counts those of immediate replies.
-Finish Session::counting_errors(Finish finish) {
-  return [self = shared_from_this(), finish = std::make_shared<Finish>(std::move(finish))](
-             const std::function<void(ReplyWriter&)>& write) {
-    (*finish)([&](ReplyWriter& reply) {
-      const size_t begin = reply.buffer().size();
-      write(reply);
-      const std::string_view text = reply.buffer().view().substr(begin);
-      if (text.starts_with('-') && !is_cluster_error(code_in_reply(text)))
-        self->engine_.statistics().count_error(text.substr(1));
-    });
   };
 }
 

@@ -1,5 +1,5 @@
-// Session is one client connection on its shard. It reads and parses requests, dispatches each to
-// where it can run, and writes the replies in the order of the requests.
+// Session is one client connection on its shard. It reads and parses requests, passes each to
+// its RequestPath, and writes the replies in the order of the requests.
 //
 // All complete requests of a read are parsed at once, and run together with those of the shard's
 // other connections (TurnInput). A request whose key is on disk, on another shard or on another
@@ -24,6 +24,7 @@
 #include "quorate/dispatch/engine/request.h"
 #include "quorate/dispatch/session/connection_limits.h"
 #include "quorate/dispatch/session/reply_queue.h"
+#include "quorate/dispatch/session/request_path.h"
 #include "quorate/dispatch/session/request_router.h"
 #include "quorate/dispatch/session/restore_requests.h"
 #include "quorate/object/key.h"
@@ -34,7 +35,6 @@
 namespace quorate::redis {
 
 class BlockingPop;
-class CommandRunner;
 class DatabaseMove;
 class RequestBatch;
 class SessionTable;
@@ -113,6 +113,7 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   ShardEngine& engine() { return engine_; }
   ReplyQueue& replies() { return replies_; }
   ConnectionLimits& limits() { return limits_; }
+  RequestPath& path() { return path_; }
   RequestRouter& router() { return router_; }
   RestoreRequests& restores() { return restores_; }
   // Returns null if there is none.
@@ -123,14 +124,8 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   // Whether run_requests() is on the stack.
   bool is_running() const { return running_; }
 
-  // Returns false, and writes the error to `out`, if the client may not run the request.
-  bool check(const Request& request, OutputBuffer& out);
-  // Returns false, and blocks the session, if the command must wait because of ClientPause.
-  bool passes_pause(bool writes);
-  // Runs or routes a request that has passed both.
-  Dispatch run_admitted(const Request& request);
-  // Runs the request on this shard at once. REQUIRES: its keys are ready.
-  void run_here(const Request& request, OutputBuffer& out);
+  // Sends no reply until the journal may be answered for up to that position.
+  void hold_replies_until(uint64_t position) { reply_position_ = position; }
   // No further request runs between block() and unblock().
   void block() { blocked_ = true; }
   void unblock();
@@ -152,15 +147,11 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   void resume_later();
   void close_if_idle();
 
-  Dispatch run_request(const Request& request);
-  Finish counting_errors(Finish finish);
-
   void mark_for_flush();
   void flush();
 
   ShardEngine& engine_;
   SessionTable& table_;
-  CommandRunner& runner_;
   std::unique_ptr<runtime::Stream> stream_;
   ClientState client_;
 
@@ -184,6 +175,7 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   OutputBuffer sending_;
   uint64_t reply_position_ = 0;  // replies wait until the journal is answerable up to here
   ConnectionLimits limits_{*this, engine_, client_};
+  RequestPath path_{*this, engine_, client_};
   RequestRouter router_{*this, engine_, client_, replies_};
   RestoreRequests restores_{*this};
   BlockingPop* blocking_pop_ = nullptr;

@@ -100,7 +100,7 @@ quorate_precompiled_header(quorate_engine_headers LINKS quorate_flags spdlog::sp
 function(quorate_module name)
   cmake_parse_arguments(MODULE "" "" "LINKS" ${ARGN})
   set(header quorate_library_headers)
-  if(name STREQUAL dispatch OR TARGET quorate_dispatch)
+  if(name STREQUAL engine OR TARGET quorate_engine)
     set(header quorate_engine_headers)
   endif()
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/src/${name}/*.cc)

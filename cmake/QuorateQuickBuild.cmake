@@ -16,18 +16,18 @@ if(QUORATE_MOLD AND NOT QUORATE_LTO AND NOT CMAKE_CROSSCOMPILING)
   add_link_options(-fuse-ld=mold)
 endif()
 
-# Nearly every file includes the first list of headers, and the modules from dispatch up also the second.
+# Nearly every file includes the first list of headers, and the modules from engine up also the second.
 set(QUORATE_LIBRARY_HEADERS
   <algorithm> <array> <atomic> <bit> <charconv> <cmath> <deque> <expected> <functional> <map> <memory> <optional>
   <ranges> <set> <span> <string> <string_view> <variant> <vector>
   <boost/container/small_vector.hpp> <boost/container/static_vector.hpp>
   <boost/unordered/unordered_flat_map.hpp> <boost/unordered/unordered_flat_set.hpp> <quorate/runtime/log.h>)
-set(QUORATE_ENGINE_HEADERS ${QUORATE_LIBRARY_HEADERS} <quorate/dispatch/engine/shard_engine.h>)
+set(QUORATE_ENGINE_HEADERS ${QUORATE_LIBRARY_HEADERS} <quorate/engine/shard_engine.h>)
 
 # A module, or a directory of tests/, is one unity group. Each folder that is listed here is a group of its own, and
 # <folder>=<n> divides it into n groups. Keep a group small enough to compile within a minute.
 set(QUORATE_UNITY_FOLDERS
-  src/storage/store src/coordinator/election src/coordinator/reads src/dispatch/routing src/dispatch/scripts src/dispatch/session
+  src/storage/store src/coordinator/election src/coordinator/reads src/dispatch/routing
   src/dispatch/messages src/dispatch/transactions src/tools/import src/types/json src/types/stream src/types/zset src/search/aggregate
   src/types/array src/types/time_series src/types/cuckoo src/types/t_digest src/types/top_k src/search/vector_set
   src/dispatch/colocation src/commands/admin src/server/node src/search/shape src/search/query

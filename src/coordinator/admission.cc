@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "quorate/coordinator/rebalancing/slot_sweep.h"
+#include "quorate/coordinator/replication/enough_replicas.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 
@@ -25,12 +26,16 @@ constexpr std::string_view kAwaitsElection = "the last write of the key is waiti
 // How long a read of a collection waits for its slot to be settled, before it tries a quorum.
 constexpr uint64_t kSettleWaitUs = 100'000;
 
+std::unexpected<runtime::Error> try_again(const char* reason) {
+  return runtime::fail(ErrorCode::try_again, reason);
+}
+
 bool is_blind() { return runtime::mutant(runtime::Mutant::all_slots_assumed_settled); }
 
 // The client should retry: soon all nodes know that this one is impaired, and another coordinates.
 runtime::Status can_store(const storage::ShardStore& store) {
   if (store.write_refusal().empty()) return {};
-  return runtime::fail(ErrorCode::try_again, "this node's storage does not accept writes");
+  return try_again("this node's storage does not accept writes");
 }
 
 }  // namespace
@@ -328,8 +333,7 @@ bool Admission::await_load(const TicketRef& ticket, Progress& at) {
     at.loaded = true;
     if (!loaded && parts_.coordinator.store().damage().is_damaged(at.key.slot) &&
         parts_.sweep.repair_damage()) {
-      loaded = runtime::fail(ErrorCode::try_again,
-                             "the key is damaged on this node's disk, and is being repaired");
+      loaded = try_again("the key is damaged on this node's disk, and is being repaired");
     }
     if (!loaded) ticket->status = std::move(loaded);
     resume(ticket);
@@ -463,8 +467,7 @@ bool Admission::await_quorum(const TicketRef& ticket, Progress& at, unsigned rea
     // Replicas do not show their tails while an election decides about them.
     const bool may_be_in_election = view_->has_strict_writes() && agreed.error().errno_value == 0 &&
                                     ticket->own.empty() && view_->healthy_replicas(slot) >= read;
-    if (may_be_in_election)
-      agreed = runtime::fail(ErrorCode::try_again, "the replicas of the key do not agree yet");
+    if (may_be_in_election) agreed = try_again("the replicas of the key do not agree yet");
     if (!lease_may_come && !claimed_anew && !fewer_suffice) ticket->status = std::move(agreed);
     resume(ticket);
   });
@@ -534,13 +537,12 @@ bool Admission::has_stand_ins(const Ticket& ticket, const object::Key& key) cons
 
 runtime::Status Admission::refusal(const Ticket& ticket, const object::Key& key) const {
   if (view_->alone()) return {};
-  if (!trusts_clock())
-    return runtime::fail(ErrorCode::try_again, "the other nodes do not confirm this node's clock");
+  if (!trusts_clock()) return try_again("the other nodes do not confirm this node's clock");
   const unsigned write = ticket.own.in(view_->quorum()).write;
   if (has_stand_ins(ticket, key)) {
     const auto stand_ins = view_->stand_ins(key);
     if (is_closed() || stand_ins[0] != view_->self()) {
-      return runtime::fail(ErrorCode::try_again, "this node is no longer a stand-in for the key");
+      return try_again("this node is no longer a stand-in for the key");
     }
     if (!ticket.changes()) return {};
     if (stand_ins.size() >= write) return can_store(parts_.coordinator.store());
@@ -550,39 +552,18 @@ runtime::Status Admission::refusal(const Ticket& ticket, const object::Key& key)
   if (!ticket.changes()) {
     const auto list = view_->preference_list(key.slot);
     if (!is_closed() && std::ranges::find(list, view_->self()) != list.end()) return {};
-    return runtime::fail(ErrorCode::try_again, "this node is no longer a replica of the key");
+    return try_again("this node is no longer a replica of the key");
   }
   if (is_closed() || !view_->self_coordinates(key.slot)) {
-    return runtime::fail(ErrorCode::try_again,
-                         "this node does not coordinate the slot of the key any more");
+    return try_again("this node does not coordinate the slot of the key any more");
   }
-  const auto enough = enough_replicas(key.slot, write, "the key");
+  const auto enough = enough_replicas(*view_, key.slot, write, "the key");
   return enough ? can_store(parts_.coordinator.store()) : enough;
-}
-
-runtime::Status Admission::enough_replicas(uint16_t slot, unsigned write,
-                                           std::string_view of) const {
-  const unsigned healthy = view_->healthy_replicas(slot);
-  if (healthy >= write) return {};
-  return runtime::fail(
-      ErrorCode::no_quorum,
-      fmt::format("{} of {} replicas of {} can be reached, {} are needed to write it", healthy,
-                  view_->preference_list(slot).size(), of, write));
-}
-
-runtime::Status Admission::enough_replicas(const object::SlotSet& slots) const {
-  runtime::Status status;
-  slots.for_each([&](uint16_t slot) {
-    const unsigned write = view_->quorum().write;
-    if (!status || view_->healthy_replicas(slot) >= write) return;
-    status = enough_replicas(slot, write, fmt::format("slot {}", slot));
-  });
-  return status;
 }
 
 runtime::Status Admission::has_all_keys(const object::SlotSet& slots, QuorumChoice own) {
   if (is_closed() || !view_->self_coordinates(slots)) {
-    return runtime::fail(ErrorCode::try_again, "this node does not coordinate all of the slots");
+    return try_again("this node does not coordinate all of the slots");
   }
   if (view_->alone() || runtime::mutant(runtime::Mutant::unsettled_slots_read)) return {};
   check_for_pause();
@@ -620,24 +601,20 @@ bool Admission::leases_all_slots() {
 
 runtime::Status Admission::may_change(const object::SlotSet& slots) const {
   if (is_closed() || !view_->self_coordinates(slots)) {
-    return runtime::fail(ErrorCode::try_again,
-                         "this node does not coordinate all of the slots any more");
+    return try_again("this node does not coordinate all of the slots any more");
   }
   const storage::ShardStore& store = parts_.coordinator.store();
-  if (has_orphan_in(slots))
-    return runtime::fail(ErrorCode::try_again, "a transaction is not complete yet");
+  if (has_orphan_in(slots)) return try_again("a transaction is not complete yet");
   runtime::Status status = can_store(store);
   slots.for_each([&](uint16_t slot) {
     if (!status || !store.shape().owns(slot)) return;
     if (!view_->alone() && (!parts_.settled.claimed(slot) || parts_.elections.lacks_term(slot))) {
-      status = runtime::fail(ErrorCode::try_again,
-                             "another node may still hold a lease on some of the slots");
+      status = try_again("another node may still hold a lease on some of the slots");
     } else if (store.damage().is_lost(slot)) {
-      status = runtime::fail(ErrorCode::try_again,
-                             "a slot with a damaged row is being repaired from other replicas");
+      status = try_again("a slot with a damaged row is being repaired from other replicas");
     }
   });
-  return status ? enough_replicas(slots) : status;
+  return status ? enough_replicas(*view_, slots) : status;
 }
 
 }  // namespace quorate::coordinator

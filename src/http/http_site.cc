@@ -8,12 +8,12 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/acl/acl_log.h"
+#include "quorate/acl/acl_users.h"
 #include "quorate/commands/admin/info.h"
 #include "quorate/commands/admin/readiness.h"
-#include "quorate/dispatch/acl/acl_log.h"
-#include "quorate/dispatch/acl/acl_users.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/reply_reader.h"
 

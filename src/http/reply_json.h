@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/dispatch/engine/sample_history.h"
+#include "quorate/engine/sample_history.h"
 
 namespace quorate::redis {
 

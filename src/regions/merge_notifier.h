@@ -5,7 +5,7 @@
 
 #include <string_view>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 

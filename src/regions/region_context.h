@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "quorate/coordinator/shard_cluster.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/regions/link_connector.h"
 
 #include "regions/region_description.h"

@@ -4,7 +4,7 @@
 
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/messages/turn_effects.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/session/session_table.h"
 
 namespace quorate::redis {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/engine/ask_control.h"
 #include "quorate/runtime/log.h"
 
 namespace quorate::redis {

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/dispatch/session/session.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/session/session.h"
+#include "quorate/session/session_table.h"
 
 namespace quorate::redis {
 namespace {

@@ -4,8 +4,8 @@
 #include <fmt/format.h>
 #include <utility>
 
-#include "quorate/dispatch/session/session_table.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/session/session_table.h"
 
 #include "regions/region_catch_up.h"
 #include "regions/region_registrar.h"

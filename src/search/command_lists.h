@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/dispatch/engine/command_context.h"
+#include "quorate/engine/command_context.h"
 
 #include "search/base/refusal.h"
 #include "search/index/definition.h"

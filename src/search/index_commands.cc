@@ -6,13 +6,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "quorate/acl/acl_users.h"
 #include "quorate/cluster/data_format.h"
-#include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/routing/shared_definitions.h"
-#include "quorate/dispatch/session/key_removal.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/table/index_texts.h"
 #include "quorate/search/shard_search.h"
+#include "quorate/session/key_removal.h"
 
 #include "search/base/argument_reader.h"
 #include "search/command_lists.h"

@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/read_key.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/search/shard_search.h"
 #include "quorate/types/vector_set/vector_argument.h"

@@ -5,7 +5,7 @@
 #include <set>
 #include <utility>
 
-#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/engine/read_key.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/suggestions/suggestions_ref.h"
 

@@ -9,11 +9,11 @@
 #include <optional>
 #include <utility>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/read_key.h"
-#include "quorate/dispatch/engine/reply_limit.h"
-#include "quorate/dispatch/engine/scan_cursor.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/read_key.h"
+#include "quorate/engine/reply_limit.h"
+#include "quorate/engine/scan_cursor.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 

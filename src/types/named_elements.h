@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "quorate/coordinator/values/collection_ref.h"
-#include "quorate/dispatch/engine/command_context.h"
+#include "quorate/engine/command_context.h"
 #include "quorate/protocol/table/type_ops.h"
 
 namespace quorate::redis {

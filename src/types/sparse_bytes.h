@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/sketch_limit.h"
+#include "quorate/engine/sketch_limit.h"
 
 #include "types/composite_ref.h"
 

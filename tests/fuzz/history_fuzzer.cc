@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/dispatch/engine/sample_history.h"
+#include "quorate/engine/sample_history.h"
 #include "quorate/object/codec.h"
 #include "quorate/runtime/crc32c.h"
 

@@ -151,17 +151,17 @@ class Includes(RuleTest):
 
     def test_folders_of_a_module(self):
         tree = {
-            "src/dispatch/engine/low.h": HEADER,
-            "src/dispatch/session/high.h": HEADER,
-            "include/quorate/dispatch/session/door.h": HEADER,
+            "src/dispatch/listeners/low.h": HEADER,
+            "src/dispatch/transactions/high.h": HEADER,
+            "include/quorate/dispatch/transactions/door.h": HEADER,
             "src/dispatch/above.h": HEADER,
         }
-        down, up = '#include "dispatch/engine/low.h"\n', '#include "dispatch/session/high.h"\n'
-        door, above = '#include "quorate/dispatch/session/door.h"\n', '#include "dispatch/above.h"\n'
-        for path in ("src/dispatch/session/a.cc", "src/dispatch/session/b.cc", "src/dispatch/a.cc"):
+        down, up = '#include "dispatch/listeners/low.h"\n', '#include "dispatch/transactions/high.h"\n'
+        door, above = '#include "quorate/dispatch/transactions/door.h"\n', '#include "dispatch/above.h"\n'
+        for path in ("src/dispatch/transactions/a.cc", "src/dispatch/transactions/b.cc", "src/dispatch/a.cc"):
             self.assert_keeps(rules.includes, path, down + up + door, tree)
         for text in (up, door, above):
-            self.assert_breaks(rules.includes, "src/dispatch/acl/a.cc", text, 1, tree)
+            self.assert_breaks(rules.includes, "src/dispatch/messages/a.cc", text, 1, tree)
         self.assert_keeps(rules.includes, "tests/redis/a_test.cc", up + above, tree)
 
     def test_a_public_header_includes_a_private_one(self):

@@ -1,4 +1,4 @@
-#include "quorate/dispatch/acl/acl_text.h"
+#include "quorate/acl/acl_text.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Commands of another server: those of its stream, as they come, and those of its files.
-#include "dispatch/session/command_feed.h"
+#include "session/command_feed.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "quorate/dispatch/session/file_load.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/session/file_load.h"
+#include "quorate/session/session_table.h"
 
 #include "redis/command_harness.h"
 #include "redis/rdb_text.h"

@@ -3,7 +3,7 @@
 #include <charconv>
 #include <utility>
 
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/session/session_table.h"
 
 namespace quorate::redis {
 namespace {

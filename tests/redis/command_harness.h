@@ -11,11 +11,11 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/session.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/server/node/shard_assembly.h"
+#include "quorate/session/session.h"
 
 #include "coordinator/shard_rig.h"
 #include "redis/fake_server_control.h"

@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/session/session_table.h"
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"

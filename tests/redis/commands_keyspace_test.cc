@@ -5,7 +5,7 @@
 #include <map>
 #include <set>
 
-#include "quorate/dispatch/engine/key_walk.h"
+#include "quorate/engine/key_walk.h"
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"

@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 #include <set>
 
-#include "quorate/dispatch/scripts/script_library.h"
+#include "quorate/scripts/script_library.h"
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"

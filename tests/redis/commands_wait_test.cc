@@ -1,7 +1,7 @@
 // WAIT on a lone node, which has no replicas. Clusters are in tests/sim/wait_test.cc.
 #include <gtest/gtest.h>
 
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/session/session_table.h"
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"

@@ -6,9 +6,9 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/dispatch/engine/cluster_replies.h"
-#include "quorate/dispatch/engine/sample_history.h"
-#include "quorate/dispatch/engine/server_control.h"
+#include "quorate/engine/cluster_replies.h"
+#include "quorate/engine/sample_history.h"
+#include "quorate/engine/server_control.h"
 #include "quorate/protocol/table/glob.h"
 
 namespace quorate::redis {

@@ -8,9 +8,9 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/scripts/lua_state.h"
+#include "quorate/scripts/lua_state.h"
 
-#include "dispatch/scripts/lua_libraries.h"
+#include "scripts/lua_libraries.h"
 
 namespace quorate::redis {
 

@@ -1,6 +1,6 @@
 // The sandbox: no argument, size or depth ends the process, exceeds the heap's limit, or keeps a
 // script from being killed.
-#include "quorate/dispatch/scripts/lua_state.h"
+#include "quorate/scripts/lua_state.h"
 
 #include <array>
 #include <gtest/gtest.h>
@@ -8,7 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "dispatch/scripts/lua_values.h"
+#include "quorate/scripts/lua_values.h"
+
 #include "redis/lua_rig.h"
 
 namespace quorate::redis {

@@ -2,8 +2,7 @@
 #include <memory>
 
 #include "quorate/cluster/token_choice.h"
-
-#include "dispatch/notifications/maintenance_notifications.h"
+#include "quorate/dispatch/notifications/maintenance_notifications.h"
 
 namespace quorate::redis {
 namespace {

@@ -1,5 +1,5 @@
 // Large collections are restored, loaded and dumped in pieces.
-#include "quorate/dispatch/session/piece_restore.h"
+#include "quorate/session/piece_restore.h"
 
 #include <cstdint>
 #include <gmock/gmock.h>
@@ -11,14 +11,14 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/session/dump_client.h"
-#include "quorate/dispatch/session/file_load.h"
-#include "quorate/dispatch/session/session_table.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/rdb/dump_payload.h"
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/rdb/rdb_reader.h"
 #include "quorate/rdb/value_pieces.h"
+#include "quorate/session/dump_client.h"
+#include "quorate/session/file_load.h"
+#include "quorate/session/session_table.h"
 
 #include "redis/command_harness.h"
 #include "redis/rdb_text.h"

@@ -1,5 +1,5 @@
 // A Sentinel cannot make a promoted server a replica again once that has taken writes.
-#include "quorate/dispatch/engine/promotion.h"
+#include "quorate/engine/promotion.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

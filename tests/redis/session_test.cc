@@ -1,11 +1,11 @@
 // Session: replies in the order of the requests whatever delays them, and what ends a connection.
-#include "quorate/dispatch/session/session.h"
+#include "quorate/session/session.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <map>
 
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/session/session_table.h"
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"

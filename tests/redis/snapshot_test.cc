@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "quorate/dispatch/snapshot/snapshot_participant.h"
 #include "quorate/rdb/rdb_reader.h"
+#include "quorate/snapshot/snapshot_participant.h"
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"

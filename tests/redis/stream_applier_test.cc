@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/own_key.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/engine/own_key.h"
+#include "quorate/session/session_table.h"
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"

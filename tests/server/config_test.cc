@@ -9,7 +9,7 @@
 #include <iterator>
 #include <set>
 
-#include "quorate/dispatch/acl/acl_text.h"
+#include "quorate/acl/acl_text.h"
 
 #include "server/config/access.h"
 #include "server/config/config_directives.h"

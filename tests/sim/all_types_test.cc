@@ -14,11 +14,11 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/session/dump_client.h"
-#include "quorate/dispatch/session/file_load.h"
-#include "quorate/dispatch/session/session_table.h"
 #include "quorate/psync/master/shard_changes.h"
 #include "quorate/psync/remote/reply_parts.h"
+#include "quorate/session/dump_client.h"
+#include "quorate/session/file_load.h"
+#include "quorate/session/session_table.h"
 #include "quorate/tools/import/import_tool.h"
 
 #include "redis/reply_text.h"

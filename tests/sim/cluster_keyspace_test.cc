@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/session/session_table.h"
 
 #include "redis/reply_text.h"
 #include "redis/scan_client.h"

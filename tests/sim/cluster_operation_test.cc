@@ -1,7 +1,7 @@
 // Commands and scripts over keys of several nodes, through any node.
 #include <gtest/gtest.h>
 
-#include "quorate/dispatch/scripts/script_library.h"
+#include "quorate/scripts/script_library.h"
 
 #include "redis/reply_text.h"
 #include "sim/sim_cluster.h"

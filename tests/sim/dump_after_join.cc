@@ -5,8 +5,8 @@
 #include <string>
 #include <utility>
 
-#include "quorate/dispatch/session/dump_client.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/session/dump_client.h"
+#include "quorate/session/session_table.h"
 
 #include "sim/sim_cluster.h"
 

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 
 #include "sim/seeds.h"
 #include "sim/sim_cluster.h"

@@ -8,10 +8,10 @@
 #include <string>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/dump_client.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/rdb/rdb_file.h"
+#include "quorate/session/dump_client.h"
+#include "quorate/session/session_table.h"
 
 #include "redis/rdb_text.h"
 #include "sim/sim_file_system.h"

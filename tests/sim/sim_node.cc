@@ -7,8 +7,8 @@
 #include <sstream>
 #include <utility>
 
-#include "quorate/dispatch/session/session_table.h"
 #include "quorate/runtime/stream_relay.h"
+#include "quorate/session/session_table.h"
 #include "quorate/storage/store/turn_history.h"
 
 #include "server/node/lost_writes.h"

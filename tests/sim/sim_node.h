@@ -16,7 +16,7 @@
 #include "quorate/cluster/node_identity.h"
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/shard_cluster.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/relay_worker.h"
 #include "quorate/server/node/shard_assembly.h"
 #include "quorate/storage/compression/compressor.h"

@@ -1,6 +1,6 @@
 // Requests of different connections that reach a coordinator in one turn share a run, and still
 // end independently of each other.
-#include "dispatch/routing/turn_batches.h"
+#include "quorate/dispatch/routing/turn_batches.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/session/session_table.h"
 
 #include "redis/reply_text.h"
 #include "sim/sim_cluster.h"

@@ -143,8 +143,6 @@ class Admission {
   void hurry(uint16_t slot);
   // Fails with the reason if this node cannot flush the slots now.
   runtime::Status may_change(const object::SlotSet& slots) const;
-  // Fails if some slot has too few healthy replicas for a write at any node.
-  runtime::Status enough_replicas(const object::SlotSet& slots) const;
 
  private:
   struct LargeRead;
@@ -170,7 +168,6 @@ class Admission {
   bool waits_for_intent(const Ticket& ticket, const object::Key& key) const;
   bool is_stale(const Ticket& ticket, const Progress& at) const;
   runtime::Status refusal(const Ticket& ticket, const object::Key& key) const;
-  runtime::Status enough_replicas(uint16_t slot, unsigned write, std::string_view of) const;
   bool has_stand_ins(const Ticket& ticket, const object::Key& key) const;
   unsigned read_quorum(const Ticket& ticket, const Progress& at) const;
   uint64_t now_us() const;

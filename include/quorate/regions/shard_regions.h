@@ -18,8 +18,8 @@
 #include <vector>
 
 #include "quorate/coordinator/rebalancing/linked_regions.h"
-#include "quorate/dispatch/engine/client_state.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/client_state.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/regions/link_connector.h"
 #include "quorate/regions/region_stats.h"
 

@@ -9,14 +9,14 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/acl/acl_log.h"
-#include "quorate/dispatch/acl/acl_text.h"
-#include "quorate/dispatch/acl/acl_users.h"
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/ask_control.h"
-#include "quorate/dispatch/engine/help.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/acl/acl_log.h"
+#include "quorate/acl/acl_text.h"
+#include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/routing/shared_definitions.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/ask_control.h"
+#include "quorate/engine/help.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 

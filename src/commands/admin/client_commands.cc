@@ -9,15 +9,15 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/client_names.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/node_requests.h"
-#include "quorate/dispatch/session/client_line.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/client_names.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/session/client_line.h"
+#include "quorate/session/session_table.h"
 
 #include "commands/admin/client_filter.h"
 #include "commands/admin/pause_commands.h"

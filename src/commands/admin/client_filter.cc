@@ -7,12 +7,12 @@
 #include <set>
 #include <utility>
 
-#include "quorate/dispatch/acl/acl_users.h"
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/client_line.h"
+#include "quorate/acl/acl_users.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/session/client_line.h"
 
 namespace quorate::redis {
 namespace {

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "quorate/dispatch/session/session.h"
+#include "quorate/session/session.h"
 
 namespace quorate::redis {
 

@@ -9,13 +9,13 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/ask_control.h"
-#include "quorate/dispatch/engine/cluster_admin.h"
-#include "quorate/dispatch/engine/cluster_replies.h"
-#include "quorate/dispatch/engine/help.h"
-#include "quorate/dispatch/engine/key_walk.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/ask_control.h"
+#include "quorate/engine/cluster_admin.h"
+#include "quorate/engine/cluster_replies.h"
+#include "quorate/engine/help.h"
+#include "quorate/engine/key_walk.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/runtime/connector.h"

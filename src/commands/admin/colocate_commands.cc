@@ -4,8 +4,8 @@
 #include <vector>
 
 #include "quorate/dispatch/colocation/rule_changes.h"
-#include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/routing/client_events.h"
+#include "quorate/engine/arguments.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/command_table.h"

@@ -2,8 +2,8 @@
 // server.c.
 #include <array>
 
-#include "quorate/dispatch/engine/help.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/help.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"

@@ -7,19 +7,19 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/acl/acl_text.h"
-#include "quorate/dispatch/acl/acl_users.h"
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/ask_control.h"
-#include "quorate/dispatch/engine/help.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/acl/acl_text.h"
+#include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/shared_definitions.h"
-#include "quorate/dispatch/scripts/command_times.h"
-#include "quorate/dispatch/scripts/script_library.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/ask_control.h"
+#include "quorate/engine/help.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/psync/master/replication_stream.h"
+#include "quorate/scripts/command_times.h"
+#include "quorate/scripts/script_library.h"
 
 namespace quorate::redis {
 namespace {

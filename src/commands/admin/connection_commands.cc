@@ -4,13 +4,13 @@
 #include <string>
 #include <utility>
 
-#include "quorate/dispatch/acl/acl_log.h"
-#include "quorate/dispatch/acl/acl_users.h"
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/client_names.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/acl/acl_log.h"
+#include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/client_names.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"

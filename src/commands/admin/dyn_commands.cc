@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "quorate/commands/admin/info.h"
-#include "quorate/dispatch/engine/cluster_replies.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/engine/cluster_replies.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/string_object.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"

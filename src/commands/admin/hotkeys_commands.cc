@@ -8,14 +8,14 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/help.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/node_requests.h"
-#include "quorate/dispatch/scripts/command_times.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/help.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/scripts/command_times.h"
 
 namespace quorate::redis {
 namespace {

@@ -9,20 +9,20 @@
 
 #include "quorate/commands/admin/readiness.h"
 #include "quorate/coordinator/shard_cluster.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/gathered_request.h"
-#include "quorate/dispatch/scripts/function_libraries.h"
-#include "quorate/dispatch/scripts/script_library.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/psync/master/replication_stream.h"
 #include "quorate/psync/master/stream_requests.h"
 #include "quorate/regions/shard_regions.h"
 #include "quorate/runtime/stream_relay.h"
+#include "quorate/scripts/function_libraries.h"
+#include "quorate/scripts/script_library.h"
+#include "quorate/session/session_table.h"
 
 namespace quorate::redis {
 namespace {

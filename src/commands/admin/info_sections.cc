@@ -7,7 +7,7 @@
 
 #include "quorate/commands/admin/info.h"
 #include "quorate/commands/admin/info_section.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/psync/master/stream_requests.h"
 #include "quorate/runtime/certificate_expiry.h"
 #include "quorate/runtime/disk_space.h"

@@ -5,9 +5,9 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/own_key.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/own_key.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/storage/value/stored_object.h"

@@ -8,14 +8,14 @@
 #include <optional>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/ask_control.h"
-#include "quorate/dispatch/engine/help.h"
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/scripts/command_times.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/ask_control.h"
+#include "quorate/engine/help.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/scripts/command_times.h"
 
 namespace quorate::redis {
 namespace {

@@ -13,9 +13,9 @@
 
 #include "quorate/commands/admin/info.h"
 #include "quorate/commands/admin/info_section.h"
-#include "quorate/dispatch/engine/ask_control.h"
-#include "quorate/dispatch/engine/help.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/ask_control.h"
+#include "quorate/engine/help.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/runtime/process.h"

@@ -8,12 +8,12 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/node_requests.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/psync/master/stream_requests.h"
+#include "quorate/session/session_table.h"
 
 namespace quorate::redis {
 namespace {

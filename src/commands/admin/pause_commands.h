@@ -2,7 +2,7 @@
 // acts_as_one_server(). Thread: the shard's.
 #pragma once
 
-#include "quorate/dispatch/engine/command_context.h"
+#include "quorate/engine/command_context.h"
 
 namespace quorate::redis {
 

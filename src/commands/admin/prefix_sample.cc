@@ -6,8 +6,8 @@
 #include <memory>
 #include <vector>
 
-#include "quorate/dispatch/acl/acl_users.h"
-#include "quorate/dispatch/engine/own_key.h"
+#include "quorate/acl/acl_users.h"
+#include "quorate/engine/own_key.h"
 #include "quorate/object/codec.h"
 #include "quorate/storage/value/stored_object.h"
 

@@ -11,7 +11,7 @@
 #include <string>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {

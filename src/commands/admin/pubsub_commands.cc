@@ -8,14 +8,14 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/help.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/gathered_reply.h"
 #include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/help.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/protocol/table/spec_parts.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 namespace {

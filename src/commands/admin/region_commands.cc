@@ -3,8 +3,8 @@
 #include <array>
 #include <utility>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/ask_control.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/regions/shard_regions.h"
 #include "quorate/runtime/log.h"

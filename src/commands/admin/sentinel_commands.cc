@@ -11,11 +11,11 @@
 #include <vector>
 
 #include "quorate/commands/admin/sentinel.h"
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/cluster_replies.h"
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/engine/slot_ranges.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/cluster_replies.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/slot_ranges.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "quorate/dispatch/engine/read_key.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/read_key.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/baseline.h"
 #include "quorate/object/string_object.h"
 #include "quorate/protocol/table/command_table.h"

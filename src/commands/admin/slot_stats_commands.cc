@@ -7,9 +7,9 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/cluster_replies.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/cluster_replies.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"

@@ -7,13 +7,13 @@
 #include <string>
 #include <utility>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/psync/master/replication_stream.h"
 #include "quorate/psync/replica/replica_admission.h"
+#include "quorate/session/session_table.h"
 
 namespace quorate::redis {
 namespace {

@@ -7,12 +7,12 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/tracking.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/session/session_table.h"
 
 namespace quorate::redis {
 namespace {

@@ -7,16 +7,16 @@
 #include <optional>
 #include <utility>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/cluster_replies.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/request_copies.h"
-#include "quorate/dispatch/session/wait_request.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/cluster_replies.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/regions/shard_regions.h"
+#include "quorate/session/wait_request.h"
 
 namespace quorate::redis {
 namespace {

@@ -4,11 +4,11 @@
 #include <optional>
 #include <string>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/read_key.h"
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/engine/sketch_limit.h"
 #include "quorate/dispatch/transactions/key_lock.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/read_key.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/sketch_limit.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/psync/master/change_feeds.h"

@@ -4,7 +4,7 @@
 #include <fmt/format.h>
 
 #include "quorate/cluster/ring.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 

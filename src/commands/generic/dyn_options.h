@@ -8,7 +8,7 @@
 #include <optional>
 
 #include "quorate/coordinator/leadership/quorum_choice.h"
-#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/engine/arguments.h"
 
 namespace quorate::redis {
 

@@ -9,20 +9,20 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/ask_control.h"
-#include "quorate/dispatch/engine/help.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/shared_definitions.h"
-#include "quorate/dispatch/scripts/command_times.h"
-#include "quorate/dispatch/scripts/function_libraries.h"
-#include "quorate/dispatch/session/script_run.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/ask_control.h"
+#include "quorate/engine/help.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/rdb/dump_payload.h"
 #include "quorate/rdb/rdb_file.h"
+#include "quorate/scripts/command_times.h"
+#include "quorate/scripts/function_libraries.h"
+#include "quorate/session/script_run.h"
 
 namespace quorate::redis {
 namespace {

@@ -14,10 +14,9 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/session_table.h"
 #include "quorate/dispatch/transactions/key_lock.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/resp/credentials.h"
@@ -26,6 +25,7 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/migrate_options.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/session/session_table.h"
 
 #include "commands/generic/migrate_target.h"
 

@@ -14,8 +14,8 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/dispatch/engine/remote_keys.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/remote_keys.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/string_object.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"

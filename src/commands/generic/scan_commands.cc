@@ -11,16 +11,16 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/key_walk.h"
-#include "quorate/dispatch/engine/read_key.h"
-#include "quorate/dispatch/engine/scan_pass.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/cluster_scan.h"
-#include "quorate/dispatch/session/key_removal.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/key_walk.h"
+#include "quorate/engine/read_key.h"
+#include "quorate/engine/scan_pass.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/session/key_removal.h"
 
 namespace quorate::redis {
 namespace {

@@ -6,19 +6,19 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/help.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/request_copies.h"
-#include "quorate/dispatch/scripts/function_libraries.h"
-#include "quorate/dispatch/scripts/script_library.h"
-#include "quorate/dispatch/session/script_run.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/help.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/scripts/function_libraries.h"
+#include "quorate/scripts/script_library.h"
+#include "quorate/session/script_run.h"
 
 namespace quorate::redis {
 namespace {

@@ -1,12 +1,12 @@
 // MULTI, EXEC, DISCARD, WATCH and UNWATCH, and the internal commands of transactions, such as
 // DYN.EXEC, which EXEC sends to the owner of the keys (multi_transaction.h). Source: Redis 7.2
 // multi.c.
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/remote_keys.h"
-#include "quorate/dispatch/engine/reply_limit.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/remote_keys.h"
+#include "quorate/engine/reply_limit.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
@@ -23,7 +23,7 @@ void multi_command(CommandContext& context) {
 }
 
 // This handles only an EXEC without MULTI. MultiExec runs all others
-// (dispatch/session/multi_exec.h).
+// (session/multi_exec.h).
 void exec_command(CommandContext& context) { context.reply.error("ERR EXEC without MULTI"); }
 
 void discard_command(CommandContext& context) {

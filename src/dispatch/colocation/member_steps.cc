@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "quorate/coordinator/locks/slot_lock.h"
-#include "quorate/dispatch/engine/ask_control.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
+#include "quorate/engine/ask_control.h"
 
 #include "dispatch/transactions/transaction_branch.h"
 

@@ -4,11 +4,10 @@
 #include <utility>
 
 #include "quorate/dispatch/colocation/rule_changes.h"
-#include "quorate/dispatch/engine/own_key.h"
+#include "quorate/dispatch/transactions/locked_commands.h"
+#include "quorate/engine/own_key.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
-
-#include "dispatch/transactions/locked_commands.h"
 
 namespace quorate::redis {
 namespace {

@@ -4,12 +4,12 @@
 #include <string>
 #include <utility>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/scripts/command_times.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/scripts/command_times.h"
 
 namespace quorate::redis {
 namespace {

@@ -6,8 +6,8 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 
 namespace quorate::redis {

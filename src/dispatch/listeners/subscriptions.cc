@@ -4,7 +4,7 @@
 #include <numeric>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/runtime/assert.h"
 

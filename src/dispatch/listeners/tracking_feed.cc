@@ -5,8 +5,8 @@
 #include <optional>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 
 namespace quorate::redis {

@@ -1,8 +1,8 @@
 #include "quorate/dispatch/messages/decision_effects.h"
 
 #include "quorate/coordinator/election/receipts.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/messages/turn_effects.h"
+#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 

@@ -16,7 +16,7 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 
 #include "dispatch/messages/audience.h"
 

@@ -13,8 +13,8 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/messages/message.h"
+#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 

@@ -24,7 +24,7 @@
 #include <string_view>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 
 #include "dispatch/messages/audience.h"
 #include "dispatch/messages/message_delivery.h"

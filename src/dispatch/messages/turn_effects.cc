@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "quorate/coordinator/election/receipts.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/messages/outbox.h"
+#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 namespace {

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/command_context.h"
+#include "quorate/engine/command_context.h"
 
 namespace quorate::redis {
 

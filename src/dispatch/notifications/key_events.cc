@@ -6,10 +6,10 @@
 #include <map>
 #include <utility>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/messages/turn_effects.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 
 #include "dispatch/notifications/field_changes.h"

@@ -1,4 +1,4 @@
-#include "dispatch/notifications/maintenance_notifications.h"
+#include "quorate/dispatch/notifications/maintenance_notifications.h"
 
 #include <vector>
 

@@ -7,20 +7,20 @@
 #include "quorate/coordinator/election/receipts.h"
 #include "quorate/coordinator/election/terms.h"
 #include "quorate/coordinator/shard_cluster.h"
-#include "quorate/dispatch/engine/reply_limit.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/dispatch/routing/commit_wait.h"
 #include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/routing/single_key_pop.h"
 #include "quorate/dispatch/routing/speculation.h"
+#include "quorate/engine/reply_limit.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
 
-#include "dispatch/routing/commit_wait.h"
 #include "dispatch/routing/key_prefetch.h"
-#include "dispatch/routing/single_key_pop.h"
 
 namespace quorate::redis {
 namespace {

@@ -9,7 +9,7 @@
 #include <algorithm>
 #include <cstddef>
 
-#include "quorate/dispatch/engine/reply_limit.h"
+#include "quorate/engine/reply_limit.h"
 
 namespace quorate::redis {
 

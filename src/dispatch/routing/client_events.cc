@@ -4,7 +4,7 @@
 #include <string>
 #include <utility>
 
-#include "quorate/dispatch/acl/acl_user.h"
+#include "quorate/acl/acl_user.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"

@@ -5,18 +5,18 @@
 #include <utility>
 
 #include "quorate/cluster/data_format.h"
-#include "quorate/dispatch/engine/remote_keys.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/request_codec.h"
+#include "quorate/dispatch/routing/single_key_pop.h"
 #include "quorate/dispatch/routing/speculation.h"
-#include "quorate/dispatch/scripts/command_times.h"
+#include "quorate/engine/remote_keys.h"
+#include "quorate/scripts/command_times.h"
 
 #include "dispatch/routing/bounded_reply.h"
-#include "dispatch/routing/single_key_pop.h"
 
 namespace quorate::redis {
 namespace {

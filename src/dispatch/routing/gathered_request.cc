@@ -6,13 +6,14 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/coordinator/replication/enough_replicas.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/dispatch/routing/client_events.h"
 #include "quorate/dispatch/routing/cluster_scan.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/slot_requests.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
 
@@ -113,7 +114,7 @@ uint64_t GatheredRequest::part_timeout_us() const {
 runtime::Result<std::vector<GatheredRequest::Part>> GatheredRequest::assign_slots(bool is_retry) {
   const ClusterView& view = *engine_.shard_cluster()->view();
   if (writes()) {
-    if (auto enough = engine_.shard_cluster()->admission().enough_replicas(remaining_); !enough)
+    if (auto enough = coordinator::enough_replicas(view, remaining_); !enough)
       return std::unexpected(enough.error());
   }
   std::vector<Part> parts;

@@ -1,4 +1,4 @@
-#include "dispatch/routing/moved_reply.h"
+#include "quorate/dispatch/routing/moved_reply.h"
 
 #include <algorithm>
 #include <fmt/format.h>

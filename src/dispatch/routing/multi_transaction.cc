@@ -5,8 +5,8 @@
 #include <charconv>
 #include <iterator>
 
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/linked_keys.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 
 namespace quorate::redis {

@@ -4,10 +4,10 @@
 #include <memory>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/messages/message.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/routing/slot_requests.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/reply_reader.h"
 
 namespace quorate::redis {

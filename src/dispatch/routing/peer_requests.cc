@@ -7,13 +7,12 @@
 
 #include "quorate/coordinator/election/receipts.h"
 #include "quorate/coordinator/election/terms.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_codec.h"
+#include "quorate/dispatch/routing/turn_batches.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
-
-#include "dispatch/routing/turn_batches.h"
 
 namespace quorate::redis {
 namespace {

@@ -4,10 +4,10 @@
 #include <array>
 #include <string>
 
-#include "quorate/dispatch/acl/acl_users.h"
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
 
 namespace quorate::redis {

@@ -6,9 +6,9 @@
 #include <optional>
 #include <utility>
 
-#include "quorate/dispatch/engine/ask_control.h"
 #include "quorate/dispatch/routing/client_events.h"
 #include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/engine/ask_control.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"

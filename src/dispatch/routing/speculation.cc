@@ -1,7 +1,7 @@
 #include "quorate/dispatch/routing/speculation.h"
 
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 

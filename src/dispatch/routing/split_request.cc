@@ -1,12 +1,12 @@
-#include "dispatch/routing/split_request.h"
+#include "quorate/dispatch/routing/split_request.h"
 
 #include <algorithm>
 #include <charconv>
 #include <string>
 #include <utility>
 
-#include "quorate/dispatch/engine/reply_limit.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/reply_limit.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/assert.h"

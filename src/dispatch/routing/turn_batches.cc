@@ -1,4 +1,4 @@
-#include "dispatch/routing/turn_batches.h"
+#include "quorate/dispatch/routing/turn_batches.h"
 
 #include <cstddef>
 #include <utility>

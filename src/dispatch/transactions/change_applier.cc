@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "quorate/coordinator/shard_cluster.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
+#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 namespace {

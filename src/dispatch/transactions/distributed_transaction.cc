@@ -1,4 +1,4 @@
-#include "dispatch/transactions/distributed_transaction.h"
+#include "quorate/dispatch/transactions/distributed_transaction.h"
 
 #include <cerrno>
 #include <string>
@@ -8,10 +8,10 @@
 #include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/request_codec.h"
+#include "quorate/dispatch/transactions/locked_commands.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
 
-#include "dispatch/transactions/locked_commands.h"
 #include "dispatch/transactions/shared_transactions.h"
 
 namespace quorate::redis {

@@ -4,8 +4,8 @@
 #include <iterator>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/messages/outbox.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 
 #include "dispatch/transactions/step_requests.h"

@@ -7,10 +7,10 @@
 #include <string>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/messages/decision_effects.h"
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/messages/turn_effects.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/store/election_store.h"
 

@@ -6,11 +6,10 @@
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/transactions/distributed_transaction.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_sink.h"
 #include "quorate/runtime/assert.h"
-
-#include "dispatch/transactions/distributed_transaction.h"
 
 namespace quorate::redis {
 

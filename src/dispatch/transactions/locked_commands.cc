@@ -1,4 +1,4 @@
-#include "dispatch/transactions/locked_commands.h"
+#include "quorate/dispatch/transactions/locked_commands.h"
 
 #include <algorithm>
 #include <functional>
@@ -6,18 +6,17 @@
 #include <span>
 #include <string_view>
 
-#include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/linked_keys.h"
+#include "quorate/dispatch/routing/single_key_pop.h"
+#include "quorate/dispatch/routing/split_request.h"
+#include "quorate/engine/reply_limit.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/assert.h"
-
-#include "dispatch/routing/single_key_pop.h"
-#include "dispatch/routing/split_request.h"
 
 namespace quorate::redis {
 

@@ -6,8 +6,8 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/upgrade/transaction_records.h"
+#include "quorate/engine/shard_engine.h"
 
 #include "dispatch/transactions/step_requests.h"
 

@@ -1,4 +1,4 @@
-#include "dispatch/transactions/optimistic_read.h"
+#include "quorate/dispatch/transactions/optimistic_read.h"
 
 #include <algorithm>
 #include <functional>
@@ -6,14 +6,14 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/reply_limit.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/request_copies.h"
+#include "quorate/dispatch/transactions/distributed_transaction.h"
+#include "quorate/engine/reply_limit.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
 
-#include "dispatch/transactions/distributed_transaction.h"
 #include "dispatch/transactions/versioned_reads.h"
 
 namespace quorate::redis {

@@ -6,11 +6,10 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/reply_limit.h"
 #include "quorate/dispatch/routing/request_codec.h"
-
-#include "dispatch/routing/split_request.h"
-#include "dispatch/transactions/locked_commands.h"
+#include "quorate/dispatch/routing/split_request.h"
+#include "quorate/dispatch/transactions/locked_commands.h"
+#include "quorate/engine/reply_limit.h"
 
 namespace quorate::redis {
 namespace {

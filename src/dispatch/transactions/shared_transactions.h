@@ -16,8 +16,8 @@
 #include <optional>
 #include <string>
 
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/transactions/transaction_coordinator.h"
+#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 

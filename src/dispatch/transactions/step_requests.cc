@@ -3,7 +3,7 @@
 #include <string_view>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 
 namespace quorate::redis {

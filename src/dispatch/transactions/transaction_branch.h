@@ -14,7 +14,7 @@
 #include "quorate/coordinator/election/terms.h"
 #include "quorate/coordinator/locks/slot_lock_table.h"
 #include "quorate/coordinator/values/prepared_changes.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 

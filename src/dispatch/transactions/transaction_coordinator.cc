@@ -6,10 +6,10 @@
 #include <tuple>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/request_codec.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"

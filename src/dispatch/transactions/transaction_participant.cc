@@ -6,8 +6,8 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/batch_run.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/log.h"
 
 #include "dispatch/transactions/intent_participant.h"

@@ -7,10 +7,10 @@
 #include <string_view>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/request_codec.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/resp/output_buffer.h"
 #include "quorate/runtime/assert.h"

@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
-#include "quorate/dispatch/engine/request.h"
+#include "quorate/engine/request.h"
 #include "quorate/object/key.h"
 #include "quorate/runtime/async.h"
 

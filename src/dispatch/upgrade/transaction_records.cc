@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "quorate/cluster/node_id.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 #include "quorate/runtime/log.h"
 #include "quorate/storage/store/commit_records.h"

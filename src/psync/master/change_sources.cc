@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "quorate/coordinator/shard_cluster.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 namespace {

@@ -4,8 +4,8 @@
 #include <span>
 #include <utility>
 
-#include "quorate/dispatch/session/session_table.h"
 #include "quorate/runtime/log.h"
+#include "quorate/session/session_table.h"
 
 namespace quorate::redis {
 

@@ -4,11 +4,11 @@
 #include <utility>
 
 #include "quorate/cluster/node_identity.h"
-#include "quorate/dispatch/scripts/function_libraries.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/table/index_texts.h"
 #include "quorate/rdb/dump_payload.h"
 #include "quorate/runtime/log.h"
+#include "quorate/scripts/function_libraries.h"
 
 namespace quorate::redis {
 namespace {

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/dispatch/engine/own_key.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/transactions/key_lock.h"
+#include "quorate/engine/own_key.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/psync/master/change_feeds.h"
 #include "quorate/psync/master/replica_ops.h"
 #include "quorate/storage/value/stored_object.h"

@@ -4,8 +4,8 @@
 #include <cctype>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/psync/master/replication_stream.h"

@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "quorate/cluster/left_out.h"
-#include "quorate/dispatch/engine/ask_control.h"
+#include "quorate/engine/ask_control.h"
 
 namespace quorate::redis {
 

@@ -11,7 +11,7 @@
 #include <memory>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/loop.h"
 
 namespace quorate::redis {

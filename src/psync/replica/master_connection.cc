@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/tls.h"

@@ -5,13 +5,13 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/ask_control.h"
-#include "quorate/dispatch/engine/own_key.h"
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/local_client.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/engine/ask_control.h"
+#include "quorate/engine/own_key.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
+#include "quorate/session/local_client.h"
+#include "quorate/session/session_table.h"
 
 #include "psync/replica/left_out_counter.h"
 #include "psync/replica/master_set.h"

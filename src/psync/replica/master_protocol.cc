@@ -4,7 +4,7 @@
 #include <initializer_list>
 #include <utility>
 
-#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/engine/arguments.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"

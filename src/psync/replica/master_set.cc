@@ -4,7 +4,7 @@
 #include <fmt/format.h>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/log.h"
 
 namespace quorate::redis {

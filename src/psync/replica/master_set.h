@@ -23,7 +23,7 @@
 #include <string>
 #include <vector>
 
-#include "quorate/dispatch/engine/master_link_stats.h"
+#include "quorate/engine/master_link_stats.h"
 #include "quorate/psync/replica/master_link.h"
 
 #include "psync/replica/cluster_survey.h"

@@ -4,12 +4,12 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
-#include "quorate/dispatch/session/piece_restore.h"
-#include "quorate/dispatch/session/propagated_command.h"
+#include "quorate/engine/arguments.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/psync/remote/reply_words.h"
+#include "quorate/session/piece_restore.h"
+#include "quorate/session/propagated_command.h"
 
 namespace quorate::redis {
 namespace {

@@ -13,7 +13,7 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/key.h"
 #include "quorate/protocol/resp/request_parser.h"
 #include "quorate/psync/replica/stream_position.h"

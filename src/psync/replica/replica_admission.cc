@@ -6,15 +6,15 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/ask_control.h"
-#include "quorate/dispatch/engine/own_key.h"
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/local_client.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/engine/ask_control.h"
+#include "quorate/engine/own_key.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/psync/replica/stream_position.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/log.h"
+#include "quorate/session/local_client.h"
+#include "quorate/session/session_table.h"
 
 namespace quorate::redis {
 namespace {

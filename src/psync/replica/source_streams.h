@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/psync/replica/stream_position.h"
 #include "quorate/runtime/error.h"
 

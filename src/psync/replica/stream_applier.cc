@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <iterator>
 
-#include "quorate/dispatch/engine/own_key.h"
-#include "quorate/dispatch/session/propagated_command.h"
+#include "quorate/engine/own_key.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/session/propagated_command.h"
 
 namespace quorate::redis {
 namespace {

@@ -2,7 +2,7 @@
 // once. It is an internal client.
 //
 // Commands are applied in transactions, each of which also writes the position after them to a
-// reserved key (dispatch/engine/own_key.h). So after a crash of any node, replication resumes
+// reserved key (engine/own_key.h). So after a crash of any node, replication resumes
 // exactly after the last applied command:
 //
 //   WATCH and GET the position             it must be as this applier has left it
@@ -25,10 +25,10 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/local_client.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/psync/replica/stream_position.h"
 #include "quorate/runtime/error.h"
+#include "quorate/session/local_client.h"
 
 #include "psync/replica/source_streams.h"
 

@@ -14,7 +14,7 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 
 #include "search/base/argument_reader.h"
 #include "search/base/value.h"

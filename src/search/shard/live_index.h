@@ -14,7 +14,7 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/dispatch/engine/key_walk.h"
+#include "quorate/engine/key_walk.h"
 
 #include "search/index/index.h"
 #include "search/shard/worker.h"

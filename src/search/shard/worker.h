@@ -13,7 +13,7 @@
 #include <span>
 #include <vector>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/fiber.h"
 
 #include "search/base/pace.h"

@@ -6,7 +6,7 @@
 #include <limits>
 #include <unordered_map>
 
-#include "quorate/dispatch/acl/acl_text.h"
+#include "quorate/acl/acl_text.h"
 #include "quorate/rdb/rdb_value.h"
 
 #include "server/config/access.h"

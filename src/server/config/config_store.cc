@@ -3,7 +3,7 @@
 #include <map>
 #include <utility>
 
-#include "quorate/dispatch/acl/acl_text.h"
+#include "quorate/acl/acl_text.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"

@@ -7,7 +7,7 @@
 #include <string>
 
 #include "quorate/commands/admin/info.h"
-#include "quorate/dispatch/engine/sample_history.h"
+#include "quorate/engine/sample_history.h"
 
 namespace quorate::server {
 

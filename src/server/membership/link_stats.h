@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "quorate/cluster/peer_links.h"
-#include "quorate/dispatch/engine/cluster_admin.h"
+#include "quorate/engine/cluster_admin.h"
 #include "quorate/runtime/clock.h"
 
 namespace quorate::server {

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "quorate/acl/acl_text.h"
 #include "quorate/cluster/shared_texts.h"
-#include "quorate/dispatch/acl/acl_text.h"
 
 #include "server/membership/own_record.h"
 

@@ -3,7 +3,7 @@
 
 #include <cstdint>
 
-#include "quorate/dispatch/engine/server_control.h"
+#include "quorate/engine/server_control.h"
 #include "quorate/server/config/config.h"
 
 namespace quorate::server {

@@ -12,7 +12,7 @@
 #include <optional>
 #include <vector>
 
-#include "quorate/dispatch/engine/server_control.h"
+#include "quorate/engine/server_control.h"
 #include "quorate/runtime/random.h"
 #include "quorate/runtime/tls.h"
 #include "quorate/runtime/uv_loop.h"

@@ -6,8 +6,8 @@
 #include <iterator>
 #include <ranges>
 
-#include "quorate/dispatch/acl/acl_text.h"
-#include "quorate/dispatch/acl/acl_user.h"
+#include "quorate/acl/acl_text.h"
+#include "quorate/acl/acl_user.h"
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/session/session_table.h"
 
 namespace quorate::server {
 namespace {

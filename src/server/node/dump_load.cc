@@ -8,10 +8,10 @@
 #include <tuple>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
+#include "quorate/session/session_table.h"
 
 namespace quorate::server {
 

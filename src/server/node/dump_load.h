@@ -13,9 +13,9 @@
 #include <string>
 #include <vector>
 
-#include "quorate/dispatch/session/file_load.h"
 #include "quorate/runtime/files.h"
 #include "quorate/server/config/config.h"
+#include "quorate/session/file_load.h"
 
 #include "server/membership/load_fence.h"
 #include "server/node/data_directory.h"

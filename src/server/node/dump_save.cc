@@ -3,11 +3,11 @@
 #include <fmt/format.h>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/dump_client.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/uv_loop.h"
+#include "quorate/session/dump_client.h"
+#include "quorate/session/session_table.h"
 
 namespace quorate::server {
 

@@ -1,6 +1,6 @@
 // DumpSave writes all keys to one RDB file in the data directory, which Redis can load.
 //
-// An internal client of a shard (dispatch/session/dump_client.h) writes the file, which gets its
+// An internal client of a shard (session/dump_client.h) writes the file, which gets its
 // final name only when it is complete.
 //
 // Thread: the control thread; stats() may be called from any.
@@ -11,7 +11,7 @@
 #include <memory>
 #include <string>
 
-#include "quorate/dispatch/engine/server_control.h"
+#include "quorate/engine/server_control.h"
 #include "quorate/runtime/files.h"
 #include "quorate/runtime/loop.h"
 

@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/server_control.h"
+#include "quorate/engine/server_control.h"
 #include "quorate/runtime/files.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/server/config/config.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/progress.h"
 

@@ -10,7 +10,7 @@
 #include <memory>
 #include <vector>
 
-#include "quorate/dispatch/engine/server_control.h"
+#include "quorate/engine/server_control.h"
 #include "quorate/runtime/process.h"
 #include "quorate/runtime/uv_loop.h"
 

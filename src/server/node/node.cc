@@ -2,13 +2,13 @@
 #include <csignal>
 #include <utility>
 
-#include "quorate/dispatch/acl/acl_text.h"
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/acl/acl_text.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/runtime/resource_limits.h"
 #include "quorate/server/process/log.h"
+#include "quorate/session/session_table.h"
 
 #include "server/config/access.h"
 #include "server/node/banner.h"

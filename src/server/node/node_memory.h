@@ -8,7 +8,7 @@
 #include <memory>
 #include <utility>
 
-#include "quorate/dispatch/engine/server_control.h"
+#include "quorate/engine/server_control.h"
 #include "quorate/server/config/config.h"
 
 namespace quorate::server {

@@ -13,10 +13,10 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/dispatch/session/file_load.h"
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/files.h"
 #include "quorate/server/config/config.h"
+#include "quorate/session/file_load.h"
 
 namespace quorate::server {
 

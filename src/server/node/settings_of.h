@@ -6,8 +6,8 @@
 
 #include "quorate/cluster/node_identity.h"
 #include "quorate/cluster/peer_links.h"
-#include "quorate/dispatch/engine/cluster_admin.h"
-#include "quorate/dispatch/engine/engine_settings.h"
+#include "quorate/engine/cluster_admin.h"
+#include "quorate/engine/engine_settings.h"
 #include "quorate/psync/replica/master_link.h"
 #include "quorate/runtime/error.h"
 #include "quorate/server/config/config.h"

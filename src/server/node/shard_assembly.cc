@@ -3,13 +3,12 @@
 #include <cstdint>
 #include <utility>
 
+#include "quorate/acl/acl_log.h"
+#include "quorate/acl/acl_users.h"
 #include "quorate/commands/admin/sentinel.h"
-#include "quorate/dispatch/acl/acl_log.h"
-#include "quorate/dispatch/acl/acl_users.h"
 #include "quorate/dispatch/colocation/key_mover.h"
 #include "quorate/dispatch/colocation/rule_changes.h"
 #include "quorate/dispatch/colocation/spanning_writes.h"
-#include "quorate/dispatch/engine/database_move.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/peer_key_waits.h"
 #include "quorate/dispatch/listeners/redirect_targets.h"
@@ -23,12 +22,8 @@
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/dispatch/routing/slot_requests.h"
-#include "quorate/dispatch/scripts/command_times.h"
-#include "quorate/dispatch/scripts/function_libraries.h"
-#include "quorate/dispatch/scripts/script_library.h"
-#include "quorate/dispatch/session/session_table.h"
-#include "quorate/dispatch/snapshot/snapshot_participant.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
+#include "quorate/engine/database_move.h"
 #include "quorate/psync/master/change_feeds.h"
 #include "quorate/psync/master/change_sources.h"
 #include "quorate/psync/master/replication_stream.h"
@@ -36,7 +31,12 @@
 #include "quorate/regions/shard_regions.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/stream_relay.h"
+#include "quorate/scripts/command_times.h"
+#include "quorate/scripts/function_libraries.h"
+#include "quorate/scripts/script_library.h"
 #include "quorate/search/shard_search.h"
+#include "quorate/session/session_table.h"
+#include "quorate/snapshot/snapshot_participant.h"
 
 namespace quorate::server {
 namespace {

@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/session_table.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/regions/shard_regions.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
+#include "quorate/session/session_table.h"
 
 #include "server/node/settings_of.h"
 

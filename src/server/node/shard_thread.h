@@ -13,7 +13,7 @@
 
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/shard_cluster.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/http/http_site.h"
 #include "quorate/psync/replica/master_link.h"
 #include "quorate/runtime/random.h"

@@ -3,8 +3,7 @@
 #include <fmt/format.h>
 #include <utility>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/session/propagated_command.h"
+#include "quorate/engine/arguments.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/index_texts.h"
@@ -13,6 +12,7 @@
 #include "quorate/psync/remote/reply_parts.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/utc_time.h"
+#include "quorate/session/propagated_command.h"
 
 #include "tools/import/remote_server.h"
 

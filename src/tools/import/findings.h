@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/engine/arguments.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/error.h"
 #include "quorate/tools/import/import_tool.h"

@@ -2,7 +2,7 @@
 
 #include <string_view>
 
-#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/engine/arguments.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/psync/remote/reply_parts.h"

@@ -12,7 +12,7 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/engine/arguments.h"
 
 #include "types/array/array_ref.h"
 

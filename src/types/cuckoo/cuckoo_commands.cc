@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/read_key.h"
 #include "quorate/protocol/table/spec_parts.h"
 
 #include "types/cuckoo/cuckoo_ref.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <bit>
 
-#include "quorate/dispatch/engine/sketch_limit.h"
+#include "quorate/engine/sketch_limit.h"
 #include "quorate/object/codec.h"
 #include "quorate/object/murmur.h"
 #include "quorate/protocol/resp/byte_order.h"

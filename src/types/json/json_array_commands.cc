@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/engine/arguments.h"
 #include "quorate/protocol/table/spec_parts.h"
 
 #include "types/json/json_call.h"

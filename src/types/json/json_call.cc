@@ -3,8 +3,8 @@
 #include <fmt/format.h>
 #include <utility>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/read_key.h"
 
 namespace quorate::redis::json {
 

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/dispatch/engine/command_context.h"
+#include "quorate/engine/command_context.h"
 
 #include "types/json/json_editor.h"
 #include "types/json/json_query.h"

@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/read_key.h"
-#include "quorate/dispatch/engine/reply_limit.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/read_key.h"
+#include "quorate/engine/reply_limit.h"
 #include "quorate/protocol/table/spec_parts.h"
 
 #include "types/json/json_call.h"

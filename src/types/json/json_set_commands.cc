@@ -4,11 +4,11 @@
 #include <string>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/sketch_limit.h"
-#include "quorate/dispatch/session/propagated_command.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/sketch_limit.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/session/propagated_command.h"
 
 #include "types/json/json_call.h"
 #include "types/json/json_type.h"

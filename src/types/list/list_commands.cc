@@ -1,7 +1,7 @@
 // The list commands. Source: Redis 7.2 t_list.c.
 //
 // The handlers of blocking commands never block: as within a transaction, they reply null if there
-// is no element. BlockingPop makes the client wait (dispatch/session/blocking_pop.h).
+// is no element. BlockingPop makes the client wait (session/blocking_pop.h).
 #include <algorithm>
 #include <fmt/format.h>
 #include <limits>
@@ -11,10 +11,10 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/read_key.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/notifications/key_events.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/read_key.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/list/list_ref.h"

@@ -6,8 +6,8 @@
 #include <cstdint>
 #include <string_view>
 
-#include "quorate/dispatch/engine/command_context.h"
-#include "quorate/dispatch/engine/stream_read.h"
+#include "quorate/engine/command_context.h"
+#include "quorate/engine/stream_read.h"
 #include "quorate/protocol/resp/output_buffer.h"
 #include "quorate/protocol/resp/reply_writer.h"
 

@@ -6,12 +6,12 @@
 #include <vector>
 
 #include "quorate/coordinator/shard_cluster.h"
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/read_key.h"
-#include "quorate/dispatch/engine/reply_limit.h"
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/engine/stream_read.h"
 #include "quorate/dispatch/notifications/key_events.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/read_key.h"
+#include "quorate/engine/reply_limit.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/stream_read.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"

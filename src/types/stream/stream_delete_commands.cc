@@ -4,8 +4,8 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/read_key.h"
 #include "quorate/protocol/table/spec_parts.h"
 
 #include "types/stream/stream_options.h"

@@ -8,12 +8,12 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/help.h"
-#include "quorate/dispatch/engine/read_key.h"
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/engine/stream_read.h"
 #include "quorate/dispatch/listeners/key_waits.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/help.h"
+#include "quorate/engine/read_key.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/stream_read.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/stream/stream_ref.h"

@@ -5,13 +5,13 @@
 #include <fmt/format.h>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/session/propagated_command.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/rdb/rdb_packed.h"
+#include "quorate/session/propagated_command.h"
 
 namespace quorate::redis {
 namespace {

@@ -9,8 +9,8 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/dispatch/engine/command_context.h"
-#include "quorate/dispatch/engine/engine_settings.h"
+#include "quorate/engine/command_context.h"
+#include "quorate/engine/engine_settings.h"
 #include "quorate/rdb/stream_id.h"
 #include "quorate/types/stream/stream_ref.h"
 

@@ -5,9 +5,9 @@
 #include <string_view>
 #include <utility>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/read_key.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/read_key.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 

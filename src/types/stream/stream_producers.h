@@ -17,7 +17,7 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/dispatch/engine/engine_settings.h"
+#include "quorate/engine/engine_settings.h"
 #include "quorate/protocol/resp/request_parser.h"
 #include "quorate/rdb/rdb_value.h"
 #include "quorate/types/stream/stream_ref.h"

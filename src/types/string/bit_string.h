@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/dispatch/engine/index_range.h"
+#include "quorate/engine/index_range.h"
 
 namespace quorate::redis {
 

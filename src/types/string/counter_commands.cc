@@ -7,11 +7,11 @@
 #include <optional>
 #include <string>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/read_key.h"
-#include "quorate/dispatch/engine/set_options.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/notifications/key_events.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/read_key.h"
+#include "quorate/engine/set_options.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/string/string_ref.h"

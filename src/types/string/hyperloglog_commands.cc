@@ -3,8 +3,8 @@
 // PFCOUNT stores no estimate in the value: it only reads, so every replica may run it.
 #include <string>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/read_key.h"
 #include "quorate/object/hyperloglog.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"

@@ -5,8 +5,8 @@
 #include <cmath>
 #include <utility>
 
-#include "quorate/dispatch/engine/remote_keys.h"
 #include "quorate/dispatch/routing/linked_keys.h"
+#include "quorate/engine/remote_keys.h"
 #include "quorate/object/codec.h"
 #include "quorate/types/time_series/renaming.h"
 

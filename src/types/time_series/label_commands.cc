@@ -10,7 +10,7 @@
 #include <memory>
 #include <utility>
 
-#include "quorate/dispatch/acl/acl_users.h"
+#include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "quorate/dispatch/engine/key_walk.h"
+#include "quorate/engine/key_walk.h"
 
 namespace quorate::redis {
 

@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/async.h"
 #include "quorate/storage/store/store_feed.h"
 

@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/read_key.h"
 #include "quorate/dispatch/notifications/key_events.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/speculation.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/read_key.h"
 
 #include "types/time_series/series_options.h"
 

@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/command_context.h"
+#include "quorate/engine/command_context.h"
 
 #include "types/time_series/series_ref.h"
 

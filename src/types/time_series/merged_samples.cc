@@ -6,9 +6,9 @@
 #include <string>
 #include <utility>
 
-#include "quorate/dispatch/session/local_client.h"
-#include "quorate/dispatch/session/session_table.h"
 #include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/session/local_client.h"
+#include "quorate/session/session_table.h"
 
 #include "types/time_series/links.h"
 

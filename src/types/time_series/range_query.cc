@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/engine/arguments.h"
 #include "quorate/object/counter.h"
 #include "quorate/object/score.h"
 #include "quorate/protocol/table/command_table.h"

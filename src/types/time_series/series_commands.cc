@@ -4,7 +4,7 @@
 #include <fmt/format.h>
 #include <utility>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/time_series/compaction_policy.h"

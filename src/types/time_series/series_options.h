@@ -7,7 +7,7 @@
 #include <optional>
 #include <string_view>
 
-#include "quorate/dispatch/engine/engine_settings.h"
+#include "quorate/engine/engine_settings.h"
 #include "quorate/protocol/resp/request_parser.h"
 
 #include "types/time_series/series_root.h"

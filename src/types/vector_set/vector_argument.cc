@@ -5,7 +5,7 @@
 #include <cstring>
 #include <fmt/format.h>
 
-#include "quorate/dispatch/engine/arguments.h"
+#include "quorate/engine/arguments.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/types/vector_set/embedding.h"

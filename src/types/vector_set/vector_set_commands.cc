@@ -7,9 +7,9 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/read_key.h"
-#include "quorate/dispatch/engine/reply_limit.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/read_key.h"
+#include "quorate/engine/reply_limit.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/vector_set/vector_argument.h"
 #include "quorate/types/vector_set/vector_set_ref.h"

@@ -10,8 +10,8 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/command_context.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/command_context.h"
 #include "quorate/types/zset/sorted_set_ref.h"
 
 namespace quorate::redis {

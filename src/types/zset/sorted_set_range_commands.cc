@@ -5,8 +5,8 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/arguments.h"
-#include "quorate/dispatch/engine/read_key.h"
+#include "quorate/engine/arguments.h"
+#include "quorate/engine/read_key.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/types/zset/sorted_set_ref.h"

@@ -10,7 +10,7 @@
 #include <functional>
 #include <memory>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 

@@ -10,8 +10,8 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/dispatch/engine/engine_statistics.h"
-#include "quorate/dispatch/engine/request.h"
+#include "quorate/engine/engine_statistics.h"
+#include "quorate/engine/request.h"
 
 namespace quorate::redis {
 

@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
-#include "quorate/dispatch/engine/client_state.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/engine/client_state.h"
+#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 

@@ -20,7 +20,7 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/client_state.h"
+#include "quorate/engine/client_state.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/runtime/executor.h"
 

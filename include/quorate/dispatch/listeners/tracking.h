@@ -22,10 +22,10 @@
 #include <string_view>
 #include <unordered_map>
 
-#include "quorate/dispatch/engine/client_state.h"
-#include "quorate/dispatch/engine/request.h"
 #include "quorate/dispatch/listeners/redirect_targets.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
+#include "quorate/engine/client_state.h"
+#include "quorate/engine/request.h"
 
 namespace quorate::redis {
 

@@ -28,7 +28,7 @@
 #include "quorate/cluster/node_id.h"
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/coordinator/values/key_space.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 

@@ -18,8 +18,8 @@
 #include <utility>
 
 #include "quorate/coordinator/election/terms.h"
-#include "quorate/dispatch/engine/request.h"
 #include "quorate/dispatch/messages/message.h"
+#include "quorate/engine/request.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {

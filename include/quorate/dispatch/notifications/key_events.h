@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "quorate/coordinator/values/key_space.h"
-#include "quorate/dispatch/engine/command_context.h"
+#include "quorate/engine/command_context.h"
 #include "quorate/object/key.h"
 #include "quorate/storage/store/shard_store.h"
 

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 

@@ -13,10 +13,10 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/command_context.h"
-#include "quorate/dispatch/engine/request.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/messages/decision_effects.h"
+#include "quorate/engine/command_context.h"
+#include "quorate/engine/request.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/output_buffer.h"
 #include "quorate/runtime/async.h"
 

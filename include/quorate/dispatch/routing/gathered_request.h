@@ -21,9 +21,9 @@
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/gathered_reply.h"
 #include "quorate/dispatch/routing/request_copies.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/runtime/async.h"
 #include "quorate/runtime/error.h"

@@ -14,7 +14,7 @@
 
 #include <string_view>
 
-#include "quorate/dispatch/engine/request.h"
+#include "quorate/engine/request.h"
 
 namespace quorate::redis {
 

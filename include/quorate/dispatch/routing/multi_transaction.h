@@ -12,10 +12,10 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/dispatch/engine/client_state.h"
-#include "quorate/dispatch/engine/request.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/dispatch/routing/sort_script.h"
+#include "quorate/engine/client_state.h"
+#include "quorate/engine/request.h"
 #include "quorate/object/key.h"
 
 namespace quorate::redis {

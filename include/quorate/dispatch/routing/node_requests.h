@@ -16,8 +16,8 @@
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
-#include "quorate/dispatch/engine/command_context.h"
-#include "quorate/dispatch/engine/request.h"
+#include "quorate/engine/command_context.h"
+#include "quorate/engine/request.h"
 
 namespace quorate::redis {
 

@@ -7,7 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 

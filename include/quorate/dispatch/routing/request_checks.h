@@ -4,8 +4,8 @@
 
 #include <string>
 
-#include "quorate/dispatch/engine/client_state.h"
-#include "quorate/dispatch/engine/request.h"
+#include "quorate/engine/client_state.h"
+#include "quorate/engine/request.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_writer.h"
 

@@ -16,7 +16,7 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/dispatch/engine/request.h"
+#include "quorate/engine/request.h"
 #include "quorate/object/codec.h"
 
 namespace quorate::redis {

@@ -12,9 +12,9 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/database_move.h"
-#include "quorate/dispatch/engine/request.h"
 #include "quorate/dispatch/routing/request_codec.h"
+#include "quorate/engine/database_move.h"
+#include "quorate/engine/request.h"
 #include "quorate/object/codec.h"
 #include "quorate/object/key.h"
 

@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
-#include "quorate/dispatch/engine/command_context.h"
-#include "quorate/dispatch/engine/text_changes.h"
+#include "quorate/engine/command_context.h"
+#include "quorate/engine/text_changes.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {

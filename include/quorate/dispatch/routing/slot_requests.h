@@ -23,7 +23,7 @@
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/coordinator/admission.h"
-#include "quorate/dispatch/engine/request.h"
+#include "quorate/engine/request.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"

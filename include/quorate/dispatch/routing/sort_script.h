@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/dispatch/engine/request.h"
+#include "quorate/engine/request.h"
 #include "quorate/runtime/assert.h"
 
 namespace quorate::redis {

@@ -13,8 +13,8 @@
 #include <boost/container/small_vector.hpp>
 #include <cstdint>
 
-#include "quorate/dispatch/engine/request.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/engine/request.h"
 
 namespace quorate::redis {
 

@@ -13,8 +13,8 @@
 #include <string>
 
 #include "quorate/coordinator/locks/slot_lock.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/transactions/transaction_coordinator.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {

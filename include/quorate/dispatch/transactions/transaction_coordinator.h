@@ -32,13 +32,13 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/remote_keys.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/messages/decision_effects.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/destination.h"
 #include "quorate/dispatch/transactions/commit_plan.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
+#include "quorate/engine/remote_keys.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/async.h"
 
 namespace quorate::redis {

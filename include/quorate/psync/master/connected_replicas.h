@@ -17,8 +17,8 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/engine/replication_stream_stats.h"
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/replication_stream_stats.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/psync/master/replication_backlog.h"
 #include "quorate/runtime/files.h"
 

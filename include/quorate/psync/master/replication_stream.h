@@ -29,9 +29,9 @@
 #include <vector>
 
 #include "quorate/cluster/database_map.h"
-#include "quorate/dispatch/engine/replication_stream_stats.h"
-#include "quorate/dispatch/engine/shard_engine.h"
-#include "quorate/dispatch/engine/shard_handle.h"
+#include "quorate/engine/replication_stream_stats.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/engine/shard_handle.h"
 #include "quorate/psync/master/change_sources.h"
 #include "quorate/psync/master/connected_replicas.h"
 #include "quorate/psync/master/replication_backlog.h"

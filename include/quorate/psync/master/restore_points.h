@@ -21,8 +21,8 @@
 #include <string>
 #include <utility>
 
-#include "quorate/dispatch/snapshot/snapshot_barrier.h"
 #include "quorate/protocol/resp/request_parser.h"
+#include "quorate/snapshot/snapshot_barrier.h"
 
 namespace quorate::redis {
 

@@ -33,11 +33,11 @@
 #include <unordered_map>
 #include <vector>
 
-#include "quorate/dispatch/snapshot/snapshot_participant.h"
 #include "quorate/object/key.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/psync/master/key_commands.h"
 #include "quorate/psync/master/key_transfer.h"
+#include "quorate/snapshot/snapshot_participant.h"
 #include "quorate/storage/store/store_feed.h"
 
 namespace quorate::redis {

@@ -11,8 +11,8 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/snapshot/snapshot_barrier.h"
 #include "quorate/runtime/error.h"
+#include "quorate/snapshot/snapshot_barrier.h"
 
 namespace quorate::redis {
 

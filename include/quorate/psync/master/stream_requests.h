@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
-#include "quorate/dispatch/engine/master_link_stats.h"
-#include "quorate/dispatch/engine/replication_stream_stats.h"
+#include "quorate/engine/master_link_stats.h"
+#include "quorate/engine/replication_stream_stats.h"
 
 namespace quorate::redis {
 

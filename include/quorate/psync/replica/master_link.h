@@ -20,7 +20,7 @@
 #include <string>
 
 #include "quorate/cluster/cluster_view.h"
-#include "quorate/dispatch/engine/master_link_stats.h"
+#include "quorate/engine/master_link_stats.h"
 #include "quorate/protocol/resp/credentials.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/files.h"

@@ -1,6 +1,6 @@
 // StreamPosition is a position in the replication stream of a master: what a replica needs for a
 // partial resynchronisation. SourcePosition is that of all masters that the cluster replicates, in
-// the form that is stored in the keyspace (dispatch/engine/own_key.h):
+// the form that is stored in the keyspace (engine/own_key.h):
 //
 //   one master        order db offset id
 //   a Redis Cluster   order "cluster", and for each master a line: db offset id port host slots

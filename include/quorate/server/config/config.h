@@ -28,7 +28,7 @@
 #include "quorate/cluster/coordinator_choice.h"
 #include "quorate/cluster/region_settings.h"
 #include "quorate/cluster/shared_texts.h"
-#include "quorate/dispatch/engine/settings.h"
+#include "quorate/engine/settings.h"
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/files.h"
 #include "quorate/runtime/tls.h"
@@ -108,7 +108,7 @@ struct Config {
   // The password of the default user, unless `users` defines that user. Empty means no password.
   std::string requirepass;
   std::string aclfile;  // empty: none
-  std::string users;    // in the format of an aclfile (dispatch/acl/acl_text.h)
+  std::string users;    // in the format of an aclfile (acl/acl_text.h)
   // The passwords that the directives `user` have in plain text. `users` has only their digests.
   std::vector<std::string> user_passwords;
   // Pairs of a command and its new name. An empty new name disables the command.

@@ -45,7 +45,7 @@
 #include "quorate/cluster/data_format.h"
 #include "quorate/cluster/gossip.h"
 #include "quorate/cluster/peer_links.h"
-#include "quorate/dispatch/engine/cluster_admin.h"
+#include "quorate/engine/cluster_admin.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/disk_waits.h"
 #include "quorate/runtime/files.h"

@@ -11,9 +11,9 @@
 #include <memory>
 
 #include "quorate/dispatch/colocation/automatic_rules.h"
-#include "quorate/dispatch/engine/shard_engine.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/refusal_watch.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/regions/link_connector.h"
 #include "quorate/types/time_series/merged_samples.h"
 

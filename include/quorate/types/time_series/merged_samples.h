@@ -8,7 +8,7 @@
 
 #include <memory>
 
-#include "quorate/dispatch/engine/shard_engine.h"
+#include "quorate/engine/shard_engine.h"
 #include "quorate/storage/store/store_feed.h"
 
 namespace quorate::redis {

@@ -1,7 +1,7 @@
 // Keeps the compaction rules of a time series that RENAME gives another name. Thread: the shard's.
 #pragma once
 
-#include "quorate/dispatch/engine/command_context.h"
+#include "quorate/engine/command_context.h"
 
 namespace quorate::redis::series {
 

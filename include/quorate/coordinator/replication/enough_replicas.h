@@ -1,0 +1,20 @@
+// These checks refuse a write before it changes anything, if it could not reach its quorum at any
+// node. Their error has the code no_quorum. Thread: any.
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+
+#include "quorate/cluster/cluster_view.h"
+#include "quorate/object/slot_set.h"
+#include "quorate/runtime/error.h"
+
+namespace quorate::coordinator {
+
+// `of` is what the error calls the slot.
+runtime::Status enough_replicas(const cluster::ClusterView& view, uint16_t slot, unsigned write,
+                                std::string_view of);
+// Checks each slot against the cluster's W.
+runtime::Status enough_replicas(const cluster::ClusterView& view, const object::SlotSet& slots);
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,44 @@
+// These rules say what the reply of a request that has run at its coordinator waits for, and what
+// replaces it if the commit times out. Thread: the shard's.
+#pragma once
+
+#include <algorithm>
+#include <string_view>
+
+#include "quorate/dispatch/messages/turn_effects.h"
+#include "quorate/engine/shard_engine.h"
+
+namespace quorate::redis {
+
+inline constexpr std::string_view kUncertainWrite =
+    "-UNCERTAIN the write did not reach its quorum and may take effect\r\n";
+inline constexpr std::string_view kUncertainRead =
+    "-UNCERTAIN the read saw a write of the key that may not have committed\r\n";
+
+// Only elections keep a request within the group of its first key. Keyspace events are released for
+// whole turns, and the client's next write must not overtake them.
+inline coordinator::ReplicaSets awaited_replica_sets(ShardEngine& engine, uint16_t first_slot) {
+  const coordinator::ShardCluster& cluster = *engine.shard_cluster();
+  if (!cluster.view()->may_discard_writes() || engine.effects().has_unopened()) {
+    return coordinator::kAllReplicaSets;
+  }
+  return cluster.replicator().write_quorum().set_of_slot(first_slot);
+}
+
+// Returns the journal position up to which all writes have committed or timed out.
+inline uint64_t resolved_position(ShardEngine& engine) {
+  return std::min(engine.store().journal().written_position(),
+                  engine.shard_cluster()->replicator().pending_from());
+}
+
+// Whether a request that has just run may have seen a write behind that position.
+inline bool may_read_uncommitted(ShardEngine& engine, const Request& request) {
+  const coordinator::Admission& admission = engine.shard_cluster()->admission();
+  const auto is_uncommitted = [&](const object::Key& key) {
+    return admission.shows_uncommitted(key);
+  };
+  return request.spec->has(command_flag::kNoMandatoryKeys) || request.has_scripts ||
+         std::ranges::any_of(request.keys, is_uncommitted);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,63 @@
+// DistributedTransaction atomically runs a command, or the commands of a MULTI/EXEC, whose keys are
+// not all available at the origin, which is the shard of the client's connection.
+//
+// It locks all keys, runs the commands (LockedCommands), and commits. On a lone node it locks slots
+// (SlotLock), and after a crash all of its changes exist or none. In a cluster the keys may be on
+// any nodes, and TransactionCoordinator runs two-phase commit. An attempt that has changed nothing
+// is repeated. The reply is -UNCERTAIN if a failure leaves the outcome unknown.
+//
+// Thread: the origin shard's.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string_view>
+
+#include "quorate/dispatch/routing/request_copies.h"
+#include "quorate/dispatch/routing/split_request.h"
+#include "quorate/dispatch/transactions/transaction_coordinator.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/protocol/resp/reply_sink.h"
+#include "quorate/runtime/async.h"
+
+namespace quorate::redis {
+
+class DistributedTransaction {
+ public:
+  // Starts the transaction. `sink` gets the reply once the changes have committed. `any_keys` is
+  // for a MULTI/EXEC that may use keys that it does not name.
+  static void start(ShardEngine& origin, const Request& request, std::shared_ptr<ReplySink> sink,
+                    bool any_keys = false);
+  // Like start(), in a cluster, for MSET, DEL and the other commands that SplitRequest divides.
+  // Such a command changes nothing if it fails for one of its keys,
+  // and is handed to `run_per_key` if it cannot be atomic any more.
+  static void start_divisible(ShardEngine& origin, const Request& request,
+                              std::shared_ptr<ReplySink> sink, RunPerKey run_per_key);
+
+  DistributedTransaction(ShardEngine& origin, Request request, std::shared_ptr<ReplySink> sink,
+                         bool any_keys, RunPerKey run_per_key);
+  runtime::Async<void> run();
+
+ private:
+  enum class Attempt : uint8_t { replied, again };
+
+  const Request& request() const { return request_.request(0); }
+  bool is_divisible() const { return run_per_key_ != nullptr; }
+  runtime::Async<Attempt> try_in_one_step();
+  runtime::Async<Attempt> try_with_others();
+  runtime::Async<Attempt> try_on_lone_node();
+  runtime::Async<Attempt> try_in_cluster();
+  std::shared_ptr<TransactionCoordinator> make_coordinator();
+  bool follow_swapdb();
+  Attempt reply(std::string_view text);
+
+  ShardEngine& origin_;
+  const std::shared_ptr<ReplySink> sink_;
+  bool any_keys_;                // It is also set when a command turns out to need linked keys.
+  const RunPerKey run_per_key_;  // null unless it began with start_divisible()
+  RequestCopies request_;
+  cluster::DatabaseMap databases_;  // the mapping under which the request's keys were computed
+  uint64_t first_abort_us_ = 0;
+};
+
+}  // namespace quorate::redis

@@ -1,0 +1,20 @@
+// Formats a client as CLIENT LIST, CLIENT INFO and ACL LOG show it.
+//
+// Thread: the session's shard. Source: Redis 7.2 networking.c.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "quorate/session/session.h"
+
+namespace quorate::redis {
+
+// The line ends with a newline.
+std::string client_line(const ShardEngine& engine, const Session& session, uint64_t now_ms);
+std::string client_flags(const ShardEngine& engine, const Session& session);
+// Returns the name of the client's ACL user.
+std::string_view user_name_of(const ClientState& client);
+
+}  // namespace quorate::redis

@@ -1,0 +1,30 @@
+// The dump saver is an internal client that writes all keys and functions to an RDB file.
+//
+// The file is a point-in-time snapshot (snapshot/snapshot_dump.h), which in a cluster has
+// the keys of all nodes. The saver is the client's end of a session (local_client.h), so it ends
+// when the node stops. Thread: the loop's.
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "quorate/engine/server_control.h"
+#include "quorate/runtime/error.h"
+#include "quorate/runtime/executor.h"
+#include "quorate/runtime/files.h"
+#include "quorate/runtime/stream.h"
+
+namespace quorate::redis {
+
+class ShardEngine;
+
+using SaveEnded = std::move_only_function<void(runtime::Status)>;
+
+// Returns the stream for a session of `engine` with InternalClient::sees_stored. It writes and
+// syncs `file`, which must be empty, on `disk`. For a replica it reads this node's own copies of
+// the keys, because the replication stream continues from those.
+std::unique_ptr<runtime::Stream> make_dump_saver(ShardEngine& engine, runtime::Executor& disk,
+                                                 std::shared_ptr<runtime::File> file,
+                                                 DumpFor purpose, SaveEnded ended);
+
+}  // namespace quorate::redis

@@ -1,0 +1,143 @@
+// SessionTable owns the client connections of one shard, by client id.
+//
+// It opens and drains them, runs their input and sends their replies at the end of each turn, and
+// has the state that they share: the turn's input, the pause and the memory of clients.
+// Thread: the shard's.
+#pragma once
+
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "quorate/cluster/peer_calls.h"
+#include "quorate/engine/connected_clients.h"
+#include "quorate/runtime/loop.h"
+#include "quorate/runtime/stream.h"
+#include "quorate/session/client_pause.h"
+#include "quorate/session/completed_scripts.h"
+#include "quorate/session/definition_refresh.h"
+#include "quorate/session/placement_gate.h"
+#include "quorate/session/session.h"
+
+namespace quorate::redis {
+
+class ClientMemory;
+class DirectRequests;
+class Forwarder;
+class PeerRequests;
+class PopParking;
+class TurnBatches;
+class TurnInput;
+
+class SessionTable final : public ConnectedClients {
+ public:
+  // `replica_left` is called when the connection of a Redis replica has closed.
+  SessionTable(ShardEngine& engine, std::function<void(uint64_t client_id)> replica_left);
+  ~SessionTable() override;
+  SessionTable(const SessionTable&) = delete;
+  SessionTable& operator=(const SessionTable&) = delete;
+
+  void open(std::unique_ptr<runtime::Stream> stream, uint64_t client_id,
+            InternalClient internal_client = InternalClient::no);
+  // Opens a session for an internal client, and chooses its id.
+  void open_internal(std::unique_ptr<runtime::Stream> stream);
+  // Returns null if the client has disconnected or belongs to another shard.
+  std::shared_ptr<Session> find(uint64_t client_id) const;
+  bool contains(uint64_t client_id) const { return sessions_.contains(client_id); }
+  size_t size() const { return sessions_.size(); }
+  // These iterate over pairs of client id and session.
+  auto begin() const { return sessions_.begin(); }
+  auto end() const { return sessions_.end(); }
+
+  ClientPause& pause() { return pause_; }
+  const ClientPause& pause() const { return pause_; }
+  DefinitionRefresh& definitions() { return definitions_; }
+  PlacementGate& gate() { return gate_; }
+
+  // ConnectedClients
+  const ClientState* state_of(uint64_t id) const override;
+  std::vector<uint64_t> ids() const override;
+  std::string describe(uint64_t id) const override;
+  void push(uint64_t id, std::string_view message) override;
+  void close(uint64_t id) override { find(id)->close(); }
+  bool pin(uint64_t id) override;
+  void check_drained() override;
+
+  // ---- shutdown
+
+  // Announces that the node will stop in so many seconds. Each client that has asked for it gets a
+  // MOVING message that names another node. Returns the number of those clients.
+  size_t send_clients_away(uint64_t seconds);
+  // Accepts no more requests. Calls `done` when all received requests have their replies and no
+  // distributed transaction has locks on this shard, but after one second at the latest.
+  void drain(runtime::Task done);
+  // Closes all sessions except one that has sent SHUTDOWN and waits for the process to end.
+  void close_all();
+
+  // ---- for the owner of the table
+
+  // Serves the requests that other nodes send for their clients. REQUIRES: `calls` outlives it.
+  void serve_peers(cluster::PeerCalls& calls);
+  // Runs the requests that were parsed in this turn so far.
+  void run_parsed_requests();
+  // Does the same, and starts the requests that were routed to this shard in this turn.
+  void run_turn();
+  // Sends the replies of this turn.
+  void flush();
+  // Enforces `timeout` and the soft output limits, and frees idle buffers. It is called once a
+  // second.
+  void check_timeouts();
+  // See Session::refresh_user().
+  void refresh_users(bool reauthenticate);
+  // Ends all blocking pops with -UNBLOCKED.
+  void fail_blocking_pops();
+  // Lets blocked commands try the keys that were filled during a CLIENT PAUSE.
+  void resume_blocking_pops();
+  // Moves the waits of all blocking pops to the current owners of their keys.
+  void reroute_blocking_pops();
+
+  // ---- for sessions
+
+  TurnInput& turn_input() { return *turn_input_; }
+  DirectRequests& direct_requests() { return *direct_requests_; }
+  Forwarder& forwarder() { return *forwarder_; }
+  PopParking& parking() { return *parking_; }
+  CompletedScripts& completed_scripts() { return completed_scripts_; }
+  ClientMemory& client_memory() { return *client_memory_; }
+  void flush_at_turn_end(std::shared_ptr<Session> session) {
+    to_flush_.push_back(std::move(session));
+  }
+  // Removes a session whose connection has closed.
+  void remove(uint64_t client_id);
+
+ private:
+  // Returns a copy of the matching sessions, for a loop that may close some of them.
+  template <class Predicate>
+  std::vector<std::shared_ptr<Session>> sessions_where(Predicate matches) const;
+
+  ShardEngine& engine_;
+  std::function<void(uint64_t client_id)> replica_left_;
+  std::unique_ptr<TurnInput> turn_input_;
+  std::unique_ptr<ClientMemory> client_memory_;
+  std::unique_ptr<TurnBatches> turn_batches_;
+  std::unique_ptr<PopParking> parking_;
+  boost::unordered_flat_map<uint64_t, std::shared_ptr<Session>> sessions_;
+  std::vector<std::shared_ptr<Session>> to_flush_, flushing_;
+  std::unique_ptr<DirectRequests> direct_requests_;
+  std::unique_ptr<Forwarder> forwarder_;
+  std::unique_ptr<PeerRequests> peer_requests_;
+  ClientPause pause_;
+  DefinitionRefresh definitions_{engine_};
+  PlacementGate gate_{engine_};
+  CompletedScripts completed_scripts_;
+  runtime::Task drained_;  // null unless a drain is under way
+  std::unique_ptr<runtime::Timer> drain_deadline_;
+};
+
+}  // namespace quorate::redis

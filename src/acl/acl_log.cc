@@ -1,0 +1,44 @@
+#include "quorate/acl/acl_log.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/engine/shard_engine.h"
+
+namespace quorate::redis {
+
+void AclLog::add(AclEvent event, uint64_t now_ms, uint64_t entries_max) {
+  constexpr uint64_t kTogetherMs = 60'000;
+  const auto same = std::ranges::find_if(entries_, [&](const Entry& entry) {
+    const AclEvent& known = entry.event;
+    return known.reason == event.reason && known.context == event.context &&
+           known.object == event.object && known.user == event.user &&
+           now_ms <= entry.updated_ms + kTogetherMs;
+  });
+  Entry entry{std::move(event), 0, 1, now_ms, now_ms};
+  if (same == entries_.end()) {
+    entry.id = next_id_++;
+  } else {
+    entry.id = same->id;
+    entry.count += same->count;
+    entry.created_ms = same->created_ms;
+    entries_.erase(same);
+  }
+  entries_.push_front(std::move(entry));
+  while (entries_.size() > entries_max) entries_.pop_back();
+}
+
+void log_acl_event(ShardEngine& engine, AclEvent event) {
+  ++engine.statistics().acl_denials[event.reason];
+  const ShardHandle keeper = engine.engine(0);
+  const auto add = [](ShardEngine& there, AclEvent what) {
+    there.acl_log().add(std::move(what), there.loop().clock().wall_ms(),
+                        there.settings().acl_log_max);
+  };
+  if (keeper.is_own()) return add(engine, std::move(event));
+  keeper.post([add, event = std::move(event)](ShardEngine& there) mutable {
+    add(there, std::move(event));
+  });
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,89 @@
+#include "quorate/engine/shard_engine.h"
+
+#include <string>
+#include <utility>
+
+#include "quorate/runtime/log.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr uint64_t kJournalRetryUs = 100'000;
+
+}  // namespace
+
+ShardEngine::ShardEngine(Parts parts, unsigned shard, EngineSettings settings)
+    : loop_(parts.loop),
+      random_(parts.random),
+      coordinator_(parts.coordinator),
+      commands_(parts.commands),
+      control_(parts.control),
+      shard_(shard),
+      hash_seed_(parts.coordinator.store().shape().hash_seed),
+      settings_(std::move(settings)) {
+  statistics_.reset(commands_.id_count());
+}
+
+void ShardEngine::set_settings(const EngineSettings& settings) {
+  settings_ = settings;
+  availability_.update_refusals();
+}
+
+void ShardEngine::commit_turn() {
+  const runtime::Status written = coordinator_.end_turn();
+  if (shard_cluster_ != nullptr) shard_cluster_->end_turn();
+  if (!written && !journal_failing_) {
+    spdlog::error("Journal of shard {} cannot be written: {}", shard_, written.error().message);
+  }
+  if (!written) journal_retry_ = loop_.start_timer(kJournalRetryUs, 0, [] {});
+  journal_failing_ = !written.has_value();
+  const bool is_unsyncable = coordinator_.has_unsyncable_changes();
+  if (std::exchange(has_unsyncable_changes_, is_unsyncable) == is_unsyncable) return;
+  for (ShardEngine* const engine : engines_) {
+    engine->loop_.post([engine, is_unsyncable] {
+      engine->availability().count_unsyncable_shard(is_unsyncable ? 1 : -1);
+    });
+  }
+}
+
+void ShardEngine::reset_statistics() {
+  statistics_.reset(commands_.id_count());
+  store().reset_statistics();
+  coordinator_.keys().reset_statistics();
+}
+
+bool ShardEngine::is_sentinel_for(const ClientState& client) const {
+  const std::string port = ":" + std::to_string(settings_.sentinel_port);
+  return settings_.sentinel_port != 0 && client.local_address.ends_with(port);
+}
+
+std::string_view ShardEngine::upgrade_refusal(const TypeOps& type) const {
+  if (type.data_format == 0) return {};
+  if (coordinator_.store().journal().version() < type.data_format) {
+    return "ERR this data type cannot be written under hold-data-format";
+  }
+  if (shard_cluster_ == nullptr || shard_cluster_->all_can_read(type.data_format)) return {};
+  return "ERR this data type cannot be written until all nodes and regions are upgraded";
+}
+
+void ShardEngine::run_after(uint64_t delay_us, runtime::Task task) {
+  const uint64_t id = next_delayed_++;
+  delayed_[id] = loop_.start_timer(delay_us, 0, [this, id, task = std::move(task)]() mutable {
+    task();
+    loop_.post([this, id] { delayed_.erase(id); });  // A timer must not destroy itself.
+  });
+}
+
+runtime::Async<void> ShardEngine::await_commit() {
+  const runtime::Signal committed;
+  coordinator_.after_turn(loop_, committed.sender());
+  co_await committed;
+}
+
+// The map is moved out first, because the destructor of a task may call run_after().
+void ShardEngine::cancel_waiting_work() {
+  coroutines_.cancel();
+  while (!delayed_.empty()) std::exchange(delayed_, {}).clear();
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,78 @@
+#include "quorate/engine/watch_version.h"
+
+#include <array>
+#include <charconv>
+#include <fmt/format.h>
+
+#include "quorate/coordinator/election/terms.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/storage/store/cache_budget.h"
+
+namespace quorate::redis {
+namespace {
+
+// This node remembers no removal from before its start. But a recent one still has its tombstone,
+// which only a cache purges sooner than after 10 s.
+bool may_be_forgotten_in_restart(ShardEngine& engine, uint64_t watched_ms) {
+  constexpr uint64_t kRecentMs = 6000;  // The clocks of two coordinators may differ.
+  storage::ShardStore& store = engine.store();
+  return engine.control().info().started_ms > watched_ms &&
+         (storage::is_cache(store.settings()) || store.now_ms() > watched_ms + kRecentMs);
+}
+
+}  // namespace
+
+// This node may miss a key that comes and goes between two of its terms.
+WatchVersion WatchVersion::of(ShardEngine& engine, const object::Key& key) {
+  coordinator::KeySpace& space = engine.coordinator().keys();
+  const coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
+  if (ref.exists) return {engine.commands().types().of(ref).watch_version(space, ref)};
+  storage::StoreCore& core = engine.store().core();
+  uint64_t ticket = core.absent_keys().ticket_of(key);
+  WatchVersion version;
+  if (engine.clustered()) {
+    const auto term = engine.shard_cluster()->terms().term_of(key.slot);
+    ticket += space.actors().digest({core.shape().actor, term ? term->round : 0});
+    if (engine.cluster().view().data_format() >= cluster::kRecoveryFormat) {
+      version.moment = {core.hlc().next(core.now_ms()),
+                        core.absent_keys().clock_of(core.shape().actor)};
+    }
+  }
+  version.number = kReplaced + 1 + ticket % (UINT32_MAX - kReplaced);
+  return version;
+}
+
+// An expired key may still be stored, and then no removal shows that it has existed.
+bool WatchVersion::holds(ShardEngine& engine, const object::Key& key) const {
+  const WatchVersion now = of(engine, key);
+  if (matches(now)) return true;
+  if (!moment || !now.moment) return false;
+  if (may_be_forgotten_in_restart(engine, object::hlc_ms(moment->time))) return false;
+  const storage::AbsentKeys& absent = engine.store().core().absent_keys();
+  const storage::Entry* const entry = engine.store().find(key);
+  return !absent.may_be_removed_since(key, *moment) &&
+         (entry == nullptr || !absent.may_follow(entry->dot().actor, entry->hlc(), *moment));
+}
+
+std::optional<WatchVersion> WatchVersion::parse(std::string_view text) {
+  std::array<uint64_t, 3> fields{};
+  size_t count = 0;
+  for (uint64_t& field : fields) {
+    const auto [end, error] = std::from_chars(text.begin(), text.end(), field);
+    if (error != std::errc()) return std::nullopt;
+    text = {end, text.end()};
+    if (++count == fields.size() || !text.starts_with('@')) break;
+    text.remove_prefix(1);
+  }
+  if (!text.empty() || count == 2) return std::nullopt;
+  WatchVersion version{fields[0]};
+  if (count != 1) version.moment = {fields[1], fields[2]};
+  return version;
+}
+
+std::string WatchVersion::text() const {
+  if (!moment) return std::to_string(number);
+  return fmt::format("{}@{}@{}", number, moment->time, moment->clock);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,128 @@
+#include "quorate/session/client_pause.h"
+
+#include <algorithm>
+#include <array>
+#include <string>
+#include <utility>
+
+#include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/runtime/assert.h"
+#include "quorate/session/session_table.h"
+
+#include "session/blocking_pop.h"
+
+namespace quorate::redis {
+
+void ClientPause::begin(uint64_t until_ms, bool only_writes) {
+  by_command_ = std::max(by_command_, only_writes ? Scope::writes : Scope::all);
+  until_ms_ = std::max(until_ms_, until_ms);
+  end_timer_ = engine_.loop().start_timer(remaining_ms() * 1000, 0, [this] { end(); });
+  update();
+}
+
+void ClientPause::end() {
+  by_command_ = Scope::nothing;
+  until_ms_ = 0;
+  extends_ = false;
+  update();
+  engine_.sessions().resume_blocking_pops();
+}
+
+uint64_t ClientPause::remaining_ms() const {
+  QUORATE_ASSERT(is_by_command());
+  return until_ms_ - std::min(engine_.loop().clock().wall_ms(), until_ms_);
+}
+
+void ClientPause::follow_view() {
+  if (!extends_) return;
+  const std::string timeout = std::to_string(remaining_ms());
+  const std::array<std::string_view, 5> command{
+      "client", "pause", timeout, by_command_ == Scope::all ? "ALL" : "WRITE", kWithoutDrain};
+  run_admin_command(engine_, command, [](const NodeResponses&) {});
+}
+
+void ClientPause::drain(std::move_only_function<void(bool drained)> done) {
+  std::vector<Writer> writers;
+  for (const auto& [id, session] : engine_.sessions()) {
+    const ReplyQueue& replies = session->replies();
+    Writer writer{session, replies.completed_count() + replies.pending_count()};
+    if (!session->client().is_internal && !has_finished(writer)) {
+      writers.push_back(std::move(writer));
+    }
+  }
+  if (writers.empty()) return done(true);
+  const uint64_t deadline_us = engine_.loop().clock().monotonic_us() + kDrainTimeoutUs;
+  drains_.push_back({std::move(writers), deadline_us, std::move(done)});
+  engine_.run_after(kDrainTimeoutUs, [this] { check_drains(); });
+}
+
+// A write in flight has a pending reply, or blocks its session.
+bool ClientPause::has_finished(const Writer& writer) const {
+  const std::shared_ptr<Session> session = writer.session.lock();
+  if (session == nullptr || session->is_closed() || session->router().is_paused()) return true;
+  if (session->blocking_pop() != nullptr) return !session->blocking_pop()->is_trying();
+  if (session->replies().completed_count() < writer.replies_end) return false;
+  const CommandSpec* const last = session->client().last_command;
+  return !session->is_blocked() || last == nullptr || !last->may_write() || is_waiting(*session);
+}
+
+void ClientPause::complete_drains() {
+  const uint64_t now_us = engine_.loop().clock().monotonic_us();
+  drains_.remove_if([&](Drain& drain) {
+    std::erase_if(drain.writers, [this](const Writer& writer) { return has_finished(writer); });
+    const bool drained = drain.writers.empty() || !is_by_command();
+    if (!drained && now_us < drain.deadline_us) return false;
+    engine_.loop().post([done = std::move(drain.done), drained]() mutable { done(drained); });
+    return true;
+  });
+}
+
+void ClientPause::set_by_snapshot(bool paused) {
+  by_snapshot_ = paused;
+  update();
+}
+
+void ClientPause::check_backlog() {
+  if (backlogged_.empty()) backlogged_.resize(engine_.shards());
+  // Writes that the store refuses anyway need not wait.
+  const bool now = engine_.store().backlogged() && engine_.store().write_refusal().empty();
+  const unsigned own = engine_.shard();
+  if (now == backlogged_[own]) return;
+  for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
+    if (shard == own) {
+      set_backlogged(own, now);
+      continue;
+    }
+    engine_.engine(shard).post(
+        [own, now](ShardEngine& other) { other.sessions().pause().set_backlogged(own, now); });
+  }
+}
+
+void ClientPause::set_backlogged(unsigned shard, bool on) {
+  if (backlogged_.empty()) backlogged_.resize(engine_.shards());
+  backlogged_[shard] = on;
+  update();
+}
+
+void ClientPause::update() {
+  const bool backlogged = std::ranges::find(backlogged_, true) != backlogged_.end();
+  const Scope before = paused_;
+  paused_ = std::max(by_command_, backlogged ? Scope::writes : Scope::nothing);
+  if (by_snapshot_) paused_ = Scope::all;
+  if (paused_ >= before) return;
+  for (const auto& session : std::exchange(waiting_, {})) session->unblock();
+  for (runtime::Task& task : std::exchange(tasks_, {})) engine_.loop().post(std::move(task));
+}
+
+void ClientPause::add(std::shared_ptr<Session> session) { waiting_.push_back(std::move(session)); }
+
+void ClientPause::remove(const Session& session) {
+  std::erase_if(waiting_, [&](const auto& each) { return each.get() == &session; });
+}
+
+bool ClientPause::is_waiting(const Session& session) const {
+  return std::ranges::any_of(waiting_, [&](const auto& each) { return each.get() == &session; });
+}
+
+}  // namespace quorate::redis

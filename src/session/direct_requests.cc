@@ -1,0 +1,132 @@
+#include "session/direct_requests.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "quorate/dispatch/messages/turn_effects.h"
+#include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/dispatch/routing/commit_wait.h"
+#include "quorate/dispatch/routing/multi_transaction.h"
+#include "quorate/dispatch/routing/peer_requests.h"
+#include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/protocol/resp/error_reply.h"
+
+namespace quorate::redis {
+
+// Without a lease, only the commit of a change proves that the request has read current values. One
+// that changes nothing must then run again, so it must not have published a message.
+bool DirectRequests::admits(const Request& request) {
+  using Need = coordinator::Admission::Need;
+  const CommandSpec& spec = *request.spec;
+  if (!request.quorums.empty() || request.has_scripts || spec.transfers_value ||
+      engine_.placement().refuses(request)) {
+    return false;
+  }
+  if (spec.may_write()) engine_.runner().prepare_journal(request);
+  coordinator::Admission& admission = engine_.shard_cluster()->admission();
+  const auto passes = [&](const object::Key& key) { return admission.pass(key, Need::change, {}); };
+  const bool needs_lease = !spec.may_write() || may_publish(spec);
+  return std::ranges::all_of(request.keys, passes) && (!needs_lease || is_leased(request));
+}
+
+bool DirectRequests::may_need_retry(const Request& request) const {
+  return !request.spec->may_write() && !runs_script(*request.spec) &&
+         may_read_uncommitted(engine_, request);
+}
+
+bool DirectRequests::is_leased(const Request& request) const {
+  const coordinator::Admission& admission = engine_.shard_cluster()->admission();
+  return std::ranges::all_of(request.keys, [&](const object::Key& key) {
+    return admission.is_current(key, coordinator::Admission::Certainty::to_read_after_commit);
+  });
+}
+
+DirectRequests::Outcome DirectRequests::run(Session& session, const Request& request,
+                                            PendingReply& place, std::function<Finish()> defer) {
+  const CommandSpec& spec = *request.spec;
+  Commit& commit = commit_for(request.keys[0].slot);
+  TurnEffects& effects = engine_.effects();
+  const uint64_t position = engine_.store().journal().end_position(),
+                 published = effects.published();
+  const size_t begin = commit.bytes.size();
+  if (may_publish(spec)) effects.set_request(&request);
+  engine_.runner().run(request, commit.bytes, nullptr, std::move(defer));
+  effects.set_request(nullptr);
+  if (session.is_blocked()) return Outcome::deferred;
+
+  // A read moves the journal too if it removes an expired key.
+  const bool has_written = spec.may_write() && engine_.store().journal().end_position() != position;
+  if (!has_written && (asks_for_retry(code_in_reply(commit.bytes.view().substr(begin))) ||
+                       (!may_publish(spec) && !is_leased(request)))) {
+    commit.bytes.truncate(begin);
+    return Outcome::no_effect;
+  }
+  const bool is_new_session = std::exchange(commit.last_session, &session) != &session;
+  commit.replies.push_back({is_new_session ? session.shared_from_this() : nullptr, &place,
+                            commit.bytes.size(), spec.may_write(),
+                            !has_written && may_read_uncommitted(engine_, request),
+                            effects.published() != published});
+  return Outcome::ran;
+}
+
+DirectRequests::Commit& DirectRequests::commit_for(uint16_t slot) {
+  constexpr size_t kUsualReplies = 64;
+  const coordinator::ReplicaSets sets = awaited_replica_sets(engine_, slot);
+  for (const std::unique_ptr<Commit>& commit : open_) {
+    if (commit->sets == sets) return *commit;
+  }
+  Commit& commit = *open_.emplace_back(std::make_unique<Commit>());
+  commit.sets = sets;
+  commit.resolved = resolved_position(engine_);
+  commit.begin = engine_.store().journal().end_position();
+  commit.effect_failures = engine_.effects().failures();
+  commit.replies.reserve(kUsualReplies);
+  return commit;
+}
+
+void DirectRequests::end_turn() {
+  for (std::unique_ptr<Commit>& commit : open_) {
+    commit->end = engine_.store().journal().end_position();
+    const coordinator::ReplicaSets sets =
+        engine_.effects().has_unopened() ? coordinator::kAllReplicaSets : commit->sets;
+    engine_.coordinator().after_turn_in(sets,
+                                        [this, ended = std::move(commit)] { release(*ended); });
+  }
+  open_.clear();
+}
+
+void DirectRequests::release(const Commit& commit) {
+  const auto& write_quorum = engine_.shard_cluster()->replicator().write_quorum();
+  const bool are_writes_uncertain = write_quorum.timed_out(commit.begin, commit.end, commit.sets);
+  const bool are_reads_uncertain = write_quorum.timed_out(commit.resolved, commit.end, commit.sets);
+  size_t begin = 0, owner = 0;
+  for (size_t i = 0; i < commit.replies.size(); ++i) {
+    const Reply& reply = commit.replies[i];
+    if (reply.session != nullptr) owner = i;
+    Session& session = *commit.replies[owner].session;
+    std::string_view text = commit.bytes.view().substr(begin, reply.end - begin);
+    begin = reply.end;
+    const bool is_uncertain = (are_writes_uncertain && reply.is_of_write) ||
+                              (are_reads_uncertain && reply.read_uncommitted);
+    if (is_uncertain && !is_independent_of_data(text))
+      text = reply.is_of_write ? kUncertainWrite : kUncertainRead;
+    if (reply.has_published) {
+      release_after_messages(commit, session, *reply.place, text);
+    } else {
+      session.router().on_committed(*reply.place, text);
+    }
+  }
+}
+
+// The client's next message may take another way, and must not overtake these.
+void DirectRequests::release_after_messages(const Commit& commit, Session& session,
+                                            PendingReply& place, std::string_view reply) {
+  TurnEffects& effects = engine_.effects();
+  effects.when_delivered([&effects, &place, failures = commit.effect_failures,
+                          owner = session.shared_from_this(), text = std::string(reply)] {
+    owner->router().on_committed(place, effects.failures() == failures ? text : kUncertainWrite);
+  });
+}
+
+}  // namespace quorate::redis

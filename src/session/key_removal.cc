@@ -1,0 +1,89 @@
+#include "quorate/session/key_removal.h"
+
+#include <memory>
+#include <utility>
+
+#include "quorate/acl/acl_users.h"
+#include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/session/local_client.h"
+#include "quorate/session/session_table.h"
+
+namespace quorate::redis {
+namespace {
+
+class KeyRemoval final : public LocalClient {
+ public:
+  KeyRemoval(ShardEngine& engine, KeyListing listing, KeysRemoved done)
+      : LocalClient(engine.loop(), "key-removal:0"),
+        engine_(engine),
+        listing_(std::move(listing)),
+        done_(std::move(done)) {}
+
+ private:
+  void make_requests() override {
+    if (unanswered() != 0) return;
+    if (!error_.empty() || (keys_.empty() && listing_.request.empty())) return end();
+    if (listing_.db != 0) return request({"SELECT", std::to_string(std::exchange(listing_.db, 0))});
+    for (const std::string& key : std::exchange(keys_, {})) request({"UNLINK", key});
+    if (listing_.request.empty()) return;
+    request(std::vector<std::string_view>(listing_.request.begin(), listing_.request.end()));
+  }
+
+  void replied(std::string_view reply) override {
+    ReplyReader in(reply);
+    if (is_error(reply)) {
+      error_ = reason_of(reply);
+    } else if (reply.starts_with(':')) {
+      removed_ += in.number(':');
+    } else if (reply.starts_with('*')) {
+      listing_.read_header(in, listing_.request);
+      while (in.ok() && !in.rest().empty() && error_.empty()) add(in.bulk());
+    }
+  }
+
+  void add(std::string_view key) {
+    const std::string_view args[] = {"UNLINK", key};
+    const Request unlink{.spec = engine_.commands().find(args), .args = args, .keys = {}};
+    if (listing_.restricted_as != 0) {
+      const auto user = engine_.users().find(listing_.restricted_as);
+      const auto denial = user == nullptr ? AclDenial() : user->denial(*unlink.spec, args);
+      if (denial && denial->reason == AclDenial::Reason::command) {
+        error_ = "NOPERM No permissions to run the 'unlink' command";
+      } else if (denial && !listing_.skips_denied_keys) {
+        error_ = "NOPERM No permissions to access a key";
+      }
+      if (denial) return;
+    }
+    error_ = owner_refusal(unlink, engine_);
+    keys_.emplace_back(key);
+  }
+
+  void end() {
+    if (error_.empty()) {
+      std::exchange(done_, nullptr)(removed_);
+    } else {
+      std::exchange(done_, nullptr)(std::unexpected(error_));
+    }
+    close();
+  }
+  void closed() override {
+    if (!done_) return;
+    std::exchange(done_, nullptr)(std::unexpected("ERR the removal of the keys was interrupted"));
+  }
+
+  ShardEngine& engine_;
+  KeyListing listing_;
+  KeysRemoved done_;
+  std::vector<std::string> keys_;  // to be unlinked
+  uint64_t removed_ = 0;
+  std::string error_;
+};
+
+}  // namespace
+
+void remove_listed_keys(ShardEngine& engine, KeyListing listing, KeysRemoved done) {
+  engine.sessions().open_internal(
+      std::make_unique<KeyRemoval>(engine, std::move(listing), std::move(done)));
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,176 @@
+#include "session/pop_parking.h"
+
+#include <utility>
+
+#include "quorate/coordinator/election/terms.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/protocol/resp/reply_reader.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr uint64_t kPopRenewalUs = ParkedPops::kKeptUs / 4;
+constexpr uint64_t kPopCallUs = 5'000'000;
+// A command that is released at once is not parked again sooner than this.
+constexpr uint64_t kParkAgainUs = 20'000;
+
+}  // namespace
+
+PopParking::PopParking(ShardEngine& engine)
+    : engine_(engine), parked_(engine, [this](const auto& to, PopRequest notice, uint64_t id) {
+        send(to, notice, id, {}, [](std::string_view) {});
+      }) {}
+
+coordinator::ReceiptClient& PopParking::receipts() const {
+  return engine_.shard_cluster()->terms().receipt_client();
+}
+
+uint64_t PopParking::now_us() const { return engine_.loop().clock().monotonic_us(); }
+
+// ---- messages
+
+void PopParking::serve(cluster::PeerCalls& calls) {
+  calls.serve(cluster::PeerService::parked_pop,
+              [this](const object::NodeId& from, std::string_view body, auto reply) {
+                object::ByteReader in(body);
+                const auto kind = static_cast<PopRequest>(in.byte());
+                const uint64_t id = in.varint();
+                if (!in.ok() || kind > PopRequest::released) return;
+                receive(from, kind, id, in.raw(in.remaining()), reply);
+              });
+}
+
+// `respond` gets an empty response if the call fails.
+void PopParking::send(const ParkedPops::Sender& to, PopRequest kind, uint64_t id,
+                      std::string_view fields, ParkedPops::Respond respond) {
+  if (!to) return receive(to, kind, id, fields, std::move(respond));
+  if (kind < PopRequest::ran && !engine_.shard_cluster()->seems_healthy(*to)) return respond({});
+  std::string body(1, static_cast<char>(kind));
+  object::ByteWriter(body).varint(id);
+  body += fields;
+  engine_.shard_cluster()->calls().call(
+      *to, cluster::PeerService::parked_pop, body, cluster::CallTimeout::while_working(kPopCallUs),
+      [respond = std::move(respond)](cluster::PeerCalls::Response response) mutable {
+        respond(response.value_or(std::string_view()));
+      });
+}
+
+void PopParking::receive(const ParkedPops::Sender& from, PopRequest kind, uint64_t id,
+                         std::string_view fields, ParkedPops::Respond respond) {
+  if (kind < PopRequest::ran) return parked_.serve(from, kind, id, fields, std::move(respond));
+  stop(id, kind);
+  respond({});
+}
+
+// ---- one command
+
+void PopParking::start(Command command, Done done) {
+  engine_.coroutines().start(run(std::move(command), std::move(done)));
+}
+
+void PopParking::stop(uint64_t id, PopRequest how) {
+  const auto at = waits_.find(id);
+  if (at != waits_.end()) at->second.end(how == PopRequest::ran ? PopRequest::collect : how);
+}
+
+runtime::Async<void> PopParking::run(Command command, Done done) {
+  std::optional<Claim> claim;
+  const bool writes = command.writes;
+  if (writes && command.at.node) {
+    claim = receipts().open_lasting(command.at.group, *command.at.node);
+    if (!claim) {
+      done({PopStatus::waiting});
+      co_return;
+    }
+  }
+  runtime::Async<Result> waiting = wait(std::move(command), claim);
+  Result result = co_await waiting;
+  if (claim && result.status == PopStatus::unknown) {
+    runtime::Async<Result> recovering = recover(*claim);
+    result = co_await recovering;
+  } else if (claim) {
+    receipts().close(*claim);
+  }
+  if (!writes && result.status == PopStatus::unknown) result.status = PopStatus::released;
+  done(std::move(result));
+}
+
+runtime::Async<PopParking::Result> PopParking::wait(Command command, std::optional<Claim>& claim) {
+  const uint64_t began_us = now_us();
+  const runtime::Future<PopRequest> ended(engine_.loop());
+  Wait& wait = waits_[command.id];
+  wait = {command.at.node, command.slot, began_us, 0, ended.setter()};
+  std::string fields;
+  object::ByteWriter out(fields);
+  claim.value_or(Claim()).id.encode(out);
+  renew(command.id, wait, PopRequest::park, fields + command.fields);
+  const PopRequest ending = co_await ended;
+  if (claim) claim->since = std::max(claim->since, wait.since);
+  waits_.erase(command.id);
+
+  if (ending == PopRequest::released) {
+    const uint64_t waited_us = std::min(now_us() - began_us, kParkAgainUs);
+    runtime::Async<void> pause = runtime::delay(engine_.loop(), kParkAgainUs - waited_us);
+    co_await pause;
+    co_return Result{PopStatus::released};
+  }
+  const runtime::Channel<std::string> responded;
+  send(command.at.node, ending, command.id, {}, responded.sender());
+  const std::string response = co_await responded;
+  const auto status = static_cast<PopStatus>(object::ByteReader(response).byte());
+  Result result;
+  if (status == PopStatus::released || (status == PopStatus::replied && response.size() > 1)) {
+    result = {status, response.substr(1)};
+  }
+  co_return result;
+}
+
+runtime::Async<PopParking::Result> PopParking::recover(Claim claim) {
+  const runtime::Future<std::optional<coordinator::RecordedReplies>> recovered(engine_.loop());
+  receipts().recover(claim, recovered.setter());
+  const std::optional<coordinator::RecordedReplies> replies = co_await recovered;
+  Result result;
+  if (!replies) co_return result;
+  const bool is_put_back = replies->size() > 1 && !is_error(replies->back());
+  if (replies->empty() || is_error(replies->front()) || is_put_back) {
+    result.status = PopStatus::released;
+  } else if (!replies->front().empty()) {
+    result = {PopStatus::replied, replies->front()};
+  }
+  co_return result;
+}
+
+// ---- all commands
+
+void PopParking::renew(uint64_t id, Wait& wait, PopRequest kind, std::string_view fields) {
+  wait.renewed_us = now_us();
+  send(wait.node, kind, id, fields, [this, id](std::string_view response) {
+    object::ByteReader in(response);
+    const auto status = static_cast<PopStatus>(in.byte());
+    if (status == PopStatus::released) return stop(id, PopRequest::released);
+    if (status != PopStatus::waiting) return stop(id, PopRequest::collect);
+    const auto at = waits_.find(id);
+    if (at != waits_.end()) at->second.since = std::max(at->second.since, in.varint());
+  });
+}
+
+// The coordinator may have released a command while no notice could reach this node.
+void PopParking::follow_view() {
+  parked_.review();
+  for (auto& [id, wait] : waits_) {
+    if (wait.node != engine_.shard_cluster()->route(wait.slot, coordinator::Access::change)) {
+      wait.end(PopRequest::collect);
+    } else if (wait.node) {
+      renew(id, wait, PopRequest::renew);
+    }
+  }
+}
+
+void PopParking::tick() {
+  for (auto& [id, wait] : waits_) {
+    if (now_us() >= wait.renewed_us + kPopRenewalUs) renew(id, wait, PopRequest::renew);
+  }
+  parked_.review();
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,382 @@
+#include "session/routed_batch.h"
+
+#include <algorithm>
+#include <expected>
+#include <string>
+#include <utility>
+
+#include "quorate/dispatch/messages/outbox.h"
+#include "quorate/dispatch/routing/multi_transaction.h"
+#include "quorate/dispatch/routing/peer_requests.h"
+#include "quorate/dispatch/routing/request_codec.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/object/codec.h"
+#include "quorate/protocol/resp/error_reply.h"
+#include "quorate/runtime/assert.h"
+#include "quorate/runtime/prefetch.h"
+#include "quorate/scripts/command_times.h"
+#include "quorate/session/session_table.h"
+
+#include "session/forwarder.h"
+#include "session/pipeline.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr std::string_view kNoResponse =
+    "-UNCERTAIN the coordinator of the key does not answer; the write may take effect\r\n";
+constexpr std::string_view kNoResponseToScript =
+    "-UNCERTAIN the coordinator of the key does not answer; the script is not sent again\r\n";
+
+using KeptResponse = std::expected<std::string, cluster::CallFailure>;
+
+KeptResponse copy_of(cluster::PeerCalls::Response response) {
+  if (!response) return std::unexpected(response.error());
+  return std::string(*response);
+}
+
+cluster::PeerCalls::Response view_of(const KeptResponse& kept) {
+  if (!kept) return std::unexpected(kept.error());
+  return *kept;
+}
+
+// No election discards such a write, so it may take effect although no receipt says so.
+bool may_be_loose(ShardEngine& engine, const Request& request, bool runs_scripts) {
+  if (!request.quorums.empty()) return true;
+  const cluster::ConflictPolicies& policies = engine.shard_cluster()->view()->conflict_policies();
+  const auto is_sloppy = [&](const object::Key& key) { return policies.sloppy(key.name); };
+  return policies.any_sloppy() && (runs_scripts || std::ranges::any_of(request.keys, is_sloppy));
+}
+
+}  // namespace
+
+RoutedBatch::RoutedBatch(std::shared_ptr<Pipeline> pipeline, const Destination& to,
+                         const BatchId& id)
+    : pipeline_(std::move(pipeline)),
+      origin_(pipeline_->session().engine()),
+      to_(to),
+      id_(id),
+      began_us_(origin_.loop().clock().monotonic_us()) {
+  if (!to_.node) return;
+  QUORATE_ASSERT(id_.connection != 0);
+  message_.resize(3 * object::PlaceWriter::kVarintBytesMax);
+  object::PlaceWriter out(message_.data());
+  out.varint(id_.connection);
+  out.varint(id_.sequence);
+  out.varint(id_.previous);
+  message_.resize(static_cast<size_t>(out.end() - message_.data()));
+}
+
+void RoutedBatch::add(const Request& request, Recipient recipient) {
+  QUORATE_ASSERT(!sent_);
+  const bool has_sink = recipient.place == nullptr;
+  if (items_.size() == kInlineItems) {
+    items_.reserve(kUsualItems);
+    if (to_.node) message_.reserve(kUsualBytes);
+  }
+  Item& item = items_.emplace_back();
+  item.recipient = std::move(recipient);
+  item.key = key_number(request.keys[0]);
+  item.slot = request.keys[0].slot;
+  item.changes = access_of(request) == coordinator::Access::change;
+  if (item.changes) {
+    if (writes_.empty() || (request.quorums.write != 0 && writer_ != to_.node)) {
+      writer_ = writer_for_wait(origin_, to_.node, request.quorums);
+    }
+    writes_.add(*request.spec);
+  }
+  item.has_several_keys = request.keys.size() > 1;
+  item.runs_scripts = runs_script(*request.spec) || request.has_scripts;
+  for (const object::Key& key : request.keys) keys_[key_number(key) % keys_.size()] = true;
+  for (const object::Key& key : request.keys.subspan(1)) other_slots_.push_back(key.slot);
+  item.other_slots_end = static_cast<uint32_t>(other_slots_.size());
+  if (to_.node) {
+    may_publish_ = may_publish_ || may_publish(*request.spec);
+    has_scripts_ = has_scripts_ || item.runs_scripts;
+    if (item.runs_scripts) item.scripts = CompletedScripts::id_of(origin_, request);
+    if (may_be_loose(origin_, request, item.runs_scripts)) may_have_receipt = false;
+    item.position = message_.size();
+    message_.resize(item.position + request_bytes_max(request), boost::container::default_init);
+    object::PlaceWriter out(message_.data() + item.position);
+    encode_request(request, out);
+    return message_.resize(static_cast<size_t>(out.end() - message_.data()));
+  }
+  if (run_ == nullptr) open_run();
+  item.position = run_->size();
+  if (has_sink) return run_->add_part(request);
+  run_->add(request);
+}
+
+void RoutedBatch::open_run() {
+  run_ = std::make_shared<BatchRun>(origin_.engine(to_.shard));
+  run_->set_budget(pipeline_->session().limits().reply_budget());
+  run_->set_id(BatchRun::kSoleBatch, id_);
+}
+
+void RoutedBatch::collect_changed_keys(const RoutedBatch& reader, ChangedKeys& keys) const {
+  for (const Item& item : items_) {
+    if (!item.changes) continue;
+    if (reader.keys_[item.key % kKeyFilterBits]) keys.numbers.insert(item.key);
+    keys.any = keys.any || item.has_several_keys || item.runs_scripts;
+  }
+}
+
+// ---- sending
+
+// Each shard has its own link to the same shard of another node. A shard that gets the batch keeps
+// no reference to it, because the batch, and perhaps the session with it, must be destroyed on the
+// origin shard.
+void RoutedBatch::send(std::shared_ptr<RoutedBatch> batch) {
+  QUORATE_ASSERT(!batch->sent_);
+  batch->sent_ = true;
+  ShardEngine& origin = batch->origin_;
+  const unsigned shard = batch->to_.shard;
+  if (shard == origin.shard()) return send_from(origin, std::move(batch));
+  origin.engine(shard).post([batch = std::move(batch)](ShardEngine& there) mutable {
+    send_from(there, std::move(batch));
+  });
+}
+
+void RoutedBatch::send_from(ShardEngine& engine, std::shared_ptr<RoutedBatch> batch) {
+  if (batch->may_publish_ && engine.outbox().is_behind(batch->to_.node)) {
+    return_to_origin(std::move(batch), std::unexpected(cluster::CallFailure::not_sent));
+  } else if (batch->to_.node) {
+    engine.sessions().forwarder().add(std::move(batch));
+  } else {
+    start_run(std::move(batch));
+  }
+}
+
+void RoutedBatch::start_run(std::shared_ptr<RoutedBatch> batch) {
+  const std::shared_ptr<BatchRun> run = std::move(batch->run_);
+  run->set_receiver(batch->origin_.loop());
+  run->on_ended(BatchRun::kSoleBatch,
+                [self = std::move(batch), run = run.get()] { self->on_run_ended(*run); });
+  run->start();
+}
+
+void RoutedBatch::append_to_message(const coordinator::ReceiptId& id) {
+  const size_t end = message_.size();
+  message_.resize(end + coordinator::ReceiptId::kBytes, boost::container::default_init);
+  object::PlaceWriter trailer(message_.data() + end);
+  id.encode(trailer);
+}
+
+coordinator::ReceiptClient::Recovered RoutedBatch::receipt_handler(
+    std::shared_ptr<RoutedBatch> batch, cluster::PeerCalls::Response response) {
+  using coordinator::RecordedReplies;
+  return [self = std::move(batch),
+          kept = copy_of(response)](std::optional<RecordedReplies> replies) mutable {
+    if (replies) self->receipt_ = std::make_unique<RecordedReplies>(*std::move(replies));
+    return_to_origin(std::move(self), view_of(kept));
+  };
+}
+
+void RoutedBatch::return_to_origin(std::shared_ptr<RoutedBatch> batch,
+                                   cluster::PeerCalls::Response response) {
+  if (batch->to_.shard == batch->origin_.shard()) return batch->on_response(response);
+  runtime::Loop& origin = batch->origin_.loop();
+  origin.post(
+      [self = std::move(batch), kept = copy_of(response)] { self->on_response(view_of(kept)); });
+}
+
+// ---- responses
+
+void RoutedBatch::on_run_ended(const BatchRun& run) {
+  prefetch_places();
+  const size_t replies = run.replies(BatchRun::kSoleBatch);
+  for (size_t i = 0; i < replies; ++i) {
+    replied(i, run.reply(items_[i].position),
+            i + 1 == replies ? run.ending(BatchRun::kSoleBatch) : BatchEnding::complete);
+  }
+  skip_from(replies);
+  end(&run);
+}
+
+void RoutedBatch::on_response(cluster::PeerCalls::Response response) {
+  if (receipt_ != nullptr) [[unlikely]] {
+    on_receipt(*receipt_, response.has_value());
+  } else if (response) {
+    on_replies(*response);
+  } else if (response.error() == cluster::CallFailure::no_response) {
+    on_no_response();
+  } else {
+    for (size_t i = 0; i < items_.size(); ++i) {
+      unfinished_.push_back({i, BatchEnding::refused, kUnreachable});
+    }
+  }
+  end(nullptr);
+}
+
+void RoutedBatch::on_replies(std::string_view response) {
+  prefetch_places();
+  object::ByteReader in(response);
+  const auto ending = static_cast<BatchEnding>(in.byte() & kBatchEndingMask);
+  if (ending > BatchEnding::needs_transaction) in.reject();
+  size_t i = 0;
+  for (; i < items_.size() && (ending == BatchEnding::complete || !in.finished()); ++i) {
+    const std::string_view reply = in.sized();
+    if (reply.size() >= static_cast<uint64_t>(origin_.settings().large_reply_bytes)) [[unlikely]]
+      log_large_reply(items_[i], reply.size());
+    if (!in.ok()) {
+      finish(i, kNoResponse);
+    } else {
+      replied(i, reply, in.finished() ? ending : BatchEnding::complete);
+    }
+  }
+  skip_from(i);
+}
+
+// A read whose reply was not recorded is sent again only if no later request has run. A coordinator
+// that has responded has not crashed.
+void RoutedBatch::on_receipt(const coordinator::RecordedReplies& replies, bool has_response) {
+  size_t ran = std::min(replies.size(), items_.size());
+  for (size_t i = ran; !has_successor_ && i > 0 && !items_[i - 1].changes; --i) {
+    if (replies[i - 1].empty()) ran = i - 1;
+  }
+  const CompletedScripts& completed = origin_.sessions().completed_scripts();
+  for (size_t i = 0; i < items_.size(); ++i) {
+    Item& item = items_[i];
+    if (i < ran && !replies[i].empty()) {
+      finish(i, replies[i]);
+    } else if (i < ran) {
+      on_reply_lost(i, true);
+    } else if (item.runs_scripts && !has_response &&
+               (std::exchange(item.recipient.is_repeated_script, true) ||
+                !completed.contains(item.scripts))) {
+      finish(i, kNoResponseToScript);
+    } else {
+      unfinished_.push_back({i, BatchEnding::refused, kUnreachable});
+    }
+  }
+}
+
+// A request counts as overtaken if a later one of its connection may have changed its keys.
+void RoutedBatch::on_no_response() {
+  ChangedKeys later;
+  if (!std::ranges::all_of(items_, &Item::changes)) later = pipeline_->keys_changed_behind(*this);
+  later.any = later.any || is_overtaken_;
+  std::vector<bool> is_overtaken(items_.size());
+  for (size_t i = items_.size(); i-- > 0;) {
+    const Item& item = items_[i];
+    is_overtaken[i] = later.any || later.numbers.contains(item.key) ||
+                      (item.has_several_keys && !later.numbers.empty());
+    if (!item.changes) continue;
+    later.numbers.insert(item.key);
+    later.any = later.any || item.has_several_keys || item.runs_scripts;
+  }
+  for (size_t i = 0; i < items_.size(); ++i) on_reply_lost(i, is_overtaken[i]);
+}
+
+// The request may have run. A read is sent again, unless a later request has overtaken it.
+void RoutedBatch::on_reply_lost(size_t i, bool is_overtaken) {
+  const Item& item = items_[i];
+  if (item.changes || item.runs_scripts) {
+    finish(i, item.changes ? kNoResponse : kNoResponseToScript);
+  } else if (is_overtaken) {
+    finish(i, kUnreachable);
+  } else {
+    unfinished_.push_back({i, BatchEnding::refused, kUnreachable});
+  }
+}
+
+// COMMANDLOG shows a large reply on the client's node, whichever node ran the request.
+void RoutedBatch::log_large_reply(const Item& item, size_t bytes) {
+  RequestCopies copy;
+  if (!copy_request(item, nullptr, copy)) return;
+  copy.seal();
+  origin_.times().keep(CommandLog::large_reply, copy.request(0), &pipeline_->session().client(),
+                       bytes);
+}
+
+// The PendingReplies were allocated a round trip ago, and have left the cache since.
+void RoutedBatch::prefetch_places() const {
+  for (const Item& item : items_) {
+    const PendingReply* const place = item.recipient.place;
+    if (place == nullptr) continue;
+    runtime::prefetch_lines(place, 1);
+    runtime::prefetch_lines(&place->done, 1);
+  }
+}
+
+// `ending` is that of the batch for its last reply, and `complete` for the others.
+void RoutedBatch::replied(size_t i, std::string_view reply, BatchEnding ending) {
+  if (!unfinished_.empty()) [[unlikely]]
+    return unfinished_.push_back({i, BatchEnding::skipped});
+  if (code_in_reply(reply) == ErrorCode::uncertain && may_repeat_from(i)) [[unlikely]]
+    return unfinished_.push_back({i, BatchEnding::refused, reply});
+  if (ending <= BatchEnding::skipped) [[likely]]
+    return finish(i, reply);
+  const cluster::ClusterView& view = origin_.cluster().view();
+  const bool lacks_quorum = view.healthy_replicas(items_[i].slot) < view.quorum().write;
+  if (lacks_quorum && code_in_reply(reply) == ErrorCode::no_quorum) return finish(i, reply);
+  unfinished_.push_back({i, ending, reply});
+}
+
+// A read that has seen a write which then missed its quorum can run again. The later reads run
+// again with it, because they must not show an older state.
+bool RoutedBatch::may_repeat_from(size_t first) const {
+  const auto only_reads = [](const Item& item) { return !item.changes && !item.runs_scripts; };
+  return !has_successor_ &&
+         std::all_of(items_.rbegin(), items_.rend() - static_cast<ptrdiff_t>(first), only_reads);
+}
+
+void RoutedBatch::finish(size_t i, std::string_view reply) {
+  const Item& item = items_[i];
+  const bool refused = reply.starts_with('-') && code_in_reply(reply) != ErrorCode::uncertain;
+  WrittenSlots& written = pipeline_->session().client().written;
+  if (item.changes && !refused && !written.everywhere()) {
+    written.note(writer_, item.slot);
+    const size_t first = i == 0 ? 0 : items_[i - 1].other_slots_end;
+    for (size_t at = first; at < item.other_slots_end; ++at)
+      written.note(writer_, other_slots_[at]);
+    if (item.runs_scripts) written.note_everywhere();
+  }
+  if (item.scripts != 0 && !reply.starts_with('-')) {
+    origin_.sessions().completed_scripts().add(item.scripts);
+  }
+  pipeline_->deliver(item.recipient, reply);
+}
+
+void RoutedBatch::skip_from(size_t first) {
+  for (size_t i = first; i < items_.size(); ++i) unfinished_.push_back({i, BatchEnding::skipped});
+}
+
+void RoutedBatch::end(const BatchRun* run) {
+  const bool has_run = unfinished_.size() < items_.size();
+  if (to_.node && has_run && has_writes() && id_.previous != 0) {
+    pipeline_->note_writes_of(*this);
+  }
+  unlink();
+  pipeline_->note_replies(items_.size() - unfinished_.size());
+  if (!unfinished_.empty()) [[unlikely]] {
+    const auto copies = std::make_shared<RequestCopies>();
+    for (const auto& [i, why, reply] : unfinished_) {
+      const Item& item = items_[i];
+      const size_t index = copies->size();
+      if (pipeline_->may_retry(why, began_us_) && copy_request(item, run, *copies)) {
+        pipeline_->retry({item.recipient, copies, index, why == BatchEnding::needs_transaction});
+      } else {
+        finish(i, reply.empty() ? kUnreachable : reply);
+      }
+    }
+    copies->seal();
+  }
+  pipeline_->batch_ended();
+}
+
+// Returns false if no other node could have read the request either.
+bool RoutedBatch::copy_request(const Item& item, const BatchRun* run, RequestCopies& copies) {
+  if (run != nullptr) {
+    copies.add(run->request(item.position));
+    return true;
+  }
+  object::ByteReader in({message_.data() + item.position, message_.size() - item.position});
+  std::vector<std::string_view> args;
+  DecodedKeys keys;
+  const auto request = decode_keyed_request(in, origin_, args, keys);
+  if (request) copies.add(*request);
+  return request.has_value();
+}
+
+}  // namespace quorate::redis

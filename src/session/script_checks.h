@@ -1,0 +1,21 @@
+// These functions say whether a script may call a command. `script` is its EVAL or FCALL, and each
+// returns an error or null. Thread: the shard's.
+#pragma once
+
+#include "quorate/engine/shard_engine.h"
+#include "quorate/scripts/lua_state.h"
+
+namespace quorate::redis {
+
+// `spec` is null for an unknown command.
+const char* refusal_of_call(const ShardEngine& engine, const Request& script, bool is_read_only,
+                            const CommandSpec* spec, Args args);
+// Finds the call's keys in the database that the script has selected. A lone node loads those of
+// this shard into memory.
+const char* load_call_keys(ShardEngine& engine, const CommandSpec& spec, Args args,
+                           uint16_t shown_db, std::vector<object::Key>& keys);
+// Pushes the result of redis.acl_check_cmd().
+const char* push_permission(ShardEngine& engine, const Request& script,
+                            std::vector<std::string_view>& args, lua_State* lua);
+
+}  // namespace quorate::redis

@@ -1,0 +1,220 @@
+#include "quorate/session/session_table.h"
+
+#include <algorithm>
+
+#include "quorate/dispatch/notifications/maintenance_notifications.h"
+#include "quorate/dispatch/routing/peer_requests.h"
+#include "quorate/dispatch/routing/turn_batches.h"
+#include "quorate/dispatch/transactions/transaction_participant.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/session/client_line.h"
+
+#include "session/blocking_pop.h"
+#include "session/client_memory.h"
+#include "session/direct_requests.h"
+#include "session/forwarder.h"
+#include "session/pop_parking.h"
+#include "session/turn_input.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr uint64_t kDrainTimeoutUs = 1'000'000;
+// A connection that has been idle for this long frees its reply buffer.
+constexpr uint64_t kIdleBufferMs = 2000;
+
+bool any_session(const Session& /*session*/) { return true; }
+bool has_blocking_pop(const Session& session) { return session.blocking_pop() != nullptr; }
+
+}  // namespace
+
+SessionTable::SessionTable(ShardEngine& engine,
+                           std::function<void(uint64_t client_id)> replica_left)
+    : engine_(engine),
+      replica_left_(std::move(replica_left)),
+      turn_input_(std::make_unique<TurnInput>(engine.store())),
+      client_memory_(std::make_unique<ClientMemory>()),
+      turn_batches_(std::make_unique<TurnBatches>()),
+      parking_(std::make_unique<PopParking>(engine)),
+      direct_requests_(std::make_unique<DirectRequests>(engine)),
+      forwarder_(std::make_unique<Forwarder>(engine)),
+      peer_requests_(std::make_unique<PeerRequests>(engine, *turn_batches_)),
+      pause_(engine) {}
+
+SessionTable::~SessionTable() = default;
+
+template <class Predicate>
+std::vector<std::shared_ptr<Session>> SessionTable::sessions_where(Predicate matches) const {
+  std::vector<std::shared_ptr<Session>> found;
+  for (const auto& [id, session] : sessions_) {
+    if (matches(*session)) found.push_back(session);
+  }
+  return found;
+}
+
+void SessionTable::open(std::unique_ptr<runtime::Stream> stream, uint64_t client_id,
+                        InternalClient internal_client) {
+  auto session = std::make_shared<Session>(engine_, std::move(stream), client_id, internal_client);
+  sessions_.emplace(client_id, session);
+  session->start();
+}
+
+void SessionTable::open_internal(std::unique_ptr<runtime::Stream> stream) {
+  // Ordinary clients count from 1, and those of the link to a master from 2^62.
+  uint64_t client_id = uint64_t{1} << 61;
+  while (contains(client_id)) ++client_id;
+  open(std::move(stream), client_id, InternalClient::yes);
+}
+
+void SessionTable::remove(uint64_t client_id) {
+  const auto at = sessions_.find(client_id);
+  const bool counted = !at->second->client().is_internal;
+  if (at->second->client().replicates) replica_left_(client_id);
+  sessions_.erase(at);
+  if (counted) engine_.control().connection_closed();
+  check_drained();
+}
+
+std::shared_ptr<Session> SessionTable::find(uint64_t client_id) const {
+  const auto at = sessions_.find(client_id);
+  return at == sessions_.end() ? nullptr : at->second;
+}
+
+const ClientState* SessionTable::state_of(uint64_t id) const {
+  const auto at = sessions_.find(id);
+  return at == sessions_.end() ? nullptr : &at->second->client();
+}
+
+std::vector<uint64_t> SessionTable::ids() const {
+  std::vector<uint64_t> all;
+  all.reserve(sessions_.size());
+  for (const auto& [id, session] : sessions_) all.push_back(id);
+  return all;
+}
+
+std::string SessionTable::describe(uint64_t id) const {
+  const auto session = find(id);
+  if (session == nullptr) return {};
+  std::string line = client_line(engine_, *session, session->client().last_command_ms);
+  line.pop_back();
+  return line;
+}
+
+void SessionTable::push(uint64_t id, std::string_view message) { sessions_.at(id)->push(message); }
+
+bool SessionTable::pin(uint64_t id) {
+  const auto session = find(id);
+  if (session != nullptr) session->pin();
+  return session != nullptr;
+}
+
+// ---- shutdown
+
+size_t SessionTable::send_clients_away(uint64_t seconds) {
+  size_t notified = 0;
+  for (const auto& [id, session] : sessions_) {
+    if (!session->client().follows) continue;
+    const std::string target = moving_target(engine_.cluster().view(), session->client(),
+                                             engine_.settings().endpoint_type);
+    if (target.empty()) continue;
+    session->push(moving_message(seconds, target));
+    ++notified;
+  }
+  return notified;
+}
+
+void SessionTable::drain(runtime::Task done) {
+  drained_ = std::move(done);
+  drain_deadline_ = engine_.loop().start_timer(kDrainTimeoutUs, 0, [this] {
+    close_all();
+    if (drained_) std::exchange(drained_, nullptr)();
+  });
+  if (engine_.shard_cluster() != nullptr) engine_.participant().close();
+  parking_->close();
+  for (const auto& session : sessions_where(any_session)) session->drain();
+  check_drained();
+}
+
+void SessionTable::check_drained() {
+  const auto stays = [](const auto& entry) { return entry.second->client().shuts_down; };
+  if (!drained_ || !std::ranges::all_of(sessions_, stays)) return;
+  if (engine_.shard_cluster() == nullptr || engine_.participant().size() == 0) {
+    engine_.loop().post(std::exchange(drained_, nullptr));
+  }
+}
+
+void SessionTable::close_all() {
+  const auto closes = [](const Session& session) { return !session.client().shuts_down; };
+  for (const auto& session : sessions_where(closes)) session->close();
+}
+
+// ---- turns and changes
+
+void SessionTable::serve_peers(cluster::PeerCalls& calls) {
+  peer_requests_->serve(calls);
+  calls.before_flush([this] {
+    forwarder_->flush();
+    peer_requests_->flush();
+  });
+  parking_->serve(calls);
+}
+
+void SessionTable::run_parsed_requests() { turn_input_->run(); }
+
+void SessionTable::run_turn() {
+  if (engine_.clustered()) definitions_.check();
+  turn_input_->run();
+  direct_requests_->end_turn();
+  turn_batches_->start();
+  forwarder_->flush();  // A node that has become a lone one no longer flushes its links.
+}
+
+void SessionTable::flush() {
+  if (to_flush_.empty()) return;
+  std::swap(to_flush_, flushing_);
+  for (const auto& session : flushing_) session->end_turn();
+  flushing_.clear();
+}
+
+void SessionTable::check_timeouts() {
+  parking_->tick();
+  const uint64_t now = engine_.loop().clock().wall_ms();
+  const uint64_t timeout_s = engine_.settings().idle_timeout_s;
+  std::vector<std::shared_ptr<Session>> idle;
+  for (const auto& [id, session] : sessions_) {
+    session->limits().enforce_output_limit();
+    const ClientState& client = session->client();
+    const uint64_t last = std::max(client.last_command_ms, client.last_active_ms);
+    if (now > last + kIdleBufferMs) session->replies().ready().release_idle();
+    // A client that waits for a reply, for messages or for a disk is not idle.
+    if (client.is_internal || session->is_blocked() || client.topics != nullptr ||
+        client.replicates) {
+      continue;
+    }
+    if (timeout_s != 0 && now > last + timeout_s * 1000) idle.push_back(session);
+  }
+  for (const auto& session : idle) session->close();
+}
+
+void SessionTable::refresh_users(bool reauthenticate) {
+  for (const auto& session : sessions_where(any_session)) session->refresh_user(reauthenticate);
+}
+
+void SessionTable::fail_blocking_pops() {
+  for (const auto& session : sessions_where(has_blocking_pop)) session->unblock_client(true);
+}
+
+void SessionTable::resume_blocking_pops() {
+  for (const auto& session : sessions_where(has_blocking_pop)) {
+    if (BlockingPop* const pop = session->blocking_pop()) pop->end_pause();
+  }
+}
+
+void SessionTable::reroute_blocking_pops() {
+  parking_->follow_view();
+  for (const auto& session : sessions_where(has_blocking_pop)) {
+    if (BlockingPop* const pop = session->blocking_pop()) pop->reroute();
+  }
+}
+
+}  // namespace quorate::redis

@@ -49,15 +49,24 @@ TextChanges with_dropped_synonyms(const TextChanges& changes, const cluster::Sha
   return all;
 }
 
-void change_everywhere(ShardEngine& engine, TextChanges changes, Finish finish) {
-  commit_texts(engine, cluster::TextKind::search_index,
-               std::bind_front(with_dropped_synonyms, std::move(changes)),
+void commit_everywhere(ShardEngine& engine, TextChange change, Finish finish) {
+  commit_texts(engine, cluster::TextKind::search_index, std::move(change),
                [finish = std::move(finish)](const runtime::Result<TextChanges>& made) mutable {
                  finish([&](ReplyWriter& reply) {
                    if (!made) return reply.error(error_reply_of(made.error()));
                    reply.ok();
                  });
                });
+}
+
+void change_everywhere(ShardEngine& engine, TextChanges changes, Finish finish) {
+  commit_everywhere(engine, std::bind_front(with_dropped_synonyms, std::move(changes)),
+                    std::move(finish));
+}
+
+std::string text_in(const cluster::SharedTexts& texts, const std::string& name) {
+  const auto found = texts.find(name);
+  return found == texts.end() ? std::string() : found->second;
 }
 
 // A node of release 0.13.0 sends this to the others.
@@ -94,7 +103,18 @@ void define(CommandContext& context, std::string_view prefix, Args command, uint
       !known.contains(name)) {
     throw Refusal("ERR there are 1024 indexes and aliases already");
   }
-  change_everywhere(engine, {{std::move(name), std::move(text)}}, context.defer());
+  // The command has checked the definitions that this node knows. Another client may commit first.
+  const bool replaces_any =
+      context.spec.code == CommandCode::ft_aliasupdate || is_idempotent_form(context);
+  auto change = [name, text, replaces_any, checked = text_in(known, name)](
+                    const cluster::SharedTexts& texts) -> runtime::Result<TextChanges> {
+    const std::string current = text_in(texts, name);
+    if (replaces_any || current == checked || current == text) return TextChanges{{name, text}};
+    if (!checked.empty()) return runtime::fail("another client has changed the index meanwhile");
+    return runtime::fail(name.starts_with(kAliasTextPrefix) ? "Alias already exists"
+                                                            : "Index already exists");
+  };
+  commit_everywhere(engine, std::move(change), context.defer());
 }
 
 // As in Redis, only a user who may read all keys of an index may change it or its aliases.

@@ -38,7 +38,7 @@ tls:
   # Whether clients, and Prometheus, must show a certificate.
   authClients: false
 
-# Directives of quorate.conf, such as {maxmemory: 1gb, maxmemory-policy: allkeys-lru}. Those that hold a secret, such
+# Directives of quorate.conf, such as {maxmemory: 1gb, maxmemory-policy: allkeys-adaptive}. Those that hold a secret, such
 # as cluster-secret and masterauth, reach the pods through a Secret that the chart creates.
 config: {}
 

@@ -1,5 +1,5 @@
 // SlotPromises lets this release share a cluster with 0.13.0, whose coordinators need a promise of
-// each healthy replica for each slot (docs/internals/leases.md, "Beside release 0.13.0"). Nothing
+// each healthy replica for each slot (docs/internals/leases.md, "Beside data format 11"). Nothing
 // here is used once all members have data format 12.
 //
 // A promise says only that the replica sees the requester as the coordinator, and has finished its

@@ -361,7 +361,7 @@ Options that most people need:
        --bind 127.0.0.1                addresses to listen on
        --dir ./                        where the data is kept
        --requirepass PASSWORD          what clients must know
-       --maxmemory 1gb                 with --maxmemory-policy allkeys-lru for a cache
+       --maxmemory 1gb                 with --maxmemory-policy allkeys-adaptive for a cache
        --http-port 9121                metrics, health checks and a page
        --cluster-seeds HOST:PORT       a node of the cluster to join
 

@@ -32,7 +32,6 @@ constexpr std::string_view kNoShutdownOptions =
 
 constexpr Unprotected kUnprotected[] = {
     {"import-mode", "keys still expire and are evicted"},
-    {"tls-auto-reload-interval", "certificates are not reloaded at this interval"},
     {"unixsocketgroup", "the socket keeps the group of the process"},
     {"min-replicas-to-write", kNoMinimumOfReplicas},
     {"min-replicas-max-lag", kNoMinimumOfReplicas},

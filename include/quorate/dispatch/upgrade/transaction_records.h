@@ -1,5 +1,5 @@
 // TransactionRecords keeps the commit records of release 0.13.0, which holds no elections with one
-// replica or with W <= N/2 (docs/internals/distributed-transactions.md, "Beside release 0.13.0").
+// replica or with W <= N/2 (docs/internals/distributed-transactions.md, "Beside data format 11").
 // Any node that has a record can complete its transaction. Once all members have data format 12, a
 // cluster only completes the records that it finds on its disks.
 //

@@ -15,7 +15,8 @@ COPY conf conf
 COPY include include
 COPY src src
 COPY scripts/build-optimized scripts/
-COPY redis-compat/*.py redis-compat/
+COPY redis-compat/benchmarks/*.py redis-compat/benchmarks/
+COPY redis-compat/harness/*.py redis-compat/harness/
 # In a container the network decides who may connect.
 RUN scripts/build-optimized -DQUORATE_PROTECTED_MODE=OFF \
     && strip --strip-debug build/package/quorate-server

@@ -12,7 +12,7 @@ import pathlib
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-import server as server_module
+from harness import server as server_module
 
 PAGE = pathlib.Path(__file__).resolve().parent / "COMPATIBILITY.md"
 # What Redis has for its own replication, clustering and persistence formats, and does not document.

@@ -15,7 +15,7 @@ import sys
 import textwrap
 from typing import NamedTuple
 
-import server as server_module
+from harness import server as server_module
 from compatibility import pairs
 
 PAGE = pathlib.Path(__file__).resolve().parents[1] / "docs" / "reference" / "commands.md"

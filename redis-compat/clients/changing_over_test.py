@@ -11,10 +11,9 @@ import unittest
 import redis
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster
-import compat_case
-import server as server_module
-from waiting import wait_until
+from harness import cluster, compat_case
+from harness import server as server_module
+from harness.waiting import wait_until
 
 WORKERS = 4
 CAUGHT_UP_WITHIN_S = 30

@@ -12,9 +12,9 @@ import time
 import redis.cluster
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import compat_case
-import starvation
-from waiting import wait_until
+from harness import compat_case
+from harness import starvation
+from harness.waiting import wait_until
 
 KEYS = 2000
 ROUTED_WITHIN_S = 10

@@ -10,11 +10,10 @@ import unittest
 import redis.cluster
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster as cluster_module
-import compat_case
-import wire
-from deployment import Deployment
-from waiting import wait_until
+from harness import compat_case, wire
+from harness import cluster as cluster_module
+from harness.deployment import Deployment
+from harness.waiting import wait_until
 
 KEYS = sorted(f"key:{i}" for i in range(900))
 LIBRARY = "#!lua name=library\nredis.register_function('one', function() return 1 end)"

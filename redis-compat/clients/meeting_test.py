@@ -14,11 +14,11 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster
-import server as server_module
-import wire
-from replication_case import call
-from waiting import wait_until
+from harness import cluster
+from harness import server as server_module
+from harness import wire
+from harness.replication_case import call
+from harness.waiting import wait_until
 
 MEET_WITHIN_S = 20
 

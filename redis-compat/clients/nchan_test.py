@@ -8,10 +8,10 @@ import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import compat_case
-import server as server_module
-from waiting import wait_until
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from harness import compat_case
+from harness import server as server_module
+from harness.waiting import wait_until
 
 CONFIGURATION = """
 load_module /usr/lib/nginx/modules/ngx_nchan_module.so;

@@ -11,7 +11,7 @@ import unittest
 import redis
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import compat_case
+from harness import compat_case
 
 
 class Frameworks(compat_case.ServerCase):

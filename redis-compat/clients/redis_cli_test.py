@@ -7,8 +7,8 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import compat_case
-import wire
+from harness import compat_case
+from harness import wire
 
 
 class RedisCli(compat_case.ServerCase):

@@ -10,10 +10,9 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import compat_case
-import conda_forge
-from waiting import wait_until
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from harness import compat_case, conda_forge
+from harness.waiting import wait_until
 
 INVALIDATED_WITHIN_S = 30
 KEYS = [f"key:{number}" for number in range(12)]  # enough for every node to coordinate some

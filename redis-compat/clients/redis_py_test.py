@@ -14,8 +14,8 @@ import unittest
 import redis
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import compat_case
-import skips
+from harness import compat_case
+from harness import skips
 
 
 class RedisPy(compat_case.ServerCase):

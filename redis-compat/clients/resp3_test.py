@@ -11,10 +11,10 @@ import select
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import compat_case
-import server as server_module
-import skips
-import wire
+from harness import compat_case
+from harness import server as server_module
+from harness import skips
+from harness import wire
 
 
 class Resp3(compat_case.ServerCase):

@@ -12,9 +12,9 @@ import redis
 import redis.sentinel
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import authority
-import cluster as cluster_module
-import server as server_module
+from harness import authority
+from harness import cluster as cluster_module
+from harness import server as server_module
 
 MASTER = "mymaster"
 FAILOVER_WITHIN_S = 10

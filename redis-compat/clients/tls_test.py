@@ -14,13 +14,9 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import authority
-import compat_case
-import replication_case
-import server as server_module
-import skips
-import wire
-from waiting import wait_until
+from harness import authority, compat_case, replication_case, skips, wire
+from harness import server as server_module
+from harness.waiting import wait_until
 
 FILES = ("tls-cert-file", "tls-key-file", "tls-ca-cert-file")
 

@@ -12,9 +12,9 @@ import subprocess
 import tempfile
 from typing import Any
 
-import conda_forge
-import server as server_module
-from waiting import wait_until
+from harness import conda_forge
+from harness import server as server_module
+from harness.waiting import wait_until
 
 WITHIN_S = 180
 PACKAGES = ("kubernetes-server", "kubernetes-client", "kubernetes-helm", "etcd")

@@ -12,10 +12,9 @@ import unittest
 from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import api_server
-import compat_case
-import helm
-from waiting import wait_until
+from containers import api_server, helm
+from harness import compat_case
+from harness.waiting import wait_until
 
 NODES = ["quorate-0", "quorate-1", "quorate-2"]
 

@@ -15,10 +15,10 @@ import unittest
 import yaml
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import compat_case
-import helm
-import server as server_module
-from waiting import wait_until
+from containers import helm
+from harness import compat_case
+from harness import server as server_module
+from harness.waiting import wait_until
 
 PLAIN = {"password": {"secret": "pw"}}
 FULL = {

@@ -9,9 +9,9 @@ import sys
 import yaml
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import runtime
-import wire
-from waiting import wait_until
+from containers import runtime
+from harness import wire
+from harness.waiting import wait_until
 
 PASSWORD = 'a "b" \\ #c $d'
 

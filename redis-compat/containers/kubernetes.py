@@ -13,10 +13,9 @@ import subprocess
 import threading
 import time
 
-import helm
-import runtime
-import server as server_module
-from waiting import wait_until
+from containers import helm, runtime
+from harness import server as server_module
+from harness.waiting import wait_until
 
 NAME = "shop-quorate"
 DOMAIN = f"{NAME}-nodes.default.svc.cluster.local"

@@ -10,7 +10,7 @@ import subprocess
 import sys
 import tempfile
 
-import network
+from harness import network
 
 DOCKER = pathlib.Path(__file__).resolve().parents[2] / "docker"
 USER = 999

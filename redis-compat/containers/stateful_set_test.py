@@ -18,11 +18,9 @@ import time
 import redis
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import authority
-import helm
-import kubernetes
-import runtime
-from waiting import wait_until
+from containers import helm, kubernetes, runtime
+from harness import authority
+from harness.waiting import wait_until
 
 HERE = pathlib.Path(__file__).resolve().parent
 CLIENTS = {

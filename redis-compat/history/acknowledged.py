@@ -10,7 +10,7 @@ None for no key. One thread drives all writers.
 import collections
 import socket
 
-import wire
+from harness import wire
 
 LONG_EXPIRY_MS = 3_600_000_000
 

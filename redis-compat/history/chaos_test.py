@@ -34,17 +34,17 @@ import time
 import types
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import applications as applications_module
-import cluster as cluster_module
-import full_disk_test
-import join_test
-import leave_test
-import listeners as listeners_module
-import network as network_module
-import partition_test
-import server as server_module
-import wire
-from seeds import FIRST_SEED
+from history import applications as applications_module
+from harness import cluster as cluster_module
+from history import full_disk_test
+from history import join_test
+from history import leave_test
+from history import listeners as listeners_module
+from harness import network as network_module
+from history import partition_test
+from harness import server as server_module
+from harness import wire
+from harness.seeds import FIRST_SEED
 
 CLIENTS = 12
 KEYS = 10  # of each kind and client

@@ -21,15 +21,13 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import application_loads
-import cluster as cluster_module
-import conda_forge
-import network as network_module
-import starvation
-import wire
-from deployment import Deployment
-from listeners import Listeners
-from waiting import wait_until
+from benchmarks import application_loads
+from harness import conda_forge, starvation, wire
+from harness import cluster as cluster_module
+from harness import network as network_module
+from harness.deployment import Deployment
+from harness.waiting import wait_until
+from history.listeners import Listeners
 
 APPLICATIONS = {
     "bullmq": lambda: application_loads.BULLMQ,

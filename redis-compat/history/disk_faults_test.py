@@ -12,18 +12,16 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster as cluster_module
-import compat_case
-import server as server_module
-import starvation
-import wire
-from applications import ACCOUNTS, Applications
-from coordinator_faults_test import Counter, elected_node
-from deployment import Deployment
-from faulty_disk import Fault, FaultyDisk, flip_bit
-from operating_case import WITHIN_S, node_id, persist, screen
-from replication_case import ReplicationCase, call
-from waiting import wait_until
+from harness import compat_case, starvation, wire
+from harness import cluster as cluster_module
+from harness import server as server_module
+from harness.deployment import Deployment
+from harness.faulty_disk import Fault, FaultyDisk, flip_bit
+from harness.operating_case import WITHIN_S, node_id, persist, screen
+from harness.replication_case import ReplicationCase, call
+from harness.waiting import wait_until
+from history.applications import ACCOUNTS, Applications
+from history.coordinator_faults_test import Counter, elected_node
 
 SMALL_JOURNAL = [("journal-segment-size", "1mb")]
 LONGEST_WAIT_S = 2.5

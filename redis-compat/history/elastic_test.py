@@ -16,11 +16,11 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster as cluster_module
-import join_test
-import leave_test
-import server as server_module
-import wire
+from harness import cluster as cluster_module
+from history import join_test
+from history import leave_test
+from harness import server as server_module
+from harness import wire
 
 CLIENTS = 8
 BATCH = 10  # INCRs, then as many GETs

@@ -25,9 +25,9 @@ import redis
 import redis.cluster
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster
-import starvation
-import wire
+from harness import cluster
+from harness import starvation
+from harness import wire
 
 CLIENTS = 12
 KEYS = 50

@@ -17,9 +17,9 @@ import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster as cluster_module
-import server as server_module
-import wire
+from harness import cluster as cluster_module
+from harness import server as server_module
+from harness import wire
 
 DISK_MB = 192
 BALLAST_MB = 152

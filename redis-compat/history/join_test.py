@@ -24,11 +24,11 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster
-import failover_test
-import server as server_module
-import starvation
-import wire
+from harness import cluster
+from history import failover_test
+from harness import server as server_module
+from harness import starvation
+from harness import wire
 
 CLIENTS = 9
 JOINED_WITHIN_S = 120

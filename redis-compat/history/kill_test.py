@@ -22,9 +22,9 @@ import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import seeds
-import server as server_module
-from acknowledged import Writer, WrongReply
+from harness import seeds
+from harness import server as server_module
+from history.acknowledged import Writer, WrongReply
 
 APPENDFSYNC = ("always", "everysec", "no")
 THREADS = (1, 2)

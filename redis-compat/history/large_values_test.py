@@ -15,8 +15,8 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster
-import wire
+from harness import cluster
+from harness import wire
 
 MEBIBYTE = 1 << 20
 PIPELINED = 40

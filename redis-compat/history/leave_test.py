@@ -13,7 +13,7 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster as cluster_module
+from harness import cluster as cluster_module
 
 LEFT_WITHIN_S = 60
 BATCH = 500

@@ -25,8 +25,8 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import seeds
-import wire
+from harness import seeds
+from harness import wire
 
 FIRST_LINE = "quorate-history 1"
 NOT_APPLIED = ("NOQUORUM", "TRYAGAIN", "LOADING", "MISCONF")

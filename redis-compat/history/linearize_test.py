@@ -17,10 +17,10 @@ import tempfile
 import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster
-import join_test
-import linearize
-import slow_links
+from harness import cluster
+from history import join_test
+from history import linearize
+from harness import slow_links
 
 CLIENT, KEY, KIND, ARGUMENT, INVOKED, RETURNED, RESULT = range(7)
 

@@ -10,8 +10,8 @@ import itertools
 import threading
 import time
 
-import wire
-from waiting import wait_until
+from harness import wire
+from harness.waiting import wait_until
 
 SCRIPT = "redis.call('incr', KEYS[1]) redis.call('setex', KEYS[2], 60, 1) return redis.call('publish', unpack(ARGV))"
 PAUSE_S = 0.02

@@ -21,10 +21,10 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster
-import seeds
-import server as server_module
-import wire
+from harness import cluster
+from harness import seeds
+from harness import server as server_module
+from harness import wire
 
 GROUP_KEYS = 10
 COLD_VALUE_BYTES = 1000

@@ -13,10 +13,8 @@ import sys
 import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import compat_case
-import replication_case
-import wire
-from waiting import wait_until
+from harness import compat_case, replication_case, wire
+from harness.waiting import wait_until
 
 CLIENTS = 9
 KEYS = 20

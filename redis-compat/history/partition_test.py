@@ -24,11 +24,11 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster as cluster_module
-import network as network_module
-import server as server_module
-import starvation
-import wire
+from harness import cluster as cluster_module
+from harness import network as network_module
+from harness import server as server_module
+from harness import starvation
+from harness import wire
 
 NODES = 3
 KEYS = 20

@@ -19,9 +19,9 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster
-import seeds
-import wire
+from harness import cluster
+from harness import seeds
+from harness import wire
 
 KEYS = 20
 CLIENTS = 2  # of each node

@@ -18,9 +18,9 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster as cluster_module
-import server as server_module
-import wire
+from harness import cluster as cluster_module
+from harness import server as server_module
+from harness import wire
 
 DATABASE = 1  # whose keys are together
 QUEUE = "jobs"

@@ -13,8 +13,8 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster
-import wire
+from harness import cluster
+from harness import wire
 
 CLIENTS = 6
 AROUND_S = 0.5  # between restarts

@@ -26,10 +26,10 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import load
-import measure
-import server as server_module
-import wire
+from harness import load
+from benchmarks import measure
+from harness import server as server_module
+from harness import wire
 
 VALUE_BYTES = 100
 

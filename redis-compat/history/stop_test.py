@@ -17,9 +17,9 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster
-import server as server_module
-import wire
+from harness import cluster
+from harness import server as server_module
+from harness import wire
 
 CLIENTS = 8
 LISTS = 30

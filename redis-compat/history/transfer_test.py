@@ -15,10 +15,10 @@ import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster as cluster_module
-import seeds
-import server as server_module
-import wire
+from harness import cluster as cluster_module
+from harness import seeds
+from harness import server as server_module
+from harness import wire
 
 THREADS = 4
 SHARED = [f"account:{i}" for i in range(50)]

@@ -15,10 +15,10 @@ import re
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster
-import seeds
-import server as server_module
-import wire
+from harness import cluster
+from harness import seeds
+from harness import server as server_module
+from harness import wire
 
 BATCH = 500
 LARGE = re.compile(rb"-?(\d{18,}|\d(\.\d+)?e\+\d+)")

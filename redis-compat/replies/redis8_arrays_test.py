@@ -13,15 +13,12 @@ import subprocess
 import sys
 import tempfile
 
-import random_test  # It puts the parent directory on the path.
-
-import cluster
-import conda_forge
-import regions
-import seeds
-import server as server_module
-from replication_case import call
-from waiting import wait_until
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from harness import cluster, conda_forge, regions, seeds
+from harness import server as server_module
+from harness.replication_case import call
+from harness.waiting import wait_until
+from replies import random_test
 
 LAST = 2**64 - 2
 KEYS = ["k:dense", "k:ring", "k:log", "k:sparse"]

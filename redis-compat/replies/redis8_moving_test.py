@@ -8,15 +8,12 @@ import random
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-
-import compat_case
-import conda_forge
-import moving_test
-import writing_commands
-from copying_test import CopyingCase, run_all
-from redis8_arrays_test import ArrayCommands
-from replication_case import Clients, call, url
-from waiting import wait_until
+from harness import compat_case, conda_forge, writing_commands
+from harness.replication_case import Clients, call, url
+from harness.waiting import wait_until
+from migration import moving_test
+from migration.copying_test import CopyingCase, run_all
+from replies.redis8_arrays_test import ArrayCommands
 
 KINDS = ("string", "counter", "hyperloglog", "hash", "list", "array", "set", "sorted set", "geo", "stream",
          "vector set")

@@ -8,17 +8,14 @@ Without --reference and --valkey, the test installs them from conda-forge. It is
 
 import argparse
 import itertools
+import pathlib
 import sys
 
-import random_test  # It puts the parent directory on the path.
-
-import cluster
-import conda_forge
-import prose
-import regions
-import seeds
-import server as server_module
-from waiting import wait_until
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from harness import cluster, conda_forge, regions, seeds
+from harness import server as server_module
+from harness.waiting import wait_until
+from replies import prose, random_test
 
 # In addition to the letters of random_test.py: x is a stream, g a group, q a new id, e an entry, and h a digest.
 DRAWN = {

@@ -9,12 +9,10 @@ import struct
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-
-import compat_case
-import conda_forge
-from copying_test import CopyingCase, run_all
-from replication_case import call, url
-from waiting import wait_until
+from harness import compat_case, conda_forge
+from harness.replication_case import call, url
+from harness.waiting import wait_until
+from migration.copying_test import CopyingCase, run_all
 
 SHAPES = {"q8": ((), ()), "f32": ((), ("NOQUANT", "M", 8)), "bin": ((), ("BIN",)), "reduced": (("REDUCE", 37), ())}
 FILTERS = (".n % 3 == 1", ".n > 5 and not (.s == 'a')", ".n in [1, 2, 3] || 'b' in .s", ".n ** 2 - 1 >= .n * 9", ".no")

@@ -13,11 +13,11 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster
-import prose
-import script
-import server as server_module
-import wire
+from harness import cluster
+from replies import prose
+from replies import script
+from harness import server as server_module
+from harness import wire
 
 HERE = pathlib.Path(__file__).resolve().parent
 QUIET_S = 0.2

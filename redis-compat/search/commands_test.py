@@ -4,13 +4,14 @@
 import concurrent.futures
 import itertools
 import json
+import pathlib
 import random
+import sys
 import time
 
-from search_case import blob, keys_of, pairs, run, send
-import compat_case
-import skips
-import wire
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from harness import compat_case, skips, wire
+from search.search_case import blob, keys_of, pairs, run, send
 
 VECTOR = "VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2"
 

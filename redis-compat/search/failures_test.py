@@ -6,15 +6,16 @@ import pathlib
 import random
 import shutil
 import subprocess
+import sys
 import tempfile
 
-from search_case import blob, keys_of, pairs, run, send
-import compat_case
-import regions
-from backup_test import Backup
-from region_case import RegionCase
-from replication_case import call, url
-from waiting import wait_until
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from backups.backup_test import Backup
+from harness import compat_case, regions
+from harness.region_case import RegionCase
+from harness.replication_case import call, url
+from harness.waiting import wait_until
+from search.search_case import blob, keys_of, pairs, run, send
 
 CREATE = "FT.CREATE i PREFIX 1 k SCHEMA n NUMERIC t TEXT"
 

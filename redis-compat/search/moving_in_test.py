@@ -4,17 +4,18 @@
 import pathlib
 import socket
 import subprocess
+import sys
 import tempfile
 
-from search_case import keys_of, pairs, run
-import compat_case
-import saved_indexes as saved
-import server as server_module
-import wire
-from mock_server import MockServer, encoded
-from replication_case import ReplicationCase, call, url
-from saved_indexes import field, index, rdb, redisearch
-from waiting import wait_until
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from harness import compat_case, wire
+from harness import server as server_module
+from harness.mock_server import MockServer, encoded
+from harness.replication_case import ReplicationCase, call, url
+from harness.waiting import wait_until
+from search import saved_indexes as saved
+from search.saved_indexes import field, index, rdb, redisearch
+from search.search_case import keys_of, pairs, run
 
 NUMBER = field("n", saved.NUMERIC)
 STREAM = b"".join(wire.encode(*line.split()) for line in (

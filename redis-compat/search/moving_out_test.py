@@ -4,11 +4,15 @@
 The target is a Quorate, because Debian has no current search module. Its user may not run INFO, so the tool takes it
 for a Redis."""
 
-from search_case import keys_of, pairs, run
-import compat_case
-from moving_back_test import FOLLOWING, Follower, MovingBackCase
-from replication_case import call, url
-from waiting import wait_until
+import pathlib
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from harness import compat_case
+from harness.replication_case import call, url
+from harness.waiting import wait_until
+from migration.moving_back_test import FOLLOWING, Follower, MovingBackCase
+from search.search_case import keys_of, pairs, run
 
 
 class MovingOut(MovingBackCase):

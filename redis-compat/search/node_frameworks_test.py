@@ -5,10 +5,12 @@ import os
 import pathlib
 import shutil
 import subprocess
+import sys
 
-import search_case
-import compat_case
-from replication_case import ReplicationCase
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from harness import compat_case
+from harness.replication_case import ReplicationCase
+from search import search_case
 
 
 class NodeFrameworks(ReplicationCase):

@@ -4,10 +4,13 @@
 This program installs hnswlib from conda-forge, once, and runs again with it. It is skipped where micromamba is missing.
 """
 
-from search_case import pairs, run
-import compat_case
-import conda_forge
-from waiting import wait_until
+import pathlib
+import sys
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from harness import compat_case, conda_forge
+from harness.waiting import wait_until
+from search.search_case import pairs, run
 
 QUERIES, M, EF_CONSTRUCTION, EF_RUNTIME = 200, 16, 200, 64
 TOLERANCE = 0.03

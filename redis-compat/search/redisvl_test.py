@@ -4,11 +4,13 @@
 This program installs redisvl from conda-forge, once, and runs again with it. It is skipped where micromamba is missing.
 """
 
+import pathlib
+import sys
 import zlib
 
-from search_case import run
-import compat_case
-import conda_forge
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from harness import compat_case, conda_forge
+from search.search_case import run
 
 
 def embed(text):

@@ -1,12 +1,9 @@
 """What the tests of search share."""
 
-import pathlib
 import shlex
 import struct
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent))
-import wire
+from harness import wire
 
 
 def blob(*components, kind="f"):

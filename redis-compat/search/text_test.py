@@ -3,13 +3,16 @@
 
 import concurrent.futures
 import math
+import pathlib
+import sys
 
-from search_case import keys_of, pairs, run
-import commands_test
-import compat_case
-from backup_test import Backup
-from replication_case import ReplicationCase, call
-from waiting import wait_until
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from backups.backup_test import Backup
+from harness import compat_case
+from harness.replication_case import ReplicationCase, call
+from harness.waiting import wait_until
+from search import commands_test
+from search.search_case import keys_of, pairs, run
 
 
 class Scores(commands_test.SearchCase):

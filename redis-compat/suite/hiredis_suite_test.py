@@ -11,8 +11,8 @@ import sys
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import server as server_module
-import source_package
+from harness import server as server_module
+from suite import source_package
 
 SKIPPED = 77
 

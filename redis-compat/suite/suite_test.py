@@ -14,8 +14,8 @@ import sys
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-import cluster
-import source_package
+from harness import cluster
+from suite import source_package
 
 HERE = pathlib.Path(__file__).resolve().parent
 UNITS = (

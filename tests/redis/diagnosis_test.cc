@@ -1,5 +1,5 @@
 // The thresholds and the order of the diagnosis, for states that are hard to bring about on real
-// servers. redis-compat/status_test.py tests it on those.
+// servers. redis-compat/operations/status_test.py tests it on those.
 #include "commands/admin/diagnosis.h"
 
 #include <fmt/format.h>

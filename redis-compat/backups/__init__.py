@@ -1,0 +1,1 @@
+"""Tests of dumps, backups and restores."""

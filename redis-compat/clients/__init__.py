@@ -1,0 +1,1 @@
+"""Tests with unmodified client libraries and frameworks."""

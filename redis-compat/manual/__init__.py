@@ -1,0 +1,1 @@
+"""Tests of the links, lists and tutorial of the manual."""

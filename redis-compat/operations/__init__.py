@@ -1,0 +1,1 @@
+"""Tests of startup, status, metrics, the status page and the Debian package."""

@@ -1,0 +1,1 @@
+"""Tests that compare replies with those of Redis."""

@@ -1,0 +1,1 @@
+"""Tests of passwords, users, secrets and TLS between nodes."""

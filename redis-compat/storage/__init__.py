@@ -1,0 +1,1 @@
+"""Tests of caches, compression, and the limits of memory and disk."""

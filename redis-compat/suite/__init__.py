@@ -1,0 +1,1 @@
+"""Runners for the test suites of Redis and hiredis."""

@@ -1,0 +1,1 @@
+"""Tests of shard threads and I/O threads."""

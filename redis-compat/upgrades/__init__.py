@@ -1,0 +1,1 @@
+"""Tests with the data and the servers of earlier releases."""

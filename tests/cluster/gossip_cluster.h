@@ -13,7 +13,7 @@
 
 #include "quorate/cluster/gossip.h"
 
-#include "sim/sim_loop.h"
+#include "simulator/sim_loop.h"
 
 namespace quorate::cluster {
 

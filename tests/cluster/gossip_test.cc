@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "cluster/gossip_cluster.h"
-#include "sim/seeds.h"
+#include "simulator/seeds.h"
 
 namespace quorate::cluster {
 namespace {

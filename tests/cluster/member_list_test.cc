@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "cluster/numbered_nodes.h"
-#include "sim/sim_file_system.h"
+#include "simulator/sim_file_system.h"
 
 namespace quorate::cluster {
 namespace {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "cluster/numbered_nodes.h"
-#include "sim/sim_network.h"
+#include "simulator/sim_network.h"
 
 namespace quorate::cluster {
 namespace {

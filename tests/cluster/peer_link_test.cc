@@ -10,7 +10,7 @@
 #include "quorate/runtime/uv_loop.h"
 
 #include "cluster/owned_message.h"
-#include "sim/sim_link.h"
+#include "simulator/sim_link.h"
 
 namespace quorate::cluster {
 namespace {

@@ -11,7 +11,7 @@
 #include "quorate/cluster/gossip.h"
 
 #include "cluster/numbered_nodes.h"
-#include "sim/sim_network.h"
+#include "simulator/sim_network.h"
 
 namespace quorate::cluster {
 namespace {

@@ -22,7 +22,7 @@
 #include "quorate/runtime/random.h"
 
 #include "coordinator/election/election_plan.h"
-#include "sim/seeds.h"
+#include "simulator/seeds.h"
 
 namespace quorate::coordinator {
 namespace {

@@ -18,8 +18,8 @@
 #include "quorate/object/change.h"
 #include "quorate/object/string_object.h"
 
-#include "sim/sim_file_system.h"
-#include "sim/sim_loop.h"
+#include "simulator/sim_file_system.h"
+#include "simulator/sim_loop.h"
 
 namespace quorate::coordinator {
 

@@ -13,7 +13,7 @@
 #include "quorate/coordinator/replication/replicator.h"
 
 #include "coordinator/shard_rig.h"
-#include "sim/sim_network.h"
+#include "simulator/sim_network.h"
 
 namespace quorate::coordinator {
 

@@ -10,7 +10,7 @@
 #include "quorate/cluster/token_choice.h"
 
 #include "cluster/numbered_nodes.h"
-#include "sim/sim_loop.h"
+#include "simulator/sim_loop.h"
 
 namespace quorate::coordinator {
 namespace {

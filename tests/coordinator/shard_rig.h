@@ -16,8 +16,8 @@
 #include "quorate/storage/store/saved_slot.h"
 #include "quorate/storage/store/shard_store.h"
 
-#include "sim/sim_file_system.h"
-#include "sim/sim_loop.h"
+#include "simulator/sim_file_system.h"
+#include "simulator/sim_loop.h"
 
 namespace quorate::coordinator {
 

@@ -13,7 +13,7 @@
 
 #include "fuzz/require.h"
 #include "server/node/redis_files.h"
-#include "sim/sim_file_system.h"
+#include "simulator/sim_file_system.h"
 
 namespace quorate::redis {
 namespace {

@@ -11,7 +11,7 @@
 
 #include "quorate/storage/journal/journal.h"
 
-#include "sim/sim_file_system.h"
+#include "simulator/sim_file_system.h"
 #include "storage/journal/journal_segment.h"
 
 namespace journal_fuzzer {

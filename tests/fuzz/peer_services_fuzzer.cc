@@ -14,7 +14,7 @@
 #include <string>
 #include <string_view>
 
-#include "sim/lying_peer.h"
+#include "simulator/lying_peer.h"
 
 namespace peer_services_fuzzer {
 namespace {

@@ -13,7 +13,7 @@
 #include "quorate/rdb/rdb_stream.h"
 
 #include "redis/rdb_text.h"
-#include "sim/sim_file_system.h"
+#include "simulator/sim_file_system.h"
 
 namespace rdb_fuzzer {
 namespace {

@@ -55,7 +55,7 @@ FOLDERS = {
     "server": ("config", "process", "membership", "history", "node"),
 }
 # tests/redis tests the modules from protocol to http, and tools, which share a namespace.
-TEST_DIRECTORIES = (*DIRECTLY_BELOW, "redis", "sim", "fuzz", "bench", "history", "layout", "mutants")
+TEST_DIRECTORIES = (*DIRECTLY_BELOW, "redis", "sim", "simulator", "fuzz", "bench", "history", "layout", "mutants")
 SOURCE_DIRECTORIES = (
     "include",
     "src",

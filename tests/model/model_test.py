@@ -1,6 +1,6 @@
 """Runs seeded histories of the protocol's model, and checks that they notice each rule that is left out.
 
-QUORATE_SEEDS, QUORATE_FIRST_SEED and QUORATE_SEED work as in the simulator (tests/sim/seeds.h).
+QUORATE_SEEDS, QUORATE_FIRST_SEED and QUORATE_SEED work as in the simulator (tests/simulator/seeds.h).
 """
 
 import os

@@ -10,7 +10,7 @@
 #include "quorate/runtime/random.h"
 
 #include "redis/command_harness.h"
-#include "sim/sim_file_system.h"
+#include "simulator/sim_file_system.h"
 
 namespace quorate::redis {
 namespace {

@@ -23,7 +23,7 @@
 #include "redis/command_harness.h"
 #include "redis/rdb_text.h"
 #include "redis/reply_text.h"
-#include "sim/sim_file_system.h"
+#include "simulator/sim_file_system.h"
 
 namespace quorate::redis {
 namespace {

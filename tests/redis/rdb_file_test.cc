@@ -10,7 +10,7 @@
 
 #include "redis/rdb_text.h"
 #include "redis/redis_dumps.h"
-#include "sim/sim_file_system.h"
+#include "simulator/sim_file_system.h"
 
 namespace quorate::redis {
 namespace {

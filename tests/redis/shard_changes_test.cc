@@ -12,7 +12,7 @@
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
-#include "sim/seeds.h"
+#include "simulator/seeds.h"
 
 namespace quorate::redis {
 namespace {

@@ -10,8 +10,8 @@
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
-#include "sim/seeds.h"
-#include "sim/sim_dump.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_dump.h"
 
 namespace quorate::redis {
 namespace {

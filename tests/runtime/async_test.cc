@@ -5,7 +5,7 @@
 #include <memory>
 #include <vector>
 
-#include "sim/sim_loop.h"
+#include "simulator/sim_loop.h"
 
 namespace quorate::runtime {
 namespace {

@@ -16,9 +16,9 @@
 
 #include "quorate/server/membership/cluster_control.h"
 
-#include "sim/seeds.h"
-#include "sim/sim_file_system.h"
-#include "sim/sim_network.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_file_system.h"
+#include "simulator/sim_network.h"
 
 namespace quorate::server {
 

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "server/config/config_directives.h"
-#include "sim/sim_file_system.h"
+#include "simulator/sim_file_system.h"
 
 namespace quorate::server {
 namespace {

@@ -22,7 +22,7 @@
 #include "quorate/tools/import/import_tool.h"
 
 #include "redis/reply_text.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

@@ -11,7 +11,7 @@
 #include "quorate/protocol/resp/reply_budget.h"
 
 #include "redis/reply_text.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

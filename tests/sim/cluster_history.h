@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "history/history.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 

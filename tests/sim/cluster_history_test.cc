@@ -5,7 +5,7 @@
 
 #include "history/linearizability.h"
 #include "sim/cluster_setup_fixture.h"
-#include "sim/seeds.h"
+#include "simulator/seeds.h"
 
 namespace quorate::sim {
 namespace {

@@ -4,7 +4,7 @@
 #include "quorate/dispatch/scripts/script_library.h"
 
 #include "redis/reply_text.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

@@ -10,7 +10,7 @@
 
 #include "quorate/runtime/log.h"
 
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 

@@ -10,8 +10,8 @@
 
 #include "redis/reply_text.h"
 #include "sim/rival_coordinators.h"
-#include "sim/seeds.h"
-#include "sim/sim_cluster.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

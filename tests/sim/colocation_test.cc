@@ -10,8 +10,8 @@
 #include "quorate/dispatch/routing/gathered_reply.h"
 
 #include "sim/cluster_setup_fixture.h"
-#include "sim/sim_client.h"
-#include "sim/sim_regions.h"
+#include "simulator/sim_client.h"
+#include "simulator/sim_regions.h"
 
 namespace quorate::sim {
 namespace {

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/sim_node.h"
+#include "simulator/sim_node.h"
 
 namespace quorate::sim {
 namespace {

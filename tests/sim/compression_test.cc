@@ -5,7 +5,7 @@
 #include <string>
 
 #include "redis/reply_text.h"
-#include "sim/driven_node.h"
+#include "simulator/driven_node.h"
 #include "storage/sample_values.h"
 
 namespace quorate::sim {

@@ -6,7 +6,7 @@
 
 #include "quorate/runtime/log.h"
 
-#include "sim/fault_schedule.h"
+#include "simulator/fault_schedule.h"
 
 namespace quorate::sim {
 namespace {

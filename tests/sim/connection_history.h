@@ -21,7 +21,7 @@
 
 #include "quorate/runtime/random.h"
 
-#include "sim/sim_client.h"
+#include "simulator/sim_client.h"
 
 namespace quorate::sim {
 

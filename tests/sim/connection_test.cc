@@ -9,7 +9,7 @@
 
 #include "sim/cluster_setup_fixture.h"
 #include "sim/connection_history.h"
-#include "sim/seeds.h"
+#include "simulator/seeds.h"
 
 namespace quorate::sim {
 namespace {

@@ -12,9 +12,9 @@
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
-#include "sim/sim_cluster.h"
-#include "sim/sim_dump.h"
-#include "sim/sim_node.h"
+#include "simulator/sim_cluster.h"
+#include "simulator/sim_dump.h"
+#include "simulator/sim_node.h"
 #include "storage/journal/journal_segment.h"
 
 namespace quorate::sim {

@@ -3,8 +3,8 @@
 #include <gtest/gtest.h>
 
 #include "redis/reply_text.h"
-#include "sim/sim_client.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_client.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

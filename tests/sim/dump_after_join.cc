@@ -8,7 +8,7 @@
 #include "quorate/dispatch/session/dump_client.h"
 #include "quorate/dispatch/session/session_table.h"
 
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

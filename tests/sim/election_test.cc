@@ -9,8 +9,8 @@
 #include "sim/cluster_setup_fixture.h"
 #include "sim/coordinator_loss.h"
 #include "sim/deposed_coordinator.h"
-#include "sim/sim_client.h"
-#include "sim/sim_dump.h"
+#include "simulator/sim_client.h"
+#include "simulator/sim_dump.h"
 
 namespace quorate::sim {
 namespace {

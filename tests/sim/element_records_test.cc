@@ -5,8 +5,8 @@
 
 #include "quorate/runtime/random.h"
 
-#include "sim/driven_node.h"
-#include "sim/seeds.h"
+#include "simulator/driven_node.h"
+#include "simulator/seeds.h"
 
 namespace quorate::sim {
 namespace {

@@ -3,8 +3,8 @@
 #include <string>
 
 #include "redis/reply_text.h"
-#include "sim/driven_node.h"
-#include "sim/sim_cluster.h"
+#include "simulator/driven_node.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

@@ -19,11 +19,11 @@
 
 #include "history/history.h"
 #include "history/serializability.h"
-#include "sim/fault_schedule.h"
 #include "sim/mixed_workload.h"
 #include "sim/rule_churn.h"
-#include "sim/sim_client.h"
-#include "sim/sim_regions.h"
+#include "simulator/fault_schedule.h"
+#include "simulator/sim_client.h"
+#include "simulator/sim_regions.h"
 
 namespace quorate::sim {
 

@@ -11,7 +11,7 @@
 #include "redis/reply_text.h"
 #include "sim/cluster_setup_fixture.h"
 #include "sim/coordinator_loss.h"
-#include "sim/seeds.h"
+#include "simulator/seeds.h"
 
 namespace quorate::sim {
 namespace {

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "sim/cluster_setup_fixture.h"
-#include "sim/seeds.h"
-#include "sim/sim_cluster.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

@@ -4,8 +4,8 @@
 #include <string>
 
 #include "redis/reply_text.h"
-#include "sim/driven_node.h"
-#include "sim/seeds.h"
+#include "simulator/driven_node.h"
+#include "simulator/seeds.h"
 
 namespace quorate::sim {
 namespace {

@@ -20,8 +20,8 @@
 
 #include "quorate/runtime/random.h"
 
-#include "sim/sim_client.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_client.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 

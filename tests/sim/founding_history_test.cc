@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/seeds.h"
+#include "simulator/seeds.h"
 
 namespace quorate::sim {
 namespace {

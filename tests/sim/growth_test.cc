@@ -13,9 +13,9 @@
 #include "quorate/protocol/resp/reply_reader.h"
 
 #include "sim/cluster_setup_fixture.h"
-#include "sim/fault_schedule.h"
-#include "sim/seeds.h"
-#include "sim/sim_client.h"
+#include "simulator/fault_schedule.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_client.h"
 
 namespace quorate::sim {
 namespace {

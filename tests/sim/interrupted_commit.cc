@@ -6,7 +6,7 @@
 #include "quorate/storage/store/election_store.h"
 
 #include "redis/reply_text.h"
-#include "sim/sim_client.h"
+#include "simulator/sim_client.h"
 
 namespace quorate::sim {
 namespace {

@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <string>
 
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 

@@ -19,7 +19,7 @@
 #include "history/history.h"
 #include "redis/memory_stream.h"
 #include "redis/reply_text.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 

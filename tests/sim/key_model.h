@@ -15,7 +15,7 @@
 
 #include "quorate/object/key.h"
 
-#include "sim/journal_observer.h"
+#include "simulator/journal_observer.h"
 
 namespace quorate::sim {
 

@@ -12,8 +12,8 @@
 #include "quorate/storage/value/key_digest.h"
 
 #include "redis/reply_text.h"
-#include "sim/seeds.h"
-#include "sim/sim_cluster.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

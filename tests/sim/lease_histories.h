@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 

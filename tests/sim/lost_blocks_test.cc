@@ -6,7 +6,7 @@
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 #include "storage/lmdb/lost_pages.h"
 
 namespace quorate::sim {

@@ -5,8 +5,8 @@
 #include <cstdint>
 #include <string>
 
-#include "sim/sim_client.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_client.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 

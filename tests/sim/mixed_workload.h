@@ -13,7 +13,7 @@
 #include "quorate/runtime/random.h"
 
 #include "history/serializability.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 

@@ -12,8 +12,8 @@
 #include "redis/reply_text.h"
 #include "sim/cluster_setup_fixture.h"
 #include "sim/key_group_history.h"
-#include "sim/seeds.h"
-#include "sim/sim_cluster.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

@@ -30,10 +30,10 @@
 #include "sim/restored_member.h"
 #include "sim/rival_coordinators.h"
 #include "sim/search_history.h"
-#include "sim/seeds.h"
 #include "sim/segment_history.h"
 #include "sim/snapshot_history.h"
 #include "sim/whole_operations.h"
+#include "simulator/seeds.h"
 
 namespace quorate::sim {
 namespace {

@@ -9,9 +9,9 @@
 #include "quorate/storage/store/commit_records.h"
 
 #include "redis/reply_text.h"
-#include "sim/seeds.h"
-#include "sim/sim_cluster.h"
 #include "sim/whole_operations.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

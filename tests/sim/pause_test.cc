@@ -6,8 +6,8 @@
 #include <string>
 
 #include "redis/reply_text.h"
-#include "sim/seeds.h"
-#include "sim/sim_cluster.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "redis/reply_text.h"
-#include "sim/seeds.h"
-#include "sim/sim_client.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_client.h"
 
 namespace quorate::sim {
 namespace {

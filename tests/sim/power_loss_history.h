@@ -23,7 +23,7 @@
 
 #include "sim/key_model.h"
 #include "sim/operation.h"
-#include "sim/sim_node.h"
+#include "simulator/sim_node.h"
 
 namespace quorate::sim {
 

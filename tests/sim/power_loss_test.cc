@@ -3,7 +3,7 @@
 #include <spdlog/spdlog.h>
 
 #include "sim/power_loss_history.h"
-#include "sim/seeds.h"
+#include "simulator/seeds.h"
 
 namespace quorate::sim {
 namespace {

@@ -15,7 +15,7 @@
 #include "quorate/object/slot_set.h"
 #include "quorate/storage/value/stored_object.h"
 
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "quorate/runtime/mutants.h"
 
-#include "sim/seeds.h"
+#include "simulator/seeds.h"
 
 namespace quorate::sim {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "redis/reply_text.h"
 #include "redis/sibling_reply.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

@@ -6,7 +6,7 @@
 #include "history/linearizability.h"
 #include "sim/cluster_history.h"
 #include "sim/lease_histories.h"
-#include "sim/seeds.h"
+#include "simulator/seeds.h"
 
 namespace quorate::sim {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "redis/reply_text.h"
 #include "redis/scan_client.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

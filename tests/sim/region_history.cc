@@ -6,7 +6,7 @@
 #include <map>
 #include <optional>
 
-#include "sim/sim_regions.h"
+#include "simulator/sim_regions.h"
 
 namespace quorate::sim {
 namespace {

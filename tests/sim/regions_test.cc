@@ -8,8 +8,8 @@
 #include "quorate/runtime/mutants.h"
 
 #include "sim/region_history.h"
-#include "sim/seeds.h"
-#include "sim/sim_regions.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_regions.h"
 
 namespace quorate::sim {
 namespace {

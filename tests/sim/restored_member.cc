@@ -8,7 +8,7 @@
 
 #include "quorate/coordinator/rebalancing/slot_sweep.h"
 
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "sim/seeds.h"
+#include "simulator/seeds.h"
 
 namespace quorate::sim {
 namespace {

@@ -3,7 +3,7 @@
 #include <string>
 
 #include "coordinator/election/term_leases.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

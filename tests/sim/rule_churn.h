@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "sim/sim_client.h"
+#include "simulator/sim_client.h"
 
 namespace quorate::sim {
 

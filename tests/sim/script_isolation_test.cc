@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "redis/reply_text.h"
-#include "sim/sim_client.h"
+#include "simulator/sim_client.h"
 
 namespace quorate::sim {
 namespace {

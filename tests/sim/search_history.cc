@@ -8,7 +8,7 @@
 
 #include "quorate/protocol/resp/reply_reader.h"
 
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

@@ -4,8 +4,8 @@
 
 #include "quorate/dispatch/engine/shard_engine.h"
 
-#include "sim/seeds.h"
-#include "sim/sim_cluster.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "sim/driven_node.h"
+#include "simulator/driven_node.h"
 
 namespace quorate::sim {
 namespace {

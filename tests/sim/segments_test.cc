@@ -4,9 +4,9 @@
 #include <gtest/gtest.h>
 #include <string>
 
-#include "sim/driven_node.h"
-#include "sim/seeds.h"
 #include "sim/segment_history.h"
+#include "simulator/driven_node.h"
+#include "simulator/seeds.h"
 #include "storage/store/segment_rows.h"
 
 namespace quorate::sim {

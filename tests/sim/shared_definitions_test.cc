@@ -7,9 +7,9 @@
 #include "redis/reply_text.h"
 #include "sim/cluster_setup_fixture.h"
 #include "sim/deposed_coordinator.h"
-#include "sim/fault_schedule.h"
-#include "sim/seeds.h"
-#include "sim/sim_client.h"
+#include "simulator/fault_schedule.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_client.h"
 
 namespace quorate::sim {
 namespace {

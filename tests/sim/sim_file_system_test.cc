@@ -1,4 +1,4 @@
-#include "sim/sim_file_system.h"
+#include "simulator/sim_file_system.h"
 
 #include <algorithm>
 #include <cerrno>

@@ -1,4 +1,4 @@
-#include "sim/sim_link.h"
+#include "simulator/sim_link.h"
 
 #include <array>
 #include <gtest/gtest.h>

@@ -11,9 +11,9 @@
 #include "sim/cluster_history.h"
 #include "sim/cluster_setup_fixture.h"
 #include "sim/key_group_history.h"
-#include "sim/seeds.h"
-#include "sim/sim_client.h"
 #include "sim/whole_operations.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_client.h"
 
 namespace quorate::sim {
 namespace {

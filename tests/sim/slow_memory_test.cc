@@ -3,7 +3,7 @@
 #include <string>
 
 #include "redis/reply_text.h"
-#include "sim/driven_node.h"
+#include "simulator/driven_node.h"
 
 namespace quorate::sim {
 namespace {

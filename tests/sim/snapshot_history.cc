@@ -6,8 +6,8 @@
 #include <memory>
 #include <vector>
 
-#include "sim/sim_cluster.h"
-#include "sim/sim_dump.h"
+#include "simulator/sim_cluster.h"
+#include "simulator/sim_dump.h"
 
 namespace quorate::sim {
 namespace {

@@ -11,8 +11,8 @@
 #include "quorate/runtime/relay_worker.h"
 
 #include "runtime/relay_batch.h"
-#include "sim/seeds.h"
-#include "sim/sim_link.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_link.h"
 
 namespace quorate::sim {
 namespace {

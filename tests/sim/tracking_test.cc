@@ -6,9 +6,9 @@
 #include <map>
 
 #include "redis/reply_text.h"
-#include "sim/seeds.h"
-#include "sim/sim_client.h"
-#include "sim/sim_cluster.h"
+#include "simulator/seeds.h"
+#include "simulator/sim_client.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

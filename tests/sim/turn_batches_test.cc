@@ -14,7 +14,7 @@
 #include "quorate/dispatch/routing/request_codec.h"
 
 #include "redis/reply_text.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

@@ -13,8 +13,8 @@
 #include "quorate/object/codec.h"
 
 #include "redis/reply_text.h"
-#include "sim/lying_peer.h"
-#include "sim/sim_cluster.h"
+#include "simulator/lying_peer.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

@@ -7,7 +7,7 @@
 #include "quorate/dispatch/session/session_table.h"
 
 #include "redis/reply_text.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

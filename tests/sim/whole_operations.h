@@ -14,7 +14,7 @@
 
 #include "redis/memory_stream.h"
 #include "redis/reply_text.h"
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 

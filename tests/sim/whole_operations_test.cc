@@ -7,7 +7,7 @@
 #include <string>
 
 #include "sim/cluster_setup_fixture.h"
-#include "sim/seeds.h"
+#include "simulator/seeds.h"
 
 namespace quorate::sim {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "redis/reply_text.h"
 #include "sim/cluster_setup_fixture.h"
-#include "sim/sim_client.h"
+#include "simulator/sim_client.h"
 
 namespace quorate::sim {
 namespace {

@@ -8,7 +8,7 @@
 #include <optional>
 #include <spdlog/spdlog.h>
 
-#include "sim/seeds.h"
+#include "simulator/seeds.h"
 #include "storage/journal_rig.h"
 
 namespace quorate::storage {

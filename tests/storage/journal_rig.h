@@ -12,8 +12,8 @@
 
 #include "quorate/storage/journal/journal.h"
 
-#include "sim/sim_file_system.h"
-#include "sim/sim_loop.h"
+#include "simulator/sim_file_system.h"
+#include "simulator/sim_loop.h"
 #include "storage/journal/journal_segment.h"
 
 namespace quorate::storage {

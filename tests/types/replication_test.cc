@@ -14,7 +14,7 @@
 #include "quorate/types/zset/sorted_set_ref.h"
 
 #include "coordinator/replica_rig.h"
-#include "sim/seeds.h"
+#include "simulator/seeds.h"
 
 namespace quorate::coordinator {
 namespace {

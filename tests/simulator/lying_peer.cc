@@ -1,4 +1,4 @@
-#include "sim/lying_peer.h"
+#include "simulator/lying_peer.h"
 
 #include <cstdlib>
 #include <map>

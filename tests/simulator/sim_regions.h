@@ -9,7 +9,7 @@
 
 #include "quorate/regions/region_stats.h"
 
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 

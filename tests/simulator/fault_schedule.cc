@@ -1,4 +1,4 @@
-#include "sim/fault_schedule.h"
+#include "simulator/fault_schedule.h"
 
 #include <algorithm>
 #include <cerrno>

@@ -19,7 +19,7 @@
 #include "quorate/cluster/peer_handshake.h"
 #include "quorate/runtime/connector.h"
 
-#include "sim/sim_link.h"
+#include "simulator/sim_link.h"
 
 namespace quorate::sim {
 

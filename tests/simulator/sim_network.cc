@@ -1,4 +1,4 @@
-#include "sim/sim_network.h"
+#include "simulator/sim_network.h"
 
 #include <cerrno>
 #include <charconv>

@@ -1,4 +1,4 @@
-#include "sim/gossip_membership.h"
+#include "simulator/gossip_membership.h"
 
 #include <algorithm>
 #include <functional>

@@ -1,4 +1,4 @@
-#include "sim/journal_observer.h"
+#include "simulator/journal_observer.h"
 
 #include <cstring>
 #include <utility>

@@ -24,12 +24,12 @@
 
 #include "redis/fake_server_control.h"
 #include "redis/memory_stream.h"
-#include "sim/faulty_row_store.h"
-#include "sim/journal_observer.h"
-#include "sim/sim_file_system.h"
-#include "sim/sim_loop.h"
-#include "sim/sim_network.h"
-#include "sim/tls_acceptor.h"
+#include "simulator/faulty_row_store.h"
+#include "simulator/journal_observer.h"
+#include "simulator/sim_file_system.h"
+#include "simulator/sim_loop.h"
+#include "simulator/sim_network.h"
+#include "simulator/tls_acceptor.h"
 
 namespace quorate::sim {
 

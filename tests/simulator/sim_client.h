@@ -10,7 +10,7 @@
 
 #include "quorate/protocol/resp/reply_reader.h"
 
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 

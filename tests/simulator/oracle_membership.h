@@ -14,7 +14,7 @@
 
 #include "quorate/cluster/member_list.h"
 
-#include "sim/membership.h"
+#include "simulator/membership.h"
 
 namespace quorate::sim {
 

@@ -1,4 +1,4 @@
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 #include <algorithm>
 #include <gtest/gtest.h>
@@ -6,7 +6,7 @@
 
 #include "quorate/runtime/assert.h"
 
-#include "sim/gossip_membership.h"
+#include "simulator/gossip_membership.h"
 
 namespace quorate::sim {
 namespace {

@@ -16,7 +16,7 @@
 
 #include "quorate/runtime/stream.h"
 
-#include "sim/sim_loop.h"
+#include "simulator/sim_loop.h"
 
 namespace quorate::sim {
 

@@ -1,4 +1,4 @@
-#include "sim/oracle_membership.h"
+#include "simulator/oracle_membership.h"
 
 #include <algorithm>
 #include <memory>

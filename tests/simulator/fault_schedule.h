@@ -14,7 +14,7 @@
 
 #include "quorate/runtime/random.h"
 
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 

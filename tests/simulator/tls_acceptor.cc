@@ -1,4 +1,4 @@
-#include "sim/tls_acceptor.h"
+#include "simulator/tls_acceptor.h"
 
 #include <algorithm>
 #include <array>

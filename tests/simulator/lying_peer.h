@@ -14,8 +14,8 @@
 #include "quorate/cluster/peer_calls.h"
 
 #include "redis/command_harness.h"
-#include "sim/sim_network.h"
-#include "sim/sim_node.h"
+#include "simulator/sim_network.h"
+#include "simulator/sim_node.h"
 
 namespace quorate::sim {
 

@@ -1,4 +1,4 @@
-#include "sim/faulty_row_store.h"
+#include "simulator/faulty_row_store.h"
 
 #include <cerrno>
 #include <utility>

@@ -13,7 +13,7 @@
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
-#include "sim/sim_node.h"
+#include "simulator/sim_node.h"
 
 namespace quorate::sim {
 

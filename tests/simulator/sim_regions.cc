@@ -1,4 +1,4 @@
-#include "sim/sim_regions.h"
+#include "simulator/sim_regions.h"
 
 #include <fmt/format.h>
 #include <iterator>

@@ -14,8 +14,8 @@
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/conflict_policies.h"
 
-#include "sim/sim_network.h"
-#include "sim/sim_node.h"
+#include "simulator/sim_network.h"
+#include "simulator/sim_node.h"
 
 namespace quorate::sim {
 

@@ -1,4 +1,4 @@
-#include "sim/sim_node.h"
+#include "simulator/sim_node.h"
 
 #include <algorithm>
 #include <cstdlib>

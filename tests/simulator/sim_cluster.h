@@ -19,10 +19,10 @@
 
 #include "redis/command_harness.h"
 #include "redis/reply_text.h"
-#include "sim/membership.h"
-#include "sim/oracle_membership.h"
-#include "sim/sim_network.h"
-#include "sim/sim_node.h"
+#include "simulator/membership.h"
+#include "simulator/oracle_membership.h"
+#include "simulator/sim_network.h"
+#include "simulator/sim_node.h"
 
 namespace quorate::sim {
 

@@ -14,7 +14,7 @@
 #include "quorate/rdb/rdb_file.h"
 
 #include "redis/rdb_text.h"
-#include "sim/sim_file_system.h"
+#include "simulator/sim_file_system.h"
 
 namespace quorate::sim {
 

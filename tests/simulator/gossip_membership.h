@@ -11,7 +11,7 @@
 
 #include "quorate/server/membership/cluster_control.h"
 
-#include "sim/membership.h"
+#include "simulator/membership.h"
 
 namespace quorate::sim {
 

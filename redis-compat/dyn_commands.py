@@ -13,10 +13,11 @@ import argparse
 import pathlib
 import sys
 import textwrap
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
-from harness import server as server_module
 from compatibility import pairs
+from harness import server as server_module
+from harness import wire
 
 PAGE = pathlib.Path(__file__).resolve().parents[1] / "docs" / "reference" / "commands.md"
 
@@ -250,7 +251,7 @@ DESCRIPTIONS = {
 }
 
 
-def argument_syntax(argument):
+def argument_syntax(argument: list[Any]) -> str:
     """Returns one argument of COMMAND DOCS in the notation of the Redis documentation."""
     fields = pairs(argument)
     kind, flags = fields[b"type"], fields.get(b"flags", [])
@@ -266,15 +267,15 @@ def argument_syntax(argument):
     return f"<{text}>" if kind == b"oneof" else text
 
 
-def syntax(name, documentation):
+def syntax(name: str, documentation: dict[bytes, Any]) -> str:
     return " ".join([name.upper(), *map(argument_syntax, documentation.get(b"arguments", []))])
 
 
-def paragraph(text):
+def paragraph(text: str) -> str:
     return textwrap.fill(" ".join(text.split()), 120, break_long_words=False, break_on_hyphens=False) + "\n"
 
 
-def section(name, documentation, categories):
+def section(name: str, documentation: dict[bytes, Any], categories: list[bytes]) -> list[str]:
     description = DESCRIPTIONS[name]
     return [
         f"## {name.upper()}\n",
@@ -288,7 +289,7 @@ def section(name, documentation, categories):
     ]
 
 
-def page(connection):
+def page(connection: wire.Connection) -> str:
     table = {
         name.decode(): pairs(fields)
         for name, fields in sorted(pairs(connection.call("COMMAND", "DOCS")).items())
@@ -307,7 +308,7 @@ def page(connection):
     return "\n".join(blocks)
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--server", required=True)
     parser.add_argument("--write", action="store_true")

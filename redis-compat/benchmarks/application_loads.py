@@ -115,7 +115,9 @@ def one_client_us(node: Server, waits: bool) -> float:
 def job_rates(program: Sequence[object], jobs: int, node: Server) -> dict[str, float]:
     """Returns the jobs per second that BULLMQ or SIDEKIQ has `added` and `processed`."""
     command = [str(word) for word in (*program, "rate", jobs, node.port)]
-    return json.loads(subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=900).stdout)
+    output = subprocess.run(command, stdout=subprocess.PIPE, check=True, timeout=900).stdout
+    rates: dict[str, float] = json.loads(output)
+    return rates
 
 
 BULLMQ = ("node", CLIENTS / "bullmq_load.mjs")

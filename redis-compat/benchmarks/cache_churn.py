@@ -135,10 +135,12 @@ def summarise(filling: Interval, full: list[Interval]) -> dict[str, float]:
     second, last = full[quarter : 2 * quarter], full[-quarter:]
 
     def per_set(name: str) -> float:
-        return sum(getattr(one, name) * one.sets_per_s for one in last) / sum(one.sets_per_s for one in last)
+        total: float = sum(getattr(one, name) * one.sets_per_s for one in last)
+        return total / sum(one.sets_per_s for one in last)
 
     def peak(name: str, intervals: list[Interval]) -> float:
-        return max(getattr(one, name) for one in intervals)
+        values: list[float] = [getattr(one, name) for one in intervals]
+        return max(values)
 
     return {
         "filling_cpu_us": filling.cpu_us,

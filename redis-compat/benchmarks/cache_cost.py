@@ -111,7 +111,7 @@ class CostTable:
         count = measure.requests_for(servers[measure.YARDSTICK], mset, self._arguments, pinned=False)
 
         def cpu_us(server: Deployment, case: Case, requests: int) -> float:
-            return measure.benchmark(server, case, requests, self._arguments, pinned=False).cpu_us
+            return float(measure.benchmark(server, case, requests, self._arguments, pinned=False).cpu_us)
 
         of_mset: dict[str, list[float]] = {name: [] for name in servers}
         of_sets: dict[str, list[float]] = {name: [] for name in servers}

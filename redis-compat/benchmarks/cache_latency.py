@@ -130,7 +130,8 @@ def fault_rows(
     sides: Sides,
     arguments: argparse.Namespace,
 ) -> None:
-    slowest, delayed, slowest_own, failed = ({name: [] for name in sides.clusters} for _ in range(4))
+    samples: list[dict[str, list[float]]] = [{name: [] for name in sides.clusters} for _ in range(4)]
+    slowest, delayed, slowest_own, failed = samples
     for _, name in measure.turns(sides.clusters, arguments.rounds):
         cluster = sides.clusters[name]
         keys = [key_coordinated_by(cluster, node) for node in (cluster.nodes[0], cluster.nodes[-1])]

@@ -42,7 +42,9 @@ class Row:
         return f"{self.command} `-P {self.depth}`, {'cluster' if self.knows_slots else 'plain'} client"
 
     def request(self, key: str) -> tuple[str | bytes, ...]:
-        return (self.command, key) if self.command == "GET" else (self.command, key, VALUE)
+        if self.command == "GET":
+            return (self.command, key)
+        return (self.command, key, VALUE)
 
 
 # Reads come last, because writes would wait for the holders of their leases.
@@ -106,7 +108,8 @@ class MeasuredCluster:
             before, began = self._cpu_s(), time.monotonic()
             requests = run_for(seconds)
             used_s = max(now - then for now, then in zip(self._cpu_s(), before))
-            return (used_s - self.idle_share * (time.monotonic() - began)) * 1e6 / requests
+            idle_s = self.idle_share * (time.monotonic() - began)
+        return (used_s - idle_s) * 1e6 / requests
 
     def _burst(self, pipelines: dict[wire.Connection, bytes], expected: bytes) -> None:
         with contextlib.ExitStack() as stopped:

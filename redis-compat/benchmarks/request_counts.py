@@ -96,8 +96,9 @@ def per_request(counter: SystemCalls | Instructions, load: application_loads.Loa
 def run(arguments: argparse.Namespace) -> int:
     """Prints a table for each count and number of nodes. Returns 0, because this group has no limits."""
     rows = [application_cost.CPU_ROWS[name] for name in arguments.rows]
+    kinds: list[type[SystemCalls] | type[Instructions]] = [SystemCalls, Instructions]
     for nodes in arguments.nodes:
-        for kind in (SystemCalls, Instructions):
+        for kind in kinds:
             counts = {}
             for side, (binary, options) in deployment.sides(arguments).items():
                 with contextlib.ExitStack() as stack:

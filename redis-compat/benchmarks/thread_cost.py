@@ -35,7 +35,8 @@ return id"""
 
 
 def some_key() -> bytes:
-    return load.key_name(random.randrange(KEYS))
+    key: bytes = load.key_name(random.randrange(KEYS))
+    return key
 
 
 @dataclasses.dataclass(frozen=True)

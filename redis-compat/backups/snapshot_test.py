@@ -16,6 +16,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import cluster, compat_case, wire
 from harness import server as server_module
+from harness.replication_case import Clients
 from harness.waiting import wait_until
 
 DUMPS = 5 * int(os.environ.get("QUORATE_SEEDS", "1"))
@@ -33,28 +34,16 @@ def fill(connection):
         connection.pipeline([("SET", f"other:{i}", "v" * 100) for i in range(first, first + 1000)])
 
 
-class Load:
+class Load(Clients):
     """One client for each node, which moves amounts between accounts and the ledger, and jobs between queues."""
 
     def __init__(self, nodes):
-        self.rounds = 0
-        self._done = threading.Event()
-        self._threads = [threading.Thread(target=self._run, args=each) for each in enumerate(nodes)]
+        super().__init__(enumerate(nodes))
 
-    def __enter__(self):
-        for thread in self._threads:
-            thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self._done.set()
-        for thread in self._threads:
-            thread.join()
-
-    def _run(self, seed, node):
+    def work(self, seed, node):
         choose = random.Random(seed)
         with node.connect() as connection:
-            while not self._done.is_set():
+            while not self.ended.is_set():
                 amount = choose.randint(1, 99)
                 connection.pipeline([
                     ("MULTI",),

@@ -9,7 +9,7 @@ import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case
-from harness.replication_case import ReplicationCase, info
+from harness.replication_case import ReplicationCase, call, info, url
 from harness.waiting import wait_until
 
 ELEMENTS = 6000
@@ -26,15 +26,6 @@ for i = 1, tonumber(ARGV[1]) do
 end
 """
 RENAME_AND_BACK = "redis.call('RENAME', KEYS[1], KEYS[2]) redis.call('RENAME', KEYS[2], KEYS[1])"
-
-
-def url(server):
-    return f"redis://127.0.0.1:{server.port}"
-
-
-def call(server, *command):
-    with server.connect() as connection:
-        return connection.call(*command)
 
 
 class LargeKeys(ReplicationCase):

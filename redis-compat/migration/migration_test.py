@@ -11,13 +11,12 @@ import contextlib
 import pathlib
 import random
 import sys
-import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import cluster
 from harness import server as server_module
-from harness.replication_case import info
+from harness.replication_case import Clients, info
 from harness.waiting import wait_until
 from migration import moving_test
 
@@ -63,18 +62,17 @@ def fill(server, keys):
             connection.pipeline([one_key(i) for i in range(begin, min(keys, begin + AT_A_TIME))])
 
 
-class Writers:
+class Writers(Clients):
     """Change the source at a steady rate until the end of the block."""
 
     def __init__(self, nodes, keys):
         self._nodes, self._keys = nodes, keys
-        self._ended = threading.Event()
         self.commands = [0] * WRITERS
-        self._threads = [threading.Thread(target=self._work, args=(i,)) for i in range(WRITERS)]
+        super().__init__((number,) for number in range(WRITERS))
 
-    def _work(self, number):
+    def work(self, number):
         rng = random.Random(number)
-        while not self._ended.is_set():
+        while not self.ended.is_set():
             with contextlib.suppress(OSError, EOFError):
                 with self._nodes[number % len(self._nodes)].connect() as connection:
                     self._write(number, rng, connection)
@@ -82,7 +80,7 @@ class Writers:
 
     def _write(self, number, rng, connection):
         due = time.monotonic()
-        while not self._ended.is_set():
+        while not self.ended.is_set():
             commands = [change(rng.randrange(self._keys))]
             for _ in range(12):
                 commands += moving_test.some_commands(rng)
@@ -90,16 +88,6 @@ class Writers:
             self.commands[number] += len(commands)
             due = max(due + len(commands) * WRITERS / COMMANDS_PER_SECOND, time.monotonic() - 1)
             time.sleep(max(0, due - time.monotonic()))
-
-    def __enter__(self):
-        for thread in self._threads:
-            thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self._ended.set()
-        for thread in self._threads:
-            thread.join()
 
 
 def comparable(kind, value):

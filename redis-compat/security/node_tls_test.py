@@ -11,6 +11,7 @@ import threading
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import authority, cluster, wire
 from harness import server as server_module
+from harness.replication_case import Clients
 
 Options = list[tuple[str, str]]
 
@@ -21,27 +22,17 @@ def options_for(signer: authority.Authority, use: str) -> Options:
     return [("tls-cluster", use), *files, ("tls-ca-cert-file", str(signer.certificate))]
 
 
-class Load:
+class Load(Clients):
     """INCRs of many keys through a node, until it ends; each must succeed."""
 
     def __init__(self, node: server_module.Server) -> None:
-        self._node = node
-        self._ended = threading.Event()
         self.done = 0
         self.failed: list[str] = []
-        self._thread = threading.Thread(target=self._run)
+        super().__init__([(node,)])
 
-    def __enter__(self) -> "Load":
-        self._thread.start()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self._ended.set()
-        self._thread.join()
-
-    def _run(self) -> None:
-        with self._node.connect() as connection:
-            while not self._ended.is_set():
+    def work(self, node: server_module.Server) -> None:
+        with node.connect() as connection:
+            while not self.ended.is_set():
                 reply = connection.call("INCR", f"key:{self.done % 100}")
                 self.done += 1
                 if isinstance(reply, wire.ReplyError):

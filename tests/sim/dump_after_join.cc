@@ -8,7 +8,7 @@
 #include "quorate/session/dump_client.h"
 #include "quorate/session/session_table.h"
 
-#include "sim/sim_cluster.h"
+#include "simulator/sim_cluster.h"
 
 namespace quorate::sim {
 namespace {

@@ -18,8 +18,8 @@ struct RefusalCode {
   std::string_view code, cause;
 };
 constexpr std::array<RefusalCode, RefusalWatch::kCodes> kRefusalCodes{{
-    {"NOQUORUM", "too few replicas are reachable"},
-    {"UNCERTAIN", "too few replicas acknowledge writes in time"},
+    {"NOQUORUM", "too few replicas are reachable. They have no effect"},
+    {"UNCERTAIN", "too few replicas acknowledge writes in time. Those writes may take effect"},
     {"OOM", "the data has reached maxmemory or max-disk"},
     {"MISCONF", "the disk is full or fails"},
 }};

@@ -8,6 +8,7 @@ const STATE_MS = 1000, EVENTS_MS = 3000, HISTORY_MS = 5000;
 const SLOTS = 16384, EVENTS_SHOWN_AT_ONCE = 100;
 const FINE_SPAN_S = 10, KEPT_S = { 10: 3600, 300: 86400 };
 const LATE_SAMPLE_MS = 1500; // The samples of one time arrive from all nodes within this.
+const INCIDENT_MS = 3600000; // A healthy state mentions an incident for this long.
 const CACHE_WINDOW_MS = 300000; // Refilled keys are sampled, and need a longer time than other figures.
 const WORK = {
   loading: 'is loading its keys',
@@ -50,9 +51,9 @@ function showFigures() {
   show('figures', ...definitions(Object.entries({
     'Nodes': status.summary.nodes ?? '–',
     'Keys': status.summary.keys ?? '–',
-    'Commands per second': count(sum('commands-per-second')),
+    'Commands/s': count(sum('commands-per-second')),
     'Execution p50, p99': `${duration(now.percentile('execution', 0.5))}, ${duration(now.percentile('execution', 0.99))}`,
-    'Errors per second': perSecond(now.rate('errors')),
+    'Errors/s': perSecond(now.rate('errors')),
     'Memory of all nodes': bytes(sum('memory-bytes')) + (sum('maxmemory-bytes') ? ` of ${bytes(sum('maxmemory-bytes'))}` : ''),
     'Hit rate': percent(cache.hitRate()),
     ...atDoubleSize === null ? {} : { 'With twice the memory': `about ${percent(atDoubleSize)}` },
@@ -85,9 +86,15 @@ async function loadState() {
   show('work', ...workBars(await request('api/progress').catch(() => [])));
 }
 
+// A cluster that has recovered is healthy, so its state points to the last incident.
+function lastIncident() {
+  const last = events.find((event) => event.severity !== 'notice' && Date.now() - event['time-ms'] < INCIDENT_MS);
+  return last && `The last incident was at ${moment(last['time-ms'])}: see event ${last.number}.`;
+}
+
 function showState(loaded) {
   status = loaded;
-  show('findings', ...status.healthy ? [finding('good', 'The cluster is healthy.')] : [],
+  show('findings', ...status.healthy ? [finding('good', 'The cluster is healthy.', lastIncident())] : [],
     ...status.problems.map((of) => finding(COLOURS[of.severity], of.problem, of.advice, of.command)));
   show('summary', ...definitions(Object.entries(SUMMARY).filter(([field]) => field in status.summary)
     .map(([field, title]) => [title, status.summary[field]])));
@@ -157,7 +164,7 @@ function eventRow(event) {
   const text = event.text.replace(/^This node/, `Node ${event.node}`);
   return [
     element('strong', COLOURS[event.severity], event.number),
-    element('td', '', moment(event['time-ms']), element('span', 'faint', ago < 60 ? ' just now' : ` ${duration(ago - ago % 60)} ago`)),
+    element('td', '', moment(event['time-ms']), element('span', 'faint', ` ${ago < 60 ? '< 1 min' : duration(ago - ago % 60).replace('60 s', '1 min')} ago`)),
     element('span', COLOURS[event.severity], event.kind),
     element('td', 'text', text.includes(`ode ${event.node}`) ? text : `On node ${event.node}: ${text}`),
   ];
@@ -197,7 +204,7 @@ async function loadHistory() {
 function showOwnNode(metrics) {
   const { labels } = metrics.all('redis_instance_info')[0];
   ownId = labels.node_id;
-  show('node', `Served by ${nodeName(ownId)} · version ${labels.quorate_version} · ${moment(metrics.time)}`);
+  show('node', `Served by ${nodeName(ownId)} · version ${labels.quorate_version} · ${moment(metrics.time)} ${Intl.DateTimeFormat().resolvedOptions().timeZone}`);
 }
 
 const refreshEvents = panel('events', 'The events', loadEvents, EVENTS_MS);

@@ -56,9 +56,11 @@ std::vector<runtime::Event> member_events(const ClusterView& before, const Clust
     const ClusterView::Node& node = view.member(place);
     if (was.responds() && !node.responds()) {
       add(node, EventKind::health, Severity::critical,
-          has_majority ? "has stopped responding"
-                       : fmt::format("does not respond to node {}, which reaches no majority",
-                                     cluster::client_address_text(self.address)));
+          has_majority
+              ? "has stopped responding"
+              : fmt::format(
+                    "has stopped responding to node {}, which is now cut off from the majority",
+                    cluster::client_address_text(self.address)));
     } else if (was.liveness != node.liveness && node.liveness == cluster::Liveness::alive) {
       add(node, EventKind::health, Severity::notice, "responds again, and has caught up");
     }

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Search indexes through restarts, failovers, full caches, dumps, replication and regions."""
 
+import concurrent.futures
 import os
 import pathlib
 import random
@@ -204,6 +205,16 @@ class Cluster(IndexCase):
 
     def test_a_follower_and_a_backup_get_the_definitions(self):
         self.check_follower_and_backup(self.cluster().nodes[0])
+
+    def test_only_one_of_two_simultaneous_definitions_succeeds(self):
+        nodes = self.cluster().nodes[:2]
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            for n in range(10):
+                calls = [pool.submit(call, node, "FT.CREATE", n, "SCHEMA", node.port, "TAG") for node in nodes]
+                replies = [each.result() for each in calls]
+                self.assertEqual(replies.count(b"OK"), 1, replies)
+                winner = nodes[replies.index(b"OK")]
+                self.assertIn(str(winner.port), str(pairs(run(nodes[0], f"FT.INFO {n}"))["attributes"]))
 
 
 if __name__ == "__main__":

@@ -222,7 +222,8 @@ DESCRIPTIONS = {
         problems that show only in rates are not found. The texts are meant for people, and may change.""",
         """a map with `healthy` (1 or 0), `problems`, `summary` and `nodes`. `problems` is an array of maps with
         `severity`, `problem`, `advice` and `command`, the worst first. `summary` maps `nodes`, `keys`, `slots`, `disk`,
-        `source` and `backup` to a line of text. `nodes` has one map per member: `id`, `address`, `zone`, `status`,
+        `source` and `backup` to a line of text. It also has `coordinator` if one node coordinates all keys, and
+        `region` and `regions` in a linked region. `nodes` has one map per member: `id`, `address`, `zone`, `status`,
         `liveness`, `readiness`, `version`, `uptime-seconds`, `clients`, `commands-per-second`, `memory-bytes`,
         `maxmemory-bytes`, `disk-free-bytes`, `disk-total-bytes`, `coordinated-slots` and `lag-ms`. An unknown text is
         empty, and an unknown number is null.""",

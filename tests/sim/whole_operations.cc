@@ -150,7 +150,7 @@ void WholeOperations::end(Client& client) {
 
 // A move between two keys of one coordinator has no commit record. If it has no reply when all
 // nodes crash, only that node may have it, and the next coordinator may then move the same job
-// again (docs/using/consistency.md, "Assumptions").
+// again (docs/changes.md, "During the upgrade").
 void WholeOperations::note_repeatable_moves(unsigned node) {
   const std::vector<SimNode::Shard>& shards = cluster_.node(node).shards();
   const auto shard_of = [&](const std::string& key) -> const SimNode::Shard& {

@@ -46,7 +46,7 @@ TEST(WholeOperationsTest, AreNotOvertakenWhenASlotChangesHands) {
 using GossipAndShardsOperations = ClusterSetupFixture;
 
 // With two shards, a crash during a distributed transaction may repeat its pop
-// (docs/using/consistency.md, "Assumptions"). Such a duplicate is printed, and every
+// (docs/changes.md, "During the upgrade"). Such a duplicate is printed, and every
 // other violation fails the test.
 TEST_F(GossipAndShardsOperations, HaveOneOutcomeThroughCrashes) {
   using Crashes = WholeOperations::Crashes;

@@ -172,7 +172,7 @@ Async<bool> SharedTransactions::lock(Shared& shared) {
   const bool waits_for_locks = shared.parts.front()->is_contended;
   if (!origin_.shard_cluster()->view()->has_recovery()) co_return false;
   if (waits_for_locks) {
-    shared.transaction->stop_locking_if([](std::string_view) { return true; });
+    shared.transaction->stop_locking_if([](runtime::ErrorCode) { return true; });
     Async<runtime::Status> waiting = shared.transaction->lock();
     const runtime::Status status = co_await waiting;
     if (!status) co_return false;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 #include <cstring>
+#include <fmt/format.h>
 #include <utility>
 
 namespace quorate::redis {
@@ -221,7 +222,7 @@ ParseStatus RequestParser::take_length(std::string_view input) {
       find_header_end(input, "Protocol error: too big bulk count string", line);
   if (status != ParseStatus::complete) return status;
   const char first = input[position_];
-  if (first != '$') return fail(std::string("Protocol error: expected '$', got '") + first + "'");
+  if (first != '$') return fail(fmt::format("Protocol error: expected '$', got '{}'", first));
   if (!parse_integer(line.substr(1), bulk_bytes_) || bulk_bytes_ < 0 ||
       bulk_bytes_ > limits_.bulk_bytes_max)
     return fail("Protocol error: invalid bulk length");

@@ -318,7 +318,7 @@ Status SimFileSystem::begin(FileOperation operation, const std::string& path) {
       --failure->skip;
       continue;
     }
-    const int code = failure->errno_value;
+    const int code = failure->code;
     if (failure->probability == 0 && --failure->times == 0) failures_.erase(failure);
     return runtime::fail_errno(code, fmt::format("{} {}", operation_name(operation), path));
   }

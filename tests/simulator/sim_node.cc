@@ -9,6 +9,7 @@
 
 #include "quorate/runtime/stream_relay.h"
 #include "quorate/session/session_table.h"
+#include "quorate/storage/store/election_store.h"
 #include "quorate/storage/store/turn_history.h"
 
 #include "server/node/lost_writes.h"

@@ -33,7 +33,8 @@ class Resp3(compat_case.ServerCase):
         self.assertEqual(greeting[b"proto"], 3)
         self.assertEqual(greeting[b"server"], b"redis")
         self.assertEqual(greeting[b"role"], b"master")
-        self.assertEqual([module[b"name"] for module in greeting[b"modules"]], [b"ReJSON", b"bf", b"search"])
+        self.assertEqual([module[b"name"] for module in greeting[b"modules"]],
+                         [b"ReJSON", b"bf", b"search", b"vectorset", b"timeseries"])
         self.assertEqual(self.connection.call("CLIENT", "GETNAME"), b"tester")
         self.assertEqual(self.raw("GET", "none"), b"_\r\n")
         self.assertIsInstance(self.connection.call("HELLO", "2"), list)

@@ -178,7 +178,8 @@ class LoneNode(ModuleCase):
 
     def test_modules_categories_and_events(self):
         node = self.node(options=[("notify-keyspace-events", "Kd")])
-        self.assertEqual([module[1] for module in call(node, "MODULE", "LIST")], [b"ReJSON", b"bf", b"search"])
+        self.assertEqual([module[1] for module in call(node, "MODULE", "LIST")],
+                         [b"ReJSON", b"bf", b"search", b"vectorset", b"timeseries"])
         self.assertIn(b"module:name=bf,ver=80800", call(node, "INFO", "modules"))
         self.write(node, ["ACL SETUSER u on nopass ~* +@json +@bloom"])
         listener, user = (self.enterContext(node.connect()) for _ in range(2))

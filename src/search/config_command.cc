@@ -78,7 +78,8 @@ void ft_config_set_command(CommandContext& context) {
   context.engine.commands().find(translated.args)->handler(translated);
 }
 
-constexpr Bits kConfigures = command_flag::kModule | command_flag::kAdmin | command_flag::kNoScript;
+constexpr Bits kConfigures = command_flag::kModule | command_flag::kAdmin |
+                             command_flag::kNoScript | command_flag::kConstantTime;
 
 constexpr CommandSpec kModuleOptionCommands[] = {
     CommandSpec("get", 3, kConfigures, {}, ft_config_get_command, "option", "1.0.0", "O(1)",

@@ -229,7 +229,7 @@ void vinfo_command(CommandContext& context) {
 
 constexpr CommandSpec kSimilarityCommands[] = {
     CommandSpec("vinfo", 2, kReads | command_flag::kFast, kKeyRead, handler<vinfo_command>, "key",
-                "8.0.0", "O(1) once the set has its index.",
+                "8.0.0", "O(N*log(N)) if the set's index must be built first, and otherwise O(1).",
                 "Describes the options and the size of a vector set."),
     CommandSpec("vlinks", -3, kReads | command_flag::kFast, kKeyRead, handler<vlinks_command>,
                 "key element WITHSCORES?", "8.0.0", "O(log(N)) for N elements.",

@@ -188,9 +188,10 @@ TEST_F(CommandTableTest, KeysAndFlagsAgree) {
 // most types cannot, nor can some others: they need all their keys together.
 TEST_F(CommandTableTest, CommandsOverSeveralKeysNameTheOneForEach) {
   const std::set<std::string_view> together = {
-      "list",   "set",      "sorted-set", "geo",     "stream",  "scripting", "json", "cms",
-      "pubsub", "sort",     "bitop",      "lcs",     "msetnx",  "msetex",    "copy", "move",
-      "rename", "renamenx", "pfcount",    "pfmerge", "migrate", "tdigest"};
+      "list",    "set",     "sorted-set", "geo",     "stream",        "scripting",
+      "json",    "cms",     "pubsub",     "sort",    "bitop",         "lcs",
+      "msetnx",  "msetex",  "copy",       "move",    "rename",        "renamenx",
+      "pfcount", "pfmerge", "migrate",    "tdigest", "ts.createrule", "ts.deleterule"};
   size_t several = 0;
   for_each_spec([&](const CommandSpec& of) {
     if (of.keys.empty() || of.single_key != 0 || of.name == "dyn.exec") return;
@@ -213,7 +214,8 @@ TEST_F(CommandTableTest, CommandsAboutAllKeysSayHowTheyAreGathered) {
   for_each_spec([&](const CommandSpec& of) {
     SCOPED_TRACE(of.full_name);
     const bool by_handler = of.gather == Gather::by_handler;
-    EXPECT_TRUE(!by_handler || of.group.name == "search" || of.name == "dyn.unlink");
+    EXPECT_TRUE(!by_handler || of.group.name == "search" || of.group.name == "timeseries" ||
+                of.name == "dyn.unlink" || of.name == "dyn.prefixes");
     if (of.gather != Gather::none && !by_handler) gathered.insert(of.full_name);
     // Redis says of LOLWUT that it reads; it reads no key. SWAPDB is refused.
     const bool about_all_keys = of.keys.empty() && of.name != "help" && of.name != "lolwut" &&

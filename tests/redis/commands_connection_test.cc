@@ -25,15 +25,15 @@ EngineSettings with_password(std::string password) {
 }
 
 std::string hello(int protocol, uint64_t id) {
-  const auto described = [protocol](const char* name) {
+  const auto described = [protocol](const char* name, int64_t version = 80800) {
     return (protocol == 3 ? "%4\r\n" : "*8\r\n") + bulk("name") + bulk(name) + bulk("ver") +
-           integer(80800) + bulk("path") + bulk("") + bulk("args") + "*0\r\n";
+           integer(version) + bulk("path") + bulk("") + bulk("args") + "*0\r\n";
   };
   return (protocol == 3 ? "%7\r\n" : "*14\r\n") + bulk("server") + bulk("redis") + bulk("version") +
          bulk("7.2.0") + bulk("proto") + integer(protocol) + bulk("id") +
          integer(static_cast<int64_t>(id)) + bulk("mode") + bulk("standalone") + bulk("role") +
-         bulk("master") + bulk("modules") + "*3\r\n" + described("ReJSON") + described("bf") +
-         described("search");
+         bulk("master") + bulk("modules") + "*5\r\n" + described("ReJSON") + described("bf") +
+         described("search") + described("vectorset", 1) + described("timeseries");
 }
 
 class ConnectionCommands : public testing::Test {

@@ -296,8 +296,10 @@ constexpr Bits kArrayWrite = command_flag::kWrite;
 constexpr Bits kArrayGrowth = command_flag::kWrite | command_flag::kDenyOom;
 constexpr Bits kArrayFast = command_flag::kFast | command_flag::kConstantTime;
 
-constexpr std::string_view kArrayLookup = "O(log(N)) in an array of N values.";
-constexpr std::string_view kArrayLookups = "O(M*log(N)) for M indexes of an array of N values.";
+constexpr std::string_view kArrayLookup =
+    "O(1) after a search of O(log(N)) in an array of N values.";
+constexpr std::string_view kArrayLookups =
+    "O(1) per index, after a search of O(log(N)) in an array of N values.";
 
 constexpr CommandSpec kArrayCommands[] = {
     CommandSpec("arcount", 2, kArrayRead | kArrayFast, kKeyRead, &arcount_command, "key", "8.8.0",
@@ -315,8 +317,8 @@ constexpr CommandSpec kArrayCommands[] = {
                 "key start:integer end:integer", "8.8.0",
                 "O(log(N)+M) for M indexes of an array of N values.",
                 "Reads every index of an array between two bounds, with null for an empty one."),
-    CommandSpec("arinfo", -2, kArrayRead, kKeyRead, &arinfo_command, "key FULL?", "8.8.0",
-                kArrayLookup, "Reports an array's count, length and cursor."),
+    CommandSpec("arinfo", -2, kArrayRead | command_flag::kConstantTime, kKeyRead, &arinfo_command,
+                "key FULL?", "8.8.0", kArrayLookup, "Reports an array's count, length and cursor."),
     CommandSpec("arinsert", -3, kArrayGrowth | kArrayFast | command_flag::kHandsOnWork, kKeyUpdated,
                 &arinsert_command, "key value*", "8.8.0", kArrayLookups,
                 "Writes values at an array's cursor, and advances it."),

@@ -78,7 +78,8 @@ std::string redis_double_text(double value) {
   std::string text(shortest, object::format_double(value, shortest));
   const double size = std::fabs(value);
   const bool is_integer = size <= 0x1p62 && size == std::trunc(size);
-  if (is_integer || !(size > kGrisuMin && size < kGrisuMax)) return text;
+  const bool is_in_range = size > kGrisuMin && size < kGrisuMax;  // It is false for NaN.
+  if (is_integer || !is_in_range) return text;
   const GrisuDecimal decimal = grisu2(size);
   // An additional digit can bring a large number below Redis's threshold for an exponent.
   constexpr int kPaddingZerosMax = 7;

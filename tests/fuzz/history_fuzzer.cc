@@ -14,8 +14,12 @@
 
 namespace history_fuzzer {
 
+namespace object = quorate::object;
+namespace redis = quorate::redis;
+namespace runtime = quorate::runtime;
+namespace server = quorate::server;
+
 int test_one_input(const uint8_t* data, size_t size) {
-  using namespace quorate;
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
   std::string sealed;  // The fuzzer would never find a checksum.
   object::ByteWriter(sealed).sized(bytes);

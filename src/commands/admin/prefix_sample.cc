@@ -56,7 +56,8 @@ class PrefixSampler {
 void PrefixSampler::list_places() {
   const storage::ShardStore& store = engine_.store();
   const storage::Table& table = store.table();
-  for (uint16_t db = 0; db < table.databases(); ++db) {
+  for (unsigned number = 0; number < table.databases(); ++number) {
+    const auto db = static_cast<uint16_t>(number);
     if (store.keys(db) == 0) continue;
     for (const uint16_t slot : object::slots_of_shard(engine_.shard(), store.shape().shards)) {
       if (query_.slots && !query_.slots->contains(slot)) continue;

@@ -180,7 +180,7 @@ class WktParser {
 // On the sphere, a shape that reaches a pole or the antimeridian gets all longitudes.
 template <class Point>
 Bounds bounds_of(const Figure<Point>& figure) {
-  bg::model::box<Point> box;
+  bg::model::box<Point> box{};
   std::visit([&](const auto& own) { bg::envelope(own, box); }, figure);
   auto [west, south] = box.min_corner().at;
   auto [east, north] = box.max_corner().at;

@@ -303,7 +303,9 @@ Parsed<Rows> RangeQuery::run(SeriesRef& series, std::optional<Sample> open) cons
   const TimeRange retained = series.retained();
   BucketRows bucket_rows(*this, series, retained, rows);
   const auto add = [&](Sample sample) {
-    if (values && !(sample.value >= values->first && sample.value <= values->second)) return true;
+    const bool is_in_range =
+        !values || (sample.value >= values->first && sample.value <= values->second);
+    if (!is_in_range) return true;
     if (!times.empty() && !std::ranges::binary_search(times, sample.time)) return true;
     if (aggregators.empty()) {
       rows.add(sample);

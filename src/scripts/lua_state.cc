@@ -14,7 +14,6 @@
 extern "C" {
 #include <lua-bitop.h>
 
-#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/log.h"
 }
 

@@ -11,7 +11,7 @@
 namespace quorate::runtime {
 namespace {
 
-constexpr size_t kWaitingReportsMax = 16;  // of each kind
+constexpr size_t kWaitingReportsMax = 16;  // The limit applies to each kind of event.
 
 struct WaitingReport {
   uint64_t time_ms = 0;

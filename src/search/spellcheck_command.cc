@@ -20,7 +20,7 @@ namespace {
 struct SpellCheck {
   // The distinct words of the query in their order, each with the fields in which it is sought.
   std::vector<std::pair<std::string, std::set<FieldId>>> words;
-  size_t occurrences = 0;  // of these words in the query
+  size_t occurrences = 0;  // how often the query has these words
   unsigned edits = 1;
   std::vector<std::string> included;
   WordSet excluded;  // in lower case

@@ -7,7 +7,7 @@ const SATURATED = 0.9;
 const SEARCHED_KEYS_MAX = 1e6; // Beyond this, DYN.LARGEST takes too long to run unasked.
 
 let base = ''; // the prefix whose parts are shown
-let reading; // of /metrics
+let reading; // the last response from /metrics
 
 function prefixLink(text, prefix) {
   const button = element('button', '', shortened(text));

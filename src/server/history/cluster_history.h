@@ -56,7 +56,7 @@ class ClusterHistory {
   enum class Message : uint8_t {
     new_events,
     all_events,
-    digest,           // of the sender's events, fixed64
+    digest,           // the digest of the sender's events, as a fixed64
     digest_in_reply,  // the same, which gets no digest in turn
     new_samples,
     all_samples,

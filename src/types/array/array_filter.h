@@ -56,7 +56,7 @@ class ArrayFilter {
   std::vector<Predicate> predicates_;
   Options options_;
   std::string folded_;
-  size_t instructions_ = 0;  // of all regular expressions
+  size_t instructions_ = 0;  // the compiled size of all regular expressions together
   uint64_t began_us_ = 0;
   bool is_too_slow_ = false;
 };

@@ -22,7 +22,7 @@ struct CuckooShape {
   static constexpr uint64_t kRefusingLayers = 32;
 
   uint64_t items = 0;
-  uint64_t buckets = 1;    // of the first layer
+  uint64_t buckets = 1;    // the number of buckets in the first layer
   uint64_t deletions = 0;  // since the last compaction
   uint64_t layers = 1;
   uint64_t bucket_size = 1;
@@ -43,7 +43,7 @@ struct CuckooShape {
 // A whole filter, as an RDB value has it.
 struct CuckooImage {
   CuckooShape shape;
-  std::string slots;  // of all layers, one after the other
+  std::string slots;  // the slots of all layers, one layer after the other
 
   ModuleValue encode() const;
   static std::optional<CuckooImage> decode(const ModuleValue& value);

@@ -218,10 +218,10 @@ class BucketRows {
   Rows& rows_;
   bool has_twa_ = false;
   std::optional<Bucket> open_;
-  Summary summary_;                   // of open_
+  Summary summary_;                   // the summary of the samples in open_
   std::optional<Bucket> unreported_;  // with EMPTY, the bucket behind the last row
   std::optional<Sample> behind_;      // the last valid sample of the bucket before open_
-  std::optional<Neighbours> gap_;     // of the last bucket without valid samples
+  std::optional<Neighbours> gap_;     // the samples around the last bucket with no valid one
   double last_value_ = kNan;          // An empty bucket repeats it.
 };
 

@@ -152,7 +152,7 @@ void PeerCalls::on_up(const NodeId& node) {
   directory_.on_up(node);
 }
 
-void PeerCalls::on_down(const NodeId& node, const std::string& reason) {
+void PeerCalls::on_down(const NodeId& node, const runtime::Error& why) {
   peers_[node].draining_until_us = 0;
   std::vector<std::pair<uint64_t, bool>> lost;
   for (const auto& [id, open] : open_) {
@@ -163,7 +163,7 @@ void PeerCalls::on_down(const NodeId& node, const std::string& reason) {
     finish(id, std::unexpected(sent ? CallFailure::no_response : CallFailure::not_sent));
   }
   check_link(node);
-  directory_.on_down(node, reason);
+  directory_.on_down(node, why.message);
 }
 
 // The node's incoming connection has closed or was replaced. Responses in flight on it are lost,

@@ -33,6 +33,12 @@ std::string printable(std::string_view text) {
   return shown;
 }
 
+runtime::ErrorCode code_of_peer_reason(std::string_view reason) {
+  if (reason == kAddressReused) return runtime::ErrorCode::address_reused;
+  if (reason == kOtherClustersData) return runtime::ErrorCode::foreign_cluster;
+  return runtime::ErrorCode::refused;
+}
+
 // Whether the text is safe to include in logs and in replies to clients.
 bool is_plain_word(std::string_view text) {
   return std::ranges::all_of(text, [](char c) { return c > ' ' && c <= '~'; });
@@ -168,7 +174,7 @@ void PeerHandshake::refuse(Objection objection, const std::string& reason) {
   if (state_ != State::under_way) return;
   state_ = State::refused;
   const std::string text = printable(reason);
-  refusal_ = {objection, false, std::string(kRefusedPrefix) + "here: " + text};
+  refusal_ = {objection, false, "refused here: " + text};
   if (!magic_seen_) return;
   std::string body(1, static_cast<char>(objection));
   body += std::string_view(text).substr(0, kRefusalBytesMax - 1);
@@ -278,6 +284,7 @@ bool PeerHandshake::objects_to_hello() {
 bool PeerHandshake::judge_objects() {
   if (const auto welcome = judge_(peer_); !welcome) {
     refuse(Objection::judged, welcome.error().message);
+    if (is_handshake_refusal(welcome.error().code)) refusal_.code = welcome.error().code;
   }
   return state_ != State::under_way;
 }
@@ -304,10 +311,11 @@ void PeerHandshake::handle_proof(std::string_view body) {
 void PeerHandshake::handle_refusal(std::string_view body) {
   const auto code = static_cast<uint8_t>(body.front());
   const bool known = code <= static_cast<uint8_t>(Objection::deadline);
+  const std::string_view reason = body.substr(1);
   state_ = State::refused;
   refusal_ = {known ? static_cast<Objection>(code) : Objection::other, true,
-              std::string(kRefusedPrefix) +
-                  "by the other side, in its words: " + printable(body.substr(1))};
+              "refused by the other side, in its words: " + printable(reason),
+              code_of_peer_reason(reason)};
 }
 
 void PeerHandshake::send(Packet type, std::string_view body) {

@@ -6,18 +6,17 @@ namespace quorate::cluster {
 namespace {
 
 using object::NodeId;
+using runtime::ErrorCode;
 using Role = PeerHandshake::Role;
 
 constexpr size_t kReadBufferBytes = size_t{256} << 10;
 constexpr unsigned kDoublingsMax = 16;
-constexpr const char* kAddressReused = "another node has this address now";
 
-// The text tells the last case, because the peer's objection does not.
 bool is_incompatibility(const Refusal& refusal) {
   using enum Objection;
   const Objection objection = refusal.objection;
   return objection != malformed && objection != itself && objection != deadline &&
-         !refusal.text.ends_with(kAddressReused);
+         refusal.code != ErrorCode::address_reused;
 }
 
 }  // namespace
@@ -180,14 +179,14 @@ void PeerLinks::begin_route(const NodeId& to,
                             runtime::Result<std::unique_ptr<runtime::Stream>> got) {
   Route& route = routes_[to];
   const auto done = std::move(route.pending);
-  if (!got) return route_failed(to, got.error().message);
+  if (!got) return route_failed(to, got.error());
   LinkEntry entry;
   entry.expected = to;
   entry.routed = true;
   route.link = make_link(Role::connects, *std::move(got), std::move(entry));
 }
 
-void PeerLinks::route_failed(const NodeId& to, const std::string& reason) {
+void PeerLinks::route_failed(const NodeId& to, const runtime::Error& why) {
   Route& route = routes_[to];
   // The peer may have refused this node because it did not know it yet. It has connected to us
   // since, so it knows us now and is waiting for responses: retry at once.
@@ -201,7 +200,7 @@ void PeerLinks::route_failed(const NodeId& to, const std::string& reason) {
   // Jitter keeps nodes that lost the same peer from reconnecting at the same time.
   route.retry_at_us =
       parts_.loop.clock().monotonic_us() + wait_us / 2 + parts_.random.below(wait_us / 2 + 1);
-  parts_.owner.on_down(to, reason);
+  parts_.owner.on_down(to, why);
 }
 
 void PeerLinks::meet(const std::string& host, uint16_t port, Met done) {
@@ -232,7 +231,7 @@ void PeerLinks::finish_meeting(uint64_t id, runtime::Result<NodeId> result) {
 runtime::Status PeerLinks::judge(PeerLink& link, const PeerHello& peer) {
   const auto at = entry_of(link);
   if (at != links_.end() && at->routed && at->expected != peer.node) {
-    return runtime::fail(kAddressReused);
+    return runtime::fail(ErrorCode::address_reused, kAddressReused);
   }
   return parts_.owner.judge(peer);
 }
@@ -301,6 +300,7 @@ void PeerLinks::on_closed(PeerLink& link, const std::string& reason) {
   links_.erase(at);
   if (entry.unauthenticated) --unauthenticated_;
   const auto& refusal = entry.link->refusal();
+  const auto why = runtime::Error::with_code(refusal ? refusal->code : ErrorCode::other, reason);
   const bool itself = refusal && refusal->objection == Objection::itself;
   if (refusal && is_incompatibility(*refusal) && entry.meeting == 0) {
     parts_.owner.on_incompatible(entry.routed ? &entry.expected : nullptr, link.peer_address(),
@@ -309,7 +309,7 @@ void PeerLinks::on_closed(PeerLink& link, const std::string& reason) {
   if (entry.meeting != 0 && itself) {
     finish_meeting(entry.meeting, settings_.hello.node);
   } else if (entry.meeting != 0) {
-    finish_meeting(entry.meeting, runtime::fail(reason));
+    finish_meeting(entry.meeting, std::unexpected(why));
   }
   if (!entry.routed) {
     const bool was_receiving =
@@ -322,7 +322,7 @@ void PeerLinks::on_closed(PeerLink& link, const std::string& reason) {
   const auto route = routes_.find(entry.expected);
   if (route == routes_.end() || route->second.link != &link) return;
   route->second.link = nullptr;
-  route_failed(entry.expected, reason);
+  route_failed(entry.expected, why);
 }
 
 std::vector<PeerLinks::LinkStats> PeerLinks::established() const {
@@ -345,7 +345,7 @@ void PeerLinks::shut() {
   for (auto& [node, route] : routes_) {
     if (std::exchange(route.pending, nullptr)) cancelled.push_back(node);
   }
-  for (const NodeId& node : cancelled) route_failed(node, kReason);
+  for (const NodeId& node : cancelled) route_failed(node, {.message = kReason});
 }
 
 void PeerLinks::drop(const NodeId& node, const std::string& reason) {
@@ -357,12 +357,12 @@ void PeerLinks::drop(const NodeId& node, const std::string& reason) {
   }
   const auto route = routes_.find(node);
   if (route == routes_.end() || route->second.link != nullptr) return;
-  if (std::exchange(route->second.pending, nullptr)) return route_failed(node, reason);
+  if (std::exchange(route->second.pending, nullptr)) return route_failed(node, {.message = reason});
   routes_.erase(route);
 }
 
 void PeerLinks::renew(const NodeId& node) {
-  constexpr const char* kReason = "it did not respond";
+  const runtime::Error why{.message = "it did not respond"};
   const auto at = routes_.find(node);
   if (at == routes_.end()) return;
   Route& route = at->second;
@@ -371,13 +371,13 @@ void PeerLinks::renew(const NodeId& node) {
   if (PeerLink* const old = std::exchange(route.link, nullptr)) {
     const bool was_up = old->ready();
     old->flush();
-    old->close(kReason);
-    if (was_up) route_failed(node, kReason);  // fails the requests in flight on it
-    connect(node, Need::awaited);             // new messages queue for this connection
+    old->close(why.message);
+    if (was_up) route_failed(node, why);  // fails the requests in flight on it
+    connect(node, Need::awaited);         // new messages queue for this connection
     return;
   }
   const bool waits = std::exchange(route.pending, nullptr) != nullptr;
-  if (waits && connect(node) == nullptr) route_failed(node, kReason);
+  if (waits && connect(node) == nullptr) route_failed(node, why);
 }
 
 }  // namespace quorate::cluster

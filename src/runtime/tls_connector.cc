@@ -43,8 +43,9 @@ class TlsConnector::Attempt final : public PendingConnection {
         has_certificate_for(*session_, trusted)) {
       return finish(std::move(stream_));
     }
-    finish(fail(std::string(kTlsErrorPrefix) + "the server's certificate is not valid for " +
-                (host_ == trusted ? host_ : host_ + " or " + trusted)));
+    finish(fail(ErrorCode::tls_failed, std::string(kTlsErrorPrefix) +
+                                           "the server's certificate is not valid for " +
+                                           (host_ == trusted ? host_ : host_ + " or " + trusted)));
   }
 
   void failed(const Error& why) {

@@ -154,7 +154,8 @@ class TlsStream final : public Stream, private StreamHandler {
     closing_ = true;
     if (on_handshake_) {
       deferred_.reset();
-      return std::exchange(on_handshake_, nullptr)(fail(failure()));
+      const ErrorCode code = failure_.empty() ? ErrorCode::other : ErrorCode::tls_failed;
+      return std::exchange(on_handshake_, nullptr)(fail(code, failure()));
     }
     if (handler_ != nullptr) handler_->on_closed();
   }

@@ -66,7 +66,8 @@ class UvHandshake final : public PendingHandshake {
     const int why = SSL_get_error(session_.get(), done);
     if (why != SSL_ERROR_WANT_READ && why != SSL_ERROR_WANT_WRITE) {
       const std::string cause = session_failure(*session_);
-      return finish(fail(cause.empty() ? "the connection ended during the TLS handshake" : cause));
+      if (!cause.empty()) return finish(fail(ErrorCode::tls_failed, cause));
+      return finish(fail("the connection ended during the TLS handshake"));
     }
     uv_poll_start(&poll_->handle, why == SSL_ERROR_WANT_READ ? UV_READABLE : UV_WRITABLE,
                   [](uv_poll_t* handle, int /*status*/, int /*events*/) {

@@ -17,14 +17,20 @@
 namespace quorate::redis::search {
 namespace {
 
-// A shard lacks the definition, because it has just been created, changed or dropped.
-constexpr std::string_view kOtherDefinition = "NOINDEX the definition of the index differs here";
-// A shard cannot compute its part from its own replicas, so the coordinators have to.
-constexpr std::string_view kNotLeased = "TRYAGAIN this node has no lease on some slots";
 constexpr uint64_t kDefinitionTimeoutUs = 5'000'000, kDefinitionRetryUs = 20'000;
 
-using Part = std::expected<std::string, std::string>;
-using Parts = std::expected<std::vector<std::string>, std::string>;
+using Part = runtime::Result<std::string>;
+using Parts = runtime::Result<std::vector<std::string>>;
+
+// A shard lacks the definition, because it has just been created, changed or dropped.
+std::unexpected<runtime::Error> fail_no_index() {
+  return runtime::fail(ErrorCode::no_index, "the definition of the index differs here");
+}
+
+// A shard cannot compute its part from its own replicas, so the coordinators have to.
+std::unexpected<runtime::Error> fail_not_leased() {
+  return runtime::fail(ErrorCode::not_leased, "this node has no lease on some slots");
+}
 
 // What the shards of one node share of a request.
 struct NodeShare {
@@ -43,22 +49,21 @@ runtime::Status check_slots(ShardEngine& engine, const NodeShare& share) {
     return engine.shard_cluster()->admission().has_all_keys(*share.slots, share.quorums);
   }
   if (!share.needs_leases || engine.shard_cluster()->admission().leases_all_slots()) return {};
-  return runtime::fail(std::string(kNotLeased));
+  return fail_not_leased();
 }
 
 // Returns nothing if the request has to wait for the build of the index.
 std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64_t deadline_us) {
   Worker& worker = engine.search().worker();
   const auto live = engine.search().catalog().find_by_id(share.index_id);
-  if (live == nullptr) return std::unexpected(std::string(kOtherDefinition));
-  if (auto usable = check_slots(engine, share); !usable)
-    return std::unexpected(error_text(usable.error()));
+  if (live == nullptr) return fail_no_index();
+  if (auto usable = check_slots(engine, share); !usable) return std::unexpected(usable.error());
   live->refresh();
   if (share.plan.is_query && !live->is_built()) {
-    if (share.needs_leases) return std::unexpected(std::string(kNotLeased));
+    if (share.needs_leases) return fail_not_leased();
     if (worker.now_us() < deadline_us) return std::nullopt;
-    return std::unexpected(
-        fmt::format("LOADING the index is being built ({:.0f} %)", 100 * live->progress()));
+    return runtime::fail(ErrorCode::loading, fmt::format("the index is being built ({:.0f} %)",
+                                                         100 * live->progress()));
   }
   const auto user = share.restricted_as == 0 ? nullptr : engine.users().find(share.restricted_as);
   const auto sees = [&](uint16_t slot, std::string_view key) {
@@ -72,10 +77,10 @@ std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64
   Pace pace = worker.pace(deadline_us);
   std::string part = share.plan.compute_part({worker, *live, pace, sees});
   // A dropped index has stopped following the keys.
-  if (live->is_dropped()) return std::unexpected(std::string(kOtherDefinition));
+  if (live->is_dropped()) return fail_no_index();
   // Slots may have moved away while the fiber was suspended.
   const runtime::Status complete = check_slots(engine, share);
-  return complete ? Part(std::move(part)) : std::unexpected(error_text(complete.error()));
+  return complete ? Part(std::move(part)) : std::unexpected(complete.error());
 }
 
 void submit_part(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
@@ -87,7 +92,7 @@ void submit_part(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
     try {
       part = try_part(worker.engine(), *share, deadline_us);
     } catch (const Refusal& refusal) {
-      part = std::unexpected(refusal.what());
+      part = runtime::fail(refusal.what());
     }
     if (!part) return false;
     worker.run_outside([&engine = worker.engine(), is_leased = share->needs_leases,
@@ -95,7 +100,7 @@ void submit_part(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
       if (!is_leased || !part) return done(std::move(part));
       engine.shard_cluster()->terms().when_all_committed(
           [done = std::move(done), part = std::move(part)](bool has_committed) mutable {
-            done(has_committed ? std::move(part) : std::unexpected(std::string(kNotLeased)));
+            done(has_committed ? std::move(part) : fail_not_leased());
           });
     });
     return true;
@@ -121,7 +126,7 @@ void compute_on_shards(ShardEngine& engine, std::shared_ptr<const NodeShare> sha
 // Responds with the parts of this node's shards for some slots.
 void serve_slots(CommandContext& context, const Planner& planner) {
   const auto live = context.engine.search().catalog().find_by_id(context.args[1]);
-  if (live == nullptr) return context.reply.error(kOtherDefinition);
+  if (live == nullptr) return context.reply.error(error_text(fail_no_index().error()));
   Request request = context.request();
   request.slots = context.slots;
   auto share = std::make_shared<const NodeShare>(
@@ -130,7 +135,7 @@ void serve_slots(CommandContext& context, const Planner& planner) {
   compute_on_shards(context.engine, std::move(share),
                     [finish = std::make_shared<Finish>(context.defer())](const Parts& parts) {
                       (*finish)([&](ReplyWriter& reply) {
-                        if (!parts) return reply.error(parts.error());
+                        if (!parts) return reply.error(error_text(parts.error()));
                         reply.array(parts->size());
                         for (const std::string& part : *parts) reply.bulk(part);
                       });
@@ -191,8 +196,7 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
     request.by_internal_client = true;  // The client's call has been counted.
     GatheredRequest::start(engine_, request, GatheredRequest::Missing::fail,
                            [self](const runtime::Status& status, const GatheredReply& reply) {
-                             if (!status)
-                               return self->gathered(std::unexpected(error_text(status.error())));
+                             if (!status) return self->gathered(std::unexpected(status.error()));
                              std::vector<std::string> parts;
                              for (const std::string& elements : reply.elements()) {
                                for (ReplyReader in(elements); !in.rest().empty();)
@@ -208,8 +212,9 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
     if (parts) {
       return worker.submit([self, parts = *std::move(parts)] { return self->combine(parts); });
     }
-    if (parts.error() == kNotLeased && engine_.clustered()) return scatter_to_coordinators();
-    if (parts.error() != kOtherDefinition) return fail(parts.error());
+    const ErrorCode code = parts.error().code;
+    if (code == ErrorCode::not_leased && engine_.clustered()) return scatter_to_coordinators();
+    if (code != ErrorCode::no_index) return fail(error_text(parts.error()));
     if (worker.now_us() > retry_until_us_)
       return fail("TRYAGAIN the index has not reached all nodes");
     engine_.run_after(kDefinitionRetryUs, [self] { self->retry(); });

@@ -3,6 +3,7 @@
 #include <cstddef>
 
 #include "quorate/engine/arguments.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"
 
 namespace quorate::redis {
@@ -124,7 +125,8 @@ bool has_other_meaning(Args command, ServerKind origin) {
 // Every master of a Redis Cluster propagates its own FUNCTION DELETE, and RedisBloom propagates a
 // BF.ADD that has failed.
 bool is_harmless_refusal(std::string_view error) {
-  return error == "ERR Library not found" || error == "ERR non scaling filter is full";
+  const ErrorCode code = code_in_text(error);
+  return code == ErrorCode::no_library || code == ErrorCode::filter_full;
 }
 
 std::optional<std::vector<std::string_view>> client_form_of(Args command, ServerKind origin) {

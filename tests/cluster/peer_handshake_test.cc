@@ -398,6 +398,26 @@ TEST(PeerHandshake, TheOwnerOfWhoAcceptsIsAskedOnceThePeerIsProven) {
   EXPECT_EQ(asked, 1);
 }
 
+TEST(PeerHandshake, BothSidesKnowTheCodeOfARefusal) {
+  using runtime::Error;
+  using runtime::ErrorCode;
+  const auto expect_code = [](const Error& why, ErrorCode code) {
+    Pair pair;
+    pair.accepting_judge = [&why](const PeerHello&) -> runtime::Status {
+      return std::unexpected(why);
+    };
+    pair.run();
+    pair.expect_refused(Objection::judged, Role::accepts, why.message);
+    EXPECT_EQ(pair.accepts->refusal().code, code);
+    EXPECT_EQ(pair.connects->refusal().code, code);
+  };
+  expect_code(Error::with_code(ErrorCode::other, "it was removed"), ErrorCode::refused);
+  expect_code(Error::with_code(ErrorCode::address_reused, kAddressReused),
+              ErrorCode::address_reused);
+  expect_code(Error::with_code(ErrorCode::foreign_cluster, kOtherClustersData),
+              ErrorCode::foreign_cluster);
+}
+
 TEST(PeerHandshake, LongReasonsAreCut) {
   Pair pair;
   pair.accepting_judge = [](const PeerHello&) -> runtime::Status {

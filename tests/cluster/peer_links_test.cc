@@ -71,7 +71,10 @@ struct LinkedHost final : PeerLinksOwner {
     heard.push_back({from, type, std::string(body)});
   }
   void on_up(const NodeId&) override { ++ups; }
-  void on_down(const NodeId&, const std::string& reason) override { downs.push_back(reason); }
+  void on_down(const NodeId&, const runtime::Error& why) override {
+    downs.push_back(why.message);
+    down_codes.push_back(why.code);
+  }
 
   void send(unsigned to, const std::string& body) {
     loop->post([this, to, body] { sent += links->send(linked_id(to), 7, body) ? 1 : 0; });
@@ -92,6 +95,7 @@ struct LinkedHost final : PeerLinksOwner {
   std::string objection;
   std::vector<Heard> heard;
   std::vector<std::string> downs;
+  std::vector<runtime::ErrorCode> down_codes;
   unsigned ups = 0, sent = 0;
 };
 
@@ -264,6 +268,7 @@ TEST_F(PeerLinksTest, WhoIsRefusedHearsWhy) {
   EXPECT_TRUE(two.heard.empty());
   ASSERT_FALSE(one.downs.empty());
   EXPECT_THAT(one.downs[0], HasSubstr("it was removed from the cluster"));
+  EXPECT_EQ(one.down_codes[0], runtime::ErrorCode::refused);
 }
 
 TEST_F(PeerLinksTest, StrangersWhoSayNothingAreFewAndSoonGone) {

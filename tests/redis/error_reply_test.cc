@@ -21,8 +21,18 @@ TEST(ErrorReply, HasACodeOnlyInItsFirstWord) {
   }
 }
 
+TEST(ErrorReply, HasSomeCodesInItsWholeText) {
+  EXPECT_EQ(code_in_reply(kLacksLinks), ErrorCode::lacks_links);
+  EXPECT_TRUE(asks_for_retry(ErrorCode::lacks_links));
+  EXPECT_EQ(error_reply(error_in_text(kLacksLinks.substr(1, kLacksLinks.size() - 3))), kLacksLinks);
+  EXPECT_EQ(code_in_text("ERR Library not found"), ErrorCode::no_library);
+  EXPECT_EQ(code_in_reply("-ERR non scaling filter is full\r\n"), ErrorCode::filter_full);
+  EXPECT_EQ(code_in_text("ERR Library not found here"), ErrorCode::other);
+}
+
 TEST(ErrorReply, KeepsItsTextWhenItIsPassedOn) {
-  for (const std::string_view text : {"UNCERTAIN why not", "ERR why", "OOM", "OOM ", ""})
+  for (const std::string_view text :
+       {"UNCERTAIN why not", "ERR why", "OOM", "OOM ", "", "ERR Library not found"})
     EXPECT_EQ(error_text(error_in_text(text)), text);
 }
 

@@ -215,7 +215,7 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   runtime::Status judge(const PeerHello& peer) override { return directory_.judge(peer); }
   void on_message(const object::NodeId& from, uint8_t type, std::string_view body) override;
   void on_up(const object::NodeId& node) override;
-  void on_down(const object::NodeId& node, const std::string& reason) override;
+  void on_down(const object::NodeId& node, const runtime::Error& why) override;
   void on_incoming_reset(const object::NodeId& node) override;
 
   void send_request(const object::NodeId& to, const object::NodeId& about, PeerService service,

@@ -46,6 +46,13 @@ inline constexpr const char* kReleaseTooOld =
     "its release or its data format is older than that of 0.13.0: run all nodes with 0.13.0 and "
     "without hold-data-format first, or stop all nodes and start them with the new release";
 
+// These reasons are part of the wire format, because their Objection is only `judged`. The refused
+// side derives ErrorCode::address_reused and ErrorCode::foreign_cluster from them.
+inline constexpr const char* kAddressReused = "another node has this address now";
+inline constexpr const char* kOtherClustersData =
+    "both sides hold data or are clusters already, each of its own: only a node that never held "
+    "data can join";
+
 inline constexpr size_t kClusterNameBytesMax = 255;
 inline constexpr size_t kAddressBytesMax = 255;
 
@@ -113,13 +120,17 @@ enum class Objection : uint8_t {
   deadline = 7,      // the handshake timed out
 };
 
-// The prefix of every Refusal::text, and therefore of the close reason of a refused link.
-inline constexpr std::string_view kRefusedPrefix = "refused ";
+// Whether this is the code of a Refusal.
+constexpr bool is_handshake_refusal(runtime::ErrorCode code) {
+  using enum runtime::ErrorCode;
+  return code == refused || code == address_reused || code == foreign_cluster;
+}
 
 struct Refusal {
   Objection objection = Objection::other;
   bool by_peer = false;
   std::string text;  // printable text for the log, which says which side refused
+  runtime::ErrorCode code = runtime::ErrorCode::refused;
 };
 
 class PeerHandshake {

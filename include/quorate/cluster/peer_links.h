@@ -39,9 +39,10 @@ class PeerLinksOwner {
   // Decides whether to accept the peer. An error refuses it with that reason.
   virtual runtime::Status judge(const PeerHello& peer) = 0;
   virtual void on_message(const object::NodeId& from, uint8_t type, std::string_view body) = 0;
-  // Called when the outgoing connection to the node has become ready, or has failed or closed.
+  // Called when the outgoing connection to the node has become ready, or has failed or closed. The
+  // error has the code of the Refusal, if there was one, or that of the connector.
   virtual void on_up(const object::NodeId& node) = 0;
-  virtual void on_down(const object::NodeId& node, const std::string& reason) = 0;
+  virtual void on_down(const object::NodeId& node, const runtime::Error& why) = 0;
   // Called when the node's incoming connection has closed or it has opened a new one. Messages that
   // it sent earlier may have been lost.
   virtual void on_incoming_reset(const object::NodeId& /*node*/) {}
@@ -181,7 +182,7 @@ class PeerLinks final : private PeerLinkOwner {
                       LinkEntry entry);
   Route* connect(const object::NodeId& to, Need need = Need::retryable);
   void begin_route(const object::NodeId& to, runtime::Result<std::unique_ptr<runtime::Stream>> got);
-  void route_failed(const object::NodeId& to, const std::string& reason);
+  void route_failed(const object::NodeId& to, const runtime::Error& why);
   void schedule_write(const object::NodeId& to, const PeerLink& link);
   void send_waiting(Route& route);
   void replace_earlier(const PeerLink& accepted);

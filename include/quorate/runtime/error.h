@@ -17,9 +17,11 @@ namespace quorate::runtime {
 enum class ErrorCode : uint8_t {
   other,
   // The cluster cannot serve the request.
-  try_again,  // It has had no effect, and may succeed soon.
-  unsettled,  // The same, because a new coordinator is still catching up.
-  locked,     // The same, because other transactions have locked its keys.
+  try_again,    // It has had no effect, and may succeed soon.
+  unsettled,    // The same, because a new coordinator is still catching up.
+  not_leased,   // The same, because a replica has no read lease.
+  lacks_links,  // The same, because the command needs keys that it does not name.
+  locked,       // The same, because other transactions have locked its keys.
   no_quorum,
   uncertain,  // It may have taken effect.
   cluster_down,
@@ -36,8 +38,14 @@ enum class ErrorCode : uint8_t {
   exec_aborted,
   // The key holds another type.
   wrong_type,
+  no_index,  // A shard lacks the definition of a search index, which has just changed.
+  no_library,
+  filter_full,
   // The following codes never reach a client.
-  refused,              // Another server has refused a tool, and would do so again.
+  refused,              // A server has refused a tool or a node, and would do so again.
+  address_reused,       // The same, because the peer is not the member that had its address.
+  foreign_cluster,      // The same, because both nodes have the data of different clusters.
+  tls_failed,           // TLS needs an operator's attention, as with an untrusted certificate.
   awaits_absent_voter,  // Only an absent voter may have some acknowledged changes.
 };
 

@@ -15,6 +15,7 @@
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -213,7 +214,7 @@ void function_delete_command(CommandContext& context) {
     const bool is_repeated =
         may_be_repeated(context) && context.engine.functions().was_deleted(name);
     if (is_repeated) return context.reply.ok();
-    return context.reply.error("ERR Library not found");
+    return context.reply.error(kNoLibrary);
   }
   change_libraries(context, {{name, {}}}, std::string(reply::kOk));
 }

@@ -115,9 +115,9 @@ class ClusterControlImpl final : public ClusterControl,
     if (belongs(node) && !has_met(node)) gossip_->exchange_with(node);
     clocks_.on_connected(node);
   }
-  void on_down(const NodeId& node, const std::string& reason) override {
+  void on_down(const NodeId& node, const runtime::Error& why) override {
     gossip_->doubt(node);
-    refusals_.link_ended(node, name_of(node), reason);
+    refusals_.link_ended(node, name_of(node), why);
   }
   void on_incompatible(const NodeId* node, const std::string& peer_address,
                        const std::string& reason) override {

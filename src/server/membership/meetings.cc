@@ -4,10 +4,9 @@
 #include <fmt/format.h>
 #include <utility>
 
+#include "quorate/cluster/peer_handshake.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/log.h"
-
-#include "server/membership/own_record.h"
 
 namespace quorate::server {
 namespace {
@@ -104,11 +103,12 @@ void Meetings::reached(uint64_t id, runtime::Result<NodeId> met) {
   if (at == meetings_.end()) return;
   Meeting& meeting = at->second;
   if (!met) {
-    const std::string& reason = met.error().message;
-    if (meeting.kind == Kind::seed && meeting.ends == 0 && reason.ends_with(kOtherClustersData)) {
+    const runtime::Error& why = met.error();
+    const bool is_foreign = why.code == runtime::ErrorCode::foreign_cluster;
+    if (meeting.kind == Kind::seed && meeting.ends == 0 && is_foreign) {
       seeds_[meeting.address()] = SeedState::foreign;
     }
-    return failed(id, reason, reason.starts_with(cluster::kRefusedPrefix));
+    return failed(id, why.message, cluster::is_handshake_refusal(why.code));
   }
   if (*met == parts_.self) {
     if (meeting.kind == Kind::command) spdlog::warn("{}: that is this node itself", meeting.name());

@@ -278,7 +278,7 @@ runtime::Status check_compatible(const cluster::PeerHello& peer, const cluster::
   }
   const bool both_fixed = peer.cluster_key_digest != 0 && own.cluster_key_digest != 0;
   if (both_fixed && !proof.is_own_key(peer.cluster_key_digest)) {
-    return runtime::fail(kOtherClustersData);
+    return runtime::fail(runtime::ErrorCode::foreign_cluster, cluster::kOtherClustersData);
   }
   return {};
 }

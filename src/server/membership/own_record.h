@@ -76,9 +76,6 @@ void warn_of_differences(const ClusterControlSettings& settings,
 cluster::PeerHello hello_of(const ClusterControlSettings& settings,
                             const cluster::NodeAddress& address);
 
-inline constexpr const char* kOtherClustersData =
-    "both sides hold data or are clusters already, each of its own: only a node that never held "
-    "data can join";
 // Returns an error if the two hellos show that the nodes cannot be in one cluster.
 runtime::Status check_compatible(const cluster::PeerHello& peer, const cluster::PeerHello& own,
                                  const cluster::PeerProof& proof);

@@ -4,7 +4,6 @@
 
 #include "quorate/cluster/peer_handshake.h"
 #include "quorate/runtime/log.h"
-#include "quorate/runtime/tls.h"
 
 #include "server/membership/own_record.h"
 
@@ -25,10 +24,11 @@ void RefusalLog::cannot_join(const object::NodeId& node, const std::string& ip,
 }
 
 void RefusalLog::link_ended(const object::NodeId& node, const std::string& name,
-                            const std::string& reason) {
-  const bool is_tls_error = reason.starts_with(runtime::kTlsErrorPrefix);
+                            const runtime::Error& why) {
+  const std::string& reason = why.message;
+  const bool is_tls_error = why.code == runtime::ErrorCode::tls_failed;
   if (is_tls_error) note(members_, object::node_id_text(node), reason);
-  if (!is_tls_error && !reason.starts_with(cluster::kRefusedPrefix)) {
+  if (!is_tls_error && !cluster::is_handshake_refusal(why.code)) {
     return spdlog::debug("No connection to node {}: {}", name, reason);
   }
   if (limiter_.should_log(name + reason)) spdlog::warn("Node {}: {}", name, reason);

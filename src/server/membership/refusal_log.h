@@ -10,6 +10,7 @@
 
 #include "quorate/cluster/membership_notes.h"
 #include "quorate/object/dot.h"
+#include "quorate/runtime/error.h"
 #include "quorate/runtime/loop.h"
 
 #include "server/process/log_limiter.h"
@@ -22,7 +23,7 @@ class RefusalLog {
 
   void cannot_join(const object::NodeId& node, const std::string& ip, const std::string& reason);
   // These report the state of the outgoing connection to a member.
-  void link_ended(const object::NodeId& node, const std::string& name, const std::string& reason);
+  void link_ended(const object::NodeId& node, const std::string& name, const runtime::Error& why);
   void link_established(const object::NodeId& node) { members_.erase(object::node_id_text(node)); }
   void connection_refused(const std::string& peer_address, const std::string& reason);
   // The arguments are those of PeerLinksOwner::on_incompatible().

@@ -28,7 +28,7 @@ class HelloReader final : public cluster::PeerLinksOwner {
   std::optional<cluster::NodeAddress> address_of(const object::NodeId&) override { return {}; }
   void on_message(const object::NodeId&, uint8_t, std::string_view) override {}
   void on_up(const object::NodeId&) override {}
-  void on_down(const object::NodeId&, const std::string&) override {}
+  void on_down(const object::NodeId&, const runtime::Error&) override {}
 
   const std::optional<cluster::NodeAddress>& older() const { return older_; }
 

@@ -7,6 +7,7 @@
 
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/spec_parts.h"
 
 #include "types/bloom/bloom_ref.h"
@@ -100,8 +101,7 @@ void bf_reserve_command(CommandContext& context, BloomRef& filter) {
 }
 
 void reply_added(ReplyWriter& reply, BloomRef::Added added) {
-  if (added == BloomRef::Added::filter_is_full)
-    return reply.error("ERR non scaling filter is full");
+  if (added == BloomRef::Added::filter_is_full) return reply.error(kFilterFull);
   if (added == BloomRef::Added::filter_is_too_large) return reply.error(kFilterTooLarge);
   reply.boolean(added == BloomRef::Added::yes);
 }

@@ -15,11 +15,9 @@
 #include <string_view>
 
 #include "quorate/engine/request.h"
+#include "quorate/protocol/resp/error_reply.h"
 
 namespace quorate::redis {
-
-inline constexpr std::string_view kLacksLinks =
-    "-TRYAGAIN the command needs linked keys that it cannot lock here\r\n";
 
 inline bool follows_links(const Request& request) {
   return request.spec->follows_links != nullptr && request.spec->follows_links(request.args);
@@ -31,7 +29,7 @@ inline bool may_lack_links(const Request& request) {
 }
 
 inline bool lacks_links(const Request& request, std::string_view reply) {
-  return may_lack_links(request) && reply == kLacksLinks;
+  return may_lack_links(request) && code_in_reply(reply) == ErrorCode::lacks_links;
 }
 
 }  // namespace quorate::redis

@@ -1,4 +1,5 @@
-// Translates between errors and error replies. In a reply, the first word is the code.
+// Translates between errors and error replies. In a reply, the first word is the code. A few codes
+// have no word of their own, and are known by their whole text.
 //
 // Thread: any; the functions are pure.
 #pragma once
@@ -11,6 +12,11 @@
 namespace quorate::redis {
 
 using runtime::ErrorCode;
+
+inline constexpr std::string_view kNoLibrary = "ERR Library not found";
+inline constexpr std::string_view kFilterFull = "ERR non scaling filter is full";
+inline constexpr std::string_view kLacksLinks =
+    "-TRYAGAIN the command needs linked keys that it cannot lock here\r\n";
 
 // Returns the word of the error's code and its message. An error whose code has no word begins its
 // message with one, such as ERR.

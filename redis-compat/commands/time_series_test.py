@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 """Time series against a model, with rules whose keys are on other threads and nodes, on disk and in linked regions."""
 
+import concurrent.futures
 import pathlib
 import random
 import sys
+from time import monotonic
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from backups.backup_test import Backup
@@ -96,6 +98,37 @@ class SeriesCase(ModuleCase):
         self.assertEqual(samples_of(grouped[0][2]), [(0, sum(len(model.samples) for model in models))])
         self.assertEqual(names, [b"first:min", b"second", b"second:min"])
 
+    def check_snapshots(self, writing_node, reading_node):
+        """A client writes the same sample to all series at once, while another queries them."""
+        names = [f"series{number}" for number in range(24)]
+        self.write(writing_node, [line for name in names for line in (
+            f"TS.ADD {name} 0 0 LABELS kind raw", f"TS.CREATE {name}:max LABELS kind max",
+            f"TS.CREATERULE {name} {name}:max AGGREGATION max 999999")])
+        queries = ["TS.MGET FILTER kind=raw", "TS.MRANGE - + AGGREGATION max 999999 FILTER kind=raw",
+                   "TS.MREVRANGE - + COUNT 1 FILTER kind=raw", "TS.MGET LATEST FILTER kind=max"]
+        deadline, seen = monotonic() + 1.5, set()
+
+        def keep_writing():
+            time = 0
+            while monotonic() < deadline:
+                time += 2
+                madd = ("TS.MADD", *(word for name in names for word in (name, time, time)))
+                adds = [("TS.ADD", name, time + 1, time + 1) for name in names]
+                self.write(writing_node, [madd, "MULTI", *adds, "EXEC"])
+
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            writer = pool.submit(keep_writing)
+            while not writer.done():
+                for query, reply in zip(queries, self.write(reading_node, queries)):
+                    samples = [repr(each[2]) for each in reply]
+                    self.assertEqual(samples, samples[:1] * len(names), query)
+                    seen.add((query, samples[0]))
+            writer.result()
+        self.assertGreater(len(seen), len(queries), "the queries have run between the writes")
+        in_script = ("EVAL", "return redis.call('TS.MGET', 'LATEST', 'FILTER', 'kind=max')", 0)
+        replies = self.write(reading_node, [queries[-1], in_script, "MULTI", queries[-1], "EXEC"])
+        self.assertEqual([replies[1], *replies[-1]], [replies[0]] * 2)
+
 
 class LoneNode(SeriesCase):
     def test_rules_across_threads_survive_a_kill(self):
@@ -121,6 +154,24 @@ class LoneNode(SeriesCase):
         for server in (follower, restored):
             self.write(server, changes)
             self.check(server, models)
+
+    def test_a_follower_gets_rules_that_are_created_and_deleted_after_its_full_copy(self):
+        node, follower = self.node(threads=3), self.node()
+        self.write(node, ["TS.ADD k 1 1", "TS.CREATE kept", "TS.CREATE ended",
+                          "TS.CREATERULE k ended AGGREGATION sum 5"])
+        call(follower, "REPLICAOF", "127.0.0.1", node.port)
+        wait_until("the full copy has arrived", lambda: regions.differences(node, follower) == "")
+        self.write(node, ["TS.CREATERULE k kept AGGREGATION sum 5", "TS.MADD k 2 2 k 6 4", "TS.DELETERULE k ended",
+                          "TS.ADD k 7 8"])
+        wait_until("the follower is equal", lambda: regions.differences(node, follower) == "")
+        call(follower, "REPLICAOF", "NO", "ONE")
+        for server in (node, follower):
+            self.assertEqual(self.write(server, ["TS.ADD k 10 0", "TS.RANGE kept - +", "TS.RANGE ended - +"]),
+                             [10, [[0, b"2"], [5, b"12"]], [[0, b"2"]]])
+
+    def test_a_query_sees_no_part_of_a_transaction(self):
+        node = self.node(threads=3, options=[("notify-keyspace-events", "Km")])
+        self.check_snapshots(node, node)
 
     def test_a_series_larger_than_memory(self):
         node, choose = self.node(maxmemory="2mb"), random.Random(1)
@@ -193,6 +244,10 @@ class Cluster(SeriesCase):
         cluster.nodes[0].kill()
         self.write(cluster.nodes[1], [model.change() for model in models * 30])
         self.check(cluster.nodes[2], models)
+
+    def test_a_query_sees_no_part_of_a_transaction(self):
+        cluster = self.cluster(options=[("coordinators", "spread")])
+        self.check_snapshots(cluster.nodes[0], cluster.nodes[1])
 
     def test_a_bucket_that_a_client_has_deleted_stays_deleted(self):
         cluster, model = self.cluster(), Model("k")

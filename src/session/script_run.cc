@@ -567,6 +567,8 @@ Request ScriptRun::request_for(const CommandSpec& spec) const {
                   request_.restricted_as};
   request.may_exceed_memory = request_.may_exceed_memory || effects_ != Effects::none ||
                               script_->has(script_flag::kAllowOom);
+  // A query over all keys must not start a transaction that waits for the script's own locks.
+  if (spec.gather == Gather::by_handler && !spec.may_write()) request.transaction = &transaction_;
   return request;
 }
 

@@ -1,5 +1,6 @@
 #include "quorate/dispatch/transactions/distributed_transaction.h"
 
+#include <algorithm>
 #include <cerrno>
 #include <string>
 #include <utility>
@@ -33,6 +34,16 @@ void DistributedTransaction::start_divisible(ShardEngine& origin, const Request&
   QUORATE_ASSERT(SplitRequest::divides(request));
   origin.coroutines().start(std::make_unique<DistributedTransaction>(
       origin, request, std::move(sink), false, std::move(run_per_key)));
+}
+
+bool DistributedTransaction::can_lock_for_read(ShardEngine& origin, const Request& request) {
+  if (!origin.clustered()) return true;
+  const cluster::ClusterView& view = *origin.shard_cluster()->view();
+  const auto is_writable = [&](const object::Key& key) {
+    return view.healthy_replicas(key.slot) >= view.quorum().write;
+  };
+  return std::ranges::all_of(request.keys, is_writable) &&
+         !SplitRequest::must_run_per_key(origin, request);
 }
 
 DistributedTransaction::DistributedTransaction(ShardEngine& origin, Request request,

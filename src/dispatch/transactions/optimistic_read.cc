@@ -125,13 +125,9 @@ class OptimisticRead {
     co_return all;
   }
 
-  // Locks need a write quorum. Keys that lack one cannot change, and must still be readable.
   void lock() {
-    const cluster::ClusterView& view = *origin_.shard_cluster()->view();
-    const auto is_writable = [&](const object::Key& key) {
-      return view.healthy_replicas(key.slot) >= view.quorum().write;
-    };
-    if (!std::ranges::all_of(request().keys, is_writable)) return run_per_key_(request(), sink_);
+    if (!DistributedTransaction::can_lock_for_read(origin_, request()))
+      return run_per_key_(request(), sink_);
     DistributedTransaction::start_divisible(origin_, request(), sink_, run_per_key_);
   }
 

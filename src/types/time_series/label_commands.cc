@@ -1,9 +1,10 @@
 // TS.QUERYINDEX, TS.MGET, TS.MRANGE and TS.MREVRANGE, which find series by their labels on all
-// shards of all nodes. They read one series at a time, and so see no snapshot.
+// shards of all nodes.
 //
 // The client's shard scatters the command with a *task* as an additional first argument, and each
-// shard returns encoded Matches. With LATEST two rounds come first, because the source of a series
-// may be on any shard.
+// shard returns encoded Matches. A first round returns the versions of the series, and the last one
+// their rows. If a series has changed in between or is locked, the command runs again in a
+// DistributedTransaction that locks the matches (docs/internals/time-series.md, "Labels").
 #include <algorithm>
 #include <iterator>
 #include <map>
@@ -12,6 +13,7 @@
 
 #include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/dispatch/transactions/distributed_transaction.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 
@@ -25,10 +27,10 @@ namespace {
 
 using Parts = runtime::Result<std::vector<std::string>>;
 
-// A task is one byte for its round, and pairs in the form of labels. The first two rounds return
-// the pairs for the next one.
+// A task is one byte for its round, and pairs in the form of labels. With LATEST the first two
+// rounds return the pairs for the next one, because the source of a series may be on any shard.
 enum class Round : char {
-  sources = 's',       // It returns (source, destination) for each match that has a source.
+  versions = 'v',      // It returns Matches without rows, whose labels are (source, destination).
   open_buckets = 'o',  // It returns (destination, encoded sample).
   rows = 'r',
 };
@@ -43,8 +45,15 @@ struct ShardTask {
   bool covers(uint16_t slot) const { return !slots || slots->contains(slot); }
 };
 
+uint64_t version_if_unlocked(ShardEngine& engine, const object::Key& key) {
+  if (engine.coordinator().lock_table().closed(key)) return Match::kLocked;
+  coordinator::KeySpace& space = engine.coordinator().keys();
+  return space.version({key, engine.store().find(key), true});
+}
+
 // Returns what the task wants of a series, which may be empty.
-runtime::Result<std::string> examine(const ShardTask& task, SeriesRef& series, size_t& values) {
+runtime::Result<std::string> examine(ShardEngine& engine, const ShardTask& task, SeriesRef& series,
+                                     size_t& values) {
   Match match{std::string(series.key().name)};
   if (task.round == Round::open_buckets) {
     for (const Rule& rule : series.root().rules) {
@@ -55,11 +64,14 @@ runtime::Result<std::string> examine(const ShardTask& task, SeriesRef& series, s
   }
   match.labels = series.labels();
   if (!task.query.matches(match.labels)) return "";
-  if (task.round == Round::sources) {
-    const std::optional<std::string>& source = series.root().source;
-    return source ? encode_labels({{*source, match.name}}) : "";
-  }
   if (task.query.kind == LabelQuery::Kind::names) return Match{match.name}.encode();
+  match.version = version_if_unlocked(engine, series.key());
+  if (task.round == Round::versions) {
+    const std::optional<std::string>& source = series.root().source;
+    match.labels.clear();
+    if (source && task.query.range.wants_latest) match.labels.emplace_back(*source, match.name);
+    return match.encode();
+  }
   const auto open =
       std::ranges::lower_bound(task.pairs, match.name, {}, &Labels::value_type::first);
   const bool has_open = open != task.pairs.end() && open->first == match.name;
@@ -100,7 +112,7 @@ runtime::Async<Parts> examine_shard(ShardEngine& engine, std::shared_ptr<const S
     try {
       std::optional<SeriesRef> series = index.open(task->db, id);
       if (!series) continue;
-      runtime::Result<std::string> part = examine(*task, *series, values);
+      runtime::Result<std::string> part = examine(engine, *task, *series, values);
       if (!part) co_return std::unexpected(part.error());
       if (!part->empty()) parts.push_back(*std::move(part));
     } catch (const storage::UnreadableSegment& error) {
@@ -140,10 +152,25 @@ void examine_node(ShardEngine& engine, ShardTask task, std::string_view encoded_
 // The command of a client, on its shard.
 class ScatteredQuery : public std::enable_shared_from_this<ScatteredQuery> {
  public:
-  ScatteredQuery(CommandContext& context, ShardTask task)
+  ScatteredQuery(CommandContext& context, Args args, ShardTask task)
       : engine_(context.engine), task_(std::move(task)), finish_(context.defer()) {
-    request_.add(context.request());
+    Request request = context.request();
+    request.args = args;
+    request.keys = {};
+    request_.add(request);
     request_.seal();
+  }
+
+  void start() {
+    const bool needs_versions = validates() || task_.query.range.wants_latest;
+    scatter(needs_versions ? Round::versions : Round::rows, {});
+  }
+
+ private:
+  // A transaction or a script has its locks already, and could deadlock with a second transaction.
+  bool validates() const {
+    return task_.query.kind != LabelQuery::Kind::names &&
+           request_.request(0).transaction == nullptr;
   }
 
   void scatter(Round round, const std::string& pairs) {
@@ -169,7 +196,6 @@ class ScatteredQuery : public std::enable_shared_from_this<ScatteredQuery> {
                            });
   }
 
- private:
   void fail(std::string_view error) {
     finish_([error](ReplyWriter& reply) { reply.error(error); });
   }
@@ -184,11 +210,10 @@ class ScatteredQuery : public std::enable_shared_from_this<ScatteredQuery> {
 
   void gathered(Round round, Parts parts) {
     if (!parts) return fail(error_text(parts.error()));
-    if (round != Round::rows) {
+    if (round == Round::open_buckets) {
       std::string pairs;
       for (const std::string& part : *parts) pairs += part;
-      const bool needs_buckets = round == Round::sources && !pairs.empty();
-      return scatter(needs_buckets ? Round::open_buckets : Round::rows, pairs);
+      return scatter(Round::rows, pairs);
     }
     std::vector<Match> matches;
     size_t values = 0;
@@ -201,25 +226,72 @@ class ScatteredQuery : public std::enable_shared_from_this<ScatteredQuery> {
       if (values > kResultValuesMax) return fail(kResultTooLarge);
       matches.push_back(*std::move(match));
     }
+    if (round == Round::versions) return on_versions(matches);
+    if (validates() && !are_unchanged(matches) && repeat_with_locks(matches)) return;
     finish_([&](ReplyWriter& reply) { task_.query.write(reply, std::move(matches)); });
+  }
+
+  // The versions of the sources are not known, so they are read under locks.
+  void on_versions(const std::vector<Match>& matches) {
+    std::string pairs;
+    for (const Match& match : matches) {
+      versions_[match.name] = match.version;
+      pairs += encode_labels(match.labels);
+      for (const auto& pair : match.labels) versions_.try_emplace(pair.first, Match::kLocked);
+    }
+    if (pairs.empty()) return scatter(Round::rows, {});
+    if (validates() && repeat_with_locks(matches)) return;
+    scatter(Round::open_buckets, pairs);
+  }
+
+  bool are_unchanged(const std::vector<Match>& matches) const {
+    const auto is_unchanged = [this](const Match& match) {
+      const auto before = versions_.find(match.name);
+      return match.version != Match::kLocked && before != versions_.end() &&
+             before->second == match.version;
+    };
+    return matches.size() == versions_.size() && std::ranges::all_of(matches, is_unchanged);
+  }
+
+  // The transaction runs the command with the series of all rounds as its keys, which follow the
+  // arguments. Returns false, and does nothing, where MGET would not be atomic either.
+  bool repeat_with_locks(const std::vector<Match>& matches) {
+    for (const Match& match : matches) versions_.try_emplace(match.name, match.version);
+    Request request = request_.request(0);
+    std::vector<std::string_view> args(request.args.begin(), request.args.end());
+    std::vector<object::Key> keys;
+    for (const auto& [name, version] : versions_) {
+      args.emplace_back(name);
+      keys.push_back(engine_.placement().key(name, request.db));
+    }
+    request.args = args;
+    request.keys = keys;
+    request.by_internal_client = true;  // The client's call has been counted.
+    if (!DistributedTransaction::can_lock_for_read(engine_, request)) return false;
+    const auto forward = [self = shared_from_this()](const std::vector<std::string>& replies) {
+      self->finish_([&replies](ReplyWriter& reply) { reply.raw(replies[0]); });
+    };
+    DistributedTransaction::start(engine_, request,
+                                  std::make_shared<ReplyParts>(1, forward)->sink(0));
+    return true;
   }
 
   ShardEngine& engine_;
   const ShardTask task_;
   RequestCopies request_;
   Finish finish_;
+  std::map<std::string, uint64_t> versions_;  // by the name of the series
 };
 
 template <LabelQuery::Kind Which>
 void label_command(CommandContext& context) {
   const bool is_part = context.slots != nullptr;
-  Parsed<LabelQuery> query = LabelQuery::parse(Which, context.args.subspan(is_part ? 2 : 1));
+  // The command has keys only if ScatteredQuery::repeat_with_locks() has appended them.
+  const Args args = context.args.first(context.args.size() - context.keys.size());
+  Parsed<LabelQuery> query = LabelQuery::parse(Which, args.subspan(is_part ? 2 : 1));
   if (!query) return reply_failure(context, query.error());
   ShardTask task{*std::move(query), context.db, std::nullopt, Round::rows, {}};
-  if (!is_part) {
-    const Round first = task.query.range.wants_latest ? Round::sources : Round::rows;
-    return std::make_shared<ScatteredQuery>(context, std::move(task))->scatter(first, {});
-  }
+  if (!is_part) return std::make_shared<ScatteredQuery>(context, args, std::move(task))->start();
   task.slots = *context.slots;
   examine_node(context.engine, std::move(task), context.args[1],
                [finish = std::make_shared<Finish>(context.defer())](const Parts& parts) {

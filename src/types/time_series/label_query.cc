@@ -178,6 +178,7 @@ std::string Match::encode() const {
   object::ByteWriter out(bytes);
   out.sized(name);
   out.sized(encode_labels(labels));
+  out.fixed64(version);
   out.varint(rows.times.size());
   for (const uint64_t time : rows.times) out.varint(time);
   for (const double value : rows.values) out.fixed64(std::bit_cast<uint64_t>(value));
@@ -187,6 +188,7 @@ std::string Match::encode() const {
 std::optional<Match> Match::decode(std::string_view bytes) {
   object::ByteReader in(bytes);
   Match match{std::string(in.sized()), decode_labels(in.sized())};
+  match.version = in.fixed64();
   Rows& rows = match.rows;
   rows.times.resize(in.count(1 + sizeof(double)));
   for (uint64_t& time : rows.times) time = in.varint();

@@ -14,9 +14,12 @@ namespace quorate::redis::series {
 
 // What a query has found in one series.
 struct Match {
+  static constexpr uint64_t kLocked = 0;
+
   std::string name;
   Labels labels = {};
   Rows rows = {};
+  uint64_t version = kLocked;  // KeySpace::version(), unless a transaction has locked the key
 
   std::string encode() const;
   // Returns nothing if the bytes are malformed.

@@ -33,6 +33,9 @@ class DistributedTransaction {
   // and is handed to `run_per_key` if it cannot be atomic any more.
   static void start_divisible(ShardEngine& origin, const Request& request,
                               std::shared_ptr<ReplySink> sink, RunPerKey run_per_key);
+  // Whether locks can make the read atomic. In a cluster they need a write quorum. Keys that lack
+  // one cannot change, and must still be readable.
+  static bool can_lock_for_read(ShardEngine& origin, const Request& request);
 
   DistributedTransaction(ShardEngine& origin, Request request, std::shared_ptr<ReplySink> sink,
                          bool any_keys, RunPerKey run_per_key);

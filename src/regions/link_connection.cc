@@ -7,6 +7,8 @@
 
 #include "quorate/cluster/peer_frame.h"
 #include "quorate/protocol/resp/credentials.h"
+#include "quorate/psync/remote/reply_parts.h"
+#include "quorate/psync/remote/reply_words.h"
 #include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
@@ -14,91 +16,70 @@ namespace {
 
 constexpr uint64_t kLinkConnectUs = 3'000'000, kLinkSilenceUs = 5'000'000;
 constexpr uint64_t kSlowestLinkUsPerByte = 10;  // A large request gets this much more time.
-constexpr size_t kLinkReadBytes = 64 << 10, kLinkBufferKeptBytes = 1 << 20;
 constexpr size_t kLinkLineBytesMax = 4096;
 
-void clear_link_buffer(std::string& buffer) {
-  buffer.clear();
-  if (buffer.capacity() > kLinkBufferKeptBytes) buffer.shrink_to_fit();
+// `line` is the first line of a reply that is no response to a request.
+runtime::Error link_error_in(std::string_view line) {
+  if (!line.starts_with('-') || is_unknown_command(line)) {
+    return {.message = "it is not Quorate 0.12.1 or later"};
+  }
+  runtime::Error error{.message = printable_error(line.substr(1))};
+  const std::string_view word = next_word(line);
+  if (word == "-WRONGPASS" || word == "-NOAUTH" || word == "-NOPERM") {
+    error.code = runtime::ErrorCode::access_denied;
+  }
+  return error;
 }
 
 }  // namespace
 
 void LinkConnection::open(const ServerUrl& url, std::shared_ptr<runtime::Connector> connector) {
-  QUORATE_ASSERT(may_open());
-  open_ = true;
-  input_end_ = 0;
-  received_us_ = loop_.clock().monotonic_us();
-  if (url.credentials.has_password()) {
-    append_auth(output_, {url.credentials.user_or_default(), url.credentials.password});
-  }
+  QUORATE_ASSERT(!is_open());
   connector_ = std::move(connector);
-  connecting_ = connector_->connect_tcp(url.host, url.port, kLinkConnectUs, [this](auto stream) {
-    if (!stream) return close(printable_error(stream.error().message));
-    stream_ = *std::move(stream);
-    stream_->start(*this);
-  });
+  connection_.open(loop_, *connector_, url.host, url.port, kLinkConnectUs);
+  if (!url.credentials.has_password()) return;
+  append_auth(connection_.output(), {url.credentials.user_or_default(), url.credentials.password});
 }
 
 void LinkConnection::close(const std::string& reason) {
-  if (!std::exchange(open_, false)) return;
-  clear_link_buffer(output_);
-  if (stream_ != nullptr) stream_->close();
-  on_lost_(reason);
-  for (auto& [id, call] : std::exchange(calls_, {})) call.done(runtime::fail(reason));
-  connecting_.reset();
+  if (is_open()) end({.message = reason});
 }
 
-void LinkConnection::on_closed() {
-  const auto closed = std::move(stream_);
-  clear_link_buffer(writing_);
-  clear_link_buffer(input_);
-  close("the connection was closed");
+void LinkConnection::on_lost(const runtime::Error& error) {
+  if (connection_.has_connected()) return end({.message = "the connection was closed"});
+  end(runtime::Error::with_code(error.code, printable_error(error.message)));
+}
+
+void LinkConnection::end(const runtime::Error& error) {
+  connection_.close();
+  on_lost_(error);
+  for (auto& [id, call] : std::exchange(calls_, {})) call.done(runtime::fail(error.message));
 }
 
 void LinkConnection::call(const LinkEndpoint& target, const LinkRequest& request, LinkDone done) {
-  if (!open_) return done(runtime::fail("the link is down"));
+  if (!is_open()) return done(runtime::fail("the link is down"));
   std::string head;
   LinkFrame{++last_id_, target}.encode_head(head);
   request.encode_head(head);
   const size_t bytes = head.size() + request.body.size();
-  fmt::format_to(std::back_inserter(output_), "*2\r\n$8\r\nDYN.LINK\r\n${}\r\n", bytes);
-  output_.append(head).append(request.body).append("\r\n");
+  std::string& output = connection_.output();
+  fmt::format_to(std::back_inserter(output), "*2\r\n$8\r\nDYN.LINK\r\n${}\r\n", bytes);
+  output.append(head).append(request.body).append("\r\n");
   calls_.emplace(last_id_, Call{bytes, std::move(done)});
 }
 
-void LinkConnection::flush() {
-  if (output_.empty() || stream_ == nullptr || !writing_.empty()) return;
-  sent_bytes_ += output_.size();
-  const size_t written = stream_->try_write(output_);
-  if (written == output_.size()) return clear_link_buffer(output_);
-  writing_.swap(output_);
-  stream_->write(std::string_view(writing_).substr(written));
-}
-
-void LinkConnection::on_drained() { clear_link_buffer(writing_); }
-
 void LinkConnection::check_silence() {
-  const uint64_t silent_us = loop_.clock().monotonic_us() - received_us_;
-  if (!open_ || silent_us < kLinkSilenceUs) return;
+  const uint64_t silent_us = is_open() ? connection_.silent_us() : 0;
+  if (silent_us < kLinkSilenceUs) return;
   size_t largest = 0;
   for (const auto& [id, call] : calls_) largest = std::max(largest, call.bytes);
   if (silent_us >= kLinkSilenceUs + largest * kSlowestLinkUsPerByte) close("it does not respond");
 }
 
-std::span<char> LinkConnection::read_buffer() {
-  if (input_.size() < input_end_ + kLinkReadBytes) input_.resize(input_end_ + kLinkReadBytes);
-  return std::span(input_).subspan(input_end_);
-}
-
-void LinkConnection::on_read(size_t size) {
-  received_us_ = loop_.clock().monotonic_us();
-  received_bytes_ += size;
-  std::string_view rest(input_.data(), input_end_ + size);
-  while (const size_t taken = open_ ? take_reply(rest) : 0) rest.remove_prefix(taken);
-  if (rest.data() != input_.data()) std::ranges::copy(rest, input_.begin());
-  input_end_ = rest.size();
-  if (rest.empty() && input_.size() > kLinkBufferKeptBytes) clear_link_buffer(input_);
+void LinkConnection::on_input() {
+  std::string_view rest = connection_.input();
+  while (const size_t taken = is_open() ? take_reply(rest) : 0) rest.remove_prefix(taken);
+  if (is_open()) connection_.consume(connection_.input().size() - rest.size());
 }
 
 // Returns the size of the first reply, or 0 if it is incomplete or has closed the connection.
@@ -111,17 +92,16 @@ size_t LinkConnection::take_reply(std::string_view input) {
   const bool is_bulk = line.starts_with('$') &&
                        std::from_chars(line.begin() + 1, line.end(), bytes).ptr == line.end();
   if (!is_bulk || bytes > cluster::kMessageBodyBytesMax) {
-    const bool is_refusal = line.starts_with('-') && !line.starts_with("-ERR unknown command");
-    close(is_refusal ? printable_error(line.substr(1)) : "it is not Quorate 0.12.1 or later");
+    end(link_error_in(line));
     return 0;
   }
-  const size_t end = line.size() + 2 + bytes + 2;
-  if (input.size() < end) return 0;
+  const size_t size = line.size() + 2 + bytes + 2;
+  if (input.size() < size) return 0;
   object::ByteReader in(input.substr(line.size() + 2, bytes));
   if (auto call = calls_.extract(in.varint()); !call.empty()) {
     call.mapped().done(decode_link_response(in.raw(in.remaining())));
   }
-  return end;
+  return size;
 }
 
 }  // namespace quorate::redis

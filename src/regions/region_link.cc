@@ -7,7 +7,6 @@
 #include "quorate/cluster/data_format.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
-#include "quorate/runtime/tls.h"
 
 namespace quorate::redis {
 namespace {
@@ -25,11 +24,8 @@ LinkFault difference_between(const RegionDescription& own, const RegionDescripti
   return users_differ ? LinkFault::users_and_indexes_differ : LinkFault::indexes_differ;
 }
 
-// These are the error codes of the other region, and the mark of an error of TLS.
-bool is_about_access(std::string_view error) {
-  constexpr std::string_view kCodes[] = {"WRONGPASS", "NOAUTH", "NOPERM", runtime::kTlsErrorPrefix};
-  return std::ranges::any_of(kCodes,
-                             [error](std::string_view code) { return error.contains(code); });
+bool is_about_access(runtime::ErrorCode code) {
+  return code == runtime::ErrorCode::access_denied || code == runtime::ErrorCode::tls_failed;
 }
 
 }  // namespace
@@ -74,8 +70,8 @@ void RegionLink::follow_own_routes() {
 
 void RegionLink::tick() {
   const uint64_t now_us = context_.now_us();
+  if (is_configured() && !connection_.is_open() && now_us >= next_connect_us_) connect();
   connection_.check_silence();
-  if (is_configured() && connection_.may_open() && now_us >= next_connect_us_) connect();
   if (connection_.is_open() && !awaits_hello_ && now_us >= next_hello_us_) send_hello();
   audits_.tick();
   outbox_.check_waiters();
@@ -89,19 +85,20 @@ void RegionLink::tick() {
 void RegionLink::connect() {
   next_connect_us_ = context_.now_us() + kLinkReconnectUs;
   const auto url = parse_server_url(urls_[attempts_++ % urls_.size()]);
-  if (!url) return on_lost(url.error().message);
+  if (!url) return on_lost(url.error());
   address_ = url->address();
   const auto connector = context_.connector()(*url);
-  if (!connector) return on_lost(connector.error().message);
+  if (!connector) return on_lost(connector.error());
   connection_.open(*url, *connector);
   next_hello_us_ = 0;
   fastest_round_trip_us_ = UINT32_MAX;
   recognized_us_ = context_.now_us();
 }
 
-void RegionLink::on_lost(const std::string& reason) {
-  connection_error_ =
-      printable_error(reason.contains(address_) ? reason : address_ + ": " + reason);
+void RegionLink::on_lost(const runtime::Error& error) {
+  const std::string& reason = error.message;
+  connection_error_ = runtime::Error::with_code(
+      error.code, printable_error(reason.contains(address_) ? reason : address_ + ": " + reason));
   is_connected_ = false;
   outbox_.set_routes(nullptr);
 }
@@ -300,7 +297,7 @@ LinkFault RegionLink::fault() const {
     return LinkFault::other_forgotten;
   if (is_own_region_obsolete()) return LinkFault::own_obsolete;
   if (is_connected_) return difference_;
-  return is_about_access(connection_error_) ? LinkFault::access : LinkFault::none;
+  return is_about_access(connection_error_.code) ? LinkFault::access : LinkFault::none;
 }
 
 RegionLinkStats RegionLink::stats() const {
@@ -321,7 +318,7 @@ RegionLinkStats RegionLink::stats() const {
     return stats;
   };
   if (!is_configured()) return with(LinkState::unconfigured, "a node has no region-link for it");
-  if (!is_connected_) return with(LinkState::down, connection_error_);
+  if (!is_connected_) return with(LinkState::down, connection_error_.message);
   if (!verdict_) {
     const bool has_identity = context_.identity().stage != cluster::RegionIdentity::Stage::none;
     return with(has_identity ? LinkState::refused : LinkState::linking, verdict_.error().message);

@@ -65,7 +65,7 @@ class RegionLink {
   };
 
   void connect();
-  void on_lost(const std::string& reason);
+  void on_lost(const runtime::Error& error);
   void send_hello();
   void on_hello(const LinkResponse& response, uint64_t sent_us);
   void measure_clock(uint64_t sent_us);
@@ -86,7 +86,7 @@ class RegionLink {
   std::vector<std::string> urls_;
   size_t attempts_ = 0;  // selects the URL
   std::string address_;  // the host and port of the last connection attempt
-  std::string connection_error_ = "not connected yet";
+  runtime::Error connection_error_{.message = "not connected yet"};
   std::string refusal_;  // why the last request has failed, until no slot is behind
   std::string logged_;
 

@@ -10,46 +10,35 @@ void MigrateTarget::call(std::string command, Responded responded) {
   QUORATE_ASSERT(!responded_);
   responded_ = std::move(responded);
   if (failed_) return fail();
-  command_ = std::move(command);
-  unsent_ = command_;
-  if (stream_ != nullptr) return write_more();
-  connecting_ = connector_.connect_tcp(host_, port_, timeout_us_, [this](auto stream) {
-    if (!stream || failed_) return fail();
-    stream_ = std::move(*stream);
-    stream_->start(*this);
-    write_more();
-  });
+  if (!connection_.is_open()) connection_.open(loop_, connector_, host_, port_, timeout_us_);
+  connection_.output() = std::move(command);
+  connection_.set_timeout(timeout_us_);
+  connection_.flush();
 }
 
 void MigrateTarget::fail() {
   failed_ = true;
-  if (!responded_) return;
   std::string_view error = "IOERR error or timeout reading to target instance";
-  if (writing_) error = "IOERR error or timeout writing to target instance";
-  if (stream_ == nullptr) error = "IOERR error or timeout connecting to the client";
-  respond(std::unexpected(error));
+  if (connection_.is_writing()) error = "IOERR error or timeout writing to target instance";
+  if (!connection_.has_connected()) error = "IOERR error or timeout connecting to the client";
+  connection_.close();
+  if (responded_) respond(std::unexpected(error));
 }
 
 // A command is written in pieces, so that the timeout applies to each piece.
-void MigrateTarget::write_more() {
-  if (failed_) return;
-  timeout_ = loop_.start_timer(timeout_us_, 0, [this] { fail(); });
-  writing_ = !unsent_.empty();
-  if (!writing_) return on_read(0);
-  const std::string_view piece = unsent_.substr(0, kWriteBytes);
-  unsent_.remove_prefix(piece.size());
-  stream_->write(piece);
+void MigrateTarget::on_written() {
+  connection_.set_timeout(timeout_us_);
+  on_input();
 }
 
-void MigrateTarget::on_read(size_t size) {
-  if (failed_) return;
-  reply_.append(read_.data(), size);
-  if (!responded_ || reply_.size() > kReplyBytesMax) return fail();
-  const size_t end = reply_.find("\r\n");
-  if (writing_ || end == std::string::npos) return;
-  if (end + 2 != reply_.size()) return fail();
-  timeout_ = nullptr;
-  respond(std::exchange(reply_, {}).substr(0, end));
+void MigrateTarget::on_input() {
+  const std::string_view reply = connection_.input();
+  if (!responded_ || reply.size() > kReplyBytesMax) return fail();
+  const size_t end = reply.find("\r\n");
+  if (connection_.is_writing() || end == std::string_view::npos) return;
+  if (end + 2 != reply.size()) return fail();
+  connection_.set_timeout(0);
+  respond(connection_.take_input().substr(0, end));
 }
 
 void MigrateTarget::respond(Response response) {

@@ -4,21 +4,17 @@
 // resends a command and follows no redirection. Thread: the loop's.
 #pragma once
 
-#include <array>
 #include <cstdint>
 #include <expected>
 #include <functional>
-#include <memory>
-#include <span>
 #include <string>
 #include <string_view>
 
-#include "quorate/runtime/connector.h"
-#include "quorate/runtime/loop.h"
+#include "quorate/psync/remote/server_connection.h"
 
 namespace quorate::redis {
 
-class MigrateTarget final : private runtime::StreamHandler {
+class MigrateTarget final : private ServerConnection::Owner {
  public:
   // The target's reply without its line end, or the text of an IOERR.
   using Response = std::expected<std::string, std::string_view>;
@@ -38,13 +34,11 @@ class MigrateTarget final : private runtime::StreamHandler {
  private:
   static constexpr size_t kWriteBytes = size_t{64} << 10, kReplyBytesMax = 4096;
 
-  // StreamHandler
-  std::span<char> read_buffer() override { return read_; }
-  void on_read(size_t size) override;
-  void on_drained() override { write_more(); }
-  void on_closed() override { fail(); }
+  // ServerConnection::Owner
+  void on_input() override;
+  void on_written() override;
+  void on_lost(const runtime::Error& /*error*/) override { fail(); }
 
-  void write_more();
   void respond(Response response);
 
   runtime::Loop& loop_;
@@ -52,14 +46,9 @@ class MigrateTarget final : private runtime::StreamHandler {
   const std::string host_;
   const uint16_t port_;
   const uint64_t timeout_us_;
-  std::string command_, reply_;
-  std::string_view unsent_;  // the end of command_
-  std::array<char, kReplyBytesMax> read_ = {};
   Responded responded_;  // null between calls
-  bool writing_ = false, failed_ = false;
-  std::unique_ptr<runtime::Timer> timeout_;
-  std::unique_ptr<runtime::PendingConnection> connecting_;
-  std::unique_ptr<runtime::Stream> stream_;  // It is destroyed before the buffers.
+  bool failed_ = false;
+  ServerConnection connection_{*this, {.read_bytes = kReplyBytesMax, .piece_bytes = kWriteBytes}};
 };
 
 }  // namespace quorate::redis

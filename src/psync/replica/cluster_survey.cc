@@ -1,7 +1,6 @@
 #include "psync/replica/cluster_survey.h"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 #include "quorate/engine/shard_engine.h"
@@ -9,19 +8,20 @@
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/psync/remote/reply_words.h"
+#include "quorate/psync/remote/server_connection.h"
 
 namespace quorate::redis {
 namespace {
 
 constexpr uint64_t kSurveyIntervalUs = 1'000'000, kHurriedSurveyUs = 10'000;
 constexpr uint64_t kSurveyTimeoutUs = 3'000'000;
-constexpr size_t kProbeReplyBytesMax = size_t{4} << 20;
+constexpr size_t kProbeReadBytes = 4096, kProbeReplyBytesMax = size_t{4} << 20;
 constexpr size_t kSurveyedNodesMax = 2048;
 
 }  // namespace
 
 // The connection to one node. It stays open between surveys.
-class ClusterSurvey::Probe final : private runtime::StreamHandler {
+class ClusterSurvey::Probe final : private ServerConnection::Owner {
  public:
   Probe(ClusterSurvey& survey, MasterAddress address)
       : survey_(survey), address_(std::move(address)) {}
@@ -33,76 +33,53 @@ class ClusterSurvey::Probe final : private runtime::StreamHandler {
     const std::string reason = connector ? "it does not respond" : connector.error().message;
     timeout_ = loop().start_timer(connector ? kSurveyTimeoutUs : 0, 0,
                                   [this, reason] { end(runtime::fail(reason)); });
-    if (stream_ != nullptr) return send(false);
-    if (!connector) return;
-    connecting_ =
-        (*connector)
-            ->connect_tcp(address_.host, address_.port, kSurveyTimeoutUs, [this](auto made) {
-              if (!made) return end(std::unexpected(made.error()));
-              stream_ = *std::move(made);
-              stream_->start(*this);
-              send(survey_.settings_.credentials.has_password());
-            });
+    logs_in_ = !connection_.is_open() && settings.credentials.has_password();
+    if (!connection_.is_open()) {
+      if (!connector) return;
+      connection_.open(loop(), **connector, address_.host, address_.port, kSurveyTimeoutUs);
+    }
+    if (logs_in_) append_auth(connection_.output(), settings.credentials);
+    append_command(connection_.output(), {"CLUSTER", "NODES"});
+    append_command(connection_.output(), {"INFO", "replication"});
+    connection_.flush();
   }
 
  private:
-  std::span<char> read_buffer() override { return read_; }
-  void on_drained() override {}
-  void on_closed() override { end(runtime::fail("the connection has ended")); }
-
   runtime::Loop& loop() { return survey_.parts_.engine.loop(); }
 
-  void send(bool logs_in) {
-    logs_in_ = logs_in;
-    requests_.clear();
-    if (logs_in) append_auth(requests_, survey_.settings_.credentials);
-    append_command(requests_, {"CLUSTER", "NODES"});
-    append_command(requests_, {"INFO", "replication"});
-    const size_t sent = stream_->try_write(requests_);
-    if (sent < requests_.size()) stream_->write(std::string_view(requests_).substr(sent));
+  void on_lost(const runtime::Error& error) override {
+    end(runtime::fail(connection_.has_connected() ? "the connection has ended" : error.message));
   }
 
-  void on_read(size_t size) override {
-    if (stream_ == nullptr) return;
-    replies_.append(read_.data(), size);
-    if (replies_.size() > kProbeReplyBytesMax) return end(runtime::fail("its reply is too long"));
-    std::vector<std::string_view> each;
-    std::string_view rest = replies_;
-    while (each.size() < (logs_in_ ? 3U : 2U)) {
-      const size_t bytes = reply_bytes(rest);
-      if (bytes == 0) return;
-      if (is_error(rest)) {
-        // The error for AUTH may contain the password, so only its code is reported.
-        std::string_view reason = reason_of(rest);
-        return end(runtime::fail(quoted(logs_in_ && each.empty() ? next_word(reason) : reason)));
-      }
-      each.push_back(ReplyReader(rest.substr(0, bytes)).bulk());
-      rest.remove_prefix(bytes);
+  void on_input() override {
+    if (connection_.input().size() > kProbeReplyBytesMax) {
+      return end(runtime::fail("its reply is too long"));
     }
-    end(parse_redis_node_report(each[each.size() - 2], each.back(), address_,
-                                survey_.settings_.tls));
+    const size_t expected = logs_in_ ? 3 : 2, count = connection_.count_replies(expected);
+    for (size_t i = 0; i < count; ++i) {
+      if (!is_error(connection_.reply(i))) continue;
+      // The error for AUTH may contain the password, so only its code is reported.
+      std::string_view reason = reason_of(connection_.reply(i));
+      return end(runtime::fail(quoted(logs_in_ && i == 0 ? next_word(reason) : reason)));
+    }
+    if (count < expected) return;
+    const std::string_view nodes = ReplyReader(connection_.reply(count - 2)).bulk();
+    const std::string_view info = ReplyReader(connection_.reply(count - 1)).bulk();
+    end(parse_redis_node_report(nodes, info, address_, survey_.settings_.tls));
   }
 
-  // This may run inside a callback of the stream, so the stream is destroyed later.
   void end(runtime::Result<RedisNodeReport> report) {
     const auto timeout = std::move(timeout_);
-    connecting_ = nullptr;
-    replies_.clear();
-    if (!report && stream_ != nullptr) {
-      stream_->close();
-      loop().post([old = std::move(stream_)] {});
-    }
+    connection_.consume(connection_.input().size());
+    if (!report) connection_.close();
     if (timeout != nullptr) survey_.responded(address_, std::move(report));
   }
 
   ClusterSurvey& survey_;
   const MasterAddress address_;
   std::unique_ptr<runtime::Timer> timeout_;  // runs while a report is due
-  std::unique_ptr<runtime::PendingConnection> connecting_;
-  bool logs_in_ = false;  // The first reply is that to AUTH.
-  std::string requests_, replies_;
-  std::array<char, 4096> read_{};
-  std::unique_ptr<runtime::Stream> stream_;
+  bool logs_in_ = false;                     // The first reply is that to AUTH.
+  ServerConnection connection_{*this, {.read_bytes = kProbeReadBytes}};
 };
 
 ClusterSurvey::ClusterSurvey(const MasterLink::Parts& parts, const MasterLinkSettings& settings,

@@ -5,7 +5,6 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
-#include "quorate/runtime/tls.h"
 
 namespace quorate::redis {
 namespace {
@@ -38,7 +37,7 @@ void MasterConnection::attach(SourceStreams& streams, SourceStreams::Master& mas
   master_ = &master;
   download_ = nullptr;
   downloaded_ = false;
-  if (std::exchange(rdb_received_, false) && stream_ == nullptr) connect_after(0);
+  if (std::exchange(rdb_received_, false) && protocol_ == nullptr) connect_after(0);
   const runtime::Status received =
       master.stream.receive(std::exchange(buffered_, {}), master_kind_);
   if (!received) owner_.on_unusable(received.error().message);
@@ -70,16 +69,11 @@ void MasterConnection::connect_after(uint64_t delay_us) {
 void MasterConnection::connect() {
   auto connector = parts_.connector(settings_.tls);
   if (!connector) return retry(connector.error().message);
-  connecting_ = (*connector)
-                    ->connect_tcp(address_.host, address_.port, settings_.timeout_s * kSecondUs,
-                                  [this](auto stream) { on_connected(std::move(stream)); });
+  connection_.open(loop(), **connector, address_.host, address_.port,
+                   settings_.timeout_s * kSecondUs);
 }
 
-void MasterConnection::on_connected(runtime::Result<std::unique_ptr<runtime::Stream>> stream) {
-  connecting_ = nullptr;
-  if (!stream) return retry(stream.error().message);
-  last_read_us_ = loop().clock().monotonic_us();
-  stream_ = std::move(*stream);
+void MasterConnection::on_connected() {
   std::optional<StreamPosition> from;
   if (master_ != nullptr) {
     from = {master_->stream.applied().replication_id, master_->stream.received_offset()};
@@ -88,51 +82,29 @@ void MasterConnection::on_connected(runtime::Result<std::unique_ptr<runtime::Str
       MasterProtocol::Introduction{settings_.credentials, settings_.port}, from,
       static_cast<MasterProtocol::Listener&>(*this));
   ticks_ = loop().start_timer(kSecondUs, kSecondUs, [this] { tick(); });
-  stream_->start(*this);
-  send();
+  connection_.send(protocol_->take_output());
 }
 
-void MasterConnection::on_read(size_t size) {
-  if (protocol_ == nullptr) return;
-  last_read_us_ = loop().clock().monotonic_us();
+void MasterConnection::on_input() {
   stats_.last_read_ms = loop().clock().wall_ms();
-  const runtime::Status result = protocol_->receive({read_.data(), size});
+  const runtime::Status result = protocol_->receive(connection_.input());
   if (protocol_ == nullptr) return;
   if (!result) return retry(result.error().message);
-  send();
+  connection_.consume(connection_.input().size());
+  connection_.send(protocol_->take_output());
   pace_reading();
   owner_.on_progress();
 }
 
-void MasterConnection::send() {
-  if (protocol_ == nullptr) return;
-  unsent_ += protocol_->take_output();
-  if (unsent_.empty() || !in_flight_.empty()) return;
-  const size_t sent = stream_->try_write(unsent_);
-  in_flight_ = unsent_.substr(sent);
-  unsent_.clear();
-  if (!in_flight_.empty()) stream_->write(in_flight_);
-}
-
-void MasterConnection::on_drained() {
-  in_flight_.clear();
-  send();
-}
-
-void MasterConnection::on_closed() {
-  if (stream_ != nullptr) retry(runtime::close_reason(*stream_));
-}
-
 void MasterConnection::tick() {
-  const uint64_t deadline_us = last_read_us_ + settings_.timeout_s * kSecondUs;
-  if (loop().clock().monotonic_us() > deadline_us && !paused_) {
+  if (connection_.silent_us() > settings_.timeout_s * kSecondUs) {
     return retry("the master has timed out");
   }
   acknowledge();
 }
 
 void MasterConnection::pace_reading() {
-  if (stream_ == nullptr) return;
+  if (protocol_ == nullptr) return;
   size_t waiting = buffered_.size();
   if (master_ != nullptr) {
     const StreamOrder* const order = streams_->order();
@@ -140,31 +112,20 @@ void MasterConnection::pace_reading() {
     waiting = awaited ? 0 : master_->stream.waiting_bytes();
   }
   const size_t unwritten = download_ != nullptr ? download_->waiting_bytes() : 0;
-  const size_t divisor = paused_ ? 2 : 1;
-  const bool pause =
-      unwritten > kUnwrittenBytesMax / divisor || waiting > kWaitingBytesMax / divisor;
-  if (std::exchange(paused_, pause) == pause) return;
-  last_read_us_ = loop().clock().monotonic_us();
-  if (pause) {
-    stream_->pause_reading();
-  } else {
-    stream_->resume_reading();
-  }
+  const size_t divisor = connection_.is_paused() ? 2 : 1;
+  connection_.set_paused(unwritten > kUnwrittenBytesMax / divisor ||
+                         waiting > kWaitingBytesMax / divisor);
 }
 
-// This may run inside a callback of the stream, so the stream is destroyed later.
+// This may run inside a callback of the protocol, so the protocol is destroyed later.
 void MasterConnection::disconnect() {
-  connecting_ = nullptr;
+  connection_.close();
   ticks_ = nullptr;
   ack_timer_ = nullptr;
-  if (stream_ != nullptr) {
-    stream_->close();
-    protocol_->stop();
-    loop().post([old = std::move(stream_), protocol = std::move(protocol_)] {});
-  }
-  linked_ = paused_ = false;
-  unsent_.clear();
-  in_flight_.clear();
+  linked_ = false;
+  if (protocol_ == nullptr) return;
+  protocol_->stop();
+  loop().post([protocol = std::move(protocol_)] {});
 }
 
 // A complete RDB file is still of use, so the connection then resumes once it is attached.
@@ -183,7 +144,7 @@ void MasterConnection::retry(const std::string& reason) {
 void MasterConnection::on_rdb_begin(const StreamPosition& position, std::optional<uint64_t> bytes) {
   rdb_position_ = position;
   owner_.on_full_resync(*this);
-  if (stream_ == nullptr) return;
+  if (protocol_ == nullptr) return;
   spdlog::info("Full resynchronisation with the master {}{}", address_.text(),
                bytes ? ", " + std::to_string(*bytes >> 20) + " MiB" : std::string());
   linked_ = true;
@@ -202,10 +163,10 @@ void MasterConnection::on_rdb_bytes(std::string_view rdb) {
 void MasterConnection::on_rdb_end() {
   rdb_received_ = true;
   acknowledge();
-  download_->finish([this](const auto& summary) { on_written(summary); });
+  download_->finish([this](const auto& summary) { on_stored(summary); });
 }
 
-void MasterConnection::on_written(const runtime::Result<RdbDownload::Summary>& summary) {
+void MasterConnection::on_stored(const runtime::Result<RdbDownload::Summary>& summary) {
   if (!summary) return owner_.on_unusable("its keys cannot be stored: " + summary.error().message);
   if (summary->stream_db >= parts_.engine.settings().databases) {
     return owner_.on_unusable(std::string(kTooFewDatabases));
@@ -254,7 +215,7 @@ void MasterConnection::acknowledge() {
   if (!linked_ || (master_ == nullptr && !rdb_received_) || !owner_.may_acknowledge()) return;
   acknowledged_ = master_ == nullptr ? 0 : master_->stream.applied().offset;
   protocol_->acknowledge(acknowledged_);
-  send();
+  connection_.send(protocol_->take_output());
 }
 
 }  // namespace quorate::redis

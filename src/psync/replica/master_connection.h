@@ -6,7 +6,6 @@
 // after the RDB file until it is attached. Thread: that of shard 0.
 #pragma once
 
-#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
@@ -14,17 +13,17 @@
 #include <string>
 #include <string_view>
 
+#include "quorate/psync/remote/server_connection.h"
 #include "quorate/psync/replica/master_link.h"
 #include "quorate/psync/replica/master_protocol.h"
 #include "quorate/runtime/assert.h"
-#include "quorate/runtime/stream.h"
 
 #include "psync/replica/rdb_download.h"
 #include "psync/replica/source_streams.h"
 
 namespace quorate::redis {
 
-class MasterConnection final : private runtime::StreamHandler, private MasterProtocol::Listener {
+class MasterConnection final : private ServerConnection::Owner, private MasterProtocol::Listener {
  public:
   // The owner may close() the connection in any of these calls, but must destroy it later.
   class Owner {
@@ -87,13 +86,10 @@ class MasterConnection final : private runtime::StreamHandler, private MasterPro
   void close();
 
  private:
-  static constexpr size_t kReadBytes = size_t{64} << 10;
-
-  // runtime::StreamHandler
-  std::span<char> read_buffer() override { return read_; }
-  void on_read(size_t size) override;
-  void on_drained() override;
-  void on_closed() override;
+  // ServerConnection::Owner
+  void on_connected() override;
+  void on_input() override;
+  void on_lost(const runtime::Error& error) override { retry(error.message); }
 
   // MasterProtocol::Listener
   void on_cluster_node() override { owner_.on_cluster_node(); }
@@ -106,9 +102,7 @@ class MasterConnection final : private runtime::StreamHandler, private MasterPro
   runtime::Loop& loop() const;
   void connect_after(uint64_t delay_us);
   void connect();
-  void on_connected(runtime::Result<std::unique_ptr<runtime::Stream>> stream);
-  void on_written(const runtime::Result<RdbDownload::Summary>& summary);
-  void send();
+  void on_stored(const runtime::Result<RdbDownload::Summary>& summary);
   void tick();
   void pace_reading();
   void disconnect();
@@ -129,16 +123,12 @@ class MasterConnection final : private runtime::StreamHandler, private MasterPro
   bool downloaded_ = false, rdb_has_keys_ = false;
   std::string buffered_;  // The stream after the RDB file, until the connection is attached.
 
-  std::unique_ptr<runtime::PendingConnection> connecting_;
-  std::unique_ptr<runtime::Stream> stream_;
-  std::unique_ptr<MasterProtocol> protocol_;
+  ServerConnection connection_{*this, {}};
+  std::unique_ptr<MasterProtocol> protocol_;  // null unless it is connected
   ServerKind master_kind_ = ServerKind::redis;
   bool linked_ = false;
-  bool paused_ = false;  // Reading from the master is paused.
-  std::string unsent_, in_flight_;
-  uint64_t last_read_us_ = 0, acknowledged_ = 0;
+  uint64_t acknowledged_ = 0;
   std::unique_ptr<runtime::Timer> ticks_, ack_timer_, retry_;
-  std::array<char, kReadBytes> read_{};
 };
 
 }  // namespace quorate::redis

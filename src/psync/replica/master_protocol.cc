@@ -6,6 +6,7 @@
 
 #include "quorate/engine/arguments.h"
 #include "quorate/protocol/resp/command_text.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/psync/remote/reply_words.h"
@@ -128,14 +129,15 @@ runtime::Status MasterProtocol::on_line(std::string_view line) {
 runtime::Status MasterProtocol::on_handshake_reply(std::string_view line) {
   const HandshakeStep::Kind kind = handshake_[handshake_step_].kind;
   const bool refused = line.starts_with('-');
+  const ErrorCode code = code_in_reply(line);
   // Older masters do not know every REPLCONF option, which is harmless.
   const bool serious = kind != HandshakeStep::Kind::replconf || line.starts_with("-NOAUTH") ||
                        line.starts_with("-NOPERM");
   // The error for AUTH may contain the password, so only its code is reported.
   if (refused && kind == HandshakeStep::Kind::auth) {
-    return runtime::fail("AUTH is answered with " + escaped(next_word(line)).substr(1));
+    return runtime::fail(code, "AUTH is answered with " + escaped(next_word(line)).substr(1));
   }
-  if (refused && serious) return runtime::fail(escaped(line.substr(1)));
+  if (refused && serious) return runtime::fail(code, escaped(line.substr(1)));
   if (!refused && !line.starts_with('+')) {
     return runtime::fail("this is not a master: it replies " + quoted(line));
   }
@@ -175,6 +177,7 @@ runtime::Status MasterProtocol::read_mode(std::string_view& bytes) {
 }
 
 runtime::Status MasterProtocol::on_psync_reply(std::string_view line) {
+  const ErrorCode code = code_in_reply(line);
   const std::string_view reply = next_word(line);
   if (reply == "+CONTINUE" && from_) {
     const std::string id(line.empty() ? std::string_view(from_->replication_id) : next_word(line));
@@ -193,7 +196,7 @@ runtime::Status MasterProtocol::on_psync_reply(std::string_view line) {
     }
   }
   if (!reply.starts_with('-')) return runtime::fail("the master does not understand PSYNC");
-  return runtime::fail(escaped(reply.substr(1)) + " " + escaped(line));
+  return runtime::fail(code, escaped(reply.substr(1)) + " " + escaped(line));
 }
 
 runtime::Status MasterProtocol::on_rdb_header(std::string_view line) {

@@ -10,6 +10,7 @@
 
 #include "tools/backup/recording.h"
 #include "tools/backup/source_nodes.h"
+#include "tools/import/remote_server.h"
 
 namespace quorate::redis {
 namespace {
@@ -91,7 +92,8 @@ runtime::Status ContinuousBackup::step() {
   }
   const runtime::Status status = current_->status();
   const bool is_fatal =
-      current_->has_disk_failed() || (!has_had_point_ && status.error().message.contains("NOPERM"));
+      current_->has_disk_failed() ||
+      (!has_had_point_ && status.error().code == runtime::ErrorCode::no_permission);
   current_ = std::move(next_);
   return is_fatal ? status : reconnect_later(status.error());
 }
@@ -99,7 +101,7 @@ runtime::Status ContinuousBackup::step() {
 runtime::Status ContinuousBackup::connect() {
   const auto node = nodes_.choose(*worker_);
   if (!node) {
-    const bool is_fatal = node.error().code == runtime::ErrorCode::refused && !has_had_point_;
+    const bool is_fatal = is_lasting_refusal(node.error()) && !has_had_point_;
     return is_fatal ? std::unexpected(node.error()) : reconnect_later(node.error());
   }
   auto generations = job_.folder.generations();

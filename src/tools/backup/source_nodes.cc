@@ -56,8 +56,7 @@ runtime::Result<SourceNodes::Probe> SourceNodes::probe(Worker& worker, const Ser
 runtime::Result<ServerUrl> SourceNodes::choose(Worker& worker) {
   const ServerUrl& url = job_.source.url;
   const runtime::Result<Probe> entry = probe(worker, url);
-  if (!entry && entry.error().code == runtime::ErrorCode::refused)
-    return std::unexpected(entry.error());
+  if (!entry && is_lasting_refusal(entry.error())) return std::unexpected(entry.error());
   std::vector<Member> candidates = members_;
   if (entry) {
     // The URL may be that of a load balancer, so even its node is addressed directly if possible.

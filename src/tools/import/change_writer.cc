@@ -5,6 +5,7 @@
 #include <boost/unordered/unordered_flat_map.hpp>
 
 #include "quorate/object/key.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/psync/master/key_transfer.h"
 #include "quorate/psync/remote/reply_parts.h"
@@ -105,8 +106,10 @@ runtime::Status ChangeWriter::execute(Worker& worker, unsigned db, const Batch& 
     }
     const std::string refusal = is_error(reply) ? failure_of(command.name, reply) : "";
     if (failed && command.effect == Effect::transfer_reset) {  // No later command would remove it.
-      return runtime::fail("The temporary key for " + name_of_key(db, command.key) +
-                           " may remain: " + (refusal.empty() ? "its slot has moved" : refusal));
+      return runtime::fail(
+          code_in_reply(reply),
+          "The temporary key for " + name_of_key(db, command.key) +
+              " may remain: " + (refusal.empty() ? "its slot has moved" : refusal));
     }
     note(db, command, failed, refusal);
   }

@@ -119,8 +119,7 @@ runtime::Status Follow::run(Worker& worker) {
       return {};
     }
     const runtime::Error& error = status.error();
-    if (!has_connected_ || error.code == runtime::ErrorCode::refused ||
-        error.message.contains("NOPERM")) {
+    if (!has_connected_ || is_lasting_refusal(error)) {
       const Findings stale = stale_.findings();
       std::ignore = conclude(copying_, {&stale});
       return status;

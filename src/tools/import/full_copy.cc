@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/psync/remote/import_ops.h"
@@ -96,7 +97,9 @@ runtime::Status remove_other_keys(Worker& worker, const ImportJob& copying, cons
     const auto replies = servers.target.execute(own, page.db, removals);
     if (!replies) return std::unexpected(replies.error());
     for (const std::string_view reply : (*replies)->each) {
-      if (reply.starts_with("-NOPERM")) return servers.target.refusal("UNLINK", reply);
+      if (code_in_reply(reply) == ErrorCode::no_permission) {
+        return servers.target.refusal("UNLINK", reply);
+      }
       if (is_error(reply)) return runtime::fail(failure_of("UNLINK", reply));
       ++removed;
     }

@@ -6,6 +6,7 @@
 #include <optional>
 #include <utility>
 
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 
 namespace quorate::redis {
@@ -48,8 +49,9 @@ class PageQueue {
     pipeline.add(command);
     const auto reply = server.execute(worker, databases_.front(), pipeline);
     if (!reply || is_error((*reply)->text)) {
-      status = reply ? runtime::fail(server.url().address() + ": " +
-                                     std::string(reason_of((*reply)->text)))
+      status = reply ? runtime::fail(
+                           code_in_reply((*reply)->text),
+                           server.url().address() + ": " + std::string(reason_of((*reply)->text)))
                      : std::unexpected(reply.error());
       return std::nullopt;
     }

@@ -1,13 +1,11 @@
 #include "tools/import/remote_server.h"
 
 #include <algorithm>
-#include <optional>
 #include <utility>
 
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
-#include "quorate/runtime/tls.h"
 
 namespace quorate::redis {
 namespace {
@@ -21,10 +19,8 @@ bool has_unknown_host(std::string_view address) {
   return host.empty() || host == "?";
 }
 
-// Copies the replies, which may be views of other texts, into PipelineReplies::text.
-void take_over_replies(PipelineReplies& result) {
-  std::string text;
-  for (const std::string_view reply : result.each) text += reply;
+// Makes the replies views of `text`, which begins with their concatenation.
+void set_text_of_replies(PipelineReplies& result, std::string text) {
   result.text = std::move(text);
   std::string_view rest = result.text;
   for (std::string_view& reply : result.each) {
@@ -43,8 +39,6 @@ ServerUrl url_of_node(const ServerUrl& sender, std::string_view address) {
   return url;
 }
 
-RemoteServer::~RemoteServer() { drop(); }
-
 runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute(
     Worker& worker, unsigned db, const CommandPipeline& pipeline) {
   auto result = execute_here(worker, db, pipeline);
@@ -56,11 +50,11 @@ runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute(
 
 runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute_here(
     Worker& worker, unsigned db, const CommandPipeline& pipeline) {
-  if (reached_ && stream_ == nullptr && !options_.reconnects) {
+  if (reached_ && !connection_.is_open() && !options_.reconnects) {
     return runtime::fail(url_.address() + ": the connection was lost");
   }
   for (unsigned attempt_number = 1;; ++attempt_number) {
-    runtime::Status status = stream_ != nullptr ? runtime::Status() : connect(worker);
+    runtime::Status status = connection_.is_open() ? runtime::Status() : connect(worker);
     if (status && selected_ != db) {
       CommandPipeline select;
       select.add({"SELECT", std::to_string(db)});
@@ -72,30 +66,19 @@ runtime::Result<std::unique_ptr<PipelineReplies>> RemoteServer::execute_here(
     }
     if (status) status = exchange(worker, pipeline);
     if (status) return std::move(replies_);
-    drop();
-    if (refused_ || !reached_ || !options_.reconnects || attempt_number >= options_.attempts) {
-      return runtime::fail(refused_ ? ErrorCode::refused : ErrorCode::other,
-                           url_.address() + ": " + status.error().message);
+    connection_.close();
+    const runtime::Error& error = status.error();
+    if (is_lasting_refusal(error) || !reached_ || !options_.reconnects ||
+        attempt_number >= options_.attempts) {
+      return runtime::fail(error.code, url_.address() + ": " + error.message);
     }
     worker.sleep(kRetryDelayUs);
   }
 }
 
 runtime::Status RemoteServer::connect(Worker& worker) {
-  std::optional<runtime::Result<std::unique_ptr<runtime::Stream>>> made;
-  const auto pending = connector_.connect_tcp(url_.host, url_.port, kConnectUs, [&](auto stream) {
-    made = std::move(stream);
-    worker.wake();
-  });
-  while (!made) worker.wait();
-  if (!*made) return std::unexpected(made->error());
-  stream_ = std::move(**made);
-  stream_->start(*this);
+  connection_.open(worker.loop(), connector_, url_.host, url_.port, kConnectUs);
   selected_ = 0;
-  return log_in(worker);
-}
-
-runtime::Status RemoteServer::log_in(Worker& worker) {
   CommandPipeline pipeline;
   if (!url_.credentials.empty()) {
     std::string auth;
@@ -104,47 +87,34 @@ runtime::Status RemoteServer::log_in(Worker& worker) {
   }
   pipeline.add({"PING"});
   if (auto status = exchange(worker, pipeline); !status) {
-    if (reached_ || url_.tls) return status;
+    if (reached_ || url_.tls || !connection_.has_connected()) return status;
     return runtime::fail(status.error().message + "; if this port needs TLS, use rediss://");
   }
   reached_ = true;
   for (const std::string_view reply : replies_->each) {
     // Like redis-cli, this goes on if the server needs no password.
     if (!is_error(reply) || reply.contains("without any password configured")) continue;
-    const std::string_view reason = reason_of(reply);
-    if (options_.accepts_loading && reason.starts_with("LOADING")) continue;
-    refused_ = !reason.starts_with("LOADING") && !reason.starts_with("BUSY");
-    return runtime::fail(std::string(reason));
+    const ErrorCode code = code_in_reply(reply);
+    if (options_.accepts_loading && code == ErrorCode::loading) continue;
+    const bool keeps_code =
+        code == ErrorCode::loading || code == ErrorCode::busy || code == ErrorCode::no_permission;
+    return runtime::fail(keeps_code ? code : ErrorCode::refused, std::string(reason_of(reply)));
   }
   return {};
 }
 
 runtime::Status RemoteServer::exchange(Worker& worker, const CommandPipeline& pipeline) {
-  replies_ = std::make_unique<PipelineReplies>();
-  parsed_ = 0;
-  missing_ = pipeline.count();
   worker_ = &worker;
-  const size_t sent = stream_->try_write(pipeline.text);
-  unsent_ = pipeline.text.substr(sent);
-  if (!unsent_.empty()) stream_->write(unsent_);
-  bool late = false;
-  uint64_t bytes_before = received_bytes_;
-  const uint64_t timeout_us = options_.response_timeout_us;
-  const auto timer = worker.loop().start_timer(timeout_us, timeout_us, [&] {
-    late = std::exchange(bytes_before, received_bytes_) == received_bytes_;
-    if (late) worker.wake();
-  });
-  while (missing_ != 0 && stream_ != nullptr && !late) worker.wait();
+  awaited_ = pipeline.count();
+  connection_.send(pipeline.text);
+  connection_.set_timeout(options_.response_timeout_us);
+  while (connection_.is_open() && connection_.count_replies(awaited_) < awaited_) worker.wait();
+  connection_.set_timeout(0);
   worker_ = nullptr;
-  if (late) return runtime::fail("it does not respond");
-  if (stream_ == nullptr) return runtime::fail(close_reason_);
-  // The views are created only now, when the text can no longer be reallocated.
-  std::string_view rest = replies_->text;
-  for (size_t i = 0; i < pipeline.count(); ++i) {
-    const size_t size = reply_bytes(rest);
-    replies_->each.push_back(rest.substr(0, size));
-    rest.remove_prefix(size);
-  }
+  if (!connection_.is_open()) return std::unexpected(loss_);
+  replies_ = std::make_unique<PipelineReplies>();
+  for (size_t i = 0; i < awaited_; ++i) replies_->each.push_back(connection_.reply(i));
+  set_text_of_replies(*replies_, connection_.take_input());
   return {};
 }
 
@@ -182,7 +152,9 @@ runtime::Status RemoteServer::follow_redirections(Worker& worker, unsigned db,
       kept.push_back(*std::move(replies));
     }
   }
-  take_over_replies(result);
+  std::string text;
+  for (const std::string_view reply : result.each) text += reply;
+  set_text_of_replies(result, std::move(text));
   return {};
 }
 
@@ -204,31 +176,15 @@ RemoteServer& RemoteServer::node_named_in(std::string_view redirection, size_t a
   return *node;
 }
 
-void RemoteServer::on_read(size_t size) {
-  received_bytes_ += size;
-  if (replies_ == nullptr) return;
-  replies_->text.append(read_.data(), size);
-  if (!replies_->text.ends_with('\n')) return;  // Every reply ends with a newline.
-  while (missing_ != 0) {
-    const size_t reply = reply_bytes(std::string_view(replies_->text).substr(parsed_));
-    if (reply == 0) return;
-    parsed_ += reply;
-    --missing_;
-  }
-  if (worker_ != nullptr) worker_->wake();
+void RemoteServer::on_input() {
+  if (worker_ == nullptr) return connection_.consume(connection_.input().size());
+  if (!connection_.input().ends_with('\n')) return;  // Every reply ends with a newline.
+  if (connection_.count_replies(awaited_) == awaited_) worker_->wake();
 }
 
-void RemoteServer::on_closed() {
-  close_reason_ = runtime::close_reason(*stream_);
-  stream_ = nullptr;
+void RemoteServer::on_lost(const runtime::Error& error) {
+  loss_ = error;
   if (worker_ != nullptr) worker_->wake();
-}
-
-// The stream is destroyed without close(), which would complete in a later turn, when this object
-// may be gone.
-void RemoteServer::drop() {
-  unsent_.clear();
-  stream_ = nullptr;
 }
 
 }  // namespace quorate::redis

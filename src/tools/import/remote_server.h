@@ -21,10 +21,10 @@
 
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/psync/remote/reply_parts.h"
+#include "quorate/psync/remote/server_connection.h"
 #include "quorate/psync/remote/server_url.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/error.h"
-#include "quorate/runtime/stream.h"
 
 #include "tools/import/worker.h"
 
@@ -70,7 +70,13 @@ struct PipelineReplies {
 // Returns the URL of the node that `sender` calls "host:port". An unknown host is the sender's.
 ServerUrl url_of_node(const ServerUrl& sender, std::string_view address);
 
-class RemoteServer final : private runtime::StreamHandler {
+// Whether a retry is useless, because the server would refuse the tool again.
+inline bool is_lasting_refusal(const runtime::Error& error) {
+  return error.code == runtime::ErrorCode::refused ||
+         error.code == runtime::ErrorCode::no_permission;
+}
+
+class RemoteServer final : private ServerConnection::Owner {
  public:
   struct Options {
     uint64_t response_timeout_us = 60'000'000;  // the longest time without a byte of the replies
@@ -83,13 +89,10 @@ class RemoteServer final : private runtime::StreamHandler {
   // and the nodes outlive it.
   RemoteServer(runtime::Connector& connector, ServerUrl url, std::span<const ServerUrl> nodes = {})
       : connector_(connector), url_(std::move(url)), nodes_(nodes) {}
-  ~RemoteServer() override;
-  RemoteServer(const RemoteServer&) = delete;
-  RemoteServer& operator=(const RemoteServer&) = delete;
 
   void set_options(const Options& options) { options_ = options; }
   const ServerUrl& url() const { return url_; }
-  uint64_t received_bytes() const { return received_bytes_; }
+  uint64_t received_bytes() const { return connection_.received_bytes(); }
   // Returns the error for a refusal or a malformed reply.
   std::unexpected<runtime::Error> refusal(std::string_view command, std::string_view reply) const {
     return runtime::fail(runtime::ErrorCode::refused,
@@ -107,40 +110,31 @@ class RemoteServer final : private runtime::StreamHandler {
 
  private:
   static constexpr uint64_t kConnectUs = 5'000'000, kRetryDelayUs = 1'000'000;
-  static constexpr size_t kReadBytes = size_t{64} << 10;
 
-  // StreamHandler
-  std::span<char> read_buffer() override { return read_; }
-  void on_read(size_t size) override;
-  void on_drained() override { unsent_.clear(); }
-  void on_closed() override;
+  // ServerConnection::Owner
+  void on_input() override;
+  void on_lost(const runtime::Error& error) override;
 
   runtime::Status connect(Worker& worker);
-  runtime::Status log_in(Worker& worker);
   runtime::Status exchange(Worker& worker, const CommandPipeline& pipeline);
   runtime::Result<std::unique_ptr<PipelineReplies>> execute_here(Worker& worker, unsigned db,
                                                                  const CommandPipeline& pipeline);
   runtime::Status follow_redirections(Worker& worker, unsigned db, const CommandPipeline& pipeline,
                                       PipelineReplies& result);
   RemoteServer& node_named_in(std::string_view redirection, size_t attempt);
-  void drop();
 
   runtime::Connector& connector_;
   const ServerUrl url_;
   const std::span<const ServerUrl> nodes_;
   Options options_;
   Worker* worker_ = nullptr;  // The worker that waits for replies.
-  std::unique_ptr<runtime::Stream> stream_;
-  std::string close_reason_;
+  size_t awaited_ = 0;        // how many replies it waits for
+  ServerConnection connection_{*this, {}};
+  runtime::Error loss_;   // why the connection has ended
   bool reached_ = false;  // The server has replied at least once.
-  bool refused_ = false;  // The server has refused the login, so a retry is useless.
   unsigned selected_ = 0;
-  std::string unsent_;
   std::unique_ptr<PipelineReplies> replies_;
-  size_t parsed_ = 0, missing_ = 0;
-  uint64_t received_bytes_ = 0;
   std::map<std::string, std::unique_ptr<RemoteServer>, std::less<>> others_;  // by address
-  std::vector<char> read_ = std::vector<char>(kReadBytes);  // A worker's stack is too small.
 };
 
 }  // namespace quorate::redis

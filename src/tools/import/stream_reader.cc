@@ -2,7 +2,6 @@
 
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/runtime/assert.h"
-#include "quorate/runtime/tls.h"
 
 namespace quorate::redis {
 
@@ -14,40 +13,26 @@ runtime::Status StreamReader::read(Worker& worker, const std::optional<StreamPos
   listener_ = &listener;
   position_ = from.value_or(StreamPosition());
   parser_.limits().bulk_bytes_max = INT64_MAX;
-  status_ = connect();
+  connection_.open(worker.loop(), connector_, url_.host, url_.port, kConnectUs);
   MasterProtocol protocol({url_.credentials}, from, *this);
   const auto timer = worker.loop().start_timer(kTickUs, kTickUs, [this] { each_second(); });
   while (status_ && !stopped_) {
-    write(protocol.take_output());
-    if (unread_.empty()) {
-      if (stream_ == nullptr) break;
+    connection_.send(protocol.take_output());
+    if (connection_.input().empty()) {
+      if (!connection_.is_open()) break;
       worker.wait();
-      if (streaming_ && unread_.empty()) status_ = listener.on_idle();
+      if (streaming_ && connection_.input().empty()) status_ = listener.on_idle();
       continue;
     }
-    const std::string bytes = std::exchange(unread_, {});
-    if (std::exchange(paused_, false) && stream_ != nullptr) stream_->resume_reading();
-    if (const auto received = protocol.receive(bytes); !received) fail(received.error().message);
+    const std::string bytes = connection_.take_input();
+    connection_.set_paused(false);
+    if (const auto received = protocol.receive(bytes); !received) fail(received.error());
     if (status_ && streaming_) status_ = listener.on_idle();
   }
-  if (!stopped_) fail(close_reason_);
-  stream_ = nullptr;
+  if (!stopped_) fail(loss_);
+  connection_.close();
   worker_ = nullptr;
   return status_;
-}
-
-runtime::Status StreamReader::connect() {
-  std::optional<runtime::Result<std::unique_ptr<runtime::Stream>>> made;
-  const auto pending = connector_.connect_tcp(url_.host, url_.port, kConnectUs, [&](auto stream) {
-    made = std::move(stream);
-    worker_->wake();
-  });
-  while (!made && !stopped_) worker_->wait();
-  if (stopped_) return {};
-  if (!*made) return runtime::fail(url_.address() + ": " + made->error().message);
-  stream_ = std::move(**made);
-  stream_->start(*this);
-  return {};
 }
 
 void StreamReader::stop() {
@@ -55,24 +40,23 @@ void StreamReader::stop() {
   if (worker_ != nullptr) worker_->wake();
 }
 
-void StreamReader::fail(const std::string& reason) {
-  if (status_) status_ = runtime::fail(url_.address() + ": " + reason);
+void StreamReader::fail(const runtime::Error& error) {
+  if (status_) status_ = runtime::fail(error.code, url_.address() + ": " + error.message);
 }
 
+// Counting the ticks ignores the time in which this process was blocked or stopped.
 void StreamReader::each_second() {
   if (streaming_) acknowledge();
-  if (paused_ || ++silent_s_ <= kSilentSecondsMax) return;
-  close_reason_ = "it does not respond";
-  stream_ = nullptr;
-  worker_->wake();
+  if (!connection_.has_connected() || connection_.is_paused()) return;
+  if (++silent_s_ > kSilentSecondsMax) connection_.abort({.message = "it does not respond"});
 }
 
 // ---- the connection
 
 void StreamReader::send(std::initializer_list<std::string_view> command) {
   QUORATE_ASSERT(streaming_);
-  append_command(unsent_, command);
-  write({});
+  append_command(connection_.output(), command);
+  connection_.flush();
 }
 
 void StreamReader::acknowledge() {
@@ -80,29 +64,14 @@ void StreamReader::acknowledge() {
   send({"REPLCONF", "ACK", std::to_string(listener_->acknowledged_offset(position_.offset))});
 }
 
-void StreamReader::write(std::string_view bytes) {
-  unsent_ += bytes;
-  if (stream_ == nullptr || unsent_.empty() || !in_flight_.empty()) return;
-  in_flight_ = unsent_.substr(stream_->try_write(unsent_));
-  unsent_.clear();
-  if (!in_flight_.empty()) stream_->write(in_flight_);
-}
-
-void StreamReader::on_drained() {
-  in_flight_.clear();
-  write({});
-}
-
-void StreamReader::on_read(size_t size) {
+void StreamReader::on_input() {
   silent_s_ = 0;
-  unread_.append(buffer_.data(), size);
-  if (unread_.size() >= kUnreadBytesMax && !std::exchange(paused_, true)) stream_->pause_reading();
+  if (connection_.input().size() >= kUnreadBytesMax) connection_.set_paused(true);
   worker_->wake();
 }
 
-void StreamReader::on_closed() {
-  close_reason_ = runtime::close_reason(*stream_);
-  stream_ = nullptr;
+void StreamReader::on_lost(const runtime::Error& error) {
+  loss_ = error;
   worker_->wake();
 }
 
@@ -132,7 +101,7 @@ void StreamReader::on_stream_bytes(std::string_view bytes) {
   while (status_ && !stopped_ && !rest.empty()) {
     const ParseStatus parsed = parser_.parse(rest);
     if (parsed == ParseStatus::incomplete) break;
-    if (parsed == ParseStatus::error) return fail(std::string(parser_.error()));
+    if (parsed == ParseStatus::error) return fail({.message = std::string(parser_.error())});
     const std::string_view encoded = rest.substr(0, parser_.consumed());
     rest.remove_prefix(encoded.size());
     position_.offset += encoded.size();

@@ -8,26 +8,23 @@
 #include <cstddef>
 #include <cstdint>
 #include <initializer_list>
-#include <memory>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 #include "quorate/protocol/resp/request_parser.h"
+#include "quorate/psync/remote/server_connection.h"
 #include "quorate/psync/remote/server_url.h"
 #include "quorate/psync/replica/master_protocol.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/error.h"
-#include "quorate/runtime/stream.h"
 
 #include "tools/import/worker.h"
 
 namespace quorate::redis {
 
-class StreamReader final : private runtime::StreamHandler, private MasterProtocol::Listener {
+class StreamReader final : private ServerConnection::Owner, private MasterProtocol::Listener {
  public:
   // An error from a listener ends read(). The views are valid only during the call.
   class Listener {
@@ -69,11 +66,9 @@ class StreamReader final : private runtime::StreamHandler, private MasterProtoco
   static constexpr uint64_t kConnectUs = 5'000'000;
   static constexpr size_t kReadBytes = size_t{256} << 10, kUnreadBytesMax = size_t{4} << 20;
 
-  // StreamHandler
-  std::span<char> read_buffer() override { return buffer_; }
-  void on_read(size_t size) override;
-  void on_drained() override;
-  void on_closed() override;
+  // ServerConnection::Owner
+  void on_input() override;
+  void on_lost(const runtime::Error& error) override;
   // MasterProtocol::Listener
   void on_rdb_begin(const StreamPosition& position, std::optional<uint64_t> bytes) override;
   void on_rdb_bytes(std::string_view rdb) override;
@@ -81,26 +76,21 @@ class StreamReader final : private runtime::StreamHandler, private MasterProtoco
   void on_partial_resync(const std::string& replication_id) override;
   void on_stream_bytes(std::string_view bytes) override;
 
-  runtime::Status connect();
   void each_second();
-  void write(std::string_view bytes);
-  void fail(const std::string& reason);
+  void fail(const runtime::Error& error);
 
   runtime::Connector& connector_;
   const ServerUrl url_;
   Worker* worker_ = nullptr;  // null outside of read()
   Listener* listener_ = nullptr;
-  std::unique_ptr<runtime::Stream> stream_;
+  ServerConnection connection_{*this, {.read_bytes = kReadBytes}};
   runtime::Status status_;  // the first error
-  std::string close_reason_;
-  bool stopped_ = false, streaming_ = false, paused_ = false;
+  runtime::Error loss_;     // why the connection has ended
+  bool stopped_ = false, streaming_ = false;
   uint64_t silent_s_ = 0;
   StreamPosition position_;
-  std::string unread_;    // received, and not yet passed to the protocol
   std::string commands_;  // the beginning of an incomplete command
   RequestParser parser_;
-  std::string unsent_, in_flight_;
-  std::vector<char> buffer_ = std::vector<char>(kReadBytes);
 };
 
 }  // namespace quorate::redis

@@ -110,6 +110,7 @@ runtime::Status locate_master(Worker& worker, const ServerAccess& server, bool s
   std::vector<std::string> hosts = announced ? std::vector{master.endpoint} : master.other_hosts;
   if (!announced && !shares_port) hosts.insert(hosts.begin(), server.url.host);
   std::string reason = "the cluster announces no address for it";
+  runtime::ErrorCode code = runtime::ErrorCode::other;
   for (const std::string& host : hosts) {
     master.url = server.url;
     master.url.host = host;
@@ -118,6 +119,7 @@ runtime::Status locate_master(Worker& worker, const ServerAccess& server, bool s
     const auto reply = node.execute(worker, 0, {"CLUSTER", "NODES"});
     if (!reply) {
       reason = reply.error().message;
+      if (reply.error().code == runtime::ErrorCode::no_permission) code = reply.error().code;
       continue;
     }
     if (is_error((*reply)->text)) return node.refusal("CLUSTER NODES", (*reply)->text);
@@ -125,7 +127,7 @@ runtime::Status locate_master(Worker& worker, const ServerAccess& server, bool s
     if (announced || own_line_in(master.cluster_nodes).id.starts_with(master.id)) return {};
     reason = "another node answers at " + master.url.address();
   }
-  return runtime::fail(fmt::format("The master {} cannot be reached: {}", master.id, reason));
+  return runtime::fail(code, fmt::format("The master {} cannot be reached: {}", master.id, reason));
 }
 
 // A destination that has no slot yet is missing from CLUSTER SLOTS.

@@ -9,8 +9,9 @@
 //                                   or     <────────────  +FULLRESYNC id offset, an RDB file
 //   REPLCONF ACK offset     ────────────>  <────────────  then the stream
 //
-// Errors: a refusal or a malformed reply ends the protocol with a one-line error. Source: Redis 7.2
-// replication.c. Thread: that of the connection.
+// Errors: a refusal or a malformed reply ends the protocol with a one-line error, which has the
+// code of the master's error reply. Source: Redis 7.2 replication.c. Thread: that of the
+// connection.
 #pragma once
 
 #include <cstddef>

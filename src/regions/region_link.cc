@@ -24,10 +24,6 @@ LinkFault difference_between(const RegionDescription& own, const RegionDescripti
   return users_differ ? LinkFault::users_and_indexes_differ : LinkFault::indexes_differ;
 }
 
-bool is_about_access(runtime::ErrorCode code) {
-  return code == runtime::ErrorCode::access_denied || code == runtime::ErrorCode::tls_failed;
-}
-
 }  // namespace
 
 RegionLink::RegionLink(RegionContext& context, std::string region)
@@ -297,7 +293,9 @@ LinkFault RegionLink::fault() const {
     return LinkFault::other_forgotten;
   if (is_own_region_obsolete()) return LinkFault::own_obsolete;
   if (is_connected_) return difference_;
-  return is_about_access(connection_error_.code) ? LinkFault::access : LinkFault::none;
+  const bool is_about_access = connection_error_.code == runtime::ErrorCode::access_denied ||
+                               connection_error_.code == runtime::ErrorCode::tls_failed;
+  return is_about_access ? LinkFault::access : LinkFault::none;
 }
 
 RegionLinkStats RegionLink::stats() const {

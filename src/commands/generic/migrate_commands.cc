@@ -158,10 +158,7 @@ class KeyMigration {
   // Returns the text of the target's refusal, or "" if it has replied OK.
   Async<runtime::Result<std::string>> call_target(std::string command) {
     runtime::Future<runtime::Result<std::string>> responded(engine_.loop());
-    target_->call(std::move(command), [set = responded.setter()](const auto& response) {
-      if (!response) return set(runtime::fail(std::string(response.error())));
-      set(*response);
-    });
+    target_->call(std::move(command), responded.setter());
     runtime::Result<std::string> response = co_await responded;
     if (!response) co_return response;
     if (*response == "+OK") co_return std::string();

@@ -22,7 +22,7 @@ void MigrateTarget::fail() {
   if (connection_.is_writing()) error = "IOERR error or timeout writing to target instance";
   if (!connection_.has_connected()) error = "IOERR error or timeout connecting to the client";
   connection_.close();
-  if (responded_) respond(std::unexpected(error));
+  if (responded_) std::exchange(responded_, nullptr)(runtime::fail(std::string(error)));
 }
 
 // A command is written in pieces, so that the timeout applies to each piece.
@@ -38,12 +38,7 @@ void MigrateTarget::on_input() {
   if (connection_.is_writing() || end == std::string_view::npos) return;
   if (end + 2 != reply.size()) return fail();
   connection_.set_timeout(0);
-  respond(connection_.take_input().substr(0, end));
-}
-
-void MigrateTarget::respond(Response response) {
-  loop_.post([responded = std::exchange(responded_, nullptr),
-              response = std::move(response)]() mutable { responded(response); });
+  std::exchange(responded_, nullptr)(connection_.take_input().substr(0, end));
 }
 
 }  // namespace quorate::redis

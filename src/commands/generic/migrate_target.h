@@ -5,7 +5,6 @@
 #pragma once
 
 #include <cstdint>
-#include <expected>
 #include <functional>
 #include <string>
 #include <string_view>
@@ -16,17 +15,16 @@ namespace quorate::redis {
 
 class MigrateTarget final : private ServerConnection::Owner {
  public:
-  // The target's reply without its line end, or the text of an IOERR.
-  using Response = std::expected<std::string, std::string_view>;
-  using Responded = std::move_only_function<void(const Response&)>;
+  // It gets the target's reply without its line end, or an IOERR.
+  using Responded = std::move_only_function<void(runtime::Result<std::string>)>;
 
   // A call fails when it has made no progress for `timeout_us`.
   MigrateTarget(runtime::Loop& loop, runtime::Connector& connector, std::string_view host,
                 uint16_t port, uint64_t timeout_us)
       : loop_(loop), connector_(connector), host_(host), port_(port), timeout_us_(timeout_us) {}
 
-  // Sends an encoded command, after connecting if it is the first. `responded` runs as a task of
-  // its own, and may destroy this object. REQUIRES: the previous call has ended.
+  // Sends an encoded command, after connecting if it is the first. `responded` may be called
+  // at once. REQUIRES: the previous call has ended.
   void call(std::string command, Responded responded);
   // Fails the current call and all later ones.
   void fail();
@@ -38,8 +36,6 @@ class MigrateTarget final : private ServerConnection::Owner {
   void on_input() override;
   void on_written() override;
   void on_lost(const runtime::Error& /*error*/) override { fail(); }
-
-  void respond(Response response);
 
   runtime::Loop& loop_;
   runtime::Connector& connector_;

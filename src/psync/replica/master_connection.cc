@@ -202,11 +202,8 @@ void MasterConnection::on_applied() {
   if (master_ == nullptr || !linked_) return;
   if (std::exchange(master_->asks_offset, false)) return acknowledge();
   // An early acknowledgement lets the master's INFO show soon that this replica has caught up.
-  if (ack_timer_ != nullptr || master_->stream.applied().offset == acknowledged_) return;
-  ack_timer_ = loop().start_timer(kAcknowledgeUs, 0, [this] {
-    const auto timer = std::move(ack_timer_);
-    acknowledge();
-  });
+  if (master_->stream.applied().offset == acknowledged_) return;
+  loop().start_once(ack_timer_, kAcknowledgeUs, [this] { acknowledge(); });
 }
 
 // Sends REPLCONF ACK. Until the RDB file is loaded the offset is 0, which only tells the master

@@ -21,9 +21,10 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from backups.snapshot_test import ACCOUNTS, JOBS, QUEUES
 from harness import compat_case, wire
 from harness import server as server_module
-from harness.replication_case import Clients, ReplicationCase, call, contents_of, info, url
+from harness.load_generator import LoadGenerator, OnDisconnect
+from harness.replication_case import ReplicationCase, call, contents_of, info, url
+from harness.sample_keys import some_commands
 from harness.waiting import wait_until
-from migration import moving_test
 
 # The Redis that loads the backup's files. Its redis-check-aof stands beside it.
 REDIS = shutil.which(os.environ.get("QUORATE_BACKUP_REDIS", "redis-server"))
@@ -88,7 +89,7 @@ class Backup:
         return run.returncode, run.stdout + run.stderr
 
 
-class Transfers(Clients):
+class Transfers(LoadGenerator):
     """Clients that move amounts and jobs. Each numbers its writes, and notes when they were acknowledged."""
 
     def __init__(self, nodes):
@@ -96,31 +97,27 @@ class Transfers(Clients):
         with nodes[0].connect() as connection:
             connection.pipeline([("RPUSH", QUEUES[job % len(QUEUES)], job) for job in range(JOBS)])
         self.acknowledged = [[] for _ in nodes]
-        super().__init__(enumerate(nodes))
+        super().__init__(nodes, self._transfer, on_disconnect=OnDisconnect.STOP)
 
     def __enter__(self):
         """Returns after the first writes, so that every later restore point must have some."""
         super().__enter__()
-        wait_until("a write of each client", lambda: all(self.acknowledged))
+        self.wait_until("a write of each client", lambda: all(self.acknowledged))
         return self
 
-    def work(self, client, node):
-        choose = random.Random(client)
-        with contextlib.suppress(OSError, EOFError), node.connect() as connection:
-            for number in range(10**9):
-                if self.ended.is_set():
-                    return
-                amount = choose.randint(1, 99)
-                *_, added = connection.pipeline([
-                    ("MULTI",),
-                    ("DECRBY", choose.choice(ACCOUNTS), amount),
-                    ("INCRBY", choose.choice(ACCOUNTS), amount),
-                    ("EXEC",),
-                    ("LMOVE", *choose.sample(QUEUES, 2), "LEFT", "RIGHT"),
-                    ("SET", f"write:{client}:{number}", 1),
-                ])
-                if added == b"OK":
-                    self.acknowledged[client].append((time.time(), f"write:{client}:{number}".encode()))
+    def _transfer(self, client):
+        choose, key = client.random, f"write:{client.number}:{client.rounds}".encode()
+        amount = choose.randint(1, 99)
+        *_, added = client.connection.pipeline([
+            ("MULTI",),
+            ("DECRBY", choose.choice(ACCOUNTS), amount),
+            ("INCRBY", choose.choice(ACCOUNTS), amount),
+            ("EXEC",),
+            ("LMOVE", *choose.sample(QUEUES, 2), "LEFT", "RIGHT"),
+            ("SET", key, 1),
+        ])
+        if added == b"OK":
+            self.acknowledged[client.number].append((time.time(), key))
 
     def check(self, case, server, second):
         with server.connect() as connection:
@@ -173,7 +170,7 @@ class LoneNode(BackupCase):
         with node.connect() as connection:
             def change():
                 for _ in range(100):
-                    for command in moving_test.some_commands(choose):
+                    for command in some_commands(choose):
                         connection.call(*command)
             change()
             connection.call("FUNCTION", "LOAD", "#!lua name=old\nredis.register_function('old', function() end)")

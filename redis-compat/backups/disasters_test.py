@@ -11,9 +11,9 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from backups.backup_test import Backup, BackupCase
 from harness import compat_case
 from harness import server as server_module
+from harness.operating_case import status
 from harness.replication_case import call
 from harness.waiting import wait_until
-from operations.status_test import status
 
 KEYS = [f"key:{number}".encode() for number in range(2000)]
 

@@ -7,13 +7,13 @@ import shutil
 import signal
 import sys
 import tempfile
-import threading
 import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import cluster, compat_case, wire
 from harness import server as server_module
+from harness.load_generator import LoadGenerator, OnDisconnect
 from harness.waiting import wait_until
 
 KEYS = 500
@@ -66,22 +66,16 @@ class Saving(unittest.TestCase):
             server, connection = self.start(("save", "3600 1"))
             acknowledged = []
 
-            def write(server=server, acknowledged=acknowledged):
-                try:
-                    with server.connect() as writer:
-                        for value in range(10**9):
-                            if writer.call("SET", "count", value) != b"OK":
-                                return
-                            acknowledged.append(value)
-                except (OSError, wire.ProtocolBroken):
-                    pass
+            def write(client, acknowledged=acknowledged):
+                if client.connection.call("SET", "count", client.rounds) == b"OK":
+                    acknowledged.append(client.rounds)
+                else:
+                    client.stop()
 
-            writer = threading.Thread(target=write)
-            writer.start()
-            wait_until("some writes", lambda: len(acknowledged) >= 500, WITHIN_S)
-            stop(connection, server)
-            self.assertEqual(server.process.wait(WITHIN_S), 0)
-            writer.join()
+            with LoadGenerator([server], write, on_disconnect=OnDisconnect.STOP) as load:
+                load.wait_until("some writes", lambda: len(acknowledged) >= 500, WITHIN_S)
+                stop(connection, server)
+                self.assertEqual(server.process.wait(WITHIN_S), 0)
             saved = self.load(pathlib.Path(server.directory, "dump.rdb")).call("GET", "count")
             self.assertGreaterEqual(int(saved), acknowledged[-1])
 

@@ -5,7 +5,6 @@ and every job exactly once. Needs redis-server and redis-cli."""
 import collections
 import os
 import pathlib
-import random
 import shutil
 import subprocess
 import sys
@@ -16,7 +15,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import cluster, compat_case, wire
 from harness import server as server_module
-from harness.replication_case import Clients
+from harness.load_generator import LoadGenerator
 from harness.waiting import wait_until
 
 DUMPS = 5 * int(os.environ.get("QUORATE_SEEDS", "1"))
@@ -34,30 +33,18 @@ def fill(connection):
         connection.pipeline([("SET", f"other:{i}", "v" * 100) for i in range(first, first + 1000)])
 
 
-class Load(Clients):
-    """One client for each node, which moves amounts between accounts and the ledger, and jobs between queues."""
-
-    def __init__(self, nodes):
-        super().__init__(enumerate(nodes))
-
-    def work(self, seed, node):
-        choose = random.Random(seed)
-        with node.connect() as connection:
-            while not self.ended.is_set():
-                amount = choose.randint(1, 99)
-                connection.pipeline([
-                    ("MULTI",),
-                    ("DECRBY", choose.choice(ACCOUNTS), 2 * amount),
-                    ("INCRBY", choose.choice(ACCOUNTS), amount),
-                    ("HINCRBY", "ledger", f"{choose.randrange(FIELDS):040}", amount),
-                    ("EXEC",),
-                    ("LMOVE", *choose.sample(QUEUES, 2), "LEFT", "RIGHT"),
-                ])
-                self.rounds += 1
-
-    def wait_for_progress(self):
-        wanted = self.rounds + 20
-        wait_until("the clients go on", lambda: self.rounds >= wanted)
+def transfer(client):
+    """Moves an amount between accounts and the ledger, and a job between queues."""
+    choose = client.random
+    amount = choose.randint(1, 99)
+    client.connection.pipeline([
+        ("MULTI",),
+        ("DECRBY", choose.choice(ACCOUNTS), 2 * amount),
+        ("INCRBY", choose.choice(ACCOUNTS), amount),
+        ("HINCRBY", "ledger", f"{choose.randrange(FIELDS):040}", amount),
+        ("EXEC",),
+        ("LMOVE", *choose.sample(QUEUES, 2), "LEFT", "RIGHT"),
+    ])
 
 
 def by_save(node, path):
@@ -99,9 +86,9 @@ class Snapshots(unittest.TestCase):
             self.assertEqual((len(amounts), others), (len(ACCOUNTS) + FIELDS, OTHER_KEYS))
 
     def check_dumps(self, nodes):
-        with Load(nodes) as load:
+        with LoadGenerator(nodes, transfer) as load:
             for number in range(DUMPS):
-                load.wait_for_progress()
+                load.wait_for_writes(20, within_s=30)
                 self.check_dump(nodes[number % len(nodes)], number)
 
     def test_one_node(self):
@@ -110,9 +97,9 @@ class Snapshots(unittest.TestCase):
     def test_three_nodes_of_which_one_restarts(self):
         *nodes, restarted = self.start(3)
         self.check_dumps([*nodes, restarted])
-        with Load(nodes) as load:
+        with LoadGenerator(nodes, transfer) as load:
             for number in range(DUMPS):
-                load.wait_for_progress()
+                load.wait_for_writes(20, within_s=30)
                 event = threading.Timer(number % 5 / 100, restarted.stop if restarted.running() else restarted.start)
                 event.start()
                 self.check_dump(nodes[0], number)

@@ -4,7 +4,6 @@ docs/using/moving-in.md: no acknowledged write is lost, and for less than a seco
 
 import pathlib
 import sys
-import threading
 import time
 import unittest
 
@@ -13,6 +12,7 @@ import redis
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import cluster, compat_case
 from harness import server as server_module
+from harness.load_generator import LoadGenerator
 from harness.waiting import wait_until
 
 WORKERS = 4
@@ -29,47 +29,36 @@ def has_everything(master):
     return facts["slave0"]["offset"] == facts["master_repl_offset"]
 
 
-class Application:
+class Application(LoadGenerator):
     """Counts, at the address that it is told, and tries again what has failed."""
 
     def __init__(self, port):
+        super().__init__([self] * WORKERS, self._count)
         self.port = port
-        self._ended = False
         self.acknowledged = [0] * WORKERS
         self.longest_pause_s = 0.0
-        self._threads = [threading.Thread(target=self._work, args=(i,)) for i in range(WORKERS)]
+        self._last_reply = [time.monotonic()] * WORKERS
 
-    def _work(self, number):
-        client, port = None, None
-        last = time.monotonic()
-        while not self._ended:
-            if port != self.port:
-                port = self.port
-                client = redis.Redis(port=port, socket_timeout=10)
-            try:
-                client.incr(f"counter{number}")
-            except redis.RedisError:
-                time.sleep(0.01)
-                continue
-            self.acknowledged[number] += 1
-            now = time.monotonic()
-            self.longest_pause_s = max(self.longest_pause_s, now - last)
-            last = now
+    def connect(self):
+        return redis.Redis(port=self.port, socket_timeout=10)
 
-    def wait_for_writes(self):
-        """Waits until each worker has had 200 more writes acknowledged."""
-        before = list(self.acknowledged)
-        wait_until("more writes", lambda: all(now >= then + 200 for now, then in zip(self.acknowledged, before)))
+    def _count(self, client):
+        if client.connection.get_connection_kwargs()["port"] != self.port:
+            client.disconnect()
+        try:
+            client.connection.incr(f"counter{client.number}")
+        except redis.RedisError:
+            time.sleep(0.01)
+            return
+        self.acknowledged[client.number] += 1
+        now = time.monotonic()
+        self.longest_pause_s = max(self.longest_pause_s, now - self._last_reply[client.number])
+        self._last_reply[client.number] = now
 
-    def __enter__(self):
-        for thread in self._threads:
-            thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self._ended = True
-        for thread in self._threads:
-            thread.join()
+    def wait_for_writes(self, rounds=200):
+        """Waits until each worker has had that many more writes acknowledged."""
+        wanted = [count + rounds for count in self.acknowledged]
+        self.wait_until("more writes", lambda: all(now >= then for now, then in zip(self.acknowledged, wanted)))
 
 
 class ChangingOver(unittest.TestCase):

@@ -2,7 +2,6 @@
 """TLS for clients: redis-cli, redis-benchmark and redis-py with certificates of their own and without, large
 values and long pipelines, new certificates while clients are connected, and whoever speaks something else."""
 
-import concurrent.futures
 import os
 import pathlib
 import socket
@@ -10,12 +9,12 @@ import ssl
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import authority, compat_case, replication_case, skips, wire
 from harness import server as server_module
+from harness.load_generator import LoadClient, LoadGenerator
 from harness.waiting import wait_until
 
 FILES = ("tls-cert-file", "tls-key-file", "tls-ca-cert-file")
@@ -207,27 +206,17 @@ class Tls(compat_case.ServerCase):
     def test_new_certificates_under_load(self) -> None:
         """For as many seconds as the environment says, one each second."""
         seconds = int(os.environ.get("QUORATE_TLS_SECONDS", "2"))
-        ended = threading.Event()
         done: list[object] = []
 
-        def load() -> None:
-            with self.connect() as lasting:
-                while not ended.is_set():
-                    with self.connect() as fresh:
-                        done.extend((lasting.call("INCR", "load"), fresh.call("PING")))
+        def load(client: LoadClient) -> None:
+            with self.connect() as fresh:
+                done.extend((client.connection.call("INCR", "load"), fresh.call("PING")))
 
-        with concurrent.futures.ThreadPoolExecutor() as pool:
-            clients = [pool.submit(load) for _ in range(4)]
-            try:
-                for second in range(seconds):
-                    self.configure(
-                        *self.authority.sign(f"of-second-{second}"), self.authority.certificate, "yes", self.port
-                    )
-                    time.sleep(1)
-            finally:
-                ended.set()
-            for client in clients:
-                client.result()
+        with LoadGenerator([self] * 4, load):
+            for second in range(seconds):
+                files = self.authority.sign(f"of-second-{second}")
+                self.configure(*files, self.authority.certificate, "yes", self.port)
+                time.sleep(1)
         self.assertGreater(len(done), 20 * seconds)
         self.assertFalse([reply for reply in done if isinstance(reply, wire.ReplyError)])
 

@@ -4,7 +4,6 @@ backup, and unmodified job queues while a cluster grows."""
 
 import json
 import pathlib
-import random
 import re
 import shlex
 import subprocess
@@ -15,7 +14,8 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from backups.backup_test import Backup, BackupCase
 from benchmarks import application_loads
 from harness import compat_case, starvation, wire
-from harness.replication_case import Clients, call, url
+from harness.load_generator import LoadGenerator
+from harness.replication_case import call, url
 from harness.waiting import wait_until
 
 RULE = "app:*:"
@@ -45,24 +45,18 @@ def check_wait(verdict, wait_s, limit_s, probe):
     verdict.record(wrong_data=[], errors_and_delays=delays, stall=probe.longest_stall())
 
 
-class Requests(Clients):
+class Requests(LoadGenerator):
     """One client for each node repeats the pipeline that `pipeline` returns for a random number."""
 
     def __init__(self, nodes, pipeline, pause_s=0.002):
-        self._pause_s = pause_s
-        self.errors, self.longest_wait_s, self.numbers, self._pipeline = [], 0.0, [], pipeline
-        super().__init__(enumerate(nodes))
+        super().__init__(nodes, self._send, pause_s)
+        self.errors, self.numbers, self._pipeline = [], [], pipeline
 
-    def work(self, seed, node):
-        choose = random.Random(seed)
-        with node.connect() as connection:
-            while not self.ended.wait(self._pause_s):
-                number, began = choose.randrange(10**9), time.monotonic()
-                replies = connection.pipeline(self._pipeline(number))
-                self.longest_wait_s = max(self.longest_wait_s, time.monotonic() - began)
-                self.errors += [reply for reply in replies if isinstance(reply, wire.ReplyError)]
-                self.numbers.append(number)
-                self.rounds += 1
+    def _send(self, client):
+        number = client.random.randrange(10**9)
+        replies = client.connection.pipeline(self._pipeline(number))
+        self.errors += [reply for reply in replies if isinstance(reply, wire.ReplyError)]
+        self.numbers.append(number)
 
 
 class Rules(BackupCase):
@@ -141,10 +135,10 @@ class Move(BackupCase):
                 load.wait_for_writes()
                 began = time.monotonic()
                 self.assertEqual(admin.call("DYN.COLOCATE", action, RULE), b"OK")
-                print(f"{action} took {time.monotonic() - began:.1f} s, longest wait {load.longest_wait_s:.2f} s")
+                print(f"{action} took {time.monotonic() - began:.1f} s, longest wait {load.longest_round_s:.2f} s")
                 load.wait_for_writes()
             self.assertEqual(load.errors, [])
-            check_wait(verdict, load.longest_wait_s, 1, probe)
+            check_wait(verdict, load.longest_round_s, 1, probe)
             uses = admin.pipeline([("HGETDEL", f"app:q:{n % self.KEYS}", "FIELDS", 1, "uses") for n in load.numbers])
             self.assertEqual(sum(int(use or 0) for use, in uses), len(load.numbers))
             self.assertEqual(admin.call("FT.SEARCH", "all", "@n:[0 inf]", "LIMIT", 0, 0), [self.KEYS])

@@ -10,9 +10,8 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case, wire
 from harness import server as server_module
 from harness.operating_case import OperatingCase
-from harness.replication_case import call
+from harness.replication_case import as_map, call
 from harness.waiting import wait_until
-from operations.status_test import as_map
 
 ENDPOINT_TYPES = ("ip", "hostname", "unknown-endpoint")
 

@@ -15,6 +15,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import cluster, compat_case, wire
+from harness.load_generator import LoadGenerator, OnDisconnect
 from harness.replication_case import ReplicationCase, call, info
 from harness.waiting import wait_until
 
@@ -38,44 +39,34 @@ def replicas_of(node):
     return {int(each[1]): int(fields["master_repl_offset"]) - int(each[2]) for each in found if each}
 
 
-class Writers:
+class Writers(LoadGenerator):
     """One client for each node, which pipelines writes of several kinds until its connection is closed."""
 
     def __init__(self, nodes):
-        self.acknowledged = [{} for _ in nodes]  # the last reply for each counter
-        self._connections = [node.connect() for node in nodes]
-        self._threads = [threading.Thread(target=self._run, args=each, daemon=True)
-                         for each in enumerate(self._connections)]
-        for thread in self._threads:
-            thread.start()
+        super().__init__(nodes, self._write, on_disconnect=OnDisconnect.STOP)
+        self.acknowledged = {}  # the last reply for each counter
 
-    def _run(self, number, connection):
-        plain = [f"count:{number}:{i}" for i in range(20)]
-        first, second, scripted = (f"{name}:{number}" for name in ("first", "second", "scripted"))
-        with contextlib.suppress(OSError, EOFError), connection:
-            while True:
-                connection.send_raw(b"".join(wire.encode("INCR", key) for key in plain))
-                for key in plain:
-                    self._note(number, key, connection.read())
-                both = connection.pipeline([("MULTI",), ("INCR", first), ("INCR", second), ("EXEC",)])[-1]
-                for key, reply in zip((first, second), both if isinstance(both, list) else ()):
-                    self._note(number, key, reply)
-                self._note(number, scripted, connection.call("EVAL", "return redis.call('INCR', KEYS[1])", 1, scripted))
+    def _write(self, client):
+        connection = client.connection
+        plain = [f"count:{client.number}:{i}" for i in range(20)]
+        first, second, scripted = (f"{name}:{client.number}" for name in ("first", "second", "scripted"))
+        connection.send_raw(b"".join(wire.encode("INCR", key) for key in plain))
+        for key in plain:
+            self._note(key, connection.read())
+        both = connection.pipeline([("MULTI",), ("INCR", first), ("INCR", second), ("EXEC",)])[-1]
+        for key, reply in zip((first, second), both if isinstance(both, list) else ()):
+            self._note(key, reply)
+        self._note(scripted, connection.call("EVAL", "return redis.call('INCR', KEYS[1])", 1, scripted))
 
-    def _note(self, number, key, reply):
+    def _note(self, key, reply):
         if isinstance(reply, int):
-            self.acknowledged[number][key] = reply
+            self.acknowledged[key] = reply
 
     def wait_for_progress(self):
         def rounds():
-            return [counts.get(f"scripted:{i}", 0) for i, counts in enumerate(self.acknowledged)]
+            return [self.acknowledged.get(f"scripted:{client.number}", 0) for client in self.clients]
         before = rounds()
-        wait_until("more writes", lambda: all(now > then + 1 for now, then in zip(rounds(), before)))
-
-    def join(self):
-        """Returns all acknowledged counts, once the server has closed the connections."""
-        wait_until("closed connections", lambda: not any(thread.is_alive() for thread in self._threads))
-        return {key: count for counts in self.acknowledged for key, count in counts.items()}
+        self.wait_until("more writes", lambda: all(now > then + 1 for now, then in zip(rounds(), before)))
 
 
 class Case(ReplicationCase):
@@ -92,7 +83,7 @@ class Case(ReplicationCase):
 
     def move_back(self, nodes):
         """Follows the documented steps under load, through other nodes than the one that the Redis replicates."""
-        writers = Writers(nodes)
+        writers = self.enterContext(Writers(nodes))
         redis = self.replica_of(nodes[0])
         writers.wait_for_progress()
         self.assertEqual(call(nodes[-1], "CLIENT", "PAUSE", 60_000, "WRITE"), b"OK")
@@ -102,7 +93,8 @@ class Case(ReplicationCase):
             wait_until("the offset", lambda: int(info(connection)["slave_repl_offset"]) >= offset, pause_s=0)
             self.assertEqual(connection.call("REPLICAOF", "NO", "ONE"), b"OK")
         self.assertGreaterEqual(call(nodes[-1], "CLIENT", "KILL", "TYPE", "normal", "NODES", "ALL"), len(nodes))
-        counts = writers.join()
+        writers.wait_until_stopped()
+        counts = writers.acknowledged
         self.assertEqual(dict(zip(counts, map(int, call(redis, "MGET", *counts)))), counts)
         self.assertEqual(dict(zip(counts, map(int, call(nodes[0], "MGET", *counts)))), counts)
         self.assertEqual(call(nodes[0], "CLIENT", "UNPAUSE"), b"OK")

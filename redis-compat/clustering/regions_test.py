@@ -15,6 +15,7 @@ from backups.backup_test import Backup
 from harness import compat_case, regions, wire, writing_commands
 from harness import server as server_module
 from harness.authority import Authority
+from harness.operating_case import status, status_tool
 from harness.region_case import RegionCase
 from harness.replication_case import Load, call, contents_of, url
 from harness.waiting import wait_until
@@ -224,7 +225,7 @@ class Applications(RegionCase):
         self.assertIn("malformed", self.us.call("DYN.LINK", "nonsense"))
 
     def test_operators_see_a_cut_link(self):
-        self.assertRegex(status_test.status(self.eu.node())["regions"], "^us: up, lag")
+        self.assertRegex(status(self.eu.node())["regions"], "^us: up, lag")
         regions.cut(self.eu, self.us)
         self.us.call("SET", "late", 1)
         self.assertRegex(self.us.node().info("regions")["regionlink_eu"], "^state=down,up=0,.*slots_behind=[1-9]")
@@ -233,7 +234,7 @@ class Applications(RegionCase):
         self.assertIn('quorate_region_link_up{link="eu"} 0', metrics)
         for name in ("lag_seconds", "queued_bytes", "slots_behind", "clock_skew_seconds"):
             self.assertIn(f'quorate_region_{name}{{link="eu"}} ', metrics)
-        code, screen = status_test.tool("--port", str(self.eu.node().port))
+        code, screen = status_tool("--port", str(self.eu.node().port))
         self.assertEqual(code, 1)
         self.assertIn("The link to region us is down.", screen)
 
@@ -313,7 +314,7 @@ class Linking(RegionCase):
                 us.nodes[0].kill()
                 us.nodes[0].start()
         for region in (eu, us):
-            self.assertNotRegex(status_test.tool(url(region.node()))[1], "DYN.REGIONS FORGET")
+            self.assertNotRegex(status_tool(url(region.node()))[1], "DYN.REGIONS FORGET")
         self.assertEqual(us.call("CONFIG", "SET", "region-link", ""), b"OK")
         wait_until("a write", lambda: us.call("SET", "order", 1) == b"OK")
         self.assertEqual((us.node().info("all")["readiness"], eu.call("EXISTS", "order")), ("ready", 0))
@@ -378,7 +379,7 @@ class Linking(RegionCase):
         us.link_to(eu)
         eu.link_to(us, "redis://link:0ld@")
         self.wait_for_error(eu, "down", "WRONGPASS")
-        code, screen = status_test.tool(url(eu.node()))
+        code, screen = status_tool(url(eu.node()))
         self.assertEqual(code, 1)
         self.assertRegex(screen, "(?s)WRONGPASS.*region-link")
         self.assertNotRegex(screen, "FORGET|0ld")
@@ -388,7 +389,7 @@ class Linking(RegionCase):
         regions.link(eu, us)
 
         def problems():
-            return " ".join(of["problem"] for of in status_test.status(eu.node())["problems"])
+            return " ".join(of["problem"] for of in status(eu.node())["problems"])
 
         for subject, command in (("users", ("ACL", "SETUSER", "app", "on", ">secret", "+get")),
                                  ("indexes", ("FT.CREATE", "i", "SCHEMA", "t", "TAG"))):
@@ -397,7 +398,7 @@ class Linking(RegionCase):
             status_test.wait_until_healthy(eu.node())
             eu.call(*command)
             wait_until(f"equal {subject}", lambda: subject not in problems(), 60, details=problems)
-        screen = status_test.tool(url(eu.node()), url(us.node()))[1]
+        screen = status_tool(url(eu.node()), url(us.node()))[1]
         self.assertEqual(re.findall(r"(?m)^region +(\w+)", screen), ["eu", "us"], screen)
 
     def test_two_stores_with_data_and_a_cache_are_refused(self):

@@ -12,7 +12,6 @@ import random
 import signal
 import subprocess
 import sys
-import threading
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
@@ -21,6 +20,7 @@ from harness import compat_case, starvation, wire
 from harness import cluster as cluster_module
 from harness import server as server_module
 from harness.deployment import Deployment
+from harness.load_generator import LoadGenerator
 from harness.shifted_clock import shifted_clock
 from harness.waiting import wait_until
 
@@ -226,7 +226,7 @@ class RollingRestart(ClusterCase):
         verdict.end_case()
 
 
-class Transfers(threading.Thread):
+class Transfers(LoadGenerator):
     """Moves money between accounts by MULTI and by a script, and checks the sum."""
 
     ACCOUNTS = [f"account:{i}" for i in range(10)]
@@ -235,46 +235,30 @@ class Transfers(threading.Thread):
         redis.call('decr', KEYS[1]) redis.call('incr', ARGV[1]) end
         return redis.call('incr', 'transfers')"""
 
-    def __init__(self, node):
-        super().__init__()
-        self.node, self.count, self.wrong, self.ends = node, 0, [], threading.Event()
+    def __init__(self, nodes):
+        super().__init__(nodes, self._transfer)
+        self.wrong = []
 
-    def run(self):
-        with self.node.connect() as connection:
-            while not self.ends.is_set():
-                one, other = random.sample(self.ACCOUNTS, 2)
-                transaction = ("MULTI",), ("DECR", other), ("INCR", one), ("INCR", "transfers"), ("EXEC",)
-                script = "EVAL", self.SCRIPT, 1, one, other
-                *replies, balances = connection.pipeline([script, *transaction, ("MGET", *self.ACCOUNTS)])
-                self.count += 2
-                results = replies[-1] if isinstance(replies[-1], list) else []
-                every = (*replies, *results, balances)
-                self.wrong += [reply for reply in every if reply is None or isinstance(reply, wire.ReplyError)]
-                if isinstance(balances, list) and sum(map(int, balances)) != self.BALANCE * len(balances):
-                    self.wrong.append(balances)
+    def _transfer(self, client):
+        one, other = random.sample(self.ACCOUNTS, 2)
+        transaction = ("MULTI",), ("DECR", other), ("INCR", one), ("INCR", "transfers"), ("EXEC",)
+        script = "EVAL", self.SCRIPT, 1, one, other
+        *replies, balances = client.connection.pipeline([script, *transaction, ("MGET", *self.ACCOUNTS)])
+        results = replies[-1] if isinstance(replies[-1], list) else []
+        every = (*replies, *results, balances)
+        self.wrong += [reply for reply in every if reply is None or isinstance(reply, wire.ReplyError)]
+        if isinstance(balances, list) and sum(map(int, balances)) != self.BALANCE * len(balances):
+            self.wrong.append(balances)
 
 
 class Growth(ClusterCase):
     @contextlib.contextmanager
     def transfers(self, nodes):
-        clients = [Transfers(node) for node in nodes * 2]
         before = int(call(nodes[0], "GET", "transfers") or 0)
-        for client in clients:
-            client.start()
-        try:
+        with Transfers(nodes * 2) as load:
             yield
-        finally:
-            for client in clients:
-                client.ends.set()
-                client.join()
-        self.assertEqual([client.wrong[:3] for client in clients if client.wrong], [])
-        self.assertEqual(int(call(nodes[0], "GET", "transfers")) - before, sum(client.count for client in clients))
-
-    def wait_for_coordinators(self, cluster, size):
-        def are_right():
-            return size == 1 or len(coordinators(cluster.nodes)) == (1 if size <= 3 else size)
-
-        wait_until(f"the coordinators of {size} nodes", are_right, WITHIN_S, details=cluster.log_tail)
+        self.assertEqual(load.wrong[:10], [])
+        self.assertEqual(int(call(nodes[0], "GET", "transfers")) - before, 2 * load.rounds)
 
     def test_from_one_node_to_five_and_back_under_transfers(self):
         cluster = self.start(nodes=1)

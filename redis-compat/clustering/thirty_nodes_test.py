@@ -36,7 +36,7 @@ class ThirtyNodes(BackupCase):
         with starvation.Probe() as probe, Requests(nodes[:3], transfer, PAUSE_S) as writes:
             began = time.monotonic()
             cluster.grow_to(NODES)
-            print(f"the joins took {time.monotonic() - began:.0f} s, longest wait {writes.longest_wait_s:.2f} s")
+            print(f"the joins took {time.monotonic() - began:.0f} s, longest wait {writes.longest_round_s:.2f} s")
             subscriber = self.enterContext(nodes[-1].connect())
             subscriber.call("SUBSCRIBE", "news")
             with Requests([nodes[-2]], lambda number: [("PUBLISH", "news", number)], PAUSE_S) as messages:

@@ -2,6 +2,7 @@
 
 import contextlib
 import pathlib
+import subprocess
 import tempfile
 import threading
 import time
@@ -9,9 +10,9 @@ import time
 from harness import compat_case, wire
 from harness import cluster as cluster_module
 from harness import server as server_module
-from harness.replication_case import Clients, ReplicationCase, call, url
+from harness.load_generator import LoadGenerator
+from harness.replication_case import ReplicationCase, as_map, call, url
 from harness.waiting import wait_until
-from operations import status_test
 
 WITHIN_S = 120
 DISKLESS = [("persistence", "no")]
@@ -33,7 +34,7 @@ def persist(connection, commands):
 
 def members(node):
     """Returns the node's DYN.MEMBERS as a map from ID to fields."""
-    return {fields["id"]: fields for fields in map(status_test.as_map, call(node, "DYN.MEMBERS"))}
+    return {fields["id"]: fields for fields in map(as_map, call(node, "DYN.MEMBERS"))}
 
 
 def node_id(node):
@@ -57,42 +58,50 @@ def serve_only_tls(node, context):
     node.tls = context
 
 
+def status_tool(*arguments):
+    command = [compat_case.binary(), "--status", *arguments]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+    return done.returncode, done.stdout + done.stderr
+
+
+def status(node, window_ms=0):
+    reply = as_map(call(node, "DYN.STATUS", window_ms))
+    return {**as_map(reply["summary"]), "healthy": reply["healthy"], "problems": [*map(as_map, reply["problems"])]}
+
+
 def screen(node):
     """Returns the exit code and the output of --status, with the line breaks of its paragraphs removed."""
-    code, text = status_test.tool(url(node))
+    code, text = status_tool(url(node))
     return code, " ".join(text.split())
 
 
-class Writer(Clients):
+class Writer(LoadGenerator):
     """Writes new keys through the nodes that are up. Each write has a new connection, so each one authenticates."""
 
     def __init__(self, nodes):
-        super().__init__([()])
+        super().__init__([nodes], self._write, pause_s=0.02)
         self.acknowledged = {}
         self.failures = []
         self._up = list(nodes)
         self._turn = threading.Lock()
 
-    def work(self):
-        number = 0
-        while not self.ended.wait(0.02):
-            number += 1
-            with self._turn:
-                self._write(self._up[number % len(self._up)], f"written:{number}", b"%d" % number)
-
-    def _write(self, node, key, value):
-        try:
-            reply = call(node, "SET", key, value)
-        except OSError as error:
-            reply = error
+    def _write(self, client):
+        number = client.rounds + 1
+        key, value = f"written:{number}", b"%d" % number
+        with self._turn:
+            node = self._up[number % len(self._up)]
+            try:
+                reply = call(node, "SET", key, value)
+            except OSError as error:
+                reply = error
         if reply == b"OK":
             self.acknowledged[key] = value
-            self.rounds += 1
         elif not is_transient(reply):
             self.failures.append(f"node {node.port}: {reply!r}")
 
     def wait_for_writes(self, rounds=6):
-        super().wait_for_writes(rounds)
+        wanted = len(self.acknowledged) + rounds
+        self.wait_until("more writes", lambda: len(self.acknowledged) >= wanted, 60)
 
     @contextlib.contextmanager
     def without(self, node):
@@ -143,8 +152,8 @@ class OperatingCase(ReplicationCase):
         """Waits for what the manual asks for before the next node may stop."""
         self.wait_until_whole(cluster, within_s)
         for node in cluster.nodes:
-            wait_until("a healthy cluster", lambda: status_test.status(node)["healthy"], within_s, 0.1,
-                       lambda: f"{status_test.status(node)}\n{cluster.log_tail()}")
+            wait_until("a healthy cluster", lambda: status(node)["healthy"], within_s, 0.1,
+                       lambda: f"{status(node)}\n{cluster.log_tail()}")
 
     def wait_for_screen(self, node, text):
         """Waits until --status prints the text, and returns its exit code and output."""

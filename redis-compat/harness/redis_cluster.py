@@ -5,9 +5,10 @@ import random
 
 from harness import wire
 from harness import server as server_module
-from harness.replication_case import Clients, call, contents_of, info
+from harness.load_generator import LoadGenerator
+from harness.replication_case import call, contents_of, info
+from harness.sample_keys import some_commands
 from harness.waiting import wait_until
-from migration import moving_test
 
 SLOTS = 16384
 OPTIONS = [("cluster-enabled", "yes"), ("repl-diskless-sync-delay", 0), ("repl-backlog-size", 64 << 20)]
@@ -54,6 +55,9 @@ class RedisCluster:
             return len(met) == len(self.running()) and b"cluster_state:ok" in call(node, "CLUSTER", "INFO")
 
         wait_until("the cluster", lambda: all(map(is_formed, self.running())))
+
+    def connect(self):
+        return Client(self)
 
     def running(self):
         return [node for node in self.nodes if node.running()]
@@ -147,24 +151,20 @@ class Client:
         return None
 
 
-class Writers(Clients):
+class Writers(LoadGenerator):
     """Clients that change keys of all types with these hash tags, until the end of the block."""
 
     def __init__(self, cluster, tags, pause_s=0.002):
-        self._cluster, self._tags, self._pause_s = cluster, tags, pause_s
-        super().__init__([(0,), (1,)])
+        super().__init__([cluster] * 2, self._write, pause_s)
+        self._tags = tags
 
-    def work(self, seed):
-        rng, client = random.Random(seed), Client(self._cluster)
-        while not self.ended.wait(self._pause_s):
-            tag = rng.choice(self._tags)
-            commands = [("INCR", "count"), ("RPUSH", "queue", self.rounds), *moving_test.some_commands(rng)]
-            for name, *words in commands:
-                if name not in ("SELECT", "MULTI", "EXEC", "EVAL", "XGROUP", "XREADGROUP", "SORT"):
-                    keys = 2 if name in ("RPOPLPUSH", "COPY") else 1
-                    client.call(slot_of(tag), name, *[f"{{{tag}}}{key}" for key in words[:keys]], *words[keys:])
-            self.rounds += 1
-        client.close()
+    def _write(self, client):
+        tag = client.random.choice(self._tags)
+        for name, *words in [("INCR", "count"), ("RPUSH", "queue", self.rounds), *some_commands(client.random)]:
+            if name not in ("SELECT", "MULTI", "EXEC", "EVAL", "XGROUP", "XREADGROUP", "SORT"):
+                count = 2 if name in ("RPOPLPUSH", "COPY") else 1
+                keys = [f"{{{tag}}}{key}" for key in words[:count]]
+                client.connection.call(slot_of(tag), name, *keys, *words[count:])
 
 
 def fill(cluster, keys, value="v" * 100):

@@ -1,10 +1,10 @@
 """The base class of the tests of linked regions."""
 
-import contextlib
 import itertools
 
 from harness import compat_case, regions, wire
-from harness.replication_case import Clients, ReplicationCase
+from harness.load_generator import LoadGenerator, OnDisconnect
+from harness.replication_case import ReplicationCase
 from harness.waiting import wait_until
 
 
@@ -26,23 +26,19 @@ class RegionCase(ReplicationCase):
         wait_until(text, has_error, details=region.link)
 
 
-class Tally(Clients):
+class Tally(LoadGenerator):
     """One client for each region. It increments a counter, writes keys once, and deletes every other key."""
 
     def __init__(self, *sites):
         self.acknowledged = {site: 0 for site in sites}
         self.uncertain = dict(self.acknowledged)
         self.exists = {}
-        super().__init__((site,) for site in sites)
+        self._numbers = {site: itertools.count() for site in sites}
+        super().__init__(sites, self._write, 0.002, OnDisconnect.RECONNECT)
 
-    def work(self, site):
-        numbers = itertools.count()
-        while not self.ended.wait(0.05):
-            with contextlib.suppress(OSError, EOFError, StopIteration), site.node().connect() as connection:
-                while not self.ended.wait(0.002):
-                    self.write(site, connection, next(numbers))
-
-    def write(self, site, connection, number):
+    def _write(self, client):
+        site, connection = client.target, client.connection
+        number = next(self._numbers[site])
         self.uncertain[site] += 1
         reply = connection.call("INCR", "tally")
         self.uncertain[site] -= not str(reply).startswith("UNCERTAIN")
@@ -52,7 +48,6 @@ class Tally(Clients):
         old = f"{site.name}:{number // 2}"
         if number % 4 == 0 and self.exists.pop(old, 0) and connection.call("DEL", old) == 1:
             self.exists[old] = 0
-        self.rounds += 1
 
     def check(self, case):
         least = sum(self.acknowledged.values())

@@ -12,6 +12,7 @@ from typing import Any
 
 from harness import cluster
 from harness import server as server_module
+from harness.replication_case import as_map
 from harness.waiting import wait_until
 
 PIECE_BYTES = 1 << 18
@@ -81,11 +82,6 @@ class Balancer:
             writer.close()
 
 
-def as_map(reply: list[Any]) -> dict[str, Any]:
-    return {name.decode(): value.decode() if isinstance(value, bytes) else value
-            for name, value in zip(reply[::2], reply[1::2])}
-
-
 class Region:
     """A running cluster or lone node. Further arguments are those of `server.Server`."""
 
@@ -102,8 +98,14 @@ class Region:
     def node(self) -> Any:
         return next(node for node in self.nodes if node.running())
 
+    def connect(self) -> Any:
+        for node in self.nodes:
+            if node.running():
+                return node.connect()
+        raise ConnectionRefusedError(f"no node of {self.name} runs")
+
     def call(self, *words: Any) -> Any:
-        with self.node().connect() as connection:
+        with self.connect() as connection:
             return connection.call(*words)
 
     def link_to(self, other: "Region", prefix: str = "redis://") -> None:

@@ -1,16 +1,13 @@
 """What replication tests share: clients that write continuously, and reading a server's contents."""
 
-import contextlib
-import random
-import threading
-import time
 import unittest
+from typing import Any
 
 from harness import compat_case
 from harness import cluster as cluster_module
 from harness import server as server_module
-from harness.waiting import wait_until
-from migration import moving_test
+from harness.load_generator import LoadGenerator, OnDisconnect
+from harness.sample_keys import contents, some_commands
 
 EQUAL_WITHIN_S = 30
 WORKERS = 3
@@ -33,6 +30,11 @@ def call(server, *command):
         return connection.call(*command)
 
 
+def as_map(reply: list[Any]) -> dict[str, Any]:
+    return {name.decode(): value.decode() if isinstance(value, bytes) else value
+            for name, value in zip(reply[::2], reply[1::2])}
+
+
 def info(connection, section="replication"):
     """Fields of INFO."""
     lines = connection.call("INFO", section).decode().splitlines()
@@ -42,7 +44,7 @@ def info(connection, section="replication"):
 def contents_of(connection, databases=4):
     """Every key, but for what a replica of Redis does not know either: consumers of streams that
     never got an entry, and how many entries a group has read."""
-    found = moving_test.contents(connection, databases)
+    found = contents(connection, databases)
     for value, _ in found.values():
         for group in value[1] if isinstance(value, tuple) else ():
             facts = dict(zip(group[::2], group[1::2]))
@@ -50,53 +52,21 @@ def contents_of(connection, databases=4):
     return found
 
 
-class Clients:
-    """Runs work() in a thread for each tuple of arguments. It returns once `ended` is set, at the end of the block."""
-
-    def __init__(self, arguments):
-        self.rounds = 0
-        self.ended = threading.Event()
-        self._threads = [threading.Thread(target=self.work, args=each) for each in arguments]
-
-    def wait_for_writes(self, rounds=100):
-        wanted = self.rounds + rounds
-        wait_until("more writes", lambda: self.rounds >= wanted, 60)
-
-    def __enter__(self):
-        for thread in self._threads:
-            thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self.ended.set()
-        for thread in self._threads:
-            thread.join()
-
-
-class Load(Clients):
+class Load(LoadGenerator):
     """Clients that change the master until the end of the block."""
 
     def __init__(self, master, workers=WORKERS, pause_s=0.0):
-        self._master = master
-        self._pause_s = pause_s
-        self._rounds = [0] * workers
-        super().__init__((seed,) for seed in range(workers))
+        super().__init__([master] * workers, self._write, pause_s, OnDisconnect.RECONNECT)
 
-    def work(self, seed):
-        rng = random.Random(seed)
-        while not self.ended.is_set():
-            with contextlib.suppress(OSError, EOFError), self._master.connect() as connection:
-                while not self.ended.is_set():
-                    for command in moving_test.some_commands(rng):
-                        connection.call(*command)
-                    connection.call("INCR", f"count{seed}")
-                    self._rounds[seed] += 1
-                    time.sleep(self._pause_s)
+    def _write(self, client):
+        for command in some_commands(client.random):
+            client.connection.call(*command)
+        client.connection.call("INCR", f"count{client.number}")
 
     def wait_for_writes(self, rounds=100):
         """Waits until each client has sent that many more rounds of commands."""
-        before = list(self._rounds)
-        wait_until("more writes", lambda: all(now >= then + rounds for now, then in zip(self._rounds, before)))
+        wanted = {client: client.rounds + rounds for client in self.clients}
+        self.wait_until("more writes", lambda: all(client.rounds >= wanted[client] for client in wanted))
 
 
 class ReplicationCase(unittest.TestCase):

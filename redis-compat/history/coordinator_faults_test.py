@@ -17,7 +17,6 @@ import pathlib
 import signal
 import subprocess
 import sys
-import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
@@ -26,6 +25,7 @@ from harness import conda_forge, starvation, wire
 from harness import cluster as cluster_module
 from harness import network as network_module
 from harness.deployment import Deployment
+from harness.load_generator import LoadGenerator
 from harness.waiting import wait_until
 from history.listeners import Listeners
 
@@ -42,23 +42,24 @@ USUAL_WAIT_S, USUAL_SHARE, LONGEST_WAIT_S = 1.5, 0.95, 3
 WITHIN_S = 60
 
 
-class Counter(threading.Thread):
-    def __init__(self, node, key):
-        super().__init__()
-        self.node, self.key, self.ends = node, key, threading.Event()
-        self.count, self.longest_wait_s, self.errors, self.wrong = 0, 0.0, [], []
+class Counters(LoadGenerator):
+    """One client for each node increments a counter of its own, until it gets an error or a wrong reply."""
 
-    def run(self):
-        with self.node.connect() as connection:
-            while not self.ends.wait(0.002) and not self.errors and not self.wrong:
-                began = time.monotonic()
-                reply = connection.call("INCR", self.key)
-                self.longest_wait_s = max(self.longest_wait_s, time.monotonic() - began)
-                self.count += 1
-                if isinstance(reply, wire.ReplyError):
-                    self.errors.append(f"INCR gets {reply}")
-                elif reply != self.count:
-                    self.wrong.append(f"INCR number {self.count} returns {reply}")
+    def __init__(self, nodes, name):
+        super().__init__(nodes, self._increment, pause_s=0.002)
+        self.errors, self.wrong, self._name = [], [], name
+
+    def _increment(self, client):
+        reply, expected = client.connection.call("INCR", f"{self._name}:{client.number}"), client.rounds + 1
+        if isinstance(reply, wire.ReplyError):
+            self.errors.append(f"INCR gets {reply}")
+        elif reply != expected:
+            self.wrong.append(f"INCR number {expected} returns {reply}")
+        if reply != expected:
+            client.stop()
+
+    def wait_until_running(self):
+        self.wait_until("the clients run", lambda: all(each.rounds > 20 or each.has_stopped for each in self.clients))
 
 
 @contextlib.contextmanager
@@ -107,23 +108,19 @@ def run_fault(arguments, servers, network, kind, name):
     """Returns the longest wait, the errors and the wrong results."""
     victim = wait_until("a coordinator", lambda: elected_node(servers, name), WITHIN_S, 0.1, servers.log_tail)
     others = [node for node in servers.nodes if node is not victim]
-    counters = [Counter(node, f"{name}:{i}") for i, node in enumerate(others * CLIENTS_PER_NODE)]
     errors, wrong = [], []
     with contextlib.ExitStack() as stack:
         if arguments.application:
             stack.enter_context(jobs(arguments.program, others, errors, wrong))
         listeners = stack.enter_context(Listeners(others, name))
-        for counter in counters:
-            counter.start()
-            stack.callback(counter.join)
-            stack.callback(counter.ends.set)
-        wait_until("the clients run", lambda: all(counter.count > 20 or counter.errors for counter in counters))
+        counters = stack.enter_context(Counters(others * CLIENTS_PER_NODE, name))
+        counters.wait_until_running()
         inject(kind, servers, network, victim)
         Deployment(servers.nodes).wait_until_healthy()
-    for client in (*counters, listeners):
+    for client in (counters, listeners):
         errors += client.errors
         wrong += client.wrong
-    return max(counter.longest_wait_s for counter in counters), errors, wrong
+    return counters.longest_round_s, errors, wrong
 
 
 def run_faults(arguments, servers, network, kind, verdict):

@@ -8,7 +8,6 @@ import contextlib
 import pathlib
 import random
 import sys
-import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
@@ -17,11 +16,12 @@ from harness import cluster as cluster_module
 from harness import server as server_module
 from harness.deployment import Deployment
 from harness.faulty_disk import Fault, FaultyDisk, flip_bit
+from harness.load_generator import LoadGenerator, OnDisconnect
 from harness.operating_case import WITHIN_S, node_id, persist, screen
 from harness.replication_case import ReplicationCase, call
 from harness.waiting import wait_until
 from history.applications import ACCOUNTS, Applications
-from history.coordinator_faults_test import Counter, elected_node
+from history.coordinator_faults_test import Counters, elected_node
 
 SMALL_JOURNAL = [("journal-segment-size", "1mb")]
 LONGEST_WAIT_S = 2.5
@@ -116,29 +116,24 @@ class PowerCuts(DiskCase):
         """Returns how many elements of the list `sequence` were acknowledged."""
         wrong, acknowledged = [], [0]
 
-        def work(node, choices):
-            with contextlib.suppress(OSError), node.connect() as connection:
-                while True:
-                    wrong.extend(applications.step(ask_through(connection), choices)[1])
+        def work(client):
+            wrong.extend(applications.step(ask_through(client.connection), client.random)[1])
 
-        def count(node):
-            with contextlib.suppress(OSError), node.connect() as connection:
-                while isinstance(connection.call("RPUSH", "sequence", acknowledged[0] + 1), int):
-                    acknowledged[0] += 1
+        def count(client):
+            if isinstance(client.connection.call("RPUSH", "sequence", acknowledged[0] + 1), int):
+                acknowledged[0] += 1
+            else:
+                client.stop()
 
         nodes = self.cluster.nodes
-        threads = [threading.Thread(target=work, args=(node, random.Random(self.choices.random()))) for node in nodes]
-        threads.append(threading.Thread(target=count, args=(self.choices.choice(nodes),)))
-        for thread in threads:
-            thread.start()
-        time.sleep(self.choices.uniform(0.1, 1.2))
-        for node in self.choices.sample(nodes, self.choices.randrange(3)):
-            self.disks[node].set_fault(Fault.HANGING_SYNCS)
-        time.sleep(self.choices.uniform(0, 0.1))
-        for node in self.choices.sample(nodes, len(nodes)):
-            node.kill()
-        for thread in threads:
-            thread.join()
+        with (LoadGenerator(nodes, work, on_disconnect=OnDisconnect.STOP, seed=self.choices.random()),
+              LoadGenerator([self.choices.choice(nodes)], count, on_disconnect=OnDisconnect.STOP)):
+            time.sleep(self.choices.uniform(0.1, 1.2))
+            for node in self.choices.sample(nodes, self.choices.randrange(3)):
+                self.disks[node].set_fault(Fault.HANGING_SYNCS)
+            time.sleep(self.choices.uniform(0, 0.1))
+            for node in self.choices.sample(nodes, len(nodes)):
+                node.kill()
         for disk in self.disks.values():
             disk.set_fault(Fault.NONE)
             disk.lose_power(self.choices)
@@ -307,22 +302,16 @@ class HangingDisks(DiskCase):
     def hang_the_coordinator(self, appendfsync, fault):
         self.start_cluster(appendfsync)
         victim, *others = self.by_role()
-        counters = [Counter(node, f"counter:{node.port}") for node in others]
-        with starvation.Probe() as probe, contextlib.ExitStack() as stack:
-            for counter in counters:
-                counter.start()
-                stack.callback(counter.join)
-                stack.callback(counter.ends.set)
-            wait_until("the clients run", lambda: all(counter.count > 20 or counter.errors for counter in counters))
+        with starvation.Probe() as probe, Counters(others, "counter") as counters:
+            counters.wait_until_running()
             with self.disks[victim].fault(fault):
                 time.sleep(2 * LONGEST_WAIT_S)
             self.by_role()
-        longest_s = max(counter.longest_wait_s for counter in counters)
+        longest_s = counters.longest_round_s
         print(f"the longest wait was {longest_s:.2f} s")
-        errors = [error for counter in counters for error in counter.errors]
+        errors = counters.errors + ["a client has waited too long"] * (longest_s > LONGEST_WAIT_S)
         verdict = starvation.Verdict()
-        verdict.record(wrong_data=[wrong for counter in counters for wrong in counter.wrong],
-                       errors_and_delays=errors + ["a client has waited too long"] * (longest_s > LONGEST_WAIT_S),
+        verdict.record(wrong_data=counters.wrong, errors_and_delays=errors,
                        stall=probe.longest_stall(), details=self.cluster.log_tail)
         self.assertIn("The disk does not respond", victim.log())
         verdict.end_case()

@@ -4,13 +4,13 @@ Each node gets one client of each kind. `wrong` lists what no fault excuses. `er
 connections and needless aborts, which the clients of a failing node may see.
 """
 
-import collections
+import contextlib
 import dataclasses
 import itertools
-import threading
 import time
 
 from harness import wire
+from harness.load_generator import LoadGenerator
 from harness.waiting import wait_until
 
 SCRIPT = "redis.call('incr', KEYS[1]) redis.call('setex', KEYS[2], 60, 1) return redis.call('publish', unpack(ARGV))"
@@ -57,52 +57,50 @@ class Listeners:
         self._nodes, self._name, self._numbers = nodes, name, itertools.count()
         self._subscriptions, self._published = [], []  # The latter has the acknowledged messages of each connection.
         self._pushed, self._popped, self._without_data, self._failed_pops = set(), [], set(), []
-        self._steps = collections.Counter()
-        self._senders_end, self._receivers_end = threading.Event(), threading.Event()
-        self._senders = self._threads(self._senders_end, self._publish, self._cache, self._watch, self._produce)
-        self._receivers = self._threads(self._receivers_end, self._subscribe, self._work)
+        self._steps = {}
 
     def __enter__(self):
         with self._nodes[0].connect() as connection:
             checked(connection, ("CONFIG", "SET", "notify-keyspace-events", "K$", "NODES", "ALL"))
-        threads = self._receivers + self._senders
-        for thread in threads:
-            thread.start()
-        wait_until("the listeners run", lambda: all(self._steps[each] >= 2 for each in threads), WITHIN_S,
-                   details=lambda: self.errors)
+        with contextlib.ExitStack() as stack:
+            self._start(stack, self._subscribe, self._work)
+            stack.callback(self._check_deliveries)  # By then the senders have ended, and the receivers still run.
+            self._start(stack, self._publish, self._cache, self._watch, self._produce)
+            wait_until("the listeners run", lambda: min(self._steps.values()) >= 2, WITHIN_S,
+                       details=lambda: self.errors)
+            self._stack = stack.pop_all()
         return self
 
     def __exit__(self, *_):
-        self._senders_end.set()
-        for thread in self._senders:
-            thread.join()
+        self._stack.close()
+
+    def _start(self, stack, *roles):
+        clients = list(itertools.product(roles, range(len(self._nodes))))
+        self._steps |= dict.fromkeys(clients, 0)
+        runs = [stack.enter_context(contextlib.closing(self._run(*client))) for client in clients]
+        stack.enter_context(LoadGenerator(runs, lambda client: next(client.target)))
+
+    def _check_deliveries(self):
         deadline = time.monotonic() + WITHIN_S
         while any(self._violations()) and time.monotonic() < deadline:
             time.sleep(0.1)
         self.wrong += self._violations()
-        self._receivers_end.set()
-        for thread in self._receivers:
-            thread.join()
-
-    def _threads(self, ends, *roles):
-        return [threading.Thread(target=self._run, args=(role, index, ends), daemon=True)
-                for role in roles for index in range(len(self._nodes))]
 
     def _connect(self, index):
         nodes = list(self._nodes)
         return nodes[index % len(nodes)].connect(protocol=3)
 
-    def _run(self, role, index, ends):
-        while not ends.is_set():
+    def _run(self, role, index):
+        while True:
             try:
                 with self._connect(index) as connection:
                     for _ in role(connection, index):
-                        self._steps[threading.current_thread()] += 1
-                        if ends.is_set():
-                            return
+                        self._steps[role, index] += 1
+                        yield
             except (OSError, Refused, wire.ProtocolBroken) as error:
                 self.errors.append(f"{role.__name__[1:]}: {error}")
-                ends.wait(0.2)
+                time.sleep(0.2)
+                yield
 
     def _new_key(self):
         return f"{self._name}-{next(self._numbers)}".encode()

@@ -4,16 +4,13 @@
 After the restart every transaction has taken effect as a whole or not at all, and every acknowledged one has.
 """
 
-import contextlib
-import itertools
 import pathlib
-import random
 import signal
 import sys
-import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-from harness import compat_case, replication_case, wire
+from harness import compat_case, replication_case
+from harness.load_generator import LoadGenerator, OnDisconnect
 from harness.waiting import wait_until
 
 CLIENTS = 9
@@ -23,16 +20,16 @@ TRANSACTIONS_PER_ROUND = 150
 
 
 class Outage(replication_case.ReplicationCase):
-    def work(self, node, seed, acknowledged):
-        rng = random.Random(seed)
-        with contextlib.suppress(OSError, wire.ProtocolBroken), node.connect() as connection:
-            for number in itertools.count():
-                source, target = rng.sample(range(KEYS), 2)
-                mark = f"{seed}.{number}".encode()
-                connection.call("LMOVE", f"queue{source}", f"queue{target}", "RIGHT", "LEFT")
-                writes = [("SADD", f"marks{key}", mark) for key in (source, target)]
-                if connection.pipeline([("MULTI",), *writes, ("EXEC",)])[-1] == [1, 1]:
-                    acknowledged.append(mark)
+    def load(self, nodes, seed, acknowledged):
+        def work(client):
+            source, target = client.random.sample(range(KEYS), 2)
+            mark = f"{seed + client.number}.{client.rounds}".encode()
+            client.connection.call("LMOVE", f"queue{source}", f"queue{target}", "RIGHT", "LEFT")
+            writes = [("SADD", f"marks{key}", mark) for key in (source, target)]
+            if client.connection.pipeline([("MULTI",), *writes, ("EXEC",)])[-1] == [1, 1]:
+                acknowledged.append(mark)
+
+        return LoadGenerator([nodes[i % 3] for i in range(CLIENTS)], work, on_disconnect=OnDisconnect.STOP, seed=seed)
 
     def read(self, cluster):
         """The contents of all keys at one moment."""
@@ -55,20 +52,13 @@ class Outage(replication_case.ReplicationCase):
                 connection.call("RPUSH", f"queue{job % KEYS}", job)
         acknowledged = []
         for number, how in enumerate(signals):
-            clients = [
-                threading.Thread(target=self.work, args=(cluster.nodes[i % 3], number * CLIENTS + i, acknowledged))
-                for i in range(CLIENTS)
-            ]
             wanted = len(acknowledged) + TRANSACTIONS_PER_ROUND
-            for client in clients:
-                client.start()
-            wait_until("transactions are acknowledged", lambda: len(acknowledged) >= wanted)
-            for node in cluster.nodes:
-                node.process.send_signal(how)
-            for node in cluster.nodes:
-                node.process.wait(timeout=60)
-            for client in clients:
-                client.join()
+            with self.load(cluster.nodes, number * CLIENTS, acknowledged) as load:
+                load.wait_until("transactions are acknowledged", lambda: len(acknowledged) >= wanted)
+                for node in cluster.nodes:
+                    node.process.send_signal(how)
+                for node in cluster.nodes:
+                    node.process.wait(timeout=60)
             cluster.start()
             jobs, marks = self.read(cluster)
             self.assertEqual(sorted(map(int, jobs)), JOBS)

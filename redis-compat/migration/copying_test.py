@@ -2,17 +2,16 @@
 """quorate-server --import copies all keys of a Redis that cannot be followed, and --compare names the
 keys in which two servers differ. Exit status 0 means complete, or equal."""
 
-import contextlib
 import pathlib
 import subprocess
 import sys
 import tempfile
-import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case
 from harness import authority as authority_module
 from harness import server as server_module
+from harness.load_generator import LoadGenerator
 from harness.replication_case import Load, ReplicationCase, call, contents_of, url
 from harness.waiting import wait_until
 
@@ -25,24 +24,10 @@ def run_all(server, *commands):
         return connection.pipeline(commands)
 
 
-@contextlib.contextmanager
 def repeating(server, *command):
     """A client sends the command again and again until the end of the block."""
-    ended = threading.Event()
-
-    def repeat():
-        with server.connect() as connection:
-            while not ended.wait(0.001):
-                connection.call(*command)
-
     call(server, *command)
-    thread = threading.Thread(target=repeat)
-    thread.start()
-    try:
-        yield
-    finally:
-        ended.set()
-        thread.join()
+    return LoadGenerator([server], lambda client: client.connection.call(*command), pause_s=0.001)
 
 
 class CopyingCase(ReplicationCase):

@@ -5,10 +5,10 @@ both directions, RESTORE, --import, SAVE and DYN.LOAD. Needs redis-server."""
 import pathlib
 import subprocess
 import sys
-import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case
+from harness.load_generator import LoadGenerator
 from harness.replication_case import ReplicationCase, call, info, url
 from harness.waiting import wait_until
 
@@ -73,14 +73,11 @@ class LargeKeys(ReplicationCase):
                 connection.call("RPUSH", "list", f"{number:010000}")
                 connection.call("XADD", "stream", "*", "field", f"{number:010000}")
             connection.call("XGROUP", "CREATE", "stream", "group", 0)
-        ended = threading.Event()
 
-        def work():
-            with master.connect() as connection:
-                while not ended.is_set():
-                    connection.call("LMOVE", "list", "list", "LEFT", "RIGHT")
-                    connection.call("XREADGROUP", "GROUP", "group", "ann", "COUNT", 1, "STREAMS", "stream", ">")
-                    connection.call("XADD", "stream", "MAXLEN", 300, "*", "field", "y" * 10_000)
+        def work(client):
+            client.connection.call("LMOVE", "list", "list", "LEFT", "RIGHT")
+            client.connection.call("XREADGROUP", "GROUP", "group", "ann", "COUNT", 1, "STREAMS", "stream", ">")
+            client.connection.call("XADD", "stream", "MAXLEN", 300, "*", "field", "y" * 10_000)
 
         def calls(command):
             stats = replica.info("commandstats").get(f"cmdstat_{command}", "calls=0,")
@@ -91,17 +88,12 @@ class LargeKeys(ReplicationCase):
             return [call(server, *read) for read in (*reads, ("XPENDING", "stream", "group"))]
 
         replica = self.start("redis-server", options=[("proto-max-bulk-len", "1mb")])
-        worker = threading.Thread(target=work)
-        worker.start()
-        try:
+        with LoadGenerator([master], work):
             self.follow(replica, master)
             # A queue that did not change during the copy is sent again because it is renamed.
             for key in ("list", "stream"):
                 call(master, "EVAL", RENAME_AND_BACK, 2, key, f"{{{key}}}aside")
             wait_until("both queues are replaced", lambda: calls("rename") >= 2)
-        finally:
-            ended.set()
-            worker.join()
         wait_until("equal", lambda: contents(replica) == contents(master))
         self.assertEqual(calls("restore"), 0)
         self.assertEqual(replica.info("errorstats"), {})

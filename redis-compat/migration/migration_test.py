@@ -9,16 +9,16 @@ of a cluster is killed. In the end every value, consumer group and time to live 
 import argparse
 import contextlib
 import pathlib
-import random
 import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import cluster
 from harness import server as server_module
-from harness.replication_case import Clients, info
+from harness.load_generator import LoadGenerator, OnDisconnect
+from harness.replication_case import info
+from harness.sample_keys import some_commands
 from harness.waiting import wait_until
-from migration import moving_test
 
 CUTS = 10
 BETWEEN_CUTS_S = 2
@@ -62,32 +62,25 @@ def fill(server, keys):
             connection.pipeline([one_key(i) for i in range(begin, min(keys, begin + AT_A_TIME))])
 
 
-class Writers(Clients):
+class Writers(LoadGenerator):
     """Change the source at a steady rate until the end of the block."""
 
     def __init__(self, nodes, keys):
-        self._nodes, self._keys = nodes, keys
+        targets = [nodes[number % len(nodes)] for number in range(WRITERS)]
+        super().__init__(targets, self._write, on_disconnect=OnDisconnect.RECONNECT)
         self.commands = [0] * WRITERS
-        super().__init__((number,) for number in range(WRITERS))
+        self._keys = keys
+        self._due = [time.monotonic()] * WRITERS
 
-    def work(self, number):
-        rng = random.Random(number)
-        while not self.ended.is_set():
-            with contextlib.suppress(OSError, EOFError):
-                with self._nodes[number % len(self._nodes)].connect() as connection:
-                    self._write(number, rng, connection)
-            time.sleep(0.05)
-
-    def _write(self, number, rng, connection):
-        due = time.monotonic()
-        while not self.ended.is_set():
-            commands = [change(rng.randrange(self._keys))]
-            for _ in range(12):
-                commands += moving_test.some_commands(rng)
-            connection.pipeline(commands)
-            self.commands[number] += len(commands)
-            due = max(due + len(commands) * WRITERS / COMMANDS_PER_SECOND, time.monotonic() - 1)
-            time.sleep(max(0, due - time.monotonic()))
+    def _write(self, client):
+        commands = [change(client.random.randrange(self._keys))]
+        for _ in range(12):
+            commands += some_commands(client.random)
+        client.connection.pipeline(commands)
+        self.commands[client.number] += len(commands)
+        due = max(self._due[client.number] + len(commands) * WRITERS / COMMANDS_PER_SECOND, time.monotonic() - 1)
+        self._due[client.number] = due
+        time.sleep(max(0, due - time.monotonic()))
 
 
 def comparable(kind, value):

@@ -5,7 +5,6 @@ has everything. --users copies ACL users without locking anyone out."""
 import contextlib
 import os
 import pathlib
-import random
 import signal
 import subprocess
 import sys
@@ -13,9 +12,10 @@ import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case, wire
-from harness.replication_case import Clients, Load, call, info, url
+from harness.load_generator import LoadGenerator, OnDisconnect
+from harness.replication_case import Load, call, info, url
+from harness.sample_keys import some_commands
 from harness.waiting import wait_until
-from migration import moving_test
 from migration.copying_test import LIBRARY, CopyingCase, run_all
 
 REDIS = os.environ.get("QUORATE_TARGET_REDIS", "redis-server")
@@ -44,19 +44,10 @@ class Follower:
         return self.process.wait(30)
 
 
-class Writers(Clients):
-    """A client of each node changes keys of all types in database 0, and a long queue."""
-
-    def __init__(self, nodes):
-        super().__init__(enumerate(nodes))
-
-    def work(self, seed, node):
-        rng = random.Random(seed)
-        with node.connect() as connection:
-            while not self.ended.is_set():
-                commands = [command for command in moving_test.some_commands(rng) if command[0] != "SELECT"]
-                connection.pipeline([*commands, ("RPUSH", "queue", self.rounds), ("LPOP", "queue")])
-                self.rounds += 1
+def change_keys(client):
+    """Changes keys of all types in database 0, and a long queue."""
+    commands = [command for command in some_commands(client.random) if command[0] != "SELECT"]
+    client.connection.pipeline([*commands, ("RPUSH", "queue", client.rounds), ("LPOP", "queue")])
 
 
 def has_caught_up(source):
@@ -175,7 +166,7 @@ class RedisCluster(MovingBackCase):
         nodes = self.cluster().nodes
         masters, replica = self.cluster_with_replica()
         run_all(nodes[0], ("RPUSH", "queue", *range(200)), ("MSET", "{queue}1", 1, "{queue}2", 2))
-        with Writers(nodes) as writers:
+        with LoadGenerator(nodes, change_keys) as writers:
             follower = self.follow(nodes[0], masters[1])
             writers.wait_for_writes(50)
             slot = call(masters[0], "CLUSTER", "KEYSLOT", "queue")
@@ -240,7 +231,7 @@ class Failures(MovingBackCase):
     def test_the_manual_s_switchover_after_a_manual_failover_and_a_restart_of_the_source(self):
         source = self.node()
         masters, replica = self.cluster_with_replica()
-        with Writers([source]) as writers:
+        with LoadGenerator([source], change_keys) as writers:
             follower = self.follow(source, masters[0])
             self.assertEqual(call(replica, "CLUSTER", "FAILOVER"), b"OK")
             follower.wait_for(FOLLOWING, 2)
@@ -248,7 +239,8 @@ class Failures(MovingBackCase):
         source.kill()
         source.start()
         follower.wait_for(FOLLOWING, 3)
-        with Writers([source]) as writers:
+        # The read timeout of a client may expire during the pause.
+        with LoadGenerator([source], change_keys, on_disconnect=OnDisconnect.STOP) as writers:
             writers.wait_for_writes()
             self.assertEqual(call(source, "CLIENT", "PAUSE", 120_000, "WRITE"), b"OK")
             try:

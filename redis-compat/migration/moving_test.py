@@ -3,121 +3,29 @@
 time to live must be there, for each form of its files. Needs redis-server."""
 
 import pathlib
-import random
 import re
 import shutil
 import sys
 import tempfile
-import threading
 import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-from harness import compat_case, wire
+from harness import compat_case
 from harness import server as server_module
+from harness.load_generator import LoadClient, LoadGenerator, OnDisconnect
+from harness.sample_keys import KEYS, contents, some_commands
 from harness.waiting import wait_until
 
-KEYS, MEMBERS = 200, 12
 LOAD_S = 0.4
 # With "everysec" Redis postpones its writes to the file during an fsync, and a kill loses them.
 APPENDFSYNC = "no"
 LIBRARY = "#!lua name=l\nredis.register_function('f', function() return 'called' end)"
-SCRIPT = "redis.call('SET', KEYS[1], ARGV[1]) redis.call('EXPIRE', KEYS[1], 9000) return 1"
-
-Command = tuple[str | int, ...]
-Contents = dict[tuple[int, bytes], tuple[object, int]]
 
 
-def some_commands(rng: random.Random) -> list[Command]:
-    """One command, or a transaction, of those that Redis writes in other words, and of plain ones."""
-    number, member = rng.randrange(KEYS), f"m{rng.randrange(MEMBERS)}"
-    string, list_, set_, sorted_, hash_, stream = (f"{kind}{number}" for kind in "slezhx")
-    other = rng.randrange(KEYS)
-    choices: list[list[Command]] = [
-        [("SET", string, rng.randrange(1000), "EX", 9000)],
-        [("SET", string, "short", "PX", rng.randrange(1, 300))],
-        [("INCRBYFLOAT", f"f{number}", "0.5")],
-        [("APPEND", f"a{number}", member)],
-        [("SETEX", string, 9000, member), ("GETEX", string, "PERSIST")],
-        [("GETDEL", string)],
-        [("EVAL", SCRIPT, 1, string, member)],
-        [("RPUSH", list_, *range(5)), ("LPOP", list_, 2)],
-        [("RPOPLPUSH", list_, f"l{other}")],
-        [("SADD", set_, member, number), ("SPOP", set_), ("EXPIRE", set_, 9000)],
-        [("ZADD", sorted_, rng.random(), member), ("ZPOPMIN", sorted_)],
-        [("ZADD", sorted_, rng.random(), member, 7, "other")],
-        [("HSET", hash_, member, number, "g", 1), ("HINCRBYFLOAT", hash_, "g", "0.25")],
-        [("XADD", stream, "MAXLEN", "~", 50, "*", "field", member), ("XDEL", stream, "1-1")],
-        [("XADD", stream, "*", "f", "v"), ("XGROUP", "CREATE", stream, "g", "0")],
-        [("XREADGROUP", "GROUP", "g", member, "COUNT", 2, "STREAMS", stream, ">")],
-        [("XAUTOCLAIM", stream, "g", "claimer", 0, "0", "COUNT", 1)],
-        [("COPY", string, f"s{other}", "REPLACE"), ("PFADD", f"p{number}", member)],
-        [("MULTI",), ("INCR", f"n{number}"), ("INCR", f"n{other}"), ("EXEC",)],
-        [("SELECT", rng.randrange(3))],
-        [("SORT", list_, "ALPHA", "STORE", f"l{other}")],
-    ]
-    return rng.choice(choices)
-
-
-def work(server: server_module.Server, seed: int) -> None:
-    """Changes keys until the server is gone."""
-    rng = random.Random(seed)
-    try:
-        with server.connect() as connection:
-            while True:
-                for command in some_commands(rng):
-                    connection.call(*command)
-    except (OSError, EOFError):
-        pass
-
-
-class ReadFailed(AssertionError):
-    """The server replied with an error, or a key that it had listed is gone."""
-
-
-def read(connection, *command):
-    """Returns the reply to the command. Raises ReadFailed if it is an error."""
-    reply = connection.call(*command)
-    if isinstance(reply, wire.ReplyError):
-        raise ReadFailed(f"{command}: {reply}")
-    return reply
-
-
-def value_of(connection, key: bytes) -> object:
-    """Whatever the type, in an order that does not depend on the server."""
-    kind = read(connection, "TYPE", key)
-    if kind == b"string":
-        return read(connection, "GET", key)
-    if kind == b"list":
-        return read(connection, "LRANGE", key, 0, -1)
-    if kind == b"set":
-        return sorted(read(connection, "SMEMBERS", key))
-    if kind == b"zset":
-        members = read(connection, "ZRANGE", key, 0, -1, "WITHSCORES")
-        return list(zip(members[::2], map(float, members[1::2])))
-    if kind == b"hash":
-        fields = read(connection, "HGETALL", key)
-        return dict(zip(fields[::2], fields[1::2]))
-    if kind != b"stream":
-        raise ReadFailed(f"TYPE {key!r} answers {kind!r}")
-    groups = read(connection, "XINFO", "GROUPS", key)
-    pending = [read(connection, "XPENDING", key, group[1], "-", "+", 1000) for group in groups]
-    for entries in pending:
-        for entry in entries:
-            del entry[2]  # how long ago it was delivered
-    return (read(connection, "XRANGE", key, "-", "+"), groups, pending)
-
-
-def contents(connection, databases: int = 4) -> Contents:
-    """Every key with its value and the moment when it expires."""
-    found: Contents = {}
-    for database in range(databases):
-        read(connection, "SELECT", database)
-        for key in read(connection, "KEYS", "*"):
-            expiry_ms = read(connection, "PEXPIRETIME", key)
-            if expiry_ms == -1 or expiry_ms > (time.time() + 60) * 1000:
-                found[database, key] = (value_of(connection, key), expiry_ms)
-    return found
+def change_keys(client: LoadClient) -> None:
+    for command in some_commands(client.random):
+        client.connection.call(*command)
 
 
 def persistent_keys(server: server_module.Server) -> int:
@@ -145,19 +53,15 @@ class KilledRedis(unittest.TestCase):
             connection.call("SWAPDB", 1, 3)
             connection.call("FUNCTION", "LOAD", LIBRARY)
             connection.call("FLUSHDB")
-            workers = [threading.Thread(target=work, args=(redis, seed)) for seed in range(3)]
-            for worker in workers:
-                worker.start()
-            time.sleep(LOAD_S / 2)
-            wait_until("enough keys", lambda: persistent_keys(redis) > 2 * KEYS)
-            if middle:
-                connection.call(middle)
-            time.sleep(LOAD_S / 2)
-            # The child process of a rewrite would survive the kill and change the folder while it is copied.
-            wait_until("rewritten", lambda: redis.info("persistence")["aof_rewrite_in_progress"] == "0")
-        redis.kill()
-        for worker in workers:
-            worker.join()
+            with LoadGenerator([redis] * 3, change_keys, on_disconnect=OnDisconnect.STOP):
+                time.sleep(LOAD_S / 2)
+                wait_until("enough keys", lambda: persistent_keys(redis) > 2 * KEYS)
+                if middle:
+                    connection.call(middle)
+                time.sleep(LOAD_S / 2)
+                # The child process of a rewrite would survive the kill and change the folder while it is copied.
+                wait_until("rewritten", lambda: redis.info("persistence")["aof_rewrite_in_progress"] == "0")
+                redis.kill()
         return folder
 
     def check(self, folder: str, options: list[tuple[str, str]]) -> None:

@@ -7,12 +7,13 @@ live must arrive there, from one node and from a cluster, through broken links.
 
 import pathlib
 import sys
-import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case, wire
+from harness.load_generator import LoadGenerator
 from harness.replication_case import EQUAL_WITHIN_S, Load, ReplicationCase, contents_of, info
+from harness.sample_keys import ReadFailed
 from harness.waiting import wait_until
 from migration import moving_test
 
@@ -45,7 +46,7 @@ class Replicas(ReplicationCase):
             nonlocal found, failure
             try:
                 found, failure = self.contents(replica), None
-            except moving_test.ReadFailed as error:  # The replica is applying changes or loading a full sync.
+            except ReadFailed as error:  # The replica is applying changes or loading a full sync.
                 failure = error
             return found == expected
 
@@ -87,24 +88,13 @@ class Replicas(ReplicationCase):
         master = self.node(threads=1)
         with master.connect() as connection:
             connection.pipeline([("RPUSH", f"l{i}", *range(100)) for i in range(20)])
-        ended = threading.Event()
-
-        def push():
-            with master.connect() as connection:
-                while not ended.is_set():
-                    connection.pipeline(
-                        [(f"{end}PUSH", f"l{i}", i) for i in range(20) for end in "LR"]
-                        + [(f"{end}POP", f"l{i}") for i in range(20) for end in "LR"]
-                    )
-
-        worker = threading.Thread(target=push)
-        worker.start()
+        changes = [(f"{end}PUSH", f"l{i}", i) for i in range(20) for end in "LR"]
+        changes += [(f"{end}POP", f"l{i}") for i in range(20) for end in "LR"]
         replicas = []
-        for _ in range(4):
-            replicas.append(self.replica_of(master))
-            time.sleep(0.7)
-        ended.set()
-        worker.join()
+        with LoadGenerator([master], lambda client: client.connection.pipeline(changes)):
+            for _ in range(4):
+                replicas.append(self.replica_of(master))
+                time.sleep(0.7)
         for replica in replicas:
             self.assert_replicated(master, replica)
 

@@ -5,15 +5,15 @@ It writes 5,000 times a second throughout, and loses no acknowledged write."""
 import collections
 import contextlib
 import pathlib
-import random
 import subprocess
 import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case, wire
+from harness.load_generator import LoadGenerator
 from harness.redis_cluster import fill
-from harness.replication_case import Clients, call, url
+from harness.replication_case import call, url
 from harness.waiting import wait_until
 from migration.copying_test import CopyingCase
 from migration.follow_cluster_test import LOADS, SourceCase
@@ -23,25 +23,27 @@ KEYS, COUNTERS = 1_000_000, 5_000
 WRITES_PER_SECOND, PIPELINE = 5_000, 50
 
 
-class Application(Clients):
+class Application(LoadGenerator):
     """Increments counters at `servers`, follows redirections, and records each counter's acknowledged replies."""
 
     def __init__(self, servers):
-        super().__init__([()])
+        super().__init__([servers], self._increment)
         self.servers = servers
         self.replies = collections.defaultdict(list)
         self.longest_wait_s = 0
-        self._last_reply = time.monotonic()
+        self._last_reply = self._due = time.monotonic()
         self._connections = {}
 
-    def work(self):
-        rng, due = random.Random(0), time.monotonic()
-        while not self.ended.wait(max(0, due - time.monotonic())):
-            due += PIPELINE / WRITES_PER_SECOND
-            self._send(rng.choice(self.servers).port, [f"count:{i}" for i in rng.sample(range(COUNTERS), PIPELINE)])
-            self.rounds += 1
+    def __exit__(self, *failure):
+        super().__exit__(*failure)
         for connection in self._connections.values():
             connection.close()
+
+    def _increment(self, client):
+        time.sleep(max(0, self._due - time.monotonic()))
+        self._due += PIPELINE / WRITES_PER_SECOND
+        port = client.random.choice(self.servers).port
+        self._send(port, [f"count:{i}" for i in client.random.sample(range(COUNTERS), PIPELINE)])
 
     def _send(self, port, keys, asking=False, hops=4):
         redirected = collections.defaultdict(list)

@@ -13,7 +13,8 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from backups.backup_test import Backup
 from harness import compat_case, wire
-from harness.replication_case import Clients, ReplicationCase, call, url
+from harness.load_generator import LoadGenerator
+from harness.replication_case import ReplicationCase, call, url
 from harness.waiting import wait_until
 from operations.watching_test import get, lone_node, three_nodes
 
@@ -47,17 +48,11 @@ def coordinator_of(nodes):
     return max(nodes, key=lambda node: int(node.info("all")["coordinated_slots"]))
 
 
-class Writers(Clients):
-    """One client for each node, which keeps writing."""
+def writing(node):
+    def write(client):
+        client.connection.pipeline([("INCR", f"count:{client.rounds % 500}"), ("GET", "count:1")])
 
-    def __init__(self, *nodes):
-        super().__init__((node,) for node in nodes)
-
-    def work(self, node):
-        with node.connect() as connection:
-            while not self.ended.wait(0.005):
-                connection.pipeline([("INCR", f"count:{self.rounds % 500}"), ("GET", "count:1")])
-                self.rounds += 1
+    return LoadGenerator([node], write, pause_s=0.005)
 
 
 class Events(ReplicationCase):
@@ -65,7 +60,7 @@ class Events(ReplicationCase):
         cluster = self.enterContext(three_nodes())
         failing = coordinator_of(cluster.nodes)
         others = [node for node in cluster.nodes if node is not failing]
-        with Writers(others[0]) as writers:
+        with writing(others[0]) as writers:
             writers.wait_for_writes(20)
             killed_s = time.time()
             failing.kill()

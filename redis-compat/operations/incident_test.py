@@ -11,7 +11,7 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case
-from operations.events_test import Writers, address, coordinator_of, wait_for_event
+from operations.events_test import address, coordinator_of, wait_for_event, writing
 from operations.watching_test import CLIENTS, MARKUP, three_nodes
 
 USER, CLIENT = "<b>admin</b>", "<b>deploy</b>"
@@ -37,7 +37,7 @@ class Incident(unittest.TestCase):
         viewed, used, *_ = (node for node in cluster.nodes if node is not failing)
         with used.connect() as client:
             client.pipeline([("CLIENT", "SETNAME", CLIENT), ("ACL", "SETUSER", USER, "on")])
-        with Writers(used) as application:
+        with writing(used) as application:
             application.wait_for_writes()
             election = {"text": f"in place of node {address(failing)}, which has stopped responding",
                         "fromMs": now_ms()}

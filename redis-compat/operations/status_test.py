@@ -18,24 +18,9 @@ from backups.backup_test import Backup
 from harness import compat_case, wire
 from harness import server as server_module
 from harness.authority import Authority
+from harness.operating_case import status, status_tool
 from harness.replication_case import ReplicationCase, call, url
 from harness.waiting import wait_until
-
-
-def tool(*arguments):
-    command = [compat_case.binary(), "--status", *arguments]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-    return done.returncode, done.stdout + done.stderr
-
-
-def as_map(reply):
-    return {name.decode(): value.decode() if isinstance(value, bytes) else value
-            for name, value in zip(reply[::2], reply[1::2])}
-
-
-def status(node, window_ms=0):
-    reply = as_map(call(node, "DYN.STATUS", window_ms))
-    return {**as_map(reply["summary"]), "healthy": reply["healthy"], "problems": [*map(as_map, reply["problems"])]}
 
 
 def problem(node, pattern, window_ms=0):
@@ -62,7 +47,7 @@ class LoneNode(ReplicationCase):
     def test_shows_one_screen_and_needs_the_password(self):
         node = self.node(password="secret", options=[("zone", "west")])
         call(node, "MSET", "a", 1, "b", 2)
-        code, screen = tool("--port", str(node.port), "--requirepass", "secret")
+        code, screen = status_tool("--port", str(node.port), "--requirepass", "secret")
         self.assertEqual(code, 0, screen)
         for line in ("The cluster is healthy.", "keys +2", "slots +all 16,384 have 1 copy", "source +none",
                      r"disk +[\d.]+ \w+ free of [\d.]+ \w+", "backup +none seen",
@@ -74,13 +59,13 @@ class LoneNode(ReplicationCase):
             ([url(node), "--match", "*"], "not an option of --status"),
             ([url(self.start("redis-server"))], "needs Quorate 0.12.1"),
         ):
-            code, said = tool(*arguments)
+            code, said = status_tool(*arguments)
             self.assertEqual(code, 1, said)
             self.assertIn(message, said)
         for arguments in (["x"], [-1], [10_001], [1, 1]):
             self.assertIsInstance(call(node, "DYN.STATUS", *arguments), wire.ReplyError)
         node.stop()
-        self.assertEqual(tool(url(node))[0], 1)
+        self.assertEqual(status_tool(url(node))[0], 1)
 
     def test_follows_the_source(self):
         master, node = self.start("redis-server", options=[("repl-diskless-sync-delay", 0)]), self.node()
@@ -134,11 +119,11 @@ class LoneNode(ReplicationCase):
 
     def test_several_urls_get_a_screen_each_and_all_must_be_healthy(self):
         nodes = [self.node(), self.node()]
-        code, screens = tool(*map(url, nodes))
+        code, screens = status_tool(*map(url, nodes))
         self.assertEqual((code, screens.count("The cluster is healthy.")), (0, 2), screens)
         self.assertEqual(re.findall(r"(?m)^127.0.0.1:(\d+) +ready", screens), [str(node.port) for node in nodes])
         nodes[0].kill()
-        code, screens = tool(*map(url, nodes))
+        code, screens = status_tool(*map(url, nodes))
         self.assertEqual((code, screens.count("The cluster is healthy.")), (1, 1), screens)
 
 
@@ -155,7 +140,7 @@ class Limits(ReplicationCase):
 
         self.assertRegex(wait_until("a refused write", refusal, 120, 0.2), "^OOM .*max-disk")
         self.assertEqual(problem(node, "max-disk")["severity"], "critical")
-        code, screen = tool(url(node))
+        code, screen = status_tool(url(node))
         self.assertEqual(code, 1, screen)
         self.assertRegex(screen.splitlines()[0], "^CRITICAL .*max-disk")
         self.assertEqual(call(node, "CONFIG", "SET", "max-disk", 0), b"OK")
@@ -183,7 +168,7 @@ class ThreeNodes(ReplicationCase):
         third.kill()
         self.assertEqual(status(first)["healthy"], 0)
         down = problem(first, f"Node {nodes.addresses[2]} is down")
-        code, screen = tool(url(first))
+        code, screen = status_tool(url(first))
         self.assertEqual(code, 1, screen)
         self.assertEqual(screen.splitlines()[0], f"CRITICAL  Node {nodes.addresses[2]} is down.")
         self.assertIn(f"  {down['command']}\n", screen)

@@ -3,15 +3,16 @@
 difference. The variable REDIS88 names that server. Without it, the test installs one from conda-forge."""
 
 import os
+import contextlib
 import pathlib
-import random
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case, conda_forge, writing_commands
-from harness.replication_case import Clients, call, url
+from harness.load_generator import LoadGenerator
+from harness.replication_case import call, url
+from harness.sample_keys import some_commands
 from harness.waiting import wait_until
-from migration import moving_test
 from migration.copying_test import CopyingCase, run_all
 from replies.redis8_arrays_test import ArrayCommands
 
@@ -27,25 +28,23 @@ VADD vector_set VALUES 2 # 1 # NOQUANT; VREM vector_set m#; VSETATTR vector_set 
 """.strip().replace("\n", ";").split(";")
 
 
-class Writer(Clients):
-    """Changes keys of every type until the end of the block."""
+@contextlib.contextmanager
+def writing(master):
+    """A client changes keys of every type until the end of the block."""
+    arrays = ArrayCommands(1)
 
-    def __init__(self, master):
-        super().__init__([(master,)])
+    def write(client):
+        client.connection.pipeline([*some_commands(client.random), arrays.next()])
+        number = str(client.random.randrange(writing_commands.ELEMENTS))
+        large.call(*client.random.choice(LARGE_CHANGES).replace("#", number).split())
 
-    def work(self, master):
-        choose, arrays = random.Random(1), ArrayCommands(1)
-        with master.connect() as small, master.connect() as large:
-            while not self.ended.wait(0.001):
-                small.pipeline([*moving_test.some_commands(choose), arrays.next()])
-                number = str(choose.randrange(writing_commands.ELEMENTS))
-                large.call(*choose.choice(LARGE_CHANGES).replace("#", number).split())
-                self.rounds += 1
+    with master.connect() as large, LoadGenerator([master], write, pause_s=0.001, seed=1) as load:
+        yield load
 
 
 class EveryType(CopyingCase):
     def move(self, master, replica):
-        with Writer(master) as writer:
+        with writing(master) as writer:
             writer.wait_for_writes(500)
             call(replica, "REPLICAOF", "127.0.0.1", master.port)
             wait_until("the link is up", lambda: replica.info("replication")["master_link_status"] == "up")

@@ -6,12 +6,12 @@ import argparse
 import pathlib
 import sys
 import tempfile
-import threading
+import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import authority, cluster, wire
 from harness import server as server_module
-from harness.replication_case import Clients
+from harness.load_generator import LoadClient, LoadGenerator
 
 Options = list[tuple[str, str]]
 
@@ -22,34 +22,21 @@ def options_for(signer: authority.Authority, use: str) -> Options:
     return [("tls-cluster", use), *files, ("tls-ca-cert-file", str(signer.certificate))]
 
 
-class Load(Clients):
-    """INCRs of many keys through a node, until it ends; each must succeed."""
-
-    def __init__(self, node: server_module.Server) -> None:
-        self.done = 0
-        self.failed: list[str] = []
-        super().__init__([(node,)])
-
-    def work(self, node: server_module.Server) -> None:
-        with node.connect() as connection:
-            while not self.ended.is_set():
-                reply = connection.call("INCR", f"key:{self.done % 100}")
-                self.done += 1
-                if isinstance(reply, wire.ReplyError):
-                    self.failed.append(str(reply))
+def increment(client: LoadClient) -> None:
+    reply = client.connection.call("INCR", f"key:{client.rounds % 100}")
+    assert not isinstance(reply, wire.ReplyError), reply
 
 
 def restart(nodes: cluster.Cluster, node: server_module.Server, options: Options) -> None:
     own = [pair for pair in node.options if not pair[0].startswith("tls-")]
     node.options = own + options
     through = next(other for other in nodes.nodes if other is not node)
-    with Load(through) as load:
+    with LoadGenerator([through], increment) as load:
         node.stop()
         node.start()
         nodes.wait_until_agreed()
-        threading.Event().wait(0.5)
-    assert load.done > 10, load.done
-    assert not load.failed, load.failed[:3]
+        time.sleep(0.5)
+    assert load.rounds > 10, load.rounds
 
 
 def main() -> int:
@@ -70,7 +57,7 @@ def main() -> int:
                     with stranger.connect() as connection:
                         peer_port = dict(nodes.nodes[0].options)["cluster-port"]
                         connection.call("CLUSTER", "MEET", "127.0.0.1", nodes.port, peer_port)
-                        threading.Event().wait(1)
+                        time.sleep(1)
                         assert b"cluster_known_nodes:3" in nodes.nodes[0].connect().call("CLUSTER", "INFO")
             print("3 strangers were refused")
     return 0

@@ -9,14 +9,13 @@ import pathlib
 import random
 import re
 import sys
-import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case, namespaces
+from harness.load_generator import LoadGenerator
 from harness.operating_case import DISKLESS, OperatingCase, persist, screen
-from harness.replication_case import call
+from harness.replication_case import as_map, call
 from harness.waiting import wait_until
-from operations.status_test import as_map
 
 MIB = 1 << 20
 VALUE_BYTES = 32_000
@@ -35,30 +34,23 @@ def batches(numbers):
     return (numbers[first : first + BATCH] for first in range(0, len(numbers), BATCH))
 
 
-class Watchdog(threading.Thread):
+class Watchdog(LoadGenerator):
     """Samples the RssAnon of a node, also across its restarts, and keeps the peak of each phase."""
 
     def __init__(self, node):
-        super().__init__(daemon=True)
+        super().__init__([node], self._sample, pause_s=0.01)
         self.peaks = {}
         self.phase = "start"
         self._node = node
-        self._ended = threading.Event()
 
-    def __enter__(self):
-        self.start()
-        return self
-
-    def __exit__(self, *_):
-        self._ended.set()
-        self.join()
+    def __exit__(self, *failure):
+        super().__exit__(*failure)
         peaks = ", ".join(f"{phase} {peak // MIB} MiB" for phase, peak in self.peaks.items())
         print(f"peaks of RssAnon: {peaks}", flush=True)
 
-    def run(self):
-        while not self._ended.wait(0.01):
-            phase = self.phase
-            self.peaks[phase] = max(self.peaks.get(phase, 0), self._resident_bytes())
+    def _sample(self, _):
+        phase = self.phase
+        self.peaks[phase] = max(self.peaks.get(phase, 0), self._resident_bytes())
 
     def _resident_bytes(self):
         try:

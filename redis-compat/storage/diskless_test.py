@@ -1,17 +1,18 @@
 #!/usr/bin/env python3
 """Nodes and clusters with `persistence no`: they write no file, and need no operator after restarts."""
 
+import contextlib
 import os
 import pathlib
 import signal
 import subprocess
 import sys
-import threading
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from backups.backup_test import Backup
 from harness import compat_case, wire
+from harness.load_generator import LoadGenerator
 from harness.replication_case import call
 from harness.server import Server
 from harness.waiting import wait_until
@@ -95,28 +96,6 @@ class LoneNode(unittest.TestCase):
         self.assertRegex(refused.stderr, "'max-disk' needs a disk")
 
 
-class Writer(threading.Thread):
-    """Writes new keys through the nodes in turns, and remembers which were acknowledged."""
-
-    def __init__(self, nodes):
-        super().__init__(daemon=True)
-        self.nodes = nodes
-        self.acknowledged = []
-        self.stopped = threading.Event()
-
-    def run(self):
-        first = 0
-        while not self.stopped.wait(0.01):
-            numbers = range(first, first + 20)
-            first += 20
-            try:
-                with self.nodes[first // 20 % len(self.nodes)].connect(timeout_s=10) as connection:
-                    replies = connection.pipeline([("SET", f"k{number}", number) for number in numbers])
-            except (OSError, wire.ProtocolBroken):
-                continue
-            self.acknowledged += [number for number, reply in zip(numbers, replies) if reply == b"OK"]
-
-
 class ClusterCase(unittest.TestCase):
     def start(self, count=3, *options):
         self.nodes = [Server(compat_case.binary(), options=[*DISKLESS, *options]) for _ in range(count)]
@@ -142,24 +121,29 @@ class ClusterCase(unittest.TestCase):
         wait_until("a whole cluster", lambda: all(map(is_whole, nodes)), within_s, 0.1, self.logs)
 
     def restart_in_turns_under_load(self, restarts):
-        writer = Writer(self.nodes)
-        writer.start()
-        self.addCleanup(writer.stopped.set)
-        for number in range(restarts):
-            written = len(writer.acknowledged)
-            wait_until("writes", lambda: len(writer.acknowledged) > written + 500)  # noqa: B023
-            node = self.nodes[number % len(self.nodes)]
-            if number % 2:
-                node.stop()
-            else:
-                node.kill()
-            node.launch().close()
-            self.wait_until_whole(self.nodes)
-        writer.stopped.set()
-        writer.join()
+        acknowledged = []
+
+        def write_new_keys(client):
+            numbers = range(20 * client.rounds, 20 * (client.rounds + 1))
+            through = self.nodes[client.rounds % len(self.nodes)]
+            with contextlib.suppress(OSError), through.connect(timeout_s=10) as connection:
+                replies = connection.pipeline([("SET", f"k{number}", number) for number in numbers])
+                acknowledged.extend(number for number, reply in zip(numbers, replies) if reply == b"OK")
+
+        with LoadGenerator([self.nodes], write_new_keys, pause_s=0.01) as load:
+            for number in range(restarts):
+                written = len(acknowledged)
+                load.wait_until("writes", lambda: len(acknowledged) > written + 500)  # noqa: B023
+                node = self.nodes[number % len(self.nodes)]
+                if number % 2:
+                    node.stop()
+                else:
+                    node.kill()
+                node.launch().close()
+                self.wait_until_whole(self.nodes)
         for node in self.nodes:
             with node.connect() as connection:
-                self.assertEqual(existing(connection, writer.acknowledged), len(writer.acknowledged))
+                self.assertEqual(existing(connection, acknowledged), len(acknowledged))
             self.assertEqual(os.listdir(node.directory), [])
 
 

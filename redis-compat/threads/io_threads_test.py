@@ -8,12 +8,12 @@ import random
 import socket
 import subprocess
 import sys
-import threading
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import cluster, compat_case, wire
 from harness import server as server_module
+from harness.load_generator import LoadGenerator, OnDisconnect
 from harness.waiting import wait_until
 
 RELAYED = [("io-threads", 3), ("io-threads-always-active", "yes")]
@@ -28,6 +28,17 @@ def clients_by_thread(node):
 
 def relayed_clients(node):
     return sum(clients for name, clients in clients_by_thread(node).items() if name.startswith("io-"))
+
+
+class Counters(LoadGenerator):
+    """Each client increments a key of its own until its connection is closed, and keeps the last reply."""
+
+    def __init__(self, servers):
+        super().__init__(servers, self._increment, on_disconnect=OnDisconnect.STOP)
+        self.acknowledged = [0] * len(servers)
+
+    def _increment(self, client):
+        self.acknowledged[client.number] = client.connection.call("INCR", f"n{client.number}")
 
 
 class IoThreadsCase(unittest.TestCase):
@@ -102,20 +113,12 @@ class MoreShards(unittest.TestCase):
     def test_a_live_cluster_moves_to_one_with_more_shard_threads(self):
         """These are the steps of docs/operating/sizing.md."""
         old, new = (self.enterContext(cluster.Cluster(compat_case.binary(), threads=threads)) for threads in (1, 2))
-        acknowledged = [0]
-
-        def count():
-            with old.connect() as connection, contextlib.suppress(OSError):
-                while True:
-                    acknowledged[0] = connection.call("INCR", "counter")
 
         def has_caught_up():
             stream = old.nodes[0].info("replication")
             return f"state=online,offset={stream['master_repl_offset']}," in stream["slave0"]
 
-        writer = threading.Thread(target=count)
-        writer.start()
-        with old.nodes[0].connect() as source, new.connect() as target:
+        with Counters([old]) as load, old.nodes[0].connect() as source, new.connect() as target:
             source.pipeline([("HSET", f"key:{number}", "field", number) for number in range(5000)])
             self.assertEqual(target.call("REPLICAOF", old.nodes[0].host, old.port), b"OK")
             wait_until("the link", lambda: new.nodes[0].info("replication").get("master_link_status") == "up")
@@ -123,8 +126,8 @@ class MoreShards(unittest.TestCase):
             wait_until("the last writes", has_caught_up)
             self.assertEqual(target.call("REPLICAOF", "NO", "ONE"), b"OK")
             source.call("CLIENT", "KILL", "TYPE", "normal", "NODES", "ALL")
-            writer.join()
-            self.assertEqual(target.pipeline([("INCR", "counter"), ("DBSIZE",)]), [acknowledged[0] + 1, 5001])
+            load.wait_until_stopped()
+            self.assertEqual(target.pipeline([("INCR", "n0"), ("DBSIZE",)]), [load.acknowledged[0] + 1, 5001])
 
 
 class Relayed(IoThreadsCase):
@@ -217,22 +220,11 @@ class Relayed(IoThreadsCase):
 
     def test_a_shutdown_sends_the_reply_of_every_write_that_it_keeps(self):
         node = self.start(*RELAYED)
-        acknowledged = [0] * 8
-
-        def count(number):
-            with node.connect() as connection, contextlib.suppress(OSError):
-                while True:
-                    acknowledged[number] = connection.call("INCR", f"n{number}")
-
-        threads = [threading.Thread(target=count, args=(number,)) for number in range(8)]
-        for thread in threads:
-            thread.start()
-        wait_until("all count", lambda: min(acknowledged) > 100)
-        node.stop()
-        for thread in threads:
-            thread.join()
+        with Counters([node] * 8) as load:
+            load.wait_until("all count", lambda: min(load.acknowledged) > 100)
+            node.stop()
         with node.start().connect() as connection:
-            self.assertEqual([int(connection.call("GET", f"n{number}")) for number in range(8)], acknowledged)
+            self.assertEqual([int(connection.call("GET", f"n{number}")) for number in range(8)], load.acknowledged)
 
 
 if __name__ == "__main__":

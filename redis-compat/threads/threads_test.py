@@ -6,23 +6,20 @@ log. All workloads run at once, on keys that are spread over all shards and node
 """
 
 import collections
-import concurrent.futures
 import contextlib
-import itertools
 import pathlib
 import random
 import re
 import ssl
 import sys
 import tempfile
-import threading
 import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import authority, cluster, compat_case, regions, wire
 from harness import server as server_module
-from harness.waiting import wait_until
+from harness.load_generator import LoadGenerator, OnDisconnect
 
 SECONDS = 3
 ROUNDS_MIN = 10  # for each workload, however slow the machine is
@@ -151,29 +148,24 @@ WORKLOADS = (
 def run_workloads(nodes, workloads=WORKLOADS, in_cluster=False):
     """Runs each workload on two clients, and returns how many rounds of each succeeded."""
     rounds = collections.Counter({workload.__name__: 0 for workload in workloads})
-    ended = threading.Event()
+    clients = []
 
-    def work(number, workload):
-        with nodes[number % len(nodes)].connect() as first, nodes[(number + 1) % len(nodes)].connect() as second:
-            client = Client(first, second, nodes[number % len(nodes)].connect, number, in_cluster)
-            while not ended.is_set():
-                with contextlib.suppress(TransientError):
-                    workload(client)
-                    rounds[workload.__name__] += 1
+    def work(load_client):
+        workload = load_client.target
+        with contextlib.suppress(TransientError):
+            workload(clients[load_client.number])
+            rounds[workload.__name__] += 1
 
     def is_enough():
-        failed = any(future.done() for future in futures)
-        return failed or (time.monotonic() > begin + SECONDS and min(rounds.values()) >= ROUNDS_MIN)
+        return time.monotonic() > begin + SECONDS and min(rounds.values()) >= ROUNDS_MIN
 
-    begin = time.monotonic()
-    with concurrent.futures.ThreadPoolExecutor(2 * len(workloads)) as pool:
-        futures = [pool.submit(work, *each) for each in enumerate(2 * workloads)]
-        try:
-            wait_until(f"{ROUNDS_MIN} rounds of each workload", is_enough, within_s=120, details=lambda: rounds)
-        finally:
-            ended.set()
-    for future in futures:
-        future.result()
+    with contextlib.ExitStack() as stack:
+        for number in range(2 * len(workloads)):
+            first, second = (stack.enter_context(nodes[(number + i) % len(nodes)].connect()) for i in (0, 1))
+            clients.append(Client(first, second, nodes[number % len(nodes)].connect, number, in_cluster))
+        begin = time.monotonic()
+        with LoadGenerator(2 * workloads, work) as load:
+            load.wait_until(f"{ROUNDS_MIN} rounds of each workload", is_enough, 120, details=lambda: rounds)
     return dict(rounds)
 
 
@@ -187,17 +179,11 @@ class TlsPort:
         self.options = [*signer.directives("server"), ("tls-auth-clients", "no"), ("tls-port", self._port)]
 
     def connect(self):
-        connection = wire.Connection(self._port)
-        connection.socket = self._context.wrap_socket(connection.socket, server_hostname="127.0.0.1")
-        return connection
+        return wire.Connection(self._port, tls=self._context)
 
 
-def move_connections(node):
-    """Changes the I/O threads every few milliseconds, until the node stops."""
-    with node.connect() as connection, contextlib.suppress(OSError):
-        for count in itertools.cycle((3, 1, 2, 4)):
-            connection.call("CONFIG", "SET", "io-threads", count)
-            time.sleep(0.003)
+def move_connections(client):
+    client.connection.call("CONFIG", "SET", "io-threads", (3, 1, 2, 4)[client.rounds % 4])
 
 
 class Threads(unittest.TestCase):
@@ -233,7 +219,7 @@ class Threads(unittest.TestCase):
         node = self.enterContext(server_module.Server(compat_case.binary(), threads=2, options=options + tls.options))
         workloads = (Client.single_keys, Client.deep_pipelines, Client.blocking_pops, Client.publish_and_subscribe,
                      Client.client_tracking, Client.closed_connections, Client.transactions)
-        threading.Thread(target=move_connections, args=(node,), daemon=True).start()
+        self.enterContext(LoadGenerator([node], move_connections, 0.003, OnDisconnect.STOP))
         try:
             print(run_workloads([node, tls], workloads))
             self.assertGreater(int(node.info("threads")["connection_moves"]), 200)

@@ -21,12 +21,12 @@ import pathlib
 import random
 import subprocess
 import sys
-import threading
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import cluster, wire
 from harness import server as server_module
+from harness.load_generator import LoadGenerator
 from harness.waiting import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -45,38 +45,35 @@ class InDoubt(Exception):
     """It is not known whether a command has taken effect."""
 
 
-class Client(threading.Thread):
+class Client:
     """Changes its keys, and compares each reply with what they held."""
 
-    def __init__(self, number, nodes, halt):
-        super().__init__()
+    def __init__(self, number, nodes):
         self._name = f"client{number}"
         self._random = random.Random(number)
         self._nodes = itertools.islice(itertools.cycle(nodes), number, None)
-        self._halt = halt
         self._connection = None
         self._sets_of_keys = itertools.count()
         self.possible = []  # (key, what it may hold)
         self._held = {}
-        self._begin_anew()
+        self.begin_anew()
         self.commands = self.doubts = 0
         self.failures = []
 
-    def run(self):
-        while not self._halt.is_set() and not self.failures:
-            commands, replies, after = self._step()
-            try:
-                found = self._call(commands)
-                if found != replies:
-                    self.failures.append(f"{commands}: {found!r} instead of {replies!r}")
-                self._held |= after
-                self.commands += len(commands)
-            except InDoubt:
-                self.doubts += 1
-                self._begin_anew(after)
-        self._begin_anew()
+    def run_step(self, load_client):
+        commands, replies, after = self._step()
+        try:
+            found = self._call(commands)
+            if found != replies:
+                self.failures.append(f"{commands}: {found!r} instead of {replies!r}")
+                load_client.stop()
+            self._held |= after
+            self.commands += len(commands)
+        except InDoubt:
+            self.doubts += 1
+            self.begin_anew(after)
 
-    def _begin_anew(self, after=()):
+    def begin_anew(self, after=()):
         """Other keys from now on. Those of `after` may hold what that says, too."""
         for key, held in self._held.items():
             self.possible.append((key, [held, after[key]] if key in after else [held]))
@@ -170,17 +167,12 @@ def build(commit):
 @contextlib.contextmanager
 def working(nodes, clients):
     """Adds CLIENTS clients to the list, which work until the block ends."""
-    halt = threading.Event()
-    added = [Client(len(clients) + number, nodes.nodes, halt) for number in range(CLIENTS)]
+    added = [Client(len(clients) + number, nodes.nodes) for number in range(CLIENTS)]
     clients += added
-    for client in added:
-        client.start()
-    try:
+    with LoadGenerator(added, lambda load_client: load_client.target.run_step(load_client)):
         yield
-    finally:
-        halt.set()
-        for client in added:
-            client.join()
+    for client in added:
+        client.begin_anew()
 
 
 def check_save(node):

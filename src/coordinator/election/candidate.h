@@ -24,7 +24,7 @@ class Candidate {
   // over can finish its writes. After that a majority is enough.
   static constexpr uint64_t kAllVotesTimeoutUs = 1'000'000;
 
-  // For this long a majority that has lost power waits for the other voters.
+  // For this long after a majority has become ready to vote, a rollback waits for the other voters.
   static constexpr uint64_t kRollbackDelayUs = 10'000'000;
 
   // REQUIRES: all arguments outlive it.

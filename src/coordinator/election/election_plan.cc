@@ -76,8 +76,9 @@ class Planner {
 
   bool has_witness() const { return has_witness(all_); }
 
-  // Adopts the longest whole state of the last term. That has every turn that a majority had
-  // synced, if the term's winner is among the whole ones or a majority has no later turn.
+  // Adopts the longest whole state of the last term. That has every committed turn that the winner
+  // and its acknowledging followers had synced, if the winner is among the whole ones or a majority
+  // has no later turn.
   std::optional<ElectionPlan> roll_back() const {
     const Vote* best = nullptr;
     bool has_winner = false;

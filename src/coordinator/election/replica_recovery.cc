@@ -72,7 +72,8 @@ void ReplicaRecovery::note_turn(uint64_t turn, uint64_t previous) {
   parts_.shard.history().advance(parts_.id(), turn);
 }
 
-// No other replica has a turn of a term that its winner lacks, so the winner stays whole.
+// While its term lasts, no other replica has a turn that the winner lacks, so it stays whole. A
+// winner that has lost power admits no repair before it has promised a later ballot.
 void ReplicaRecovery::note_repair(uint16_t slot) {
   ++repairs_;
   parts_.shard.history().mark_repaired(slot);

@@ -10,8 +10,8 @@
 //   committed  Each set of replicas that it was sent to has acknowledged a write quorum of W
 //              copies, and every holder of a read lease has acknowledged it.
 //   timed out  Its deadline passed without a quorum, or so many replicas rejected it that waiting
-//              is pointless. Its changes are not undone: they may be on some replicas and may still
-//              reach the others, so the client gets -UNCERTAIN.
+//              is pointless. Its changes may be on some replicas, and may still commit or be
+//              discarded by an election, so the client gets -UNCERTAIN.
 //
 // A reply does not wait for the whole turn, but for its quorums and lease holders in the replica
 // sets of the reply's keys. So a failed node delays only the keys that it stores.

@@ -189,7 +189,7 @@ void adopt_step(CommandContext& context, Links& links) {
 // attach source broken-links createrule…
 void attach_step(CommandContext& context, Links& /*links*/) {
   Parsed<Rule> rule = parse_rule(context.args.subspan(3));
-  if (!rule) return context.reply.error(rule.error());
+  if (!rule) return context.reply.error(rule.error().text);
   std::optional<SeriesRef> series = existing_series(context);
   if (!series) return;
   if (const auto newest = series->newest()) rule->since = newest->time + 1;
@@ -385,7 +385,7 @@ void ts_deleterule_step(CommandContext& context, Links& links) {
 void dyn_compact_step(CommandContext& context, Links& links) {
   constexpr size_t kBucketsAtOnce = 1024;
   Parsed<TimeRange> range = parse_time_range(context.args[2], context.args[3]);
-  if (!range) return context.reply.error(range.error());
+  if (!range) return context.reply.error(range.error().text);
   std::optional<SeriesRef> series = series_at(context.space, context.open(0));
   if (!series || series->root().rules.empty()) return context.reply.ok();
   if (!links.require(series->root().links())) return;

@@ -76,7 +76,7 @@ runtime::Result<std::string> examine(ShardEngine& engine, const ShardTask& task,
       std::ranges::lower_bound(task.pairs, match.name, {}, &Labels::value_type::first);
   const bool has_open = open != task.pairs.end() && open->first == match.name;
   Parsed<Rows> rows = task.query.range.run(series, decode_sample(has_open ? open->second : ""));
-  if (!rows) return runtime::fail(std::string(rows.error()));
+  if (!rows) return runtime::fail(std::string(rows.error().text));
   values += rows->values.size();
   if (values > kResultValuesMax) return runtime::fail(std::string(kResultTooLarge));
   match.rows = *std::move(rows);

@@ -38,8 +38,8 @@ std::optional<Filter> parse_filter(std::string_view text) {
   return Filter{label, std::move(values), is_negated};
 }
 
-// The functions that fill a LabelQuery return an error, or an empty text.
-std::string_view parse_filters(Args words, LabelQuery& query) {
+// The functions that fill a LabelQuery return an error, which is empty if there is none.
+ParseError parse_filters(Args words, LabelQuery& query) {
   if (words.size() > kFiltersMax) return "ERR TSDB: a query can have at most 1024 filters";
   for (const std::string_view word : words) {
     std::optional<Filter> filter = parse_filter(word);
@@ -50,7 +50,7 @@ std::string_view parse_filters(Args words, LabelQuery& query) {
   return "ERR TSDB: please provide at least one matcher";
 }
 
-std::string_view parse_shown_labels(Args options, LabelQuery& query) {
+ParseError parse_shown_labels(Args options, LabelQuery& query) {
   query.shows_labels = after(options, "WITHLABELS").has_value();
   std::optional<Args> names = after(options, "SELECTED_LABELS");
   if (!names) return {};
@@ -65,7 +65,7 @@ std::string_view parse_shown_labels(Args options, LabelQuery& query) {
   return {};
 }
 
-std::string_view parse_grouping(Args words, LabelQuery& query) {
+ParseError parse_grouping(Args words, LabelQuery& query) {
   if (words.size() != 3 || !same_name(words[1], "REDUCE")) return kWrongArity;
   query.group_label = std::string(words[0]);
   query.reducer = aggregator_named(words[2]).value_or(Aggregator::twa);
@@ -77,7 +77,7 @@ std::string_view parse_grouping(Args words, LabelQuery& query) {
   return "ERR TSDB: GROUPBY is not allowed when multiple aggregators are specified";
 }
 
-std::string_view parse_range_query(Args words, LabelQuery& query) {
+ParseError parse_range_query(Args words, LabelQuery& query) {
   const Args options = before(words.subspan(2), "FILTER");
   const Direction direction = query.kind == Kind::range ? Direction::forward : Direction::backward;
   Parsed<RangeQuery> range = RangeQuery::parse(words.first(2 + options.size()), direction);
@@ -88,7 +88,7 @@ std::string_view parse_range_query(Args words, LabelQuery& query) {
   if (after(options, "GROUPBY")) return "ERR TSDB: GROUPBY should always come after filter";
   const Args filters = before(*rest, "GROUPBY");
   if (filters.empty()) return "ERR TSDB: missing labels for filter argument";
-  std::string_view error = parse_shown_labels(options, query);
+  ParseError error = parse_shown_labels(options, query);
   if (error.empty()) error = parse_filters(filters, query);
   const auto grouping = after(*rest, "GROUPBY");
   return grouping && error.empty() ? parse_grouping(*grouping, query) : error;
@@ -199,7 +199,7 @@ std::optional<Match> Match::decode(std::string_view bytes) {
 
 Parsed<LabelQuery> LabelQuery::parse(Kind kind, Args words) {
   LabelQuery query{.kind = kind};
-  std::string_view error;
+  ParseError error;
   if (kind == Kind::names) {
     error = parse_filters(words, query);
   } else if (kind != Kind::newest) {

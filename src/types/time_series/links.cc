@@ -10,8 +10,6 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
 
-#include "types/time_series/series_options.h"
-
 namespace quorate::redis::series {
 namespace {
 
@@ -114,9 +112,9 @@ void Links::run_one(CommandContext& context) {
   }
 }
 
-void reply_failure(CommandContext& context, std::string_view error) {
+void reply_failure(CommandContext& context, const ParseError& error) {
   const CommandSpec* const spec = context.engine.commands().find(context.args[0]);
-  if (error != kWrongArity || spec == nullptr) return context.reply.error(error);
+  if (!error.is_wrong_arity || spec == nullptr) return context.reply.error(error.text);
   context.reply.error(wrong_arity_text(*spec));
 }
 

@@ -16,6 +16,7 @@
 
 #include "quorate/engine/command_context.h"
 
+#include "types/time_series/series_options.h"
 #include "types/time_series/series_ref.h"
 
 namespace quorate::redis::series {
@@ -76,7 +77,7 @@ ConstList<Step> rule_steps();
 
 // ---- for the steps
 
-void reply_failure(CommandContext& context, std::string_view error);
+void reply_failure(CommandContext& context, const ParseError& error);
 // Returns the series of the step's key, or nothing after writing an error.
 std::optional<SeriesRef> existing_series(CommandContext& context);
 // Returns nothing, and writes no error, unless the key is a time series.

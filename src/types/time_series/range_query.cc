@@ -30,8 +30,8 @@ void write_row(ReplyWriter& reply, const Rows& rows, size_t row) {
   }
 }
 
-// The functions that fill a RangeQuery return an error, or an empty text.
-std::string_view parse_sample_filters(Args options, RangeQuery& query) {
+// The functions that fill a RangeQuery return an error, which is empty if there is none.
+ParseError parse_sample_filters(Args options, RangeQuery& query) {
   if (const auto rest = after(options, "FILTER_BY_TS")) {
     for (const std::string_view word : *rest) {
       const auto time = parse_time(word);
@@ -67,7 +67,7 @@ bool is_word(std::string_view word, std::string_view name, std::string_view sign
   return same_name(word, name) || word == sign;
 }
 
-std::string_view parse_alignment(Args words, RangeQuery& query) {
+ParseError parse_alignment(Args words, RangeQuery& query) {
   const auto rest = after(words, "ALIGN");
   if (!rest) return {};
   if (rest->empty()) return kWrongArity;
@@ -89,7 +89,7 @@ std::string_view parse_alignment(Args words, RangeQuery& query) {
 }
 
 // `earlier` and `later` are the words around the aggregation.
-std::string_view parse_bucket_options(Args earlier, Args later, RangeQuery& query) {
+ParseError parse_bucket_options(Args earlier, Args later, RangeQuery& query) {
   if (after(earlier, "EMPTY"))
     return "ERR TSDB: EMPTY flag should be the 3rd or 5th flag after AGGREGATION flag";
   if (after(earlier, "BUCKETTIMESTAMP"))
@@ -279,7 +279,7 @@ Parsed<RangeQuery> RangeQuery::parse(Args words, Direction direction) {
   query.wants_latest = after(words, "LATEST").has_value();
   // The name of an aggregator must not be taken for the option COUNT.
   const Args earlier = before(words, "AGGREGATION");
-  std::string_view error = parse_sample_filters(earlier, query);
+  ParseError error = parse_sample_filters(earlier, query);
   if (const auto rest = after(words, "AGGREGATION"); rest && error.empty()) {
     auto aggregation = parse_aggregation(*rest);
     if (!aggregation) return std::unexpected(aggregation.error());

@@ -141,16 +141,16 @@ void add_and_reply(CommandContext& context, SeriesRef& series, Sample sample,
   const Parsed<uint64_t> time = add_sample(context, series, sample, policy, links);
   context.space.notify(series.key());
   name_event(context, event);
-  if (!time) return context.reply.error(time.error());
+  if (!time) return context.reply.error(time.error().text);
   context.reply.integer(static_cast<int64_t>(*time));
 }
 
 void ts_add_step(CommandContext& context, Links& links) {
   const Args options = context.args.subspan(4);
   const Parsed<Sample> sample = parse_sample(context, context.args[2], context.args[3]);
-  if (!sample) return context.reply.error(sample.error());
+  if (!sample) return context.reply.error(sample.error().text);
   const Parsed<DuplicatePolicy> policy = parse_policy(options, "ON_DUPLICATE");
-  if (!policy) return context.reply.error(policy.error());
+  if (!policy) return context.reply.error(policy.error().text);
   const coordinator::KeyRef key = context.open(0);
   if (key.exists && key.type() != SeriesRef::kType) return context.reply.error(kNotASeries);
   SeriesRef series(context.space, key);
@@ -177,7 +177,7 @@ void ts_madd_step(CommandContext& context, Links& links) {
     if (samples[i] && series) {
       add_and_reply(context, *series, *samples[i], DuplicatePolicy::unset, "ts.add", links);
     } else {
-      context.reply.error(samples[i] ? kNotASeries : samples[i].error());
+      context.reply.error(samples[i] ? kNotASeries : samples[i].error().text);
     }
   }
 }
@@ -211,7 +211,7 @@ void ts_incrby_step(CommandContext& context, Links& links) {
 
 void ts_del_step(CommandContext& context, Links& links) {
   const Parsed<TimeRange> range = parse_time_range(context.args[2], context.args[3]);
-  if (!range) return context.reply.error(range.error());
+  if (!range) return context.reply.error(range.error().text);
   std::optional<SeriesRef> series = existing_series(context);
   if (!series) return;
   const uint64_t retained_from = series->retained().from;
@@ -242,7 +242,7 @@ std::optional<Rows> rows_of(CommandContext& context, const RangeQuery& query, Li
   }
   Parsed<Rows> rows = query.run(*series, decode_sample(links.answer().value_or("")));
   if (rows) return *std::move(rows);
-  context.reply.error(rows.error());
+  context.reply.error(rows.error().text);
   return std::nullopt;
 }
 

@@ -1,5 +1,5 @@
 // Parses the options of the TS.* commands. As in RedisTimeSeries, an option is found by its keyword
-// at any position, and unknown words are ignored. Errors are the texts of replies. Thread: any.
+// at any position, and unknown words are ignored. Errors have the texts of replies. Thread: any.
 #pragma once
 
 #include <cstdint>
@@ -14,11 +14,24 @@
 
 namespace quorate::redis::series {
 
-template <class Value>
-using Parsed = std::expected<Value, std::string_view>;
+struct ParseError {
+  constexpr ParseError() = default;
+  // NOLINTBEGIN(google-explicit-constructor): A text stands for its error.
+  constexpr ParseError(const char* reply) : text(reply) {}
+  constexpr ParseError(std::string_view reply, bool of_arity = false)
+      : text(reply), is_wrong_arity(of_arity) {}
+  // NOLINTEND(google-explicit-constructor)
 
-// This error stands for the one about the number of arguments, which names the command.
-inline constexpr std::string_view kWrongArity = "ERR wrong number of arguments";
+  bool empty() const { return text.empty(); }
+
+  std::string_view text;
+  bool is_wrong_arity = false;  // reply_failure() then writes a text that names the command.
+};
+
+template <class Value>
+using Parsed = std::expected<Value, ParseError>;
+
+inline constexpr ParseError kWrongArity{"ERR wrong number of arguments", true};
 
 // Returns the words behind the first occurrence of the keyword, if there is one.
 std::optional<Args> after(Args words, std::string_view keyword);

@@ -92,9 +92,9 @@ void RegionLink::connect() {
 }
 
 void RegionLink::on_lost(const runtime::Error& error) {
-  const std::string& reason = error.message;
-  connection_error_ = runtime::Error::with_code(
-      error.code, printable_error(reason.contains(address_) ? reason : address_ + ": " + reason));
+  const bool names_address = error.code == runtime::ErrorCode::unreachable;
+  const std::string reason = names_address ? error.message : address_ + ": " + error.message;
+  connection_error_ = runtime::Error::with_code(error.code, printable_error(reason));
   is_connected_ = false;
   outbox_.set_routes(nullptr);
 }

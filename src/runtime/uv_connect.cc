@@ -165,6 +165,7 @@ class UvConnect final : public PendingConnection {
     abandon();
     deadline_.reset();
     step_.reset();
+    if (!result) result.error().code = ErrorCode::unreachable;
     ConnectHandler on_done = std::move(on_done_);
     on_done(std::move(result));
   }

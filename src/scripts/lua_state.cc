@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "quorate/runtime/digest.h"
+#include "quorate/runtime/log.h"
 
 #include "scripts/lua_libraries.h"
 #include "scripts/lua_library.h"
@@ -13,8 +14,6 @@
 
 extern "C" {
 #include <lua-bitop.h>
-
-#include "quorate/runtime/log.h"
 }
 
 namespace quorate::redis {

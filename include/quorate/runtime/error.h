@@ -42,6 +42,7 @@ enum class ErrorCode : uint8_t {
   no_library,
   filter_full,
   // The following codes never reach a client.
+  unreachable,          // No TCP connection was made. The message names the address.
   refused,              // A server has refused a tool or a node, and would do so again.
   address_reused,       // The same, because the peer is not the member that had its address.
   foreign_cluster,      // The same, because both nodes have the data of different clusters.

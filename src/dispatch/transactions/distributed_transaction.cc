@@ -22,6 +22,15 @@ using runtime::Async;
 // An aborted transaction is repeated for this long, with a pause that grows from zero.
 constexpr uint64_t kRepeatTimeoutUs = 5'000'000, kRepeatPauseUsMax = 50'000;
 
+namespace {
+
+// Whether the command reads on all shards, as TS.MRANGE does.
+bool is_query(const CommandSpec& spec) {
+  return spec.gather == Gather::by_handler && !spec.may_write();
+}
+
+}  // namespace
+
 void DistributedTransaction::start(ShardEngine& origin, const Request& request,
                                    std::shared_ptr<ReplySink> sink, bool any_keys) {
   origin.coroutines().start(std::make_unique<DistributedTransaction>(
@@ -99,8 +108,10 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_on_lone_node(
   using coordinator::SlotLock;
   using Stay = coordinator::SlotLockTable::Stay;
   const CommandSpec& spec = *request().spec;
-  const Stay stay = spec.transfers_value ? Stay::extended : Stay::brief;
   if (request().keys.size() > 1 && follows_links(request())) any_keys_ = true;
+  // A query takes many turns, so it keeps only its keys locked, and not their slots.
+  const bool keeps_keys = is_query(spec) && !any_keys_;
+  const Stay stay = spec.transfers_value || keeps_keys ? Stay::extended : Stay::brief;
   LockedCommands::HeldLocks locks{.any_keys = any_keys_};
   locks.slots = any_keys_ ? std::make_shared<SlotLock>(origin_.coordinator())
                           : std::make_shared<SlotLock>(origin_.coordinator(), request().keys, stay);
@@ -117,6 +128,7 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_on_lone_node(
 
   std::string text;
   if (status) {
+    if (keeps_keys) locks.slots->keep_keys();
     LockedCommands commands(origin_, locks, sink_->budget());
     Async<std::string> running = commands.run(request());
     text = co_await running;
@@ -163,7 +175,8 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() 
   const Outcome outcome = co_await ending;
   if (lacks_links(request(), text) && !std::exchange(any_keys_, true)) co_return Attempt::again;
 
-  const bool only_reads = is_divisible() && !request().spec->may_write();
+  const CommandSpec& spec = *request().spec;
+  const bool only_reads = is_query(spec) || (is_divisible() && !spec.may_write());
   const bool did_nothing = only_reads ? outcome != Outcome::done : outcome == Outcome::refused;
   const uint64_t now_us = origin_.loop().clock().latest_us();
   if (first_abort_us_ == 0) first_abort_us_ = now_us;

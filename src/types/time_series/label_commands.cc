@@ -239,9 +239,11 @@ class ScatteredQuery : public std::enable_shared_from_this<ScatteredQuery> {
       pairs += encode_labels(match.labels);
       for (const auto& pair : match.labels) versions_.try_emplace(pair.first, Match::kLocked);
     }
-    if (pairs.empty()) return scatter(Round::rows, {});
-    if (validates() && repeat_with_locks(matches)) return;
-    scatter(Round::open_buckets, pairs);
+    const bool has_locked =
+        std::ranges::find(matches, Match::kLocked, &Match::version) != matches.end();
+    const bool needs_locks = has_locked || !pairs.empty();
+    if (needs_locks && validates() && repeat_with_locks(matches)) return;
+    scatter(pairs.empty() ? Round::rows : Round::open_buckets, pairs);
   }
 
   bool are_unchanged(const std::vector<Match>& matches) const {

@@ -5,9 +5,10 @@ find_program(QUORATE_CCACHE ccache)
 # An instrumented object has the absolute path of its profile, and no two profiles are the same.
 if(QUORATE_CCACHE AND NOT QUORATE_PROFILE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   # The base directory lets clones in different places share the cache. Without the sloppiness, ccache does not cache
-  # what uses a precompiled header.
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
-    CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime ${QUORATE_CCACHE})
+  # what uses a precompiled header. The depend mode saves a run of the preprocessor on every miss, and the external
+  # checksum is explained at quorate_precompiled_header().
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_DEPEND=1
+    CCACHE_PCH_EXTSUM=1 CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime ${QUORATE_CCACHE})
 endif()
 
 find_program(QUORATE_MOLD mold)
@@ -37,17 +38,29 @@ set(QUORATE_UNITY_FOLDERS
 set(QUORATE_COLD_FOLDERS src/commands/admin src/http src/psync src/regions src/server src/tools)
 set(QUORATE_COLD_FLAGS -Og)
 
+# CMake would also pass the header's absolute path, which differs between clones.
+if(CMAKE_CXX_COMPILER_ID MATCHES Clang)
+  set(CMAKE_CXX_COMPILE_OPTIONS_USE_PCH -Xclang -include-pch -Xclang <PCH_FILE>)
+endif()
+
 # quorate_precompiled_header(<name> LINKS <targets>… HEADERS <headers>…): precompiles the headers with the flags of the
-# targets. Only GCC uses them: Clang's contain absolute paths, so clones could not share them through ccache.
+# targets.
+#
+# Clang's precompiled header contains absolute paths, so each clone builds its own. The clones still share the objects,
+# because ccache hashes the constant file *.pch.sum instead, and Clang lists the header's sources as dependencies.
 function(quorate_precompiled_header name)
   cmake_parse_arguments(HEADER "" "" "LINKS;HEADERS" ${ARGN})
-  if(NOT CMAKE_CXX_COMPILER_ID STREQUAL GNU OR CMAKE_DISABLE_PRECOMPILE_HEADERS)
+  if(CMAKE_DISABLE_PRECOMPILE_HEADERS)
     return()
   endif()
   file(CONFIGURE OUTPUT ${name}.cc CONTENT "")
   add_library(${name} OBJECT EXCLUDE_FROM_ALL ${CMAKE_CURRENT_BINARY_DIR}/${name}.cc)
   target_link_libraries(${name} PRIVATE ${HEADER_LINKS})
   target_precompile_headers(${name} PRIVATE ${HEADER_HEADERS})
+  if(CMAKE_CXX_COMPILER_ID MATCHES Clang)
+    set_target_properties(${name} PROPERTIES CXX_COMPILER_LAUNCHER "")
+    file(CONFIGURE OUTPUT CMakeFiles/${name}.dir/cmake_pch.hxx.pch.sum CONTENT "${HEADER_HEADERS}")
+  endif()
 endfunction()
 
 # Sets `result` to the name of the unity group of a source, given by its path from the repository's root. The group
@@ -80,7 +93,7 @@ function(quorate_sources target)
   cmake_parse_arguments(TARGET "" "HEADER" "SOURCES" ${ARGN})
   if(TARGET ${TARGET_HEADER})
     target_precompile_headers(${target} REUSE_FROM ${TARGET_HEADER})
-    target_compile_options(${target} PRIVATE -fpch-preprocess)  # for ccache
+    target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fpch-preprocess>)  # for ccache
   endif()
   set(groups "")
   foreach(source ${TARGET_SOURCES})

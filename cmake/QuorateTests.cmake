@@ -134,6 +134,7 @@ endfunction()
 function(quorate_corpus_program names)
   set(lengths_of_peer_services 1)  # Each run starts a whole node.
   set(lengths_of_commands 16)  # Each run executes many commands.
+  set(lengths_of_search 128)
   set(sources fuzz/corpus_driver.cc)
   foreach(name ${names})
     list(APPEND sources fuzz/${name}_fuzzer.cc)
@@ -142,6 +143,8 @@ function(quorate_corpus_program names)
     quorate_test(fuzz.${name}.corpus LABELS unit fuzz
       COMMAND fuzz_corpus ${name} tests/fuzz/corpus/${name} ${lengths_of_${name}})
   endforeach()
+  # Under sanitizers this is the longest test by far, so ctest must start it first.
+  set_property(TEST ${QUORATE_TEST_PREFIX}fuzz.peer_services.corpus PROPERTY COST 1000)
   file(CONFIGURE OUTPUT fuzz/fuzz_targets.cc CONTENT [[
 #include "fuzz/fuzz_targets.h"
 @declarations@

@@ -36,7 +36,7 @@ void run_exactly(FuzzTarget target, const Bytes& seed, std::size_t size) {
 
 void run_seed(FuzzTarget target, const Bytes& seed, std::size_t cuts) {
   const std::size_t step = std::max<std::size_t>(1, seed.size() / cuts);
-  for (std::size_t size = 0; size < seed.size(); size += step) {
+  for (std::size_t size = step; size < seed.size(); size += step) {
     run_exactly(target, seed, size);
   }
   run_exactly(target, seed, seed.size());
@@ -51,6 +51,7 @@ int main(int argc, char** argv) {
     std::fprintf(stderr, "usage: %s FUZZER DIRECTORY-OF-SEEDS [LENGTHS]\n", argv[0]);
     return 2;
   }
+  run_exactly(target, {}, 0);
   std::size_t seeds = 0;
   for (const auto& entry : std::filesystem::recursive_directory_iterator(argv[2])) {
     if (entry.is_regular_file()) {

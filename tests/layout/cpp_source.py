@@ -52,6 +52,7 @@ def _blank(text):
     return re.sub(r"[^\n]", " ", text)
 
 
+@functools.cache
 def without(text, *kinds):
     """`text` with the lexemes of these kinds blanked, every other character at its old place."""
 

@@ -81,7 +81,9 @@ class RedisCluster:
 
     def open_slot(self, slot, old, new):
         assert call(new, "CLUSTER", "SETSLOT", slot, "IMPORTING", call(old, "CLUSTER", "MYID")) == b"OK"
-        assert call(old, "CLUSTER", "SETSLOT", slot, "MIGRATING", call(new, "CLUSTER", "MYID")) == b"OK"
+        # After a failover, Redis refuses this until its gossip has told it that the target is a master.
+        migrating = ("CLUSTER", "SETSLOT", slot, "MIGRATING", call(new, "CLUSTER", "MYID"))
+        wait_until("the migrating slot", lambda: call(old, *migrating) == b"OK")
 
     def move_keys(self, slot, old, new, at_a_time=10):
         password = ("AUTH", new.password) if new.password else ()

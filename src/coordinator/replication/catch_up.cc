@@ -119,16 +119,16 @@ void CatchUp::start(const RoundRef& round) {
 }
 
 void CatchUp::pulled(const RoundRef& round, const runtime::Status& status) {
-  const std::string name = object::node_id_text(round->from).substr(0, 12);
+  const auto name = [&] { return object::node_id_text(round->from).substr(0, 12); };
   if (!status && round->failed++ == 0) {
-    spdlog::warn("A slot cannot be pulled from node {}: {}", name, status.error().message);
+    spdlog::warn("A slot cannot be pulled from node {}: {}", name(), status.error().message);
   }
   progress_.advance(1);
   QUORATE_ASSERT(round->missing > 0);
   if (--round->missing != 0) return;
   update_behind();
   const auto level = round->failed == 0 ? spdlog::level::debug : spdlog::level::warn;
-  spdlog::log(level, "Compared {} slots with node {}: {} could not be pulled", round->slots, name,
+  spdlog::log(level, "Compared {} slots with node {}: {} could not be pulled", round->slots, name(),
               round->failed);
   if (round->number != 0 || round->failed == 0) return;
   loop_.start_once(retry_, kRetryUs, [this] { start_first_rounds(); });

@@ -9,15 +9,14 @@
 
 #include "history/linearizability.h"
 #include "history/simulated_register.h"
+#include "simulator/seeds.h"
 
 namespace quorate::history {
 namespace {
 
-#ifdef QUORATE_SANITIZED
-constexpr bool kSanitized = true;
-#else
-constexpr bool kSanitized = false;
-#endif
+constexpr bool kSanitized = sim::Seeds::kSanitized;
+
+bool is_short() { return !sim::Seeds::is_full_size(); }
 
 constexpr std::array<unsigned, 6> kAllKinds = {6, 3, 1, 1, 1, 1};
 constexpr std::array<unsigned, 6> kGetSetDel = {6, 3, 0, 0, 0, 1};
@@ -28,7 +27,7 @@ constexpr std::array<unsigned, 6> kGetAppend = {3, 0, 0, 0, 1, 0};
 Report check(const Recording& recording) { return check_linearizability(record(recording)); }
 
 TEST(Recorded, IsAccepted) {
-  for (uint64_t seed = 1; seed <= (kSanitized ? 30 : 200); ++seed) {
+  for (uint64_t seed = 1; seed <= (is_short() ? 30 : 200); ++seed) {
     for (const uint32_t clients : {1U, 4U, 16U, 32U}) {
       const Report report = check({.operations = 400,
                                    .clients = clients,
@@ -41,7 +40,7 @@ TEST(Recorded, IsAccepted) {
 }
 
 TEST(Recorded, IsAcceptedWithUncertainOperations) {
-  for (uint64_t seed = 1; seed <= (kSanitized ? 10 : 60); ++seed) {
+  for (uint64_t seed = 1; seed <= (is_short() ? 10 : 60); ++seed) {
     for (const uint32_t clients : {2U, 8U, 16U}) {
       const Report report = check({.operations = 1000,
                                    .clients = clients,
@@ -138,7 +137,7 @@ class Anomalies {
 void expect_found(const std::array<unsigned, 6>& mix, bool (Anomalies::*inject)(),
                   unsigned uncertain_permille = 0) {
   size_t injected = 0;
-  for (uint64_t seed = 1; seed <= (kSanitized ? 20 : 150); ++seed) {
+  for (uint64_t seed = 1; seed <= (is_short() ? 20 : 150); ++seed) {
     for (const uint32_t clients : {2U, 8U, 24U}) {
       History history = record({.operations = 300,
                                 .clients = clients,
@@ -153,7 +152,7 @@ void expect_found(const std::array<unsigned, 6>& mix, bool (Anomalies::*inject)(
       ASSERT_FALSE(report.violations.front().core.empty());
     }
   }
-  EXPECT_GT(injected, kSanitized ? 30 : 200);
+  EXPECT_GT(injected, is_short() ? 30 : 200);
 }
 
 TEST(Injected, StaleReadIsFound) { expect_found(kGetSetDel, &Anomalies::read_stale); }

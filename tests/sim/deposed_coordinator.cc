@@ -80,7 +80,7 @@ std::string evict_while_cut_off(uint64_t seed) {
   settings.memory_bytes_max = 1;
   settings.eviction.policy = storage::EvictionPolicy::allkeys_lru;
   cluster.node(0).apply(settings);
-  cluster.world().run_for(4 * kSecond);
+  cluster.world().run_for(kSecond);
   cluster.node(0).apply(cluster.options().store);
   SimClient(cluster, 1).pipeline(increments);
   cluster.heal();

@@ -260,6 +260,12 @@ class Growth(ClusterCase):
         self.assertEqual(load.wrong[:10], [])
         self.assertEqual(int(call(nodes[0], "GET", "transfers")) - before, 2 * load.rounds)
 
+    def wait_for_coordinators(self, cluster, size):
+        def are_right():
+            return size == 1 or len(coordinators(cluster.nodes)) == (1 if size <= 3 else size)
+
+        wait_until(f"the coordinators of {size} nodes", are_right, WITHIN_S, details=cluster.log_tail)
+
     def test_from_one_node_to_five_and_back_under_transfers(self):
         cluster = self.start(nodes=1)
         call(cluster.nodes[0], "MSET", *(word for key in Transfers.ACCOUNTS for word in (key, Transfers.BALANCE)))

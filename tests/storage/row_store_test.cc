@@ -1,6 +1,7 @@
 // RowStore on a temporary directory: order, atomicity, limits and damage.
 #include <atomic>
 #include <cerrno>
+#include <chrono>
 #include <filesystem>
 #include <fstream>
 #include <gmock/gmock.h>
@@ -61,6 +62,27 @@ TEST_F(RowStoreTest, ScanBeginsAtTheKeyOrBehindItAndStopsWhenTold) {
   int visited = 0;
   ASSERT_TRUE(read->scan({}, [&](const RowStore::Row&) { return ++visited < 2; }));
   EXPECT_EQ(visited, 2);
+}
+
+TEST_F(RowStoreTest, SlowReadersDoNotMakeTheFileGrowWhileSpaceIsScarce) {
+  options_.scarce_bytes = UINT64_MAX;
+  reopen();
+  std::mt19937_64 random(1);
+  const Rows rows = random_rows(random, 1000);
+  put_all(rows);
+  const uint64_t first_bytes = store_->statistics().file_bytes;
+  std::atomic<bool> is_reading = false;
+  const std::jthread reader([&](const std::stop_token& stop) {
+    while (!stop.stop_requested()) {
+      const auto read = begin_read();
+      is_reading = true;
+      is_reading.notify_one();
+      std::this_thread::sleep_for(std::chrono::milliseconds(30));
+    }
+  });
+  is_reading.wait(false);
+  for (int commit = 0; commit < 20; ++commit) put_all(rows);
+  EXPECT_LT(store_->statistics().file_bytes, 4 * first_bytes);
 }
 
 TEST_F(RowStoreTest, CommittedRowsSurviveReopening) {

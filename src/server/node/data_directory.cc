@@ -145,6 +145,7 @@ runtime::Status DataDirectory::open_rows() {
   storage::RowStore::Options options;
   options.directory = path("rows");
   if (auto made = files_.make_directory(options.directory); !made) return made;
+  options.scarce_bytes = uint64_t{1} << 30;
   auto rows = storage::RowStore::open(options);
   if (!rows) return std::unexpected(rows.error());
   rows_ = std::move(*rows);

@@ -15,6 +15,7 @@
 #include "quorate/runtime/error.h"
 #include "quorate/storage/lmdb/row_store.h"
 
+#include "storage/lmdb/lmdb_readers.h"
 #include "storage/lmdb/lost_pages.h"
 #include "storage/lmdb/lost_rows.h"
 
@@ -41,6 +42,7 @@ struct LmdbEnvironment {
   char* map_end = nullptr;
   LostPages lost_pages;  // must be destroyed before `handle`, which unmaps the file
   LostRows lost_rows;
+  LmdbReaders readers;
   std::atomic<bool> writing = false;
   std::atomic<bool> broken = false;  // LMDB rejects every call until it is reopened
 

@@ -134,6 +134,7 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
       environment_.note_failed_commit();
       return environment_.failure(result, "commit");
     }
+    environment_.readers.note_commit();
     if (lost_after_) environment_.lost_rows.set(*std::move(lost_after_));
     return {};
   }
@@ -290,9 +291,19 @@ class LmdbWriteTransaction final : public RowStore::WriteTransaction {
 
 class LmdbReadTransaction final : public RowStore::ReadTransaction {
  public:
-  LmdbReadTransaction(EnvironmentRef use, MDB_txn* transaction)
-      : use_(std::move(use)), environment_(*use_), transaction_(transaction) {}
-  ~LmdbReadTransaction() override { mdb_txn_abort(transaction_); }
+  explicit LmdbReadTransaction(EnvironmentRef use)
+      : use_(std::move(use)), environment_(*use_), commits_at_begin_(environment_.readers.add()) {}
+  ~LmdbReadTransaction() override {
+    if (transaction_ != nullptr) mdb_txn_abort(transaction_);
+    environment_.readers.remove(commits_at_begin_);
+  }
+
+  // REQUIRES: it is the first call, and the only one if it fails.
+  Status begin() {
+    const int result = mdb_txn_begin(environment_.handle.get(), nullptr, MDB_RDONLY, &transaction_);
+    if (result != 0) return environment_.failure(result, "begin a read transaction");
+    return {};
+  }
 
   Result<std::optional<RowStore::Row>> get(const RowKey& key) override {
     if (auto opened = open_tree(); !opened) return failed_get(key, opened.error());
@@ -386,6 +397,7 @@ class LmdbReadTransaction final : public RowStore::ReadTransaction {
   Status refresh() override {
     has_tree_ = false;
     mdb_txn_reset(transaction_);
+    environment_.readers.remove(std::exchange(commits_at_begin_, environment_.readers.add()));
     const int result = mdb_txn_renew(transaction_);
     if (result != 0) return environment_.failure(result, "renew a read transaction");
     return {};
@@ -465,7 +477,8 @@ class LmdbReadTransaction final : public RowStore::ReadTransaction {
 
   const EnvironmentRef use_;
   LmdbEnvironment& environment_;
-  MDB_txn* transaction_;
+  uint64_t commits_at_begin_;
+  MDB_txn* transaction_ = nullptr;
   LmdbTree tree_{environment_};
   bool has_tree_ = false;  // of the present snapshot
 };
@@ -497,10 +510,9 @@ Result<std::unique_ptr<LmdbWriteTransaction>> begin_change(EnvironmentRef use) {
 }
 
 Result<std::unique_ptr<LmdbReadTransaction>> begin_reading(EnvironmentRef use) {
-  MDB_txn* transaction = nullptr;
-  const int result = mdb_txn_begin(use->handle.get(), nullptr, MDB_RDONLY, &transaction);
-  if (result != 0) return use->failure(result, "begin a read transaction");
-  return std::make_unique<LmdbReadTransaction>(std::move(use), transaction);
+  auto reading = std::make_unique<LmdbReadTransaction>(std::move(use));
+  if (auto begun = reading->begin(); !begun) return std::unexpected(begun.error());
+  return reading;
 }
 
 Status record_lost_ranges(const EnvironmentRef& use, const LostRows::Ranges& ranges) {
@@ -576,6 +588,7 @@ class LmdbRowStore final : public RowStore {
     if (!environment) return std::unexpected(environment.error());
     if (auto repaired = repair_lost_pages(*environment); !repaired)
       return std::unexpected(repaired.error());
+    if (is_space_scarce()) (*environment)->readers.await_old_readers(kOldReadersTimeout);
     return begin_change(*environment);
   }
 
@@ -595,7 +608,13 @@ class LmdbRowStore final : public RowStore {
   }
 
  private:
-  static constexpr std::chrono::seconds kReopenTimeout{1};
+  static constexpr std::chrono::seconds kReopenTimeout{1}, kOldReadersTimeout{5};
+
+  bool is_space_scarce() const {
+    if (options_.scarce_bytes == 0) return false;
+    const auto disk = runtime::disk_space(options_.directory);
+    return disk && disk->free < options_.scarce_bytes;
+  }
 
   Result<EnvironmentRef> use() {
     std::unique_lock lock(mutex_);

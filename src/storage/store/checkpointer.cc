@@ -194,7 +194,8 @@ void Checkpointer::begin() {
 uint64_t Checkpointer::batch_bytes() const {
   constexpr uint64_t kOfCacheDivisor = 128, kOfCacheMin = 512u << 10;
   const uint64_t limit = store_.memory_bytes_max();
-  uint64_t bytes = core_.settings().checkpoint_batch_bytes;
+  uint64_t bytes = std::min(core_.settings().checkpoint_batch_bytes,
+                            std::max(disk_.batch_bytes_max(), kBatchMin));
   if (limit != 0) bytes = std::min(bytes, std::max(limit / kBatchDivisor, kBatchMin));
   if (!is_cache(core_.settings())) return bytes;
   return std::min(bytes, std::max(limit / kOfCacheDivisor, kOfCacheMin));

@@ -14,6 +14,7 @@ constexpr uint64_t kSegmentsPerJournal = 8;
 constexpr uint64_t kSpareDivisor = 5, kSpareBytesMax = uint64_t{4} << 30;
 // The journal may take this part of the space that the rows do not use yet.
 constexpr uint64_t kUnusedDivisor = 4;
+constexpr uint64_t kBatchesPerBudget = 64;
 constexpr uint64_t kUnlimitedBytes = uint64_t{1} << 60;
 
 uint64_t total_of(const StoreSettings& settings, const RowStore::Statistics& rows,
@@ -47,6 +48,8 @@ uint64_t DiskBudget::journal_bytes() const {
   const uint64_t of_node = std::max(total_bytes_ / kJournalDivisor, unused / kUnusedDivisor);
   return std::max(of_node / shards_, kJournalBytesMin);
 }
+
+uint64_t DiskBudget::batch_bytes() const { return total_bytes_ / kBatchesPerBudget; }
 
 double DiskBudget::eviction_ratio() const {
   constexpr double kBegin = 0.9, kRatioMax = 2;

@@ -27,6 +27,7 @@ class DiskUse {
   void end_turn() {
     const DiskBudget now = budget();
     journal_bytes_max_ = now.journal_bytes();
+    batch_bytes_max_ = now.batch_bytes();
     journal_.limit_segment_bytes(now.segment_bytes());
   }
   // REQUIRES: a durable checkpoint covers all records before the position.
@@ -51,6 +52,8 @@ class DiskUse {
     return !journal_.accepts_writes() && journal_.statistics().segments > 1;
   }
 
+  uint64_t batch_bytes_max() const { return batch_bytes_max_; }
+
   // The thresholds of the journal, in ascending order. A checkpoint is due when it has grown by
   // this much. It also grows during the checkpoint, and has two partly used segments.
   uint64_t journal_growth_max() const { return journal_bytes_max_ / 3; }
@@ -67,6 +70,7 @@ class DiskUse {
   RowStore::Statistics rows_;
   uint64_t journal_file_bytes_ = 0;  // when `rows_` was measured
   uint64_t journal_bytes_max_ = UINT64_MAX;
+  uint64_t batch_bytes_max_ = UINT64_MAX;
   uint64_t truncated_at_ = 0;
 };
 

@@ -38,6 +38,9 @@ class RowStore {
     uint64_t map_bytes = 1ull << 44;  // reserved address space, which limits the file size
     bool sync = true;                 // false only in the simulator, which models durability itself
     unsigned readers_max = 126;
+    // With less free space on the disk, begin_write() waits for the readers of earlier snapshots,
+    // so that LMDB can reuse their pages and need not extend the file.
+    uint64_t scarce_bytes = 0;
   };
   // Creates the environment if it does not exist.
   static runtime::Result<std::unique_ptr<RowStore>> open(const Options& options);

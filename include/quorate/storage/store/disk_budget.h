@@ -21,6 +21,9 @@ class DiskBudget {
   // What one shard's journal may take, and the largest segment that this allows.
   uint64_t journal_bytes() const;
   uint64_t segment_bytes() const { return segment_bytes_; }
+  // The largest batch of a checkpoint. LMDB keeps the old pages of its last commits, which must
+  // fit into the spare space.
+  uint64_t batch_bytes() const;
 
   // What the rows of all shards may take in a cache, and by how much they exceed that.
   uint64_t row_bytes() const { return row_bytes_; }

@@ -98,8 +98,32 @@ class SeriesCase(ModuleCase):
         self.assertEqual(samples_of(grouped[0][2]), [(0, sum(len(model.samples) for model in models))])
         self.assertEqual(names, [b"first:min", b"second", b"second:min"])
 
+    def query_in_every_way(self, node, query):
+        script = ("EVAL", "return redis.call(unpack(ARGV))", 0, *query.split())
+        replies = self.write(node, [query, script, "MULTI", query, "EXEC", "MULTI", "INCR queries", query, "EXEC"])
+        return {"alone": replies[0], "in a script": replies[1], "in MULTI": replies[4][0],
+                "after a write": replies[-1][1]}
+
+    def check_sets_of_series(self, writing_node, reading_node):
+        """A client creates, relabels, renames and deletes all series at once, while another queries them."""
+        names = [f"member{number}" for number in range(12)]
+        changes = [[f"TS.ADD {name} 1 1 LABELS set in" for name in names],
+                   [f"TS.ALTER {name} LABELS set out" for name in names],
+                   [f"TS.ALTER {name} LABELS set in" for name in names],
+                   [f"RENAME {name} {name}:new" for name in names],
+                   [f"DEL {name}:new" for name in names]]
+        counts = set()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            for change in changes * 8:
+                writer = pool.submit(self.write, writing_node, ["MULTI", *change, "EXEC"])
+                for way, reply in self.query_in_every_way(reading_node, "TS.MGET FILTER set=in").items():
+                    self.assertIn(len(reply), (0, len(names)), f"{way}, beside {change[0]}")
+                    counts.add(len(reply))
+                writer.result()
+        self.assertEqual(counts, {0, len(names)})
+
     def check_snapshots(self, writing_node, reading_node):
-        """A client writes the same sample to all series at once, while another queries them."""
+        """A client writes the same sample to all series at once, while another queries them in every way."""
         names = [f"series{number}" for number in range(24)]
         self.write(writing_node, [line for name in names for line in (
             f"TS.ADD {name} 0 0 LABELS kind raw", f"TS.CREATE {name}:max LABELS kind max",
@@ -119,15 +143,21 @@ class SeriesCase(ModuleCase):
         with concurrent.futures.ThreadPoolExecutor() as pool:
             writer = pool.submit(keep_writing)
             while not writer.done():
-                for query, reply in zip(queries, self.write(reading_node, queries)):
-                    samples = [repr(each[2]) for each in reply]
-                    self.assertEqual(samples, samples[:1] * len(names), query)
+                for query in queries:
+                    for way, reply in self.query_in_every_way(reading_node, query).items():
+                        samples = [repr(each[2]) for each in reply]
+                        self.assertEqual(samples, samples[:1] * len(names), f"{query} {way}")
                     seen.add((query, samples[0]))
             writer.result()
         self.assertGreater(len(seen), len(queries), "the queries have run between the writes")
         in_script = ("EVAL", "return redis.call('TS.MGET', 'LATEST', 'FILTER', 'kind=max')", 0)
         replies = self.write(reading_node, [queries[-1], in_script, "MULTI", queries[-1], "EXEC"])
         self.assertEqual([replies[1], *replies[-1]], [replies[0]] * 2)
+        create = """redis.call('TS.ADD', 'own', 1, 2, 'LABELS', 'own', 'x')
+                    return redis.call('TS.MGET', 'FILTER', 'own=x')"""
+        replies = self.write(reading_node, [("EVAL", create, 0),
+                                            "MULTI", "TS.ADD own 3 4", "TS.MGET FILTER own=x", "EXEC"])
+        self.assertEqual([replies[0], replies[-1][1]], [[[b"own", [], [1, b"2"]]], [[b"own", [], [3, b"4"]]]])
 
 
 class LoneNode(SeriesCase):
@@ -172,6 +202,20 @@ class LoneNode(SeriesCase):
     def test_a_query_sees_no_part_of_a_transaction(self):
         node = self.node(threads=3, options=[("notify-keyspace-events", "Km")])
         self.check_snapshots(node, node)
+        self.check_sets_of_series(node, node)
+
+    def test_a_query_does_not_see_the_middle_of_a_long_script(self):
+        node = self.node(threads=3)
+        replace = """redis.call('DEL', ARGV[1])
+                     for i = 1, 1000 do redis.call('GET', i) end
+                     redis.call('TS.CREATE', ARGV[2], 'LABELS', 'a', 'b')"""
+        self.write(node, ["TS.CREATE 0:series LABELS a b"])
+        scripts = [("EVAL", replace, 0, f"{number}:series", f"{number + 1}:series") for number in range(10)]
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            writer = pool.submit(self.write, node, scripts)
+            while not writer.done():
+                self.assertEqual(len(call(node, "TS.MGET", "FILTER", "a=b")), 1)
+            writer.result()
 
     def test_a_series_larger_than_memory(self):
         node, choose = self.node(maxmemory="2mb"), random.Random(1)
@@ -248,6 +292,7 @@ class Cluster(SeriesCase):
     def test_a_query_sees_no_part_of_a_transaction(self):
         cluster = self.cluster(options=[("coordinators", "spread")])
         self.check_snapshots(cluster.nodes[0], cluster.nodes[1])
+        self.check_sets_of_series(cluster.nodes[0], cluster.nodes[1])
 
     def test_a_bucket_that_a_client_has_deleted_stays_deleted(self):
         cluster, model = self.cluster(), Model("k")

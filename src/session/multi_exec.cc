@@ -117,8 +117,9 @@ Dispatch MultiExec::exec(const Request& request) {
       (client_.is_internal || std::ranges::any_of(client_.watched, was_absent));
   if (whole.is_about_all() || cannot_speculate || (uses_any_keys && !is_routed)) {
     if (session_.replies().has_pending()) return Dispatch::stop;
-    session_.router().run_over_shards(whole.request(),
-                                      uses_any_keys || are_keys_moving || !engine_.clustered());
+    const bool locks_any_keys =
+        uses_any_keys || whole.locks_matches() || are_keys_moving || !engine_.clustered();
+    session_.router().run_over_shards(whole.request(), locks_any_keys);
   } else if (session_.path().run_admitted(whole.request()) == Dispatch::stop) {
     return Dispatch::stop;
   }

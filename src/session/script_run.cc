@@ -359,15 +359,17 @@ Async<std::string> ScriptRun::call_elsewhere() {
   co_return co_await calling;
 }
 
-// Every node replies from its own data, so the script's changes so far are committed first.
+// Every node replies from its own data, so the script's changes so far are committed first. A query
+// that locks its matches commits them itself, once it has those locks.
 Async<std::string> ScriptRun::call_all_nodes() {
-  if (transaction_->must_commit_first()) {
-    note(Effects::irrevocable);  // A restart would repeat them.
+  const Request& call = call_.request(0);
+  const bool must_commit = transaction_->must_commit_first();
+  if (must_commit) note(Effects::irrevocable);  // A restart would repeat them.
+  if (must_commit && !call.spec->locks_matches) {
     Async<bool> committing = transaction_->commit_so_far();
     const bool has_committed = co_await committing;
     if (!has_committed) co_return std::string(kNothingDone);
   }
-  const Request& call = call_.request(0);
   if (call.spec->may_write()) {
     note(Effects::irrevocable);
     transaction_->note_change();
@@ -436,6 +438,7 @@ void ScriptRun::call(lua_State* lua) {
   const bool may_suspend = may_wait() || speculation_ != nullptr;
   const bool uses_all_nodes = engine_.clustered() && is_gathered(*spec);
   if (uses_all_nodes && !may_suspend) return push_call_error(lua, kCannotWait);
+  if (uses_all_nodes && spec->locks_matches) uses_undeclared_ = true;
   const bool needs_lock = (engine_.placement().is_changing() && meets_moving_keys(*spec)) ||
                           (uses_all_nodes && transaction_ != nullptr) ||
                           (may_suspend && must_lock_for(*spec));
@@ -567,7 +570,7 @@ Request ScriptRun::request_for(const CommandSpec& spec) const {
                   request_.restricted_as};
   request.may_exceed_memory = request_.may_exceed_memory || effects_ != Effects::none ||
                               script_->has(script_flag::kAllowOom);
-  // A query over all keys must not start a transaction that waits for the script's own locks.
+  // A query over all keys runs under the script's locks.
   if (spec.gather == Gather::by_handler && !spec.may_write()) request.transaction = &transaction_;
   return request;
 }

@@ -108,6 +108,7 @@ ExecRequest::ExecRequest(ClientState& client, const Request& exec, const ShardEn
     commands.push_back(command);
     words += command->args.size();
     about_all_ = about_all_ || redis::is_about_all(*command->spec);
+    locks_matches_ = locks_matches_ || command->spec->locks_matches;
     request_.has_scripts = request_.has_scripts || runs_script(*command->spec) ||
                            (follows_links(*command) && (engine.clustered() || engine.shards() > 1));
     may_write_ = may_write_ || command->spec->may_write();

@@ -177,8 +177,10 @@ Async<void> LockedCommands::run_in_order(PendingReplies& replies) {
 // Runs a command about all keys, or a script, which contacts the other shards and nodes itself.
 LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
   command.transaction = &transaction_;
-  // Every node replies from its committed data, so the prepared changes must commit first.
-  if (transaction_ != nullptr && transaction_->must_commit_first() && is_gathered(*command.spec)) {
+  // Every node replies from its committed data, so the prepared changes must commit first. A query
+  // that locks its matches commits them itself, so that a failure to lock leaves nothing half done.
+  const bool needs_commit = is_gathered(*command.spec) && !command.spec->locks_matches;
+  if (transaction_ != nullptr && transaction_->must_commit_first() && needs_commit) {
     Async<bool> committing = transaction_->commit_so_far();
     const bool has_committed = co_await committing;
     if (!has_committed) co_return std::string(kNothingDone);

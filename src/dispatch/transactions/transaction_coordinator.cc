@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <map>
 #include <numeric>
 #include <tuple>
 #include <utility>
@@ -31,6 +32,12 @@ constexpr uint64_t kShortLockWaitsUs = 1'000'000;
 constexpr uint64_t kLockRetryUs = 5'000;  // the pause is random, up to four times as long
 constexpr uint64_t kTryLockTimeoutUs = 200'000;
 constexpr uint64_t kLockRenewalUs = 1'000'000;
+
+runtime::Error refusal_of_lock(const StepResponse& response) {
+  runtime::Error refusal = error_in_text(response.body);
+  if (refusal.message == TransactionParticipant::kLockedByOthers) refusal.code = ErrorCode::locked;
+  return refusal;
+}
 
 }  // namespace
 
@@ -241,12 +248,39 @@ Async<runtime::Status> TransactionCoordinator::lock_in_order(bool is_contended) 
     Async<Response> locking = call_step(
         origin_, step(participant, flags | Flags::kPrepare, participants_[participant].keys));
     const Response response = co_await locking;
-    if (response.outcome == Outcome::done) continue;
-    runtime::Error refusal = error_in_text(response.body);
-    if (refusal.message == Flags::kLockedByOthers) refusal.code = ErrorCode::locked;
-    co_return std::unexpected(std::move(refusal));
+    if (response.outcome != Outcome::done) co_return std::unexpected(refusal_of_lock(response));
   }
   co_return runtime::Status();
+}
+
+// These locks do not follow the lock order. The holder of the script lock is never the victim of a
+// deadlock, so it keeps waiting: it may have committed some of its commands already.
+Async<runtime::Status> TransactionCoordinator::lock_more(std::span<const object::Key> keys) {
+  using Flags = TransactionParticipant;
+  QUORATE_ASSERT(state_ == State::running);
+  std::map<size_t, std::vector<object::Key>> keys_at;
+  for (const object::Key& key : keys) keys_at[participant_of(key.slot)].push_back(key);
+  const uint8_t flags = Flags::kPrepare | (script_lock_ ? Flags::kLongWait : 0);
+  const runtime::Clock& clock = origin_.loop().clock();
+  const uint64_t deadline_us = clock.monotonic_us() + kContendedLockTimeoutUs;
+  for (;;) {
+    std::vector<StepRequest> steps;
+    steps.reserve(keys_at.size());
+    for (const auto& [participant, its_keys] : keys_at) {
+      steps.push_back(step(participant, flags, its_keys));
+    }
+    auto locking = send_steps(origin_, std::move(steps));
+    std::vector<Response> refusals = co_await locking;
+    std::erase_if(refusals, [](const Response& of) { return of.outcome == Outcome::done; });
+    if (refusals.empty()) co_return runtime::Status();
+    runtime::Error why = refusal_of_lock(refusals.front());
+    if (!script_lock_ || why.code != ErrorCode::locked || clock.monotonic_us() > deadline_us) {
+      refused_ = true;
+      co_return std::unexpected(std::move(why));
+    }
+    Async<void> pause = runtime::delay(origin_.loop(), kLockRetryUs);
+    co_await pause;
+  }
 }
 
 // A participant releases the locks of a transaction from which it receives nothing for a while.

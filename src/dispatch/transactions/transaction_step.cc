@@ -368,9 +368,10 @@ class TransactionStep {
       if (has(Participant::kEndBranch)) participant_.end(transaction_id_);
       return coordinator_changed();
     }
-    // The previous holder of a lock may have left an intent behind.
+    // The previous holder of a lock may have left an intent behind. A lock request may be repeated
+    // after this refusal, and then has its locks already.
     const auto has_intent = [this](const object::Key& key) { return admission().has_intent(key); };
-    if (std::ranges::any_of(keys_to_lock_, has_intent)) {
+    if (std::ranges::any_of(run_->size() == 0 ? keys_ : keys_to_lock_, has_intent)) {
       return locked_by_others();
     }
     if (has(Participant::kPrepare) && run_->size() != 0) {

@@ -1,6 +1,7 @@
 #include "types/time_series/label_index.h"
 
 #include <algorithm>
+#include <boost/container_hash/hash.hpp>
 
 #include "quorate/engine/key_walk.h"
 
@@ -16,6 +17,15 @@ LabelIndex::LabelIndex(ShardEngine& engine) : engine_(engine), store_(engine.sto
 }
 
 LabelIndex::~LabelIndex() { store_.unsubscribe(storage::StoreEvent::write, *this); }
+
+uint32_t& LabelIndex::Database::changes_of(const series::Labels::value_type& label) {
+  return changes.at(boost::hash_value(label) % changes.size());
+}
+
+void LabelIndex::Database::note_change(const series::Labels::value_type& label) {
+  ++changes_of(label);
+  may_be_partial = true;
+}
 
 object::Key LabelIndex::key_of(uint16_t db, const Id& id) const {
   return object::Key::in_slot(id.first, id.second, db, engine_.hash_seed());
@@ -53,21 +63,27 @@ void LabelIndex::read_written() {
 // It does not expire the key, because an expired key may still be prolonged by another replica.
 void LabelIndex::refresh(uint16_t db, Database& database, const Id& id) {
   database.unread.erase(id);
+  const object::Key key = key_of(db, id);
+  const coordinator::KeyRef ref{key, store_.find(key), true};
+  series::Labels labels;
+  if (storage::is_visible(ref.entry) && ref.type() == series::SeriesRef::kType)
+    labels = series::SeriesRef(engine_.coordinator().keys(), ref).labels();
   if (const auto old = database.labels.find(id); old != database.labels.end()) {
+    if (old->second == labels) return;
     for (const auto& label : old->second) {
+      database.note_change(label);
       std::set<const Id*>& keys = database.keys[label];
       keys.erase(&old->first);
       if (keys.empty()) database.keys.erase(label);
     }
     database.labels.erase(old);
   }
-  const object::Key key = key_of(db, id);
-  const coordinator::KeyRef ref{key, store_.find(key), true};
-  if (!storage::is_visible(ref.entry) || ref.type() != series::SeriesRef::kType) return;
-  series::Labels labels = series::SeriesRef(engine_.coordinator().keys(), ref).labels();
   if (labels.empty()) return;
   const auto& [kept, its_labels] = *database.labels.emplace(id, std::move(labels)).first;
-  for (const auto& label : its_labels) database.keys[label].insert(&kept);
+  for (const auto& label : its_labels) {
+    database.note_change(label);
+    database.keys[label].insert(&kept);
+  }
 }
 
 std::optional<series::SeriesRef> LabelIndex::open(uint16_t db, const Id& id) {
@@ -92,9 +108,12 @@ runtime::Async<runtime::Status> LabelIndex::load(uint16_t db, Id id) {
   co_return store_.load_blocking(key);  // The key may have become cold again.
 }
 
-runtime::Async<runtime::Result<std::vector<LabelIndex::Id>>> LabelIndex::find(uint16_t db,
-                                                                              series::Labels any) {
-  if (!databases_.contains(db)) databases_[db] = std::make_shared<Database>();
+runtime::Async<runtime::Result<LabelIndex::Found>> LabelIndex::find(uint16_t db,
+                                                                    series::Labels any) {
+  if (!databases_.contains(db)) {
+    databases_[db] = std::make_shared<Database>();
+    databases_[db]->first_version = engine_.random().next();
+  }
   const std::shared_ptr<Database> database = databases_[db];  // A flush may drop it.
   if (!database->is_walked) {
     KeyWalk::Visit note = [&unread = database->unread](Position position, std::string_view name,
@@ -118,14 +137,19 @@ runtime::Async<runtime::Result<std::vector<LabelIndex::Id>>> LabelIndex::find(ui
   std::ranges::sort(any);
   any.erase(std::unique(any.begin(), any.end()), any.end());
   std::vector<Id> ids;
+  if (engine_.clustered() || !engine_.coordinator().lock_table().has_transactions())
+    database->may_be_partial = false;
+  if (database->may_be_partial) ++database->first_version;
+  uint64_t version = database->first_version;
   for (const auto& label : any) {
+    version += database->changes_of(label);
     const auto found = database->keys.find(label);
     if (found == database->keys.end()) continue;
     for (const Id* const id : found->second) ids.push_back(*id);
   }
   std::ranges::sort(ids);
   ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
-  co_return ids;
+  co_return Found{std::move(ids), version};
 }
 
 }  // namespace quorate::redis

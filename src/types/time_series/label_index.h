@@ -5,6 +5,7 @@
 // checks the labels of each. Thread: the shard's.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -29,6 +30,13 @@ class LabelIndex final : private storage::StoreSubscriber,
   // The slot and the name of a key.
   using Id = std::pair<uint16_t, std::string>;
 
+  struct Found {
+    std::vector<Id> ids;
+    // It changes whenever a series with one of the labels appears, disappears or gets other labels.
+    // No two shards or databases have the same version.
+    uint64_t version = 0;
+  };
+
   // Returns the shard's index.
   static LabelIndex& of(ShardEngine& engine);
   explicit LabelIndex(ShardEngine& engine);
@@ -37,7 +45,7 @@ class LabelIndex final : private storage::StoreSubscriber,
   LabelIndex& operator=(const LabelIndex&) = delete;
 
   // Returns the series that have one of the labels. It fails if the disk cannot be read.
-  runtime::Async<runtime::Result<std::vector<Id>>> find(uint16_t db, series::Labels any);
+  runtime::Async<runtime::Result<Found>> find(uint16_t db, series::Labels any);
   // Loads a key if necessary, and yields from time to time. After it, open() may be called.
   runtime::Async<runtime::Status> load(uint16_t db, Id id);
   // Returns nothing unless the key is a time series. The result views `id`.
@@ -49,6 +57,15 @@ class LabelIndex final : private storage::StoreSubscriber,
     std::map<series::Labels::value_type, std::set<const Id*>> keys;  // point into `labels`
     std::set<Id> unread;  // Their labels may have changed, and are on disk.
     bool is_walked = false;
+    // On a lone node, the changes of a transaction appear one by one. This is set if it may have
+    // made only some of them, and each search then gets a new version.
+    bool may_be_partial = true;
+    uint64_t first_version = 0;  // random
+    // Counts the changes by the hash of a label, because a label that is gone has no entry above.
+    std::array<uint32_t, 4096> changes{};
+
+    uint32_t& changes_of(const series::Labels::value_type& label);
+    void note_change(const series::Labels::value_type& label);
   };
 
   void will_write(storage::RecordType type, const object::Key& key,

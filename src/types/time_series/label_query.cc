@@ -233,7 +233,6 @@ bool LabelQuery::matches(const Labels& labels) const {
 }
 
 void LabelQuery::write(ReplyWriter& reply, std::vector<Match> matches) const {
-  std::ranges::sort(matches, {}, &Match::name);
   if (group_label) return write_groups(reply, *this, matches);
   if (kind == Kind::names) {
     reply.set(matches.size());

@@ -48,6 +48,7 @@ struct LabelQuery {
   // Every matching series has one of these labels.
   Labels required_labels() const;
   bool matches(const Labels& labels) const;
+  // REQUIRES: the matches are sorted by name.
   void write(ReplyWriter& reply, std::vector<Match> matches) const;
 };
 

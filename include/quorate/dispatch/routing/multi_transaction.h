@@ -66,6 +66,8 @@ class ExecRequest {
   const Request& request() const { return request_; }
   // Whether is_about_all() is true for some command.
   bool is_about_all() const { return about_all_; }
+  // Whether some command has CommandSpec::locks_matches.
+  bool locks_matches() const { return locks_matches_; }
   // Whether some command may change keys.
   bool may_write() const { return may_write_; }
 
@@ -79,6 +81,7 @@ class ExecRequest {
   std::vector<object::Key> keys_;
   Request request_;
   bool about_all_ = false;
+  bool locks_matches_ = false;
   bool may_write_ = false;
 };
 

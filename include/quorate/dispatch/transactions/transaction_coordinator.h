@@ -85,6 +85,9 @@ class TransactionCoordinator {
   // ClusterView::has_recovery().
   using LockStates = boost::unordered_flat_map<uint64_t, LockState>;
   runtime::Async<LockStates> try_lock();
+  // Locks further keys after lock(). After a failure the transaction cannot commit.
+  // REQUIRES: no run() is in flight, and the keys stay valid until it ends.
+  runtime::Async<runtime::Status> lock_more(std::span<const object::Key> keys);
   // Returns the index of the participant for the slot, and adds that participant if it is new.
   size_t participant_of(uint16_t slot);
   // Whether the transaction has locked the key on the origin shard itself.

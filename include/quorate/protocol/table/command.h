@@ -268,6 +268,9 @@ struct CommandOptions {
   // Returns whether a call may need keys whose names are stored in its own keys (linked_keys.h).
   bool (*follows_links)(Args) = nullptr;
   Gather gather = Gather::none;
+  // The command finds its keys by a filter. In a cluster it adds them to the locks of its
+  // transaction or script, which therefore needs the script lock.
+  bool locks_matches = false;
   // The command uses the client's state, so it only runs on the connection's shard.
   bool on_connection_shard = false;
   // Its reply differs between replicas (cursors, the order of fields, usage counts), so in a

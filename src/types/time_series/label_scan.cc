@@ -1,0 +1,168 @@
+#include "types/time_series/label_scan.h"
+
+#include <algorithm>
+#include <iterator>
+#include <memory>
+#include <utility>
+
+#include "quorate/storage/store/election_store.h"
+
+#include "types/time_series/compaction.h"
+#include "types/time_series/label_index.h"
+
+namespace quorate::redis::series {
+namespace {
+
+constexpr uint64_t kIntentTimeoutUs = 5'000'000;
+
+struct ShardTask : LabelScan {
+  Round round = Round::rows;
+  Labels pairs = {};  // sorted
+
+  bool covers(uint16_t slot) const { return !slots || slots->contains(slot); }
+};
+
+std::string tagged(PartTag tag, const std::string& bytes) { return static_cast<char>(tag) + bytes; }
+
+uint64_t version_if_unlocked(ShardEngine& engine, const object::Key& key) {
+  if (engine.coordinator().lock_table().closed(key)) return Match::kLocked;
+  coordinator::KeySpace& space = engine.coordinator().keys();
+  return space.version({key, engine.store().find(key), true});
+}
+
+// Returns what the task wants of a series, which may be empty.
+runtime::Result<std::string> examine(ShardEngine& engine, const ShardTask& task, SeriesRef& series,
+                                     size_t& values) {
+  Match match{std::string(series.key().name)};
+  if (task.round == Round::open_buckets) {
+    for (const Rule& rule : series.root().rules) {
+      if (std::ranges::binary_search(task.pairs, std::pair(match.name, rule.destination)))
+        match.labels.emplace_back(rule.destination, open_bucket(series, rule.destination));
+    }
+    return tagged(PartTag::pairs, encode_labels(match.labels));
+  }
+  match.labels = series.labels();
+  if (!task.query.matches(match.labels)) return "";
+  if (task.query.kind == LabelQuery::Kind::names)
+    return tagged(PartTag::match, Match{match.name}.encode());
+  match.version = version_if_unlocked(engine, series.key());
+  if (task.round == Round::versions) {
+    const std::optional<std::string>& source = series.root().source;
+    match.labels.clear();
+    if (source && task.query.range.wants_latest) match.labels.emplace_back(*source, match.name);
+    return tagged(PartTag::match, match.encode());
+  }
+  const auto open =
+      std::ranges::lower_bound(task.pairs, match.name, {}, &Labels::value_type::first);
+  const bool has_open = open != task.pairs.end() && open->first == match.name;
+  Parsed<Rows> rows = task.query.range.run(series, decode_sample(has_open ? open->second : ""));
+  if (!rows) return runtime::fail(std::string(rows.error().text));
+  values += rows->values.size();
+  if (values > kResultValuesMax) return runtime::fail(std::string(kResultTooLarge));
+  match.rows = *std::move(rows);
+  return tagged(PartTag::match, match.encode());
+}
+
+std::unexpected<runtime::Error> unreadable(const std::string& reason) {
+  return runtime::fail("ERR the keys could not be read from disk: " + reason);
+}
+
+// Waits until the intents that the slots have now are gone. Their transactions may be visible on
+// other shards already, and the index does not show a series that an intent will create. An intent
+// waits for no lock, so a caller with locks cannot deadlock here.
+runtime::Async<bool> await_intents(ShardEngine& engine, const ShardTask& task) {
+  const storage::IntentTable& table = engine.store().elections().intents();
+  std::vector<storage::RecordId> pending;
+  for (const auto& [id, record] : table.all()) {
+    const auto intent = storage::Intent::decode(record);
+    if (task.covers(id.slot) && intent && !intent->batch.empty()) pending.push_back(id);
+  }
+  const auto is_gone = [&table](const storage::RecordId& id) { return table.find(id).empty(); };
+  return engine.conditions().until(
+      [is_gone, pending = std::move(pending)] { return std::ranges::all_of(pending, is_gone); },
+      kIntentTimeoutUs);
+}
+
+std::vector<LabelIndex::Id> sources_on_shard(ShardEngine& engine, const ShardTask& task) {
+  std::vector<LabelIndex::Id> ids;
+  for (const auto& pair : task.pairs) {
+    const uint16_t slot = engine.placement().key(pair.first, task.db).slot;
+    if (engine.store().shape().owns(slot) && (ids.empty() || ids.back().second != pair.first))
+      ids.emplace_back(slot, pair.first);
+  }
+  return ids;
+}
+
+runtime::Async<Parts> examine_shard(ShardEngine& engine, std::shared_ptr<const ShardTask> task) {
+  if (task->awaits_intents && task->round == Round::rows) {
+    runtime::Async<bool> committing = await_intents(engine, *task);
+    const bool has_committed = co_await committing;
+    if (!has_committed) {
+      co_return runtime::fail(runtime::ErrorCode::no_quorum,
+                              "a transaction that may change the series has not completed");
+    }
+  }
+  LabelIndex& index = LabelIndex::of(engine);
+  std::vector<LabelIndex::Id> ids;
+  std::vector<std::string> parts;
+  if (task->round == Round::open_buckets) {
+    ids = sources_on_shard(engine, *task);
+  } else {
+    auto finding = index.find(task->db, task->query.required_labels());
+    runtime::Result<LabelIndex::Found> found = co_await finding;
+    if (!found) co_return unreadable(found.error().message);
+    ids = std::move(found->ids);
+    parts.push_back(tagged(PartTag::index_version, std::to_string(found->version)));
+  }
+  size_t values = 0;
+  for (const LabelIndex::Id& id : ids) {
+    if (!task->covers(id.first)) continue;
+    runtime::Async<runtime::Status> loading = index.load(task->db, id);
+    const runtime::Status status = co_await loading;
+    if (!status) co_return unreadable(status.error().message);
+    try {
+      std::optional<SeriesRef> series = index.open(task->db, id);
+      if (!series) continue;
+      runtime::Result<std::string> part = examine(engine, *task, *series, values);
+      if (!part) co_return std::unexpected(part.error());
+      if (!part->empty()) parts.push_back(*std::move(part));
+    } catch (const storage::UnreadableSegment& error) {
+      co_return unreadable(error.what());
+    }
+  }
+  co_return parts;
+}
+
+runtime::Async<void> report_shard(ShardEngine& engine, std::shared_ptr<const ShardTask> task,
+                                  ShardEngine::Continuation<Parts> done) {
+  runtime::Async<Parts> examining = examine_shard(engine, std::move(task));
+  Parts parts = co_await examining;
+  done(std::move(parts));
+}
+
+}  // namespace
+
+void scan_labels(ShardEngine& engine, LabelScan scan, std::string_view task,
+                 std::function<void(Parts)> done) {
+  ShardTask decoded{std::move(scan)};
+  if (!task.empty()) {
+    decoded.round = Round{task[0]};
+    decoded.pairs = decode_labels(task.substr(1));
+    std::ranges::sort(decoded.pairs);
+  }
+  engine.on_every_shard_async<Parts>(
+      [shared = std::make_shared<const ShardTask>(std::move(decoded))](
+          ShardEngine& shard, ShardEngine::Continuation<Parts> finish) {
+        shard.coroutines().start(report_shard(shard, shared, std::move(finish)));
+      },
+      [done = std::move(done)](std::vector<Parts> shards) {
+        std::vector<std::string> all;
+        for (Parts& parts : shards) {
+          if (!parts) return done(std::move(parts));
+          std::ranges::move(*parts, std::back_inserter(all));
+        }
+        done(std::move(all));
+      });
+}
+
+}  // namespace quorate::redis::series

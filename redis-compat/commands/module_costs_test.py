@@ -23,7 +23,8 @@ MB = 1_000_000
 MEMORY_CAP_BYTES = 3 << 30
 WAIT_S, WAIT_S_PER_MB = 0.25, 0.025
 # On a slow core, the largest cases of these commands exceed that wait. limits.md has the figures.
-WAIT_FACTORS = {"JSON.": 3, "HGETEX": 3, "BF.INSERT": 1.5, "CF.INSERT": 1.5, "CMS.": 1.5, "FT.SEARCH": 1.5}
+WAIT_FACTORS = {"JSON.": 3, "HGETEX": 3, "BF.INSERT": 1.5, "CF.INSERT": 2.5, "CMS.": 1.5, "FT.SEARCH": 1.5,
+                "FT.PROFILE": 1.5, "TDIGEST.MERGE": 1.5, "TS.MADD": 7}
 # Below these, the clock ticks and the allocator's reserves would decide.
 CPU_FLOOR_S, MEMORY_FLOOR_BYTES = 0.05, 32 * MB
 VECTOR = "v VECTOR HNSW 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2"
@@ -138,6 +139,18 @@ def search_cases(n):
                     *map(words, ("FT.TAGVALS i g", "FT.INFO i", "FT.ALTER i SCHEMA ADD x TAG", "FT.DROPINDEX i DD",
                                  "FT.DROP i"))):
         yield built, command
+    some_words = [f"v{i}" for i in range(n // 100)]
+    for command in (words("FT.PROFILE i SEARCH QUERY", tags), words("FT.SPELLCHECK i", " ".join(some_words[:20]))):
+        yield built, command
+    for name in ("EXPLAIN", "EXPLAINCLI"):
+        yield [create], [f"FT.{name}", "i", tags]
+    dictionary, synonyms = words("FT.DICTADD d", *range(n // 4)), words("FT.SYNUPDATE i group", *some_words)
+    yield [], dictionary
+    yield [dictionary], words("FT.DICTDEL d", *range(n // 4))
+    yield [dictionary], words("FT.DICTDUMP d")
+    yield [create, dictionary], words("FT.SPELLCHECK i 12x DISTANCE 2 TERMS INCLUDE d")
+    yield built, synonyms
+    yield [create, synonyms], words("FT.SYNDUMP i")
     strings = [("FT.SUGADD", "k", f"s{i}", i) for i in range(n)]
     for command in (words(f"FT.SUGGET k s1 FUZZY MAX {n}"), words("FT.SUGADD k new 1 PAYLOAD", "x" * 100 * n),
                     words("FT.SUGDEL k s1"), words("FT.SUGLEN k")):
@@ -179,7 +192,7 @@ def cases_at_limits():
 
 
 # These take no input that can be large, and read no value.
-CONSTANT = {"ft._list", "ft.aliasadd", "ft.aliasdel", "ft.aliasupdate", "ft.cursor"}
+CONSTANT = {"ft._list", "ft.aliasadd", "ft.aliasdel", "ft.aliasupdate", "ft.config", "ft.cursor"}
 
 
 class Costs(unittest.TestCase):

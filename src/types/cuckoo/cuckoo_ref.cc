@@ -90,8 +90,10 @@ CuckooRef::Added CuckooRef::add(const CuckooHash& hash) {
 
 // The moves are kept aside until they reach a free slot, so that a failure changes no piece.
 bool CuckooRef::add_by_eviction(CuckooHash hash) {
+  constexpr size_t kProbesPerEviction = 2;  // They read the victim and record its move.
   boost::unordered_flat_map<size_t, char> moved;
   for (size_t step = 0; step < shape_.iterations; ++step) {
+    probes_ += kProbesPerEviction;
     const size_t victim = first_slot(hash) + step % shape_.bucket_size;
     std::swap(hash.fingerprint, moved.try_emplace(victim, slots_.read(victim)[0]).first->second);
     hash = hash.alternate();

@@ -28,11 +28,18 @@ const Step* step_named(std::string_view verb) {
 
 }  // namespace
 
+bool Links::is_named(std::string_view name) {
+  if (command_.keys.size() == 1) return command_.keys[0].name == name;
+  if (names_.empty()) {
+    for (const object::Key& key : command_.keys) names_.insert(key.name);
+  }
+  return names_.contains(name);
+}
+
 // In a cluster, a slot has one lock and one coordinator.
 bool Links::can_use(std::string_view name) {
   ShardEngine& engine = command_.engine;
-  if (std::ranges::find(command_.keys, name, &object::Key::name) != command_.keys.end())
-    return true;
+  if (is_named(name)) return true;
   const object::Key key = engine.placement().key(name, command_.db);
   const coordinator::SlotLockTable& locks = engine.coordinator().lock_table();
   const bool shares_slot = key.slot == command_.keys[0].slot;

@@ -6,6 +6,7 @@
 // that too, so steps validate their arguments. Thread: the shard's.
 #pragma once
 
+#include <boost/unordered/unordered_flat_set.hpp>
 #include <cstddef>
 #include <optional>
 #include <span>
@@ -56,12 +57,14 @@ class Links {
   Links(CommandContext& command, bool is_in_transaction)
       : command_(command), is_in_transaction_(is_in_transaction) {}
 
+  bool is_named(std::string_view name);
   bool can_use(std::string_view name);
   void run_step(Args words, ReplyWriter reply, const object::Key& key);
 
   CommandContext& command_;
   const bool is_in_transaction_;
   bool has_given_up_ = false;
+  boost::unordered_flat_set<std::string_view> names_;  // of the keys, if there are several
   std::vector<Words> steps_;
   std::optional<std::string_view> answer_;
 };

@@ -229,11 +229,23 @@ SeriesRef::Window SeriesRef::read(TimeRange range, Direction direction, size_t c
   return window;
 }
 
+SeriesRef::Window SeriesRef::read_around(uint64_t time) {
+  Window window = read({0, time}, Direction::backward, 1);
+  if (time == kTimeMax) return window;
+  const Window later = read({time + 1, kTimeMax}, Direction::forward, 1);
+  window.range.to = later.range.to;
+  window.samples.insert(window.samples.end(), later.samples.begin(), later.samples.end());
+  return window;
+}
+
+// A caller that needs a second window may alternate between the directions, as twa does.
 std::optional<Sample> SeriesRef::first_in(TimeRange range, Direction direction) {
   const bool ascends = direction == Direction::forward;
   while (range.from <= range.to) {
-    if (!cached_.range.contains(ascends ? range.from : range.to))
-      cached_ = read(range, direction, 1);
+    if (const uint64_t start = ascends ? range.from : range.to; !cached_.range.contains(start)) {
+      const bool is_first = cached_.range.from > cached_.range.to;
+      cached_ = is_first ? read(range, direction, 1) : read_around(start);
+    }
     const std::vector<Sample>& all = cached_.samples;
     const auto begin = std::ranges::lower_bound(all, range.from, {}, &Sample::time);
     const auto end = std::ranges::upper_bound(all, range.to, {}, &Sample::time);

@@ -2,10 +2,10 @@
 //
 //   name                                               payload
 //   (the root)                                         settings and links (series_root.h)
-//   0 'd'                                              the number of deletions, and the last one's
-//   range 0 'l'                                              the labels 1 class u8, first u64, last
-//   u64, count u16 [mark]  a chunk: the first value, compressed samples 2 timestamp u64 a *loose*
-//   sample: its value
+//   0 'd'                                              the number of deletions, the last range
+//   0 'l'                                              the labels
+//   1 class u8, first u64, last u64, count u16 [mark]  a chunk: first value, compressed samples
+//   2 timestamp u64                                    a *loose* sample: its value
 //
 // A write adds one loose sample, which hides a sample of a chunk with the same timestamp. When
 // there are many, all but the newest move into chunks. The chunks are the backlog that pages to
@@ -132,6 +132,7 @@ class SeriesRef {
   std::vector<Sample> loose_in(TimeRange range);
   double value_of(const storage::ElementView& loose);
   Window read(TimeRange range, Direction direction, size_t chunks);
+  Window read_around(uint64_t time);
   void close_chunks();
   size_t move_into_chunk(std::span<const Sample> loose);
   void erase_chunks(TimeRange range, bool cuts);

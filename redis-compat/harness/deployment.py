@@ -45,7 +45,15 @@ class Deployment:
             return False
 
     def wait_until_healthy(self) -> None:
-        wait_until("all nodes are healthy", self.healthy, HEALTHY_WITHIN_S, 0.1, self.nodes[-1].log_tail)
+        wait_until("all nodes are healthy", self.healthy, HEALTHY_WITHIN_S, 0.1, self._describe)
+
+    def _describe(self) -> str:
+        lines = []
+        for node in self.nodes:
+            lines += [f"--- node at {node.port}", node.log_tail()]
+            with contextlib.suppress(OSError), node.connect(timeout_s=5) as connection:
+                lines.append(repr(connection.call("DYN.MEMBERS")))
+        return "\n".join(lines)
 
     def _sees_all_alive(self, node: Server) -> bool:
         with node.connect(timeout_s=5) as connection:

@@ -193,6 +193,7 @@ class ClusterControlImpl final : public ClusterControl,
   bool is_new_member() const { return yet_to_join_ && !expelled_; }
   bool fix_key();
   void agree_on_key();
+  void tell_members_of_key();
   void expect_data();
   void join();
   void abandon_cluster(const std::string& reason);
@@ -229,6 +230,7 @@ class ClusterControlImpl final : public ClusterControl,
   uint64_t restarts_ = 0;  // how often gossip_ was created
   OwnAddress address_;
   std::set<NodeId> peers_with_data_;  // those that connected while the cluster key was not fixed
+  std::set<NodeId> told_of_key_;      // the members that were sent key_ while it was not fixed
   bool started_ = false, was_alone_ = true, leaving_ = false, leave_requested_ = false;
   bool yet_to_join_ = false, list_changed_ = false, liveness_changed_ = false;
   // Whether this node was removed from its cluster. It must not serve its data then, because its
@@ -282,6 +284,7 @@ void ClusterControlImpl::make_gossip(MemberList list) {
   const uint64_t incarnation = settings_.incarnation << kIncarnationShift | restarts_++
                                                                                 << kRestartShift;
   was_alone_ = list.size() == 1;
+  told_of_key_.clear();
   gossip_.reset();
   gossip_ = cluster::Gossip::make({parts_.loop, parts_.random, *this, *this}, settings_.gossip,
                                   std::move(list), settings_.node, incarnation, own_liveness());
@@ -326,10 +329,22 @@ void ClusterControlImpl::agree_on_key() {
     return;
   }
   const auto key = cluster_key_of(*setting);
-  if (!key || *key == key_) return;
-  if (!parts_.host.adopt_cluster_key(*key, is_new_member()))
-    return abandon_cluster("it holds data of another cluster");
-  key_ = *key;
+  if (key && *key != key_) {
+    if (!parts_.host.adopt_cluster_key(*key, is_new_member()))
+      return abandon_cluster("it holds data of another cluster");
+    key_ = *key;
+    told_of_key_.clear();
+  }
+  if (!is_fixed_key(*setting)) tell_members_of_key();
+}
+
+// Empty nodes that meet at the same time may choose several keys. A rumor of the winning one can
+// miss a member, which would then get its first data under another key, and have to leave.
+void ClusterControlImpl::tell_members_of_key() {
+  for (const auto& [id, member] : members().members()) {
+    const bool is_other_member = id != settings_.node && member.belongs();
+    if (is_other_member && told_of_key_.insert(id).second) gossip_->exchange_with(id);
+  }
 }
 
 // ---- meeting

@@ -37,6 +37,11 @@ void AbsentKeys::note_unknown_removals(uint64_t now_ms) {
   known_since_ = std::max(known_since_, object::hlc_at(now_ms));
 }
 
+void AbsentKeys::note_flush(uint16_t slot, uint64_t now_ms) {
+  slots_known_since_.resize(object::kSlots);
+  slots_known_since_[slot] = std::max(slots_known_since_[slot], object::hlc_at(now_ms + kSkewMs));
+}
+
 bool AbsentKeys::may_follow(object::ActorId author, object::Hlc time, const Moment& moment) const {
   const uint64_t skew_ms = clock_of(author) == moment.clock ? 0 : kSkewMs;
   return time + object::hlc_at(skew_ms) > moment.time;
@@ -44,6 +49,7 @@ bool AbsentKeys::may_follow(object::ActorId author, object::Hlc time, const Mome
 
 bool AbsentKeys::may_be_removed_since(const object::Key& key, const Moment& moment) const {
   if (known_since_ > moment.time) return true;
+  if (!slots_known_since_.empty() && slots_known_since_[key.slot] > moment.time) return true;
   if (rings_.empty()) return false;
   const Ring& ring = rings_[key.id() % kRings];
   return ring.forgotten + object::hlc_at(kSkewMs) > moment.time ||

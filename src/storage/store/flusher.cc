@@ -90,7 +90,7 @@ void Flusher::clear(uint16_t db, uint16_t slot) {
   store_.log().feed().will_drop({{}, 0, slot, db});
   core_.counters().clear(db, core_.table().counts(db, slot));
   core_.table().detach_slot(db, slot);
-  core_.absent_keys().note_flush(core_.now_ms());
+  core_.absent_keys().note_flush(slot, core_.now_ms());
   freeing_ = true;
   store_.contexts().forget_keys(slot, db);
 }
@@ -157,7 +157,7 @@ runtime::Status Flusher::apply(const object::Change& change, bool all_loaded) {
   const auto context = object::CausalContext::decode(change.payload);
   if (!context) return std::unexpected(context.error());
   if (!store_.contexts().flushes_cover_all(change.slot, change.db, *context)) {
-    core_.absent_keys().note_flush(core_.now_ms());
+    core_.absent_keys().note_flush(change.slot, core_.now_ms());
   }
   if (!all_loaded && needs_keys(change)) {
     return runtime::fail("a flush of slot " + std::to_string(change.slot) +

@@ -36,8 +36,9 @@ class AbsentKeys {
   void note_removed(const object::Key& key, object::ActorId author, object::Hlc time);
   // Keys that were removed until now may be unknown to this replica.
   void note_unknown_removals(uint64_t now_ms);
-  // Like that, for keys that the coordinator has removed just now, by whatever clock it has.
-  void note_flush(uint64_t now_ms) { note_unknown_removals(now_ms + kSkewMs); }
+  // Like that, for the keys of a slot that was emptied just now, by whatever clock its coordinator
+  // has.
+  void note_flush(uint16_t slot, uint64_t now_ms);
 
   // A reading of one node's clock.
   struct Moment {
@@ -72,6 +73,7 @@ class AbsentKeys {
   uint64_t last_ticket_ = 0;
   std::vector<Ring> rings_;  // empty before the first removal
   object::Hlc known_since_ = 0;
+  std::vector<object::Hlc> slots_known_since_;  // empty before the first flush
 };
 
 }  // namespace quorate::storage

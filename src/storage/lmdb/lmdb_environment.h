@@ -70,4 +70,7 @@ struct LmdbEnvironment {
   runtime::Status locate_map();
 };
 
+// Keeps the environment from being reopened while a transaction uses it.
+using EnvironmentRef = std::shared_ptr<LmdbEnvironment>;
+
 }  // namespace quorate::storage

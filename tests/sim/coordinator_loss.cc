@@ -259,12 +259,15 @@ std::string list_keys_at_a_deposed_coordinator(uint64_t seed) {
     readers.emplace_back(cluster, deposed).send({read});
   }
   cluster.world().run_for(3 * kSecond);
+  // An idle majority may not have noticed the partition yet, and would accept the write later.
+  if (cluster.run(other, {"DBSIZE"}) != redis::integer(0)) return "no other node is elected";
   cluster.heal();
   for (SimClient& reader : readers) {
     const std::string reply = reader.replies().at(0);
     if (reply.contains("discarded")) return "a client gets " + reply;
   }
-  return cluster.run(other, {"DBSIZE"}) == redis::integer(0) ? "" : "the write was not discarded";
+  const std::string keys = cluster.run(other, {"DBSIZE"});
+  return keys == redis::integer(0) ? "" : "the write was not discarded: DBSIZE returns " + keys;
 }
 
 std::string read_across_a_failover(uint64_t seed) {

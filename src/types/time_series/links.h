@@ -64,7 +64,8 @@ class Links {
   CommandContext& command_;
   const bool is_in_transaction_;
   bool has_given_up_ = false;
-  boost::unordered_flat_set<std::string_view> names_;  // of the keys, if there are several
+  // is_named() fills this with the names of the command's keys, if the command has several.
+  boost::unordered_flat_set<std::string_view> names_;
   std::vector<Words> steps_;
   std::optional<std::string_view> answer_;
 };

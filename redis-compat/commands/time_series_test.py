@@ -2,9 +2,11 @@
 """Time series against a model, with rules whose keys are on other threads and nodes, on disk and in linked regions."""
 
 import concurrent.futures
+import itertools
 import pathlib
 import random
 import sys
+import threading
 from time import monotonic
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
@@ -293,6 +295,30 @@ class Cluster(SeriesCase):
         cluster = self.cluster(options=[("coordinators", "spread")])
         self.check_snapshots(cluster.nodes[0], cluster.nodes[1])
         self.check_sets_of_series(cluster.nodes[0], cluster.nodes[1])
+
+    def test_a_query_is_a_snapshot_while_transactions_keep_creating_series(self):
+        cluster = self.cluster(options=[("coordinators", "spread")])
+
+        def keep_creating(label, stop):
+            for first in itertools.takewhile(lambda _: not stop.is_set(), itertools.count(0, 60)):
+                creations = [f"TS.CREATE {label}:{first + number} LABELS load {label}" for number in range(60)]
+                self.write(cluster.nodes[0],
+                           [line for at in range(0, 60, 6) for line in ("MULTI", *creations[at:at + 6], "EXEC")])
+
+        for label in "abcd":
+            stop = threading.Event()
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                writer = pool.submit(keep_creating, label, stop)
+                try:
+                    wait_until("the load has begun", lambda label=label: call(cluster, "EXISTS", f"{label}:0"))
+                    replies = self.query_in_every_way(cluster.nodes[1], f"TS.MGET FILTER load={label}")
+                finally:
+                    stop.set()
+                writer.result()
+            for way, reply in replies.items():
+                numbers = sorted(int(each[0].split(b":")[1]) for each in reply)
+                self.assertEqual(numbers, list(range(len(reply))), way)
+                self.assertEqual(len(reply) % 6, 0, way)
 
     def test_a_bucket_that_a_client_has_deleted_stays_deleted(self):
         cluster, model = self.cluster(), Model("k")

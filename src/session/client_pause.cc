@@ -83,6 +83,30 @@ void ClientPause::set_by_snapshot(bool paused) {
   update();
 }
 
+void ClientPause::set_by_query(int64_t query, bool paused, Reach reach) {
+  if (reach == Reach::cluster) {
+    const std::string id = std::to_string(query);
+    const std::array<std::string_view, 5> command{"client", "pause", kByQuery, id,
+                                                  paused ? "1" : "0"};
+    run_admin_command(engine_, command, [](const NodeResponses&) {});
+  }
+  for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
+    engine_.engine(shard).post([query, paused](ShardEngine& each) {
+      each.sessions().pause().set_shard_by_query(query, paused);
+    });
+  }
+}
+
+void ClientPause::set_shard_by_query(int64_t query, bool paused) {
+  if (paused) {
+    by_queries_.insert(query);
+    engine_.run_after(kQueryPauseUs, [this, query] { set_shard_by_query(query, false); });
+  } else {
+    by_queries_.erase(query);
+  }
+  update();
+}
+
 void ClientPause::check_backlog() {
   if (backlogged_.empty()) backlogged_.resize(engine_.shards());
   // Writes that the store refuses anyway need not wait.
@@ -108,7 +132,8 @@ void ClientPause::set_backlogged(unsigned shard, bool on) {
 void ClientPause::update() {
   const bool backlogged = std::ranges::find(backlogged_, true) != backlogged_.end();
   const Scope before = paused_;
-  paused_ = std::max(by_command_, backlogged ? Scope::writes : Scope::nothing);
+  const bool pauses_writes = backlogged || !by_queries_.empty();
+  paused_ = std::max(by_command_, pauses_writes ? Scope::writes : Scope::nothing);
   if (by_snapshot_) paused_ = Scope::all;
   if (paused_ >= before) return;
   for (const auto& session : std::exchange(waiting_, {})) session->unblock();

@@ -1,5 +1,5 @@
 // ClientPause makes the sessions of one shard wait: for CLIENT PAUSE, for the barrier of a
-// snapshot, and for backpressure.
+// snapshot, for a query that writes would starve, and for backpressure.
 //
 // Backpressure applies while the checkpoint of any shard lags behind its journal. It pauses writes
 // on all shards, because any session may write to the lagging one. A session that reaches a paused
@@ -11,6 +11,7 @@
 #include <functional>
 #include <list>
 #include <memory>
+#include <set>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -27,6 +28,9 @@ class ClientPause {
   static constexpr uint64_t kDrainTimeoutUs = 5'000'000;
   // The last argument of a CLIENT PAUSE from another node that does not wait for drain().
   static constexpr std::string_view kWithoutDrain = "NOWAIT";
+  // Nodes send `CLIENT PAUSE QUERY <id> <1 or 0>` for set_by_query().
+  static constexpr std::string_view kByQuery = "QUERY";
+  static constexpr uint64_t kQueryPauseUs = 2'000'000;
 
   explicit ClientPause(ShardEngine& engine) : engine_(engine) {}
 
@@ -44,6 +48,10 @@ class ClientPause {
   void follow_view();
   // Pauses all commands while the barrier of a snapshot lasts.
   void set_by_snapshot(bool paused);
+  // Pauses the writes on all shards for the query with this id, for at most kQueryPauseUs. It does
+  // not wait for other shards or nodes, nor for the writes in flight.
+  enum class Reach : uint8_t { node, cluster };
+  void set_by_query(int64_t query, bool paused, Reach reach);
   // Notifies all shards if this shard's backlog has begun or ended. It is called in every turn.
   void check_backlog();
   // Completes the drains that have nothing left to wait for. It is called in every turn.
@@ -83,6 +91,7 @@ class ClientPause {
 
   bool has_finished(const Writer& writer) const;
   void complete_drains();
+  void set_shard_by_query(int64_t query, bool paused);
   void set_backlogged(unsigned shard, bool on);
   void update();
 
@@ -90,6 +99,7 @@ class ClientPause {
   Scope paused_ = Scope::nothing;      // for any reason
   Scope by_command_ = Scope::nothing;  // by CLIENT PAUSE
   bool by_snapshot_ = false;
+  std::set<int64_t> by_queries_;
   bool extends_ = false;  // see extend_to_new_nodes()
   uint64_t until_ms_ = 0;
   std::unique_ptr<runtime::Timer> end_timer_;

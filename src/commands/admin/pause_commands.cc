@@ -68,11 +68,21 @@ bool pauses_other_nodes(const CommandContext& context) {
   return context.slots == nullptr && acts_as_one_server(context.engine);
 }
 
+void pause_for_query(CommandContext& context) {
+  const auto query = object::parse_integer(context.args[3]);
+  if (!query) return context.reply.error("ERR syntax error");
+  ClientPause& pause = context.engine.sessions().pause();
+  pause.set_by_query(*query, context.args[4] == "1", ClientPause::Reach::node);
+  context.reply.ok();
+}
+
 }  // namespace
 
 void client_pause_command(CommandContext& context) {
   Args args = context.args;
   const bool by_node = context.slots != nullptr;
+  if (by_node && args.size() == 5 && args[2] == ClientPause::kByQuery)
+    return pause_for_query(context);
   bool drains = context.transaction == nullptr;  // Only commands of a transaction have one.
   if (by_node && args.size() == 5 && args.back() == ClientPause::kWithoutDrain) {
     args = args.first(4);

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <iterator>
 #include <memory>
+#include <optional>
 #include <set>
 #include <utility>
 
@@ -17,6 +18,7 @@
 #include "quorate/dispatch/transactions/pending_replies.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/session/session_table.h"
 
 #include "types/time_series/label_query.h"
 #include "types/time_series/label_scan.h"
@@ -29,8 +31,9 @@ namespace {
 using runtime::Async;
 using Names = std::set<std::string>;
 
-// Labels have no locks, so a query under locks is repeated while the set of its matches changes.
-constexpr unsigned kQueryAttemptsMax = 4;
+// Labels have no locks, so a query under locks is repeated while new series appear. After this many
+// attempts it pauses the writes of all clients, so that it does not starve.
+constexpr unsigned kAttemptsBeforePause = 3;
 
 // The result of one round.
 struct Scanned {
@@ -48,21 +51,23 @@ struct Scanned {
   bool has_locked_series() const {
     return std::ranges::find(matches, Match::kLocked, &Match::version) != matches.end();
   }
-  bool has_series_of(const Scanned& earlier) const {
+  bool has_no_series_beyond(const Scanned& earlier) const {
     return index_versions == earlier.index_versions &&
-           std::ranges::equal(matches, earlier.matches, {}, &Match::name, &Match::name);
+           std::ranges::includes(earlier.matches, matches, {}, &Match::name, &Match::name);
   }
-  bool has_versions_of(const Scanned& earlier) const {
-    return std::ranges::equal(matches, earlier.matches, {}, &Match::version, &Match::version);
+  bool is_unchanged_since(const Scanned& earlier) const {
+    return has_no_series_beyond(earlier) &&
+           std::ranges::equal(matches, earlier.matches, {}, &Match::version, &Match::version);
   }
 };
 using ScanResult = runtime::Result<Scanned>;
+using Attempt = std::optional<ScanResult>;  // It is empty if the attempt must be repeated.
 
 std::unexpected<runtime::Error> invalid_part() {
   return runtime::fail("ERR invalid response from another node");
 }
 
-std::unexpected<runtime::Error> needs_all_slots() {
+std::unexpected<runtime::Error> matches_have_changed() {
   return runtime::fail(ErrorCode::try_again, "the set of matching series has changed");
 }
 
@@ -124,8 +129,7 @@ class ScatteredQuery {
     if (!needs_locks || !can_lock(names)) {
       Async<ScanResult> reading = read_rows(versions->pairs);
       ScanResult rows = co_await reading;
-      const bool is_final =
-          !rows || (rows->has_series_of(*versions) && rows->has_versions_of(*versions));
+      const bool is_final = !rows || rows->is_unchanged_since(*versions);
       if (is_final || !can_lock(names)) co_return reply(std::move(rows));
     }
     Async<std::string> repeating = repeat_with_locks(std::move(names));
@@ -137,31 +141,59 @@ class ScatteredQuery {
     finish_([&text](ReplyWriter& to) { to.raw(text); });
   }
 
+  // The result never depends on the pause, which only lets an attempt succeed. A lone node does not
+  // repeat its attempt, because it can lock all slots instead.
   Async<void> read_under_locks() {
-    for (unsigned attempt = 1;; ++attempt) {
-      const bool is_last = attempt == kQueryAttemptsMax;
-      Async<ScanResult> scanning = scatter(Round::versions, {});
-      const ScanResult versions = co_await scanning;
-      if (!versions) co_return fail(versions.error());
-      const size_t locked_before = locked_.size();
-      Async<runtime::Status> locking = lock(*versions);
-      const runtime::Status status = co_await locking;
-      if (!status) co_return fail(status.error());
-      if (transaction_ != nullptr && transaction_->must_commit_first()) {
-        Async<bool> committing = transaction_->commit_so_far();
-        const bool has_committed = co_await committing;
-        if (has_committed) continue;
-        co_return finish_([](ReplyWriter& to) { to.raw(kNothingDone); });
-      }
-      // A series may have got another source before it was locked.
-      if (scan_.query.range.wants_latest && locked_.size() != locked_before && !is_last) continue;
-
-      Async<ScanResult> reading = read_rows(versions->pairs);
-      ScanResult rows = co_await reading;
-      if (!rows || rows->has_series_of(*versions)) co_return reply(std::move(rows));
-      if (transaction_ == nullptr) co_return reply(needs_all_slots());
-      if (is_last) co_return reply(std::move(rows));
+    Attempt rows;
+    const unsigned attempts = transaction_ == nullptr ? 1 : kAttemptsBeforePause;
+    for (unsigned attempt = 0; !rows && attempt < attempts; ++attempt) {
+      Async<Attempt> trying = try_under_locks();
+      rows = co_await trying;
     }
+    if (!rows && transaction_ != nullptr) {
+      Async<Attempt> trying = try_while_writes_pause();
+      rows = co_await trying;
+    }
+    if (!rows) co_return reply(matches_have_changed());
+    reply(*std::move(rows));
+  }
+
+  Async<Attempt> try_while_writes_pause() {
+    ClientPause& pause = engine_.sessions().pause();
+    const auto id = static_cast<int64_t>(engine_.random().next());
+    const runtime::Clock& clock = engine_.loop().clock();
+    const uint64_t deadline_us = clock.monotonic_us() + ClientPause::kQueryPauseUs;
+    pause.set_by_query(id, true, ClientPause::Reach::cluster);
+    Attempt rows;
+    while (!rows && clock.monotonic_us() < deadline_us) {
+      Async<Attempt> trying = try_under_locks();
+      rows = co_await trying;
+    }
+    pause.set_by_query(id, false, ClientPause::Reach::cluster);
+    co_return rows;
+  }
+
+  Async<Attempt> try_under_locks() {
+    Async<ScanResult> scanning = scatter(Round::versions, {});
+    ScanResult versions = co_await scanning;
+    if (!versions) co_return Attempt(std::move(versions));
+    const size_t locked_before = locked_.size();
+    Async<runtime::Status> locking = lock(*versions);
+    const runtime::Status status = co_await locking;
+    if (!status) co_return Attempt(std::unexpected(status.error()));
+    if (transaction_ != nullptr && transaction_->must_commit_first()) {
+      Async<bool> committing = transaction_->commit_so_far();
+      const bool has_committed = co_await committing;
+      if (has_committed) co_return Attempt();
+      co_return Attempt(std::unexpected(error_in_text(reason_of(kNothingDone))));
+    }
+    // A series may have got another source before it was locked.
+    if (scan_.query.range.wants_latest && locked_.size() != locked_before) co_return Attempt();
+
+    Async<ScanResult> reading = read_rows(versions->pairs);
+    ScanResult rows = co_await reading;
+    if (rows && !rows->has_no_series_beyond(*versions)) co_return Attempt();
+    co_return Attempt(std::move(rows));
   }
 
   // A lone node cannot add locks to a transaction.
@@ -170,7 +202,7 @@ class ScatteredQuery {
     versions.add_names_to(names);
     std::erase_if(names, [this](const std::string& name) { return !locked_.insert(name).second; });
     if (names.empty()) co_return runtime::Status();
-    if (transaction_ == nullptr) co_return needs_all_slots();
+    if (transaction_ == nullptr) co_return matches_have_changed();
     const std::vector<object::Key> keys = keys_named(names);
     Async<runtime::Status> locking = transaction_->lock_more(keys);
     co_return co_await locking;

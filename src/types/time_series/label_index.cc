@@ -33,7 +33,10 @@ object::Key LabelIndex::key_of(uint16_t db, const Id& id) const {
 
 void LabelIndex::will_write(storage::RecordType type, const object::Key& key,
                             std::string_view element) {
-  if (type == storage::RecordType::flush) databases_.erase(key.db);
+  if (type == storage::RecordType::flush) {
+    databases_.erase(key.db);
+    ++flushes_;
+  }
   const bool is_root = element == series::SeriesRef::kLabelsId.substr(0, 1);
   const bool matters = element.empty() || is_root || element == series::SeriesRef::kLabelsId;
   if (matters && storage::writes_key(type)) undone(key);
@@ -71,7 +74,7 @@ void LabelIndex::refresh(uint16_t db, Database& database, const Id& id) {
   if (const auto old = database.labels.find(id); old != database.labels.end()) {
     if (old->second == labels) return;
     for (const auto& label : old->second) {
-      database.note_change(label);
+      if (!engine_.clustered()) database.note_change(label);
       std::set<const Id*>& keys = database.keys[label];
       keys.erase(&old->first);
       if (keys.empty()) database.keys.erase(label);

@@ -32,8 +32,9 @@ class LabelIndex final : private storage::StoreSubscriber,
 
   struct Found {
     std::vector<Id> ids;
-    // It changes whenever a series with one of the labels appears, disappears or gets other labels.
-    // No two shards or databases have the same version.
+    // It changes whenever a series gets one of the labels, or gets other labels beside it. On a
+    // lone node it also changes when one loses them, because no intent announces the rest of that
+    // transaction. No two shards or databases have the same version.
     uint64_t version = 0;
   };
 
@@ -50,6 +51,8 @@ class LabelIndex final : private storage::StoreSubscriber,
   runtime::Async<runtime::Status> load(uint16_t db, Id id);
   // Returns nothing unless the key is a time series. The result views `id`.
   std::optional<series::SeriesRef> open(uint16_t db, const Id& id);
+  // Counts the flushes of all databases. A flush also removes keys that are locked.
+  uint64_t flushes() const { return flushes_; }
 
  private:
   struct Database {
@@ -79,6 +82,7 @@ class LabelIndex final : private storage::StoreSubscriber,
   storage::ShardStore& store_;
   std::map<uint16_t, std::shared_ptr<Database>> databases_;
   std::vector<std::pair<uint16_t, Id>> written_;  // in this turn, with their databases
+  uint64_t flushes_ = 0;
 };
 
 }  // namespace quorate::redis

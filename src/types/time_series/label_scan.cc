@@ -103,19 +103,19 @@ runtime::Async<Parts> examine_shard(ShardEngine& engine, std::shared_ptr<const S
     }
   }
   LabelIndex& index = LabelIndex::of(engine);
-  std::vector<LabelIndex::Id> ids;
-  std::vector<std::string> parts;
+  const uint64_t flushes = index.flushes();
+  LabelIndex::Found candidates;
   if (task->round == Round::open_buckets) {
-    ids = sources_on_shard(engine, *task);
+    candidates.ids = sources_on_shard(engine, *task);
   } else {
     auto finding = index.find(task->db, task->query.required_labels());
     runtime::Result<LabelIndex::Found> found = co_await finding;
     if (!found) co_return unreadable(found.error().message);
-    ids = std::move(found->ids);
-    parts.push_back(tagged(PartTag::index_version, std::to_string(found->version)));
+    candidates = *std::move(found);
   }
+  std::vector<std::string> parts;
   size_t values = 0;
-  for (const LabelIndex::Id& id : ids) {
+  for (const LabelIndex::Id& id : candidates.ids) {
     if (!task->covers(id.first)) continue;
     runtime::Async<runtime::Status> loading = index.load(task->db, id);
     const runtime::Status status = co_await loading;
@@ -130,6 +130,9 @@ runtime::Async<Parts> examine_shard(ShardEngine& engine, std::shared_ptr<const S
       co_return unreadable(error.what());
     }
   }
+  // A flush during this round must fail the validation, like one before it.
+  const uint64_t version = candidates.version + (index.flushes() - flushes);
+  parts.push_back(tagged(PartTag::index_version, std::to_string(version)));
   co_return parts;
 }
 

@@ -98,6 +98,7 @@ compat_test(cluster_search_text 3 search/text_test.py --nodes 3 Scores Highlight
 compat_test(hotkeys 2 commands/hotkeys_test.py --threads 3)
 compat_test(cluster_hotkeys 2 commands/hotkeys_test.py --nodes 3)
 compat_test(cluster_functions 3 commands/functions_test.py)
+compat_test(cluster_script_errors 2 commands/script_errors_test.py)
 compat_test(migrate 1 migration/migrate_test.py --threads 3)
 compat_test(cluster_migrate 2 migration/migrate_test.py --nodes 3)
 # Clients

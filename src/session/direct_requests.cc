@@ -63,10 +63,10 @@ DirectRequests::Outcome DirectRequests::run(Session& session, const Request& req
     return Outcome::no_effect;
   }
   const bool is_new_session = std::exchange(commit.last_session, &session) != &session;
-  commit.replies.push_back({is_new_session ? session.shared_from_this() : nullptr, &place,
-                            commit.bytes.size(), spec.may_write(),
-                            !has_written && may_read_uncommitted(engine_, request),
-                            effects.published() != published});
+  commit.replies.push_back(
+      {is_new_session ? session.shared_from_this() : nullptr, &place, commit.bytes.size(),
+       spec.may_write(), !has_written && may_read_uncommitted(engine_, request),
+       effects.published() != published, spec.has(command_flag::kNoMandatoryKeys)});
   return Outcome::ran;
 }
 
@@ -109,7 +109,7 @@ void DirectRequests::release(const Commit& commit) {
     begin = reply.end;
     const bool is_uncertain = (are_writes_uncertain && reply.is_of_write) ||
                               (are_reads_uncertain && reply.read_uncommitted);
-    if (is_uncertain && !is_independent_of_data(text))
+    if (is_uncertain && (reply.is_of_script || !is_independent_of_data(text)))
       text = reply.is_of_write ? kUncertainWrite : kUncertainRead;
     if (reply.has_published) {
       release_after_messages(commit, session, *reply.place, text);

@@ -41,7 +41,7 @@ class DirectRequests {
     std::shared_ptr<Session> session;  // null if it is that of the previous reply
     PendingReply* place = nullptr;
     size_t end = 0;  // in Commit::bytes
-    bool is_of_write = false, read_uncommitted = false, has_published = false;
+    bool is_of_write = false, read_uncommitted = false, has_published = false, is_of_script = false;
   };
   // The replies that wait for the same commit.
   struct Commit {

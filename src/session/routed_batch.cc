@@ -323,7 +323,9 @@ bool RoutedBatch::may_repeat_from(size_t first) const {
 
 void RoutedBatch::finish(size_t i, std::string_view reply) {
   const Item& item = items_[i];
-  const bool refused = reply.starts_with('-') && code_in_reply(reply) != ErrorCode::uncertain;
+  // A script that fails keeps what it has written.
+  const bool refused =
+      reply.starts_with('-') && !item.runs_scripts && code_in_reply(reply) != ErrorCode::uncertain;
   WrittenSlots& written = pipeline_->session().client().written;
   if (item.changes && !refused && !written.everywhere()) {
     written.note(writer_, item.slot);

@@ -106,6 +106,7 @@ class ScriptRun final : public ScriptServer {
   bool needs_speculation() const;
   void drop_thread();
   void write_error(std::string_view error);
+  bool prevent_retry();
   bool may_wait() const { return caller_ != Caller::cannot_wait; }
   bool has_locks() const {
     return locked_by_caller_ || slot_lock_ != nullptr || transaction_ != nullptr;

@@ -397,6 +397,7 @@ void BatchRun::run_checked(size_t i, Need admitted) {
   }
   for (runtime::Task& publish : messages) publish();
   if (!messages.empty()) engine_.subscriptions().deliver();
+  states_[i].has_run_script = is_script(i);
   if (has_written) return step_past(i);
   step_past_read(i);
 }
@@ -603,7 +604,7 @@ std::string_view BatchRun::reply(size_t i) const {
   const std::string_view bytes = written_reply(i);
   const bool may_be_uncertain =
       batch.uncertain || batch.reads_uncertain || reply.outcome == Outcome::uncertain;
-  if (!may_be_uncertain || is_independent_of_data(bytes)) [[likely]]
+  if (!may_be_uncertain || (!reply.has_run_script && is_independent_of_data(bytes))) [[likely]]
     return bytes;
   const bool changes = access_of(request(i)) == coordinator::Access::change;
   const bool uncertain = (batch.uncertain && changes && !reply.has_lower_quorum) ||

@@ -57,8 +57,8 @@ void write_response(BatchRun& run, BatchRun::Batch batch, size_t first, const ob
   out.byte(std::to_underlying(run.ending(batch)) | flags);
   for (size_t i = first; i < end; ++i) {
     const std::string_view result = run.reply(i);
-    const bool is_withheld =
-        is_behind && may_publish(*run.request(i).spec) && !result.empty() && result[0] != '-';
+    const bool is_withheld = is_behind && may_publish(*run.request(i).spec) && !result.empty() &&
+                             (result[0] != '-' || run.has_run_script(i));
     out.sized(is_withheld ? kMessagesDelayed : result);
   }
 }

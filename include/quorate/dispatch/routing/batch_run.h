@@ -155,6 +155,8 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   void fail_all(std::string_view text);
   // For a request that was skipped, this is a -TRYAGAIN.
   std::string_view reply(size_t i) const;
+  // If so, an error does not prove that the request was refused, because a script can return any.
+  bool has_run_script(size_t i) const { return states_[i].has_run_script; }
   // REQUIRES, of these four: the batch has ended. The replies are those of its first requests.
   BatchEnding ending(Batch batch) const { return batches_[batch].ending; }
   size_t replies(Batch batch) const { return batches_[batch].replies; }
@@ -173,6 +175,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     Outcome outcome = Outcome::replied;  // `uncertain` means that its own W was not reached
     bool has_lower_quorum = false;       // its own W is lower than the cluster's
     bool read_uncommitted = false;       // it may have seen a write that had not committed
+    bool has_run_script = false;
   };
   // The admission of a request whose turn has not come yet.
   struct LookAhead {

@@ -57,8 +57,8 @@ inline std::string misconf_text(const std::string& reason) {
 // Returns whether the command gets a reply despite CLIENT REPLY OFF or SKIP.
 bool replies_anyway(const CommandSpec* spec, Replies replies);
 
-// Whether the reply holds whatever the keys contain. Any other error, such as WRONGTYPE or that of
-// a script, may result from a write that never commits.
+// Whether the reply holds whatever the keys contain. Any other error, such as WRONGTYPE, may result
+// from a write that never commits. So may every reply of a script, which this does not recognize.
 bool is_independent_of_data(std::string_view reply);
 
 // Whether the request moves or copies a value that is too large for one turn. REQUIRES: its keys

@@ -1,0 +1,212 @@
+// The part of ScriptRun for a script that must wait: it takes its locks, calls commands on other
+// shards and nodes, and commits as a distributed transaction.
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/dispatch/colocation/key_mover.h"
+#include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/transactions/locked_commands.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/protocol/resp/error_reply.h"
+#include "quorate/protocol/table/command_table.h"
+#include "quorate/runtime/assert.h"
+#include "quorate/session/script_run.h"
+
+namespace quorate::redis {
+namespace {
+
+using runtime::Async;
+
+// The delay before a restart while a slot changes its coordinator.
+constexpr uint64_t kTryAgainUs = 100'000;
+constexpr unsigned kRestartsMax = 50;
+
+}  // namespace
+
+void ScriptRun::wait(std::unique_ptr<ScriptRun> run, runtime::Executor& receiver, Ended ended) {
+  if (run->state_ != State::ended) {
+    run->copies_.add(run->request_);
+    run->copies_.seal();
+    run->request_ = run->copies_.request(0);
+  }
+  // It will begin again once it has its locks.
+  if (run->state_ == State::awaits_keys && !run->is_irrevocable() && !run->locked_by_caller_) {
+    run->drop_thread();
+  }
+  ShardEngine& engine = run->engine_;
+  engine.coroutines().start(send_reply(std::move(run), &receiver, std::move(ended)));
+}
+
+Async<void> ScriptRun::send_reply(std::unique_ptr<ScriptRun> run, runtime::Executor* receiver,
+                                  Ended ended) {
+  Async<std::string> running = run->run_and_commit();
+  std::string reply = co_await running;
+  run->engine_.coordinator().after_turn(
+      *receiver, [ended = std::move(ended), reply = std::move(reply)]() mutable { ended(reply); });
+}
+
+// Returns the client's reply. A commit that no node has applied is followed by another run.
+Async<std::string> ScriptRun::run_and_commit() {
+  using Outcome = TransactionCoordinator::Outcome;
+  for (unsigned restarts = 0;; ++restarts) {
+    Async<runtime::Status> running = run_to_end();
+    const runtime::Status locked = co_await running;
+    if (busy_) set_busy(false);
+    if (!locked && is_irrevocable()) co_return std::string(kUncertainTransaction);
+    if (!locked) write_error(error_text(locked.error()));
+    if (slot_lock_ != nullptr) slot_lock_->end(is_irrevocable());
+    if (uses_undeclared_ && engine_.clustered()) reach() = Script::Reach::any;
+    if (locked_by_caller_ || transaction_ == nullptr) co_return std::string(reply_.view());
+    if (reach() == Script::Reach::unknown) reach() = Script::Reach::declared;
+
+    const bool had_asked_for_retry = locked && prevent_retry();
+    if (receipt_) transaction_->decision().reply = reply_.view();
+    Async<Outcome> committing = transaction_->end();
+    const Outcome outcome = co_await committing;
+    if (outcome != Outcome::refused) {
+      monitored_calls_.show(engine_);
+      engine_.subscriptions().deliver();
+    }
+    if (outcome != Outcome::refused || restarts == kRestartsMax ||
+        (receipt_ && !receipt_->may_run(engine_))) {
+      if (outcome == Outcome::refused && had_asked_for_retry) co_return std::string(kNothingDone);
+      co_return std::string(TransactionCoordinator::reply_after(outcome, reply_.view()));
+    }
+
+    Async<void> pause = runtime::delay(engine_.loop(), kTryAgainUs);
+    co_await pause;
+    Async<void> restarting = start_over();
+    co_await restarting;
+  }
+}
+
+// Resumes the script whenever it has what it waits for. Fails if it cannot get its locks.
+Async<runtime::Status> ScriptRun::run_to_end() {
+  std::string reply;  // The script resumes with a view of it.
+  while (state_ != State::ended) {
+    if (state_ != State::awaits_reply && !has_locks()) {
+      Async<runtime::Status> locking = engine_.clustered() ? lock_in_cluster() : lock_all_slots();
+      runtime::Status locked = co_await locking;
+      if (!locked) co_return locked;
+    }
+    const bool lacks_script_lock =
+        transaction_ != nullptr && !has_script_lock_ && needs_script_lock();
+    if (state_ != State::awaits_reply && lacks_script_lock && !is_irrevocable()) {
+      Async<void> restarting = start_over();
+      co_await restarting;
+      continue;
+    }
+    if (thread_ == nullptr) {
+      begin();
+    } else if (state_ == State::awaits_slice) {
+      Async<void> slice = await_slice();
+      co_await slice;
+    } else {
+      Async<std::string> calling =
+          state_ == State::awaits_reply ? deferred_reply() : call_elsewhere();
+      reply = co_await calling;
+      call_reply_ = reply;
+    }
+    state_ = State::runnable;
+    run();
+  }
+  co_return runtime::Status();
+}
+
+Async<runtime::Status> ScriptRun::lock_in_cluster() {
+  has_script_lock_ = needs_script_lock();
+  const auto transaction =
+      std::make_shared<TransactionCoordinator>(engine_, request_.keys, has_script_lock_);
+  Async<runtime::Status> locking = transaction->lock();
+  runtime::Status status = co_await locking;
+  if (!status) co_return status;
+  transaction_ = transaction;
+  transaction_->decision().receipt = receipt_;
+  if (is_irrevocable()) transaction_->note_change();
+  co_return status;
+}
+
+bool ScriptRun::call_leaves_shard() const {
+  if (call_.size() == 0) return false;
+  const auto is_here = [&](const object::Key& key) {
+    return engine_.store().shape().owns(key.slot);
+  };
+  const auto keys = call_.request(0).keys;
+  return keys.empty() || !std::ranges::all_of(keys, is_here);
+}
+
+// A script that only met a locked key of this shard, or ran for long, need not lock all slots in
+// its next run.
+Async<runtime::Status> ScriptRun::lock_all_slots() {
+  if (engine_.shards() > 1 && call_leaves_shard()) reach() = Script::Reach::any;
+  const uint16_t stored_db = engine_.databases().stored(db_);
+  const auto lock = std::make_shared<coordinator::SlotLock>(engine_.coordinator());
+  runtime::Future<bool> locked(engine_.loop());
+  lock->take(false, [set = locked.setter()](const auto&, const auto&) { set(true); });
+  co_await locked;
+  db_ = engine_.databases().shown(stored_db);  // SWAPDB may have come first.
+  slot_lock_ = lock;
+  co_return runtime::Status();
+}
+
+// Aborts the transaction, to take the script lock or because a slot has changed its coordinator.
+Async<void> ScriptRun::start_over() {
+  drop_thread();
+  state_ = State::awaits_keys;
+  effects_ = Effects::none;
+  const auto transaction = std::exchange(transaction_, nullptr);
+  Async<TransactionCoordinator::Outcome> aborting = transaction->abort();
+  co_await aborting;
+}
+
+Async<std::string> ScriptRun::call_elsewhere() {
+  QUORATE_ASSERT(state_ == State::awaits_keys && has_locks());
+  const Request& call = call_.request(0);
+  if (engine_.placement().is_changing()) {
+    if (transaction_ == nullptr) note(Effects::irrevocable);  // The move uses the script's lock.
+    auto preparing = engine_.key_mover().prepare_call(call);
+    const runtime::Status prepared = co_await preparing;
+    if (!prepared && transaction_ != nullptr) transaction_->refuse_commit();
+    if (!prepared) co_return error_reply(prepared.error());
+  }
+  call_.follow_rules(engine_.placement());
+  if (engine_.clustered() && is_gathered(*call.spec)) {
+    Async<std::string> calling = call_all_nodes();
+    co_return co_await calling;
+  }
+  if (call.spec->may_write()) note(Effects::irrevocable);
+  LockedCommands commands(engine_, {.transaction = transaction_, .any_keys = true}, nullptr);
+  Async<std::string> calling = commands.run(call);
+  co_return co_await calling;
+}
+
+// Every node replies from its own data, so the script's changes so far are committed first. A query
+// that locks its matches commits them itself, once it has those locks.
+Async<std::string> ScriptRun::call_all_nodes() {
+  const Request& call = call_.request(0);
+  const bool must_commit = transaction_->must_commit_first();
+  if (must_commit) note(Effects::irrevocable);  // A restart would repeat them.
+  if (must_commit && !call.spec->locks_matches) {
+    Async<bool> committing = transaction_->commit_so_far();
+    const bool has_committed = co_await committing;
+    if (!has_committed) co_return std::string(kNothingDone);
+  }
+  if (call.spec->may_write()) {
+    note(Effects::irrevocable);
+    transaction_->note_change();
+  }
+  reply_from_cluster(engine_, call, nullptr, defer());
+  Async<std::string> replying = deferred_reply();
+  co_return co_await replying;
+}
+
+Async<std::string> ScriptRun::deferred_reply() {
+  QUORATE_ASSERT(state_ == State::awaits_reply && deferred_reply_.has_value());
+  const runtime::Future<std::string>& reply = *deferred_reply_;
+  co_return co_await reply;
+}
+
+}  // namespace quorate::redis

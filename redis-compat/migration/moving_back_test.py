@@ -185,7 +185,8 @@ class Failures(MovingBackCase):
     def test_a_stop_fails_while_the_source_is_written_or_a_key_is_refused(self):
         source, target = self.node(), self.redis()
         follower = self.follow(source, target)
-        with Load(source):
+        with Load(source) as load:
+            load.wait_for_writes(1)
             self.assertEqual(follower.stop(), 1, follower.log())
         self.assertIn("changes are still arriving", follower.log())
 

@@ -183,4 +183,18 @@ std::string write_loosely_beside_a_transfer(uint64_t seed) {
   return check_accounts(cluster);
 }
 
+std::string read_while_cut_off(uint64_t seed) {
+  SimCluster cluster(seed, 3);
+  cluster.start();
+  cluster.run(0, {"SET", "key", "old"});
+  const unsigned deposed = cluster.coordinator_of(0, "key"), other = (deposed + 1) % 3;
+  cluster.world().run_for(kSecond);
+  cluster.run(deposed, {"GET", "key"});
+  cluster.part({deposed}, {other, (deposed + 2) % 3});
+  cluster.world().run_for(SimCluster::kDetectionUs);
+  if (cluster.run(other, {"SET", "key", "new"}) != "+OK\r\n") return "the majority cannot write";
+  const std::string reply = cluster.run(deposed, {"GET", "key"});
+  return reply.starts_with('-') ? "" : "the deposed coordinator has replied " + reply;
+}
+
 }  // namespace quorate::sim

@@ -9,6 +9,8 @@ namespace quorate::sim {
 
 // The node runs out of memory while it is cut off, and the others change the same hashes.
 std::string evict_while_cut_off(uint64_t seed);
+// A client of the node reads a key that the others have overwritten.
+std::string read_while_cut_off(uint64_t seed);
 // Under `always`, no follower may get a write while the coordinator's sync hangs.
 std::string write_while_the_sync_hangs(uint64_t seed);
 // Clients of the other nodes must not wait for the disk. Odd seeds hang writes, and even ones

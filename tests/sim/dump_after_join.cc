@@ -26,6 +26,15 @@ std::string missing_keys(const std::string& what, const std::string& bytes) {
 
 }  // namespace
 
+void join_two_empty_nodes(SimCluster& cluster) {
+  for (const unsigned node : {1U, 2U}) {
+    cluster.start(node);
+    cluster.block(0, node);
+  }
+  cluster.world().run_for(SimCluster::kDetectionUs);
+  for (const unsigned node : {1U, 2U}) cluster.unblock(0, node);
+}
+
 std::string dump_after_join(uint64_t seed) {
   std::optional<runtime::Status> saved;
   SimCluster cluster(seed, 1, {}, {.delay = {1'000, 6'000}}, 2);
@@ -33,9 +42,7 @@ std::string dump_after_join(uint64_t seed) {
   redis::Words mset{"MSET"};
   for (int i = 0; i < kKeysBeforeJoin; ++i) mset.insert(mset.end(), {joined_key(i), "value"});
   cluster.run(0, mset);
-  cluster.start(1);
-  cluster.start(2);
-  cluster.world().run_for(SimCluster::kDetectionUs);
+  join_two_empty_nodes(cluster);
 
   const auto through = static_cast<unsigned>(seed % 3);
   SimNode& node = cluster.node(through);

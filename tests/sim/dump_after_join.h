@@ -7,6 +7,11 @@
 
 namespace quorate::sim {
 
+class SimCluster;
+
+// Starts nodes 1 and 2. They receive nothing from node 0 until all three know each other.
+void join_two_empty_nodes(SimCluster& cluster);
+
 // Returns what was violated, or an empty string.
 std::string dump_after_join(uint64_t seed);
 

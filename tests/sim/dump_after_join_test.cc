@@ -20,9 +20,7 @@ TEST(AllKeys, AreFlushedJustAfterAJoin) {
   SimCluster cluster(1, 1, {}, {.delay = {1'000, 6'000}}, 2);
   cluster.start();
   for (int i = 0; i < 300; ++i) cluster.run(0, {"SET", key_of(i), "value"});
-  cluster.start(1);
-  cluster.start(2);
-  cluster.world().run_for(SimCluster::kDetectionUs);
+  join_two_empty_nodes(cluster);
   EXPECT_EQ(cluster.run(1, {"FLUSHALL"}), "+OK\r\n");
   cluster.world().run_for(5 * kSecond);
   EXPECT_EQ(cluster.run(0, {"DBSIZE"}), redis::integer(0));

@@ -240,6 +240,8 @@ TEST_F(Election, StarvesNoWriteOfAHotKeyWithWritesOfBothKinds) {
 
 TEST_F(Election, LetsNoNodeEvictWithoutATerm) { EXPECT_EQ(evict_while_cut_off(1), ""); }
 
+TEST_F(Election, LetsNoNodeReadAfterItsLease) { EXPECT_EQ(read_while_cut_off(1), ""); }
+
 TEST_F(Election, KeepsNoHalfOfATransferForALooseWrite) {
   EXPECT_EQ(write_loosely_beside_a_transfer(1), "");
   EXPECT_EQ(write_loosely_beside_a_transfer(2), "");

@@ -60,12 +60,16 @@ constexpr int kCaught = 42;
   ::_exit(0);
 }
 
-[[noreturn]] void run_cluster_histories(Mutant mutant, Seeds seeds,
-                                        ClusterHistoryOptions (*options)(uint64_t seed)) {
+[[noreturn]] void run_cluster_histories(Mutant mutant, Seeds seeds) {
   runtime::selected_mutant = mutant;
   spdlog::set_level(spdlog::level::off);
   for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
-    ClusterHistory history(seed, options(seed));
+    // Of many keys, one that nobody writes again for a while tells what is missing.
+    ClusterHistory history(seed, {.keys = seed % 2 == 0 ? 40U : 3U,
+                                  .link_delay = {0, 20'000},
+                                  .pauses = true,
+                                  .crashes = true,
+                                  .partitions = seed % 2 == 0});
     history.run();
     const history::Report report = history::check_linearizability(history.history());
     if (report.linearizable()) continue;
@@ -77,24 +81,6 @@ constexpr int kCaught = 42;
 }
 
 // The same of a cluster whose nodes crash and come back, and lose sight of each other.
-[[noreturn]] void run_cluster_histories(Mutant mutant, Seeds seeds) {
-  run_cluster_histories(mutant, seeds, [](uint64_t seed) {
-    // Of many keys, one that nobody writes again for a while tells what is missing.
-    return ClusterHistoryOptions{.keys = seed % 2 == 0 ? 40U : 3U,
-                                 .link_delay = {0, 20'000},
-                                 .pauses = true,
-                                 .crashes = true,
-                                 .partitions = seed % 2 == 0};
-  });
-}
-
-// Of a cluster whose nodes stand still for seconds, while others take over.
-[[noreturn]] void stop_nodes(Mutant mutant, Seeds seeds) {
-  run_cluster_histories(mutant, seeds, [](uint64_t) {
-    return ClusterHistoryOptions{.operations = 3000, .stops = true};
-  });
-}
-
 // A write that only one replica has: once it was read there, everybody must read it. What else
 // would bring it everywhere is off.
 [[noreturn]] void read_what_one_replica_has(Mutant mutant, Seeds seeds) {
@@ -281,7 +267,7 @@ TEST(Mutants, SnapshotWithinATransactionIsCaught) {
   expect_caught(Mutant::snapshot_within_transaction, run_each<dump_under_load>, 1);
 }
 TEST(Mutants, ReadsAfterTheLeaseAreCaught) {
-  expect_caught(Mutant::lease_never_expires, stop_nodes, 28);
+  expect_caught(Mutant::lease_never_expires, run_each<read_while_cut_off>, 1);
 }
 TEST(Mutants, GivenUpWriteAnsweredAsCopiedIsCaught) {
   expect_caught(Mutant::committed_when_timed_out, write_without_others, 1);

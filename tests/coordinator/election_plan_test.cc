@@ -207,6 +207,23 @@ TEST_F(ElectionPlanTest, NeverAdoptsTheTailOfAnEarlierGroup) {
   EXPECT_TRUE(planned.fetches_all);
 }
 
+TEST_F(ElectionPlanTest, DiscardsTheTailsOfEarlierGroupsThatAMajorityHas) {
+  const auto heir = [](const object::NodeId& voter, const Ballot& floor, const std::string& tail) {
+    return Vote{voter, true, {floor, {}, {}, floor, true, floor}, !tail.empty(), tail};
+  };
+  std::vector<Vote> votes{heir(a_, first_, "old"), heir(b_, second_, "new"), heir(c_, second_, "")};
+  const ElectionPlan planned = plan(votes);
+  EXPECT_FALSE(planned.is_unverified);
+  EXPECT_EQ(copied_by(planned), "");
+  EXPECT_EQ(planned.discards_from, c_);
+  EXPECT_THAT(planned.partial_sources, ElementsAre(testing::Field(&PartialSource::voter, b_)));
+  // A key that both tails hide may exist nowhere else while the third voter is behind.
+  electorate_.have_tails_a_common_slot = true;
+  EXPECT_EQ(copied_by(plan(votes)), "new");
+  votes.back().has_caught_up = true;
+  EXPECT_EQ(copied_by(plan(votes)), "");
+}
+
 TEST_F(ElectionPlanTest, WaitsForThePreviousReplicasOnlyBeforeTheFirstTerm) {
   electorate_.predecessors = Electorate::Predecessors::missing;
   EXPECT_THAT(refusal({{a_, true, {}, false, {}}, {b_, true, {}, false, {}}}),

@@ -310,6 +310,52 @@ TEST_F(Election, DiscardsAWriteAfterAVoterOfThatElectionIsLost) {
   EXPECT_EQ(cluster_.run(0, {"EXISTS", "waiting", "first"}), integer(0));
 }
 
+// Two of the three voters of a group have tails of earlier groups. Another group has discarded its
+// part of the later tail already.
+class ElectionAfterASplit : public Election {
+ protected:
+  std::string key_at(unsigned node, int first) {
+    while (cluster_.coordinator_of(0, key_of(first)) != node) ++first;
+    return key_of(first);
+  }
+  // Node 0 is cut off with a write of `first`, and its successor with one of `second`.
+  void expect_all_discarded(const std::string& first, const std::string& second) {
+    const std::string elsewhere = key_at(1, 0);
+    write(0, {{"MSET", first, "old", second, "old", elsewhere, "old"}});
+    cluster_.world().run_for(kSecond);
+    cluster_.part({0}, {1, 2});
+    SimClient(cluster_, 0).send({{"SET", first, "stale"}});
+    cluster_.change_coordinators(1, cluster::Coordinators::single);
+    cluster_.world().run_for(4 * kSecond);
+    const unsigned deposed = cluster_.coordinator_of(1, second), witness = 3 - deposed;
+    write(deposed, {{"SET", second, "committed"}});
+    cluster_.part({deposed}, {witness});
+    SimClient(cluster_, deposed).send({{"MSET", second, "new", elsewhere, "new"}});
+    cluster_.change_coordinators(witness, cluster::Coordinators::spread);
+    cluster_.world().run_for(100 * kMs);
+    cluster_.cut(deposed, witness);
+    cluster_.heal();
+    cluster_.part({deposed}, {0, witness});
+    cluster_.world().run_for(6 * kSecond);
+    ASSERT_EQ(cluster_.run(witness, {"GET", elsewhere}), bulk("old"));
+    cluster_.heal();
+    cluster_.world().run_for(10 * kSecond);
+    expect_everywhere(
+        {{"GET", first}, {"GET", second}, {"GET", elsewhere}},
+        {bulk(first == second ? "committed" : "old"), bulk("committed"), bulk("old")});
+  }
+};
+
+TEST_F(ElectionAfterASplit, KeepsNoPartOfATurn) {
+  start({1, 1, 1}, cluster::Coordinators::spread);
+  expect_all_discarded(key_at(0, 0), key_at(0, 100));
+}
+
+TEST_F(ElectionAfterASplit, KeepsNoPartOfATurnIfBothTailsHaveOneKey) {
+  start({1, 1, 1}, cluster::Coordinators::spread);
+  expect_all_discarded(key_at(0, 0), key_at(0, 0));
+}
+
 TEST_F(Election, ShowsNoErrorThatResultsFromADiscardedWrite) {
   start();
   cluster_.part({0}, {1, 2});

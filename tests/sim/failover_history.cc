@@ -9,7 +9,6 @@
 #include <sstream>
 #include <utility>
 
-#include "quorate/cluster/coordinator_choice.h"
 #include "quorate/cluster/node_id.h"
 
 #include "history/linearizability.h"
@@ -118,20 +117,6 @@ std::vector<size_t> integers_in(const std::string& reply) {
     numbers.push_back(std::stoul(reply.substr(at + 1)));
   }
   return numbers;
-}
-
-// Does what CONFIG SET coordinators does, which the simulated nodes lack.
-void change_coordinators(SimCluster& cluster, unsigned through, cluster::Coordinators value) {
-  SimNode& node = cluster.node(through);
-  const auto change = [value, writer = node.identity().node](const cluster::MemberList& members) {
-    cluster::Setting setting = cluster::configured_coordinators(value, writer);
-    if (const cluster::Setting* const old = members.setting(setting.name))
-      setting.version = old->version + 1;
-    return std::vector{setting};
-  };
-  node.control_loop().post([&node, change] {
-    node.server_control().cluster().change_settings(change, [](const runtime::Status&) {});
-  });
 }
 
 }  // namespace
@@ -255,7 +240,7 @@ void FailoverHistory::operate() {
     using enum cluster::Coordinators;
     const bool is_single = cluster_.node(node).view()->coordinators() == single;
     if (!is_single) ++operator_requests_;
-    change_coordinators(cluster_, node, is_single ? spread : single);
+    cluster_.change_coordinators(node, is_single ? spread : single);
   } else if (options_.operation == OperatorTask::replace_disk && ++operator_requests_ > 2) {
     replace_lost_node(node);
   } else if (options_.operation == OperatorTask::join_and_leave && !cluster_.has_started(spare)) {

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 #include <utility>
 
+#include "quorate/cluster/coordinator_choice.h"
 #include "quorate/runtime/assert.h"
 
 #include "simulator/gossip_membership.h"
@@ -103,6 +104,19 @@ void SimCluster::part(const std::vector<unsigned>& one, const std::vector<unsign
 void SimCluster::heal() {
   network_.heal();
   membership_->on_heal();
+}
+
+void SimCluster::change_coordinators(unsigned through, cluster::Coordinators value) {
+  SimNode& node = *nodes_[through];
+  const auto change = [value, writer = node.identity().node](const cluster::MemberList& members) {
+    cluster::Setting setting = cluster::configured_coordinators(value, writer);
+    if (const cluster::Setting* const old = members.setting(setting.name))
+      setting.version = old->version + 1;
+    return std::vector{setting};
+  };
+  node.control_loop().post([&node, change] {
+    node.server_control().cluster().change_settings(change, [](const runtime::Status&) {});
+  });
 }
 
 std::string SimCluster::run(unsigned i, const redis::Words& words) {

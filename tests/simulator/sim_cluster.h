@@ -103,6 +103,9 @@ class SimCluster {
   // Between the node and the others, from now on.
   void set_delay(unsigned i, Delay delay) { network_.set_delay(nodes_[i]->number(), delay); }
 
+  // Does what CONFIG SET coordinators does, which the simulated nodes lack. REQUIRES: gossip.
+  void change_coordinators(unsigned through, cluster::Coordinators value);
+
   // See OracleMembership for these two. REQUIRES: the cluster uses the oracle.
   void notice_liveness_after(uint64_t delay_us) { oracle().notice_liveness_after(delay_us); }
   cluster::MemberList& members() { return oracle().members(); }

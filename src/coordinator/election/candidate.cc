@@ -33,6 +33,17 @@ bool lacks_later_winner(const std::vector<Vote>& votes) {
   });
 }
 
+bool have_tails_a_common_slot(const std::vector<Vote>& votes, const storage::StoreShape& shape) {
+  if (std::ranges::count_if(votes, &Vote::has_tail) < 2) return false;
+  object::SlotSet slots;
+  for (const Vote& vote : votes) {
+    TailKeys keys;
+    if (!keys.add(vote.tail, shape) || slots.overlaps(keys.slots)) return true;
+    slots.add(keys.slots);
+  }
+  return false;
+}
+
 }  // namespace
 
 Async<Attempt> Candidate::stand(uint64_t since_us) {
@@ -93,6 +104,7 @@ Electorate Candidate::electorate(const Poll& poll) const {
       parts_.shard.has_recovery() && parts_.is_current && previous_replicas_.empty();
   electorate.has_waited =
       majority_since_us_ && parts_.shard.now_us() >= *majority_since_us_ + kRollbackDelayUs;
+  electorate.have_tails_a_common_slot = have_tails_a_common_slot(poll.granted, parts_.shape());
   for (const Nodes& list : previous_replicas_) {
     size_t responded = 0, without_tail = 0, forgetful = 0;
     for (const std::vector<Vote>* const votes : {&poll.granted, &poll.released}) {
@@ -224,6 +236,11 @@ Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task tas
     if (plan.rolls_back_to) all.add({task.ballot, *plan.rolls_back_to, parts_.voters()});
     Async<Status> dropping = divergence_.drop(*plan.compares_with, all.end);
     status = co_await dropping;
+    if (!status) co_return status;
+  }
+  for (const PartialSource& source : plan.partial_sources) {
+    Async<Status> collecting = repair_.collect(task, source);
+    status = co_await collecting;
     if (!status) co_return status;
   }
   Async<Status> repairing = repair_.run(task);

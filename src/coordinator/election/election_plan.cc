@@ -64,6 +64,7 @@ class Planner {
     if (enough) return plan_with(all_);
     if (all_.size() < electorate_.voters || needs_predecessors(all_, Predecessors::missing))
       return std::unexpected(enough.error());
+    if (may_discard_all_tails()) return plan_with_partial_sources();
     // No voter is left to wait for. If all have something to discard, the latest state stands.
     is_unverified_ = true;
     if (usable_among(all_).empty()) {
@@ -228,6 +229,31 @@ class Planner {
     if (has_majority || std::ranges::all_of(votes, covered)) return {};
     if (is_first() && electorate_.predecessors == Predecessors::decided) return {};
     return await_absent_voter("an absent replica may have the last committed changes");
+  }
+
+  // Another successor may have discarded a part of an earlier group's tail, so none is adopted
+  // while no replica is lost. A committed change is at a majority, and a single tail hides only one
+  // copy. If two tails have one slot, the voters without one have followed the later of their
+  // terms. REQUIRES: all voters have responded.
+  bool may_discard_all_tails() const {
+    const auto is_sound = [](const Vote* vote) {
+      return vote->memory == Memory::intact && vote->history.rollback.quarantined.empty();
+    };
+    const Votes usable = usable_among(all_);
+    return is_first() && !is_unverified_ && electorate_.removed == 0 &&
+           electorate_.predecessors == Predecessors::none && std::ranges::all_of(all_, is_sound) &&
+           !usable.empty() &&
+           (!electorate_.have_tails_a_common_slot ||
+            std::ranges::all_of(usable, &Vote::has_caught_up));
+  }
+
+  ElectionPlan plan_with_partial_sources() const {
+    ElectionPlan plan = plan_with(all_);
+    for (const Vote* const vote : all_) {
+      if (vote != &own_ && is_polluted(*vote))
+        plan.partial_sources.push_back({vote->voter, vote->tail});
+    }
+    return plan;
   }
 
   // Whether a majority has whatever a node had when it was alone. During a handover, reads query

@@ -20,10 +20,17 @@ struct AdoptedTail {
   std::string records;  // the updates of IntentTable that belong to its turns
 };
 
+// A voter whose tail is discarded, and whose other slots may have changes that all sources lack.
+struct PartialSource {
+  object::NodeId voter{};
+  std::string tail;
+};
+
 struct ElectionPlan {
   std::optional<Ballot> base;  // the new term's Term::base, if that is an earlier term
   // The other voters whose data is committed or adopted, in ascending order.
   std::vector<object::NodeId> sources;
+  std::vector<PartialSource> partial_sources;
   std::vector<AdoptedTail> adopted;
   // The other voters that make the majority. Only they are asked to install the proposed term.
   std::vector<object::NodeId> installers;
@@ -62,7 +69,8 @@ struct Electorate {
   size_t removed = 0;
   Predecessors predecessors = Predecessors::none;
   bool may_roll_back = false;
-  bool has_waited = false;  // for absent voters, as long as a rollback has to
+  bool has_waited = false;                // for absent voters, as long as a rollback has to
+  bool have_tails_a_common_slot = false;  // Two tails or more have keys in one slot.
 };
 
 // `votes` are granted and begin with the candidate's own. The error says which voter is missing.

@@ -169,6 +169,16 @@ Async<Status> TailRepair::discard(Task task, TailKeys own) {
   co_return status;
 }
 
+Async<Status> TailRepair::collect(Task task, PartialSource source) {
+  TailKeys hidden;
+  if (!hidden.add(source.tail, parts_.shape())) co_return runtime::fail("invalid keys of a tail");
+  ShareRequest request{task.ballot, parts_.slots(), std::vector(1, source.voter)};
+  request.slots.remove(hidden.slots);
+  Async<Status> pulling = task.discards_from ? request_access(*task.discards_from, request)
+                                             : pull(request.slots, request.sources);
+  co_return co_await pulling;
+}
+
 Async<Status> TailRepair::pull(object::SlotSet slots, std::vector<NodeId> sources,
                                std::optional<uint64_t> timeout_us) {
   runtime::Future<Status> pulled(parts_.loop());

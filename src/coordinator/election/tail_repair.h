@@ -36,6 +36,9 @@ class TailRepair {
 
   // REQUIRES: the tail is frozen, and no other run() is under way.
   runtime::Async<runtime::Status> run(Task task);
+  // Brings the slots that are outside the source's tail to the replica that will replace this one's
+  // keys, or to this one if it discards nothing.
+  runtime::Async<runtime::Status> collect(Task task, PartialSource source);
   // Pulls each of the slots from all sources. After a timeout it fails, but the pulls go on.
   runtime::Async<runtime::Status> pull(object::SlotSet slots, std::vector<object::NodeId> sources,
                                        std::optional<uint64_t> timeout_us = std::nullopt);

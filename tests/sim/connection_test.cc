@@ -77,6 +77,23 @@ TEST_F(ConnectionHistories, HideOneFaultFromFewSubscribers) {
       {.nodes = 5, .shards = 2, .has_single_fault = true, .has_few_subscribers = true}, 8);
 }
 
+using JoiningNodes = ClusterSetupFixture;
+
+TEST_F(JoiningNodes, CloseSubscribersThatHaveMissedAMessage) {
+  SimCluster cluster(9, 3, {}, {.delay = {100, 500}}, 1);
+  cluster.set_up({.membership = MembershipKind::gossip});
+  cluster.start();
+  cluster.part({3}, {0, 1, 2});
+  cluster.join(3);
+  SimClient subscriber(cluster, 3);
+  ASSERT_THAT(subscriber.run({"SUBSCRIBE", "news"}), HasSubstr("subscribe"));
+  ASSERT_EQ(cluster.run(0, {"PUBLISH", "news", "missed"}), integer(0));
+  cluster.heal();
+  cluster.world().run_for(10 * kSecond);
+  ASSERT_TRUE(cluster.joined(3));
+  EXPECT_TRUE(subscriber.is_closed());
+}
+
 // Node 0 coordinates at first, and node 1 takes over from it.
 class Connections : public ClusterSetupFixture {
  protected:

@@ -115,8 +115,10 @@ void MessageDelivery::invalidate_caches() {
   });
 }
 
+// A subscriber of a node that has yet to join expects the messages of its cluster already.
 void MessageDelivery::follow_view(const cluster::ClusterView& view) {
-  if (std::exchange(was_alone_, view.alone())) listening_since_us_ = now_us();
+  if (std::exchange(was_alone_, view.alone() && !view.yet_to_join()))
+    listening_since_us_ = now_us();
   for (auto& [name, cursor] : cursors_) await_end(name.first, cursor);
   const auto responding =
       std::ranges::count_if(view.members(), &cluster::ClusterView::Node::responds);

@@ -57,7 +57,7 @@ class MessageDelivery {
   // No subscriber expects a message of another node that was sent before this.
   uint64_t listening_since_us_ = now_us();
   uint64_t adopted_us_ = 0;
-  bool was_alone_ = true;
+  bool was_alone_ = false;
   bool is_invalidating_ = false;
   std::unique_ptr<runtime::Timer> cut_off_timer_;  // null while this node has a majority
 };

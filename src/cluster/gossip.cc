@@ -539,13 +539,15 @@ void GossipOfMembers::apply_rumor(const LivenessRumor& rumor) {
     return;
   }
   const Liveness before = beliefs_.belief(rumor.about).liveness;
-  const auto outcome = beliefs_.apply(rumor, now_us());
+  const bool is_accusation = rumor.liveness > Liveness::impaired;
+  // A doubted accuser may have been cut off, and have come back before anyone suspected it.
+  const auto outcome = is_accusation && before <= Liveness::impaired && doubts_.contains(rumor.from)
+                           ? LivenessTable::Outcome::known
+                           : beliefs_.apply(rumor, now_us());
   const LivenessTable::Belief& belief = beliefs_.belief(rumor.about);
   if (outcome == LivenessTable::Outcome::known) {
     // The accuser is not trusted yet, so this node finds out for itself.
-    const bool is_accused =
-        rumor.liveness > Liveness::impaired && rumor.incarnation >= belief.incarnation;
-    if (is_accused) doubt(rumor.about);
+    if (is_accusation && rumor.incarnation >= belief.incarnation) doubt(rumor.about);
     return;
   }
   if (outcome == LivenessTable::Outcome::changed ||

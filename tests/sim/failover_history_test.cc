@@ -273,6 +273,11 @@ TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverWithFiveReplicas) {
   expect_exact_replies({.nodes = 5, .replicas = 5}, 8);
 }
 
+// The partition ends before the others suspect the coordinator, which suspects three of them.
+TEST_F(ClientsOfHealthyNodes, NoticeNoAccusationsOfANodeThatWasCutOff) {
+  EXPECT_EQ(CoordinatorLoss(66'104'591, {.nodes = 5, .replicas = 5}).run(), "");
+}
+
 TEST_F(ClientsOfHealthyNodes, NoticeNoFailoverWithSpreadCoordinators) {
   expect_exact_replies({.coordinators = cluster::Coordinators::spread}, 8);
 }

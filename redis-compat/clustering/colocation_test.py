@@ -127,6 +127,9 @@ class Move(BackupCase):
         call(replica, "REPLICAOF", "127.0.0.1", nodes[1].port)
         wait_until("the replica's copy", lambda: call(replica, "DBSIZE") == self.KEYS, 300, 0.2)
         wait_until("the backup's base", backup.seconds, 300)
+        # All nodes pack the loaded hashes in the same second, which takes a core for each of them.
+        for node in nodes:
+            wait_until("packed hashes", lambda at=node: at.info("memory")["compression_waiting_values"] == "0", 60, 0.2)
         blocked = self.enterContext(nodes[3].connect())
         blocked.send_raw(wire.encode("BLPOP", "app:q:idle", 0))
         verdict = starvation.Verdict()

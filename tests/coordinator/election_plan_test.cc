@@ -220,8 +220,14 @@ TEST_F(ElectionPlanTest, DiscardsTheTailsOfEarlierGroupsThatAMajorityHas) {
   // A key that both tails hide may exist nowhere else while the third voter is behind.
   electorate_.have_tails_a_common_slot = true;
   EXPECT_EQ(copied_by(plan(votes)), "new");
-  votes.back().has_caught_up = true;
+  votes.back().standing.complete = second_;
   EXPECT_EQ(copied_by(plan(votes)), "");
+  electorate_.is_handing_over = true;
+  EXPECT_EQ(copied_by(plan(votes)), "new");
+  // These two may have committed a turn without the third voter.
+  electorate_.is_handing_over = false;
+  votes.front() = heir(a_, second_, "new");
+  EXPECT_EQ(copied_by(plan(votes)), "new");
 }
 
 TEST_F(ElectionPlanTest, WaitsForThePreviousReplicasOnlyBeforeTheFirstTerm) {

@@ -104,6 +104,7 @@ Electorate Candidate::electorate(const Poll& poll) const {
       parts_.shard.has_recovery() && parts_.is_current && previous_replicas_.empty();
   electorate.has_waited =
       majority_since_us_ && parts_.shard.now_us() >= *majority_since_us_ + kRollbackDelayUs;
+  electorate.is_handing_over = parts_.view().handing_over();
   electorate.have_tails_a_common_slot = have_tails_a_common_slot(poll.granted, parts_.shape());
   for (const Nodes& list : previous_replicas_) {
     size_t responded = 0, without_tail = 0, forgetful = 0;

@@ -231,20 +231,27 @@ class Planner {
     return await_absent_voter("an absent replica may have the last committed changes");
   }
 
-  // Another successor may have discarded a part of an earlier group's tail, so none is adopted
-  // while no replica is lost. A committed change is at a majority, and a single tail hides only one
-  // copy. If two tails have one slot, the voters without one have followed the later of their
-  // terms. REQUIRES: all voters have responded.
+  // Another successor may have discarded a part of an earlier group's tail, so none is adopted if
+  // every committed change can be found. That is at a majority, and one tail hides only one copy.
+  // REQUIRES: all voters have responded.
   bool may_discard_all_tails() const {
     const auto is_sound = [](const Vote* vote) {
       return vote->memory == Memory::intact && vote->history.rollback.quarantined.empty();
     };
-    const Votes usable = usable_among(all_);
     return is_first() && !is_unverified_ && electorate_.removed == 0 &&
-           electorate_.predecessors == Predecessors::none && std::ranges::all_of(all_, is_sound) &&
-           !usable.empty() &&
-           (!electorate_.have_tails_a_common_slot ||
-            std::ranges::all_of(usable, &Vote::has_caught_up));
+           !electorate_.is_handing_over && std::ranges::all_of(all_, is_sound) &&
+           !usable_among(all_).empty() &&
+           (!electorate_.have_tails_a_common_slot || have_usable_voters_everything());
+  }
+
+  // One of them is complete in the last term of the earlier groups, and the other voters that have
+  // taken part in that term are too few to commit a turn.
+  bool have_usable_voters_everything() const {
+    const auto hides_last_term = [this](const Vote* vote) {
+      return is_polluted(*vote) && vote->standing.tail_term >= floor_;
+    };
+    return most_complete(usable_among(all_))->standing.complete == floor_ &&
+           std::cmp_less(std::ranges::count_if(all_, hides_last_term), majority());
   }
 
   ElectionPlan plan_with_partial_sources() const {

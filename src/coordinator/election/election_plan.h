@@ -70,6 +70,7 @@ struct Electorate {
   Predecessors predecessors = Predecessors::none;
   bool may_roll_back = false;
   bool has_waited = false;                // for absent voters, as long as a rollback has to
+  bool is_handing_over = false;           // A replaced group has no predecessors even then.
   bool have_tails_a_common_slot = false;  // Two tails or more have keys in one slot.
 };
 

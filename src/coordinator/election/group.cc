@@ -151,6 +151,7 @@ void Group::retire() {
   tail_.freeze();
   storage::Standing next;
   next.promised = standing().promised;
+  next.complete = standing().complete;
   next.tail_term = standing().tail_term;
   next.torn = true;
   next.floor = std::max({standing().floor, standing().installed.ballot, standing().tail_term});

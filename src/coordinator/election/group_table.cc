@@ -222,6 +222,12 @@ storage::Standing GroupTable::inherited_standing(const object::SlotSet& slots) c
     inherited.promised = std::max(inherited.promised, of.promised);
     inherited.floor = std::max({inherited.floor, of.floor, of.installed.ballot, of.tail_term});
   }
+  // In a handover this replica may have dropped a slot since it was complete.
+  object::SlotSet incomplete = slots;
+  for (const Group* const group : sharing(slots)) {
+    if (group->standing().complete == inherited.floor) incomplete.remove(group->parts().slots());
+  }
+  if (incomplete.empty() && !parts_.view->handing_over()) inherited.complete = inherited.floor;
   inherited.tail_term = inherited.floor;
   inherited.torn = true;
   return inherited;

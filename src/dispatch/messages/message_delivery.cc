@@ -117,7 +117,7 @@ void MessageDelivery::invalidate_caches() {
 
 // A subscriber of a node that has yet to join expects the messages of its cluster already.
 void MessageDelivery::follow_view(const cluster::ClusterView& view) {
-  if (std::exchange(was_alone_, view.alone() && !view.yet_to_join()))
+  if (std::exchange(was_alone_, view.alone() && !view.yet_to_join()) && !view.yet_to_join())
     listening_since_us_ = now_us();
   for (auto& [name, cursor] : cursors_) await_end(name.first, cursor);
   const auto responding =

@@ -8,6 +8,7 @@
 
 #include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/search/shard_search.h"
@@ -107,11 +108,24 @@ void submit_part(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
   });
 }
 
+runtime::Async<void> submit_leased_part(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
+                                        ShardEngine::Continuation<Part> done) {
+  constexpr uint64_t kIntentsTimeoutUs = 100'000;
+  runtime::Async<bool> applying = await_intents(engine, object::SlotSet::all(), kIntentsTimeoutUs);
+  const bool are_applied = co_await applying;
+  if (are_applied) {
+    submit_part(engine, std::move(share), std::move(done));
+  } else {
+    done(fail_not_leased());
+  }
+}
+
 void compute_on_shards(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
                        std::function<void(Parts)> done) {
   engine.on_every_shard_async<Part>(
       [share](ShardEngine& shard, ShardEngine::Continuation<Part> finish) {
-        submit_part(shard, share, std::move(finish));
+        if (!share->needs_leases) return submit_part(shard, share, std::move(finish));
+        shard.coroutines().start(submit_leased_part(shard, share, std::move(finish)));
       },
       [done = std::move(done)](std::vector<Part> all) {
         std::vector<std::string> parts;

@@ -65,6 +65,40 @@ TEST_F(InterruptedCommits, SurviveAParticipantWhoseSuccessorIsAnotherOne) {
 }
 
 // The large value cannot be prepared, so the commands before it commit first.
+// The client gets its reply from the receipt, while the other participant still holds its locks.
+TEST_F(InterruptedCommits, AreCompleteForCommandsOverAllKeysOnceAcknowledged) {
+  for (const redis::Words& count :
+       {redis::Words{"DBSIZE"}, {"FT.SEARCH", "index", "*", "LIMIT", "0", "0"}}) {
+    SimCluster cluster(1, 3, {}, {.delay = {100, 500}});
+    cluster.start();
+    cluster.world().run_for(3 * kSecond);
+    const auto key_at = [&](unsigned node) {
+      int number = 0;
+      while (cluster.coordinator_of(0, key_of(number)) != node) ++number;
+      return key_of(number);
+    };
+    const redis::Words script{"EVAL",
+                              "for _, key in ipairs(KEYS) do redis.call('hset', key, 'n', 1) end",
+                              "2", key_at(0), key_at(1)};
+    SimClient client(cluster, 2);
+    client.pipeline(
+        {{"FT.CREATE", "index", "SCHEMA", "n", "NUMERIC"}, script, {"DEL", key_at(0), key_at(1)}});
+    cluster.world().run_for(kSecond);
+    client.send({script});
+    const auto is_decided = [&] {
+      return std::ranges::any_of(
+          cluster.node(2).shards()[0].store->elections().intents().all(), [](const auto& of) {
+            return storage::TransactionOutcome::decode(of.second).has_value();
+          });
+    };
+    ASSERT_TRUE(cluster.world().run_until(is_decided, cluster.world().now_us() + kSecond));
+    cluster.crash(0);
+    cluster.start(0);
+    ASSERT_EQ(client.replies().at(0), redis::kNull);
+    EXPECT_TRUE(client.run(count).ends_with(redis::integer(2))) << count[0];
+  }
+}
+
 TEST_F(InterruptedCommits, AreNotCausedByALargeRenameBehindASlowStep) {
   SimCluster cluster(1, 3, {}, {.delay = {5 * kMs, 5 * kMs}});
   cluster.options().store.large_collection_bytes = 2048;

@@ -17,6 +17,10 @@ TEST(ClusterSearch, SeesEveryAcknowledgedWrite) {
   }
 }
 
+TEST(ClusterSearch, SeesATransactionThatItsReceiptHasAcknowledged) {
+  EXPECT_EQ(search_under_faults(66'104'591), "");
+}
+
 TEST(ClusterSearch, SeesEveryAcknowledgedWriteAtADistantLeaseHolder) {
   EXPECT_EQ(search_at_a_distant_holder(1), "");
 }

@@ -13,6 +13,7 @@
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
+#include "quorate/storage/store/election_store.h"
 
 namespace quorate::redis {
 namespace {
@@ -29,21 +30,38 @@ using PartDone = std::move_only_function<void(std::string_view part)>;
 // For each shard, the number of promises that it has given.
 using Promises = std::vector<uint64_t>;
 
+using ShardPromises = runtime::Result<uint64_t>;
+
+Async<void> check_shard(ShardEngine& engine, object::SlotSet slots,
+                        coordinator::QuorumChoice quorums,
+                        ShardEngine::Continuation<ShardPromises> done) {
+  constexpr uint64_t kIntentsTimeoutUs = 500'000;
+  coordinator::ShardCluster& cluster = *engine.shard_cluster();
+  if (quorums.in(cluster.view()->quorum()).read > 1) {
+    Async<bool> applying = await_intents(engine, slots, kIntentsTimeoutUs);
+    const bool are_applied = co_await applying;
+    if (!are_applied) {
+      done(runtime::fail(ErrorCode::unsettled, std::string(coordinator::Admission::kUnsettled)));
+      co_return;
+    }
+  }
+  const runtime::Status status = cluster.admission().has_all_keys(slots, quorums);
+  done(status ? ShardPromises(cluster.terms().promises()) : std::unexpected(status.error()));
+}
+
 // Fails with the reason unless every shard has all keys of the slots.
 Async<runtime::Result<Promises>> check_settled(ShardEngine& engine, const Request& request,
                                                const object::SlotSet& slots) {
-  using OfShard = runtime::Result<uint64_t>;
-  const runtime::Channel<std::vector<OfShard>> checked;
-  engine.on_every_shard<OfShard>(
-      [slots, quorums = request.quorums](ShardEngine& shard) {
-        coordinator::ShardCluster& cluster = *shard.shard_cluster();
-        const runtime::Status status = cluster.admission().has_all_keys(slots, quorums);
-        return status ? OfShard(cluster.terms().promises()) : std::unexpected(status.error());
+  const runtime::Channel<std::vector<ShardPromises>> checked;
+  engine.on_every_shard_async<ShardPromises>(
+      [slots, quorums = request.quorums](ShardEngine& shard,
+                                         ShardEngine::Continuation<ShardPromises> done) {
+        shard.coroutines().start(check_shard(shard, slots, quorums, std::move(done)));
       },
       checked.sender());
-  const std::vector<OfShard> all = co_await checked;
+  const std::vector<ShardPromises> all = co_await checked;
   Promises promises;
-  for (const OfShard& of_shard : all) {
+  for (const ShardPromises& of_shard : all) {
     if (!of_shard) co_return std::unexpected(of_shard.error());
     promises.push_back(*of_shard);
   }
@@ -141,6 +159,21 @@ std::unique_ptr<SlotRequest> decode_slot_request(std::string_view body, ShardEng
   if (slots->empty() && !request->spec->has(command_flag::kWrite)) return nullptr;
   decoded->request = *request;
   return decoded;
+}
+
+Async<bool> await_intents(ShardEngine& engine, const object::SlotSet& slots, uint64_t timeout_us) {
+  const storage::IntentTable& intents = engine.store().elections().intents();
+  std::vector<storage::RecordId> awaited;
+  for (const auto& [id, record] : intents.all()) {
+    const auto intent = slots.contains(id.slot) ? storage::Intent::decode(record) : std::nullopt;
+    if (intent && !intent->batch.empty()) awaited.push_back(id);
+  }
+  return engine.conditions().until(
+      [&intents, awaited = std::move(awaited)]() mutable {
+        while (!awaited.empty() && intents.find(awaited.back()).empty()) awaited.pop_back();
+        return awaited.empty();
+      },
+      timeout_us);
 }
 
 void run_for_slots(ShardEngine& engine, const Request& request, const object::SlotSet& slots,

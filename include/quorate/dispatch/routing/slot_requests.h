@@ -27,6 +27,7 @@
 #include "quorate/object/slot_set.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/runtime/async.h"
 
 namespace quorate::redis {
 
@@ -61,6 +62,11 @@ struct SlotRequest {
 std::string encode_slot_request(const object::SlotSet& slots, const Request& request);
 // Returns null if the request is malformed. The result views `body`.
 std::unique_ptr<SlotRequest> decode_slot_request(std::string_view body, ShardEngine& engine);
+
+// Waits until the shard has applied or erased the intents that it has in these slots now, and
+// returns false after the timeout. A receipt may have acknowledged their transactions already.
+runtime::Async<bool> await_intents(ShardEngine& engine, const object::SlotSet& slots,
+                                   uint64_t timeout_us);
 
 // Runs the request for these slots on every shard of this node, whichever node coordinates them.
 // `done` gets the part after the commit of this turn.

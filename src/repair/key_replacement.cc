@@ -23,6 +23,7 @@ runtime::Async<runtime::Status> replace_each(const RepairParts& parts, KeyReplac
     runtime::Status status = co_await running;
     if (transfer->has_replaced()) of.on_changed(*key);
     if (!status) co_return status;
+    of.on_complete(*key);
   }
   co_return runtime::Status();
 }

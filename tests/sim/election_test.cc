@@ -187,6 +187,23 @@ TEST_F(Election, KeepsWritesThatNeededNoMajority) {
 }
 
 // The second connection's write would otherwise keep its key's half of the transfer.
+// Node 0 gets the loose write when it replaces the hash, but waits in vain for its other key.
+TEST_F(Election, KeepsALooseWriteThatAnInterruptedInstallationHasFetched) {
+  start();
+  write(0, {{"HSET", "hash", "old", "1"}});
+  crash_during({{"HSET", "hash", "discarded", "1"}, {"SET", "other", "1"}});
+  cluster_.crash(2);
+  write(1, {{"DYN.QUORUM", "W", "1"}, {"HSET", "hash", "loose", "1"}});
+  SimClient(cluster_, 1).send({{"SET", "other", "2"}});
+  cluster_.start(0);
+  cluster_.world().run_for(700 * kMs);
+  ASSERT_EQ(discarded_keys(), 1U);
+  cluster_.pause(1, 5 * kSecond);
+  cluster_.start(2);
+  cluster_.world().run_for(20 * kSecond);
+  expect_everywhere({{"HEXISTS", "hash", "loose"}, {"HLEN", "hash"}}, {integer(1), integer(2)});
+}
+
 TEST_F(Election, RefusesALooseWriteOfAKeyWhoseStrictChangeDoesNotCommit) {
   start();
   write(0, {{"HSET", "ann", "money", "100"}, {"HSET", "bob", "money", "0"}});

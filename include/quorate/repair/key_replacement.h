@@ -22,6 +22,8 @@ struct KeyReplacement {
   std::function<bool(const KeyName&)> is_wanted;
   // This is called for each key that has changed, even if its transfer has failed halfway.
   std::function<void(const KeyName&)> on_changed;
+  // This is called for each key whose transfer is complete.
+  std::function<void(const KeyName&)> on_complete;
 };
 
 // REQUIRES: the source has every committed change of the keys that this replica has, and no other

@@ -32,6 +32,10 @@ struct TailEntry {
   uint8_t flags;
   uint64_t slot, db;
   std::string_view name;
+
+  TailKeys::Name key() const {
+    return {static_cast<uint16_t>(db), std::string(name), static_cast<uint16_t>(slot)};
+  }
 };
 
 TailEntry read_tail_entry(object::ByteReader& in) {
@@ -51,8 +55,7 @@ std::string tail_entries_if(std::string_view all, const auto& is_kept) {
 // A loose change in one tail must not protect a strict change in another from being discarded.
 std::string entries_beside(const TailKeys& other, std::string_view entries, const TailKeys& keys) {
   return tail_entries_if(entries, [&](const TailEntry& entry) {
-    const TailKeys::Name name{static_cast<uint16_t>(entry.db), std::string(entry.name),
-                              static_cast<uint16_t>(entry.slot)};
+    const TailKeys::Name name = entry.key();
     return entry.flags != kLooseFlag || keys.strict.contains(name) || !other.strict.contains(name);
   });
 }
@@ -231,6 +234,14 @@ void Tail::remove(const object::SlotSet& slots) {
   others.remove(slots);
   ++resolutions_;
   state_.set_tail(encoded(others));
+}
+
+void Tail::remove(const std::set<TailKeys::Name>& names) {
+  QUORATE_ASSERT(!is_live_);
+  ++resolutions_;
+  state_.set_tail(tail_entries_if(encoded(), [&](const TailEntry& entry) {
+    return entry.flags != 0 || !names.contains(entry.key());
+  }));
 }
 
 // ---- changes and requests of other nodes

@@ -98,6 +98,7 @@ class Tail {
   void resolve(const storage::Ballot& term, std::string keys);
   // Removes the keys of these slots, because another tail has them now or the slots are dropped.
   void remove(const object::SlotSet& slots);
+  void remove(const std::set<TailKeys::Name>& names);
   // Lets the node fetch the tail's keys, until the next freeze() or follow(). REQUIRES: that node
   // has added them to its own tail.
   void share_with(const object::NodeId& node) { shared_with_.push_back(node); }

@@ -1,5 +1,7 @@
 #include "coordinator/election/tail_repair.h"
 
+#include <memory>
+#include <set>
 #include <utility>
 
 #include "quorate/repair/key_replacement.h"
@@ -14,6 +16,8 @@ using runtime::Async;
 using runtime::Status;
 
 constexpr uint64_t kAccessTimeoutUs = 10'000'000;
+// Each removal rewrites the tail, so a long one collects its replaced keys for longer.
+constexpr uint64_t kRemovalDelayUsPerKey = 10;
 
 }  // namespace
 
@@ -148,11 +152,31 @@ Async<Status> TailRepair::discard(Task task, TailKeys own) {
     parts_.host().on_replaced(slot);
   });
   const uint64_t discarded_before = std::exchange(discarded_, discarded_ + dropped.size());
-  repair::KeyReplacement replacement;
-  replacement.source = source;
+  std::vector<repair::KeyName> keys;
   for (const TailKeys::Name& key : own.strict) {
-    if (status && !own.flushed.contains(key.slot)) replacement.keys.push_back(key);
+    if (status && !own.flushed.contains(key.slot)) keys.push_back(key);
   }
+  Async<Status> replacing = replace(std::move(keys), source, task.is_established);
+  status = co_await replacing;
+  if (discarded_ != discarded_before) {
+    spdlog::info("Shard {} has replaced {} keys that had uncommitted changes", parts_.shape().shard,
+                 discarded_ - discarded_before);
+  }
+  co_return status;
+}
+
+// A key may bring loose changes along. If it were replaced again after an interruption, their dots
+// would make them look removed. So it leaves the tail as soon as its replacement is final.
+Async<Status> TailRepair::replace(std::vector<repair::KeyName> keys, NodeId source, bool is_final) {
+  const uint64_t delay_us = keys.size() * kRemovalDelayUsPerKey;
+  std::set<TailKeys::Name> replaced;
+  const auto remove_replaced = [&] {
+    if (!replaced.empty()) parts_.tail.remove(std::exchange(replaced, {}));
+  };
+  std::unique_ptr<runtime::Timer> removal;
+  repair::KeyReplacement replacement;
+  replacement.keys = std::move(keys);
+  replacement.source = source;
   replacement.is_wanted = [this](const repair::KeyName& key) {
     return !parts_.tail.keys().loose.contains(key);
   };
@@ -160,12 +184,14 @@ Async<Status> TailRepair::discard(Task task, TailKeys own) {
     parts_.host().on_replaced(key.slot);
     ++discarded_;
   };
+  replacement.on_complete = [&](const repair::KeyName& key) {
+    if (!is_final || parts_.tail.keys().loose.contains(key)) return;
+    replaced.insert(key);
+    parts_.loop().start_once(removal, delay_us, remove_replaced);
+  };
   Async<Status> replacing = repair::replace_keys(parts_.shard.repair, std::move(replacement));
-  status = co_await replacing;
-  if (discarded_ != discarded_before) {
-    spdlog::info("Shard {} has replaced {} keys that had uncommitted changes", parts_.shape().shard,
-                 discarded_ - discarded_before);
-  }
+  Status status = co_await replacing;
+  remove_replaced();
   co_return status;
 }
 

@@ -29,6 +29,7 @@ class TailRepair {
     // The source of the keys of this replica's own tail, if that is discarded.
     std::optional<object::NodeId> discards_from;
     bool offers_own_changes = false;
+    bool is_established = false;  // No election can adopt what this task discards.
   };
 
   // REQUIRES: both outlive it.
@@ -50,6 +51,8 @@ class TailRepair {
   runtime::Async<runtime::Status> copy(Ballot ballot, AdoptedTail tail);
   runtime::Async<void> apply_staged(AdoptedTail tail, std::string batch, uint64_t tail_version);
   runtime::Async<runtime::Status> discard(Task task, TailKeys own);
+  runtime::Async<runtime::Status> replace(std::vector<repair::KeyName> keys, object::NodeId source,
+                                          bool is_final);
 
   const ElectionParts& parts_;
   Receipts& receipts_;

@@ -243,6 +243,7 @@ Async<Status> Voter::transfer(const InstallRequest& request, bool catches_up) {
       !parts_.tail.empty() && (standing().torn || standing().tail_term != ballot);
   if (!has_old_tail && !drops_slots && !catches_up && request.tail.empty()) co_return Status();
   TailRepair::Task task{ballot, {}, {ballot.node}, std::nullopt};
+  task.is_established = committed_.has_value();
   std::optional<ReplicaRecovery::Transfer> exclusive;
   if (drops_slots || recovery_.awaits_term() ||
       parts_.history().rollback.quarantines(ballot.node)) {

@@ -211,23 +211,23 @@ TEST_F(ElectionPlanTest, DiscardsTheTailsOfEarlierGroupsThatAMajorityHas) {
   const auto heir = [](const object::NodeId& voter, const Ballot& floor, const std::string& tail) {
     return Vote{voter, true, {floor, {}, {}, floor, true, floor}, !tail.empty(), tail};
   };
-  std::vector<Vote> votes{heir(a_, first_, "old"), heir(b_, second_, "new"), heir(c_, second_, "")};
+  std::vector<Vote> votes{heir(b_, second_, "new"), heir(a_, first_, "old"), heir(c_, second_, "")};
   const ElectionPlan planned = plan(votes);
   EXPECT_FALSE(planned.is_unverified);
   EXPECT_EQ(copied_by(planned), "");
   EXPECT_EQ(planned.discards_from, c_);
-  EXPECT_THAT(planned.partial_sources, ElementsAre(testing::Field(&PartialSource::voter, b_)));
+  EXPECT_THAT(planned.partial_sources, ElementsAre(testing::Field(&PartialSource::voter, a_)));
   // A key that both tails hide may exist nowhere else while the third voter is behind.
   electorate_.have_tails_a_common_slot = true;
-  EXPECT_EQ(copied_by(plan(votes)), "new");
+  EXPECT_EQ(plan(votes).discards_from, std::nullopt);
   votes.back().standing.complete = second_;
-  EXPECT_EQ(copied_by(plan(votes)), "");
+  EXPECT_EQ(plan(votes).discards_from, c_);
   electorate_.is_handing_over = true;
-  EXPECT_EQ(copied_by(plan(votes)), "new");
+  EXPECT_EQ(plan(votes).discards_from, std::nullopt);
   // These two may have committed a turn without the third voter.
   electorate_.is_handing_over = false;
-  votes.front() = heir(a_, second_, "new");
-  EXPECT_EQ(copied_by(plan(votes)), "new");
+  votes[1] = heir(a_, second_, "new");
+  EXPECT_EQ(plan(votes).discards_from, std::nullopt);
 }
 
 TEST_F(ElectionPlanTest, WaitsForThePreviousReplicasOnlyBeforeTheFirstTerm) {

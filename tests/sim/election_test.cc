@@ -186,7 +186,6 @@ TEST_F(Election, KeepsWritesThatNeededNoMajority) {
   expect_everywhere({{"SCARD", "cart:1"}, {"SCARD", "loose"}}, {integer(2), integer(2)});
 }
 
-// The second connection's write would otherwise keep its key's half of the transfer.
 // Node 0 gets the loose write when it replaces the hash, but waits in vain for its other key.
 TEST_F(Election, KeepsALooseWriteThatAnInterruptedInstallationHasFetched) {
   start();
@@ -204,6 +203,7 @@ TEST_F(Election, KeepsALooseWriteThatAnInterruptedInstallationHasFetched) {
   expect_everywhere({{"HEXISTS", "hash", "loose"}, {"HLEN", "hash"}}, {integer(1), integer(2)});
 }
 
+// The second connection's write would otherwise keep its key's half of the transfer.
 TEST_F(Election, RefusesALooseWriteOfAKeyWhoseStrictChangeDoesNotCommit) {
   start();
   write(0, {{"HSET", "ann", "money", "100"}, {"HSET", "bob", "money", "0"}});

@@ -264,6 +264,14 @@ void GroupTable::retire(const object::SlotSet& slots) {
   index();
 }
 
+void GroupTable::note_incomplete(const object::SlotSet& slots) const {
+  for (const Group* const group : sharing(slots)) {
+    storage::Standing next = group->standing();
+    next.complete = {};
+    group->parts().state.save(next);
+  }
+}
+
 void GroupTable::retire_later(uint64_t id) {
   parts_.loop().post([this, &group = *groups_.at(id)] {
     if (group.standing().is_active && !group.is_current()) retire(group.parts().slots());

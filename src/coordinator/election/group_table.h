@@ -71,6 +71,8 @@ class GroupTable {
   void retire(const object::SlotSet& slots);
   // Retires the group in a task of its own, unless the view has it.
   void retire_later(uint64_t id);
+  // No group with one of these slots is complete any more, so no successor inherits that either.
+  void note_incomplete(const object::SlotSet& slots) const;
 
  private:
   std::vector<Group*> sharing(const object::SlotSet& slots) const;

@@ -6,6 +6,8 @@
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 
+#include "coordinator/election/group_table.h"
+
 namespace quorate::coordinator {
 
 using runtime::Async;
@@ -84,9 +86,7 @@ void ReplicaRecovery::note_repair(uint16_t slot) {
 void ReplicaRecovery::note_incomplete() {
   if (parts_.standing().installed.ballot.node != parts_.view().self_id()) ++gaps_;
   save(false);
-  storage::Standing next = parts_.standing();
-  next.complete = {};
-  parts_.state.save(next);
+  parts_.shard.groups.note_incomplete(parts_.slots());
 }
 
 // ---- catching up

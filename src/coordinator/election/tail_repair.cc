@@ -1,7 +1,5 @@
 #include "coordinator/election/tail_repair.h"
 
-#include <memory>
-#include <set>
 #include <utility>
 
 #include "quorate/repair/key_replacement.h"
@@ -169,11 +167,6 @@ Async<Status> TailRepair::discard(Task task, TailKeys own) {
 // would make them look removed. So it leaves the tail as soon as its replacement is final.
 Async<Status> TailRepair::replace(std::vector<repair::KeyName> keys, NodeId source, bool is_final) {
   const uint64_t delay_us = keys.size() * kRemovalDelayUsPerKey;
-  std::set<TailKeys::Name> replaced;
-  const auto remove_replaced = [&] {
-    if (!replaced.empty()) parts_.tail.remove(std::exchange(replaced, {}));
-  };
-  std::unique_ptr<runtime::Timer> removal;
   repair::KeyReplacement replacement;
   replacement.keys = std::move(keys);
   replacement.source = source;
@@ -184,15 +177,19 @@ Async<Status> TailRepair::replace(std::vector<repair::KeyName> keys, NodeId sour
     parts_.host().on_replaced(key.slot);
     ++discarded_;
   };
-  replacement.on_complete = [&](const repair::KeyName& key) {
+  replacement.on_complete = [=, this](const repair::KeyName& key) {
     if (!is_final || parts_.tail.keys().loose.contains(key)) return;
-    replaced.insert(key);
-    parts_.loop().start_once(removal, delay_us, remove_replaced);
+    replaced_.insert(key);
+    parts_.loop().start_once(removal_timer_, delay_us, [this] { remove_replaced(); });
   };
   Async<Status> replacing = repair::replace_keys(parts_.shard.repair, std::move(replacement));
   Status status = co_await replacing;
   remove_replaced();
   co_return status;
+}
+
+void TailRepair::remove_replaced() {
+  if (!replaced_.empty()) parts_.tail.remove(std::exchange(replaced_, {}));
 }
 
 Async<Status> TailRepair::collect(Task task, PartialSource source) {

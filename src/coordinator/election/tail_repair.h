@@ -8,7 +8,9 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -43,6 +45,8 @@ class TailRepair {
   // Pulls each of the slots from all sources. After a timeout it fails, but the pulls go on.
   runtime::Async<runtime::Status> pull(object::SlotSet slots, std::vector<object::NodeId> sources,
                                        std::optional<uint64_t> timeout_us = std::nullopt);
+  // Takes the keys whose replacement is final out of the tail. Call it after cancelling run().
+  void remove_replaced();
   // The number of keys and flushed slots whose changes were discarded since the process started.
   uint64_t discarded() const { return discarded_; }
 
@@ -57,6 +61,8 @@ class TailRepair {
   const ElectionParts& parts_;
   Receipts& receipts_;
   uint64_t discarded_ = 0;
+  std::set<TailKeys::Name> replaced_;  // They are still in the tail.
+  std::unique_ptr<runtime::Timer> removal_timer_;
 };
 
 }  // namespace quorate::coordinator

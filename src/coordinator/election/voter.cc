@@ -82,6 +82,7 @@ void Voter::promise(const Ballot& ballot) {
 
 void Voter::stop() {
   installation_ = {};
+  repair_.remove_replaced();
   recovery_.stop();
   respond_to_installation(Installation::failed);
 }

@@ -37,7 +37,8 @@ Async<void> check_shard(ShardEngine& engine, object::SlotSet slots,
                         ShardEngine::Continuation<ShardPromises> done) {
   constexpr uint64_t kIntentsTimeoutUs = 500'000;
   coordinator::ShardCluster& cluster = *engine.shard_cluster();
-  if (quorums.in(cluster.view()->quorum()).read > 1) {
+  const cluster::Quorum quorum = quorums.in(cluster.view()->quorum());
+  if (quorum.read + quorum.write > quorum.replicas) {
     Async<bool> applying = await_intents(engine, slots, kIntentsTimeoutUs);
     const bool are_applied = co_await applying;
     if (!are_applied) {

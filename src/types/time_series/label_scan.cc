@@ -5,7 +5,7 @@
 #include <memory>
 #include <utility>
 
-#include "quorate/storage/store/election_store.h"
+#include "quorate/dispatch/routing/slot_requests.h"
 
 #include "types/time_series/compaction.h"
 #include "types/time_series/label_index.h"
@@ -67,22 +67,6 @@ std::unexpected<runtime::Error> unreadable(const std::string& reason) {
   return runtime::fail("ERR the keys could not be read from disk: " + reason);
 }
 
-// Waits until the intents that the slots have now are gone. Their transactions may be visible on
-// other shards already, and the index does not show a series that an intent will create. An intent
-// waits for no lock, so a caller with locks cannot deadlock here.
-runtime::Async<bool> await_intents(ShardEngine& engine, const ShardTask& task) {
-  const storage::IntentTable& table = engine.store().elections().intents();
-  std::vector<storage::RecordId> pending;
-  for (const auto& [id, record] : table.all()) {
-    const auto intent = storage::Intent::decode(record);
-    if (task.covers(id.slot) && intent && !intent->batch.empty()) pending.push_back(id);
-  }
-  const auto is_gone = [&table](const storage::RecordId& id) { return table.find(id).empty(); };
-  return engine.conditions().until(
-      [is_gone, pending = std::move(pending)] { return std::ranges::all_of(pending, is_gone); },
-      kIntentTimeoutUs);
-}
-
 std::vector<LabelIndex::Id> sources_on_shard(ShardEngine& engine, const ShardTask& task) {
   std::vector<LabelIndex::Id> ids;
   for (const auto& pair : task.pairs) {
@@ -94,8 +78,10 @@ std::vector<LabelIndex::Id> sources_on_shard(ShardEngine& engine, const ShardTas
 }
 
 runtime::Async<Parts> examine_shard(ShardEngine& engine, std::shared_ptr<const ShardTask> task) {
+  // An intent's transaction may be visible on other shards, and the index lacks its new series.
   if (task->awaits_intents && task->round == Round::rows) {
-    runtime::Async<bool> committing = await_intents(engine, *task);
+    runtime::Async<bool> committing =
+        await_intents(engine, task->slots.value_or(object::SlotSet::all()), kIntentTimeoutUs);
     const bool has_committed = co_await committing;
     if (!has_committed) {
       co_return runtime::fail(runtime::ErrorCode::no_quorum,

@@ -64,7 +64,8 @@ std::string encode_slot_request(const object::SlotSet& slots, const Request& req
 std::unique_ptr<SlotRequest> decode_slot_request(std::string_view body, ShardEngine& engine);
 
 // Waits until the shard has applied or erased the intents that it has in these slots now, and
-// returns false after the timeout. A receipt may have acknowledged their transactions already.
+// returns false after the timeout. A receipt may have acknowledged their transactions already. An
+// intent waits for no lock, so a caller with locks cannot deadlock.
 runtime::Async<bool> await_intents(ShardEngine& engine, const object::SlotSet& slots,
                                    uint64_t timeout_us);
 

@@ -7,6 +7,7 @@
 #include "sim/cluster_history.h"
 #include "sim/lease_histories.h"
 #include "simulator/seeds.h"
+#include "simulator/sim_client.h"
 
 namespace quorate::sim {
 namespace {
@@ -87,6 +88,25 @@ TEST_F(ReadLeases, AreRefusedToASlowReplicaUntilItRecovers) {
   EXPECT_EQ(held_slots(), 0U);
   history_.cluster().set_delay(kHolder, {100, 600});
   history_.await_leases(kHolder);
+}
+
+// The third node's quorum read repairs one key of a write that the holder has missed.
+TEST_F(ReadLeases, ShowNoHalfOfAWriteAfterAReadRepair) {
+  SimCluster& cluster = history_.cluster();
+  const std::string first = key("first");
+  int number = 100;  // The register's key has a lower number, and the first key's slot.
+  while (cluster.coordinator_of(0, key_of(number)) != kCoordinator) ++number;
+  const std::string second = key_of(number);
+  cluster.block(kCoordinator, kHolder);
+  SimClient(cluster, kCoordinator).send({{"MSET", first, "new", second, "new"}});
+  cluster.world().run_for(20 * kMs);
+  cluster.block(LeasedRegister::kThird, kCoordinator);
+  ASSERT_EQ(run(LeasedRegister::kThird, {"GET", first}), redis::bulk("new"));
+  SimClient reader(cluster, kHolder);
+  reader.send({{"GET", second}});
+  cluster.world().run_for(20 * kMs);
+  cluster.unblock(kCoordinator, kHolder);
+  EXPECT_EQ(reader.replies().at(0), redis::bulk("new"));
 }
 
 TEST_F(ReadLeases, AreGivenBackWhenDisabled) {

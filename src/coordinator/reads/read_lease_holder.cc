@@ -29,7 +29,8 @@ struct ReadLeaseHolder::Lease {
     last_pending = std::max(last_pending, sequence);
   }
   bool is_pending(uint64_t key_hash) const {
-    return last_pending > committed && pending[key_hash % kPendingCells] > committed;
+    return all_pending > committed ||
+           (last_pending > committed && pending[key_hash % kPendingCells] > committed);
   }
   bool is_valid(uint64_t now_us) const {
     return now_us < until_us || runtime::mutant(runtime::Mutant::read_lease_never_expires);
@@ -46,6 +47,7 @@ struct ReadLeaseHolder::Lease {
   uint64_t until_us = 0;
   uint64_t committed = 0, last_pending = 0;  // sequence numbers
   std::vector<uint64_t> pending;             // the sequence number that a key waits for
+  uint64_t all_pending = 0;                  // the sequence number that all keys wait for
   bool was_read = false;                     // since the last end of a turn
   object::SlotSet held;
 
@@ -55,7 +57,7 @@ struct ReadLeaseHolder::Lease {
   object::SlotSet differing;           // their clocks differed; the next request reports them
   std::optional<LeaseResponse> grant;  // kept until its sequence number commits
   bool requesting = false;
-  uint64_t drops = 0;
+  uint64_t drops = 0, merges = 0;
   uint64_t next_request_us = 0, wanted_until_us = 0;
 };
 
@@ -176,14 +178,16 @@ void ReadLeaseHolder::request(Lease& lease) {
   const uint64_t now = parts_.loop.clock().monotonic_us();
   lease.next_request_us = now + kReadLeaseRenewalUs;
   lease.requesting = true;
+  auto done = [this, &lease, now, drops = lease.drops,
+               merges = lease.merges](cluster::PeerCalls::Response result) {
+    lease.requesting = false;
+    auto response = result ? decode_lease_response(*result) : std::nullopt;
+    if (!response || drops != lease.drops) return;
+    if (merges == lease.merges) lease.all_pending = std::min(lease.all_pending, response->sequence);
+    granted(lease, now, std::move(*response));
+  };
   parts_.calls.call(lease.grantor, cluster::PeerService::read_lease, encode(request), kReadLeaseUs,
-                    [this, &lease, now, drops = lease.drops](cluster::PeerCalls::Response result) {
-                      lease.requesting = false;
-                      auto response = result ? decode_lease_response(*result) : std::nullopt;
-                      if (response && drops == lease.drops) {
-                        granted(lease, now, std::move(*response));
-                      }
-                    });
+                    std::move(done));
 }
 
 void ReadLeaseHolder::granted(Lease& lease, uint64_t requested_us, LeaseResponse response) {
@@ -271,11 +275,16 @@ bool ReadLeaseHolder::note_change(const object::Change& change, uint64_t key_has
   return true;
 }
 
+// The change may belong to a turn that this replica has yet to get, and that has other keys too. So
+// all keys are pending until the last turn that the grantor has now is committed.
 void ReadLeaseHolder::merged(uint16_t slot) {
   Lease* const lease = active_ ? lease_for(slot) : nullptr;
   if (lease == nullptr || runtime::mutant(runtime::Mutant::holder_merges_silently)) return;
   lease->held.remove(slot);
   lease->requested.remove(slot);
+  lease->all_pending = UINT64_MAX;
+  ++lease->merges;
+  lease->next_request_us = 0;
 }
 
 }  // namespace quorate::coordinator

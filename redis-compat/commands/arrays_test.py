@@ -7,6 +7,7 @@ import shutil
 import struct
 import sys
 import tempfile
+import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case, regions, wire
@@ -108,6 +109,7 @@ class Arrays(RegionCase):
         regions.wait_until_in_sync(eu, us)
         regions.cut(eu, us)
         run(eu.node(), "ARMSET a 0 old 5 eu 1 kept; ARDEL a 2; ARDEL emptied 0")
+        time.sleep(0.002)  # Writes in the same millisecond may win in either order.
         run(us.node(), "ARMSET a 0 new 6 us; ARDEL a 1; ARDEL emptied 1")
         for reply in run(us.node(), "ARINSERT log:a 1; ARRING log:a 2 1"):
             self.assertIn("NOTOWNER", reply)

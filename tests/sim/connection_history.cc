@@ -79,6 +79,10 @@ std::string ConnectionHistory::run() {
 void ConnectionHistory::inject_single_fault(unsigned victim) {
   victim_ = victim;
   run_clients(kSecond + below(kSecond));
+  for (const Client& client : clients_) {
+    const bool is_subscriber = client.role == &ConnectionHistory::subscribe;
+    if (is_subscriber && client.listening_since_us != 0) subscribed_nodes_.insert(client.node);
+  }
   const uint64_t kind = below(3), duration_us = 500 * kMs + below(5 * kSecond);
   spdlog::info("At {} us: node {} has fault {} for {} us", now_us(), victim, kind, duration_us);
   std::vector<unsigned> others;
@@ -125,12 +129,20 @@ void ConnectionHistory::run_clients(uint64_t duration_us) {
   }
 }
 
+// A node without subscribers skips effects, and cannot tell those from a gap after a failover.
+bool ConnectionHistory::must_stay_connected(const Client& client) const {
+  const bool is_late_subscriber = options_.has_few_subscribers &&
+                                  client.role == &ConnectionHistory::subscribe &&
+                                  !subscribed_nodes_.contains(client.node);
+  return must_not_notice(client) && !is_late_subscriber;
+}
+
 void ConnectionHistory::step(Client& client) {
   SimNode& node = cluster_.node(client.node);
   const bool has_stopped = !node.running() || node.identity().epoch != client.epoch;
   if (has_stopped) last_start_us_ = now_us();
   if (client.connection && (has_stopped || client.connection->is_closed())) {
-    if (must_not_notice(client)) fail(fmt::format("node {} closes a connection", client.node));
+    if (must_stay_connected(client)) fail(fmt::format("node {} closes a connection", client.node));
     client.replies.resize(client.expected, "-UNCERTAIN the connection has ended\r\n");
     if (client.then) std::exchange(client.then, nullptr)(client.replies);
     client = {client.node, client.role};

@@ -75,6 +75,7 @@ class ConnectionHistory {
   uint64_t now_us() { return cluster_.world().now_us(); }
   void fail(const std::string& violation);
   bool must_not_notice(const Client& client) const { return victim_ && client.node != *victim_; }
+  bool must_stay_connected(const Client& client) const;
   void inject_single_fault(unsigned victim);
   void inject_random_faults();
   void run_clients(uint64_t duration_us);
@@ -98,7 +99,8 @@ class ConnectionHistory {
   const Options options_;
   const std::unique_ptr<runtime::Random> random_;
   SimCluster cluster_;
-  std::optional<unsigned> victim_;  // of a single fault
+  std::optional<unsigned> victim_;       // of a single fault
+  std::set<unsigned> subscribed_nodes_;  // They had a subscriber when that fault began.
   bool is_ending_ = false;
   std::deque<Client> clients_;
   std::vector<Message> messages_;

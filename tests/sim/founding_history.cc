@@ -25,6 +25,8 @@ bool has_present_members(SimCluster& cluster, unsigned node) {
   return true;
 }
 
+}  // namespace
+
 std::string members_seen_by(SimCluster& cluster, unsigned node) {
   const cluster::ClusterView& view = *cluster.node(node).view();
   std::string text = fmt::format("\nnode {}{} sees", node, view.yet_to_join() ? " waits and" : "");
@@ -35,8 +37,6 @@ std::string members_seen_by(SimCluster& cluster, unsigned node) {
   }
   return text;
 }
-
-}  // namespace
 
 bool is_whole(SimCluster& cluster) {
   for (unsigned node = 0; node < cluster.size(); ++node) {

@@ -29,6 +29,8 @@ namespace quorate::sim {
 bool is_whole(SimCluster& cluster);
 // Whether the node acknowledges writes of keys in all groups.
 bool serves_all_keys(SimCluster& cluster, unsigned node);
+// Describes the node's view, for the message of a failure.
+std::string members_seen_by(SimCluster& cluster, unsigned node);
 
 class FoundingHistory {
  public:

@@ -71,7 +71,7 @@ class LostMajorities : public testing::Test {
     while (!is_whole(cluster_) && cluster_.world().now_us() < deadline_us) {
       cluster_.world().run_for(kSecond);
     }
-    ASSERT_TRUE(is_whole(cluster_));
+    ASSERT_TRUE(is_whole(cluster_)) << members_seen_by(cluster_, 0);
     for (unsigned node = 0; node < 5; ++node) EXPECT_TRUE(serves_all_keys(cluster_, node)) << node;
   }
   int count_keys() {
@@ -89,6 +89,17 @@ TEST_F(LostMajorities, WithoutDisksTheRemainingCopyIsUsedAtOnce) {
   ASSERT_NO_FATAL_FAILURE(lose(false, {3, 4}));
   ASSERT_NO_FATAL_FAILURE(expect_recovery());
   EXPECT_EQ(count_keys(), kKeys);
+}
+
+TEST_F(LostMajorities, WithoutDisksTheSuccessorsOutliveTheLastMember) {
+  ASSERT_NO_FATAL_FAILURE(lose(false, {1, 2, 3, 4}));
+  const auto has_met_all = [this] { return cluster_.node(1).view()->members().size() > 5; };
+  cluster_.world().run_until(has_met_all, cluster_.world().now_us() + 10 * kSecond);
+  ASSERT_TRUE(has_met_all());
+  cluster_.crash(0);
+  cluster_.wipe(0);
+  cluster_.start(0);
+  ASSERT_NO_FATAL_FAILURE(expect_recovery());
 }
 
 TEST_F(LostMajorities, WithDisksItIsUsedOnlyAfterClusterForget) {

@@ -576,8 +576,9 @@ void ClusterControlImpl::watch_members() {
   if (yet_to_join_ && (members().size() > 1 || !expelled_)) {
     awaited_founding_ = awaited_founding_ || (members().size() > 1 && !is_founded(members()));
     if (seed_wait_.may_serve(*gossip_)) begin_to_serve();
-    if (move_.is_over()) advance_move();  // Its seeds may now allow it to take all slots.
   }
+  // Its seeds may now allow it to take all slots.
+  if (move_.is_over() && all_are_joining(members())) advance_move();
   if (arrival_ && !yet_to_join_ && members().size() > 1 && own_liveness() == Liveness::alive) {
     const bool is_managed = !settings_.seeds.empty() && !has_older_member(members());
     const bool may_override =

@@ -180,15 +180,25 @@ Member joining_record(Member own) {
   return own;
 }
 
+Member left_record(Member member) {
+  member.status = MemberStatus::left;
+  member.tokens.clear();
+  member.admitted = {};
+  member.returns = false;
+  return member;
+}
+
 bool all_are_joining(const MemberList& members) {
-  return !any_member(members,
-                     [](const Member& member) { return member.status != MemberStatus::joining; });
+  const auto is_joining = [](const Member& of) { return of.status == MemberStatus::joining; };
+  const auto has_joined = [&](const Member& of) { return of.belongs() && !is_joining(of); };
+  return any_member(members, is_joining) && !any_member(members, has_joined);
 }
 
 std::optional<Member> founding_record(
     const MemberList& members, const NodeId& self,
     const std::function<cluster::Liveness(const NodeId&)>& liveness) {
   const auto prevents_it = [&](const Member& member) {
+    if (!member.belongs()) return member.id == self;
     return member.id < self || liveness(member.id) != cluster::Liveness::alive;
   };
   if (!all_are_joining(members) || any_member(members, prevents_it)) return std::nullopt;
@@ -265,15 +275,10 @@ const Member& stages_coordinated_by(const MemberList& members, const NodeId& sel
 runtime::Result<Member> removed_record(const MemberList& members, const Member& member,
                                        const NodeId& self,
                                        const std::function<bool(const NodeId&)>& is_dead) {
-  Member removed = member;
-  removed.returns = false;
   const auto owners = std::ranges::count_if(
       members.members(), [](const auto& entry) { return owns_slots(entry.second); });
   if (!owns_slots(member) || std::cmp_less_equal(owners, quorum_of(members).replicas)) {
-    removed.status = MemberStatus::left;
-    removed.tokens.clear();
-    removed.admitted = {};
-    return removed;
+    return left_record(member);
   }
   if (!is_dead(member.id)) {
     return runtime::fail(
@@ -285,6 +290,8 @@ runtime::Result<Member> removed_record(const MemberList& members, const Member& 
     return of != nullptr && of->status == MemberStatus::normal && of->has_tokens() &&
            !is_dead(node);
   };
+  Member removed = member;
+  removed.returns = false;
   if (member.status > MemberStatus::normal && coordinates_stages(member.admitted)) return removed;
   if (!coordinates_stages(self)) {
     return runtime::fail("This node is joining or leaving itself: ask another one to forget it");

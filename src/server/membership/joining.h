@@ -32,7 +32,8 @@ bool is_being_removed(const cluster::Member& member);
 // Returns the next version of the record, with the status `joining` and no tokens.
 cluster::Member joining_record(cluster::Member own);
 // Whether no member owns slots. Empty nodes that start together can reach this state, because two
-// groups of them may each decide from an outdated list that it has to join the other.
+// groups of them may each decide from an outdated list that it has to join the other. It
+// also follows the removal of the last owner.
 bool all_are_joining(const cluster::MemberList& members);
 // Returns the record with which this node takes all slots, so that the others can join it. Only the
 // lowest id does so, and only if all members are joining and alive. REQUIRES: the members have had
@@ -70,6 +71,8 @@ Joiner who_joins(const OwnerDiff& owners, const object::NodeId& self,
 // removing a dead member.
 const cluster::Member& stages_coordinated_by(const cluster::MemberList& members,
                                              const object::NodeId& self);
+// Returns the record of a member that no longer belongs to the cluster, with its version unchanged.
+cluster::Member left_record(cluster::Member member);
 // Returns the new record of a member that an operator removes (CLUSTER FORGET). The member is
 // `left` at once if there are at most N owners or if it does not own slots yet. Otherwise it must
 // be dead, and leaves in stages that `self` drives; a move that is already in progress finishes

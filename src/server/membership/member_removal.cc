@@ -1,7 +1,6 @@
 #include "server/membership/member_removal.h"
 
 #include <string>
-#include <tuple>
 
 #include "quorate/runtime/log.h"
 
@@ -25,26 +24,34 @@ runtime::Status MemberRemoval::forget(cluster::Gossip& gossip, std::string_view 
   if (known == nullptr) return runtime::fail("Unknown node " + std::string(text));
   if (*node == self_) return runtime::fail("I tried hard but I can't forget myself...");
   if (!known->belongs()) return {};
-  return remove(gossip, *known, cluster::Liveness::dead, "CLUSTER FORGET");
+  auto changed = record_for(gossip, *known, cluster::Liveness::dead);
+  if (!changed) return std::unexpected(changed.error());
+  announce(gossip, *std::move(changed), "CLUSTER FORGET");
+  return {};
 }
 
-void MemberRemoval::vacate(cluster::Gossip& gossip, const object::NodeId& node) {
-  std::ignore = remove(gossip, *gossip.members().find(node), cluster::Liveness::suspected,
-                       "Automatic replacement");
+void MemberRemoval::vacate(cluster::Gossip& gossip, const Vacancy& vacancy) {
+  const cluster::Member& member = *gossip.members().find(vacancy.member);
+  auto changed = vacancy.skips_stages ? left_record(member)
+                                      : record_for(gossip, member, cluster::Liveness::suspected);
+  if (changed) announce(gossip, *std::move(changed), "Automatic replacement");
 }
 
 // A member counts as dead if its liveness is `dead_from` or worse.
-runtime::Status MemberRemoval::remove(cluster::Gossip& gossip, const cluster::Member& member,
-                                      cluster::Liveness dead_from, std::string_view cause) {
+runtime::Result<cluster::Member> MemberRemoval::record_for(const cluster::Gossip& gossip,
+                                                           const cluster::Member& member,
+                                                           cluster::Liveness dead_from) const {
   const auto is_dead = [&](const object::NodeId& id) { return gossip.liveness(id) >= dead_from; };
-  auto changed = removed_record(gossip.members(), member, self_, is_dead);
-  if (!changed) return std::unexpected(changed.error());
-  if (*changed == member) return {};
-  spdlog::info("{}: removing node {}", cause, name_in(gossip.members(), member.id));
-  changed->version += kRemovalVersionStep;
-  before_removal_(member.id);
-  gossip.announce(*std::move(changed));
-  return {};
+  return removed_record(gossip.members(), member, self_, is_dead);
+}
+
+void MemberRemoval::announce(cluster::Gossip& gossip, cluster::Member changed,
+                             std::string_view cause) {
+  if (changed == *gossip.members().find(changed.id)) return;
+  spdlog::info("{}: removing node {}", cause, name_in(gossip.members(), changed.id));
+  changed.version += kRemovalVersionStep;
+  before_removal_(changed.id);
+  gossip.announce(std::move(changed));
 }
 
 }  // namespace quorate::server

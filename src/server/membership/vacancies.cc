@@ -32,8 +32,7 @@ bool has_live_driver(const cluster::Gossip& gossip, const Member& removed) {
 
 }  // namespace
 
-std::optional<object::NodeId> Vacancies::check(cluster::Gossip& gossip,
-                                               const cluster::ClusterView& view) {
+std::optional<Vacancy> Vacancies::check(cluster::Gossip& gossip, const cluster::ClusterView& view) {
   const uint64_t now_us = loop_.clock().monotonic_us();
   note_failures(gossip, now_us);
   if (failed_since_us_.empty()) {
@@ -57,35 +56,38 @@ std::optional<object::NodeId> Vacancies::check(cluster::Gossip& gossip,
 }
 
 // A removal whose driver has failed needs a new one, even if an operator has begun it.
-std::optional<object::NodeId> Vacancies::replaced_member(const cluster::Gossip& gossip,
-                                                         const cluster::ClusterView& view) const {
+std::optional<Vacancy> Vacancies::replaced_member(const cluster::Gossip& gossip,
+                                                  const cluster::ClusterView& view) const {
   const MemberList& members = gossip.members();
   for (const auto& [id, since_us] : failed_since_us_) {
     const Member& member = *members.find(id);
     if (gossip.liveness(id) != cluster::Liveness::dead) continue;
     if (!is_being_removed(member)) {
-      if (has_successor(members, member) && keeps_majorities(view, id)) return id;
+      if (has_successor(members, member) && keeps_majorities(view, id)) return Vacancy{id};
     } else if (!has_live_driver(gossip, member)) {
-      return id;
+      return Vacancy{id};
     }
   }
   return std::nullopt;
 }
 
 // The others need time to notice that they are cut off, so haste gives up no group's majority.
-std::optional<object::NodeId> Vacancies::overdue_member(const cluster::Gossip& gossip,
-                                                        const cluster::ClusterView& view,
-                                                        const Census& census,
-                                                        uint64_t now_us) const {
+std::optional<Vacancy> Vacancies::overdue_member(const cluster::Gossip& gossip,
+                                                 const cluster::ClusterView& view,
+                                                 const Census& census, uint64_t now_us) const {
   const MemberList& members = gossip.members();
   const bool is_urgent = census.has_majority() && host_.is_short_of_memory();
+  // A joining node that is merely cut off has no majority of successors.
+  const bool skips_stages =
+      census.has_majority() && census.remover->status != cluster::MemberStatus::normal;
   for (const auto& [id, since_us] : failed_since_us_) {
     const Member& member = *members.find(id);
     if (is_being_removed(member) && has_live_driver(gossip, member)) continue;
     const uint64_t failed_us = now_us - since_us;
     if (failed_us >= kTimeoutUs || is_being_removed(member) || has_successor(members, member))
-      return id;
-    if (is_urgent && failed_us >= kUrgentTimeoutUs && keeps_majorities(view, id)) return id;
+      return Vacancy{id, skips_stages};
+    if (is_urgent && failed_us >= kUrgentTimeoutUs && keeps_majorities(view, id))
+      return Vacancy{id};
   }
   return std::nullopt;
 }

@@ -24,6 +24,7 @@
 #include "quorate/runtime/loop.h"
 #include "quorate/server/membership/cluster_control.h"
 
+#include "server/membership/member_removal.h"
 #include "server/membership/seed_wait.h"
 
 namespace quorate::server {
@@ -43,7 +44,7 @@ class Vacancies {
 
   // Returns a member that this node should remove now, and tells the host if it must start over.
   // Call it in each turn; a timer makes sure that there are turns while a timeout runs.
-  std::optional<object::NodeId> check(cluster::Gossip& gossip, const cluster::ClusterView& view);
+  std::optional<Vacancy> check(cluster::Gossip& gossip, const cluster::ClusterView& view);
   // Whether other nodes may replace this one and the members that it reaches. It must then
   // acknowledge no write, even in a group of which these members are a majority.
   bool is_cut_off() const { return minority_since_us_.has_value(); }
@@ -64,11 +65,11 @@ class Vacancies {
   bool is_successor(const cluster::Member& member, const cluster::Member& of) const;
   bool has_successor(const cluster::MemberList& members, const cluster::Member& failed) const;
   bool keeps_majorities(const cluster::ClusterView& view, const object::NodeId& failed) const;
-  std::optional<object::NodeId> replaced_member(const cluster::Gossip& gossip,
-                                                const cluster::ClusterView& view) const;
-  std::optional<object::NodeId> overdue_member(const cluster::Gossip& gossip,
-                                               const cluster::ClusterView& view,
-                                               const Census& census, uint64_t now_us) const;
+  std::optional<Vacancy> replaced_member(const cluster::Gossip& gossip,
+                                         const cluster::ClusterView& view) const;
+  std::optional<Vacancy> overdue_member(const cluster::Gossip& gossip,
+                                        const cluster::ClusterView& view, const Census& census,
+                                        uint64_t now_us) const;
   void watch_majority(bool is_minority, uint64_t now_us);
 
   runtime::Loop& loop_;

@@ -124,6 +124,7 @@ void write_shards(ReplyWriter& reply, const ClusterView& view, Listed listed,
 // Returns the slots for which the node is listed first. Redis lists slots only for masters, and an
 // unreachable node has none here.
 std::string slots_text(const ClusterView& view, MemberPlace place) {
+  if (view.preference_list(0).empty()) return {};  // All members are joining.
   const bool cut_off = is_cut_off(view);
   const auto is_first = [&](unsigned number) {
     const auto slot = static_cast<uint16_t>(number);

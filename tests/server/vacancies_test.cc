@@ -95,5 +95,45 @@ TEST_P(VacanciesTest, ASuccessorAndOneSurvivorAreAMajority) {
   EXPECT_TRUE(cluster_.agree(2)) << cluster_.log();
 }
 
+TEST_P(VacanciesTest, AJoiningNodeThatIsCutOffRemovesNobody) {
+  form();
+  cluster_.transfers = false;
+  start_at(4, 4, 1);
+  run_for_s(5);
+  cluster_.network.part({4}, {1, 2, 3});
+  run_for_s(150);
+  EXPECT_EQ(cluster_.view(4).members().size(), 4U) << cluster_.log();
+}
+
+TEST_P(VacanciesTest, SuccessorsWaitForTheSurvivorsThatTheyCannotReach) {
+  form(5);
+  cluster_.transfers = false;
+  for (unsigned node = 1; node <= 3; ++node) {
+    cluster_.stop(node);
+    start_at(10 + node, node, 5);
+  }
+  run_for_s(5);
+  cluster_.network.part({1, 2, 3}, {4, 5});
+  run_for_s(40);
+  EXPECT_EQ(cluster_.view(11).members().size(), 8U) << cluster_.log();
+  cluster_.transfers = true;
+  run_for_s(90);
+  EXPECT_EQ(cluster_.view(11).members().size(), 3U) << cluster_.log();
+  EXPECT_EQ(record(11, 11).status, cluster::MemberStatus::normal) << cluster_.log();
+}
+
+TEST_P(VacanciesTest, ALeavingMemberThatHasTheLastCopyStays) {
+  form(5);
+  cluster_.transfers = false;
+  ControlCluster::Node& last = cluster_.node(5);
+  last.loop->post([&last] { EXPECT_TRUE(last.control->leave()); });
+  run_for_s(2);
+  for (unsigned node = 1; node <= 4; ++node) cluster_.stop(node);
+  for (unsigned node = 1; node <= 4; ++node) start_at(10 + node, node, 5);
+  run_for_s(30);
+  EXPECT_EQ(cluster_.view(5).members().size(), 5U) << cluster_.log();
+  EXPECT_EQ(record(5, 5).status, cluster::MemberStatus::normal) << cluster_.log();
+}
+
 }  // namespace
 }  // namespace quorate::server

@@ -32,6 +32,10 @@ bool any_member(const MemberList& members, const Condition& condition) {
                              [&](const auto& entry) { return condition(entry.second); });
 }
 
+bool has_other_owner(const MemberList& members, const NodeId& self) {
+  return any_member(members, [&](const Member& of) { return of.id != self && owns_slots(of); });
+}
+
 // Whether all normal members have admitted the node. False if there is no normal member.
 bool admitted_by_all(const MemberList& members, const NodeId& node) {
   const auto admits = [](const Member& member) {
@@ -86,7 +90,8 @@ void leave_or_wait(const MemberList& members, Member& own, Leaves leaves) {
     return;
   }
   own.returns = own.returns && leaves == Leaves::to_return;
-  if (own.status != MemberStatus::leaving || !must_back_off(members, own)) return;
+  if (own.status != MemberStatus::leaving) return;
+  if (!must_back_off(members, own) && has_other_owner(members, own.id)) return;
   own.status = MemberStatus::normal;
   own.admitted = {};
   own.returns = false;
@@ -226,8 +231,7 @@ std::optional<Member> joining_step(const MemberList& members, const NodeId& self
   QUORATE_ASSERT(members.find(self) != nullptr);
   const Member& before = *members.find(self);
   // The empty owners that admitted this node may have become `joining` for another cluster since.
-  const auto is_other_owner = [&](const Member& of) { return of.id != self && owns_slots(of); };
-  if (before.status == MemberStatus::handover && !any_member(members, is_other_owner)) {
+  if (before.status == MemberStatus::handover && !has_other_owner(members, self)) {
     return next_stage(before);
   }
   Member own = before;

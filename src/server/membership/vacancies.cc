@@ -51,7 +51,7 @@ std::optional<Vacancy> Vacancies::check(cluster::Gossip& gossip, const cluster::
   // A round of ordinary probes takes many seconds, during which a node that is cut off would still
   // count a majority.
   for (const auto& [id, member] : members.members()) gossip.doubt(id);
-  const bool may_decide = (census.has_majority() || !census.has_responding_owner) && has_most_seeds;
+  const bool may_decide = census.has_majority() && has_most_seeds;
   return may_decide ? overdue_member(gossip, view, census, now_us) : std::nullopt;
 }
 
@@ -76,10 +76,9 @@ std::optional<Vacancy> Vacancies::overdue_member(const cluster::Gossip& gossip,
                                                  const cluster::ClusterView& view,
                                                  const Census& census, uint64_t now_us) const {
   const MemberList& members = gossip.members();
-  const bool is_urgent = census.has_majority() && host_.is_short_of_memory();
-  // A joining node that is merely cut off has no majority of successors.
+  const bool is_urgent = host_.is_short_of_memory();
   const bool skips_stages =
-      census.has_majority() && census.remover->status != cluster::MemberStatus::normal;
+      census.remover->status != cluster::MemberStatus::normal && are_owners_lost(members, now_us);
   for (const auto& [id, since_us] : failed_since_us_) {
     const Member& member = *members.find(id);
     if (is_being_removed(member) && has_live_driver(gossip, member)) continue;
@@ -90,6 +89,15 @@ std::optional<Vacancy> Vacancies::overdue_member(const cluster::Gossip& gossip,
       return Vacancy{id};
   }
   return std::nullopt;
+}
+
+// Whether no failed owner can return with its data.
+bool Vacancies::are_owners_lost(const MemberList& members, uint64_t now_us) const {
+  return std::ranges::all_of(failed_since_us_, [&](const auto& failure) {
+    const Member& member = *members.find(failure.first);
+    return !is_owner(member) || now_us - failure.second >= kTimeoutUs ||
+           has_successor(members, member);
+  });
 }
 
 // Whether a majority of the replicas responds in each slot of the failed member.
@@ -138,7 +146,6 @@ Vacancies::Census Vacancies::take_census(const MemberList& members) const {
     if (is_owner(member) || std::ranges::any_of(members.members(), is_predecessor)) {
       ++census.responding;
     }
-    census.has_responding_owner = census.has_responding_owner || is_owner(member);
     const bool is_better =
         census.remover == nullptr || (census.remover->status != cluster::MemberStatus::normal &&
                                       member.status == cluster::MemberStatus::normal);

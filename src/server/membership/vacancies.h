@@ -53,7 +53,6 @@ class Vacancies {
   // A successor counts in the place of its predecessor, and other joining members do not count.
   struct Census {
     size_t responding = 0, failed = 0;
-    bool has_responding_owner = false;
     // The responding member with the lowest id, among the normal ones if there are any.
     const cluster::Member* remover = nullptr;
 
@@ -64,6 +63,7 @@ class Vacancies {
   Census take_census(const cluster::MemberList& members) const;
   bool is_successor(const cluster::Member& member, const cluster::Member& of) const;
   bool has_successor(const cluster::MemberList& members, const cluster::Member& failed) const;
+  bool are_owners_lost(const cluster::MemberList& members, uint64_t now_us) const;
   bool keeps_majorities(const cluster::ClusterView& view, const object::NodeId& failed) const;
   std::optional<Vacancy> replaced_member(const cluster::Gossip& gossip,
                                          const cluster::ClusterView& view) const;

@@ -51,7 +51,7 @@ void MemberRemoval::announce(cluster::Gossip& gossip, cluster::Member changed,
   spdlog::info("{}: removing node {}", cause, name_in(gossip.members(), changed.id));
   changed.version += kRemovalVersionStep;
   before_removal_(changed.id);
-  gossip.announce(std::move(changed));
+  gossip.announce(changed);
 }
 
 }  // namespace quorate::server

@@ -13,10 +13,18 @@
 namespace quorate::server {
 namespace {
 
-// Fresh pages are expensive, so freed ones are kept as long as in Redis. A cache must stay close to
-// `maxmemory` and a container within its limit, and in ten seconds the buffers of a busy node leave
-// 20 MiB behind.
-constexpr int64_t kFreedPagesMs = 10'000, kFreedPagesAtLimitMs = 1'000;
+// Returns how long the allocator keeps freed pages. Fresh pages are expensive, so by default that
+// is as long as in Redis. A cache must stay close to `maxmemory`, and in ten seconds the buffers of
+// a busy node leave 20 MiB behind.
+//
+// In a container, the kept pages count against the limit. Keys that move between memory and disk
+// free pages as fast as the disk works, and a thread cannot reuse those of another. So the time is
+// proportional to the limit: at 1 GiB/s, the kept pages take about an eighth of it.
+int64_t freed_pages_ms(bool evicts, uint64_t container_bytes) {
+  constexpr uint64_t kDefaultMs = 10'000, kAtLimitMs = 1'000, kContainerBytesPerMs = 4 << 20;
+  if (container_bytes == 0) return evicts ? kAtLimitMs : kDefaultMs;
+  return static_cast<int64_t>(std::min(container_bytes / kContainerBytesPerMs, kAtLimitMs));
+}
 
 }  // namespace
 
@@ -35,8 +43,8 @@ void NodeMemory::apply(const Config& config) {
   derived_limit_ = limits.derived;
   memory_limit_ = config.maxmemory_bytes;
   policy_ = config.maxmemory_policy;
-  const bool is_tight = storage::evicts(store_settings(config, 1)) || limits.container != 0;
-  runtime::keep_freed_pages_for(is_tight ? kFreedPagesAtLimitMs : kFreedPagesMs);
+  const bool evicts = storage::evicts(store_settings(config, 1));
+  runtime::keep_freed_pages_for(freed_pages_ms(evicts, limits.container));
 }
 
 redis::MemoryStats NodeMemory::stats() const {

@@ -16,13 +16,14 @@ namespace quorate::runtime {
 namespace {
 
 TEST(Process, SchedulesAThreadAsItAsksFor) {
+  const int inherited = sched_getscheduler(0);
   std::thread([] {
     schedule_this_thread(WakesUp::late);
     EXPECT_EQ(sched_getscheduler(0), SCHED_BATCH);
     schedule_this_thread(WakesUp::soon);
     EXPECT_EQ(sched_getscheduler(0), SCHED_OTHER);
   }).join();
-  EXPECT_EQ(sched_getscheduler(0), SCHED_OTHER);
+  EXPECT_EQ(sched_getscheduler(0), inherited);
 }
 
 // As Debian's redis-server.service does.

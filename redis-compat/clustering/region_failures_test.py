@@ -251,19 +251,19 @@ class Failures(RegionCase):
             self.assertGreater(region.call("EXISTS", *keys), 0.95 * len(keys), region.name)
 
     def test_full_caches_keep_their_limit(self):
-        self.check_full_caches(1)
+        self.check_full_caches(1, limit_mib=90)
 
-    def check_full_caches(self, nodes):
+    def check_full_caches(self, nodes, limit_mib):
         eu, us = self.linked(nodes, maxmemory="64mb", options=[("maxmemory-policy", "allkeys-lru")])
         for number in range(60):
             for region in (eu, us):
                 write_all(region, (("SET", f"{region.name}:{number}:{i}", os.urandom(400)) for i in range(5000)))
-                self.assertLess(int(region.node().info("memory")["used_memory"]), 90 << 20)
+                self.assertLess(int(region.node().info("memory")["used_memory"]), limit_mib << 20)
         self.assert_equal_regions(eu, us)
         self.assertGreater(us.call("DBSIZE"), 60_000)
 
     def test_full_caches_of_three_nodes_keep_their_limit(self):
-        self.check_full_caches(3)
+        self.check_full_caches(3, limit_mib=95)  # The manual allows a cache 1.1 times maxmemory and 25 MiB.
 
 
 if __name__ == "__main__":

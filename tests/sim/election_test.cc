@@ -5,6 +5,8 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/runtime/events.h"
+
 #include "redis/reply_text.h"
 #include "sim/cluster_setup_fixture.h"
 #include "sim/coordinator_loss.h"
@@ -112,6 +114,23 @@ TEST_F(Election, AdoptsAWriteThatOneReplicaHas) {
   EXPECT_EQ(cluster_.run(1, {"INCR", "a"}), integer(2));
   restart(0);
   expect_everywhere({{"GET", "a"}, {"GET", "b"}}, {bulk("2"), bulk("1")});
+}
+
+TEST_F(Election, ReportsThePredecessorOfATermThatTheWinnerHasMissed) {
+  start();
+  cluster_.part({0}, {1, 2});
+  cluster_.world().run_for(3 * kSecond);
+  write(1, {{"SET", "a", "1"}});
+  runtime::EventCollector events([] {});
+  cluster_.crash(1);
+  cluster_.world().run_for(3 * kSecond);
+  cluster_.heal();
+  cluster_.world().run_for(6 * kSecond);
+  std::string last_election;
+  for (const runtime::Event& event : events.take()) {
+    if (event.kind == runtime::EventKind::election) last_election = event.text;
+  }
+  EXPECT_THAT(last_election, HasSubstr("in place of node 10.0.0.2:6379, which has stopped"));
 }
 
 TEST_F(Election, DiscardsAFlush) {

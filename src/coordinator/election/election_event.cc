@@ -47,6 +47,14 @@ Candidature candidature_of(const cluster::ClusterView& view, const object::NodeI
   return {predecessor, node.liveness, was_in_use && !node.healthy() ? last_turn_us : now_us};
 }
 
+void correct_predecessor(Candidature& candidature, const cluster::ClusterView& view,
+                         const object::NodeId& last_winner) {
+  // The last term may be one that this candidate has proposed in vain.
+  if (last_winner == object::NodeId{} || last_winner == view.self_id()) return;
+  if (last_winner != candidature.predecessor)
+    candidature = candidature_of(view, last_winner, 0, candidature.unserved_since_us);
+}
+
 void report_election(const cluster::ClusterView& view, const Candidature& candidature, size_t slots,
                      uint64_t now_us) {
   const bool is_failover = candidature.its_liveness >= cluster::Liveness::impaired;

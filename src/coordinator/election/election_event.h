@@ -19,6 +19,9 @@ struct Candidature {
 // `last_turn_us` is when this replica has last accepted a turn of the predecessor.
 Candidature candidature_of(const cluster::ClusterView& view, const object::NodeId& predecessor,
                            uint64_t last_turn_us, uint64_t now_us);
+// A candidate that has missed a term learns of its winner from the votes.
+void correct_predecessor(Candidature& candidature, const cluster::ClusterView& view,
+                         const object::NodeId& last_winner);
 void report_election(const cluster::ClusterView& view, const Candidature& candidature, size_t slots,
                      uint64_t now_us);
 

@@ -97,6 +97,7 @@ class Planner {
       return std::nullopt;
     }
     ElectionPlan plan;
+    plan.last_winner = last_.ballot.node;
     plan.rollback = rollback_;
     plan.rolls_back_to = best->position();
     plan.records = best->records + best->tail_records;
@@ -303,6 +304,7 @@ class Planner {
 
   ElectionPlan plan_with(const Votes& votes) const {
     ElectionPlan plan;
+    plan.last_winner = last_.ballot.node;
     plan.receipts = receipts_among(votes);
     plan.is_unverified = is_unverified_;
     if (!is_first() || majority_has_earlier_data()) plan.base = last_.base;

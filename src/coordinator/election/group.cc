@@ -192,6 +192,7 @@ Async<Status> Group::campaign() {
     runtime::Result<ElectionPlan> victory = co_await attempt;
     if (victory) {
       installers = std::move(victory->installers);
+      if (candidature_) correct_predecessor(*candidature_, parts_.view(), victory->last_winner);
       // If this node has only proposed the previous term, its decisions are adopted with it.
       std::optional<ReceiptLog>& receipts = victory->receipts;
       if (!receipts || log_ == nullptr || receipts->term() != log_->term().ballot)

@@ -38,7 +38,7 @@ try {
   await shows('#why tr', 'coordinatorvalue');
 
   assert.equal(await page.locator('main img, main b').count(), 0, 'a name has become markup');
-  assert.equal(await page.evaluate(() => Object.keys(Chart.instances).length), 5);
+  await page.waitForFunction(() => Object.keys(Chart.instances).length === 5);
   assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), 'too wide for a phone');
   const background = async (colorScheme) => {
     await page.emulateMedia({ colorScheme });

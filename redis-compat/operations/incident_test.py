@@ -25,7 +25,8 @@ class Incident(unittest.TestCase):
     def look_at(self, node, **facts):
         with node.connect() as client:
             client.call("CLIENT", "SETNAME", CLIENT)
-            client.call("SET", f"{MARKUP}:1", "v" * 100_000)
+            # The page lists the largest keys of this node, which has about half of all keys.
+            client.pipeline([("SET", f"{MARKUP}:{i}", "v" * 100_000) for i in range(40)])
             facts["url"] = f"http://{node.host}:{node.http_port}/"
             facts["names"] = [("#prefixes", MARKUP), ("#largest", MARKUP), ("#events", USER), ("#events", CLIENT)]
             subprocess.run(["node", CLIENTS / "incident_in_browser.mjs"], check=True,

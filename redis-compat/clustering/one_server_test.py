@@ -195,6 +195,15 @@ class ThreeNodes(Case):
         self.assertEqual(admin.call("CLIENT", "KILL", "NODES", "ALL", "TYPE", "pubsub"), 2)
         wait_until("no subscribers", lambda: admin.call("CLIENT", "LIST", "TYPE", "pubsub", "NODES", "ALL") == b"txt:")
 
+    def test_concurrent_kills_count_a_client_once(self):
+        admins = [self.connect(self.nodes[0]) for _ in range(3)]
+        for _ in range(200):
+            with self.nodes[0].connect() as client:
+                request = wire.encode("CLIENT", "KILL", "ID", client.call("CLIENT", "ID"))
+                for admin in admins:
+                    admin.send_raw(request)
+                self.assertEqual(sum(admin.read() for admin in admins), 1)
+
     def test_publish_counts_the_subscribers_of_all_nodes(self):
         subscribers = [self.connect(node) for node in self.nodes]
         for subscriber, command in zip(subscribers, ("SSUBSCRIBE", "SUBSCRIBE", "PSUBSCRIBE")):

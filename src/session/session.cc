@@ -71,6 +71,7 @@ void Session::start() {
 }
 
 void Session::close() {
+  closing_ = true;
   if (stream_ != nullptr) stream_->close();
 }
 

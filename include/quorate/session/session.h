@@ -119,6 +119,8 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   // Returns null if there is none.
   BlockingPop* blocking_pop() const { return blocking_pop_; }
   void set_blocking_pop(BlockingPop* pop) { blocking_pop_ = pop; }
+  // Whether close() has been called. The stream reports the end in a later turn.
+  bool is_closing() const { return closing_; }
   bool is_closed() const { return closed_; }
   bool is_blocked() const { return blocked_; }
   // Whether run_requests() is on the stack.
@@ -169,6 +171,7 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   bool shown_to_monitor_ = false;  // MONITOR has already shown the next request
   bool marked_for_flush_ = false;
   bool writing_ = false;  // the stream is writing sending_
+  bool closing_ = false;
   bool closed_ = false;
 
   ReplyQueue replies_;

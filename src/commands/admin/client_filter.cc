@@ -164,6 +164,7 @@ std::expected<ClientFilter, std::string> ClientFilter::parse(const CommandContex
 
 bool ClientFilter::matches(const ShardEngine& engine, const Session& session) const {
   if (session.client().is_internal || session.client().id == skipped_id_) return false;
+  if (session.is_closing()) return false;
   return std::ranges::all_of(conditions_, [&](const auto& each) {
     return each.second(engine, session) != each.first.starts_with("not-");
   });

@@ -27,8 +27,10 @@ struct PartialSource {
 };
 
 struct ElectionPlan {
-  std::optional<Ballot> base;    // the new term's Term::base, if that is an earlier term
-  object::NodeId last_winner{};  // of the latest term that a voter has installed, or all zeros
+  std::optional<Ballot> base;  // the new term's Term::base, if that is an earlier term
+  // The coordinator of the latest term that the responding replicas know. It is all zeros if they
+  // know no term.
+  object::NodeId last_winner{};
   // The other voters whose data is committed or adopted, in ascending order.
   std::vector<object::NodeId> sources;
   std::vector<PartialSource> partial_sources;

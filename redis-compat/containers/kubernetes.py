@@ -42,6 +42,7 @@ class Pod:
         self._directory = mounts.pop(self._container.get("workingDir"), "/")
         self._mounts = [(folder, path) for path, folder in mounts.items()]
         self.ready, self._ending = False, threading.Event()
+        self._closed_while_ready = False
         self._start()
         self._kubelet = threading.Thread(target=self._watch, daemon=True)
         if "readinessProbe" in self._container:
@@ -64,22 +65,30 @@ class Pod:
         self.process = self._run([*map(expanded, self._container["command"] + self._container["args"])])
 
     def _answers(self, probe):
-        port = next(of["containerPort"] for of in self._container["ports"] if of["name"] == probe["port"])
-        with contextlib.suppress(OSError), contextlib.closing(http.client.HTTPConnection(self.address, port, 1)) as to:
-            to.request("GET", probe["path"])
-            return to.getresponse().status == 200
-        return False
+        request = probe["httpGet"]
+        port = next(of["containerPort"] for of in self._container["ports"] if of["name"] == request["port"])
+        connection = http.client.HTTPConnection(self.address, port, probe.get("timeoutSeconds", 1))
+        with contextlib.closing(connection):
+            try:
+                connection.request("GET", request["path"])
+                return connection.getresponse().status == 200
+            except OSError as error:
+                self._closed_while_ready |= isinstance(error, ConnectionRefusedError) and self.serves()
+                return False
 
     def _watch(self):
         probe, failures = self._container["readinessProbe"], 0
+        # Without a random offset, the probes would be in step with the test, which waits for them.
+        self._ending.wait(random.uniform(0, probe["periodSeconds"]))
         while not self._ending.is_set():
             try:
                 self.process.wait(probe["periodSeconds"])
+                self._closed_while_ready |= self.serves()
                 self.ready = False
                 if not self._ending.wait(RESTART_S):
                     self._start()
             except subprocess.TimeoutExpired:
-                failures = 0 if self._answers(probe["httpGet"]) else failures + 1
+                failures = 0 if self._answers(probe) else failures + 1
                 self.ready = failures == 0 or (self.ready and failures < probe["failureThreshold"])
 
     def serves(self):
@@ -93,6 +102,7 @@ class Pod:
             self.process.terminate()
             code = self.process.wait(deadline - time.monotonic())
             assert code == 0, f"{self._name} ended with {code}"
+            assert not self._closed_while_ready, f"{self._name} closed its ports while it was in the Service"
         self.process.kill()
         self.process.wait()
         self._runtime.disconnect(self._name)

@@ -119,10 +119,13 @@ spec:
             - {name: redis, containerPort: 6379}
             - {name: nodes, containerPort: 16379}
             - {name: http, containerPort: 9121}
+          # A node that has handed over its keys exits two seconds later, without the preStop hook.
+          # The first failed probe must therefore take it out of the Service.
           readinessProbe:
             httpGet: {path: /readyz, port: http}
-            periodSeconds: 2
-            failureThreshold: 2
+            periodSeconds: 1
+            timeoutSeconds: 3
+            failureThreshold: 1
           # The port opens once data of an earlier release has been converted.
           startupProbe:
             httpGet: {path: /healthz, port: http}

@@ -51,6 +51,12 @@ class DrivenNode {
   const storage::ShardStore& store() { return *node_.shards()[0].store; }
   FaultyRowStore& rows() { return node_.rows(); }
   const storage::Entry* find(std::string_view name) { return node_.find(name); }
+  object::Key key(std::string_view name) const { return node_.key(name); }
+  // Starts to load the key, and delays the result of this and later reads by `us`.
+  void load_slowly(const object::Key& key, uint64_t us) {
+    node_.cold_worker().set_duration({us, us});
+    loop().post([&store = node_.store_of(key.slot), key] { store.load(key, [](const auto&) {}); });
+  }
   void apply_options() { node_.apply(options_.store); }
   void pass(uint64_t us) { world_.run_for(us); }
   void begin_checkpoint(std::function<void()> done) {

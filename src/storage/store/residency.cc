@@ -55,7 +55,10 @@ void Residency::load(const object::Key& key, Done done) {
   const RowKey row{key.slot, key.db, key.hash};
   auto [at, fresh] = loading_.try_emplace(row);
   at->second.push_back(std::move(done));
-  if (fresh) wanted_.push_back(row);
+  if (!fresh) return;
+  wanted_.push_back(row);
+  // Another key with this hash may be saved and leave memory before the read completes.
+  if (core_.table().has_hash(key)) maybe_outdated_.insert(row);
 }
 
 runtime::Status Residency::load_to_replay(const ColdResult& row) {
@@ -163,15 +166,15 @@ void Residency::read_wanted() {
 }
 
 // Each result runs the commands that wait for it, so their number per turn is limited. A row that
-// was read before a flush or before load_blocking() may be outdated. It is read again, unless its
-// keys are in memory.
+// was read before a flush, or while its keys were in memory, may be outdated. It is read again,
+// unless its keys are still in memory.
 void Residency::process_arrived() {
   const uint64_t until_us = core_.loop().turn_us() + kArrivalsUs;
   for (size_t budget = kLoadedPerTurn; budget > 0 && !arrived_.empty(); --budget) {
     if (core_.loop().turn_us() > until_us) break;
     Arrived& front = arrived_.front();
     ColdResult& result = front.results[front.taken];
-    const bool newest = front.flushes == flushes_ && read_here_.erase(result.key) == 0;
+    const bool newest = front.flushes == flushes_ && maybe_outdated_.erase(result.key) == 0;
     const bool in_memory =
         !newest && core_.table().has_hash({{}, result.key.hash, result.key.slot, result.key.db});
     if (in_memory) result.kind = ColdResult::Kind::absent;
@@ -214,7 +217,7 @@ void Residency::loaded(ColdResult& result) {
 // Commands that already wait for the row are resumed when their own read completes.
 runtime::Status Residency::load_blocking(const object::Key& key) {
   ColdResult row = store_.cold_reader().read_blocking({key.slot, key.db, key.hash}, unpacking());
-  if (loading_.contains(row.key)) read_here_.insert(row.key);
+  if (loading_.contains(row.key)) maybe_outdated_.insert(row.key);
   return admit_result(row);
 }
 

@@ -80,8 +80,8 @@ class Residency {
   TombstoneDropper dropper_{store_};
   boost::unordered_flat_map<RowKey, std::vector<Done>, RowKeyHash> loading_;
   std::vector<RowKey> wanted_;
-  // Rows that load_blocking() read during a load.
-  boost::unordered_flat_set<RowKey, RowKeyHash> read_here_;
+  // Rows whose keys were in memory at some time during their load, and so may have changed.
+  boost::unordered_flat_set<RowKey, RowKeyHash> maybe_outdated_;
   struct Arrived {
     std::vector<ColdResult> results;
     uint64_t flushes;  // flushes_ when the read began

@@ -89,6 +89,21 @@ TEST_F(SharedDefinitions, LoseNoConcurrentChangeOfOneUser) {
   }
 }
 
+// An attempt takes about half a second here, as it does with a disk that syncs in 30 ms.
+TEST_F(SharedDefinitions, DoNotKeepDisplacingEachOtherOverSlowLinks) {
+  SimCluster cluster(1, 3, {}, {{100 * kMs, 150 * kMs}});
+  start_gossiping(cluster);
+  std::vector<SimClient> clients;
+  for (unsigned i = 0; i < 4; ++i) {
+    std::vector<Words> changes;
+    for (unsigned n = 0; n < 5; ++n) {
+      changes.push_back({"ACL", "SETUSER", "ann", fmt::format("~<{}.{}>", i, n)});
+    }
+    clients.emplace_back(cluster, i % 2).send(changes);
+  }
+  for (SimClient& client : clients) EXPECT_EQ(client.replies(), SimClient::Replies(5, kOk));
+}
+
 // Each request adds a key pattern of its own to one user.
 void add_patterns_under_faults(uint64_t seed) {
   SimCluster cluster(seed, seed % 2 == 0 ? 5 : 3, {}, {{0, 10 * kMs}});

@@ -28,8 +28,10 @@ constexpr const char* kBallotSetting = "definitions-ballot";
 constexpr uint64_t kVersionsPerBallot = 1 << 12, kVersionsPerRound = kVersionsPerBallot << 12;
 // The other nodes sync a file before they respond.
 constexpr uint64_t kAcceptorTimeoutUs = 5'000'000;
-constexpr uint64_t kProposalTimeoutUs = 5'000'000;
+constexpr uint64_t kProposalTimeoutUs = 30'000'000;
 constexpr uint64_t kProposalBackoffUsMin = 10'000, kProposalBackoffUsMax = 500'000;
+// With slow disks or links, the limits of the backoff are these multiples of the failed attempt.
+constexpr uint64_t kBackoffAttemptsMin = 4, kBackoffAttemptsMax = 16;
 
 enum class ProposalPhase : uint8_t { prepare, accept, read };
 
@@ -85,6 +87,7 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
     const cluster::ClusterView& view = engine_.cluster().view();
     if (responding_acceptors(view) < needed())
       return fail_without_majority(responding_acceptors(view));
+    attempt_began_us_ = engine_.loop().clock().monotonic_us();
     self_ = view.self_id();
     place_ = view.self() % (kVersionsPerRound / kVersionsPerBallot);
     step(ProposalPhase::prepare, &Proposal::choose_ballot);
@@ -187,12 +190,18 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
     step(ProposalPhase::accept, &Proposal::compute_change);
   }
 
+  // The other proposer needs about as long as this one, and an earlier retry would displace it.
   void retry() {
-    if (engine_.loop().clock().monotonic_us() >= deadline_us_) {
+    const uint64_t now_us = engine_.loop().clock().monotonic_us();
+    if (now_us >= deadline_us_) {
       return fail(ErrorCode::try_again, "other nodes keep changing the cluster's definitions");
     }
-    backoff_us_ = std::clamp(2 * backoff_us_, kProposalBackoffUsMin, kProposalBackoffUsMax);
-    engine_.run_after(engine_.random().below(backoff_us_),
+    const uint64_t attempt_us = now_us - attempt_began_us_;
+    backoff_us_ = std::clamp(2 * backoff_us_,
+                             std::max(kProposalBackoffUsMin, kBackoffAttemptsMin * attempt_us),
+                             std::max(kProposalBackoffUsMax, kBackoffAttemptsMax * attempt_us));
+    const uint64_t delay_us = attempt_us + engine_.random().below(backoff_us_);
+    engine_.run_after(std::min(delay_us, deadline_us_ - now_us),
                       [self = shared_from_this()] { self->begin(); });
   }
 
@@ -212,6 +221,7 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
   const TextChange change_;
   TextsChanged changed_;
   const uint64_t deadline_us_ = engine_.loop().clock().monotonic_us() + kProposalTimeoutUs;
+  uint64_t attempt_began_us_ = 0;
   uint64_t backoff_us_ = 0;
   object::NodeId self_{};
   uint64_t place_ = 0;

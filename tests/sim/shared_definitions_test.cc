@@ -95,9 +95,9 @@ TEST_F(SharedDefinitions, DoNotKeepDisplacingEachOtherOverSlowLinks) {
   start_gossiping(cluster);
   std::vector<SimClient> clients;
   for (unsigned i = 0; i < 4; ++i) {
-    std::vector<Words> changes;
-    for (unsigned n = 0; n < 5; ++n) {
-      changes.push_back({"ACL", "SETUSER", "ann", fmt::format("~<{}.{}>", i, n)});
+    std::vector<Words> changes(5);
+    for (size_t n = 0; n < changes.size(); ++n) {
+      changes[n] = {"ACL", "SETUSER", "ann", fmt::format("~<{}.{}>", i, n)};
     }
     clients.emplace_back(cluster, i % 2).send(changes);
   }

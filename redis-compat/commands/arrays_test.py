@@ -44,6 +44,8 @@ class Arrays(RegionCase):
         self.assertEqual(run(server, f"ARSEEK a 5; ARDEL a {LAST}; EXISTS a; ARNEXT a"), [1, 1, 0, 0])
         self.assertEqual(run(server, "ARRING r 3 a b c d; EXPIRE r 999; ARRING r 2 e; ARLASTITEMS r 9; PERSIST r"),
                          [0, 1, 0, [b"d", b"e"], 1])
+        self.assertEqual(run(server, "ARSET g 0 a1 :) b; ARGREP g - + RE +1; ARGREP g - + RE (*b|?:)); DEL g"),
+                         [3, [0], [1], 1])
         self.assertEqual(run(server, "MULTI; ARINSERT p a; ARINSERT q a b; EXEC")[-1], [0, 1])
         self.assertEqual(call(server, "EVAL", "return redis.call('ARINSERT', KEYS[1], 'c')", 1, "q"), 2)
 

@@ -53,6 +53,27 @@ size_t translate_regex_token(std::string_view rest, std::string& to) {
   return token.size();
 }
 
+// Redis also accepts a repetition operator at the beginning of a branch, where it repeats the empty
+// string, and it treats a ')' that closes no group as a literal.
+std::expected<std::string, std::string_view> translate_regex(std::string_view rest) {
+  std::string translated;
+  size_t open_groups = 0;
+  bool begins_branch = true;
+  while (!rest.empty()) {
+    const char first = rest.front();
+    if (first == '\\' && rest.size() > 1 && rest[1] >= '1' && rest[1] <= '9') {
+      return std::unexpected("ERR regular expression backreferences are not supported");
+    }
+    if (begins_branch && std::string_view("*+?{").contains(first)) translated += "(?:)";
+    begins_branch = first == '|' || (first == '(' && !rest.starts_with("(?"));
+    if (first == '(') ++open_groups;
+    if (first == ')' && open_groups == 0) translated += '\\';
+    if (first == ')' && open_groups > 0) --open_groups;
+    rest.remove_prefix(translate_regex_token(rest, translated));
+  }
+  return translated;
+}
+
 // Returns Redis's words where it has the same error.
 std::string regex_failure(const RE2& regex) {
   switch (regex.error_code()) {
@@ -78,20 +99,15 @@ std::expected<std::shared_ptr<const RE2>, std::string> compile_array_regex(std::
                                                                            bool ignores_case) {
   constexpr int64_t kMemoryBytesMax = 256 << 10;
   if (pattern.empty()) return std::unexpected("ERR regular expression is empty");
-  std::string translated;
-  while (!pattern.empty()) {
-    if (pattern.size() > 1 && pattern[0] == '\\' && pattern[1] >= '1' && pattern[1] <= '9') {
-      return std::unexpected("ERR regular expression backreferences are not supported");
-    }
-    pattern.remove_prefix(translate_regex_token(pattern, translated));
-  }
+  const auto translated = translate_regex(pattern);
+  if (!translated) return std::unexpected(std::string(translated.error()));
   RE2::Options options(RE2::Quiet);
   options.set_encoding(RE2::Options::EncodingLatin1);
   options.set_dot_nl(true);
   options.set_never_capture(true);
   options.set_case_sensitive(!ignores_case);
   options.set_max_mem(kMemoryBytesMax);
-  auto regex = std::make_shared<const RE2>(translated, options);
+  auto regex = std::make_shared<const RE2>(*translated, options);
   if (regex->ok()) return regex;
   return std::unexpected("ERR invalid regular expression: " + regex_failure(*regex));
 }

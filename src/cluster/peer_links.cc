@@ -89,6 +89,7 @@ bool PeerLinks::send(const NodeId& to, uint8_t type, std::string_view head,
   } else if (route->waiting_bytes + head.size() + rest.size() <= settings_.waiting_bytes_max) {
     rest.append_to(route->waiting.emplace_back(type, head).second);
     route->waiting_bytes += head.size() + rest.size();
+    if (need == Need::awaited) route->has_waiting_responses = true;
     return true;
   }
   return false;
@@ -111,6 +112,7 @@ void PeerLinks::release_deferred() {
 void PeerLinks::when_free(const NodeId& to, std::move_only_function<void()> run) {
   Route* const route = connect(to, Need::awaited);
   if (route == nullptr) return;
+  if (route->link == nullptr || !route->link->ready()) route->has_waiting_responses = true;
   route->waiters.push_back(std::move(run));
   run_waiters(to);
 }
@@ -151,6 +153,7 @@ void PeerLinks::send_waiting(Route& route) {
     route.link->send(type, [&body = body](std::string& out) { out.append(body); });
   }
   route.waiting_bytes = 0;
+  route.has_waiting_responses = false;
   route.link->flush();
 }
 
@@ -193,6 +196,9 @@ void PeerLinks::route_failed(const NodeId& to, const runtime::Error& why) {
   if (std::exchange(route.is_back, false) && connect(to) != nullptr) return;
   route.waiting.clear();
   route.waiting_bytes = 0;
+  if (std::exchange(route.has_waiting_responses, false)) {
+    close_incoming(to, "its responses cannot be sent");
+  }
   const auto lost = std::exchange(route.waiters, {});  // destroyed last, on return
   const uint64_t wait_us = std::min(
       settings_.retry_max_us, settings_.retry_min_us << std::min(route.failures, kDoublingsMax));
@@ -201,6 +207,14 @@ void PeerLinks::route_failed(const NodeId& to, const runtime::Error& why) {
   route.retry_at_us =
       parts_.loop.clock().monotonic_us() + wait_us / 2 + parts_.random.below(wait_us / 2 + 1);
   parts_.owner.on_down(to, why);
+}
+
+void PeerLinks::close_incoming(const NodeId& node, const std::string& reason) {
+  for (const LinkEntry& entry : links_) {
+    PeerLink& link = *entry.link;
+    if (link.role() == Role::accepts && link.ready() && link.peer().node == node)
+      link.close(reason);
+  }
 }
 
 void PeerLinks::meet(const std::string& host, uint16_t port, Met done) {

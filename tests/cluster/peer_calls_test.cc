@@ -313,6 +313,29 @@ TEST_F(PeerCallsTest, WhoConnectsAnewIsNotWaitedForLong) {
   EXPECT_THAT(one.results, ElementsAre("a: a for 1", "b: no answer"));
 }
 
+TEST_F(PeerCallsTest, ACallFailsSoonIfItsTargetCouldNotConnectToRespond) {
+  CallingHost& one = add(1);
+  CallingHost& two = add(2);
+  one.ask(2, kLater, "sent at once", 120 * kSecond);
+  world_.run_for(kSecond);
+  const auto respond_during_cut = [&](auto respond) {
+    network_.block(2, 1);
+    two.loop->post([reply = two.held.back(), respond] { respond(reply); });
+    world_.run_for(2 * kSecond);
+    network_.heal();
+    world_.run_for(5 * kSecond);
+  };
+  respond_during_cut([](const PeerCalls::Reply& reply) { reply("lost"); });
+  EXPECT_THAT(one.results, ElementsAre("sent at once: no answer"));
+
+  one.results.clear();
+  one.ask(2, kLater, "sent when free", 120 * kSecond);
+  world_.run_for(kSecond);
+  respond_during_cut(
+      [](const PeerCalls::Reply& reply) { reply.when_free([=] { reply("lost"); }); });
+  EXPECT_THAT(one.results, ElementsAre("sent when free: no answer"));
+}
+
 // One that is busy, or that thinks about an answer, is asked and waited for as ever.
 TEST_F(PeerCallsTest, WhoIsSlowIsNotGoneAround) {
   CallingHost& one = add(1);

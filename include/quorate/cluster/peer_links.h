@@ -3,7 +3,8 @@
 //
 // A node sends only on its outgoing connections and receives on all of them, so two nodes that
 // connect to each other at the same time keep both connections. send() connects on demand. Messages
-// sent while connecting are queued up to a limit, and dropped if the connection fails. After a
+// sent while connecting are queued up to a limit, and dropped if the connection fails. If there are
+// responses among them, the peer's connection is closed, so that it stops waiting for them. After a
 // failure, the peer is retried with exponential backoff. Delivery is not guaranteed, but the
 // messages on one connection arrive in the order in which they were sent.
 //
@@ -151,6 +152,7 @@ class PeerLinks final : private PeerLinkOwner {
     std::vector<std::pair<uint8_t, std::string>> waiting;
     size_t waiting_bytes = 0;
     std::deque<std::move_only_function<void()>> waiters;  // the callbacks of when_free()
+    bool has_waiting_responses = false;
     uint64_t retry_at_us = 0;
     bool is_back = false;   // the peer has connected to this node since this attempt began
     unsigned failures = 0;  // consecutive failures, for the backoff
@@ -185,6 +187,7 @@ class PeerLinks final : private PeerLinkOwner {
   void route_failed(const object::NodeId& to, const runtime::Error& why);
   void schedule_write(const object::NodeId& to, const PeerLink& link);
   void send_waiting(Route& route);
+  void close_incoming(const object::NodeId& node, const std::string& reason);
   void replace_earlier(const PeerLink& accepted);
   void run_waiters(const object::NodeId& to);
   void finish_meeting(uint64_t meeting, runtime::Result<object::NodeId> result);

@@ -545,6 +545,38 @@ TEST_F(Election, RepeatsNoWriteWhoseReplyWasTooLongForAReceipt) {
   EXPECT_EQ(client.run({"LLEN", "list"}), integer(1));
 }
 
+// The client's node misses the whole term of the successor, which alone has adopted the receipt.
+TEST_F(Election, GetsAReceiptFromASuccessorWhoseTermHasEnded) {
+  SimCluster cluster(1, 5);
+  cluster.set_up({.membership = MembershipKind::gossip});
+  cluster.start();
+  cluster.world().run_for(3 * kSecond);
+  const unsigned first = cluster.coordinator_of(0, "a");
+  unsigned outsider = 0;
+  const auto is_replica = [&](unsigned node) {
+    const cluster::ClusterView& view = *cluster.node(node).view();
+    return view.slots_of(view.self()).contains(cluster.slot_of("a"));
+  };
+  while (is_replica(outsider)) ++outsider;
+  unsigned writer = 0;
+  while (writer == first || writer == outsider) ++writer;
+
+  SimClient client(cluster, outsider);
+  ASSERT_EQ(client.run({"INCR", "a"}), integer(1));
+  cluster.block(first, outsider);
+  client.send({{"INCR", "a"}});
+  cluster.world().run_for(50 * kMs);
+  cluster.pause(outsider, 6 * kSecond);
+  cluster.pause(first, 3 * kSecond);
+  cluster.cut(first, outsider);
+  cluster.heal();
+  ASSERT_EQ(cluster.run(writer, {"INCR", "a"}), integer(3));
+  ASSERT_NE(cluster.coordinator_of(writer, "a"), first);
+  EXPECT_THAT(client.replies(), testing::ElementsAre(integer(2)));
+  EXPECT_EQ(cluster.coordinator_of(outsider, "a"), first);
+  EXPECT_EQ(client.run({"GET", "a"}), bulk("3"));
+}
+
 TEST_F(Election, RemembersATailAcrossCheckpoints) {
   cluster_.options().store.checkpoint_bytes_min = 1024;
   start();

@@ -132,9 +132,17 @@ runtime::Async<void> ReceiptClient::run_recovery(Claim claim, Recovered done) {
   for (uint64_t delay_us = 0; response.state == State::undecided; delay_us = kReceiptRetryUs) {
     runtime::Async<void> pause = runtime::delay(parts_.loop(), delay_us);
     co_await pause;
-    runtime::Future<ReceiptResponse> asking(parts_.loop());
-    if (parts_.now_us() > deadline_us || !ask_for_receipt(claim, asking)) break;
+    if (parts_.now_us() > deadline_us || !has_majority(claim.id.group)) break;
+    runtime::Async<ReceiptResponse> asking = ask_for_receipt(claim, coordinator_of(claim.id.group));
     response = co_await asking;
+  }
+  if (response.state == State::unknown) {
+    // One of the other voters may have coordinated since the batch's term.
+    const std::vector<object::NodeId> voters = healthy_followers(claim.id.group);
+    for (size_t i = 0; i < voters.size() && response.state != State::known; ++i) {
+      runtime::Async<ReceiptResponse> asking = ask_for_receipt(claim, voters[i]);
+      response = co_await asking;
+    }
   }
   close(claim);
   std::optional<RecordedReplies> replies;
@@ -142,25 +150,38 @@ runtime::Async<void> ReceiptClient::run_recovery(Claim claim, Recovered done) {
   std::exchange(done, nullptr)(std::move(replies));
 }
 
-bool ReceiptClient::ask_for_receipt(const Claim& claim,
-                                    const runtime::Future<ReceiptResponse>& response) {
-  using cluster::PeerService;
-  if (!has_majority(claim.id.group)) return false;
+object::NodeId ReceiptClient::coordinator_of(uint64_t group) const {
   const cluster::ClusterView& view = *parts_.view;
-  const cluster::SlotGroups::Group* const group = view.groups().find(claim.id.group);
+  return view.member(view.coordinator(view.groups().find(group)->first_slot)).id;
+}
+
+std::vector<object::NodeId> ReceiptClient::healthy_followers(uint64_t group) const {
+  if (!has_majority(group)) return {};
+  const cluster::ClusterView& view = *parts_.view;
+  const uint16_t slot = view.groups().find(group)->first_slot;
+  std::vector<object::NodeId> followers;
+  for (const cluster::ClusterView::Place place : view.preference_list(slot)) {
+    const cluster::ClusterView::Node& node = view.member(place);
+    if (place != view.coordinator(slot) && node.healthy()) followers.push_back(node.id);
+  }
+  return followers;
+}
+
+runtime::Async<ReceiptResponse> ReceiptClient::ask_for_receipt(Claim claim, object::NodeId voter) {
+  using cluster::PeerService;
   const std::string body = encode_election_request(
-      {group->id, ReceiptRequest{claim.term, claim.id.sender, claim.id.number, claim.since}});
+      {claim.id.group, ReceiptRequest{claim.term, claim.id.sender, claim.id.number, claim.since}});
+  runtime::Future<ReceiptResponse> response(parts_.loop());
   auto done = [set = response.setter()](cluster::PeerCalls::Response bytes) {
     set((bytes ? decode_receipt_response(*bytes) : std::nullopt).value_or(ReceiptResponse()));
   };
-  if (view.self_coordinates(group->first_slot)) {
+  if (voter == parts_.view->self_id()) {
     parts_.repair.calls.call_locally(PeerService::election, body, kReceiptCallUs, std::move(done));
   } else {
-    parts_.repair.calls.call(view.member(view.coordinator(group->first_slot)).id,
-                             PeerService::election, body,
+    parts_.repair.calls.call(voter, PeerService::election, body,
                              cluster::CallTimeout::while_healthy(kReceiptCallUs), std::move(done));
   }
-  return true;
+  co_return co_await response;
 }
 
 }  // namespace quorate::coordinator

@@ -139,8 +139,7 @@ void Receipts::end_turn(const TermLog* served) {
   const uint64_t now_us = parts_.loop().clock().monotonic_us();
   const uint64_t first_pending_turn = parts_.host().first_pending_turn(parts_.slots().first());
   for (const PendingRequest& pending : std::exchange(pending_requests_, {})) {
-    const auto response =
-        served == nullptr ? std::nullopt : response_to(pending, *served, first_pending_turn);
+    const auto response = response_to(pending, served, first_pending_turn);
     if (response || now_us >= pending.deadline_us) {
       pending.reply(encode_receipt_response(response.value_or(ReceiptResponse())));
     } else {
@@ -149,29 +148,35 @@ void Receipts::end_turn(const TermLog* served) {
   }
 }
 
-// Returns nothing while the answer depends on a turn that has not committed.
+// Returns nothing unless this node has established a term that has decided about the batch's.
+std::optional<ReceiptResponse> Receipts::decided_response_to(const ReceiptRequest& request) const {
+  const auto at = std::ranges::find_if(decided_, [&](const Decided& of) {
+    return of.log.term() <= request.term && request.term < of.next;
+  });
+  if (at == decided_.end()) return std::nullopt;
+  ReceiptResponse response{ReceiptResponse::State::known};
+  if (at->log.term() != request.term) return response;
+  if (at->log.from() > request.since) return ReceiptResponse{ReceiptResponse::State::unknown};
+  at->log.find(request.sender, request.number, response.replies);
+  return response;
+}
+
+// Returns nothing while the answer depends on an election, or on a turn that has not committed.
 std::optional<ReceiptResponse> Receipts::response_to(const PendingRequest& pending,
-                                                     const TermLog& served,
+                                                     const TermLog* served,
                                                      uint64_t first_pending_turn) {
   using State = ReceiptResponse::State;
   const ReceiptRequest& request = pending.request;
-  const Ballot& term = served.term().ballot;
   const uint64_t undelivered =
       parts_.shard.observer->first_undelivered_turn(parts_.id(), pending.from);
-  if (request.term > term || undelivered == 0) return std::nullopt;
+  if (undelivered == 0) return std::nullopt;
+  if (auto decided = decided_response_to(request)) return decided;
+  if (served == nullptr || request.term > served->term().ballot) return std::nullopt;
+  const Ballot& term = served->term().ballot;
+  if (request.term < term) return ReceiptResponse{State::unknown};
   ReceiptResponse response{State::known};
-  if (request.term < term) {
-    const auto at = std::ranges::find_if(decided_, [&](const Decided& of) {
-      return of.log.term() <= request.term && request.term < of.next;
-    });
-    if (at != decided_.end() && at->log.term() != request.term) return response;
-    if (at == decided_.end() || at->log.from() > request.since)
-      return ReceiptResponse{State::unknown};
-    at->log.find(request.sender, request.number, response.replies);
-    return response;
-  }
   // A holder of a read lease may still lack a turn that a majority has.
-  const uint64_t committed = std::min(served.committed(), first_pending_turn - 1);
+  const uint64_t committed = std::min(served->committed(), first_pending_turn - 1);
   if (log_.term() == term) {
     if (log_.from() > request.since) return ReceiptResponse{State::unknown};
     const uint64_t turn = log_.find(request.sender, request.number, response.replies);
@@ -180,7 +185,7 @@ std::optional<ReceiptResponse> Receipts::response_to(const PendingRequest& pendi
   // These requests have changed nothing, but may have read the changes of any turn so far.
   const std::string_view unsent = sender_of(request.sender, term.round).records;
   if (ReceiptRecord::collect(unsent, request.number, response.replies) &&
-      served.last() > committed) {
+      served->last() > committed) {
     return std::nullopt;
   }
   return response;

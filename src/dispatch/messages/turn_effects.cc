@@ -150,7 +150,7 @@ runtime::Async<void> TurnEffects::await_delivery() {
 }
 
 uint64_t TurnEffects::first_undelivered_turn(uint64_t group, const object::NodeId& node) const {
-  if (engine_.outbox().is_behind(node)) return 0;
+  if (engine_.outbox().is_behind(node) || delivering_adopted_.contains(group)) return 0;
   const auto at = terms_.find(group);
   if (at == terms_.end() || at->second->undelivered.empty()) return UINT64_MAX;
   return at->second->undelivered.front();
@@ -171,6 +171,8 @@ void TurnEffects::on_established(Established term,
   own->undelivered.push_back(0);
   for (auto& [batches, done] : waiters_) batches += batches > sent_ ? 1 : 0;
   note_sent(own);
+  engine_.outbox().when_delivered([this, at = delivering_adopted_.insert(group)](
+                                      uint64_t, unsigned) { delivering_adopted_.erase(at); });
 }
 
 void TurnEffects::send_adopted(uint64_t group, const coordinator::ReceiptLog& log) {

@@ -1,6 +1,6 @@
 // ReceiptClient is the side of receipts at a client's node (receipts.h). It numbers the batches
 // that the shard forwards to the elected coordinator of a group. If a batch gets no response, it
-// asks that coordinator, or its successor, which of the requests have taken effect.
+// asks that coordinator, or its successors, which of the requests have taken effect.
 //
 // A voter usually knows the group's term from its promise. Otherwise the node asks the coordinator.
 //
@@ -77,8 +77,10 @@ class ReceiptClient {
   bool update_term(uint64_t group, const object::NodeId& coordinator, Sender& sender);
   bool has_majority(uint64_t group) const;
   runtime::Async<void> run_recovery(Claim claim, Recovered done);
-  // Returns false if the group has no coordinator that could respond.
-  bool ask_for_receipt(const Claim& claim, const runtime::Future<ReceiptResponse>& response);
+  // REQUIRES: has_majority(group).
+  object::NodeId coordinator_of(uint64_t group) const;
+  std::vector<object::NodeId> healthy_followers(uint64_t group) const;
+  runtime::Async<ReceiptResponse> ask_for_receipt(Claim claim, object::NodeId voter);
 
   const ShardElectionParts& parts_;
   std::unordered_map<uint64_t, Sender> senders_;  // by group

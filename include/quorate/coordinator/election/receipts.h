@@ -3,7 +3,7 @@
 //
 // The coordinator records the replies of such a batch, and sends them to the replicas with the turn
 // that has its changes. The winner of the next election takes the ReceiptLog that ends with the
-// last turn that it adopts.
+// last turn that it adopts, and answers from it even after its own term has ended.
 //
 // Invariant: a batch runs only in the term that its ReceiptId names, and not after its sender has
 // asked for its receipt. So the response to that request is final. Thread: the shard's.
@@ -95,7 +95,8 @@ class Receipts {
 
   Sender& sender_of(uint64_t id, uint64_t round);
   static void prune(Sender& sender);
-  std::optional<ReceiptResponse> response_to(const PendingRequest& pending, const TermLog& served,
+  std::optional<ReceiptResponse> decided_response_to(const ReceiptRequest& request) const;
+  std::optional<ReceiptResponse> response_to(const PendingRequest& pending, const TermLog* served,
                                              uint64_t first_pending_turn);
 
   const ElectionParts& parts_;

@@ -12,6 +12,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -108,7 +109,9 @@ class TurnEffects final : public coordinator::TermObserver {
   const Request* request_ = nullptr;
   std::string* captured_ = nullptr;
   std::map<uint64_t, std::shared_ptr<Term>> terms_;  // by group
-  std::map<uint64_t, std::string> unopened_;         // this turn's messages, by group or else at 0
+  // The groups whose adopted messages are in the outbox. Their terms may have ended already.
+  std::multiset<uint64_t> delivering_adopted_;
+  std::map<uint64_t, std::string> unopened_;  // this turn's messages, by group or else at 0
   std::deque<Batch> queue_;
   uint64_t sent_ = 0, delivered_ = 0;                       // These count batches.
   std::deque<std::pair<uint64_t, runtime::Task>> waiters_;  // each for a value of `delivered_`

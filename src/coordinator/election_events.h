@@ -40,8 +40,9 @@ class ShardCluster::ElectionEvents final : public ElectionHost {
   void on_installed(const object::NodeId& voter) override { of_.replicator_.on_up(voter); }
   void on_replaced(uint16_t slot) override { of_.replica_reads_.merged(slot); }
   void apply_whole(const object::NodeId& from, std::string_view batch, ChangeIntake::Accept accept,
-                   ChangeIntake::Done done) override {
-    of_.replicator_.intake().apply_whole({from, true}, batch, std::move(accept), std::move(done));
+                   ChangeIntake::Done done, ChangeIntake::Finish finish) override {
+    of_.replicator_.intake().apply_whole({from, true}, batch, std::move(accept), std::move(done),
+                                         std::move(finish));
   }
   bool has_keys() const override { return !is_empty(of_.coordinator_.store()); }
   bool has_caught_up() const override { return of_.caught_up_; }

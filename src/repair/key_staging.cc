@@ -26,10 +26,19 @@ runtime::Async<runtime::Status> stage_each(const RepairParts& parts,
 
 }  // namespace
 
-runtime::Async<runtime::Result<StagedKeys>> stage_keys(const RepairParts& parts,
-                                                       std::vector<KeyName> keys,
-                                                       object::NodeId source) {
-  if (keys.size() > kStagedKeysMax) co_return StagedKeys();
+runtime::Status StagedKeys::add_dots_to(storage::ShardStore& store) const {
+  for (const auto& [slot, dot] : last_dots) {
+    object::CausalContext dots;
+    dots.add(dot);
+    if (auto status = store.merger().adopt_clock(slot, dots); !status) return status;
+  }
+  return {};
+}
+
+runtime::Async<runtime::Result<std::optional<StagedKeys>>> stage_keys(const RepairParts& parts,
+                                                                      std::vector<KeyName> keys,
+                                                                      object::NodeId source) {
+  if (keys.size() > kStagedKeysMax) co_return std::nullopt;
   const auto stage = std::make_shared<RangeTransfer::Stage>(parts.actors, kStagedBytesMax);
   std::vector<runtime::Async<runtime::Status>> workers;
   while (workers.size() < std::min(keys.size(), RangeTransfer::kConcurrentMax)) {
@@ -38,10 +47,10 @@ runtime::Async<runtime::Result<StagedKeys>> stage_keys(const RepairParts& parts,
   runtime::Async<runtime::Status> staging = runtime::when_all(std::move(workers));
   const runtime::Status status = co_await staging;
   if (!status) co_return std::unexpected(status.error());
-  if (!stage->is_usable) co_return StagedKeys();
+  if (!stage->is_usable) co_return std::nullopt;
   std::string batch;
   if (!stage->changes.empty()) stage->changes.finish(batch);
-  co_return StagedKeys(std::move(batch));
+  co_return StagedKeys{std::move(batch), std::move(stage->last_dots)};
 }
 
 }  // namespace quorate::repair

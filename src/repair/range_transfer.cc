@@ -287,7 +287,9 @@ void RangeTransfer::remember_context() {
                                  {forgets ? object::CausalContext() : source.seen, {}}};
   const object::Change change = range_change(key_, source.dot, source.hlc, state, body_);
   if (stage_ != nullptr) {
-    if (!parts_.store.clocks().covers(key_.slot, source.seen)) stage_->changes.add(change);
+    if (parts_.store.clocks().covers(key_.slot, source.seen)) return end_step(true);
+    stage_->changes.add(change);
+    if (source.seen.covers(source.dot)) stage_->last_dots.emplace_back(key_.slot, source.dot);
     return end_step(true);
   }
   const auto status = parts_.store.merger().apply(change);

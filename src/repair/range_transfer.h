@@ -37,6 +37,7 @@ class RangeTransfer : public std::enable_shared_from_this<RangeTransfer> {
     Stage(const object::ActorTable& actors, size_t limit) : changes(actors), bytes_max(limit) {}
 
     object::ChangeWriter changes;
+    std::vector<std::pair<uint16_t, object::Dot>> last_dots;  // See StagedKeys.
     const size_t bytes_max;
     bool is_usable = true;  // Otherwise the transfers have ended early.
   };

@@ -135,6 +135,13 @@ TEST_F(MixedHistories, DiscardAKeyThatIsLooseInTheAdoptedTail) {
   EXPECT_EQ(FailoverHistory(7'100'282, {.is_mixed = true}).run(), "");
 }
 
+// In this history a voter stages a tail, and is interrupted before it has pulled the slots. The
+// next winner has a torn tail, so it gets the adopted keys only by comparing slot clocks with that
+// voter.
+TEST_F(MixedHistories, AdoptAStagedTailWhoseSlotsWereNotPulled) {
+  EXPECT_EQ(FailoverHistory(640'803'610, {.is_mixed = true}).run(), "");
+}
+
 class DiskFaultHistories : public FailoverHistories {};
 
 TEST_F(DiskFaultHistories, ReplaceATailFromAVoterThatHasLostPower) {

@@ -6,8 +6,10 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "quorate/repair/replica_access.h"
@@ -18,13 +20,20 @@ namespace quorate::repair {
 
 inline constexpr size_t kStagedKeysMax = 16'384, kStagedBytesMax = size_t{32} << 20;
 
-// A batch of changes, which is empty if this replica lacks nothing. There is none beyond the limits
-// above, or if only the source's slot clock shows that it has removed one of the keys.
-using StagedKeys = std::optional<std::string>;
+struct StagedKeys {
+  std::string batch;  // It is empty if this replica lacks nothing.
+  // The slot and the last dot of each key in the batch. Its changes add no dots to the slot clocks,
+  // so without these a replica that compares clocks with this one would not notice them.
+  std::vector<std::pair<uint16_t, object::Dot>> last_dots;
 
-// REQUIRES: the keys do not change here before the batch is applied.
-runtime::Async<runtime::Result<StagedKeys>> stage_keys(const RepairParts& parts,
-                                                       std::vector<KeyName> keys,
-                                                       object::NodeId source);
+  // REQUIRES: the batch has been applied in this turn.
+  runtime::Status add_dots_to(storage::ShardStore& store) const;
+};
+
+// Returns nothing beyond the limits above, or if only the source's slot clock shows that it has
+// removed one of the keys. REQUIRES: the keys do not change here before the batch is applied.
+runtime::Async<runtime::Result<std::optional<StagedKeys>>> stage_keys(const RepairParts& parts,
+                                                                      std::vector<KeyName> keys,
+                                                                      object::NodeId source);
 
 }  // namespace quorate::repair

@@ -40,7 +40,8 @@ class ElectionHost {
   // Merges a repair in one turn, as ChangeIntake::apply_whole() does.
   virtual void apply_whole(const object::NodeId& from, std::string_view batch,
                            std::move_only_function<bool()> accept,
-                           std::move_only_function<void(repair::ReplicaAccess::Applied)> done) = 0;
+                           std::move_only_function<void(repair::ReplicaAccess::Applied)> done,
+                           std::move_only_function<runtime::Status()> finish) = 0;
   virtual bool has_keys() const = 0;
   // Whether this node has fetched what the other members had when it started or joined.
   virtual bool has_caught_up() const = 0;

@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "quorate/repair/key_replacement.h"
-#include "quorate/repair/key_staging.h"
 #include "quorate/runtime/mutants.h"
 
 namespace quorate::coordinator {
@@ -74,17 +73,17 @@ Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
     may_stage = may_stage && !parts_.tail.keys().loose.contains(name);
     names.push_back(name);
   }
-  runtime::Result<repair::StagedKeys> staged;
+  runtime::Result<std::optional<repair::StagedKeys>> staged;
   if (may_stage && !runtime::mutant(runtime::Mutant::copy_not_staged)) {
     auto staging = repair::stage_keys(parts_.shard.repair, std::move(names), tail.source);
     staged = co_await staging;
   }
   if (!staged) co_return std::unexpected(staged.error());
-  repair::StagedKeys batch = *std::move(staged);
-  if (!batch) {
+  std::optional<repair::StagedKeys> copies = *std::move(staged);
+  if (!copies) {
     parts_.tail.tear();
-  } else if (!batch->empty()) {
-    Async<void> applying = apply_staged(std::move(tail), *std::move(batch), tail_version);
+  } else if (!copies->batch.empty()) {
+    Async<void> applying = apply_staged(std::move(tail), *std::move(copies), tail_version);
     co_await applying;
   }
   co_return Status();
@@ -92,11 +91,12 @@ Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
 
 // The channel resumes this within the turn of the changes, so a failure tears the tail in their
 // journal batch. The tail has another version if a loose change has reached one of its keys.
-Async<void> TailRepair::apply_staged(AdoptedTail tail, std::string batch, uint64_t tail_version) {
+Async<void> TailRepair::apply_staged(AdoptedTail tail, repair::StagedKeys keys,
+                                     uint64_t tail_version) {
   using Applied = repair::ReplicaAccess::Applied;
   const runtime::Channel<Applied> result;
   parts_.host().apply_whole(
-      tail.source, batch,
+      tail.source, keys.batch,
       [&, report = result.sender()] {
         if (!report.is_open()) return false;
         if (parts_.state.tail_version() != tail_version) {
@@ -109,7 +109,7 @@ Async<void> TailRepair::apply_staged(AdoptedTail tail, std::string batch, uint64
         parts_.tail.allow_repairs({tail.source});
         return true;
       },
-      result.sender());
+      result.sender(), [&] { return keys.add_dots_to(parts_.shard.repair.store); });
   const Applied applied = co_await result;
   if (applied != Applied::yes) parts_.tail.tear();
   Async<void> next_turn = runtime::yield(parts_.loop());

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "quorate/coordinator/election/receipts.h"
+#include "quorate/repair/key_staging.h"
 #include "quorate/runtime/async.h"
 
 #include "coordinator/election/election_parts.h"
@@ -53,7 +54,8 @@ class TailRepair {
  private:
   runtime::Async<runtime::Status> request_access(object::NodeId source, ShareRequest request);
   runtime::Async<runtime::Status> copy(Ballot ballot, AdoptedTail tail);
-  runtime::Async<void> apply_staged(AdoptedTail tail, std::string batch, uint64_t tail_version);
+  runtime::Async<void> apply_staged(AdoptedTail tail, repair::StagedKeys keys,
+                                    uint64_t tail_version);
   runtime::Async<runtime::Status> discard(Task task, TailKeys own);
   runtime::Async<runtime::Status> replace(std::vector<repair::KeyName> keys, object::NodeId source,
                                           bool is_final);

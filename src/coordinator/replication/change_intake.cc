@@ -79,14 +79,15 @@ struct ChangeIntake::Flush {
 // The state of one batch, which lives until all its changes are applied.
 class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
  public:
-  // `accept` is null unless the batch is applied as a whole.
+  // `accept` and `finish` are null unless the batch is applied as a whole.
   Batch(ChangeIntake& intake, const ChangeSender& from, std::string_view body, Accept accept,
-        Done done)
+        Done done, Finish finish = nullptr)
       : intake_(intake),
         from_(from),
         body_(body),
         accept_(std::move(accept)),
-        done_(std::move(done)) {}
+        done_(std::move(done)),
+        finish_(std::move(finish)) {}
 
   void start() {
     auto reader = object::ChangeReader::open(body_);
@@ -304,6 +305,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     keep_first_error(status);
     QUORATE_ASSERT(missing_ > 0);
     if (--missing_ != 0) return;
+    if (status_ && finish_) status_ = finish_();
     if (!status_) return end(Applied::later);
     intake_.coordinator_.after_journal([self = shared_from_this()] { self->end(Applied::yes); });
     leave_queue();
@@ -330,6 +332,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   State state_ = State::interning;
   Accept accept_;
   Done done_;
+  Finish finish_;
   std::vector<object::ActorId> handles_;  // only for a whole batch
   std::vector<uint16_t> retained_;        // the slots whose keys it keeps in memory
   std::optional<object::ChangeReader> reader_;
@@ -353,9 +356,9 @@ void ChangeIntake::apply_batch(const ChangeSender& from, std::string_view batch,
 }
 
 void ChangeIntake::apply_whole(const ChangeSender& from, std::string_view batch, Accept accept,
-                               Done done) {
-  const auto whole =
-      std::make_shared<Batch>(*this, from, batch, std::move(accept), std::move(done));
+                               Done done, Finish finish) {
+  const auto whole = std::make_shared<Batch>(*this, from, batch, std::move(accept), std::move(done),
+                                             std::move(finish));
   whole_batches_.push_back(whole);
   whole->start();
 }

@@ -49,9 +49,12 @@ class ChangeIntake {
   void apply_batch(const ChangeSender& from, std::string_view batch, Done done);
   // The same, but all changes are applied in one turn, after the earlier batches of this kind.
   // `accept` is called just before that. If it returns false, nothing is applied and `done` is not
-  // called.
+  // called. `finish` is called after the last change, and what it writes is in the same journal
+  // batch.
   using Accept = std::move_only_function<bool()>;
-  void apply_whole(const ChangeSender& from, std::string_view batch, Accept accept, Done done);
+  using Finish = std::move_only_function<runtime::Status()>;
+  void apply_whole(const ChangeSender& from, std::string_view batch, Accept accept, Done done,
+                   Finish finish = nullptr);
 
  private:
   class Batch;

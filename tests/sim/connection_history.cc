@@ -303,7 +303,9 @@ void ConnectionHistory::check_messages() {
   for (size_t id = 0; id < messages_.size(); ++id)
     requests.push_back({"EXISTS", key_of_message(id)});
   const Replies exist = SimClient(cluster_, 0).pipeline(requests);
-  if (exist.size() != requests.size() || has_error(exist)) return fail("the keys cannot be read");
+  if (const auto error = std::ranges::find_if(exist, is_error); error != exist.end())
+    return fail("after the faults a client gets " + *error);
+  if (exist.size() != requests.size()) return fail("after the faults a client gets no reply");
   std::vector<bool> is_committed;
   for (size_t id = 0; id < messages_.size(); ++id) {
     is_committed.push_back(messages_[id].is_acknowledged || exist[id] == redis::integer(1));

@@ -107,6 +107,19 @@ TEST_F(SimLinkTest, APartitionHoldsOneDirectionBackUntilItHeals) {
   EXPECT_EQ(second_->got, "held back");
 }
 
+TEST_F(SimLinkTest, AShortPartitionAfterALongOneKeepsTheOrder) {
+  connect();
+  link_->partition(Side::first);
+  EXPECT_EQ(first_->stream->try_write("early"), 5U);
+  world_->run_for(60'000'000);
+  link_->heal();
+  link_->partition(Side::first);
+  EXPECT_EQ(first_->stream->try_write(" late"), 5U);
+  link_->heal();
+  world_->run_for(61'000'000);
+  EXPECT_EQ(second_->got, "early late");
+}
+
 TEST_F(SimLinkTest, APartitionHoldsAcknowledgementsAndTheEndToo) {
   connect({.window_bytes = 10});
   link_->partition(Side::second);

@@ -232,7 +232,8 @@ void SimLink::heal() {
     if (end.held.empty()) continue;
     // The pauses between attempts double.
     const uint64_t now_us = state_->world.now_us();
-    end.last_arrival_us = now_us + state_->world.draw({0, now_us - end.held_since_us});
+    const uint64_t resent_us = now_us + state_->world.draw({0, now_us - end.held_since_us});
+    end.last_arrival_us = std::max(end.last_arrival_us, resent_us);
     for (State::Item& item : std::exchange(end.held, {})) {
       SimStream::send(state_, side, std::move(item));
     }

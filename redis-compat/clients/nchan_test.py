@@ -31,9 +31,9 @@ http {
 ACCEPTED = (201, 202)
 
 
-def request(port, channel, message=None):
+def request(port, channel, message=None, timeout_s=30):
     """Publishes the message, or else waits for one. Returns the status and the body."""
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout_s)
     try:
         connection.request("POST" if message else "GET", f"/?channel={channel}", message)
         response = connection.getresponse()
@@ -44,13 +44,21 @@ def request(port, channel, message=None):
         connection.close()
 
 
+def is_connected(port):
+    """While Nchan is connecting, it never answers a request whose body arrives after its headers."""
+    try:
+        return request(port, "probe", b"x", timeout_s=2)[0] in ACCEPTED
+    except TimeoutError:
+        return False
+
+
 class Nchan(compat_case.ServerCase):
     def start_nginx(self, node):
         folder, port = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())), server_module.free_port()
         (folder / "nginx.conf").write_text(CONFIGURATION % (node.port, port))
         nginx = self.enterContext(subprocess.Popen(["/usr/sbin/nginx", "-p", folder, "-c", "nginx.conf"]))
         self.addCleanup(nginx.terminate)
-        wait_until("Nchan has connected", lambda: request(port, "probe", b"x")[0] in ACCEPTED, pause_s=0.1)
+        wait_until("Nchan has connected", lambda: is_connected(port), pause_s=0.1)
         return port
 
     def subscribed_channels(self, nodes, channel):

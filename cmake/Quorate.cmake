@@ -44,6 +44,11 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
   # This warning depends on inlining, which varies with the path of the sources. It must not fail a build.
   target_compile_options(quorate_flags INTERFACE -Wno-error=maybe-uninitialized)
 endif()
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND QUORATE_UNITY)
+  # This warning is meant for headers, but a unity build includes the source files too. GCC then reports the frame of
+  # each coroutine that has a named lambda.
+  target_compile_options(quorate_flags INTERFACE -Wno-subobject-linkage)
+endif()
 if(CMAKE_CXX_COMPILER_ID MATCHES Clang)
   # libstdc++ 12's stable_sort calls a function that C++17 deprecated.
   target_compile_options(quorate_flags INTERFACE -Wno-deprecated-declarations)

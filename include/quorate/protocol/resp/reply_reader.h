@@ -1,5 +1,5 @@
-// These helpers parse RESP replies that Quorate itself has written. They find the end of a reply
-// and decode the simple reply types.
+// These helpers find the end of a RESP reply and decode the simple reply types. The input may come
+// from another server, and may be malformed.
 //
 // Thread: any; there is no shared state.
 #pragma once

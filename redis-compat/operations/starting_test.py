@@ -304,5 +304,29 @@ class CleanStop(unittest.TestCase):
         self.assertEqual(list(map(int, values)), list(range(500, 1000)))
 
 
+class JournalSize(unittest.TestCase):
+    def assert_is_size_of_files(self, server):
+        def sizes():
+            reported, on_disk = server.info("persistence"), 0
+            for file in pathlib.Path(server.directory).glob("*.qj"):
+                with contextlib.suppress(FileNotFoundError):  # A checkpoint may just have removed it.
+                    on_disk += file.stat().st_size
+            figures = (on_disk, reported["journal_bytes"], reported["aof_current_size"])
+            return {round(int(size) / 2**20) for size in figures}  # INFO omits the header of 64 bytes in each file.
+
+        wait_until("the size of the journal", lambda: len(sizes()) == 1, WITHIN_S, 0.01, sizes)
+
+    def test_info_reports_the_files_after_a_checkpoint_and_after_a_restart(self):
+        options = [("journal-segment-size", "1mb"), ("threads", "2")]
+        server = self.enterContext(server_module.Server(compat_case.binary(), options=options))
+        with server.connect() as connection:
+            connection.pipeline([("SET", i % 10, b"%100000d" % i) for i in range(100)] + [("BGREWRITEAOF",)])
+        wait_until("a checkpoint", server.checkpoints_completed, WITHIN_S)
+        self.assert_is_size_of_files(server)
+        server.kill()
+        server.start()
+        self.assert_is_size_of_files(server)
+
+
 if __name__ == "__main__":
     compat_case.main()

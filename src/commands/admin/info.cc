@@ -184,7 +184,7 @@ ShardStats shard_stats(ShardEngine& engine) {
   stats.dirty_bytes = store.core().counters().dirty_bytes();
   stats.cold_keys = store.cold_rows();
   stats.table_bytes = store.table().memory_bytes();
-  stats.journal_bytes = written.bytes;
+  stats.journal_bytes = journal.file_bytes();
   stats.journal_segments = written.segments;
   stats.journal_memory_bytes = written.memory_bytes;
   stats.journal_syncs = written.syncs;

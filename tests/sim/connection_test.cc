@@ -60,6 +60,12 @@ TEST_F(ConnectionHistories, HoldWhileANodeLacksAnAcknowledgedMessage) {
   EXPECT_EQ(ConnectionHistory(10'100'953, {}).run(), "");           // It loses the majority.
 }
 
+TEST_F(ConnectionHistories, HideThePauseOfAParticipantFromAScriptThatWaitsForTheScriptLock) {
+  const ConnectionHistory::Options options{
+      .nodes = 5, .shards = 2, .has_single_fault = true, .has_few_subscribers = true};
+  EXPECT_EQ(ConnectionHistory(528'075'567, options).run(), "");
+}
+
 TEST_F(ConnectionHistories, HideOneFaultOnThreeNodes) {
   expect_no_violation({.has_single_fault = true}, 16);
 }

@@ -87,7 +87,15 @@ void send_step(ShardEngine& origin, StepRequest request) {
 
 runtime::Async<StepResponse> call_step(ShardEngine& origin, StepRequest request) {
   const runtime::Channel<StepResponse> response;
-  dispatch_step(origin, std::move(request), response.sender());
+  // The participant may have failed while the transaction waited for another one. A request is only
+  // abandoned at the moment of that failure, so a later one would wait for its timeout.
+  if (request.to.node && !origin.shard_cluster()->seems_reachable(*request.to.node)) {
+    origin.loop().post([respond = response.sender()]() mutable {
+      respond(decode_step_response(std::unexpected(cluster::CallFailure::not_sent)));
+    });
+  } else {
+    dispatch_step(origin, std::move(request), response.sender());
+  }
   co_return co_await response;
 }
 

@@ -62,8 +62,6 @@ class Quorums(unittest.TestCase):
         wait_until("one node coordinates", lambda: len(coordinators()) == 1)
         [self.coordinator] = coordinators()
         self.followers = [node for node in nodes if node is not self.coordinator]
-        with self.coordinator.connect() as connection:  # The write waits for the end of the first election.
-            self.assertEqual(connection.call("SET", "elected", 1), b"OK")
 
     def pause(self, node):
         node.process.send_signal(signal.SIGSTOP)

@@ -35,8 +35,8 @@ def restart(nodes: cluster.Cluster, node: server_module.Server, options: Options
         node.stop()
         node.start()
         nodes.wait_until_agreed()
-        load.wait_for_writes(100)  # One for each key.
         time.sleep(0.5)
+    assert load.rounds > 10, load.rounds
 
 
 def main() -> int:

@@ -130,6 +130,12 @@ void SlotPuller::set_reachable(const std::function<bool(const NodeId&)>& is_reac
   for (auto& [id, of] : peers_) of.reachable = is_reachable(id);
 }
 
+bool SlotPuller::may_retry(Pull& pull) {
+  // A command or an election that waits is served sooner without a replica that has failed.
+  if (hurried_.any() && !peers_[pull.from].reachable) return false;
+  return ++pull.attempts <= kRetriesMax;
+}
+
 // ---- comparing
 
 void SlotPuller::end_turn() {
@@ -162,7 +168,7 @@ void SlotPuller::compare(const NodeId& id, Peer& with) {
     clocks.push_back({pull->slot, parts_.store.clocks().clock(pull->slot)});
   }
   parts_.calls.call(id, cluster::PeerService::pull_slot, encode_compare(clocks, parts_.actors),
-                    kCompareTimeoutUs,
+                    cluster::CallTimeout::while_healthy(kCompareTimeoutUs),
                     [this, id, pulls = std::move(pulls)](PeerCalls::Response response) {
                       compared(id, pulls, response);
                     });
@@ -179,7 +185,7 @@ void SlotPuller::compared(const NodeId& id, const std::vector<PullRef>& pulls,
   const auto compared = response ? decode_compared(*response, slots) : std::nullopt;
   if (!compared) {
     for (const PullRef& pull : pulls) {
-      if (++pull->attempts > kRetriesMax) {
+      if (!may_retry(*pull)) {
         finish(pull, runtime::fail("the other replica does not respond"));
       } else {
         with.waiting.push_back(pull);
@@ -481,7 +487,7 @@ void SlotPuller::adopt_clock(const PullRef& pull) {
 }
 
 void SlotPuller::fetch_later(const PullRef& pull, const char* why) {
-  if (++pull->attempts > kRetriesMax) return end_fetch(pull, runtime::fail(why));
+  if (!may_retry(*pull)) return end_fetch(pull, runtime::fail(why));
   take_page(*pull);
   interrupted_.push_back(pull);
   release_slot(pull->slot);

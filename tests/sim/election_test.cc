@@ -577,6 +577,21 @@ TEST_F(Election, GetsAReceiptFromASuccessorWhoseTermHasEnded) {
   EXPECT_EQ(client.run({"GET", "a"}), bulk("3"));
 }
 
+// The first election pulls all slots from both followers. Some of these pauses begin meanwhile.
+TEST_F(Election, DoesNotWaitForThePullFromAVoterThatIsPaused) {
+  for (uint64_t delay_us = 0; delay_us < 10 * kMs; delay_us += kMs) {
+    SimCluster cluster(1, 3);
+    cluster.set_up({MembershipKind::gossip, 1, cluster::Coordinators::single});
+    cluster.start();
+    cluster.world().run_for(delay_us);
+    const unsigned coordinator = cluster.coordinator_of(0, "a");
+    const uint64_t paused_us = cluster.world().now_us();
+    cluster.pause((coordinator + 1) % 3, 20 * kSecond);
+    EXPECT_EQ(cluster.run((coordinator + 2) % 3, {"INCR", "a"}), integer(1)) << delay_us;
+    EXPECT_LT(cluster.world().now_us() - paused_us, 3 * kSecond) << delay_us;
+  }
+}
+
 TEST_F(Election, RemembersATailAcrossCheckpoints) {
   cluster_.options().store.checkpoint_bytes_min = 1024;
   start();

@@ -561,7 +561,10 @@ void FailoverHistory::check_final_state() {
       fail("a node has not caught up");
     if (options_.quorum.replicas == 1) continue;
     for (const std::string& key : keys) {
-      const std::string compared = run({"DYN.REPAIR", std::to_string(cluster_.slot_of(key))});
+      const Words repair{"DYN.REPAIR", std::to_string(cluster_.slot_of(key))};
+      std::string compared = run(repair);
+      // While a returned node takes its slots back, no node may find itself their coordinator.
+      if (!compared.contains(redis::integer(1))) compared = run(repair);
       const bool is_equal = compared.contains(redis::bulk("slots") + redis::integer(1)) &&
                             !compared.contains(redis::bulk("differing") + redis::integer(1));
       if (!is_equal) fail("the replicas of " + key + " differ");

@@ -86,6 +86,8 @@ class SlotPuller final : private storage::StoreSubscriber {
     std::vector<PullRef> waiting;  // other pulls of the same slot
   };
 
+  // Counts a failed attempt, and returns whether another one should follow.
+  bool may_retry(Pull& pull);
   void compare(const object::NodeId& id, Peer& with);
   void compared(const object::NodeId& with, const std::vector<PullRef>& pulls,
                 cluster::PeerCalls::Response response);

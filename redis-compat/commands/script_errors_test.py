@@ -50,6 +50,26 @@ class Retries(unittest.TestCase):
         self.check(self.enterContext(cluster_module.Cluster(compat_case.binary(), 3, options)).nodes)
 
 
+class Messages(unittest.TestCase):
+    """A script that only publishes changes no journal, so any event that releases waiting replies may release its own
+    before its turn has ended. The syncs that WAITAOF requests are such events."""
+
+    def test_the_next_message_does_not_overtake_that_of_a_script(self):
+        nodes = self.enterContext(cluster_module.Cluster(compat_case.binary(), 3)).nodes
+        for node in nodes:
+            connection, subscriber, writer = (self.enterContext(node.connect()) for _ in range(3))
+            subscriber.call("SUBSCRIBE", "news")
+            for _ in range(300):
+                writer.call("SET", "key", "value")
+                writer.send("WAITAOF", 1, 0, 0)
+                for _ in range(3):
+                    connection.call("EVAL", "redis.call('PUBLISH', 'news', 'first')", 1, "a")
+                    connection.call("PUBLISH", "news", "second")
+                    self.assertEqual([subscriber.read()[2] for _ in range(2)], [b"first", b"second"])
+                writer.read()
+            subscriber.close()
+
+
 class Quorums(unittest.TestCase):
     SCRIPT = "redis.call('INCR', KEYS[1]) return redis.error_reply('BUSY with a job')"
 

@@ -123,6 +123,9 @@ void TurnEffects::end_turn() {
       queue_.push_back({nullptr, 0, std::move(messages)});
     }
   }
+  if (!unopened_waiters_.empty() && unopened_.empty()) {
+    for (runtime::Task& done : std::exchange(unopened_waiters_, {})) await_queue(std::move(done));
+  }
   release();
   if (!std::exchange(may_have_ended_terms_, false)) return;
   std::erase_if(terms_, [this](const auto& of) {
@@ -136,7 +139,14 @@ void TurnEffects::end_turn() {
   });
 }
 
+// A script that only publishes does not move the journal, so it may count as committed before its
+// turn has ended.
 void TurnEffects::when_delivered(runtime::Task done) {
+  if (has_unopened()) return unopened_waiters_.push_back(std::move(done));
+  await_queue(std::move(done));
+}
+
+void TurnEffects::await_queue(runtime::Task done) {
   const uint64_t batches = sent_ + queue_.size();
   if (delivered_ == batches) return engine_.loop().post(std::move(done));
   waiters_.emplace_back(batches, std::move(done));
@@ -145,7 +155,7 @@ void TurnEffects::when_delivered(runtime::Task done) {
 runtime::Async<void> TurnEffects::await_delivery() {
   if (delivered_ == sent_ + queue_.size()) co_return;
   const runtime::Signal delivered;
-  when_delivered(delivered.sender());
+  await_queue(delivered.sender());
   co_await delivered;
 }
 

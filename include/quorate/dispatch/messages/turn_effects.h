@@ -17,6 +17,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "quorate/coordinator/election/terms.h"
 #include "quorate/dispatch/messages/message.h"
@@ -53,8 +54,9 @@ class TurnEffects final : public coordinator::TermObserver {
   // Publishes captured messages outside any turn, behind those of earlier turns.
   void publish_captured(std::string messages);
 
-  // Calls `done` in a later task, when the messages of earlier turns are delivered or have failed.
+  // Calls `done` in a later task, when all messages so far are delivered or have failed.
   void when_delivered(runtime::Task done);
+  // Waits likewise for the captured messages and those of earlier turns.
   runtime::Async<void> await_delivery();
   // The number of turns with messages that have not committed in time.
   uint64_t failures() const { return failures_; }
@@ -98,6 +100,7 @@ class TurnEffects final : public coordinator::TermObserver {
   bool is_strict(const Request& request) const;
   void send_adopted(uint64_t group, const coordinator::ReceiptLog& log);
   void send(const Batch& batch);
+  void await_queue(runtime::Task done);
   void note_sent(std::shared_ptr<Term> term);
   // Whether all turns of the term have committed or failed, and their messages were released.
   bool is_resolved(const Term& term) const;
@@ -112,6 +115,7 @@ class TurnEffects final : public coordinator::TermObserver {
   // The groups whose adopted messages are in the outbox. Their terms may have ended already.
   std::multiset<uint64_t> delivering_adopted_;
   std::map<uint64_t, std::string> unopened_;  // this turn's messages, by group or else at 0
+  std::vector<runtime::Task> unopened_waiters_;
   std::deque<Batch> queue_;
   uint64_t sent_ = 0, delivered_ = 0;                       // These count batches.
   std::deque<std::pair<uint64_t, runtime::Task>> waiters_;  // each for a value of `delivered_`

@@ -103,9 +103,13 @@ class SwapDb(unittest.TestCase):
                     connection.send("SET", f"more{i}", number)
                 for _ in range(DUMPED_KEYS):
                     connection.read()
+            # The snapshot may begin after the reply of BGSAVE, so it has a count of the swaps before it.
+            connection.call("SELECT", 2)
             self.assertIn(b"started", connection.call("BGSAVE"))
             while b"rdb_bgsave_in_progress:1" in connection.call("INFO", "persistence"):
-                self.assertEqual(connection.call("SWAPDB", 0, 1), b"OK")
+                for command in (("MULTI",), ("SWAPDB", 0, 1), ("INCR", "swaps")):
+                    connection.call(*command)
+                self.assertEqual(connection.call("EXEC")[0], b"OK")
                 time.sleep(0.01)
         loaded = server_module.Server(compat_case.binary())
         self.addCleanup(loaded.close)
@@ -114,9 +118,11 @@ class SwapDb(unittest.TestCase):
         with loaded.connect() as connection:
             while str(connection.call("GET", KEYS[0])).startswith("LOADING"):
                 time.sleep(0.05)
-            self.assertEqual(self.databases(connection), {b"A": 1, b"B": 0})
+            connection.call("SELECT", 2)
+            swapped = int(connection.call("GET", "swaps") or 0) % 2
+            self.assertEqual(self.databases(connection), {b"A": 1 - swapped, b"B": swapped})
             for number in (0, 1):
-                connection.call("SELECT", number)
+                connection.call("SELECT", number ^ swapped)
                 self.assertEqual(connection.call("DBSIZE"), len(KEYS) + DUMPED_KEYS)
                 self.assertEqual(connection.call("GET", "more1"), str(number).encode())
 

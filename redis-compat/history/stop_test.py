@@ -82,6 +82,8 @@ class Mover(threading.Thread):
         while not self.done:
             try:
                 with self._random.choice(self._nodes).connect() as connection:
+                    while connection.call("PING") != b"PONG":  # The node recovers its data.
+                        time.sleep(0.01)
                     while not self.done:
                         self.move(connection)
             except (OSError, wire.ProtocolBroken):

@@ -192,7 +192,8 @@ DESCRIPTIONS = {
         "Each node compares the slots that it coordinates. The same comparison runs continuously in the background.",
         """an array with one map per node: `node`, `slots` and `keys` (how many were compared), `differing` (slots
         whose replicas differed) and `left-out` (slots that were skipped because they kept changing or a replica was
-        down).""",
+        down). A slot whose coordinator changes meanwhile may be in no node's report, so repeat the command if `slots`
+        adds up to too few.""",
     ),
     "dyn.restore": Description(
         "Restores a large collection from several DUMP payloads.",

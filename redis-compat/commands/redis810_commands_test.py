@@ -194,19 +194,24 @@ class Replication(Case):
         "RPUSH a 1 2 3 4 5 6", "LMOVEM a b LEFT LEFT EXACTLY 2 OBO", "LMOVEM a a RIGHT LEFT COUNT 2 BULK",
         "LMOVEM a a LEFT LEFT COUNT 3 OBO", "XADD s 1 f v", "XADD s 2 f v", "XGROUP CREATE s g 0",
         "XREADGROUP GROUP g c MAXCOUNT 1 STREAMS s >", "SET done 1")]
+    APPLIED = [words("3 6 5 4"), words("2 1"), 1, b"1"]
+
+    def state_of(self, server):
+        with server.connect() as connection:
+            lists = [connection.call("LRANGE", key, 0, -1) for key in "ab"]
+            return [*lists, connection.call("XPENDING", "s", "g")[0], connection.call("GET", "done")]
 
     def assert_applied(self, server):
-        with server.connect() as connection:
-            wait_until("the commands have arrived", lambda: connection.call("GET", "done") == b"1")
-            lists = [connection.call("LRANGE", key, 0, -1) for key in "ab"]
-            self.assertEqual(lists, [words("3 6 5 4"), words("2 1")])
-            self.assertEqual(connection.call("XPENDING", "s", "g")[0], 1)
+        wait_until("the commands have arrived", lambda: self.state_of(server)[-1] == b"1")
+        self.assertEqual(self.state_of(server), self.APPLIED)
 
     def test_an_older_redis_replicates_them(self):
         with server_module.Server("redis-server", options=[("replicaof", f"127.0.0.1 {self.server.port}")]) as replica:
             wait_until("the link is up", lambda: replica.info("replication")["master_link_status"] == "up")
             self.connection.pipeline(self.COMMANDS)
-            self.assert_applied(replica)
+            # The keys belong to several shards and groups, so "done" may arrive before the others.
+            wait_until("all keys have arrived", lambda: self.state_of(replica) == self.APPLIED,
+                       details=lambda: self.state_of(replica))
 
     def test_a_master_sends_them(self):
         master = MockMaster(self, b"REDIS0009\xff" + bytes(8), self.COMMANDS)

@@ -19,6 +19,11 @@ from harness.waiting import wait_until
 from storage.cache_test import MIB, existing, store
 
 DISKLESS = [("persistence", "no")]
+SMALL_CACHE = [("maxmemory", "32mb"), ("maxmemory-policy", "allkeys-lru"), ("value-compression", "no")]
+
+
+def used_bytes(server):
+    return int(server.info("memory")["used_memory"])
 
 
 class LoneNode(unittest.TestCase):
@@ -215,7 +220,7 @@ class Outages(ClusterCase):
         self.assertEqual(call(away, "MGET", "removed", "kept"), [None, b"1"])
 
     def test_tombstones_do_not_exhaust_the_memory_while_a_node_is_down(self):
-        self.start(3, ("maxmemory", "32mb"), ("maxmemory-policy", "allkeys-lru"), ("value-compression", "no"))
+        self.start(3, *SMALL_CACHE)
         down, *others = self.nodes
         down.kill()
         wait_until("a failover", lambda: call(others[0], "SET", "a", 1) == b"OK")
@@ -223,6 +228,53 @@ class Outages(ClusterCase):
             for first in range(0, 1_000_000, 20_000):
                 store(connection, range(first, first + 20_000), 100)
                 self.assertLess(max(node.anonymous_bytes() for node in others), (1.3 * 32 + 25) * MIB)
+
+    def write_long_names(self, nodes, prefix):
+        """Each eviction of such a key leaves a tombstone of 1 KB, so they pile up within a fraction of a second."""
+
+        def write(client):
+            names = [f"{prefix}{client.number}:{client.rounds}:{number}{'x' * 1000}" for number in range(100)]
+            self.assertEqual(set(client.connection.pipeline([("SET", name, 1) for name in names])), {b"OK"})
+
+        return LoadGenerator(nodes, write)
+
+    def test_writers_wait_for_the_removal_of_a_node_if_tombstones_exhaust_the_memory(self):
+        self.start(3, *SMALL_CACHE)
+        down, *others = self.nodes
+        down.kill()
+        wait_until("a failover", lambda: all(call(node, "SET", "a", 1) == b"OK" for node in others))
+        with self.write_long_names(others, "k") as load:
+
+            def has_removal_begun():
+                used = max(map(used_bytes, others))
+                if any(sum(b"normal" in member for member in call(node, "DYN.MEMBERS")) < 3 for node in others):
+                    return True
+                self.assertLess(used, (1.3 * 32 + 25) * MIB)
+                return False
+
+            load.wait_until("the removal", has_removal_begun)
+            load.wait_for_writes()
+
+    def test_writers_stop_waiting_for_nodes_that_cannot_be_removed_early(self):
+        self.start(5, *SMALL_CACHE)
+        survivors = self.nodes[:3]
+        ports = {node.port for node in survivors}
+        groups = [(first, last, {replica[1] for replica in replicas})
+                  for first, last, *replicas in call(survivors[0], "CLUSTER", "SLOTS")]
+        self.assertTrue(any(len(replicas & ports) == 1 for _, _, replicas in groups))
+        for node in self.nodes[3:]:
+            node.kill()
+
+        def is_writable(tag):
+            slot = call(survivors[0], "CLUSTER", "KEYSLOT", tag)
+            return any(first <= slot <= last and len(replicas & ports) >= 2 for first, last, replicas in groups)
+
+        tag = next(filter(is_writable, (f"{{{number}}}" for number in range(1000))))
+        wait_until("a failover", lambda: all(call(node, "SET", tag, 1) == b"OK" for node in survivors))
+        with self.write_long_names(survivors, tag) as load:
+            load.wait_until("a wait", lambda: load.longest_round_s > 3)
+            load.wait_for_writes()
+        self.assertEqual(len(call(survivors[0], "DYN.MEMBERS")), 5)
 
     def test_a_lone_survivor_serves_nothing_and_starts_over_with_the_first_node_that_returns(self):
         self.start()

@@ -107,10 +107,11 @@ void ClientPause::set_shard_by_query(int64_t query, bool paused) {
   update();
 }
 
-void ClientPause::check_backlog() {
+void ClientPause::check_backlog(bool waits_for_sweep) {
   if (backlogged_.empty()) backlogged_.resize(engine_.shards());
   // Writes that the store refuses anyway need not wait.
-  const bool now = engine_.store().backlogged() && engine_.store().write_refusal().empty();
+  const bool now =
+      (waits_for_sweep || engine_.store().backlogged()) && engine_.store().write_refusal().empty();
   const unsigned own = engine_.shard();
   if (now == backlogged_[own]) return;
   for (unsigned shard = 0; shard < engine_.shards(); ++shard) {

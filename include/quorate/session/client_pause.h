@@ -1,9 +1,10 @@
 // ClientPause makes the sessions of one shard wait: for CLIENT PAUSE, for the barrier of a
 // snapshot, for a query that writes would starve, and for backpressure.
 //
-// Backpressure applies while the checkpoint of any shard lags behind its journal. It pauses writes
-// on all shards, because any session may write to the lagging one. A session that reaches a paused
-// command waits with all its later requests; other sessions go on. Thread: the shard's.
+// Backpressure applies while the checkpoint of any shard lags behind its journal, or while a shard
+// without a disk waits for the sweep of its tombstones. It pauses writes on all shards, because any
+// session may write to the lagging one. A session that reaches a paused command waits with all its
+// later requests; other sessions go on. Thread: the shard's.
 #pragma once
 
 #include <cstddef>
@@ -53,7 +54,7 @@ class ClientPause {
   enum class Reach : uint8_t { node, cluster };
   void set_by_query(int64_t query, bool paused, Reach reach);
   // Notifies all shards if this shard's backlog has begun or ended. It is called in every turn.
-  void check_backlog();
+  void check_backlog(bool waits_for_sweep);
   // Completes the drains that have nothing left to wait for. It is called in every turn.
   void check_drains() {
     if (!drains_.empty()) [[unlikely]]

@@ -38,6 +38,8 @@
 #include "quorate/session/session_table.h"
 #include "quorate/snapshot/snapshot_participant.h"
 
+#include "server/node/tombstone_backpressure.h"
+
 namespace quorate::server {
 namespace {
 
@@ -93,6 +95,7 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
   make_service(rule_changes_, services.rule_changes, engine_,
                [this] { return sessions_->gate().drain(); });
   make_service(spanning_writes_, services.spanning_writes, engine_.statistics());
+  tombstones_ = std::make_unique<TombstoneBackpressure>(parts.loop, engine_.store());
 
   apply_key_event_classes();
   times_->apply(engine_.settings());
@@ -137,6 +140,7 @@ void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> clu
   const cluster::ClusterView& view = engine_.cluster().view();
   if (before != nullptr) redis::publish_master_switch(engine_, before->view());
   engine_.availability().read_view();
+  tombstones_->follow(view);
   apply_databases(view.databases());
   sessions_->gate().follow(cluster::Colocation::of(view.definitions()),
                            before != nullptr && !before->view().yet_to_join());
@@ -241,7 +245,7 @@ void ShardAssembly::end_turn() {
     outbox_->flush();
     engine_.commit_turn();
     effects_->end_turn();
-    sessions_->pause().check_backlog();
+    sessions_->pause().check_backlog(tombstones_->pauses_writers());
     if (regions_ != nullptr) regions_->end_turn();
   }
   if (outbox_->flush()) engine_.shard_cluster()->calls().flush();

@@ -19,6 +19,8 @@
 
 namespace quorate::server {
 
+class TombstoneBackpressure;
+
 class ShardAssembly final : private redis::CommandRunner::Notifier {
  public:
   ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard, redis::EngineSettings settings);
@@ -80,6 +82,7 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   std::unique_ptr<redis::KeyMover> key_mover_;
   std::unique_ptr<redis::RuleChanges> rule_changes_;
   std::unique_ptr<redis::SpanningWrites> spanning_writes_;
+  std::unique_ptr<TombstoneBackpressure> tombstones_;
   redis::AutomaticRules automatic_rules_{engine_};
   redis::RefusalWatch refusals_;
   bool has_view_ = false;

@@ -45,7 +45,7 @@ class CacheBudget {
   bool keys_overflow() const { return keys_ > limit_ + limit_ / 16; }
   // Tombstones are demoted.
   bool overflows() const { return keys_overflow() || all() > limit_ + limit_ / 8; }
-  // Writers wait for checkpoints.
+  // Writers wait for checkpoints or, without a disk, for the removal of a failed member.
   bool is_exhausted() const { return all() > limit_ + limit_ / 5; }
 
   // A checkpoint is due when tombstones have grown by this much.

@@ -1,0 +1,34 @@
+#include "server/node/tombstone_backpressure.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/storage/store/cache_budget.h"
+
+namespace quorate::server {
+
+void TombstoneBackpressure::follow(const cluster::ClusterView& view) {
+  if (store_.shape().is_persistent) return;
+  const bool had_failed_member =
+      std::exchange(has_failed_member_,
+                    !std::ranges::all_of(view.members(), &cluster::ClusterView::Node::responds));
+  if (state_ == State::pausing || has_failed_member_ == had_failed_member) return;
+  state_ = has_failed_member_ ? State::watching : State::idle;
+}
+
+bool TombstoneBackpressure::advance() {
+  if (state_ == State::watching && is_exhausted()) {
+    state_ = State::pausing;
+    timeout_ = loop_.start_timer(kTimeoutUs, 0, [this] { state_ = State::idle; });
+  } else if (state_ == State::pausing && !has_failed_member_ && !is_exhausted()) {
+    state_ = State::idle;
+    timeout_.reset();
+  }
+  return state_ == State::pausing && is_exhausted();
+}
+
+bool TombstoneBackpressure::is_exhausted() const {
+  return storage::is_cache(store_.core().settings()) && storage::CacheBudget(store_).is_exhausted();
+}
+
+}  // namespace quorate::server

@@ -343,6 +343,21 @@ TEST(JoiningStep, AdmitsTheRemovalThatItsDriverHasAdmitted) {
   EXPECT_EQ(changed->admitted, control_id(4));
 }
 
+// Node 1 admits nobody while a member is parting, so it never admits the removal that it took over.
+TEST(JoiningStep, TheNewDriverOfAPartingMemberFinishesItsRemoval) {
+  cluster::MemberList members;
+  for (unsigned number = 1; number <= 4; ++number) {
+    cluster::Member member;
+    member.id = control_id(number);
+    member.status = number == 4 ? cluster::MemberStatus::parting : cluster::MemberStatus::normal;
+    member.tokens = {static_cast<cluster::TokenIndex>(number)};
+    if (number == 4) member.admitted = control_id(1);
+    members.merge(member);
+  }
+  EXPECT_EQ(stages_coordinated_by(members, control_id(1)).id, control_id(4));
+  EXPECT_EQ(stages_coordinated_by(members, control_id(2)).id, control_id(2));
+}
+
 TEST_P(ClusterControlTest, AllNodesMoveOneAfterTheOther) {
   join(5);
   const std::vector<unsigned> all = {1, 2, 3, 4, 5};

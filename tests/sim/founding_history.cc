@@ -178,6 +178,7 @@ void FoundingHistory::stop(unsigned node) {
 
 void FoundingHistory::start(unsigned node) {
   stopped_.erase(node);
+  known_members_.erase(node);
   clients_[node] = {};
   cluster_.start(node);
   note(fmt::format("start {} as {}", node,
@@ -223,6 +224,9 @@ void FoundingHistory::work_for(uint64_t us) {
         may_lose_keys_ = true;
         start(node);
       }
+      if (has_removed_a_running_node(node) && !may_remove_running_nodes()) {
+        violation_ = fmt::format("node {} removes a running node at {} ms", node, now_us() / kMs);
+      }
       step_client(node);
     }
   }
@@ -245,17 +249,25 @@ void FoundingHistory::step_client(unsigned node) {
   client.connection->send({{"INCR", key_of(static_cast<int>(counter))}});
 }
 
-// The others may count the minute from an earlier partition than the node itself does, and so
-// remove it a few seconds before it drops its data.
-bool FoundingHistory::has_given_up_a_running_node(unsigned node) {
-  if (options_.is_persistent || !is_cut_ || now_us() < first_cut_us_ + 60 * kSecond) return false;
+// A member that is removed without stages disappears from the view at once.
+bool FoundingHistory::has_removed_a_running_node(unsigned node) {
   const cluster::ClusterView& view = *cluster_.node(node).view();
+  std::set<object::NodeId>& known = known_members_[node];
+  for (const auto& member : view.members()) known.insert(member.id);
   for (unsigned other = 0; other < options_.nodes; ++other) {
-    if (!cluster_.node(other).running()) continue;
-    const cluster::ClusterView::Place place = view.find(cluster_.node(other).identity().node);
-    if (place != cluster::ClusterView::kNobody && view.member(place).removed()) return true;
+    if (stopped_.contains(other) || !cluster_.node(other).running()) continue;
+    const object::NodeId& id = cluster_.node(other).identity().node;
+    const cluster::ClusterView::Place place = view.find(id);
+    const bool is_gone = place == cluster::ClusterView::kNobody;
+    if (is_gone ? known.contains(id) : view.member(place).removed()) return true;
   }
   return false;
+}
+
+// The others may count the minute from an earlier partition than the node itself does, and so
+// remove it before it drops its data.
+bool FoundingHistory::may_remove_running_nodes() {
+  return !options_.is_persistent && first_cut_us_ != 0 && now_us() >= first_cut_us_ + 60 * kSecond;
 }
 
 void FoundingHistory::check(unsigned node, const Increment& increment, int64_t value) {
@@ -276,7 +288,9 @@ void FoundingHistory::check(unsigned node, const Increment& increment, int64_t v
   const bool is_repeated = !counter.values.insert(value).second;
   const bool is_stale = key == increment.cluster_key && value <= increment.floor;
   counter.highest = std::max(counter.highest, value);
-  if ((is_repeated || is_stale) && !may_lose_keys_ && !has_given_up_a_running_node(node)) {
+  const bool has_given_up_keys =
+      is_cut_ && may_remove_running_nodes() && has_removed_a_running_node(node);
+  if ((is_repeated || is_stale) && !may_lose_keys_ && !has_given_up_keys) {
     violation_ = fmt::format("counter {} is {} at node {} after it was {}, at {} ms",
                              increment.counter, value, node, counter.highest, now_us() / kMs);
   }

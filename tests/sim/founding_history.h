@@ -5,7 +5,8 @@
 // It checks that no two clusters acknowledge writes, that no acknowledged increment is lost, and
 // that all nodes serve all keys within a minute of the last fault. Without persistence, a node that
 // has been in a minority for a minute is removed, and drops its data. Keys may then be lost, and a
-// new cluster may follow the old one, but the old one must acknowledge nothing afterwards.
+// new cluster may follow the old one, but the old one must acknowledge nothing afterwards. No
+// running node may be removed earlier.
 //
 // Thread: the simulator's one.
 #pragma once
@@ -73,7 +74,8 @@ class FoundingHistory {
   void stop(unsigned node);
   void start(unsigned node);
   bool may_wipe();
-  bool has_given_up_a_running_node(unsigned node);
+  bool has_removed_a_running_node(unsigned node);
+  bool may_remove_running_nodes();
   void await_recovery();
 
   void work_for(uint64_t us);
@@ -85,6 +87,7 @@ class FoundingHistory {
   const std::unique_ptr<runtime::Random> random_;
   std::vector<Client> clients_;
   std::set<unsigned> stopped_;
+  std::map<unsigned, std::set<object::NodeId>> known_members_;  // by node, since its start
   bool is_cut_ = false, may_lose_keys_ = false;
   std::map<std::pair<uint64_t, unsigned>, Counter> counters_;  // by cluster key and number
   // The keys of the clusters that have acknowledged a write, each with the time of its first.

@@ -38,6 +38,12 @@ TEST(FiveNodesWithoutDisks, FoundOnlyOneCluster) { run_founding_histories({5, fa
 TEST(SevenNodesWithDisks, FoundOnlyOneCluster) { run_founding_histories({7, true}); }
 TEST(SevenNodesWithoutDisks, FoundOnlyOneCluster) { run_founding_histories({7, false}); }
 
+// A partition hides the end of a removal from a minority, which takes the removal over when the
+// partition heals. That revives the record of a member whose address belongs to its successor.
+TEST(RevivedMember, IsRemovedAgainAndDoesNotReplaceItsSuccessor) {
+  EXPECT_EQ(FoundingHistory(601712988, {7, false}).run(), "");
+}
+
 // Five nodes, of which several lose their data at once while clients write.
 class LostMajorities : public testing::Test {
  protected:

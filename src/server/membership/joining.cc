@@ -270,7 +270,11 @@ std::optional<Member> next_stage(const Member& own) {
 const Member& stages_coordinated_by(const MemberList& members, const NodeId& self) {
   QUORATE_ASSERT(members.find(self) != nullptr);
   const Member& own = *members.find(self);
-  const Member* const mover = members.find(own.admitted);
+  // As in the view, a parting member comes first. A new driver may never have admitted it.
+  const auto parting = std::ranges::find(members.members(), MemberStatus::parting,
+                                         [](const auto& entry) { return entry.second.status; });
+  const Member* const mover =
+      parting == members.members().end() ? members.find(own.admitted) : &parting->second;
   const bool coordinates_stages = mover != nullptr && is_moving(*mover) &&
                                   mover->status > MemberStatus::normal && mover->admitted == self;
   return coordinates_stages ? *mover : own;

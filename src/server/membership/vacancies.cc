@@ -160,6 +160,8 @@ Vacancies::Census Vacancies::take_census(const MemberList& members) const {
 bool Vacancies::is_successor(const Member& member, const Member& of) const {
   const bool is_gone = !of.belongs() || failed_since_us_.contains(of.id);
   if (!is_gone || !member.belongs() || failed_since_us_.contains(member.id)) return false;
+  // A late takeover of a removal revives the member's record, which at first counts as alive.
+  if (is_being_removed(member)) return false;
   if (member.address.peer_port != of.address.peer_port) return false;
   const bool has_name = member.host == of.host;
   if (member.address.ip == of.address.ip) return has_name || !is_persistent_;

@@ -139,6 +139,15 @@ void ParkedPops::advance(const PopRef& pop) {
   std::exchange(pop->collector, nullptr)(static_cast<char>(pop->status) + pop->reply);
 }
 
+void ParkedPops::abandon_reply(uint64_t id) {
+  const auto known = pops_.find(id);
+  if (known == pops_.end()) return;
+  const PopRef pop = known->second;
+  if (!pop->from || pop->collector || pop->status != PopStatus::replied) return;
+  pop->is_abandoned = true;
+  advance(pop);
+}
+
 void ParkedPops::review() {
   std::vector<PopRef> all;
   all.reserve(pops_.size());

@@ -55,6 +55,9 @@ class ParkedPops {
   // `fields` are the rest of the request.
   void serve(const Sender& from, PopRequest kind, uint64_t id, std::string_view fields,
              Respond respond);
+  // Puts back what the command has popped, unless its sender is collecting it. It is called if the
+  // sender does not confirm a notice, as after a restart that was too quick to be suspected.
+  void abandon_reply(uint64_t id);
   // Ends the waits that have lost their coordinator, their term or their sender.
   void review();
   // Releases all commands, because the node shuts down.

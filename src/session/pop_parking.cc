@@ -13,12 +13,18 @@ constexpr uint64_t kPopRenewalUs = ParkedPops::kKeptUs / 4;
 constexpr uint64_t kPopCallUs = 5'000'000;
 // A command that is released at once is not parked again sooner than this.
 constexpr uint64_t kParkAgainUs = 20'000;
+// The response to a notice about a command that this node is going to collect.
+constexpr std::string_view kStillWaits = "\1";
 
 }  // namespace
 
 PopParking::PopParking(ShardEngine& engine)
     : engine_(engine), parked_(engine, [this](const auto& to, PopRequest notice, uint64_t id) {
-        send(to, notice, id, {}, [](std::string_view) {});
+        send(to, notice, id, {}, [this, id](std::string_view response) {
+          // A call can fail at once, while the command that sends the notice is still running.
+          if (response != kStillWaits)
+            engine_.run_after(0, [this, id] { parked_.abandon_reply(id); });
+        });
       }) {}
 
 coordinator::ReceiptClient& PopParking::receipts() const {
@@ -58,8 +64,9 @@ void PopParking::send(const ParkedPops::Sender& to, PopRequest kind, uint64_t id
 void PopParking::receive(const ParkedPops::Sender& from, PopRequest kind, uint64_t id,
                          std::string_view fields, ParkedPops::Respond respond) {
   if (kind < PopRequest::ran) return parked_.serve(from, kind, id, fields, std::move(respond));
+  const bool waits = waits_.contains(id);
   stop(id, kind);
-  respond({});
+  respond(waits ? kStillWaits : std::string_view());
 }
 
 // ---- one command

@@ -172,6 +172,25 @@ TEST_F(Connections, PutBackElementsThatAreNotCollected) {
   EXPECT_EQ(cluster_.run(1, {"ZSCORE", "zset", "a"}), bulk("1.5"));
 }
 
+// The node returns before it is suspected, and the element arrives before or after that.
+TEST_F(Connections, PassOnAnElementThatWasPoppedForANodeBeforeItsRestart) {
+  for (const bool is_pushed_while_down : {false, true}) {
+    blocked(2, {"BLPOP", "jobs", "0"});
+    SimClient worker = blocked(1, {"BLPOP", "jobs", "0"});
+    cluster_.crash(2);
+    SimClient producer(cluster_, 0);
+    if (is_pushed_while_down) producer.send({{"RPUSH", "jobs", "a"}});
+    run_for(10 * kMs);
+    cluster_.start(2);
+    run_for(kSecond);
+    if (!is_pushed_while_down) producer.send({{"RPUSH", "jobs", "a"}});
+    run_for(100 * kMs);
+    EXPECT_TRUE(worker.has_all_replies()) << is_pushed_while_down;
+    EXPECT_THAT(worker.replies(), ElementsAre(array({bulk("jobs"), bulk("a")})));
+    run_for(5 * kSecond);
+  }
+}
+
 TEST_F(Connections, DeliverAnElementOnceAfterAPauseOfTheWorkersNode) {
   SimClient worker = blocked(2, {"BLPOP", "jobs", "0"});
   cluster_.pause(2, 4 * kSecond);

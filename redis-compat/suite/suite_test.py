@@ -36,6 +36,10 @@ NEWER_REPLIES = {
     "unit/acl-v2": ("*NOPERM*keys*", "*NOPERM*key"),
     "unit/type/stream-cgroups": ("[llength $reply] 18", "[llength $reply] 30"),
 }
+# A test of WATCH sends EXEC and then pushes on another connection. With several threads or nodes the
+# push may run first, and rightly abort the transaction. So the copy reads EXEC's reply before the push.
+UNIT_WITH_RACE = "unit/type/list"
+PUSH_BEFORE_REPLY = re.compile(r"(r lpush .*)(\s+)(set res .*watching_client read.*)")
 SKIPPED = 77
 COLOURS = re.compile(r"\x1b\[[0-9;]*m")
 
@@ -53,8 +57,12 @@ def names_skipped(clustered, threaded):
 
 def let_in(source, unit):
     """Returns the name of a copy of the unit that runs against this server."""
-    text = (source / "tests" / f"{unit}.tcl").read_text(encoding="utf-8").replace(*NEWER_REPLIES[unit])
+    text = (source / "tests" / f"{unit}.tcl").read_text(encoding="utf-8")
     copy = f"{unit}-external"
+    if unit in NEWER_REPLIES:
+        text = text.replace(*NEWER_REPLIES[unit])
+    if unit == UNIT_WITH_RACE:
+        text = PUSH_BEFORE_REPLY.sub(r"\3\2\1", text)
     if unit in UNITS_KEPT_AWAY:
         text = text.replace(" external:skip", "", 1)
         text = re.sub(r"This user( has no .*ACL DRYRUN (\S+))", r"User \2\1", text)  # Redis 8.8 names the user.
@@ -64,7 +72,7 @@ def let_in(source, unit):
 
 def run(source, unit, port, clustered, threaded):
     """Whether the unit passes; prints what failed."""
-    if unit in NEWER_REPLIES:
+    if unit in NEWER_REPLIES or unit == UNIT_WITH_RACE:
         unit = let_in(source, unit)
     with tempfile.NamedTemporaryFile("w", suffix=".txt") as skip:
         skip.write("\n".join(names_skipped(clustered, threaded)) + "\n")

@@ -7,6 +7,7 @@
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/routing/single_key_pop.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/session/session_table.h"
 
@@ -217,8 +218,10 @@ void ParkedPops::on_attempt_ended(const PopRef& pop, const BatchRun& run) {
   const Request& request = pop->parts.request(pop->part);
   if (is_error(reply)) engine_.key_waits().wake(request.keys[0]);
   if (run.is_uncertain(BatchRun::kSoleBatch)) return stop_waiting(*pop, PopStatus::unknown);
-  // The sender repeats a command that has failed, as an ordinary request with its retries.
-  if (is_error(reply)) return stop_waiting(*pop, PopStatus::released);
+  // The sender repeats a command that has failed, as an ordinary request with its retries. A move
+  // to a key of another type is not repeated, because the next waiter may take the element first.
+  const bool is_final = request.keys.size() > 1 && code_in_reply(reply) == ErrorCode::wrong_type;
+  if (is_error(reply) && !is_final) return stop_waiting(*pop, PopStatus::released);
   pop->reply = reply;
   stop_waiting(*pop, PopStatus::replied);
 }

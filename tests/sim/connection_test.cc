@@ -191,6 +191,19 @@ TEST_F(Connections, PassOnAnElementThatWasPoppedForANodeBeforeItsRestart) {
   }
 }
 
+TEST_F(Connections, FailABlockedMoveToAnotherTypeAndServeTheNextWorker) {
+  cluster_.run(0, {"SET", "{q}text", "value"});
+  for (const unsigned node : {0U, 1U}) {
+    SimClient first = blocked(node, {"BRPOPLPUSH", "{q}jobs", "{q}text", "0"});
+    SimClient second = blocked(2, {"BRPOPLPUSH", "{q}jobs", "{q}done", "0"});
+    cluster_.run(0, {"RPUSH", "{q}jobs", "a"});
+    run_for(100 * kMs);
+    ASSERT_TRUE(first.has_all_replies()) << node;
+    EXPECT_THAT(first.replies(), ElementsAre(StartsWith("-WRONGTYPE")));
+    EXPECT_THAT(second.replies(), ElementsAre(bulk("a")));
+  }
+}
+
 TEST_F(Connections, DeliverAnElementOnceAfterAPauseOfTheWorkersNode) {
   SimClient worker = blocked(2, {"BLPOP", "jobs", "0"});
   cluster_.pause(2, 4 * kSecond);

@@ -4,6 +4,9 @@
 
 #include "quorate/protocol/resp/byte_order.h"
 #include "quorate/rdb/crc64.h"
+#include "quorate/rdb/rdb_origin.h"
+#include "quorate/rdb/rdb_output.h"
+#include "quorate/rdb/rdb_reader.h"
 #include "quorate/rdb/rdb_value.h"
 
 namespace quorate::redis {
@@ -11,37 +14,44 @@ namespace {
 
 constexpr size_t kVersionBytes = 2, kChecksumBytes = 8;
 
-// Returns the oldest RDB version that has this encoding, so that older releases of Redis accept
-// every value that they can read.
-uint16_t version_of(RdbEncoding encoding) {
-  switch (encoding) {
-    case RdbEncoding::hash_expiring:
-      return 12;
-    case RdbEncoding::hash_expiring_valkey:
-      return 80;
-    case RdbEncoding::array:
-      return 14;
-    case RdbEncoding::stream_4:
-      return 13;
-    case RdbEncoding::stream_3:
-      return 11;
-    case RdbEncoding::stream_2:
-      return 10;
-    case RdbEncoding::sorted_set:
-    case RdbEncoding::module:
-      return 8;
-    default:
-      return 6;
+struct ValkeyFields final : RdbVisitor {
+  void field(std::string_view name, std::string_view value, uint64_t expiry_ms) override {
+    ++count;
+    output.text(name);
+    output.text(value);
+    output.valkey_expiry(expiry_ms);
   }
-}
+
+  uint64_t count = 0;
+  RdbOutput output;
+};
 
 }  // namespace
 
-std::string seal_payload(std::string payload) {
-  const auto encoding = payload.empty() ? RdbEncoding{} : static_cast<RdbEncoding>(payload.front());
-  append_little_endian(payload, version_of(encoding), kVersionBytes);
+// The oldest version lets older releases of Redis accept every value that they can read.
+std::string seal_payload(std::string payload, RdbDialect dialect) {
+  const auto encoding =
+      payload.empty() ? RdbEncoding{} : encoding_in(dialect, static_cast<uint8_t>(payload.front()));
+  append_little_endian(payload, static_cast<uint64_t>(oldest_version_with(encoding)),
+                       kVersionBytes);
   append_little_endian(payload, crc64(0, payload), kChecksumBytes);
   return payload;
+}
+
+std::optional<std::string> payload_for_valkey(std::string_view payload) {
+  const auto opened = open_payload(payload);
+  if (!opened) return std::nullopt;
+  RdbInput input(opened->value);
+  const RdbEncoding encoding = encoding_in(opened->dialect, input.byte());
+  if (encoding != RdbEncoding::hash_expiring) return std::nullopt;
+  ValkeyFields fields;
+  read_value(input, encoding, fields);
+  if (!input.ok()) return std::nullopt;
+  RdbOutput value;
+  value.encoding(RdbEncoding::hash_expiring_valkey);
+  value.length(fields.count);
+  value.raw(fields.output.take());
+  return seal_payload(value.take(), RdbDialect::valkey);
 }
 
 std::string_view summed_part(std::string_view payload) {

@@ -1,9 +1,12 @@
 #include "quorate/rdb/rdb_file.h"
 
+#include <algorithm>
 #include <array>
 #include <charconv>
+#include <fmt/format.h>
 
 #include "quorate/object/counter.h"
+#include "quorate/protocol/resp/byte_order.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/index_texts.h"
 #include "quorate/rdb/rdb_module.h"
@@ -16,11 +19,13 @@ namespace {
 
 constexpr size_t kHeadBytes = 9;  // the dialect's name and the version in decimal
 constexpr std::string_view kRedis = "REDIS", kValkey = "VALKEY";
-// Quorate writes version 10, the newest that Redis 7.0 reads. Redis 7.4 also accepts hashes with
-// expiring fields in such a file.
-constexpr std::string_view kHead = "REDIS0010", kEarlyHead = "REDIS0009";
-constexpr int kChecksumSince = 5;
+// The first versions with these features.
+constexpr int kChecksumSince = 5, kAuxSince = 7, kLongLengthsSince = 8, kFunctionsSince = 10;
+constexpr int kRedis8Since = 12;
 constexpr std::string_view kIndexField = "quorate-search-index";
+// A server may append its commands to a dump that Quorate has written for it, and their meaning
+// depends on the server. This field stands for its "redis-ver" or "valkey-ver".
+constexpr std::string_view kOriginField = "quorate-origin";
 
 // Opcodes, which appear in the place of a key's encoding byte.
 constexpr uint8_t kNoEviction = 241, kHashTemplate = 242, kKeyMetadata = 243;  // of Redis
@@ -40,6 +45,16 @@ class ValueSkipper final : public RdbVisitor {
  public:
   void stream_entries(std::vector<StreamEntry>& entries) override { entries.clear(); }
 };
+
+std::string head_of_version(int version) {
+  const std::string_view name = dialect_of(version) == RdbDialect::valkey ? kValkey : kRedis;
+  return fmt::format("{}{:0{}}", name, version, kHeadBytes - name.size());
+}
+
+ServerKind kind_of_origin(const RdbOrigin& origin) {
+  if (origin.dialect == RdbDialect::valkey) return ServerKind::valkey;
+  return origin.version < kRedis8Since ? ServerKind::redis_before_8 : ServerKind::redis;
+}
 
 }  // namespace
 
@@ -67,6 +82,16 @@ void RdbFileReader::read_header() {
                          std::to_string(version_) + " of " + (valkey ? "Valkey" : "Redis"));
   }
   dialect_ = *dialect;
+  if (valkey) writer_ = ServerKind::valkey;
+}
+
+RdbOrigin RdbFileReader::origin() const {
+  return {writer_ == ServerKind::valkey ? RdbDialect::valkey : RdbDialect::redis, version_};
+}
+
+void RdbFileReader::note_skipped(std::string phrase) {
+  constexpr size_t kPhrasesMax = 8;
+  if (skipped_.other_parts.size() < kPhrasesMax) skipped_.other_parts.insert(std::move(phrase));
 }
 
 runtime::Result<std::optional<RdbKey>> RdbFileReader::next() {
@@ -134,6 +159,7 @@ bool RdbFileReader::read_opcode(uint8_t part, RdbKey& key) {
 void RdbFileReader::skip_dialect_opcode(uint8_t part) {
   const bool valkey = dialect_ == RdbDialect::valkey;
   if (valkey && part == kSlotImport) {
+    note_skipped("an unfinished slot migration");
     input_.string(scratch_);
     for (uint64_t left = input_.count(2); left > 0; --left) {
       input_.length();
@@ -141,6 +167,7 @@ void RdbFileReader::skip_dialect_opcode(uint8_t part) {
     }
   } else if (!valkey && part == kKeyMetadata) {
     constexpr uint64_t kClassBytes = 4;
+    note_skipped("metadata that modules have attached to keys");
     for (uint64_t left = input_.count(kClassBytes); left > 0; --left) {
       input_.raw(kClassBytes);
       skip_module_data(input_);
@@ -148,7 +175,9 @@ void RdbFileReader::skip_dialect_opcode(uint8_t part) {
   } else if (!valkey && part == kHashTemplate) {
     input_.length();
     for (uint64_t left = input_.count(1); left > 0; --left) input_.string(scratch_);
-  } else if (valkey || part != kNoEviction) {
+  } else if (!valkey && part == kNoEviction) {
+    note_skipped("marks that protect keys from eviction");
+  } else {
     input_.reject("an unknown part " + std::to_string(part) + " of an RDB file" +
                   (valkey ? " of Valkey" : ""));
   }
@@ -161,6 +190,9 @@ void RdbFileReader::read_aux_field() {
     CommandWords words = words_of_index_text(value);
     if (words.empty()) return input_.reject("the definition of a search index is malformed");
     indexes_.commands.push_back(std::move(words));
+  }
+  if (name == kOriginField) {
+    if (const auto origin = RdbOrigin::of_word(value)) writer_ = kind_of_origin(*origin);
   }
   if (name == "valkey-ver") writer_ = ServerKind::valkey;
   if (name == "redis-ver" && writer_ != ServerKind::valkey) writer_ = redis_of_version(value);
@@ -177,9 +209,15 @@ void RdbFileReader::read_module_data() {
   indexes_.are_foreign = true;
   ModuleData data(input_);
   data.skip();  // whether the module saves this before or after the keys
-  if (id - version == module_type_id("ft_index0")) read_redisearch_indexes(data, version, indexes_);
-  if (id - version == module_type_id("Vk-Search")) {
+  const std::string name = module_type_name(id);
+  if (name == "ft_index0") {
+    read_redisearch_indexes(data, version, indexes_);
+  } else if (name == "Vk-Search") {
     read_valkey_search_indexes(data, version, indexes_);
+  } else {
+    // A module that has nothing to save, such as an unused one of Redis Stack, saves counts of 0.
+    while (data.is_at_zero()) data.skip();
+    if (!data.at_end()) note_skipped("data of the module type " + name);
   }
   while (!data.at_end()) data.skip();
 }
@@ -195,6 +233,9 @@ void RdbFileReader::read_key(uint8_t encoding, RdbKey& key) {
   if (type_of(key.encoding, input_)) {
     unread_ = key.encoding;
     return;
+  }
+  if (const std::string unknown = peek_unknown_module_version(input_); !unknown.empty()) {
+    return input_.reject("the key " + quoted(key.name) + " cannot be read: " + unknown);
   }
   skip_module_value(input_);
   ++skipped_.module_keys;
@@ -236,7 +277,7 @@ void begin_key(RdbOutput& output, const RdbKey& key) {
   output.text(key.name);
 }
 
-uint64_t remove_module_keys(std::string& keys) {
+uint64_t remove_module_keys(std::string& keys, RdbDialect dialect) {
   std::string kept, scratch;
   uint64_t removed = 0;
   ValueSkipper skipper;
@@ -248,7 +289,7 @@ uint64_t remove_module_keys(std::string& keys) {
       encoding = input.byte();
     }
     input.string(scratch);
-    read_value(input, RdbEncoding{encoding}, skipper);
+    read_value(input, encoding_in(dialect, encoding), skipper);
     if (input.ok() && RdbEncoding{encoding} == RdbEncoding::module) {
       ++removed;
     } else {
@@ -259,14 +300,34 @@ uint64_t remove_module_keys(std::string& keys) {
   return removed;
 }
 
-RdbFileWriter::RdbFileWriter(runtime::File& file, bool early) : output_(file) {
-  output_.raw(early ? kEarlyHead : kHead);
+RdbFileWriter::RdbFileWriter(runtime::File& file, std::optional<RdbOrigin> origin)
+    : output_(file),
+      origin_(origin),
+      first_version_(origin.value_or(RdbOrigin()).version),
+      version_(first_version_) {
+  output_.raw(head_of_version(version_));
 }
 
-void RdbFileWriter::index_text(std::string_view text) {
+void RdbFileWriter::require_version(int version) {
+  if (origin_) version_ = std::max(version_, version);
+}
+
+void RdbFileWriter::libraries(std::string_view libraries) {
+  if (!libraries.empty()) require_version(kFunctionsSince);
+  output_.raw(libraries);
+}
+
+void RdbFileWriter::name_origin() {
+  if (origin_ && version_ >= kAuxSince) aux_field(kOriginField, origin_->word());
+}
+
+void RdbFileWriter::index_text(std::string_view text) { aux_field(kIndexField, text); }
+
+void RdbFileWriter::aux_field(std::string_view name, std::string_view value) {
+  require_version(kAuxSince);
   output_.byte(kAux);
-  output_.text(kIndexField);
-  output_.text(text);
+  output_.text(name);
+  output_.text(value);
 }
 
 void RdbFileWriter::keys(uint64_t db, std::string_view keys) {
@@ -282,10 +343,26 @@ void RdbFileWriter::begin_pieces(uint64_t db, std::string_view head) {
   keys(db, {});
   key_ = output_.mark();
   output_.raw(head);
-  length_ = output_.open_length();
+  constexpr uint8_t kLength32 = 0x80, kLength64 = 0x81;
+  output_.byte(count_bytes() == sizeof(uint32_t) ? kLength32 : kLength64);
+  count_ = output_.mark();
+  output_.raw(std::string(count_bytes(), '\0'));
+}
+
+void RdbFileWriter::end_pieces(uint64_t items) {
+  std::string count;
+  append_big_endian(count, items, count_bytes());
+  output_.overwrite(count_.offset, std::string(count.size(), '\0'), count);
+}
+
+size_t RdbFileWriter::count_bytes() const {
+  return first_version_ < kLongLengthsSince ? sizeof(uint32_t) : sizeof(uint64_t);
 }
 
 runtime::Status RdbFileWriter::finish() {
+  if (version_ != first_version_) {
+    output_.overwrite(0, head_of_version(first_version_), head_of_version(version_));
+  }
   output_.byte(kFileEnd);
   output_.fixed64(output_.checksum());
   return output_.finish();

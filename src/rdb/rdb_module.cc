@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <fmt/format.h>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -62,6 +63,10 @@ bool replaces_last_field(const ModuleValue& value, const ModuleValue::Field& nex
          std::holds_alternative<uint64_t>(value.fields.back());
 }
 
+uint64_t peek_module_id(RdbInput& input) {
+  return RdbInput(input.peek(1 + sizeof(uint64_t))).length();
+}
+
 struct ModuleFieldWriter {
   RdbOutput& begin(FieldKind kind) const {
     output.length(std::to_underlying(kind));
@@ -84,6 +89,15 @@ struct ModuleFieldWriter {
 
 }  // namespace
 
+std::string module_type_name(uint64_t id) {
+  constexpr size_t kLetters = 9;
+  std::string name;
+  for (id >>= kModuleVersionBits; name.size() < kLetters; id /= kModuleNameAlphabet.size()) {
+    name.insert(name.begin(), kModuleNameAlphabet[id % kModuleNameAlphabet.size()]);
+  }
+  return name;
+}
+
 std::optional<ModuleValue::Field> read_module_field(RdbInput& input) {
   std::string scratch;
   switch (FieldKind{input.length()}) {
@@ -105,8 +119,16 @@ std::optional<ModuleValue::Field> read_module_field(RdbInput& input) {
 }
 
 std::optional<ValueType> peek_module_type(RdbInput& input) {
-  const auto value = empty_module_value(RdbInput(input.peek(1 + sizeof(uint64_t))).length());
+  const auto value = empty_module_value(peek_module_id(input));
   return value ? std::optional(value->type) : std::nullopt;
+}
+
+std::string peek_unknown_module_version(RdbInput& input) {
+  const uint64_t id = peek_module_id(input);
+  const uint64_t version = id % (1U << kModuleVersionBits);
+  const auto* const format = std::ranges::find(kModuleFormats, id - version, &ModuleFormat::id);
+  if (format == std::end(kModuleFormats) || empty_module_value(id)) return {};
+  return fmt::format("its type {} has the unknown version {}", module_type_name(id), version);
 }
 
 ModuleValue read_module_value(RdbInput& input) {

@@ -81,23 +81,14 @@ void RdbOutput::rewind(const Mark& to) {
   sum_ = to.sum;
 }
 
-RdbOutput::Mark RdbOutput::open_length() {
-  byte(0x81);
-  const Mark at = mark();
-  fixed64(0);
-  return at;
-}
-
-// The CRC is linear: replacing the zeros with these bytes changes it by the CRC of a file that
-// consists of these bytes and otherwise of zeros.
-void RdbOutput::set_length(const Mark& at, uint64_t value) {
+// The CRC is linear: the replacement changes it by the CRC of a file that has the exclusive or of
+// the old and the new bytes at that offset, and otherwise zeros.
+void RdbOutput::overwrite(uint64_t offset, std::string_view old, std::string_view bytes) {
   flush();
-  std::string bytes;
-  append_big_endian(bytes, value, 8);
-  if (status_) status_ = file_->write_at(at.offset, bytes);
-  uint64_t difference = crc64(0, bytes);
+  if (status_) status_ = file_->write_at(offset, bytes);
+  uint64_t difference = crc64(0, old) ^ crc64(0, bytes);
   const std::string zeros(kOutputPieceBytes, '\0');
-  for (uint64_t from = at.offset + bytes.size(); from < file_offset_; from += zeros.size()) {
+  for (uint64_t from = offset + bytes.size(); from < file_offset_; from += zeros.size()) {
     difference = crc64(difference, std::string_view(zeros).substr(0, file_offset_ - from));
   }
   sum_ ^= difference;

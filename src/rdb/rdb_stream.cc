@@ -1,6 +1,7 @@
 #include "quorate/rdb/rdb_stream.h"
 
 #include <algorithm>
+#include <functional>
 #include <string>
 
 #include "quorate/protocol/resp/byte_order.h"
@@ -14,6 +15,8 @@ using Names = StreamEntry::Names;
 // The minimum size of each of these items.
 constexpr uint64_t kListpackBytes = 2, kGroupBytes = 5, kConsumerBytes = 10;
 constexpr uint64_t kIdBytes = 16, kPendingBytes = kIdBytes + 9;
+
+constexpr uint64_t kNeverActive = UINT64_MAX;  // StreamConsumer::active_ms has 0 instead.
 
 StreamId id_of(std::string_view bytes) {
   return {big_endian(bytes.substr(0, 8)), big_endian(bytes.substr(bytes.size() / 2))};
@@ -162,6 +165,7 @@ void read_consumers(RdbInput& input, RdbEncoding encoding, StreamGroup& group) {
     StreamConsumer consumer{.name = std::string(input.string(scratch))};
     consumer.seen_ms = input.fixed64();
     consumer.active_ms = encoding >= RdbEncoding::stream_3 ? input.fixed64() : consumer.seen_ms;
+    if (consumer.active_ms == kNeverActive) consumer.active_ms = 0;
     for (uint64_t owned = input.count(kIdBytes); owned > 0 && input.ok(); --owned) {
       assign_pending(input, group);
     }
@@ -289,28 +293,45 @@ void put_entries(RdbOutput& output, std::span<const StreamEntry> entries,
   }
 }
 
+void put_consumer(RdbOutput& output, const StreamConsumer& consumer,
+                  const std::vector<StreamId>& pending, RdbEncoding encoding) {
+  output.text(consumer.name);
+  output.fixed64(consumer.seen_ms);
+  if (encoding >= RdbEncoding::stream_3) {
+    output.fixed64(consumer.active_ms == 0 ? kNeverActive : consumer.active_ms);
+  }
+  output.length(pending.size());
+  for (const StreamId id : pending) output.raw(id_bytes(id));
+}
+
 void put_group(RdbOutput& output, const StreamGroup& group, RdbEncoding encoding) {
   output.text(group.name);
   put_two_lengths(output, group.last_delivered);
   if (encoding != RdbEncoding::stream_1) output.length(group.entries_read);
   output.length(group.pending.size());
-  for (const StreamPending& pending : group.pending) {
-    output.raw(id_bytes(pending.id));
-    output.fixed64(pending.delivered_ms);
-    output.length(pending.deliveries);
-  }
+  // Only stream_5 has pending entries without a consumer.
+  const auto is_absent = [encoding](const StreamConsumer& consumer) {
+    return encoding == RdbEncoding::stream_5 && holds_released_entries(consumer);
+  };
   std::vector<std::vector<StreamId>> ids(group.consumers.size());
+  std::vector<StreamPending> released;
   for (const StreamPending& pending : group.pending) {
-    if (pending.consumer < ids.size()) ids[pending.consumer].push_back(pending.id);
+    const bool is_released = is_absent(group.consumers.at(pending.consumer));
+    output.raw(id_bytes(pending.id));
+    output.fixed64(is_released ? 0 : pending.delivered_ms);
+    output.length(pending.deliveries);
+    ids[pending.consumer].push_back(pending.id);
+    if (is_released) released.push_back(pending);
   }
-  output.length(group.consumers.size());
+  output.length(
+      static_cast<uint64_t>(std::ranges::count_if(group.consumers, std::not_fn(is_absent))));
   for (size_t i = 0; i < group.consumers.size(); ++i) {
-    output.text(group.consumers[i].name);
-    output.fixed64(group.consumers[i].seen_ms);
-    if (encoding >= RdbEncoding::stream_3) output.fixed64(group.consumers[i].active_ms);
-    output.length(ids[i].size());
-    for (const StreamId id : ids[i]) output.raw(id_bytes(id));
+    if (!is_absent(group.consumers[i])) put_consumer(output, group.consumers[i], ids[i], encoding);
   }
+  if (encoding != RdbEncoding::stream_5) return;
+  std::ranges::stable_sort(released, {}, &StreamPending::delivered_ms);
+  output.length(released.size());
+  for (const StreamPending& pending : released) output.raw(id_bytes(pending.id));
 }
 
 void put_idempotency(RdbOutput& output, const StreamIdempotency& state) {
@@ -356,7 +377,7 @@ void write_stream_end(RdbOutput& output, const StreamValue& stream, uint64_t len
   }
   output.length(stream.groups.size());
   for (const StreamGroup& group : stream.groups) put_group(output, group, encoding);
-  if (encoding == RdbEncoding::stream_4) {
+  if (encoding >= RdbEncoding::stream_4) {
     put_idempotency(output, stream.idempotency.value_or(StreamIdempotency()));
   }
 }

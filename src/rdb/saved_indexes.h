@@ -29,6 +29,9 @@ class ModuleData {
   void reject() { ok_ = false; }
   bool at_end() const { return !next_; }
   bool is_at_number() const { return next_ && !std::holds_alternative<std::string>(*next_); }
+  bool is_at_zero() const {
+    return next_ == ModuleValue::Field(uint64_t{0}) || next_ == ModuleValue::Field(int64_t{0});
+  }
 
   void skip() {
     if (next_) next_ = read_module_field(input_);

@@ -15,10 +15,10 @@ namespace {
 class DumpSaver final : public LocalClient {
  public:
   DumpSaver(ShardEngine& engine, runtime::Executor& disk, std::shared_ptr<runtime::File> file,
-            DumpFor purpose, SaveEnded ended)
+            DumpFor purpose, std::optional<RdbOrigin> origin, SaveEnded ended)
       : LocalClient(engine.loop(), "dump:0"),
         ended_(std::move(ended)),
-        snapshot_(engine, disk, std::move(file), purpose,
+        snapshot_(engine, disk, std::move(file), purpose, origin,
                   [this](runtime::Status status) { end(std::move(status)); }) {}
 
  private:
@@ -41,8 +41,10 @@ class DumpSaver final : public LocalClient {
 
 std::unique_ptr<runtime::Stream> make_dump_saver(ShardEngine& engine, runtime::Executor& disk,
                                                  std::shared_ptr<runtime::File> file,
-                                                 DumpFor purpose, SaveEnded ended) {
-  return std::make_unique<DumpSaver>(engine, disk, std::move(file), purpose, std::move(ended));
+                                                 DumpFor purpose, SaveEnded ended,
+                                                 std::optional<RdbOrigin> origin) {
+  return std::make_unique<DumpSaver>(engine, disk, std::move(file), purpose, origin,
+                                     std::move(ended));
 }
 
 }  // namespace quorate::redis

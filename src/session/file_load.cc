@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <iterator>
 #include <optional>
+#include <set>
 #include <string_view>
 #include <utility>
 
@@ -90,6 +92,7 @@ class FileCommands final : public CommandSource {
   size_t at_ = 0;        // the index of the current file
   uint64_t steps_ = 0;
   bool has_foreign_indexes_ = false;
+  std::set<std::string> omitted_;  // the phrases of LoadedFiles::omitted
   // At most one of these has a value: the reader of the current part of the file.
   std::optional<RdbFileReader> dump_;
   std::optional<AofReader> commands_;
@@ -163,7 +166,11 @@ runtime::Status FileCommands::restore_next(CommandFeed& feed) {
   create_indexes(feed, dump_->take_indexes());
   if (*next) return restore(feed, **next);
   feed.set_origin(dump_->writer());
-  loaded_->module_keys += dump_->skipped().module_keys;
+  const RdbFileReader::Skipped& skipped = dump_->skipped();
+  loaded_->origin = dump_->origin();
+  loaded_->module_keys += skipped.module_keys;
+  omitted_.insert(skipped.other_parts.begin(), skipped.other_parts.end());
+  loaded_->omitted = fmt::to_string(fmt::join(omitted_, ", "));
   const uint64_t left = dump_->bytes_left();
   dump_.reset();
   if (!files_.append_only || left == 0) {

@@ -6,6 +6,7 @@
 #include "quorate/dispatch/transactions/key_lock.h"
 #include "quorate/engine/own_key.h"
 #include "quorate/protocol/resp/error_reply.h"
+#include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
@@ -43,6 +44,7 @@ ShardSnapshot::ShardSnapshot(ShardEngine& engine, const SnapshotRequest& plan,
       slots_(plan.is_for_restore_point() ? object::SlotSet() : plan.read),
       watched_(plan.coordinated),
       for_replica_(plan.for_replica),
+      origin_(plan.origin),
       details_omitted_(std::move(details_omitted)) {
   watched_.add(plan.read);
   store_.subscribe(storage::StoreEvent::write, *this);
@@ -133,15 +135,21 @@ void ShardSnapshot::capture(const object::Key& key) {
   const RdbOps& rdb = engine_.commands().types().of(ref.type()).rdb;
   const bool large = is_dumped_in_pieces(space, ref);
   const RdbEncoding own = large ? rdb.encoding_of_pieces(space, ref) : rdb.encoding(space, ref);
-  const RdbEncoding encoding = for_replica_ ? rdb.rdb9_encoding : own;
-  if (encoding != own) details_omitted_(key);
+  const std::optional<RdbEncoding> chosen =
+      for_replica_ ? rdb.rdb9_encoding : origin_.encoding_for(own);
+  if (!chosen) {
+    return fail(Kind::failed, "the key " + quoted(key.name) + " has a type that Valkey lacks");
+  }
+  const RdbEncoding encoding = *chosen;
+  if (for_replica_ && encoding != own) details_omitted_(key);
+  if (!large && has_only_expired_elements(space, ref)) return;
+  needed_version_ = std::max(needed_version_, oldest_version_with(encoding));
   if (large) {
     const auto at = large_.try_emplace(*id).first;
     ref.key.name = at->first.second;
     at->second = std::make_unique<LargeKeyDump>(engine_, ref, encoding);
     return;
   }
-  if (has_only_expired_elements(space, ref)) return;
   RdbOutput output;
   begin_key(output, {.name = id->second, .encoding = encoding, .expiry_ms = ref.expiry_ms()});
   rdb.write(output, space, ref, encoding);
@@ -280,7 +288,7 @@ runtime::Async<void> ShardSnapshot::capture_postponed() {
 }
 
 SnapshotResponse ShardSnapshot::next_page() {
-  SnapshotResponse response;
+  SnapshotResponse response{Kind::done, {}, static_cast<uint64_t>(needed_version_)};
   if (!pages_.empty()) {
     const auto fullest = std::ranges::max_element(pages_, {}, [](const auto& of) {
       return std::pair(of.second.size(), of.second.front().size());

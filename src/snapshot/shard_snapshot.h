@@ -79,6 +79,8 @@ class ShardSnapshot final : private storage::StoreSubscriber {
   const object::SlotSet slots_;
   object::SlotSet watched_;  // for has_changed()
   const bool for_replica_;
+  const RdbOrigin origin_;
+  int needed_version_ = 0;  // the oldest RDB version that has the encodings of the captured keys
   const SnapshotParticipant::DetailsOmitted details_omitted_;
   uint64_t writes_ = 0, losses_ = 0;
   std::optional<SnapshotResponse> failure_;

@@ -37,6 +37,9 @@ constexpr uint64_t kRefusalDelayUs = 20'000;
 constexpr uint64_t kUnavailableTimeoutUs = 5'000'000;
 constexpr uint64_t kBusyTimeoutUs = 120'000'000;
 
+// The keys for a replica have RdbOps::rdb9_encoding, and its functions follow as a command.
+constexpr RdbOrigin kReplicaOrigin{RdbDialect::redis, 9};
+
 constexpr unsigned kFilesBegunMax = 10;
 constexpr uint64_t kSnapshotRenewalUs = kSnapshotLeaseUs / 10;
 constexpr size_t kUnwrittenBytesMax = size_t{1} << 20;
@@ -47,6 +50,7 @@ void write_snapshot_part(RdbFileWriter& writer, const SnapshotResponse& part) {
   using Kind = SnapshotResponse::Kind;
   if (part.kind == Kind::keys) return writer.keys(part.number, part.bytes);
   if (part.kind == Kind::head) return writer.begin_pieces(part.number, part.bytes);
+  if (part.kind == Kind::done) return writer.require_version(static_cast<int>(part.number));
   if (part.kind == Kind::expired) return writer.drop_pieces();
   writer.piece(part.bytes);
   if (part.kind == Kind::last_piece) writer.end_pieces(part.number);
@@ -55,11 +59,13 @@ void write_snapshot_part(RdbFileWriter& writer, const SnapshotResponse& part) {
 }  // namespace
 
 SnapshotDump::SnapshotDump(ShardEngine& engine, runtime::Executor& disk,
-                           std::shared_ptr<runtime::File> file, DumpFor purpose, Ended ended)
+                           std::shared_ptr<runtime::File> file, DumpFor purpose,
+                           std::optional<RdbOrigin> origin, Ended ended)
     : engine_(engine),
       disk_(disk),
       output_(std::make_shared<Output>(std::move(file), nullptr)),
       purpose_(purpose),
+      origin_(origin),
       ended_(std::move(ended)),
       running_(run_and_report()) {
   running_.start();
@@ -113,7 +119,8 @@ Async<Status> SnapshotDump::pass_barrier() {
     const size_t attempt = failed_pauses % kBarrierAttempts.size();
     const SnapshotRequest prepare{.step = SnapshotRequest::Step::prepare,
                                   .pause_us = kBarrierAttempts.at(attempt).pause_ms * 1000,
-                                  .for_replica = purpose_ == DumpFor::replica};
+                                  .for_replica = purpose_ == DumpFor::replica,
+                                  .origin = origin_.value_or(RdbOrigin())};
     barrier_ = std::make_unique<SnapshotBarrier>(engine_, prepare);
     Async<SnapshotResponse> passing = barrier_->pass();
     const SnapshotResponse outcome = co_await passing;
@@ -175,7 +182,6 @@ Async<runtime::Result<SnapshotResponse>> SnapshotDump::write_file(SnapshotBarrie
       if (part.kind != Kind::done) unread.push_back(unread.front());
       unread.pop_front();
     }
-    if (part.kind == Kind::done) continue;
     const size_t bytes = part.bytes.size();
     unwritten_bytes += bytes;
     Write write = [part = std::move(part)](Output& to) mutable { return write_part(to, part); };
@@ -191,13 +197,15 @@ Async<runtime::Result<SnapshotResponse>> SnapshotDump::write_file(SnapshotBarrie
 
 SnapshotDump::Write SnapshotDump::head_of_file() const {
   const bool rdb9 = purpose_ == DumpFor::replica;
-  return [rdb9, keeps_modules = rdb9 || engine_.settings().dumps_module_keys,
+  return [rdb9, origin = origin_, keeps_modules = rdb9 || engine_.settings().dumps_module_keys,
           libraries = rdb9 ? std::string() : engine_.functions().encode(),
           indexes = engine_.cluster().view().search_indexes()](Output& output) {
     if (auto emptied = output.file->truncate(0); !emptied) return emptied;
-    output.writer = std::make_unique<RdbFileWriter>(*output.file, rdb9);
+    output.writer = std::make_unique<RdbFileWriter>(*output.file, rdb9 ? kReplicaOrigin : origin);
+    if (!rdb9) output.writer->name_origin();
     output.writer->libraries(libraries);
     for (const auto& [name, text] : *indexes) output.writer->index_text(text);
+    output.dialect = origin.value_or(RdbOrigin()).dialect;
     output.keeps_module_keys = keeps_modules;
     output.omitted_keys = 0;
     return Status();
@@ -206,7 +214,7 @@ SnapshotDump::Write SnapshotDump::head_of_file() const {
 
 Status SnapshotDump::write_part(Output& output, SnapshotResponse& part) {
   if (part.kind == Kind::keys && !output.keeps_module_keys) {
-    output.omitted_keys += remove_module_keys(part.bytes);
+    output.omitted_keys += remove_module_keys(part.bytes, output.dialect);
   }
   write_snapshot_part(*output.writer, part);
   output.unsynced_bytes += part.bytes.size();

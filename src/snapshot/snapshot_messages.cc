@@ -13,6 +13,7 @@ std::string SnapshotRequest::encode() const {
   out.byte(for_replica ? 1 : 0);
   coordinated.encode(encoded);
   read.encode(encoded);
+  if (origin != RdbOrigin()) encoded += origin.word();
   return encoded;
 }
 
@@ -23,6 +24,11 @@ std::optional<SnapshotRequest> SnapshotRequest::decode(std::string_view bytes) {
     const auto decoded = object::SlotSet::decode(in);
     if (!decoded) return std::nullopt;
     *slots = *decoded;
+  }
+  if (in.remaining() != 0) {
+    const auto origin = RdbOrigin::of_word(in.raw(in.remaining()));
+    if (!origin) return std::nullopt;
+    request.origin = *origin;
   }
   const bool valid =
       request.step <= Step::prepare_restore_point && request.pause_us <= kSnapshotPauseMaxUs;

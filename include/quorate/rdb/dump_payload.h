@@ -13,7 +13,11 @@ namespace quorate::redis {
 
 // Appends the version and the checksum to a value that begins with its encoding byte, or to
 // function libraries (FUNCTION DUMP).
-std::string seal_payload(std::string value);
+std::string seal_payload(std::string value, RdbDialect dialect = RdbDialect::redis);
+
+// Returns the same value in Valkey's dialect, for a server that has refused `payload`. Returns
+// nothing unless the dialects differ for it, as they do for a hash with expiring fields.
+std::optional<std::string> payload_for_valkey(std::string_view payload);
 
 struct OpenPayload {
   std::string_view value;  // It begins with the encoding byte of this dialect.

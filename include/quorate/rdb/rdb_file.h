@@ -15,12 +15,14 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "quorate/rdb/rdb_input.h"
+#include "quorate/rdb/rdb_origin.h"
 #include "quorate/rdb/rdb_output.h"
 #include "quorate/rdb/rdb_value.h"
 #include "quorate/rdb/server_kind.h"
@@ -54,9 +56,11 @@ struct SavedIndexes {
 
 class RdbFileReader {
  public:
-  // Counts the keys in the file that Quorate cannot read.
+  // What the file holds and Quorate does not keep.
   struct Skipped {
     uint64_t module_keys = 0;
+    // Phrases for what is no key, such as "data of the module type scdtype00". There are few.
+    std::set<std::string> other_parts;
   };
 
   // REQUIRES: the file outlives this object and is `file_bytes` long.
@@ -74,8 +78,9 @@ class RdbFileReader {
   // The database that is selected where the replication stream continues after this file. A replica
   // passes its master's stream on unchanged, so no SELECT repeats it. Valid after the first next().
   uint64_t stream_db() const { return stream_db_; }
-  // Valid after the first next().
+  // These two are valid after the first next().
   ServerKind writer() const { return writer_; }
+  RdbOrigin origin() const;
   const Skipped& skipped() const { return skipped_; }
   // Returns the code of the function libraries that were read since the last call.
   std::vector<std::string> take_libraries() { return std::exchange(libraries_, {}); }
@@ -89,6 +94,7 @@ class RdbFileReader {
   void read_key(uint8_t encoding, RdbKey& key);
   void read_aux_field();
   void read_module_data();
+  void note_skipped(std::string phrase);
   void verify_checksum();
 
   RdbInput input_;
@@ -110,16 +116,21 @@ class RdbFileReader {
 void begin_key(RdbOutput& output, const RdbKey& key);
 // Removes the values of modules from a sequence of keys, and returns their number. REQUIRES: the
 // keys have no idle time or frequency.
-uint64_t remove_module_keys(std::string& keys);
+uint64_t remove_module_keys(std::string& keys, RdbDialect dialect);
 
 class RdbFileWriter {
  public:
-  // REQUIRES: the file is empty and outlives this object. With `early` the file has RDB version 9:
-  // its keys must use RdbOps::rdb9_encoding (rdb_ops.h), and it must have no function libraries.
-  explicit RdbFileWriter(runtime::File& file, bool early = false);
+  // REQUIRES: the file is empty and outlives this object. The file has the version of `origin`,
+  // unless what is written needs a later one. Without an origin it always has version 10, which
+  // Redis 7.0 reads, and in which later releases accept their own encodings too.
+  explicit RdbFileWriter(runtime::File& file, std::optional<RdbOrigin> origin = std::nullopt);
 
+  // Reports that a key of the file has an encoding of this version (oldest_version_with()).
+  void require_version(int version);
+  // Records the origin, if there is one, for a later RdbFileReader. REQUIRES: no key was written.
+  void name_origin();
   // Writes function libraries, each preceded by kFunctionsInFile. REQUIRES: no key was written yet.
-  void libraries(std::string_view libraries) { output_.raw(libraries); }
+  void libraries(std::string_view libraries);
   // Writes the definition of a search index as an auxiliary field, which Redis ignores.
   void index_text(std::string_view text);
   // Writes keys of one database, each consisting of the output of begin_key() and its value.
@@ -128,15 +139,21 @@ class RdbFileWriter {
   // number of items in all pieces, or drop_pieces(), which removes the key from the file.
   void begin_pieces(uint64_t db, std::string_view head);
   void piece(std::string_view bytes) { output_.raw(bytes); }
-  void end_pieces(uint64_t items) { output_.set_length(length_, items); }
+  void end_pieces(uint64_t items);
   void drop_pieces() { output_.rewind(key_); }
   // Writes the end marker and the checksum. The file is not synced.
   runtime::Status finish();
 
  private:
+  void aux_field(std::string_view name, std::string_view value);
+  size_t count_bytes() const;
+
   RdbOutput output_;
+  const std::optional<RdbOrigin> origin_;
+  const int first_version_;  // The head has this version until finish() corrects it.
+  int version_;
   std::optional<uint64_t> db_;
-  RdbOutput::Mark key_, length_;  // Positions within the key that is being written in pieces.
+  RdbOutput::Mark key_, count_;  // Positions within the key that is being written in pieces.
 };
 
 }  // namespace quorate::redis

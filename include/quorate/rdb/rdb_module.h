@@ -9,6 +9,7 @@
 #include <functional>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 #include <variant>
 
@@ -20,17 +21,23 @@ namespace quorate::redis {
 
 inline constexpr unsigned kModuleVersionBits = 10;
 
+inline constexpr std::string_view kModuleNameAlphabet =
+    "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+
 // Returns the id of the type with the version 0.
 constexpr uint64_t module_type_id(std::string_view name) {
-  constexpr std::string_view kAlphabet =
-      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
   uint64_t id = 0;
-  for (const char letter : name) id = id * kAlphabet.size() + kAlphabet.find(letter);
+  for (const char letter : name)
+    id = id * kModuleNameAlphabet.size() + kModuleNameAlphabet.find(letter);
   return id << kModuleVersionBits;
 }
+std::string module_type_name(uint64_t id);
 
 // Returns nothing if Quorate does not know the type or the version. It consumes nothing.
 std::optional<ValueType> peek_module_type(RdbInput& input);
+// Returns a sentence with the type's name and the version if Quorate knows only the type, and
+// otherwise an empty text. It consumes nothing.
+std::string peek_unknown_module_version(RdbInput& input);
 ModuleValue read_module_value(RdbInput& input);
 // Returns nothing after the last field.
 std::optional<ModuleValue::Field> read_module_field(RdbInput& input);

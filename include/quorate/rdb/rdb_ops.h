@@ -39,7 +39,8 @@ struct RdbOps {
   // The encoding for servers that know no RDB version after 9. It may omit details, such as the
   // expiry of hash fields, which ReplicaOps::write_details then sends as commands.
   RdbEncoding rdb9_encoding;
-  // Writes what follows the encoding byte. The encoding is one of the three above.
+  // Writes what follows the encoding byte. The encoding is one of the three above, or what
+  // RdbOrigin::encoding_for() makes of them.
   void (&write)(RdbOutput&, coordinator::KeySpace&, const coordinator::KeyRef&, RdbEncoding);
   // A large collection is written as a head, the count of all items, pieces of items, and a tail.
   // This writes one piece and returns the number of its items, which are elements or listpacks.

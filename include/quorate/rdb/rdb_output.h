@@ -15,7 +15,8 @@
 //                  less the earliest plus 1), text, text
 //   stream_2       write_stream()
 //   array          see rdb_array.h
-// Redis 7.0 reads all of these except hash_expiring (Redis 7.4) and array (Redis 8.8).
+// Redis 7.0 reads all of these except hash_expiring (Redis 7.4) and array (Redis 8.8). A dump
+// for a particular server also has other encodings (rdb_origin.h).
 //
 // Errors: finish() returns the first file error, after which nothing more is written. Thread: one
 // at a time; file I/O blocks the calling thread. Source: Redis 7.4 rdb.c.
@@ -38,7 +39,8 @@ class RdbOutput {
   // Writes from the beginning of the file.
   explicit RdbOutput(runtime::File& file) : file_(&file) {}
 
-  void encoding(RdbEncoding encoding) { byte(static_cast<uint8_t>(encoding)); }
+  // The byte does not tell the dialect, which is that of the file or the payload.
+  void encoding(RdbEncoding encoding) { byte(static_cast<uint8_t>(encoding) % kOfValkey); }
   void byte(uint8_t value) { bytes_.push_back(static_cast<char>(value)); }
   void length(uint64_t value);
   void fixed64(uint64_t value);
@@ -46,6 +48,8 @@ class RdbOutput {
   void raw(std::string_view bytes);
   // Writes an RDB string. A small decimal integer is written in its integer form.
   void text(std::string_view text);
+  // Writes the expiry that follows each field in hash_expiring_valkey. 0 stands for none.
+  void valkey_expiry(uint64_t expiry_ms) { fixed64(expiry_ms == 0 ? UINT64_MAX : expiry_ms); }
 
   // The CRC-64 of all that was written.
   uint64_t checksum();
@@ -62,9 +66,8 @@ class RdbOutput {
   Mark mark();
   // Removes what was written after the mark.
   void rewind(const Mark& to);
-  // Writes a length whose value is not known yet. set_length() gives it, once.
-  Mark open_length();
-  void set_length(const Mark& at, uint64_t value);
+  // Replaces the bytes `old` at an offset of the file. REQUIRES: `bytes` has the same size.
+  void overwrite(uint64_t offset, std::string_view old, std::string_view bytes);
 
  private:
   bool short_integer(std::string_view text);

@@ -15,7 +15,7 @@ namespace quorate::redis {
 // lacks the entries that `visitor` has removed meanwhile. REQUIRES: `encoding` is one for streams.
 StreamValue read_stream(RdbInput& input, RdbEncoding encoding, RdbVisitor* visitor = nullptr);
 
-// Writes what follows the encoding byte. REQUIRES: `encoding` is one of stream_1 to stream_4.
+// Writes what follows the encoding byte. REQUIRES: `encoding` is one of stream_1 to stream_5.
 void write_stream(RdbOutput& output, const StreamValue& stream,
                   RdbEncoding encoding = RdbEncoding::stream_2);
 
@@ -24,5 +24,11 @@ void write_stream(RdbOutput& output, const StreamValue& stream,
 uint64_t write_listpacks(RdbOutput& output, std::span<const StreamEntry> entries);
 void write_stream_end(RdbOutput& output, const StreamValue& stream, uint64_t length,
                       StreamId first_id, RdbEncoding encoding);
+
+// Whether this is no real consumer, but the owner of the pending entries that XNACK has released.
+// They have the order of their releases in place of a delivery time.
+inline bool holds_released_entries(const StreamConsumer& consumer) {
+  return consumer.name.empty() && consumer.seen_ms == 0;
+}
 
 }  // namespace quorate::redis

@@ -7,8 +7,10 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "quorate/engine/server_control.h"
+#include "quorate/rdb/rdb_origin.h"
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/executor.h"
 #include "quorate/runtime/files.h"
@@ -23,8 +25,12 @@ using SaveEnded = std::move_only_function<void(runtime::Status)>;
 // Returns the stream for a session of `engine` with InternalClient::sees_stored. It writes and
 // syncs `file`, which must be empty, on `disk`. For a replica it reads this node's own copies of
 // the keys, because the replication stream continues from those.
+//
+// With an `origin` the file has that server's dialect and RDB version, or the oldest later version
+// that holds the keys. The save fails if there is none. REQUIRES: a replica's file has no origin.
 std::unique_ptr<runtime::Stream> make_dump_saver(ShardEngine& engine, runtime::Executor& disk,
                                                  std::shared_ptr<runtime::File> file,
-                                                 DumpFor purpose, SaveEnded ended);
+                                                 DumpFor purpose, SaveEnded ended,
+                                                 std::optional<RdbOrigin> origin = std::nullopt);
 
 }  // namespace quorate::redis

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "quorate/protocol/table/type_ops.h"
+#include "quorate/rdb/rdb_origin.h"
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/files.h"
 #include "quorate/runtime/stream.h"
@@ -45,6 +46,11 @@ struct LoadedFiles {
   uint64_t commands = 0;     // applied
   uint64_t module_keys = 0;  // skipped, because their types are not supported
   uint64_t failed_commands = 0;
+  // The server that has written the files. An append-only file without an RDB part has none.
+  std::optional<RdbOrigin> origin;
+  // Names what else the files hold and Quorate does not keep, such as "data of the module type
+  // scdtype00". It is empty if there is nothing.
+  std::string omitted;
 };
 
 // Returns the creation time that the dump states, if it has one.

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/runtime/files.h"
@@ -23,7 +24,7 @@ class SnapshotDump {
   using Ended = std::move_only_function<void(runtime::Status)>;
 
   SnapshotDump(ShardEngine& engine, runtime::Executor& disk, std::shared_ptr<runtime::File> file,
-               DumpFor purpose, Ended ended);
+               DumpFor purpose, std::optional<RdbOrigin> origin, Ended ended);
   SnapshotDump(const SnapshotDump&) = delete;
   SnapshotDump& operator=(const SnapshotDump&) = delete;
 
@@ -36,6 +37,7 @@ class SnapshotDump {
     std::shared_ptr<runtime::File> file;
     std::unique_ptr<RdbFileWriter> writer;
     size_t unsynced_bytes = 0;
+    RdbDialect dialect{};
     bool keeps_module_keys = true;
     uint64_t omitted_keys = 0;
   };
@@ -59,6 +61,7 @@ class SnapshotDump {
   runtime::Executor& disk_;
   const std::shared_ptr<Output> output_;
   const DumpFor purpose_;
+  const std::optional<RdbOrigin> origin_;
   Ended ended_;
   std::unique_ptr<SnapshotBarrier> barrier_;  // It is null between attempts.
   std::unique_ptr<runtime::Timer> report_;    // calls ended_, which may cancel running_

@@ -1,7 +1,8 @@
 // These are the messages of PeerService::snapshot. The node that writes a dump sends the requests
 // to every shard of every node (docs/internals/snapshots.md).
 //
-//   request  = step u8, id fixed64, pause_us varint, for_replica u8, coordinated slots, read slots
+//   request  = step u8, id fixed64, pause_us varint, for_replica u8, coordinated slots, read slots,
+//              [the word of the origin, unless that is the default]
 //   response = kind u8, number varint, bytes
 //
 // Decoding validates all input. Thread: any.
@@ -13,6 +14,7 @@
 #include <string_view>
 
 #include "quorate/object/slot_set.h"
+#include "quorate/rdb/rdb_origin.h"
 
 namespace quorate::redis {
 
@@ -38,6 +40,8 @@ struct SnapshotRequest {
   bool for_replica = false;  // See DumpFor.
   // The slots that the receiving node must coordinate, and those whose keys it must return.
   object::SlotSet coordinated = {}, read = {};
+  // The server for which the keys are encoded. Release 0.14.0 refuses any but the default.
+  RdbOrigin origin = {};
 
   bool is_for_restore_point() const { return step == Step::prepare_restore_point; }
   std::string encode() const;
@@ -52,7 +56,9 @@ struct SnapshotResponse {
     piece,       // `bytes` continues that key.
     last_piece,  // `bytes` ends that key, which has `number` items.
     expired,     // All elements of that key have expired, so it must be left out.
-    done,        // The step has succeeded, or there is nothing left to read.
+    // The step has succeeded, or there is nothing left to read. Then `number` is the RDB version
+    // that the keys need.
+    done,
     // The others are refusals, in ascending order of severity. `bytes` has the reason.
     changed,      // Keys have changed since the last `capture`, or a transaction is in progress.
     busy,         // The shard will be ready when some work has ended.

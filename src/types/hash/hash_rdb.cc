@@ -53,6 +53,7 @@ void write_hash_value(RdbOutput& output, KeySpace& space, const KeyRef& key, Rdb
     if (expiring) output.length(expiry_ms == 0 ? 0 : expiry_ms - head.first_expiry_ms + 1);
     output.text(field);
     output.text(value);
+    if (encoding == RdbEncoding::hash_expiring_valkey) output.valkey_expiry(expiry_ms);
     return true;
   });
 }
@@ -63,6 +64,7 @@ uint64_t write_hash_piece(RdbOutput& output, std::span<const DumpedElement> fiel
     if (encoding == RdbEncoding::hash_expiring) output.length(field.expiry_ms);
     output.text(field.name);
     output.text(field.value);
+    if (encoding == RdbEncoding::hash_expiring_valkey) output.valkey_expiry(field.expiry_ms);
   }
   return fields.size();
 }

@@ -65,6 +65,26 @@ StreamProducers::StreamProducers(StreamRef& stream, const EngineSettings& settin
   std::tie(limits_.duration_s, limits_.records_max) = read(kLimitsName).value_or(defaults);
 }
 
+StreamIdempotency StreamProducers::save(StreamRef& stream) {
+  StreamProducers producers(stream);
+  StreamIdempotency state;
+  if (const auto limits = producers.read(kLimitsName))
+    state.limits = {limits->first, limits->second};
+  std::tie(state.added, state.duplicates) = producers.read(kCountsName).value_or(Pair());
+  const auto add_record = [&](std::string_view name, std::string_view /*value*/) {
+    const QueuedRecord queued(name);
+    const auto id = producers.read(producer_element(kRecordPrefix, queued.producer, queued.iid));
+    if (id != Pair(queued.id.ms, queued.id.sequence)) return true;  // The iid was used again.
+    if (state.producers.empty() || state.producers.back().name != queued.producer) {
+      state.producers.push_back({std::string(queued.producer)});
+    }
+    state.producers.back().records.emplace_back(queued.iid, queued.id);
+    return true;
+  };
+  stream.walk(kQueuePrefix, kRecordPrefix, StreamRef::Way::forward, add_record);
+  return state;
+}
+
 void StreamProducers::restore(StreamRef& stream, const StreamIdempotency& state) {
   StreamProducers producers(stream);
   producers.write(kLimitsName, {state.limits.duration_s, state.limits.records_max});

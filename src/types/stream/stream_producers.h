@@ -37,6 +37,8 @@ class StreamProducers {
 
   // REQUIRES: `stream` outlives this object, and exists before anything is changed.
   StreamProducers(StreamRef& stream, const EngineSettings& settings);
+  // Returns the state for an RDB value. A stream without limits of its own gets Redis's defaults.
+  static StreamIdempotency save(StreamRef& stream);
   // Adds the state from an RDB value.
   static void restore(StreamRef& stream, const StreamIdempotency& state);
 

@@ -36,14 +36,18 @@ StreamEntry rdb_entry_of(StreamId id, std::string_view fields) {
 }
 
 StreamGroup group_of(const StreamRef& stream, const std::string& name,
-                     const StreamGroupState& state) {
+                     const StreamGroupState& state, RdbEncoding encoding) {
   StreamGroup group{name, state.last_delivered, state.entries_read};
   stream.visit_consumers(name, [&](std::string_view consumer, const auto& seen) {
     group.consumers.push_back({std::string(consumer), seen.seen_ms, seen.active_ms});
     return true;
   });
   stream.visit_deliveries(name, {}, StreamId::last(), [&](StreamId id, const auto& delivery) {
-    const auto owner = std::ranges::find(group.consumers, delivery.consumer, &StreamConsumer::name);
+    // In older encodings a real consumer without a name also gets the released entries.
+    const auto owner =
+        encoding == RdbEncoding::stream_5 && delivery.is_released()
+            ? std::ranges::find_if(group.consumers, holds_released_entries)
+            : std::ranges::find(group.consumers, delivery.consumer, &StreamConsumer::name);
     const auto index = static_cast<size_t>(owner - group.consumers.begin());
     if (owner == group.consumers.end()) group.consumers.push_back({delivery.consumer, 0, 0});
     group.pending.push_back({id, delivery.delivered_ms, delivery.deliveries, index});
@@ -52,13 +56,14 @@ StreamGroup group_of(const StreamRef& stream, const std::string& name,
   return group;
 }
 
-StreamValue value_of(StreamRef stream, std::vector<StreamEntry> entries) {
+StreamValue value_of(StreamRef stream, std::vector<StreamEntry> entries, RdbEncoding encoding) {
   const StreamHead head = stream.head();
   StreamValue value{std::move(entries), head.last_id, head.max_deleted_id, head.entries_added, {}};
   stream.visit_groups([&](const std::string& name, const StreamGroupState& state) {
-    value.groups.push_back(group_of(stream, name, state));
+    value.groups.push_back(group_of(stream, name, state, encoding));
     return true;
   });
+  if (encoding >= RdbEncoding::stream_4) value.idempotency = StreamProducers::save(stream);
   return value;
 }
 
@@ -71,7 +76,7 @@ void write_stream_value(RdbOutput& output, KeySpace& space, const KeyRef& key,
                          entries.push_back(rdb_entry_of(id, fields));
                          return true;
                        });
-  write_stream(output, value_of(stream, std::move(entries)), encoding);
+  write_stream(output, value_of(stream, std::move(entries), encoding), encoding);
 }
 
 uint64_t write_stream_piece(RdbOutput& output, std::span<const DumpedElement> elements,
@@ -86,7 +91,7 @@ uint64_t write_stream_piece(RdbOutput& output, std::span<const DumpedElement> el
 void write_stream_tail(RdbOutput& output, KeySpace& space, const KeyRef& key, RdbEncoding encoding,
                        uint64_t omitted) {
   const StreamRef stream(space, key);
-  write_stream_end(output, value_of(stream, {}), stream.length() + omitted,
+  write_stream_end(output, value_of(stream, {}, encoding), stream.length() + omitted,
                    stream.first_id().value_or(StreamId{}), encoding);
 }
 
@@ -109,7 +114,7 @@ void read_stream_value(RdbInput& input, RdbEncoding encoding, KeySpace& space, c
   for (const StreamGroup& group : value.groups) {
     stream.set_group(group.name, {group.last_delivered, group.entries_read});
     for (const StreamConsumer& consumer : group.consumers) {
-      if (consumer.name.empty() && consumer.seen_ms == 0) continue;  // It holds released entries.
+      if (holds_released_entries(consumer)) continue;
       stream.set_consumer(group.name, consumer.name, {consumer.seen_ms, consumer.active_ms});
     }
     for (const StreamPending& pending : group.pending) {

@@ -1,6 +1,8 @@
 // Converts between sorted sets and RDB values.
 #include <cstdint>
+#include <fmt/format.h>
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "quorate/object/score.h"
@@ -16,22 +18,29 @@ namespace {
 using coordinator::KeyRef;
 using coordinator::KeySpace;
 
+void write_score(RdbOutput& output, double score, RdbEncoding encoding) {
+  if (encoding == RdbEncoding::sorted_set) return output.binary_double(score);
+  const std::string text = fmt::to_string(score);
+  output.byte(static_cast<uint8_t>(text.size()));
+  output.raw(text);
+}
+
 void write_sorted_set_value(RdbOutput& output, KeySpace& space, const KeyRef& key,
-                            RdbEncoding /*encoding*/) {
+                            RdbEncoding encoding) {
   const SortedSetRef set(space, key);
   output.length(set.size());
   set.visit([&](std::string_view member, std::string_view score, uint64_t) {
     output.text(member);
-    output.binary_double(object::score_of(score));
+    write_score(output, object::score_of(score), encoding);
     return true;
   });
 }
 
 uint64_t write_sorted_set_piece(RdbOutput& output, std::span<const DumpedElement> members,
-                                RdbEncoding /*encoding*/) {
+                                RdbEncoding encoding) {
   for (const DumpedElement& member : members) {
     output.text(member.name);
-    output.binary_double(object::score_of(member.value));
+    write_score(output, object::score_of(member.value), encoding);
   }
   return members.size();
 }

@@ -41,6 +41,24 @@ class LoneNode(unittest.TestCase):
         self.assertEqual(os.listdir(server.directory), [])
         self.assertEqual(call(server.start(), "DBSIZE"), 0)
 
+    def test_redis_directives_that_turn_saving_off_mean_the_same(self):
+        options = [("save", ""), ("appendonly", "no")]
+        server = self.enterContext(Server(compat_case.binary(), options=options))
+        self.assertEqual(call(server, "SET", "a", 1), b"OK")
+        self.assertIn("'persistence no'", call(server, "CONFIG", "SET", "appendonly", "yes"))
+        self.assertEqual(call(server, "CONFIG", "SET", "appendonly", "no"), b"OK")
+        server.stop()
+        self.assertEqual(os.listdir(server.directory), [])
+
+    def test_those_directives_do_not_abandon_existing_data(self):
+        server = self.enterContext(Server(compat_case.binary()))
+        call(server, "SET", "a", 1)
+        server.stop()
+        server.options = [("save", ""), ("appendonly", "no")]
+        self.assertEqual(call(server.start(), "INCR", "a"), 2)
+        server.kill()
+        self.assertEqual(call(server.start(), "GET", "a"), b"2")
+
     def test_starts_without_a_directory(self):
         server = Server(compat_case.binary(), options=DISKLESS)
         os.rmdir(server.directory)

@@ -385,18 +385,41 @@ TEST(ConfigCommandLine, VersionAndHelpOnlyComeFirst) {
   EXPECT_THAT(command_line_help(), StartsWith("Usage: quorate-server"));
 }
 
+TEST(ImpliedPersistence, EndsOnlyIfSavingAndTheAppendOnlyFileAreBothTurnedOff) {
+  EXPECT_FALSE(config_of(run({"--save", "", "--appendonly", "no"})).persistence);
+  EXPECT_FALSE(config_of(run({"--save", "--appendonly", "no"})).persistence);
+  EXPECT_FALSE(config_of(load(std::string(kStockRedis70) + "save ''\n")).persistence);
+  for (const std::string text : {"save ''", "appendonly no", "save ''\nappendonly yes",
+                                 "save ''\nsave 60 1\nappendonly no"}) {
+    EXPECT_TRUE(config_of(load(text)).persistence) << text;
+  }
+  EXPECT_TRUE(config_of(load(std::string(kStockRedis70))).persistence);
+}
+
+TEST(ImpliedPersistence, YieldsToDirectivesThatDecideItOrNeedADisk) {
+  for (const std::string line : {"persistence yes", "cluster-seeds a:1", "appendfsync always",
+                                 "max-disk 1gb", "region eu", "hold-data-format yes"}) {
+    EXPECT_TRUE(config_of(load("save ''\nappendonly no\n" + line)).persistence) << line;
+  }
+}
+
+TEST(ImpliedPersistence, IsRewrittenAsTheDirectivesThatImplyIt) {
+  const std::string text = rewritten("", config_of(run({"--save", "", "--appendonly", "no"})));
+  EXPECT_FALSE(config_of(load(text)).persistence);
+  EXPECT_TRUE(config_of(load(text + "appendonly yes\n")).persistence);
+}
+
 TEST(ConfigWarnings, AStockRedisConfStartsWithOneLineForAllThatIsIgnored) {
   const auto result = load(std::string(kStockRedis70));
   const Config config = config_of(result);
   EXPECT_EQ(config.dir, "/var/lib/redis");
   EXPECT_THAT(config.bind, ElementsAre("127.0.0.1", "-::1"));
-  ASSERT_EQ(result->warnings.size(), 2U);
-  EXPECT_THAT(result->warnings[0], HasSubstr("'appendonly no'"));
-  EXPECT_THAT(result->warnings[1],
+  ASSERT_EQ(result->warnings.size(), 1U);
+  EXPECT_THAT(result->warnings[0],
               StartsWith("directives without a meaning here, accepted and ignored: "
                          "always-show-logo, set-proc-title, proc-title-template, "));
-  EXPECT_THAT(result->warnings[1], EndsWith(", jemalloc-bg-thread"));
-  EXPECT_THAT(result->warnings[1], testing::Not(HasSubstr("lazyfree")));
+  EXPECT_THAT(result->warnings[0], EndsWith(", jemalloc-bg-thread"));
+  EXPECT_THAT(result->warnings[0], testing::Not(HasSubstr("lazyfree")));
 }
 
 TEST(ConfigWarnings, AStockRedisConfOf72Starts) {

@@ -42,7 +42,6 @@ constexpr YesNoRow kYesNo[] = {
     {"repl-disable-tcp-nodelay", "", "no"},
     {"disable-thp", "", "yes", kFixed},
     {"no-appendfsync-on-rewrite", "", "no"},
-    {"appendonly", "", "yes", kMutable | kForRedisFiles},
     {"aof-load-truncated", "", "yes", kMutable | kForRedisFiles},
     {"aof-use-rdb-preamble", "", "yes"},
     {"aof-timestamp-enabled", "", "no"},
@@ -261,7 +260,24 @@ Check at_least(size_t count) {
   };
 }
 
+runtime::Result<std::string> check_yes_no(Words words) {
+  const auto value = parse_yes_no(words[0]);
+  if (!value) return std::unexpected(value.error());
+  return *value ? "yes" : "no";
+}
+
+// Unless it is given, `appendonly` reports whether the node has a journal.
+void add_append_only(std::vector<Directive>& table) {
+  add(table, "appendonly", "", "", kMutable | kForRedisFiles, "yes or no", check_yes_no);
+  table.back().get = [](const Config& config) -> std::string {
+    const auto given = config.ignored.find("appendonly");
+    if (given != config.ignored.end()) return given->second;
+    return config.persistence ? "yes" : "no";
+  };
+}
+
 void add_special(std::vector<Directive>& table) {
+  add_append_only(table);
   constexpr uint16_t kLine = kWords | kFileOnly;
   for (const std::string_view name : {"appendfilename", "appenddirname"}) {
     const std::string_view default_value =
@@ -280,12 +296,7 @@ void add_special(std::vector<Directive>& table) {
 
 void add_ignored_directives(std::vector<Directive>& table) {
   for (const YesNoRow& row : kYesNo) {
-    add(table, row.name, row.alias, row.default_value, row.flags, "yes or no",
-        [](Words words) -> runtime::Result<std::string> {
-          const auto value = parse_yes_no(words[0]);
-          if (!value) return std::unexpected(value.error());
-          return *value ? "yes" : "no";
-        });
+    add(table, row.name, row.alias, row.default_value, row.flags, "yes or no", check_yes_no);
   }
   for (const IntegerRow& row : kIntegers) {
     add(table, row.name, row.alias, row.default_value, row.flags, "integer",

@@ -82,6 +82,7 @@ class Loader {
   }
 
   CommandLine finish() {
+    imply_persistence();
     add_warnings();
     return std::move(result_);
   }
@@ -169,14 +170,22 @@ class Loader {
     if (std::ranges::find(ignored_, name) == ignored_.end()) ignored_.emplace_back(name);
   }
 
+  // Redis keeps nothing on disk with `save ""` and `appendonly no`. Both must be given, because a
+  // stock redis.conf has `appendonly no` and relies on Redis's default save points.
+  void imply_persistence() {
+    Config& config = result_.config;
+    if (given_.contains("persistence") || !config.cluster_seeds.empty()) return;
+    if (!given_.contains("save") || !config.save.empty()) return;
+    if (find_directive("appendonly")->get(config) != "no") return;
+    Config cache = config;
+    cache.persistence = false;
+    cache.is_persistence_implied = true;
+    if (!mutable_contradiction_in(cache)) config = std::move(cache);
+  }
+
   void add_warnings() {
     const Config& config = result_.config;
     auto& warnings = result_.warnings;
-    if (config.persistence && find_directive("appendonly")->get(config) == "no") {
-      warnings.emplace_back(
-          "'appendonly no' only makes an empty node load a Redis's dump, not its AOF: the journal "
-          "stays on. A cache that needs no disk takes 'persistence no'");
-    }
     for (std::string& warning : protection_warnings(Config{}, config)) {
       warnings.push_back(std::move(warning));
     }

@@ -43,6 +43,14 @@ bool line_matches(const Directive& directive, const std::vector<std::string>& wo
   return apply_directive(directive, alone, values) && directive.get(alone) == directive.get(config);
 }
 
+// Whether the file needs a line for the directive. An implied `persistence no` is written as the
+// directives that imply it, so that a later `appendonly yes` in the file turns the disk on again.
+bool needs_line(const Directive& directive, const Config& config, const Config& defaults) {
+  if (config.is_persistence_implied && directive.name == "save") return true;
+  if (config.is_persistence_implied && directive.name == "persistence") return false;
+  return !directive.has(kFileOnly) && directive.get(config) != directive.get(defaults);
+}
+
 }  // namespace
 
 std::string rewritten(std::string_view text, const Config& config) {
@@ -68,9 +76,7 @@ std::string rewritten(std::string_view text, const Config& config) {
   const Config defaults;
   bool headed = result.find(kHeading) != std::string::npos;
   for (const Directive& directive : directives()) {
-    const bool missing = !directive.has(kFileOnly) && !seen.contains(directive.name) &&
-                         directive.get(config) != directive.get(defaults);
-    if (!missing) continue;
+    if (seen.contains(directive.name) || !needs_line(directive, config, defaults)) continue;
     if (!std::exchange(headed, true)) result += kHeading;
     result += line_of(directive, config);
   }

@@ -151,6 +151,9 @@ runtime::Status ConfigStore::change(std::span<const Change> changes, Origin orig
     if (directive.has(kAccumulates)) status = apply_directive(directive, *next, {});
     if (status) status = apply_directive(directive, *next, Words(&value, 1));
     if (!status) return refused(name, status.error().message);
+    if (directive.name == "appendonly" && !next->persistence && directive.get(*next) == "yes") {
+      return refused(name, "the node has 'persistence no', which only a restart can change");
+    }
   }
   if (origin == Origin::client) {
     if (next->conflict_rules != current_->conflict_rules) {

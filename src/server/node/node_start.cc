@@ -9,6 +9,21 @@
 #include "server/node/node_impl.h"
 
 namespace quorate::server {
+namespace {
+
+// Data that is already there stays in use, whatever `save ""` and `appendonly no` imply.
+void keep_existing_data(Node::Start& start) {
+  Config& config = start.config;
+  if (!config.is_persistence_implied) return;
+  if (!runtime::make_posix_file_system()->exists(config.dir + "/node.identity")) return;
+  config.persistence = true;
+  config.is_persistence_implied = false;
+  start.warnings.push_back(
+      "The node keeps its data on disk despite 'save \"\"' and 'appendonly no', because '" +
+      config.dir + "' has its data already. For a cache in memory, add 'persistence no'");
+}
+
+}  // namespace
 
 runtime::Result<std::unique_ptr<Node>> Node::start(Start start) {
   // The path is made absolute, because CONFIG GET dir must not depend on the working directory.
@@ -17,6 +32,7 @@ runtime::Result<std::unique_ptr<Node>> Node::start(Start start) {
   if (directory == ".") directory.clear();
   if (!directory.starts_with('/')) directory = runtime::current_directory() + "/" + directory;
   while (directory.size() > 1 && directory.ends_with('/')) directory.pop_back();
+  keep_existing_data(start);
   auto fewer = limit_clients(start.config, runtime::raise_open_file_limit());
   if (fewer) start.warnings.push_back(*std::move(fewer));
   auto node = std::make_unique<NodeImpl>(std::move(start));

@@ -147,6 +147,8 @@ struct Config {
 
   // Durability
   bool persistence = true;
+  // This is not a directive: `save ""` and `appendonly no` have turned `persistence` off.
+  bool is_persistence_implied = false;
   std::string dir = "./";
   std::string dbfilename = "dump.rdb";
   bool rdb_module_keys = true;

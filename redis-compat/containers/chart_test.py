@@ -65,6 +65,13 @@ class Chart(unittest.TestCase):
         selected = [key for key, of in objects.items() if monitored <= of["metadata"]["labels"].items()]
         self.assertEqual(selected, [("Service", "shop-quorate-nodes")])
 
+    def test_the_http_port_is_not_that_of_redis_exporter(self):
+        objects = helm.render(PLAIN)
+        (container,) = pod_of(objects, NODES)["containers"]
+        self.assertIn({"name": "QUORATE_HTTP_PORT", "value": "8379"}, container["env"])
+        self.assertIn({"name": "http", "containerPort": 8379}, container["ports"])
+        self.assertNotIn("9121", str(objects["Service", "shop-quorate-nodes"]) + str(container))
+
     def test_the_seeds_are_exactly_the_pods(self):
         for replicas, has_storage in itertools.product((1, 2, 5), (True, False)):
             with self.subTest(replicas=replicas, has_storage=has_storage):

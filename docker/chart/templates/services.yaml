@@ -26,7 +26,7 @@ spec:
   selector: {{- include "quorate.selector" . | nindent 4 }}
   ports:
     - {name: nodes, port: 16379, targetPort: nodes}
-    - {name: http, port: 9121, targetPort: http}
+    - {name: http, port: 8379, targetPort: http}
 {{- if (.Values.region).name }}
 ---
 # For other regions. A new region is not ready before they have reached it and sent its first copy.

@@ -106,7 +106,7 @@ spec:
             {{- end }}
           env:
             - {name: POD_STATE, value: /run/state}
-            - {name: QUORATE_HTTP_PORT, value: "9121"}
+            - {name: QUORATE_HTTP_PORT, value: "8379"}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
             {{- if .Values.password.secret }}
@@ -118,7 +118,7 @@ spec:
           ports:
             - {name: redis, containerPort: 6379}
             - {name: nodes, containerPort: 16379}
-            - {name: http, containerPort: 9121}
+            - {name: http, containerPort: 8379}
           # A node that has handed over its keys exits two seconds later, without the preStop hook.
           # The first failed probe must therefore take it out of the Service.
           readinessProbe:

@@ -91,6 +91,11 @@ class Chart(unittest.TestCase):
         arguments = pod["containers"][0]["args"]
         self.assertEqual(arguments[arguments.index("--persistence") + 1], "no")
 
+    def test_a_release_with_storage_asks_for_persistence_whatever_its_directives_imply(self):
+        objects = helm.render({**PLAIN, "config": {"save": "", "appendonly": False}})
+        arguments = pod_of(objects, NODES)["containers"][0]["args"]
+        self.assertEqual(arguments[arguments.index("--persistence") + 1], "yes")
+
     def test_directives_become_options(self):
         arguments = helm.render(FULL)[NODES]["spec"]["template"]["spec"]["containers"][0]["args"]
         expected = ["--appendfsync", "always", "--lazyfree-lazy-expire", "yes", "--maxmemory", "2000000000"]

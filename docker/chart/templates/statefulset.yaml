@@ -78,10 +78,8 @@ spec:
             - $(ZONE)
             - --protected-mode
             - "no"
-            {{- if $diskless }}
             - --persistence
-            - "no"
-            {{- end }}
+            - {{ ternary "no" "yes" $diskless | quote }}
             {{- if .Values.tls.secret }}
             {{- range splitList " " "--port 0 --tls-port 6379 --tls-cluster yes" }}
             - {{ quote . }}

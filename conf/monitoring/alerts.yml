@@ -1,4 +1,5 @@
 # Alerts for Prometheus: name this file under `rule_files`. They expect the job name "quorate".
+# Rules about a whole cluster tell clusters apart by the target labels `cluster`, `namespace` and `service`.
 groups:
   - name: quorate
     rules:
@@ -13,7 +14,7 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "{{ $value }} slots cannot be written through {{ $labels.instance }}."}
       - alert: QuorateSlotsLackCopies
-        expr: max by (job) (quorate_slots_under_replicated) > 0
+        expr: max by (job, cluster, namespace, service) (quorate_slots_under_replicated) > 0
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} slots lack copies; quorate-server --status names the nodes."}
@@ -68,7 +69,7 @@ groups:
         annotations: {summary: "The certificate of {{ $labels.instance }} expired {{ $value | humanizeDuration }} ago."}
       # A node forgets the time when it restarts, so the rule looks back for a day.
       - alert: QuorateBackupStale
-        expr: time() - (max by (job) (max_over_time(quorate_backup_last_timestamp_seconds[1d])) > 0) > 600
+        expr: time() - (max by (job, cluster, namespace, service) (max_over_time(quorate_backup_last_timestamp_seconds[1d])) > 0) > 600
         labels: {severity: warning}
         annotations: {summary: "The last restore point of the backup is {{ $value | humanizeDuration }} old."}
       - alert: QuorateSourceLinkDown

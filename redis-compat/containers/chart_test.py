@@ -72,6 +72,15 @@ class Chart(unittest.TestCase):
         self.assertIn({"name": "http", "containerPort": 8379}, container["ports"])
         self.assertNotIn("9121", str(objects["Service", "shop-quorate-nodes"]) + str(container))
 
+    def test_no_alert_aggregates_over_two_releases(self):
+        """Releases share their job, and differ in the labels that the Prometheus Operator takes from their Services."""
+        (group,) = yaml.safe_load((helm.CHART.parents[1] / "conf/monitoring/alerts.yml").read_text())["groups"]
+        expressions = " ".join(rule["expr"] for rule in group["rules"])
+        kept = re.findall(r"\b(?:avg|count|group|max|min|sum)\b(?: by \((.*?)\))?", expressions)
+        self.assertTrue(kept)
+        for labels in kept:
+            self.assertLessEqual({"namespace", "service"}, set(labels.split(", ")))
+
     def test_the_seeds_are_exactly_the_pods(self):
         for replicas, has_storage in itertools.product((1, 2, 5), (True, False)):
             with self.subTest(replicas=replicas, has_storage=has_storage):

@@ -211,6 +211,21 @@ class MetricsInPrometheus(unittest.TestCase):
         }
         self.check_alerts(test)
 
+    def test_of_one_cluster_hide_no_alert_of_another(self):
+        backup, lacking = "quorate_backup_last_timestamp_seconds", "quorate_slots_under_replicated"
+        for label in ("cluster", "namespace", "service"):
+            # Only one node of a cluster serves its backup, and another one may have done so before.
+            nodes = (("stale", "60+0x20", 5), ("fresh", "60+60x20", 7), ("fresh", "60+0x20", 7))
+            series = [{"series": f'{name}{{job="quorate", instance="{i}", {label}="{cluster}"}}', "values": values}
+                      for i, (cluster, times, slots) in enumerate(nodes)
+                      for name, values in ((backup, times), (lacking, f"{slots}+0x20"))]
+            alerts = (("BackupStale", "stale"), ("SlotsLackCopies", "stale"), ("SlotsLackCopies", "fresh"))
+            expected = [{"labels": f'{{alertname="Quorate{alert}", {label}="{cluster}"}}', "value": 1}
+                        for alert, cluster in alerts]
+            firing = f'count by (alertname, {label}) (ALERTS{{alertstate="firing"}})'
+            query = {"expr": firing, "eval_time": "15m", "exp_samples": expected}
+            self.check_alerts({"interval": "1m", "input_series": series, "promql_expr_test": [query]})
+
     def test_raise_the_alerts_about_certificates_and_memory(self):
         expiry, resident = "quorate_tls_certificate_expiry_timestamp_seconds", "redis_memory_used_rss_bytes"
         limit, needed = "quorate_container_memory_limit_bytes", "quorate_container_memory_needed_bytes"

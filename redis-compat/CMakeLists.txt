@@ -176,11 +176,12 @@ compat_test(cluster_prefixes 3 operations/events_test.py Prefixes)
 compat_test(cluster_watching 2 operations/watching_test.py Metrics Health Guards)
 compat_test(package 2 operations/package_test.py Package RootScripts)
 compat_test(chart 2 containers/chart_test.py)
+compat_test(cluster_chart_hook 4 containers/hook_test.py)
 compat_test(cluster_compose 2 containers/compose_test.py)
 quorate_test(compat.latency_histogram LABELS compat ${part} COMMAND compat_tests)
 quorate_test(compat.starvation LABELS compat ${part} LOAD 1 COMMAND ${QUORATE_PYTHON} redis-compat/harness/starvation_test.py)
 needs_node_modules(clients ioredis node_redis cluster_node_redis cluster_node_clients cluster_node_frameworks cluster_tls
-  cluster_roles cluster_single_coordinator cluster_regions chart cluster_compose)
+  cluster_roles cluster_single_coordinator cluster_regions chart cluster_chart_hook cluster_compose)
 
 set(part cluster)
 compat_test(cluster_spread_replies 1 replies/replies_test.py --nodes 3 ${spread} ${reference})

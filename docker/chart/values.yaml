@@ -99,6 +99,10 @@ serviceMonitor:
   interval: 15s
   labels: {}
 
+# An upgrade is refused while a pod is down, because restarting a second one could stop the majority. Set this for one
+# upgrade that repairs the cluster, and then set it back. It does not apply to an upgrade that lowers `replicas`.
+allowDegradedUpgrade: false
+
 # How long nodes may take to hand over their keys when `replicas` falls. Give helm as long a --timeout.
 leaveSeconds: 3600
 # For the hook, which runs before every upgrade and rollback. If this is empty, it requests 10m of CPU and 32Mi of

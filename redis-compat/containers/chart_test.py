@@ -178,7 +178,8 @@ class Chart(unittest.TestCase):
 
     def test_renders_without_the_values_that_older_charts_lack(self):
         """`helm upgrade --reuse-values` does not add the new chart's defaults. Null removes one."""
-        newer = "affinity backup clusterSecret hookResources podAnnotations priorityClassName service".split()
+        newer = "affinity allowDegradedUpgrade backup clusterSecret hookResources podAnnotations".split()
+        newer += ["priorityClassName", "service"]
         without = helm.render({**PLAIN, **dict.fromkeys(newer)}, "--is-upgrade")
         self.assertEqual(without, helm.render(PLAIN, "--is-upgrade"))
 
@@ -358,7 +359,7 @@ class Hook(unittest.TestCase):
         done = subprocess.run(command, env={"PATH": f"{folder}:/usr/bin:/bin"}, capture_output=True, text=True)
         return done.returncode, done.stdout
 
-    def test_needs_no_node_if_no_pod_has_to_go(self):
+    def test_passes_before_the_first_installation_as_argo_cd_runs_it(self):
         self.assertEqual(self.run_hook(True, "Name or service not known"), (0, ""))
 
     def test_fails_when_dns_fails(self):

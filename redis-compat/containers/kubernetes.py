@@ -51,6 +51,8 @@ class Pod:
     @staticmethod
     def _value(variable, fields, secrets):
         source = variable.get("valueFrom", {})
+        if reference := source.get("configMapKeyRef"):
+            return secrets.get(reference["name"], {}).get(reference["key"], "")
         if "secretKeyRef" in source:
             return (secrets[source["secretKeyRef"]["name"]] / source["secretKeyRef"]["key"]).read_text()
         return fields[source["fieldRef"]["fieldPath"]] if source else variable["value"]
@@ -109,7 +111,7 @@ class Pod:
 
 
 class Release:
-    """`secrets`: by name, a folder with a file for each key."""
+    """`secrets`: by name, a folder with a file for each key. The release adds the data of its ConfigMaps."""
 
     def __init__(self, containers, values, secrets):
         self._runtime, self._values, self._secrets = containers, values, dict(secrets)
@@ -119,6 +121,11 @@ class Release:
         self._loop = asyncio.new_event_loop()
         self._loop.run_until_complete(asyncio.start_server(self._forward, "127.0.0.1", self.port))
         threading.Thread(target=self._loop.run_forever, daemon=True).start()
+
+    def close(self):
+        """Deletes the pods, whose containers would otherwise be started again."""
+        while self.pods:
+            self.pods.pop().delete(gracefully=False)
 
     async def _forward(self, reader, writer):
         async def copy(source, to):
@@ -134,23 +141,32 @@ class Release:
     def _pod(self, number):
         return Pod(self._runtime, f"{NAME}-{number}", self._spec, self._secrets, zone=f"zone-{number % 3}")
 
-    def _create_secrets(self, objects):
-        """A Secret that exists keeps its value, as the chart's `lookup` ensures on a real API server."""
-        for (kind, name), secret in objects.items():
-            if kind == "Secret" and name not in self._secrets:
+    def _create_objects(self, objects):
+        for (kind, name), of in objects.items():
+            if kind == "ConfigMap":
+                self._secrets[name] = of["data"]
+            if kind == "Secret":
                 self._secrets[name] = self._runtime.volume(name)
-                for key, value in secret["data"].items():
+                for key, value in of["data"].items():
                     (self._secrets[name] / key).write_bytes(base64.b64decode(value))
+
+    def run_hook(self, replicas, job="shrink", **values):
+        """Runs the hook of an upgrade to these values. Returns its exit status and its output."""
+        objects = helm.render({**self._values, "replicas": replicas, **values})
+        log = self._runtime.folder / "hook.log"
+        log.unlink(missing_ok=True)
+        hook = Pod(self._runtime, "hook", objects["Job", f"{NAME}-{job}"]["spec"]["template"]["spec"], self._secrets)
+        status = hook.process.wait(runtime.WITHIN_S)
+        hook.delete()
+        return status, log.read_text()
 
     def upgrade(self, replicas):
         """Installs it, or runs the hook, scales it, and restarts the outdated pods from the highest one down."""
-        objects = helm.render({**self._values, "replicas": replicas})
-        self._create_secrets(objects)
         if self.pods:
-            job = objects["Job", f"{NAME}-shrink"]["spec"]["template"]["spec"]
-            hook = Pod(self._runtime, "hook", job, self._secrets)
-            assert hook.process.wait(runtime.WITHIN_S) == 0, "the hook has failed"
-            hook.delete()
+            status, output = self.run_hook(replicas)
+            assert status == 0, output
+        objects = helm.render({**self._values, "replicas": replicas})
+        self._create_objects(objects)
         self._spec = objects["StatefulSet", NAME]["spec"]["template"]["spec"]
         self.pods += [self._pod(number) for number in range(len(self.pods), replicas)]
         while len(self.pods) > replicas:
@@ -160,10 +176,18 @@ class Release:
             if self.pods[number].spec != self._spec:
                 self.replace([number], gracefully=True)
 
+    def forget_size(self):
+        """Makes it a release of 0.14.0, which has no ConfigMap."""
+        del self._secrets[f"{NAME}-pods"]
+
     def replace(self, numbers, gracefully):
         """New pods get the names and volumes of these."""
         for number in numbers:
             self.pods[number].delete(gracefully)
+        self.recreate(numbers)
+
+    def recreate(self, numbers):
+        """Does the same for pods that have been deleted."""
         for number in numbers:
             self.pods[number] = self._pod(number)
         self.wait_until_ready()
@@ -172,8 +196,7 @@ class Release:
         """The pod dies, and a new one gets its name and an empty volume."""
         self.pods[number].delete(gracefully=False)
         shutil.rmtree(self._runtime.volume(f"data-{NAME}-{number}"))
-        self.pods[number] = self._pod(number)
-        self.wait_until_ready()
+        self.recreate([number])
 
     def wait_until_ready(self):
         wait_until("all pods are ready", lambda: all(pod.serves() for pod in self.pods), runtime.WITHIN_S, 0.1)

@@ -54,6 +54,12 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end -}}
 
+{{- define "quorate.hookResources" -}}
+{{- with .Values.hookResources }}{{ toJson . }}
+{{- else }}{requests: {cpu: 10m, memory: 32Mi}, limits: {cpu: 100m, memory: 64Mi}}
+{{- end }}
+{{- end -}}
+
 {{- define "quorate.password" -}}
 {name: {{ quote .Values.password.secret }}, key: {{ quote .Values.password.key }}}
 {{- end -}}

@@ -4,7 +4,7 @@ keys are repeated here. Maps that are not listed, such as `config` and `resource
 */}}
 {{- define "quorate.unknownValues" -}}
 {{- $known := dict
-  "" "affinity backup clusterDomain clusterSecret config global hookResources image leaveSeconds nodeSelector password podAnnotations priorityClassName region replicas resources service serviceMonitor storage tls tolerations"
+  "" "affinity allowDegradedUpgrade backup clusterDomain clusterSecret config global hookResources image leaveSeconds nodeSelector password podAnnotations priorityClassName region replicas resources service serviceMonitor storage tls tolerations"
   "backup." "baseEvery enabled keep resources restoreSize storage"
   "backup.storage." "className size"
   "clusterSecret." "alternateKey key secret"

@@ -16,12 +16,9 @@ password:
   # Without a Secret the chart installs only if this is true: every pod that reaches a node may then read all keys.
   none: false
 
-# The cluster-secret, which a node must know to join. By default, the first installation generates a random one in the
-# Secret NAME-cluster-secret. Upgrades and `helm uninstall` keep that Secret. An upgrade never creates it, because nodes
-# with and without a secret refuse each other. The chart generates none if `secret` or config.cluster-secret is set.
-#
-# `helm template`, and GitOps tools that use it such as Argo CD, have no `lookup`, and would generate a new value each
-# time. With them, name a Secret of your own here, or set config.cluster-secret to "" for a cluster that has no secret.
+# The cluster-secret, which a node must know to join. By default, a hook of the first installation creates a random one in
+# the Secret NAME-cluster-secret. Upgrades and `helm uninstall` keep that Secret. An upgrade never creates it, because nodes
+# with and without a secret refuse each other. The chart creates none if `secret` or config.cluster-secret is set.
 #
 # To change or introduce the secret, follow docs/operating/credentials.md#change-the-cluster-secret.
 clusterSecret:
@@ -55,7 +52,7 @@ resources:
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-# For the nodes' pods. The hook and the backup get only its nodeAffinity.
+# For the nodes' pods. The hooks and the backup get only its nodeAffinity.
 affinity: {}
 # For the nodes' pods.
 podAnnotations: {}
@@ -105,6 +102,6 @@ allowDegradedUpgrade: false
 
 # How long nodes may take to hand over their keys when `replicas` falls. Give helm as long a --timeout.
 leaveSeconds: 3600
-# For the hook, which runs before every upgrade and rollback. If this is empty, it requests 10m of CPU and 32Mi of
-# memory, and is limited to 100m and 64Mi.
+# For the hooks, which run before an installation, an upgrade and a rollback. If this is empty, each requests 10m of CPU
+# and 32Mi of memory, and is limited to 100m and 64Mi.
 hookResources: {}

@@ -35,6 +35,7 @@ class ControlPlane:
             "HOME": str(self._folder),
             "KUBECONFIG": str(self._folder / "kubeconfig"),
         }
+        self._port = server_module.free_port()
         self._processes: list[subprocess.Popen[bytes]] = []
 
     def start(self) -> None:
@@ -43,7 +44,7 @@ class ControlPlane:
             f"etcd --data-dir etcd --unsafe-no-fsync --listen-client-urls {etcd} --advertise-client-urls {etcd} "
             f"--listen-peer-urls {peer} --initial-advertise-peer-urls {peer} --initial-cluster default={peer}"
         )
-        port, token = server_module.free_port(), secrets.token_hex(16)
+        port, token = self._port, secrets.token_hex(16)
         (self._folder / "tokens").write_text(f"{token},admin,admin,system:masters\n")
         self.run("openssl", "genrsa", "-out", "accounts.key", "2048")
         self._start(
@@ -90,6 +91,21 @@ class ControlPlane:
         """Returns the objects of one kind by name."""
         items = json.loads(self.run("kubectl", "-n", namespace, "get", kind, "-o", "json"))["items"]
         return {item["metadata"]["name"]: item for item in items}
+
+    def run_container(self, pod: Any) -> subprocess.CompletedProcess[str]:
+        """Runs the command of a pod that uses the API as a process, with the credentials of its service account."""
+        namespace, (container,) = pod["metadata"]["namespace"], pod["spec"]["containers"]
+        account = pathlib.Path(tempfile.mkdtemp(dir=self._folder))
+        token = self.run("kubectl", "-n", namespace, "create", "token", pod["spec"]["serviceAccountName"])
+        (account / "token").write_text(token.strip())
+        (account / "namespace").write_text(namespace)
+        shutil.copy(self._folder / "certificates" / "apiserver.crt", account / "ca.crt")
+        (mount,) = container["volumeMounts"]
+        words = [word.replace("$$", "$") for word in container["command"] + container["args"]]
+        command = [str(account) if word == mount["mountPath"] else word for word in words]
+        address = {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "KUBERNETES_SERVICE_PORT": str(self._port)}
+        pipe, same = subprocess.PIPE, subprocess.STDOUT
+        return subprocess.run(command, env={"PATH": "/usr/bin:/bin", **address}, stdout=pipe, stderr=same, text=True)
 
     def _start(self, command: str) -> None:
         words = command.split()

@@ -1,13 +1,17 @@
 #!/usr/bin/env python3
 """The Helm chart against a real Kubernetes API server and its controllers (api_server.py).
 
-Every namespace enforces the restricted Pod Security Standard. No pod runs, so the test reports the result of the
-hook's pod in place of a kubelet. stateful_set_test.py runs the pods' commands.
+Every namespace enforces the restricted Pod Security Standard. No pod runs, so the test reports the results of the
+hooks' pods in place of a kubelet. It runs the command of the one that creates the cluster secret, and
+stateful_set_test.py runs those of the other pods.
 """
 
+import base64
 import json
 import pathlib
+import shutil
 import sys
+import tempfile
 import unittest
 from typing import Any
 
@@ -49,7 +53,19 @@ class Chart(unittest.TestCase):
 
     def install(self, *settings: str, release: str = "quorate") -> str:
         values = ",".join(["password.secret=password", *settings])
-        return self.plane.run("helm", "-n", self.namespace, "install", release, str(helm.CHART), "--set", values)
+        result = self.with_hook("install", release, str(helm.CHART), "--set", values)
+        self.assert_succeeds(result)
+        return result[1]
+
+    def run_hook_pods(self) -> None:
+        for name, pod in self.objects("pods").items():
+            if "job-name" not in pod["metadata"].get("labels", {}) or pod["status"]["phase"] != "Pending":
+                continue
+            if pod["spec"]["containers"][0]["name"] == "create-secret":
+                done = self.plane.run_container(pod)
+                self.assertEqual(done.returncode, 0, done.stdout)
+            status = json.dumps({"status": {"phase": "Succeeded"}})
+            self.kubectl("patch", "pod", name, "--subresource", "status", "-p", status)
 
     def with_hook(self, *arguments: str, runs: bool = True) -> tuple[int, str]:
         """Runs helm, and lets the hook's pod succeed if it `runs`. Returns helm's exit status and output."""
@@ -57,10 +73,8 @@ class Chart(unittest.TestCase):
         self.addCleanup(process.kill)
 
         def has_ended() -> bool:
-            for name, pod in self.objects("pods").items():
-                if runs and "-shrink-" in name and pod["status"]["phase"] == "Pending":
-                    status = json.dumps({"status": {"phase": "Succeeded"}})
-                    self.kubectl("patch", "pod", name, "--subresource", "status", "-p", status)
+            if runs:
+                self.run_hook_pods()
             return process.poll() is not None
 
         wait_until("helm ends", has_ended, 2 * api_server.WITHIN_S, 0.5)
@@ -94,11 +108,63 @@ class Chart(unittest.TestCase):
     def test_the_generated_secret_outlives_upgrades_and_the_release(self) -> None:
         self.install()
         secret, template = self.generated_secret(), self.pod_template()
+        self.assertEqual(self.objects("rolebindings"), {})
         self.assert_succeeds(self.upgrade("leaveSeconds=600"))
         self.assertEqual((self.generated_secret(), self.pod_template()), (secret, template))
         self.plane.run("helm", "-n", self.namespace, "uninstall", "quorate")
         self.install()
         self.assertEqual((self.generated_secret(), self.pod_template()), (secret, template))
+
+    def test_a_rendered_chart_creates_its_secret_once_and_never_beside_ready_pods(self) -> None:
+        rendered = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "rendered.yaml"
+        template = ("template", "quorate", str(helm.CHART), "--set", "password.secret=password")
+        rendered.write_text(self.plane.run("helm", "-n", self.namespace, *template))
+        self.kubectl("apply", "-f", str(rendered))
+
+        def hook_pods() -> list[Any]:
+            return [pod for name, pod in self.objects("pods").items() if name.startswith("quorate-secret-")]
+
+        (pod,) = wait_until("the hook has a pod", hook_pods, api_server.WITHIN_S, 0.5)
+
+        def secret_after_hook() -> bytes:
+            done = self.plane.run_container(pod)
+            self.assertEqual(done.returncode, 0, done.stdout)
+            secret = base64.b64decode(self.generated_secret()["cluster-secret"])
+            self.assertNotIn(secret.decode(), done.stdout)
+            return secret
+
+        first = secret_after_hook()
+        self.assertGreaterEqual(len(first), 32)
+        self.assertEqual(secret_after_hook(), first)
+        self.kubectl("delete", "secret", "quorate-cluster-secret")
+        self.assertNotEqual(secret_after_hook(), first)
+
+        ready = {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}}
+        self.kubectl("patch", "pod", "quorate-0", "--subresource", "status", "-p", json.dumps(ready))
+        self.kubectl("wait", "statefulset/quorate", "--for=jsonpath={.status.readyReplicas}=1", "--timeout=180s")
+        secret_after_hook()
+        self.kubectl("delete", "secret", "quorate-cluster-secret")
+        done = self.plane.run_container(pod)
+        self.assertEqual(done.returncode, 1, done.stdout)
+        self.assertIn("quorate-cluster-secret is missing", done.stdout)
+        self.assertNotIn("quorate-cluster-secret", self.objects("secrets"))
+
+    def test_a_secret_that_is_part_of_the_release_outlives_an_upgrade_and_a_rollback(self) -> None:
+        """The chart of 0.14.0 rendered the Secret."""
+        earlier = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "chart"
+        shutil.copytree(helm.CHART, earlier)
+        metadata = {"name": "quorate-cluster-secret", "annotations": {"helm.sh/resource-policy": "keep"}}
+        data = {"cluster-secret": base64.b64encode(b"earlier").decode()}
+        secret = {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "immutable": True, "data": data}
+        (earlier / "templates" / "cluster-secret.yaml").write_text(json.dumps(secret))
+        self.assert_succeeds(self.with_hook("install", "quorate", str(earlier), "--set", "password.secret=password"))
+        template = self.pod_template()
+        self.assert_succeeds(self.upgrade("leaveSeconds=600"))
+        self.assertEqual((self.generated_secret(), self.pod_template()), (data, template))
+        manifest = self.plane.run("helm", "-n", self.namespace, "get", "manifest", "quorate")
+        self.assertIn("kind: Secret", manifest, "Helm 3 could not roll back")
+        self.assert_succeeds(self.with_hook("rollback", "quorate", "1"))
+        self.assertEqual(self.generated_secret(), data)
 
     def test_an_upgrade_neither_introduces_nor_drops_a_secret(self) -> None:
         self.install()

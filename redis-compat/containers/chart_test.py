@@ -35,7 +35,7 @@ FULL = {
 }
 NODES = ("StatefulSet", "shop-quorate")
 BACKUP = ("StatefulSet", "shop-quorate-backup")
-GENERATED = ("Secret", "shop-quorate-cluster-secret")
+GENERATOR = ("Job", "shop-quorate-secret")
 HOOK = ("Job", "shop-quorate-shrink")
 
 
@@ -166,9 +166,9 @@ class Chart(unittest.TestCase):
     def test_values_for_scheduling_and_the_service(self):
         objects = helm.render(FULL)
         self.assertEqual(pod_of(objects, NODES)["affinity"], FULL["affinity"])
-        for name in (BACKUP, HOOK):
+        for name in (BACKUP, HOOK, GENERATOR):
             self.assertEqual(pod_of(objects, name)["affinity"], {"nodeAffinity": {"a": "b"}})
-        for name in (NODES, BACKUP, HOOK):
+        for name in (NODES, BACKUP, HOOK, GENERATOR):
             self.assertEqual(pod_of(objects, name)["priorityClassName"], "high")
             self.assertIn("memory", pod_of(objects, name)["containers"][0]["resources"]["requests"])
         self.assertEqual(objects[NODES]["spec"]["template"]["metadata"]["annotations"], {"port": "9121"})
@@ -206,7 +206,7 @@ class Chart(unittest.TestCase):
 
 
 class ClusterSecret(unittest.TestCase):
-    """`helm template` has no `lookup`, so api_server_test.py checks that the generated Secret is kept."""
+    """api_server_test.py runs the hook that creates the Secret, and checks that it is kept."""
 
     def sources(self, objects):
         """Returns the Secret and the key of each variable of the nodes that holds a cluster secret."""
@@ -226,21 +226,19 @@ class ClusterSecret(unittest.TestCase):
         command = ["sh", helm.CHART / "files/start", "--port", "1"]
         return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True)
 
-    def test_an_installation_generates_one_that_changes_nothing_else(self):
-        first, second = helm.render(PLAIN), helm.render(PLAIN)
-        secret = first.pop(GENERATED)
-        self.assertGreaterEqual(len(base64.b64decode(secret["data"]["cluster-secret"])), 32)
-        self.assertNotEqual(secret["data"], second.pop(GENERATED)["data"])
-        self.assertEqual(first, second)
-        self.assertEqual(secret["metadata"]["annotations"], {"helm.sh/resource-policy": "keep"})
-        self.assertTrue(secret["immutable"])
-        self.assertEqual(self.sources(first), {"CLUSTER_SECRET": (GENERATED[1], "cluster-secret")})
+    def test_every_rendering_is_the_same_and_has_no_secret(self):
+        objects = helm.render(FULL)
+        self.assertEqual(objects, helm.render(FULL))
+        self.assertNotIn("Secret", [kind for kind, _ in objects])
+        self.assertEqual(objects[GENERATOR]["metadata"]["annotations"]["helm.sh/hook"], "pre-install")
+        created = pod_of(objects, GENERATOR)["containers"][0]["args"][0]
+        self.assertEqual(self.sources(objects), {"CLUSTER_SECRET": (created, "cluster-secret")})
 
     def test_an_upgrade_or_a_directive_generates_none(self):
         upgraded = helm.render(PLAIN, "--is-upgrade")
         configs = ({"cluster-secret": "s3cret"}, {"Cluster-Secret": ""})
         for objects in (upgraded, *(helm.render({**PLAIN, "config": config}) for config in configs)):
-            self.assertNotIn(GENERATED, objects)
+            self.assertNotIn(GENERATOR, objects)
             self.assertEqual(self.sources(objects), {})
 
     def test_an_existing_secret_may_hold_both_directives(self):
@@ -251,13 +249,13 @@ class ClusterSecret(unittest.TestCase):
             ({"key": "", "alternateKey": "new"}, {alternate: ("own", "new")}),
         ):
             objects = helm.render({**PLAIN, "clusterSecret": {"secret": "own", **keys}})
-            self.assertNotIn(GENERATED, objects)
+            self.assertNotIn(GENERATOR, objects)
             self.assertEqual(self.sources(objects), expected)
 
     def test_the_alternate_directive_is_secret_and_keeps_the_generated_one(self):
         objects = helm.render({**PLAIN, "config": {"cluster-secret-alternate": "s3cret"}})
         self.assertNotIn("s3cret", str(objects))
-        self.assertIn(GENERATED, objects)
+        self.assertIn(GENERATOR, objects)
 
     def test_refuses_contradicting_values(self):
         both = {**PLAIN, "clusterSecret": {"secret": "own"}, "config": {"cluster-secret": "s3cret"}}

@@ -19,6 +19,7 @@ from harness.waiting import wait_until
 
 NAME = "shop-quorate"
 DOMAIN = f"{NAME}-nodes.default.svc.cluster.local"
+GENERATED_SECRET = f"{NAME}-cluster-secret"
 RESTART_S = 1
 
 
@@ -142,6 +143,10 @@ class Release:
         return Pod(self._runtime, f"{NAME}-{number}", self._spec, self._secrets, zone=f"zone-{number % 3}")
 
     def _create_objects(self, objects):
+        """Also creates the Secret of the hook that needs an API server, which api_server_test.py runs."""
+        if ("Job", f"{NAME}-secret") in objects and GENERATED_SECRET not in self._secrets:
+            self._secrets[GENERATED_SECRET] = self._runtime.volume(GENERATED_SECRET)
+            (self._secrets[GENERATED_SECRET] / "cluster-secret").write_text(random.randbytes(32).hex())
         for (kind, name), of in objects.items():
             if kind == "ConfigMap":
                 self._secrets[name] = of["data"]

@@ -8,7 +8,9 @@ memory, for which the kernel would kill it. The test is skipped without the righ
 import pathlib
 import random
 import re
+import resource
 import sys
+import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case, namespaces
@@ -225,6 +227,50 @@ class Recovery(ContainerCase):
             watchdog.phase = "reads"
             self.check_keys(node, model)
         self.assert_within(watchdog, self.LIMIT)
+
+
+class Resizing(ContainerCase):
+    KEYS = 96 * MIB // VALUE_BYTES
+
+    @staticmethod
+    def memory(node, field):
+        return int(node.info("memory").get(field, 0))
+
+    @staticmethod
+    def write_limit(node, limit):
+        """Replaces the file at once, so that the node never reads an empty one."""
+        written = pathlib.Path(f"/proc/{node.process.pid}/root/sys/fs/cgroup/next")
+        written.write_text(f"{limit}\n")
+        written.rename(written.with_name("memory.max"))
+
+    def resize(self, node, limit):
+        self.write_limit(node, limit or "max")
+        wait_until("the new limit", lambda: self.memory(node, "container_memory_limit") == limit, 30, 0.1)
+
+    def test_keys_follow_a_limit_that_is_lowered_raised_and_lifted(self):
+        node = self.node(wrapper=namespaces.container(1024 * MIB))
+        values = {f"k{n}": value_of(n) for n in range(self.KEYS)}
+        self.store(node, values)
+        self.assertGreater(self.memory(node, "used_memory"), 96 * MIB)
+        self.resize(node, 128 * MIB)
+        self.assertEqual(self.memory(node, "derived_memory_limit"), 48 * MIB)
+        wait_until("keys move to disk", lambda: self.memory(node, "used_memory") < 80 * MIB, 60, 0.1)
+        self.resize(node, 512 * MIB)
+        self.assert_values([node], values)
+        self.assertGreater(self.memory(node, "used_memory"), 96 * MIB)
+        self.resize(node, 0)
+        self.assertEqual(self.memory(node, "derived_memory_limit"), 0)
+
+    def test_a_node_without_free_descriptors_keeps_its_limit(self):
+        node = self.node(wrapper=namespaces.container(256 * MIB))
+        with node.connect() as connection:
+            connection.call("PING")
+            limits = resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE)
+            resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (3, limits[1]))
+            time.sleep(2.5)
+            report = connection.call("INFO", "memory")
+            resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, limits)
+        self.assertIn(b"container_memory_limit:%d\r\n" % (256 * MIB), report)
 
 
 class Warnings(ContainerCase):

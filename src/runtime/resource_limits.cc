@@ -8,6 +8,7 @@
 #include <sched.h>
 #include <thread>
 #include <unistd.h>
+#include <utility>
 #include <vector>
 
 #include "quorate/runtime/process.h"
@@ -45,6 +46,21 @@ uint64_t read_limit(std::istream&& in) {
   return in >> limit && limit > 0 ? static_cast<uint64_t>(limit) : 0;
 }
 
+// Under cgroup v1, memory.stat has the lowest limit of all ancestors, including those that a
+// container cannot see. The kernel sums up all descendants for that file, so only the innermost
+// cgroup is asked.
+uint64_t inherited_memory_limit(const std::vector<path>& directories) {
+  for (const path& directory : directories) {
+    if (!std::ifstream(directory / "memory.limit_in_bytes")) continue;
+    std::ifstream fields(directory / "memory.stat");
+    for (std::string word; fields >> word;) {
+      if (word == "hierarchical_memory_limit") return read_limit(std::move(fields));
+    }
+    break;
+  }
+  return 0;
+}
+
 void lower_to(uint64_t limit, std::optional<uint64_t>& lowest) {
   if (limit != 0) lowest = std::min(limit, lowest.value_or(limit));
 }
@@ -57,7 +73,9 @@ uint64_t cores_of_quota(uint64_t quota_us, uint64_t period_us) {
 
 std::optional<uint64_t> cgroup_memory_limit(const std::string& root) {
   std::optional<uint64_t> lowest;
-  for (const path& directory : cgroup_directories(root, "memory")) {
+  const std::vector<path> directories = cgroup_directories(root, "memory");
+  lower_to(inherited_memory_limit(directories), lowest);
+  for (const path& directory : directories) {
     for (const char* file : {"memory.max", "memory.high", "memory.limit_in_bytes"}) {
       lower_to(read_limit(std::ifstream(directory / file)), lowest);
     }

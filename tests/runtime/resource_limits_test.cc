@@ -43,6 +43,16 @@ TEST_F(CgroupLimit, IsFoundInAContainerOfVersion1) {
   EXPECT_EQ(cgroup_memory_limit(root_), 4096U);
 }
 
+TEST_F(CgroupLimit, IsInheritedFromAnInvisibleParentUnderVersion1) {
+  write("proc/self/cgroup", "4:memory:/task/container\n0::/\n");
+  write("sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n");
+  write("sys/fs/cgroup/memory/memory.stat",
+        "cache 1\nhierarchical_memory_limit 8192\nhierarchical_memsw_limit 2\n");
+  EXPECT_EQ(cgroup_memory_limit(root_), 8192U);
+  write("sys/fs/cgroup/memory/memory.limit_in_bytes", "4096\n");
+  EXPECT_EQ(cgroup_memory_limit(root_), 4096U);
+}
+
 TEST_F(CgroupLimit, OfCoresIsTheLowestQuotaInWholeCores) {
   write("proc/self/cgroup", "0::/pod/server\n");
   write("sys/fs/cgroup/pod/server/cpu.max", "max 100000\n");

@@ -522,6 +522,9 @@ bool NodeImpl::run() {
   shards_running_ = shards_.size();
   cluster_->start();
   for (auto& shard : shards_) shard->run();
+  memory_.follow_container(*loop_, [this] {
+    if (!stopping_) apply(*config_.current());
+  });
   log_banner(info_, *config_.current(),
              {data_.identity().epoch, recovery_.records, cluster_->proof().open()});
   report_start(info_, data_.identity().starts, data_.has_stopped_cleanly());

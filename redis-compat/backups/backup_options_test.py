@@ -10,12 +10,15 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import urllib.error
+import urllib.request
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from backups.backup_test import BASE, INCREMENTS, REDIS, Backup, BackupCase, utc
 from harness import compat_case, regions
 from harness.region_case import RegionCase
 from harness.replication_case import call
+from harness.server import free_port
 from harness.waiting import wait_until
 
 INDEX = ("FT.CREATE", "people", "PREFIX", 1, "person:", "SCHEMA", "city", "TAG")
@@ -184,6 +187,28 @@ class UsersAndIndexes(BackupCase, RegionCase):
             self.assert_restored(backup.restore(eu.node(), "--until", second, "--match", "*"))
             wait_until("the index", lambda: found_in(eu.node(), "folk", "oslo") == [b"person:1"])
         self.assert_equal_regions(eu, us)
+
+
+class Health(BackupCase):
+    def test_is_ready_while_restore_points_arrive(self):
+        node, port = self.node(), free_port()
+        backup = Backup(self, node, "--bind", "127.0.0.1", "--http-port", str(port))
+
+        def status(path):
+            try:
+                with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=30) as response:
+                    return response.status
+            except urllib.error.HTTPError as error:
+                return error.code
+
+        backup.next_second()
+        self.assertEqual([status(path) for path in ("/readyz", "/healthz", "/metrics")], [200, 200, 404])
+        node.stop()
+        wait_until("an old restore point", lambda: status("/readyz") == 503, 60, 0.2)
+        self.assertEqual(status("/healthz"), 200)
+        node.start()
+        wait_until("a new restore point", lambda: status("/readyz") == 200, details=backup.log)
+        self.assertEqual(backup.stop(), 0)
 
 
 if __name__ == "__main__":

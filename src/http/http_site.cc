@@ -65,11 +65,55 @@ bool is_address_or_localhost(std::string_view host) {
   return is_address || same_name(host, "localhost");
 }
 
-class Site final : public HttpSite {
+// Owns the connections and responds to the health checks. Other requests go to serve().
+class HealthSite : public HttpSite {
  public:
-  explicit Site(ShardEngine& engine) : engine_(engine) {}
+  HealthSite(runtime::Loop& loop, std::function<bool()> is_ready)
+      : loop_(loop), is_ready_(std::move(is_ready)) {}
 
-  void accept(std::unique_ptr<runtime::Stream> stream, Guards guards) override;
+  void accept(std::unique_ptr<runtime::Stream> stream, Guards guards) final;
+
+ protected:
+  const runtime::Stream& stream_of(uint64_t id) const { return exchanges_.at(id).stream(); }
+  void respond(uint64_t id, const HttpResponse& response);
+
+ private:
+  virtual void serve(uint64_t id, const HttpRequest& /*request*/, Guards /*guards*/) {
+    respond(id, {404, "There is /healthz and /readyz.\n"});
+  }
+
+  runtime::Loop& loop_;
+  const std::function<bool()> is_ready_;
+  std::map<uint64_t, HttpExchange> exchanges_;  // Ids increase, so the oldest is first.
+  uint64_t accepted_ = 0;
+};
+
+// At the connection limit the oldest connection is closed, so that idle connections cannot lock out
+// health checks.
+void HealthSite::accept(std::unique_ptr<runtime::Stream> stream, Guards guards) {
+  if (exchanges_.size() >= kExchangesMax) {
+    std::next(exchanges_.rbegin(), kExchangesMax - 1)->second.close();
+  }
+  const uint64_t id = ++accepted_;
+  const auto on_request = [this, id, guards](const HttpRequest& request) {
+    if (request.path != "/healthz" && request.path != "/readyz") return serve(id, request, guards);
+    const bool ok = request.path == "/healthz" || is_ready_();
+    respond(id, ok ? HttpResponse{200, "yes\n"} : HttpResponse{503, "no\n"});
+  };
+  HttpExchange::Handler handler{on_request, [this, id] { exchanges_.erase(id); }};
+  exchanges_.try_emplace(id, loop_, std::move(stream), std::move(handler));
+}
+
+void HealthSite::respond(uint64_t id, const HttpResponse& response) {
+  const auto at = exchanges_.find(id);
+  if (at != exchanges_.end()) at->second.respond(response);
+}
+
+class Site final : public HealthSite {
+ public:
+  explicit Site(ShardEngine& engine)
+      : HealthSite(engine.loop(), [&engine] { return readiness_of(engine) == kReady; }),
+        engine_(engine) {}
 
  private:
   using User = std::shared_ptr<const AclUser>;
@@ -81,7 +125,7 @@ class Site final : public HttpSite {
     OutputBuffer reply;
   };
 
-  void serve(uint64_t id, const HttpRequest& request, Guards guards);
+  void serve(uint64_t id, const HttpRequest& request, Guards guards) override;
   std::expected<User, HttpResponse> authenticate(const runtime::Stream& stream,
                                                  const HttpRequest& request, Guards guards);
   bool may_run(uint64_t id, const AclUser& user, Args args);
@@ -90,38 +134,13 @@ class Site final : public HttpSite {
   void serve_command(uint64_t id, const HttpRequest& request, const CommandPath& path,
                      const AclUser& user);
   void run(uint64_t id, const std::shared_ptr<Call>& call);
-  void respond(uint64_t id, const HttpResponse& response);
 
   ShardEngine& engine_;
-  std::map<uint64_t, HttpExchange> exchanges_;  // Ids increase, so the oldest is first.
-  uint64_t accepted_ = 0;
 };
-
-// At the connection limit the oldest connection is closed, so that idle connections cannot lock out
-// health checks.
-void Site::accept(std::unique_ptr<runtime::Stream> stream, Guards guards) {
-  if (exchanges_.size() >= kExchangesMax) {
-    std::next(exchanges_.rbegin(), kExchangesMax - 1)->second.close();
-  }
-  const uint64_t id = ++accepted_;
-  HttpExchange::Handler handler{
-      [this, id, guards](const HttpRequest& request) { serve(id, request, guards); },
-      [this, id] { exchanges_.erase(id); }};
-  exchanges_.try_emplace(id, engine_.loop(), std::move(stream), std::move(handler));
-}
-
-void Site::respond(uint64_t id, const HttpResponse& response) {
-  const auto at = exchanges_.find(id);
-  if (at != exchanges_.end()) at->second.respond(response);
-}
 
 void Site::serve(uint64_t id, const HttpRequest& request, Guards guards) {
   const std::string_view path = request.path;
-  if (path == "/healthz" || path == "/readyz") {
-    const bool ok = path == "/healthz" || readiness_of(engine_) == kReady;
-    return respond(id, ok ? HttpResponse{200, "yes\n"} : HttpResponse{503, "no\n"});
-  }
-  const auto user = authenticate(exchanges_.at(id).stream(), request, guards);
+  const auto user = authenticate(stream_of(id), request, guards);
   if (!user) return respond(id, user.error());
   if (path == "/metrics" || path == "/api/history") {
     if (!may_run(id, **user, kInfoCall)) return;
@@ -203,7 +222,7 @@ void Site::serve_command(uint64_t id, const HttpRequest& request, const CommandP
   const auto call = std::make_shared<Call>();
   call->args = rules_in(path.command);
   call->client.protocol = 3;
-  call->client.local_address = exchanges_.at(id).stream().local_address();
+  call->client.local_address = stream_of(id).local_address();
   call->client.restricted_as = user.may_do_all() ? 0 : user.number();
   if (!path.parameter.empty()) {
     const auto given = request.query.find(std::string(path.parameter));
@@ -249,6 +268,11 @@ void Site::run(uint64_t id, const std::shared_ptr<Call>& call) {
 
 std::unique_ptr<HttpSite> HttpSite::make(ShardEngine& engine) {
   return std::make_unique<Site>(engine);
+}
+
+std::unique_ptr<HttpSite> HttpSite::make_health_checks(runtime::Loop& loop,
+                                                       std::function<bool()> is_ready) {
+  return std::make_unique<HealthSite>(loop, std::move(is_ready));
 }
 
 }  // namespace quorate::redis

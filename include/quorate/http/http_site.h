@@ -5,8 +5,10 @@
 // client port: ACL users, protected mode and TLS. Thread: the engine's shard thread.
 #pragma once
 
+#include <functional>
 #include <memory>
 
+#include "quorate/runtime/loop.h"
 #include "quorate/runtime/stream.h"
 
 namespace quorate::redis {
@@ -24,6 +26,10 @@ class HttpSite {
 
   // REQUIRES: the engine outlives the site, and runs no turn after the site is destroyed.
   static std::unique_ptr<HttpSite> make(ShardEngine& engine);
+  // Returns a site that has only /healthz and /readyz, for a process without an engine. It ignores
+  // the guards. REQUIRES: the loop outlives the site, and runs no turn after the site is destroyed.
+  static std::unique_ptr<HttpSite> make_health_checks(runtime::Loop& loop,
+                                                      std::function<bool()> is_ready);
   virtual ~HttpSite() = default;
 
   // Takes ownership of a new connection, serves one request on it and closes it.

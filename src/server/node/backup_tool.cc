@@ -4,9 +4,11 @@
 #include <cstdio>
 #include <cstdlib>
 #include <fmt/format.h>
+#include <memory>
 #include <optional>
 #include <utility>
 
+#include "quorate/http/http_site.h"
 #include "quorate/runtime/progress.h"
 #include "quorate/runtime/random.h"
 #include "quorate/runtime/utc_time.h"
@@ -15,11 +17,38 @@
 #include "quorate/tools/backup/backup_tools.h"
 #include "quorate/types/all_types.h"
 
+#include "server/node/listeners.h"
 #include "server/node/staging_node.h"
 #include "server/node/tool_runner.h"
 
 namespace quorate::server {
 namespace {
+
+// Serves the health checks of a backup at `http-port`. The backup is ready while its last restore
+// point is recent. A node sends one every second, also when nothing is written.
+class BackupHealth {
+ public:
+  BackupHealth(runtime::UvLoop& loop, const Config& config)
+      : loop_(loop),
+        site_(redis::HttpSite::make_health_checks(
+            loop, [this] { return loop_.clock().monotonic_us() < ready_until_us_; })),
+        listeners_(loop) {
+    if (config.http_port == 0) return;
+    listeners_.open_for_http(config, [this](int descriptor) {
+      if (auto stream = loop_.adopt_socket(descriptor, 0)) site_->accept(std::move(*stream), {});
+    });
+  }
+
+  void note_restore_point() { ready_until_us_ = loop_.clock().monotonic_us() + kPointAgeMaxUs; }
+
+ private:
+  static constexpr uint64_t kPointAgeMaxUs = 15'000'000;
+
+  runtime::UvLoop& loop_;
+  const std::unique_ptr<redis::HttpSite> site_;
+  Listeners listeners_;
+  uint64_t ready_until_us_ = 0;
+};
 
 redis::BackupFolder::Progress verification_progress(runtime::UvLoop& loop) {
   constexpr uint64_t kReportUs = 2'000'000;
@@ -91,6 +120,8 @@ runtime::Status run_backup(const CommandLine& command_line) {
   const auto say = [&clock = runner.loop().clock()](const std::string& line) {
     ToolRunner::say(runtime::format_utc_time(clock.wall_ms() / 1000) + " " + line);
   };
+  if (auto log = set_up_log("", LogLevel::warning); !log) return log;  // for the listeners
+  BackupHealth health(runner.loop(), command_line.config);
   std::function<void()> stop;
   if (auto caught = runner.on_stop_signal([&stop] { stop(); }); !caught) return caught;
   return runner.run([&](redis::ImportDone done) {
@@ -99,7 +130,8 @@ runtime::Status run_backup(const CommandLine& command_line) {
                                .source = *source,
                                .base_every_s = command_line.base_every_s,
                                .keep_s = command_line.keep_s,
-                               .say = say},
+                               .say = say,
+                               .on_restore_point = [&health] { health.note_restore_point(); }},
                               std::move(done));
   });
 }

@@ -28,8 +28,8 @@ class Listeners {
 
   runtime::Status open_for_clients(const Config& config, const Accept& accept,
                                    const Accept& accept_at_sentinel);
-  // REQUIRES: open_for_clients() was called. The HTTP port is closed with those for clients. If it
-  // is in use, that only causes a warning.
+  // REQUIRES: open_for_nodes() was not called. The HTTP port is closed with those for clients. If
+  // it is in use, that only causes a warning.
   void open_for_http(const Config& config, const Accept& accept);
   // Moves the TLS listeners to the configured port, or closes them if it is 0. An error changes
   // nothing.

@@ -117,6 +117,7 @@ runtime::Status Recording::on_command(Args words, std::string_view encoded) {
                          runtime::format_utc_time(mark->time_ms / 1000), writer_->base_bytes()));
   }
   has_point_ = true;
+  job_.on_restore_point();
   confirm();
   changed_();
   return {};

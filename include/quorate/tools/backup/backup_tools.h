@@ -18,6 +18,7 @@ struct BackupJob {
   ServerAccess source;
   uint64_t base_every_s = 0, keep_s = 0;
   std::function<void(const std::string& line)> say;
+  std::function<void()> on_restore_point = [] {};  // called after each one has been stored
 };
 
 // Keeps a continuous backup, and reconnects whenever that is necessary. It ends successfully after

@@ -358,6 +358,8 @@ TEST(ConfigCommandLine, ValuesAreReadAsRedisServerReadsThem) {
   EXPECT_THAT(config_of(run({"--save", "60", "1", "--save"})).save, IsEmpty());
   EXPECT_EQ(config_of(run({"--save", "--port", "5"})).port, 5);
   EXPECT_EQ(config_of(run({"--save", "", "--port", "5"})).port, 5);
+  EXPECT_THAT(config_of(run({"--save", "60", "1", "--save", "\"\""})).save, IsEmpty());
+  EXPECT_THAT(config_of(run({"--save", "60", "1", "--save", "''"})).save, IsEmpty());
   EXPECT_EQ(config_of(run({"--PORT", "5"})).port, 5);
 }
 

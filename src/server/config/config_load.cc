@@ -249,7 +249,10 @@ Plan plan_of(std::span<const std::string_view> arguments) {
       }
     } else {
       if (plan.options.empty()) plan.options.emplace_back();
-      plan.options.back().emplace_back(argument);
+      // No shell removes the quotes of `--save ""` in a variable or in a list of arguments.
+      const bool is_no_save = value_expected && equal_nocase(arguments[i - 1], "--save") &&
+                              split_line(argument) == std::vector<std::string>{""};
+      plan.options.back().emplace_back(is_no_save ? "" : argument);
       value_expected = false;
     }
   }

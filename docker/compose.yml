@@ -2,7 +2,7 @@
 #
 #   docker compose -f docker/compose.yml up -d
 #
-# Clients of this machine use port 6379, 6380 or 6381; the page is at http://localhost:9121. Set
+# Clients of this machine use port 6379, 6380 or 6381; the page is at http://localhost:8379. Set
 # REDIS_PASSWORD before you publish the ports to other machines.
 name: quorate
 
@@ -19,17 +19,17 @@ services:
   one:
     <<: *node
     hostname: one
-    ports: ["127.0.0.1:6379:6379", "127.0.0.1:9121:9121"]
+    ports: ["127.0.0.1:6379:6379", "127.0.0.1:8379:8379"]
     volumes: ["one:/data"]
   two:
     <<: *node
     hostname: two
-    ports: ["127.0.0.1:6380:6379", "127.0.0.1:9122:9121"]
+    ports: ["127.0.0.1:6380:6379", "127.0.0.1:8380:8379"]
     volumes: ["two:/data"]
   three:
     <<: *node
     hostname: three
-    ports: ["127.0.0.1:6381:6379", "127.0.0.1:9123:9121"]
+    ports: ["127.0.0.1:6381:6379", "127.0.0.1:8381:8379"]
     volumes: ["three:/data"]
 
 volumes:

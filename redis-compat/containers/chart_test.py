@@ -298,7 +298,6 @@ class BackupPod(unittest.TestCase):
             (self.root / name).symlink_to(f"usr/{name}")
         shutil.copy(compat_case.binary(), self.root / "quorate-server")
         shutil.copy(helm.CHART.parent / "entrypoint", self.root / "quorate-entrypoint")
-        (self.root / "redis-server").symlink_to("quorate-server")
 
     def start(self, *command):
         user = self.pod["securityContext"]["runAsUser"]

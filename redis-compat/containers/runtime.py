@@ -38,10 +38,9 @@ class Runtime:
         self._processes = []
         programs = self.volume("bin")
         shutil.copy(server, programs / "quorate-server")
-        (programs / "redis-server").symlink_to("quorate-server")
         for script in ("entrypoint", "healthcheck"):
             shutil.copy(DOCKER / script, programs / f"quorate-{script}")
-        self._environment = {"PATH": f"{programs}:/usr/sbin:/usr/bin:/sbin:/bin", "QUORATE_HTTP_PORT": "9121"}
+        self._environment = {"PATH": f"{programs}:/usr/sbin:/usr/bin:/sbin:/bin", "QUORATE_HTTP_PORT": "8379"}
         (self.folder / "nsswitch.conf").write_text("hosts: files\n")
         self._write_hosts()
         for name in ("hosts", "nsswitch.conf"):

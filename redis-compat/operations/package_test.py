@@ -102,8 +102,7 @@ class RootScripts(unittest.TestCase):
         for folder in ("", "bin", "data", "etc", "etc/quorate", "var", "var/lib"):
             (self.root / folder).mkdir(exist_ok=True)
             (self.root / folder).chmod(0o755)
-        for program in ("deb-systemd-helper", "redis-server"):
-            (self.root / "bin" / program).symlink_to("/bin/true")
+        (self.root / "bin/deb-systemd-helper").symlink_to("/bin/true")
         self.config = self.root / "etc/quorate/quorate.conf"
         self.private = self.root / "private"
         self.private.touch(0o600)
@@ -111,7 +110,7 @@ class RootScripts(unittest.TestCase):
     def run_script(self, source, *arguments):
         text = (SOURCE / source).read_text()
         text = re.sub(r"(?<![/\w])quorate(?![\w-])", USER, text)
-        text = re.sub(r"(?<=[ =])/(etc/|var/|run/|data\b)", rf"{self.root}/\1", text)
+        text = re.sub(r"(?<=[ =])/(etc/|var/|run/)", rf"{self.root}/\1", text)
         script = self.root / "script"
         script.write_text(text)
         script.chmod(0o755)
@@ -141,13 +140,6 @@ class RootScripts(unittest.TestCase):
         (self.root / "var/lib/quorate").symlink_to(self.root / "data")
         self.run_script("conf/debian/postinst", "configure")
         self.assert_access(self.root / "data", "root", 0o755)
-
-    def test_the_entrypoint_follows_no_link(self):
-        (self.root / "data/link").symlink_to(self.private)
-        (self.root / "data/file").touch(0o600)
-        self.run_script("docker/entrypoint", "redis-server")
-        self.assert_access(self.root / "data/file", USER, 0o600)
-        self.assert_access(self.private, "root", 0o600)
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ The node reads the limit from a file that the test mounts over its cgroup's, and
 memory, for which the kernel would kill it. The test is skipped without the right to create a mount namespace.
 """
 
+import os
 import pathlib
 import random
 import re
@@ -237,14 +238,14 @@ class Resizing(ContainerCase):
         return int(node.info("memory").get(field, 0))
 
     @staticmethod
-    def write_limit(node, limit):
+    def write_limit(node, file, limit):
         """Replaces the file at once, so that the node never reads an empty one."""
         written = pathlib.Path(f"/proc/{node.process.pid}/root/sys/fs/cgroup/next")
         written.write_text(f"{limit}\n")
-        written.rename(written.with_name("memory.max"))
+        written.rename(written.with_name(file))
 
     def resize(self, node, limit):
-        self.write_limit(node, limit or "max")
+        self.write_limit(node, "memory.max", limit or "max")
         wait_until("the new limit", lambda: self.memory(node, "container_memory_limit") == limit, 30, 0.1)
 
     def test_keys_follow_a_limit_that_is_lowered_raised_and_lifted(self):
@@ -260,6 +261,18 @@ class Resizing(ContainerCase):
         self.assertGreater(self.memory(node, "used_memory"), 96 * MIB)
         self.resize(node, 0)
         self.assertEqual(self.memory(node, "derived_memory_limit"), 0)
+
+    def test_the_cores_follow_a_quota_unless_they_are_configured(self):
+        cores = str(len(os.sched_getaffinity(0)))
+        if cores == "1":
+            self.skipTest("no quota is below one core")
+        following = self.node(wrapper=namespaces.container("max"))
+        configured = self.node(wrapper=namespaces.container("max"), options=[("usable-cores", 3)])
+        for quota, expected in (("100000", "1"), ("max", cores)):
+            for node in (configured, following):
+                self.write_limit(node, "cpu.max", f"{quota} 100000")
+            wait_until("the new quota", lambda: following.info("threads")["usable_cores"] == expected, 30, 0.1)
+            self.assertEqual(configured.info("threads")["usable_cores"], "3")
 
     def test_a_node_without_free_descriptors_keeps_its_limit(self):
         node = self.node(wrapper=namespaces.container(256 * MIB))

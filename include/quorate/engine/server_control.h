@@ -36,7 +36,7 @@ struct ServerInfo {
   bool cluster_enabled = false;  // Even a single node presents itself as a cluster.
   bool hides_cluster = false;    // Even a member of a cluster presents itself as a single node.
   bool is_persistent = true;
-  unsigned threads = 1, usable_cores = 1;
+  unsigned threads = 1;
   uint64_t recovered_keys = 0;
   uint64_t recovery_ms = 0;
   uint64_t startup_bytes = 0;  // allocated before there were keys
@@ -57,6 +57,7 @@ struct MemoryStats {
 
 struct CpuStats {
   double system_s = 0, user_s = 0;
+  unsigned usable_cores = 1;
 };
 
 struct ConnectionStats {

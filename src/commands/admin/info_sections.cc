@@ -342,7 +342,7 @@ void write_cpu(const NodeStats& stats, InfoSection& out) {
 }
 
 void write_threads(const NodeStats& stats, InfoSection& out) {
-  out.field("usable_cores", stats.server.usable_cores);
+  out.field("usable_cores", stats.cpu.usable_cores);
   out.field("running_io_threads", stats.shards.io_threads.size());
   out.field("connection_moves", stats.shards.connection_moves);
   const auto write_each = [&out](std::string_view kind, size_t number, const auto& threads) {

@@ -29,9 +29,9 @@ MemoryLimits MemoryLimits::of(const Config& config, uint64_t container) {
   return limits;
 }
 
-uint64_t MemoryLimits::read_container() {
+MemoryLimits MemoryLimits::of(const Config& config) {
   const uint64_t usable = runtime::usable_memory();
-  return usable < runtime::physical_memory() ? usable : 0;
+  return of(config, usable < runtime::physical_memory() ? usable : 0);
 }
 
 std::optional<std::string> MemoryLimits::warning() const {

@@ -20,9 +20,8 @@ struct MemoryLimits {
   friend bool operator==(const MemoryLimits&, const MemoryLimits&) = default;
 
   static MemoryLimits of(const Config& config, uint64_t container);
-  static MemoryLimits of(const Config& config) { return of(config, read_container()); }
-  // Reads the limit of this process's cgroup. Returns 0 if that is not below the machine's memory.
-  static uint64_t read_container();
+  // Reads the limit of this process's cgroup.
+  static MemoryLimits of(const Config& config);
 
   // Returns a warning if the kernel may kill the node for its memory.
   std::optional<std::string> warning() const;

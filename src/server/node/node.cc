@@ -6,7 +6,6 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
-#include "quorate/runtime/resource_limits.h"
 #include "quorate/server/process/log.h"
 #include "quorate/session/session_table.h"
 
@@ -71,8 +70,8 @@ runtime::Status NodeImpl::prepare_node_tls() {
 
 runtime::Status NodeImpl::open_shards() {
   const Config& config = start_.config;
-  info_.usable_cores = config.usable_cores != 0 ? config.usable_cores : runtime::usable_cores();
-  const unsigned threads = data_.shard_threads(config, info_.usable_cores);
+  limits_.read(config);
+  const unsigned threads = data_.shard_threads(config, limits_.cores());
   if (auto started = workers_.start(data_.rows(), config.cold_read_threads); !started)
     return started;
 
@@ -522,7 +521,7 @@ bool NodeImpl::run() {
   shards_running_ = shards_.size();
   cluster_->start();
   for (auto& shard : shards_) shard->run();
-  memory_.follow_container(*loop_, [this] {
+  limits_.start(*loop_, [this] {
     if (!stopping_) apply(*config_.current());
   });
   log_banner(info_, *config_.current(),
@@ -566,10 +565,11 @@ void NodeImpl::accept_node(int descriptor) {
 void NodeImpl::apply(const Config& config) {
   set_log_level(config.loglevel);
   clients_.set_max_clients(config.maxclients);
+  limits_.read(config);
   memory_.apply(config);
   dumps_.apply(config);
   if (sync_policy(config) != storage::SyncPolicy::always) record_syncs_always(false);
-  const unsigned io_count = io_threads(config, info_.threads, info_.usable_cores);
+  const unsigned io_count = io_threads(config, info_.threads, limits_.cores());
   for (const auto workers = io_threads_.workers(io_count); auto& shard : shards_) {
     shard->apply(config, {workers, config.io_threads_always_active, info_.threads});
   }

@@ -27,6 +27,7 @@
 #include "server/node/dump_scheduler.h"
 #include "server/node/final_checkpoint.h"
 #include "server/node/io_threads.h"
+#include "server/node/limit_watch.h"
 #include "server/node/listeners.h"
 #include "server/node/loading.h"
 #include "server/node/node_memory.h"
@@ -81,7 +82,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   redis::MemoryStats memory() const override { return memory_.stats(); }
   redis::CpuStats cpu() const override {
     const auto cpu = runtime::process_cpu();
-    return {cpu.system_s, cpu.user_s};
+    return {cpu.system_s, cpu.user_s, limits_.cores()};
   }
   redis::ConnectionStats connections() const override { return clients_.stats(); }
   void shutdown() override;
@@ -220,6 +221,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   FinalCheckpoint final_checkpoint_{*loop_};
   Drain drain_{*loop_, clients_.connected()};
   NodeMemory memory_;
+  LimitWatch limits_;
 };
 
 }  // namespace quorate::server

@@ -5,7 +5,6 @@
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/runtime/readable_numbers.h"
-#include "quorate/runtime/resource_limits.h"
 #include "quorate/storage/store/cache_budget.h"
 
 #include "server/config/memory_limits.h"
@@ -46,16 +45,6 @@ void NodeMemory::apply(const Config& config) {
   policy_ = config.maxmemory_policy;
   const bool evicts = storage::evicts(store_settings(config, 1));
   runtime::keep_freed_pages_for(freed_pages_ms(evicts, limits.container));
-}
-
-void NodeMemory::follow_container(runtime::Loop& loop, runtime::Task changed) {
-  constexpr uint64_t kPeriodUs = 2'000'000;
-  container_timer_ =
-      loop.start_timer(kPeriodUs, kPeriodUs, [this, changed = std::move(changed)]() mutable {
-        // Without a free descriptor, the limit would seem to have been lifted.
-        if (!runtime::can_open_files(1)) return;
-        if (MemoryLimits::read_container() != container_limit_) changed();
-      });
 }
 
 redis::MemoryStats NodeMemory::stats() const {

@@ -1,5 +1,5 @@
 // NodeMemory applies the memory limits that concern the whole process, and reports its memory.
-// Thread: apply() and follow_container() on the control thread, the others on any. Units: bytes.
+// Thread: apply() on the control thread, the others on any. Units: bytes.
 #pragma once
 
 #include <atomic>
@@ -9,7 +9,6 @@
 #include <utility>
 
 #include "quorate/engine/server_control.h"
-#include "quorate/runtime/loop.h"
 #include "quorate/server/config/config.h"
 
 namespace quorate::server {
@@ -22,9 +21,6 @@ class NodeMemory {
   }
   // Also logs how the configuration relates to the container's limit, if that has changed.
   void apply(const Config& config);
-  // Reads the container's limit every few seconds, and calls `changed` if it differs from the one
-  // that apply() has seen last. REQUIRES: `loop` is the control thread's, and outlives this object.
-  void follow_container(runtime::Loop& loop, runtime::Task changed);
 
   redis::MemoryStats stats() const;
   // Implements ClusterHost::is_short_of_memory().
@@ -38,7 +34,6 @@ class NodeMemory {
   std::atomic<MaxmemoryPolicy> policy_{MaxmemoryPolicy::noeviction};
   std::shared_ptr<const std::atomic<uint64_t>> store_bytes_;
   mutable std::atomic<uint64_t> memory_peak_{0};
-  std::unique_ptr<runtime::Timer> container_timer_;
 };
 
 }  // namespace quorate::server

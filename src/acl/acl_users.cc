@@ -5,6 +5,7 @@
 #include "quorate/acl/acl_log.h"
 #include "quorate/acl/acl_text.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/log.h"
 
 namespace quorate::redis {
@@ -67,8 +68,8 @@ void AclUsers::add(const std::string& name, const std::string& rules, const ByNa
   auto user = user_of(name, rules, commands_);
   // The rules may come from another release. A user whose rules do not parse is disabled.
   if (!user)
-    spdlog::warn("The user '{}' is disabled, because its rules cannot be parsed: {}", name,
-                 user.error().message);
+    spdlog::warn("The user '{}' is disabled, because its rules cannot be parsed: {}",
+                 redacted(name), redacted(user.error().message));
   users_.emplace(name,
                  std::make_shared<const AclUser>(user ? *std::move(user) : AclUser(name, false)));
 }

@@ -5,7 +5,7 @@
 namespace quorate::redis {
 
 void Availability::update_refusals() {
-  refuses_some_ = loading() || !killer_.empty() || engine_.role().is_read_only() ||
+  refuses_some_ = loading() || !killer_.empty() || engine_.role().refuses_some() ||
                   is_obsolete_region_ || !engine_.settings().region.owners.empty() ||
                   unsyncable_shards_ != 0;
 }

@@ -227,7 +227,8 @@ void RdbFileReader::read_key(uint8_t encoding, RdbKey& key) {
   key.encoding = encoding_in(dialect_, encoding);
   key.name = input_.string(scratch_);
   if (!type_of(key.encoding) && key.encoding != RdbEncoding::module) {
-    return input_.reject("the key " + quoted(key.name) + " " + name_of_unknown(key.encoding));
+    return input_.reject("the key " + redacted(quoted(key.name)) + " " +
+                         name_of_unknown(key.encoding));
   }
   key.db = db_;
   if (type_of(key.encoding, input_)) {

@@ -172,6 +172,23 @@ Result<std::shared_ptr<SSL_CTX>> make_openssl_context(const TlsSettings& setting
   return context;
 }
 
+Result<TlsContext> make_tls_context(const TlsSettings& settings) {
+  const auto accepts = make_openssl_context(settings);
+  if (!accepts) return std::unexpected(accepts.error());
+  TlsContextsBySide contexts{*accepts, *accepts};
+  if (!settings.client_cert_file.empty()) {
+    if (settings.client_key_file.empty()) return fail("No tls-client-key-file configured!");
+    TlsSettings outgoing = settings;
+    outgoing.cert_file = settings.client_cert_file;
+    outgoing.key_file = settings.client_key_file;
+    outgoing.key_pass = settings.client_key_pass;
+    const auto connects = make_openssl_context(outgoing);
+    if (!connects) return std::unexpected(connects.error());
+    contexts.connects = *connects;
+  }
+  return std::make_shared<const TlsContextsBySide>(std::move(contexts));
+}
+
 }  // namespace
 
 std::unexpected<Error> fail_tls(const std::string& what) {
@@ -201,23 +218,6 @@ std::string session_failure(const ssl_st& session) {
   if (kind == SSL_R_WRONG_VERSION_NUMBER) return prefix + "the peer does not use TLS: " + reason;
   if (kind >= SSL_AD_REASON_OFFSET) return prefix + "the peer refuses the connection: " + reason;
   return prefix + reason;
-}
-
-Result<TlsContext> make_tls_context(const TlsSettings& settings) {
-  const auto accepts = make_openssl_context(settings);
-  if (!accepts) return std::unexpected(accepts.error());
-  TlsContextsBySide contexts{*accepts, *accepts};
-  if (!settings.client_cert_file.empty()) {
-    if (settings.client_key_file.empty()) return fail("No tls-client-key-file configured!");
-    TlsSettings outgoing = settings;
-    outgoing.cert_file = settings.client_cert_file;
-    outgoing.key_file = settings.client_key_file;
-    outgoing.key_pass = settings.client_key_pass;
-    const auto connects = make_openssl_context(outgoing);
-    if (!connects) return std::unexpected(connects.error());
-    contexts.connects = *connects;
-  }
-  return std::make_shared<const TlsContextsBySide>(std::move(contexts));
 }
 
 Status check_expiry(const TlsSettings& settings) {

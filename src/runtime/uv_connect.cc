@@ -19,14 +19,28 @@
 namespace quorate::runtime {
 namespace {
 
+// Returns 0 or an errno. An address of another family than the socket's is an error.
+int bind_to_source(int descriptor, const std::string& address) {
+  if (address.empty()) return 0;
+  addrinfo hints{};
+  hints.ai_socktype = SOCK_STREAM;
+  hints.ai_flags = AI_NUMERICHOST;
+  addrinfo* found = nullptr;
+  if (getaddrinfo(address.c_str(), nullptr, &hints, &found) != 0) return EADDRNOTAVAIL;
+  const int code = bind(descriptor, found->ai_addr, found->ai_addrlen) == 0 ? 0 : errno;
+  freeaddrinfo(found);
+  return code;
+}
+
 class UvConnect final : public PendingConnection {
  public:
   UvConnect(Loop& loop, uv_loop_t* uv_loop, const Endpoint& endpoint, ConnectHandler on_done)
       : loop_(loop),
         uv_loop_(uv_loop),
         on_done_(std::move(on_done)),
+        source_(endpoint.source_address),
         what_(std::string(kConnectErrorPrefix) + " to " + endpoint.host + ":" +
-              std::to_string(endpoint.port)) {}
+              std::to_string(endpoint.port) + (source_.empty() ? "" : " from " + source_)) {}
   UvConnect(const UvConnect&) = delete;
   UvConnect& operator=(const UvConnect&) = delete;
   ~UvConnect() override {
@@ -109,6 +123,10 @@ class UvConnect final : public PendingConnection {
   int try_address(const addrinfo& address) {
     const int descriptor = socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (descriptor < 0) return errno;
+    if (const int code = bind_to_source(descriptor, source_); code != 0) {
+      ::close(descriptor);
+      return code;
+    }
     if (connect(descriptor, address.ai_addr, address.ai_addrlen) != 0 && errno != EINPROGRESS) {
       const int code = errno;
       ::close(descriptor);
@@ -173,6 +191,7 @@ class UvConnect final : public PendingConnection {
   Loop& loop_;
   uv_loop_t* const uv_loop_;
   ConnectHandler on_done_;
+  const std::string source_;
   const std::string what_;  // Every error message begins with this.
   std::unique_ptr<Timer> deadline_, step_;
   Resolution* resolution_ = nullptr;
@@ -187,6 +206,19 @@ bool is_ip_address(const std::string& text) {
   in6_addr address{};
   return inet_pton(AF_INET, text.c_str(), &address) == 1 ||
          inet_pton(AF_INET6, text.c_str(), &address) == 1;
+}
+
+Status check_source_address(const std::string& address) {
+  if (address.empty()) return {};
+  if (!is_ip_address(address)) return fail("'" + address + "' is not an IP address");
+  const std::string what = "connections cannot come from " + address;
+  const int family = address.contains(':') ? AF_INET6 : AF_INET;
+  const int descriptor = socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  if (descriptor < 0) return fail_errno(errno, what);
+  const int code = bind_to_source(descriptor, address);
+  ::close(descriptor);
+  if (code != 0) return fail_errno(code, what);
+  return {};
 }
 
 std::unique_ptr<PendingConnection> begin_connecting(Loop& loop, uv_loop_t* uv_loop,

@@ -13,6 +13,7 @@ namespace quorate::runtime {
 struct Endpoint {
   std::string host;
   uint16_t port = 0;
+  std::string source_address;  // empty: any
 };
 
 // Implements UvLoop::connect_tcp(). `loop` runs on `uv_loop`.

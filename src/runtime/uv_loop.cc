@@ -3,6 +3,7 @@
 #include <atomic>
 #include <ctime>
 #include <fcntl.h>
+#include <grp.h>
 #include <netdb.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
@@ -285,10 +286,11 @@ class UvLoopImpl final : public UvLoop {
     return read_clock_us(CLOCK_MONOTONIC) - began;
   }
 
+  void set_socket_options(SocketOptions options) override { socket_options_ = std::move(options); }
   Result<std::unique_ptr<Listener>> listen_tcp(const std::string& host, uint16_t port, int backlog,
                                                AcceptHandler on_accept) override;
   Result<std::unique_ptr<Listener>> listen_unix(const std::string& path, int backlog,
-                                                unsigned permissions,
+                                                const SocketFileAccess& access,
                                                 AcceptHandler on_accept) override;
   Result<std::unique_ptr<Stream>> adopt_socket(int descriptor, unsigned keepalive_s) override {
     return make_uv_stream(&loop_, descriptor, keepalive_s);
@@ -296,7 +298,8 @@ class UvLoopImpl final : public UvLoop {
   std::unique_ptr<PendingConnection> connect_tcp(const std::string& host, uint16_t port,
                                                  uint64_t timeout_us,
                                                  ConnectHandler on_done) override {
-    return begin_connecting(*this, &loop_, {host, port}, timeout_us, std::move(on_done));
+    return begin_connecting(*this, &loop_, {host, port, socket_options_.source_address}, timeout_us,
+                            std::move(on_done));
   }
   std::unique_ptr<PendingPeek> peek_socket(int descriptor, PeekLimits limits, PeekEnough enough,
                                            PeekHandler on_done) override {
@@ -363,12 +366,14 @@ class UvLoopImpl final : public UvLoop {
   TurnClock clock_;
   Task turn_end_;
   bool timers_fired_ = false;
+  SocketOptions socket_options_;
   std::vector<OwnedHandle<uv_signal_t>*> signals_;
 };
 
 thread_local const UvLoopImpl* UvLoopImpl::running_here = nullptr;
 
-Result<int> bind_socket(const addrinfo& address, int backlog, const std::string& where) {
+Result<int> bind_socket(const addrinfo& address, int backlog, uint32_t mark,
+                        const std::string& where) {
   const int descriptor =
       socket(address.ai_family, address.ai_socktype | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
   if (descriptor < 0) return fail_errno(errno, "Creating server TCP listening socket " + where);
@@ -376,6 +381,11 @@ Result<int> bind_socket(const addrinfo& address, int backlog, const std::string&
   setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
   if (address.ai_family == AF_INET6) {
     setsockopt(descriptor, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
+  }
+  if (mark != 0 && setsockopt(descriptor, SOL_SOCKET, SO_MARK, &mark, sizeof mark) != 0) {
+    const int code = errno;
+    ::close(descriptor);
+    return fail_errno(code, "Marking the socket " + where + ", which needs CAP_NET_ADMIN");
   }
   if (bind(descriptor, address.ai_addr, address.ai_addrlen) != 0 ||
       listen(descriptor, backlog) != 0) {
@@ -403,14 +413,27 @@ Result<std::unique_ptr<Listener>> UvLoopImpl::listen_tcp(const std::string& host
     return std::unexpected(Error{EADDRNOTAVAIL, "Creating server TCP listening socket " + where +
                                                     ": " + gai_strerror(code)});
   }
-  const Result<int> descriptor = bind_socket(*found, backlog, where);
+  const Result<int> descriptor = bind_socket(*found, backlog, socket_options_.listener_mark, where);
   freeaddrinfo(found);
   if (!descriptor) return std::unexpected(descriptor.error());
   return std::make_unique<UvListener>(&loop_, *descriptor, std::move(on_accept));
 }
 
+Status set_access(const std::string& path, const SocketFileAccess& access) {
+  if (!access.group.empty()) {
+    const std::string what = "Giving the Unix socket " + path + " to the group " + access.group;
+    const group* const found = getgrnam(access.group.c_str());
+    if (found == nullptr) return fail(what + ": there is no such group");
+    if (chown(path.c_str(), static_cast<uid_t>(-1), found->gr_gid) != 0)
+      return fail_errno(errno, what);
+  }
+  if (access.permissions != 0 && chmod(path.c_str(), access.permissions) != 0)
+    return fail_errno(errno, "Setting the permissions of the Unix socket " + path);
+  return {};
+}
+
 Result<std::unique_ptr<Listener>> UvLoopImpl::listen_unix(const std::string& path, int backlog,
-                                                          unsigned permissions,
+                                                          const SocketFileAccess& access,
                                                           AcceptHandler on_accept) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
@@ -421,12 +444,16 @@ Result<std::unique_ptr<Listener>> UvLoopImpl::listen_unix(const std::string& pat
   const int descriptor = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
   if (descriptor < 0) return fail_errno(errno, "Creating Unix socket " + path);
   unlink(path.c_str());
-  if (bind(descriptor, reinterpret_cast<sockaddr*>(&address), sizeof address) != 0 ||
-      listen(descriptor, backlog) != 0 ||
-      (permissions != 0 && chmod(path.c_str(), permissions) != 0)) {
-    const int code = errno;
+  Status status;
+  if (bind(descriptor, reinterpret_cast<sockaddr*>(&address), sizeof address) != 0)
+    status = fail_errno(errno, "Creating Unix socket " + path);
+  // Nobody can connect before listen(), so the access is restricted first.
+  if (status) status = set_access(path, access);
+  if (status && listen(descriptor, backlog) != 0)
+    status = fail_errno(errno, "Creating Unix socket " + path);
+  if (!status) {
     ::close(descriptor);
-    return fail_errno(code, "Creating Unix socket " + path);
+    return std::unexpected(status.error());
   }
   return std::make_unique<UvListener>(&loop_, descriptor, std::move(on_accept));
 }

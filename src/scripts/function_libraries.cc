@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/engine/shard_engine.h"
+#include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/runtime/log.h"
@@ -143,7 +144,7 @@ void FunctionLibraries::take(const std::shared_ptr<const cluster::SharedTexts>& 
     if (library == nullptr || library->code != code) {
       // FUNCTION LOAD has already validated the library, so its short timeout does not apply.
       auto loaded = run(name, code, UINT32_MAX);
-      if (!loaded) spdlog::warn("Functions of '{}': {}", name, loaded.error().message);
+      if (!loaded) spdlog::warn("Functions of '{}': {}", name, redacted(loaded.error().message));
       library = loaded ? *std::move(loaded)
                        : std::make_shared<FunctionLibrary>(FunctionLibrary{name, code, {}});
     }

@@ -48,7 +48,7 @@ void CommandFeed::apply(Args command, std::string_view encoded) {
   }
   if (has_other_meaning(command, origin_)) {
     spdlog::warn("{} of the key {} is left out, because its path means something else in Valkey",
-                 quoted(command[0]), quoted(command[1]));
+                 quoted(command[0]), redacted(quoted(command[1])));
     return source_->command_failed();
   }
   const auto rewritten = client_form_of(command, origin_);
@@ -99,11 +99,11 @@ void CommandFeed::refused(std::string_view error) {
   std::string text(command[0]);
   KeyIndexes keys;
   if (spec != nullptr && keys_of(*spec, command, keys) && !keys.empty()) {
-    text += " of the key " + quoted(command[keys[0]]);
+    text += " of the key " + redacted(quoted(command[keys[0]]));
   }
   const bool of_index = same_name(command[0].substr(0, 3), "FT.");
-  if (of_index && command.size() > 1) text += " " + quoted(command[1]);
-  text += " was refused: " + std::string(error);
+  if (of_index && command.size() > 1) text += " " + redacted(quoted(command[1]));
+  text += " was refused: " + redacted(error);
   const bool skipped =
       of_index ? source_->skips_search_commands()
                : code_in_text(error) == ErrorCode::wrong_type && source_->skips_wrong_type();

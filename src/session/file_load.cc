@@ -207,11 +207,12 @@ runtime::Status FileCommands::restore(CommandFeed& feed, const RdbKey& key) {
 runtime::Status FileCommands::restore_piece(CommandFeed& feed) {
   const ValuePiece piece = pieces_.next();
   if (!key_status_) {
-    return runtime::fail("the key " + quoted(key_.name) + ": " + key_status_.error().message);
+    return runtime::fail("the key " + redacted(quoted(key_.name)) + ": " +
+                         key_status_.error().message);
   }
   if (piece.empty) {  // An older Redis may have left such a key.
     spdlog::warn("The key {} of the dump is left out: it has a type, but no elements",
-                 quoted(key_.name));
+                 redacted(quoted(key_.name)));
     return {};
   }
   if (skips_key_) return {};
@@ -235,7 +236,7 @@ runtime::Status FileCommands::restore_piece(CommandFeed& feed) {
 runtime::Status FileCommands::set(CommandFeed& feed, const RdbKey& key) {
   StringOf value;
   if (const auto read = dump_->read_value(value); !read) {
-    return runtime::fail("the key " + quoted(key.name) + ": " + read.error().message);
+    return runtime::fail("the key " + redacted(quoted(key.name)) + ": " + read.error().message);
   }
   if (has_expired(key)) return {};
   feed.select(std::to_string(key.db));
@@ -340,8 +341,8 @@ runtime::Result<std::vector<std::string>> check_dump(const SourceFile& dump,
                      ValueCheck::Duplicates::not_checked);
     if (const auto read = reader.read_value(check); !read) return std::unexpected(read.error());
     if (check.refusal().empty()) continue;
-    return runtime::fail(
-        fmt::format("the key {} cannot be loaded: {}", quoted((*key)->name), check.refusal()));
+    return runtime::fail(fmt::format("the key {} cannot be loaded: {}",
+                                     redacted(quoted((*key)->name)), check.refusal()));
   }
 }
 

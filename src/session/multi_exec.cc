@@ -137,9 +137,9 @@ Dispatch MultiExec::exec(const Request& request) {
 std::string MultiExec::denial_of_queued() {
   const RequestCopies& queued = client_.transaction->commands;
   std::string denial;
-  const bool read_only = engine_.role().is_read_only() && !client_.is_internal;
-  for (size_t i = 0; read_only && i < queued.size() && denial.empty(); ++i) {
-    if (queued.request(i).spec->has(command_flag::kWrite)) denial = kReadOnlyReplica;
+  const bool may_refuse = engine_.role().refuses_some() && !client_.is_internal;
+  for (size_t i = 0; may_refuse && i < queued.size() && denial.empty(); ++i) {
+    denial = engine_.role().refusal_of(*queued.request(i).spec);
   }
   for (size_t i = 0; client_.restricted_as != 0 && i < queued.size() && denial.empty(); ++i) {
     denial = denial_of(engine_, client_, queued.request(i));

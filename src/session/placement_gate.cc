@@ -12,6 +12,7 @@
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/sort_script.h"
 #include "quorate/protocol/resp/error_reply.h"
+#include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/log.h"
 #include "quorate/session/session_table.h"
 
@@ -25,7 +26,7 @@ constexpr uint64_t kWatchGraceUs = 200'000;
 constexpr uint64_t kRequestDrainUs = 600'000;
 
 void log_rule_change(const cluster::Colocation& before, const cluster::Colocation& state) {
-  const std::string rules = fmt::to_string(fmt::join(state.next_rules.all(), " "));
+  const std::string rules = redacted(fmt::to_string(fmt::join(state.next_rules.all(), " ")));
   if (state.stage == cluster::Colocation::Stage::moving) {
     spdlog::info("Keys are moving, because the colocation rules change to '{}'", rules);
   } else if (state == before.cancelled()) {

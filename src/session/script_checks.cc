@@ -44,11 +44,8 @@ const char* refusal_of_call(const ShardEngine& engine, const Request& script, bo
   if (is_read_only && spec->has(command_flag::kWrite | command_flag::kMayReplicate)) {
     return "ERR Write commands are not allowed from read-only scripts.";
   }
-  if (engine.role().is_read_only() && !script.by_internal_client &&
-      spec->has(command_flag::kWrite)) {
-    return kReadOnlyReplica.data();
-  }
-  return nullptr;
+  const std::string_view forbidden = engine.role().refusal_of(*spec);
+  return forbidden.empty() || script.by_internal_client ? nullptr : forbidden.data();
 }
 
 }  // namespace quorate::redis

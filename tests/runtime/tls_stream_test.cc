@@ -99,14 +99,15 @@ std::string text_of(size_t size) {
 }
 
 TEST_F(TlsStreamTest, BringsAllThatBothSay) {
-  const auto context = make_tls_context(settings());
-  ASSERT_TRUE(context) << context.error().message;
+  auto files = TlsFiles::open(settings());
+  ASSERT_TRUE(files) << files.error().message;
+  const TlsContext context = files->context([](const Error& error) { FAIL() << error.message; });
   for (const bool pauses : {false, true}) {
     const auto loop = UvLoop::make();
     std::array<int, 2> ends{};
     ASSERT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends.data()), 0);
     const auto stream = [&](int end, TlsSide side) {
-      return make_tls_stream(*loop->adopt_socket(end, 0), make_tls_session(*context, side), *loop);
+      return make_tls_stream(*loop->adopt_socket(end, 0), make_tls_session(context, side), *loop);
     };
     const std::string question = text_of(3'000'000), answer = text_of(2'000'000);
     std::unique_ptr<Talker> client, server;
@@ -147,7 +148,7 @@ TEST_F(TlsStreamTest, SaysWhatIsWrongWithItsSettings) {
   const auto reason = [](const std::function<void(TlsSettings&)>& change) {
     TlsSettings changed = settings();
     change(changed);
-    const auto made = make_tls_context(changed);
+    const auto made = TlsFiles::open(changed);
     return made ? std::string() : made.error().message;
   };
   EXPECT_EQ(reason([](auto&) {}), "");

@@ -21,13 +21,14 @@ CommandLine started_with(const std::vector<std::string_view>& options) {
 }
 
 TEST(ProtectionWarnings, NameTheDirectiveAndTheConsequenceAtTheStart) {
-  EXPECT_THAT(started_with({"--min-slaves-to-write", "1", "--loadmodule", "a.so secret"}).warnings,
-              testing::ElementsAre(
-                  testing::StartsWith("'min-replicas-to-write' is set but has no effect: writes"),
-                  testing::AllOf(testing::StartsWith("'loadmodule' is set"),
-                                 testing::Not(testing::HasSubstr("secret"))),
-                  testing::HasSubstr("accepted and ignored")));
-  EXPECT_THAT(started_with({"--min-replicas-to-write", "0"}).warnings,
+  EXPECT_THAT(
+      started_with({"--slave-ignore-maxmemory", "no", "--loadmodule", "a.so secret"}).warnings,
+      testing::ElementsAre(
+          testing::StartsWith("'replica-ignore-maxmemory' is set but has no effect: no key"),
+          testing::AllOf(testing::StartsWith("'loadmodule' is set"),
+                         testing::Not(testing::HasSubstr("secret"))),
+          testing::HasSubstr("accepted and ignored")));
+  EXPECT_THAT(started_with({"--replica-ignore-maxmemory", "yes"}).warnings,
               testing::ElementsAre(testing::HasSubstr("accepted and ignored")));
 }
 
@@ -45,10 +46,10 @@ TEST(ProtectionWarnings, AreLoggedWhenConfigSetChangesTheValue) {
     spdlog::drop("protection");
     return log.str();
   };
-  EXPECT_THAT(logged_by("replica-serve-stale-data", "no"),
-              testing::HasSubstr("'replica-serve-stale-data' is set but has no effect: stale"));
+  EXPECT_THAT(logged_by("replica-ignore-maxmemory", "no"),
+              testing::HasSubstr("'replica-ignore-maxmemory' is set but has no effect: no key"));
   EXPECT_EQ(logged_by("timeout", "5"), "");
-  EXPECT_EQ(logged_by("replica-serve-stale-data", "yes"), "");
+  EXPECT_EQ(logged_by("replica-ignore-maxmemory", "yes"), "");
 }
 
 TEST(ProtectingDirectives, ReachTheEngineWithoutAWarning) {

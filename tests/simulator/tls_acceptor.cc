@@ -29,10 +29,12 @@ runtime::TlsContext make_context() {
       "openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=node -keyout " +
       settings.key_file + " -out " + settings.cert_file + " 2>/dev/null";
   EXPECT_EQ(std::system(make.c_str()), 0);
-  auto context = runtime::make_tls_context(settings);
-  EXPECT_TRUE(context) << context.error().message;
+  auto files = runtime::TlsFiles::open(settings);
+  EXPECT_TRUE(files) << files.error().message;
+  runtime::TlsContext context =
+      files->context([](const runtime::Error& error) { ADD_FAILURE() << error.message; });
   std::filesystem::remove_all(folder);
-  return *context;
+  return context;
 }
 
 const runtime::TlsContext& node_context() {

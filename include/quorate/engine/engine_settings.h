@@ -65,6 +65,9 @@ struct EngineSettings {
   bool latency_tracking = true;
   std::vector<double> latency_percentiles{50, 99, 99.9};
   bool read_only_replica = true;     // replica-read-only
+  bool serves_stale_data = true;     // replica-serve-stale-data
+  uint32_t write_replicas_min = 0;   // min-replicas-to-write; 0: no minimum
+  uint32_t replica_lag_max_s = 10;   // min-replicas-max-lag
   uint32_t replica_priority = 100;   // replica-priority, as configured
   bool replica_announced = true;     // replica-announced
   bool redirects = false;            // reply -MOVED (cluster-enabled yes)

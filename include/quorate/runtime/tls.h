@@ -1,6 +1,6 @@
 // This file wraps a Stream in TLS, transparently to the stream's user.
 //
-//   make_tls_context()     loads the certificate, key and options; TlsFiles reloads them
+//   TlsFiles               loads the certificate, key and options, and reloads renewed files
 //   make_tls_session()     creates the TLS state of one connection
 //   UvLoop::tls_handshake()  runs the handshake, on a loop that can afford the CPU time
 //   make_tls_stream()      wraps the connection afterwards, on the loop that owns it
@@ -50,8 +50,6 @@ struct TlsSettings {
 
 struct TlsContextsBySide;
 using TlsContext = std::shared_ptr<const TlsContextsBySide>;
-// Errors name the file or value at fault.
-Result<TlsContext> make_tls_context(const TlsSettings& settings);
 
 // Returns an error if one of the certificates that the settings name has expired.
 Status check_expiry(const TlsSettings& settings);
@@ -64,6 +62,7 @@ using TlsSession = std::unique_ptr<ssl_st, FreeTlsSession>;
 // at a time.
 class TlsFiles {
  public:
+  // Errors name the file or value at fault.
   static Result<TlsFiles> open(TlsSettings settings);
 
   // Returns the context, after reloading the files if they have changed. If they are invalid or

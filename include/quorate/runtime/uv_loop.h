@@ -16,6 +16,7 @@
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/loop.h"
+#include "quorate/runtime/socket_options.h"
 #include "quorate/runtime/socket_peek.h"
 #include "quorate/runtime/stream.h"
 #include "quorate/runtime/tls.h"
@@ -27,6 +28,12 @@ class Listener {
   virtual ~Listener() = default;  // stops listening
   // The bound port, which the system chooses if 0 was requested. It is 0 for a Unix socket.
   virtual uint16_t port() const = 0;
+};
+
+// Who may connect to a Unix socket.
+struct SocketFileAccess {
+  unsigned permissions = 0;  // 0: the umask determines them
+  std::string group;         // a name; empty: the group of the process
 };
 
 using AcceptHandler = std::move_only_function<void(int descriptor)>;
@@ -64,11 +71,14 @@ class UvLoop : public Loop, public Connector {
   // messages. It is off by default. Thread: the loop's, or any before run().
   virtual void set_gathering(bool on) = 0;
 
+  // The options apply to later calls of listen_tcp() and connect_tcp(). Thread: the loop's, or any
+  // before run().
+  virtual void set_socket_options(SocketOptions options) = 0;
+
   virtual Result<std::unique_ptr<Listener>> listen_tcp(const std::string& host, uint16_t port,
                                                        int backlog, AcceptHandler on_accept) = 0;
-  // If `permissions` is 0, the umask determines them.
   virtual Result<std::unique_ptr<Listener>> listen_unix(const std::string& path, int backlog,
-                                                        unsigned permissions,
+                                                        const SocketFileAccess& access,
                                                         AcceptHandler on_accept) = 0;
   // Takes ownership of a connected socket. TCP sockets get TCP_NODELAY, and keep-alive unless
   // `keepalive_s` is 0.

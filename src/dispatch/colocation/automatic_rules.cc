@@ -6,6 +6,7 @@
 
 #include "quorate/dispatch/colocation/rule_changes.h"
 #include "quorate/dispatch/colocation/spanning_writes.h"
+#include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
@@ -46,7 +47,7 @@ void AutomaticRules::warn_of_growth() {
       "Shard {} has had {} writes with keys in several slots. With more nodes than replicas, such "
       "writes are distributed transactions, which cost several times as much. Keep related keys "
       "together with a hash tag, or with DYN.COLOCATE ADD '{}'",
-      engine_.shard(), writes, rule.empty() ? "RULE" : rule);
+      engine_.shard(), writes, rule.empty() ? "RULE" : redacted(rule));
 }
 
 AutomaticRules::Rules AutomaticRules::missing_configured_rules() {
@@ -103,12 +104,12 @@ runtime::Async<void> AutomaticRules::add(Rules rules, std::string reason) {
   auto changing = engine_.rule_changes().change(
       [&](const cluster::ColocationRules& present) { return present.with(rules); });
   const runtime::Status status = co_await changing;
+  const std::string shown = redacted(fmt::to_string(fmt::join(rules, " ")));
   if (status) {
-    runtime::log_event(
-        runtime::EventKind::configuration, runtime::Severity::notice,
-        fmt::format("Added the colocation rules '{}', because {}", fmt::join(rules, " "), reason));
+    runtime::log_event(runtime::EventKind::configuration, runtime::Severity::notice,
+                       fmt::format("Added the colocation rules '{}', because {}", shown, reason));
   } else {
-    spdlog::warn("The colocation rules '{}' cannot be added yet: {}", fmt::join(rules, " "),
+    spdlog::warn("The colocation rules '{}' cannot be added yet: {}", shown,
                  status.error().message);
   }
   backoff_us_ = std::clamp(status ? 0 : 2 * backoff_us_, kRuleBackoffUsMin, kRuleBackoffUsMax);

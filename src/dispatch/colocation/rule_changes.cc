@@ -5,6 +5,7 @@
 #include "quorate/dispatch/colocation/key_mover.h"
 #include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/protocol/resp/error_reply.h"
+#include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/log.h"
 
 #include "dispatch/colocation/member_steps.h"
@@ -182,7 +183,7 @@ Async<void> RuleChanges::finish_change() {
       next = co_await deciding;
     }
     if (!next && std::exchange(logged, next.error().message) != next.error().message) {
-      spdlog::warn("The change of the colocation rules is delayed: {}", logged);
+      spdlog::warn("The change of the colocation rules is delayed: {}", redacted(logged));
     }
     Async<bool> pause = await_later_than(state.version(), kChangeRetryUs);
     co_await pause;

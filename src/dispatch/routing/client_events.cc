@@ -16,8 +16,8 @@ std::string sender_text(const ClientState* client) {
   if (client != nullptr && client->is_internal) return "a load or the master";
   if (client == nullptr || client->peer_address.empty()) return "a script";
   return fmt::format("the client id={} addr={} name={} user={}", client->id, client->peer_address,
-                     redis::quoted(client->name),
-                     redis::quoted(client->user == nullptr ? "" : client->user->name()));
+                     redacted(redis::quoted(client->name)),
+                     redacted(redis::quoted(client->user == nullptr ? "" : client->user->name())));
 }
 
 void log_flush(ShardEngine& engine, const CommandSpec& spec, uint16_t db,

@@ -133,9 +133,8 @@ bool check_request(const Request& request, const ClientState& client, ShardEngin
         "can run it from a local connection, otherwise you need to set this option in the "
         "configuration file, and then restart the server.");
   }
-  if (engine.role().is_read_only() && spec->has(command_flag::kWrite) && !client.is_internal) {
-    return refuse(std::string(kReadOnlyReplica));
-  }
+  const std::string_view forbidden = engine.role().refusal_of(*spec);
+  if (!forbidden.empty() && !client.is_internal) return refuse(std::string(forbidden));
   if (publishes_too_early(engine, *spec) ||
       engine.availability().refuses_as_loading(*spec, client.id,
                                                client.is_internal && !client.sees_stored)) {

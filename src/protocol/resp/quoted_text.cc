@@ -1,9 +1,16 @@
 #include "quorate/protocol/resp/quoted_text.h"
 
+#include <atomic>
 #include <fmt/format.h>
 #include <iterator>
 
 namespace quorate::redis {
+namespace {
+
+// Like the log, this belongs to the process.
+std::atomic<bool> hides_user_data{false};
+
+}  // namespace
 
 std::string quoted(std::string_view argument) {
   std::string text = "\"";
@@ -20,5 +27,11 @@ std::string quoted(std::string_view argument) {
   }
   return text + '"';
 }
+
+std::string redacted(std::string_view text) {
+  return std::string(hides_user_data ? "*redacted*" : text);
+}
+
+void hide_user_data_from_log(bool hides) { hides_user_data = hides; }
 
 }  // namespace quorate::redis

@@ -33,11 +33,16 @@ void ConnectedReplicas::add(const NewReplica& replica) {
       Replica{.shard = replica.shard, .address = replica.address, .port = replica.port});
 }
 
+void ConnectedReplicas::left(uint64_t client) {
+  replicas_.erase(client);
+  count_good();
+}
+
 void ConnectedReplicas::close(uint64_t client) {
   const auto at = replicas_.find(client);
   if (at == replicas_.end()) return;
   with_session(client, at->second.shard, [](Session& session) { session.close(); });
-  replicas_.erase(at);
+  left(client);
 }
 
 void ConnectedReplicas::close_all() {
@@ -77,6 +82,7 @@ void ConnectedReplicas::send_stream(uint64_t client) {
   if (at == replicas_.end()) return;
   at->second.stage = Stage::reads;
   at->second.last_ack_us = now_us();
+  count_good();
   send(client, at->second);
 }
 
@@ -110,6 +116,16 @@ void ConnectedReplicas::acknowledged(uint64_t client, uint64_t offset) {
   if (at == replicas_.end()) return;
   at->second.acknowledged = offset;
   at->second.last_ack_us = now_us();
+  count_good();
+}
+
+void ConnectedReplicas::count_good() {
+  size_t good = 0;
+  for (const auto& [client, replica] : replicas_) {
+    const uint64_t lag_s = (now_us() - replica.last_ack_us) / 1'000'000;
+    if (replica.stage == Stage::reads && lag_s <= engine_.settings().replica_lag_max_s) ++good;
+  }
+  if (std::exchange(good_, good) != good) engine_.role().share_good_readers(good);
 }
 
 bool ConnectedReplicas::exceeds_output_limit(Replica& replica) const {
@@ -125,6 +141,7 @@ bool ConnectedReplicas::exceeds_output_limit(Replica& replica) const {
 }
 
 void ConnectedReplicas::each_second() {
+  count_good();
   std::vector<uint64_t> slow;
   for (auto& [client, replica] : replicas_) {
     if (exceeds_output_limit(replica)) slow.push_back(client);

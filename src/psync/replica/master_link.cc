@@ -65,7 +65,10 @@ class MasterLinkImpl final : public MasterLink {
   }
 
   void set_view(const cluster::ClusterView& view) override;
-  void apply(const MasterLinkSettings& settings) override { settings_ = settings; }
+  void apply(const MasterLinkSettings& settings) override {
+    const bool had_tls = std::exchange(settings_, settings).tls;
+    if (settings.tls && !had_tls && masters_ != nullptr) retry("tls-replication was turned on");
+  }
 
  private:
   runtime::Loop& loop() { return parts_.engine.loop(); }
@@ -126,6 +129,7 @@ void MasterLinkImpl::set_view(const cluster::ClusterView& view) {
   stop();
   master_ = master;
   stats_ = {};
+  parts_.engine.role().share_link_state();
   logged_left_out_ = 0;
   cluster_nodes_.clear();
   ignores_position_ = false;
@@ -190,6 +194,7 @@ void MasterLinkImpl::update_stats() {
     } else if (stats_.down_since_ms == 0) {
       stats_.down_since_ms = loop().clock().wall_ms();
     }
+    parts_.engine.role().share_link_state();
     parts_.publish_link(stats_.link == Link::up);
   }
   if (stats_.link == Link::syncing && stats_.sync_bytes > sync_bytes_before) {

@@ -210,8 +210,8 @@ void StreamApplier::report(std::string_view error, const Item& item) {
   RequestParser parser;
   const Args arguments = item.stream->arguments_of(*item.command, parser);
   handler_.refused("The master's command " + quoted(arguments[0]) +
-                   (arguments.size() > 1 ? " " + quoted(arguments[1]) : std::string()) +
-                   " was refused here and is left out: " + std::string(error));
+                   (arguments.size() > 1 ? " " + redacted(quoted(arguments[1])) : std::string()) +
+                   " was refused here and is left out: " + redacted(error));
 }
 
 }  // namespace quorate::redis

@@ -25,8 +25,8 @@ std::shared_ptr<LiveIndex> Catalog::index_for(const std::string& text_name, cons
     return std::make_shared<LiveIndex>(worker_,
                                        std::make_shared<Definition>(Definition::parse(args)), db);
   } catch (const Refusal& refusal) {
-    spdlog::warn("The search {} is left out: {}", redis::quoted(text_name),
-                 redis::quoted(refusal.what()));
+    spdlog::warn("The search {} is left out: {}", redis::redacted(redis::quoted(text_name)),
+                 redis::redacted(redis::quoted(refusal.what())));
     return nullptr;
   }
 }

@@ -304,6 +304,14 @@ void add_network(Table& table) {
   table.push_back({"unixsocketperm", "", "octal 0..777", 0, "Permissions of the Unix socket",
                    set_unixsocketperm,
                    [](const Config& config) { return format_octal(config.unixsocketperm); }});
+  table.push_back(text("unixsocketgroup", &C::unixsocketgroup, 0,
+                       "Group of the Unix socket; empty for that of the process"));
+  table.push_back(text(
+      "bind-source-addr", [](auto& config) -> auto& { return config.sockets.source_address; },
+      kMutable, "IP address from which outgoing connections come; empty for any"));
+  table.push_back(integer(
+      "socket-mark-id", [](auto& config) -> auto& { return config.sockets.listener_mark; }, 0,
+      std::numeric_limits<uint32_t>::max(), 0, "SO_MARK of the listening sockets; 0 for none"));
   table.push_back(integer("timeout", &C::timeout_s, 0, kIntMax, kMutable,
                           "Seconds until an idle client is disconnected; 0 for never"));
   table.push_back(integer("tcp-keepalive", &C::tcp_keepalive_s, 0, kIntMax, kMutable,
@@ -347,6 +355,8 @@ void add_process(Table& table) {
                          {"debug", "verbose", "notice", "warning", "nothing"}, kMutable,
                          "The least important messages to log"));
   table.push_back(text("logfile", &C::logfile, 0, "Log file; empty for standard output"));
+  table.push_back(yes_no("hide-user-data-from-log", &C::hide_user_data_from_log, kMutable | kShared,
+                         "Keep keys, arguments and the names of clients out of the log"));
 }
 
 void add_durability(Table& table) {

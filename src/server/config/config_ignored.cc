@@ -25,7 +25,6 @@ constexpr YesNoRow kYesNo[] = {
     {"always-show-logo", "", "no", kFixed},
     {"set-proc-title", "", "yes", kFixed},
     {"syslog-enabled", "", "no", kFixed},
-    {"hide-user-data-from-log", "", "no"},
     {"crash-log-enabled", "", "yes"},
     {"crash-memcheck-enabled", "", "yes"},
     {"use-exit-on-panic", "", "no", kMutable | kHidden},
@@ -34,7 +33,6 @@ constexpr YesNoRow kYesNo[] = {
     {"rdbchecksum", "", "yes", kFixed},
     {"rdb-del-sync-files", "", "no"},
     {"rdb-save-incremental-fsync", "", "yes"},
-    {"replica-serve-stale-data", "slave-serve-stale-data", "yes"},
     {"replica-lazy-flush", "slave-lazy-flush", "no"},
     {"replica-ignore-maxmemory", "slave-ignore-maxmemory", "yes"},
     {"replica-ignore-disk-write-errors", "", "no"},
@@ -74,7 +72,6 @@ struct IntegerRow {
 };
 
 constexpr IntegerRow kIntegers[] = {
-    {"socket-mark-id", "", "0", 0, std::numeric_limits<uint32_t>::max(), kFixed},
     {"shutdown-timeout", "", "10", 0, kInt},
     {"max-new-connections-per-cycle", "", "10", 1, 1000},
     {"max-new-tls-connections-per-cycle", "", "1", 1, 1000},
@@ -83,8 +80,6 @@ constexpr IntegerRow kIntegers[] = {
     {"repl-ping-replica-period", "repl-ping-slave-period", "10", 1, kInt},
     {"repl-backlog-ttl", "", "3600", 0, kLong},
     {"replica-announce-port", "slave-announce-port", "0", 0, 65535},
-    {"min-replicas-to-write", "min-slaves-to-write", "0", 0, kInt},
-    {"min-replicas-max-lag", "min-slaves-max-lag", "10", 0, kInt},
     {"maxmemory-eviction-tenacity", "", "10", 0, 100},
     {"hash-max-listpack-entries", "hash-max-ziplist-entries", "512", 0, kLong},
     {"list-max-listpack-size", "list-max-ziplist-size", "-2", -kInt - 1, kInt},
@@ -176,7 +171,6 @@ struct TextRow {
 };
 
 constexpr TextRow kTexts[] = {
-    {"bind-source-addr", "", ""},
     {"proc-title-template", "", "{title} {listen-addr} {server-mode}"},
     {"locale-collate", "", ""},
     {"syslog-ident", "", "redis", kFixed},
@@ -197,7 +191,6 @@ constexpr TextRow kTexts[] = {
     {"log-timestamp-format", "", "legacy"},
     {"rdb-version-check", "", "strict"},
     {"slot-migration-max-failover-repl-bytes", "", "0"},
-    {"unixsocketgroup", "", ""},
 };
 
 // Validates a value, and returns it in the form that CONFIG GET shows.

@@ -40,6 +40,10 @@ void add_replication_directives(std::vector<Directive>& table) {
   table.push_back(with_alias(
       "slave-read-only", yes_no("replica-read-only", &Config::replica_read_only, kMutable | kShared,
                                 "Refuse clients' writes while a Redis is followed")));
+  table.push_back(
+      with_alias("slave-serve-stale-data",
+                 yes_no("replica-serve-stale-data", &Config::replica_serve_stale_data,
+                        kMutable | kShared, "Serve data while the link to the master is down")));
   table.push_back(with_alias(
       "slave-priority", integer("replica-priority", &Config::replica_priority, 0, kIntMax,
                                 kMutable | kShared, "Sentinels promote the lowest; 0 for never")));
@@ -49,6 +53,14 @@ void add_replication_directives(std::vector<Directive>& table) {
                          kMutable | kShared, "Bytes of changes kept for replicas that come again"));
   table.push_back(integer("repl-timeout", &Config::repl_timeout_s, 1, kIntMax, kMutable | kShared,
                           "Seconds without a word from that Redis until it is connected to anew"));
+  table.push_back(with_alias(
+      "min-slaves-to-write",
+      integer("min-replicas-to-write", &Config::min_replicas_to_write, 0, kIntMax,
+              kMutable | kShared, "Refuse writes while there are fewer replicas; 0 for never")));
+  table.push_back(with_alias(
+      "min-slaves-max-lag",
+      integer("min-replicas-max-lag", &Config::min_replicas_max_lag_s, 0, kIntMax,
+              kMutable | kShared, "Seconds for which a silent Redis replica still counts")));
 }
 
 }  // namespace quorate::server

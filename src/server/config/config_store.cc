@@ -166,10 +166,10 @@ runtime::Status ConfigStore::change(std::span<const Change> changes, Origin orig
     if (wrong && !mutable_contradiction_in(*current_)) {
       return refused(wrong->directives.front(), wrong->reason);
     }
-  }
-  for (const Check& check : checks_) {
-    if (auto status = check(*next, changes); !status) {
-      return refused(changes.front().first, status.error().message);
+    for (const Check& check : checks_) {
+      if (auto status = check(*next, changes); !status) {
+        return refused(changes.front().first, status.error().message);
+      }
     }
   }
   for (const std::string& warning : protection_warnings(*current_, *next)) {

@@ -17,9 +17,6 @@ struct Unprotected {
   std::string_view directive, consequence;
 };
 
-constexpr std::string_view kNoMinimumOfReplicas =
-    "writes are accepted however few Redis replicas are connected and however far they lag; in a "
-    "cluster, write-quorum sets how many nodes must confirm a write";
 constexpr std::string_view kAnyReplicaTakesOver =
     "any node that has a copy of a slot may become its coordinator";
 constexpr std::string_view kNoOomScore =
@@ -32,10 +29,6 @@ constexpr std::string_view kNoShutdownOptions =
 
 constexpr Unprotected kUnprotected[] = {
     {"import-mode", "keys still expire and are evicted"},
-    {"unixsocketgroup", "the socket keeps the group of the process"},
-    {"min-replicas-to-write", kNoMinimumOfReplicas},
-    {"min-replicas-max-lag", kNoMinimumOfReplicas},
-    {"replica-serve-stale-data", "stale data is served while the link to the master is down"},
     {"replica-ignore-maxmemory", "no key is evicted while this node replicates a master"},
     {"replica-announce-ip", "the master and its Sentinels see the address of the connection"},
     {"replica-announce-port", "the master and its Sentinels are told the port that is listened on"},
@@ -51,14 +44,11 @@ constexpr Unprotected kUnprotected[] = {
     {"cluster-node-timeout", "the time after which a node counts as failed does not change"},
     {"cluster-allow-pubsubshard-when-down", "shard channels are served also without a quorum"},
     {"cluster-link-sendbuf-limit", "this limit does not apply to the links between nodes"},
-    {"bind-source-addr", "outgoing connections use the source address that the kernel chooses"},
-    {"socket-mark-id", "sockets are not marked, so firewall rules for the mark do not match"},
     {"max-new-connections-per-cycle", kNoAcceptLimit},
     {"max-new-tls-connections-per-cycle", kNoAcceptLimit},
     {"oom-score-adj", kNoOomScore},
     {"oom-score-adj-values", kNoOomScore},
     {"syslog-enabled", "nothing is sent to syslog; the log goes to logfile or standard output"},
-    {"hide-user-data-from-log", "log messages are not redacted"},
     {"loadmodule", "no module is loaded, so its commands, data types and access checks are absent"},
 };
 

@@ -20,7 +20,7 @@ runtime::Status Listeners::open_for_clients(const Config& config, const Accept& 
   }
   if (!config.unixsocket.empty()) {
     auto listener = loop_.listen_unix(config.unixsocket, static_cast<int>(config.tcp_backlog),
-                                      config.unixsocketperm, accept);
+                                      {config.unixsocketperm, config.unixsocketgroup}, accept);
     if (!listener) return std::unexpected(listener.error());
     listeners_.push_back(std::move(*listener));
   }

@@ -4,6 +4,7 @@
 
 #include "quorate/acl/acl_text.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/server/process/log.h"
@@ -61,6 +62,8 @@ runtime::Status NodeImpl::open_directory() {
 }
 
 runtime::Status NodeImpl::prepare_node_tls() {
+  if (auto checked = check_outgoing_connections(config_); !checked) return checked;
+  loop_->set_socket_options(start_.config.sockets);
   auto tls = open_node_tls(config_, *loop_);
   if (!tls) return std::unexpected(tls.error());
   node_tls_ = *std::move(tls);
@@ -564,6 +567,8 @@ void NodeImpl::accept_node(int descriptor) {
 
 void NodeImpl::apply(const Config& config) {
   set_log_level(config.loglevel);
+  redis::hide_user_data_from_log(config.hide_user_data_from_log);
+  loop_->set_socket_options(config.sockets);
   clients_.set_max_clients(config.maxclients);
   limits_.read(config);
   memory_.apply(config);

@@ -138,6 +138,10 @@ redis::EngineSettings engine_settings(const Config& config) {
   settings.latency_tracking = config.latency_tracking;
   settings.latency_percentiles = config.latency_tracking_info_percentiles;
   settings.read_only_replica = config.replica_read_only;
+  settings.serves_stale_data = config.replica_serve_stale_data;
+  settings.write_replicas_min =
+      config.min_replicas_max_lag_s == 0 ? 0 : config.min_replicas_to_write;
+  settings.replica_lag_max_s = config.min_replicas_max_lag_s;
   settings.replica_priority = config.replica_priority;
   settings.replica_announced = config.replica_announced;
   settings.colocation_rules = config.colocation_rules;

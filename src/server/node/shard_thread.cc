@@ -198,7 +198,9 @@ void ShardThread::apply(const Config& config, runtime::RelaySettings relay) {
   loop_->post([this, engine = engine_settings(config), store = store_settings(config, shards),
                policy = sync_policy(config), format = data_format(config),
                link_settings = master_link_settings(config), tls = config.tls,
-               read_leases = config.read_leases, relay = std::move(relay)] {
+               sockets = config.sockets, read_leases = config.read_leases,
+               relay = std::move(relay)] {
+    loop_->set_socket_options(sockets);
     assembly_->apply(engine);
     this->engine().relay().apply(relay);
     if (cluster_ != nullptr) cluster_->replica_reads().set_enabled(read_leases);

@@ -15,6 +15,13 @@ runtime::Result<runtime::TlsFiles> open_files_for_nodes(runtime::TlsSettings set
   return runtime::TlsFiles::open(std::move(settings));
 }
 
+runtime::Status check_replication_tls(const Config& config) {
+  if (!config.tls_replication) return {};
+  const auto files = open_files_for_nodes(config.tls);
+  if (!files) return std::unexpected(files.error());
+  return {};
+}
+
 }  // namespace
 
 bool changes_tls(std::span<const redis::Settings::Change> changes) {
@@ -27,13 +34,28 @@ runtime::Status refuse_tls_change(const runtime::Error& reason) {
   return runtime::fail("Unable to update TLS configuration. Check server logs.");
 }
 
+runtime::Status check_outgoing_connections(ConfigStore& store) {
+  const Config& config = *store.current();
+  if (auto bound = runtime::check_source_address(config.sockets.source_address); !bound)
+    return runtime::fail("bind-source-addr: " + bound.error().message);
+  if (auto usable = check_replication_tls(config); !usable)
+    return runtime::fail("Failed to configure TLS: " + usable.error().message);
+  store.add_check([&store](const Config& next, auto changes) -> runtime::Status {
+    if (next.sockets != store.current()->sockets) {
+      if (auto bound = runtime::check_source_address(next.sockets.source_address); !bound)
+        return bound;
+    }
+    if (!changes_tls(changes) || !next.tls_replication) return {};
+    runtime::Status usable = runtime::check_expiry(next.tls);
+    if (usable) usable = check_replication_tls(next);
+    return usable ? usable : refuse_tls_change(usable.error());
+  });
+  return {};
+}
+
 runtime::Result<std::shared_ptr<NodeTls>> open_node_tls(ConfigStore& store, runtime::Loop& loop) {
   const Config& config = *store.current();
   if (config.tls_cluster == TlsCluster::no) return nullptr;
-  if (config.tls.cert_file.empty()) {
-    spdlog::warn("Nodes talk to each other in plain text: there is no tls-cert-file");
-    return nullptr;
-  }
   auto files = open_files_for_nodes(config.tls);
   if (!files) return runtime::fail("Failed to configure TLS: " + files.error().message);
   auto tls = std::make_shared<NodeTls>(*std::move(files), config.tls_cluster == TlsCluster::prefer);

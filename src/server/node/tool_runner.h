@@ -1,5 +1,6 @@
 // ToolRunner has what all tools of quorate-server need: an event loop, connectors with the TLS
-// settings of the configuration, and standard output. Thread: the caller's.
+// settings of the configuration, and standard output. Each new connection uses the certificates
+// that the files have at that time. Thread: the caller's.
 #pragma once
 
 #include <functional>
@@ -21,7 +22,8 @@ class ToolRunner {
   runtime::UvLoop& loop() { return *loop_; }
   static void say(const std::string& line);
 
-  // A URL without a password uses `masteruser` and `masterauth`.
+  // A URL without a password uses `masteruser` and `masterauth`. With `tls-replication yes`, a URL
+  // without TLS is an error.
   runtime::Result<redis::ServerAccess> source(const std::string& url);
   // A URL without a password uses `requirepass`. An empty one means the server on this machine that
   // runs with the configuration.

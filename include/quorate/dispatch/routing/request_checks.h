@@ -17,10 +17,6 @@ class ShardEngine;
 // reach the server (cross protocol scripting), so the body that follows must not run.
 bool is_http(Args args);
 
-// The error for writes while the cluster replicates a Redis master.
-inline constexpr std::string_view kReadOnlyReplica =
-    "READONLY You can't write against a read only replica.";
-
 // Returns true if the request may run. Otherwise it writes the error to `reply`.
 bool check_request(const Request& request, const ClientState& client, ShardEngine& engine,
                    ReplyWriter& reply);

@@ -65,7 +65,7 @@ class ConnectedReplicas {
   bool contains(uint64_t client) const { return replicas_.contains(client); }
   // Registers a replica. It gets only keepalive newlines until send_rdb() or send_stream().
   void add(const NewReplica& replica);
-  void left(uint64_t client) { replicas_.erase(client); }
+  void left(uint64_t client);
   void close(uint64_t client);
   void close_all();
 
@@ -96,6 +96,8 @@ class ConnectedReplicas {
   };
 
   void send(uint64_t client, Replica& replica);
+  // Tells the shards how many replicas count for min-replicas-to-write, if that has changed.
+  void count_good();
   bool exceeds_output_limit(Replica& replica) const;
   uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
   // Runs `work` on the thread of the client's session, unless the session has ended.
@@ -105,6 +107,7 @@ class ConnectedReplicas {
   ReplicationBacklog& backlog_;
   const std::function<void()> advanced_;
   std::map<uint64_t, Replica> replicas_;  // by client ID
+  size_t good_ = 0;
 };
 
 }  // namespace quorate::redis

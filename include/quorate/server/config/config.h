@@ -31,6 +31,7 @@
 #include "quorate/engine/settings.h"
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/files.h"
+#include "quorate/runtime/socket_options.h"
 #include "quorate/runtime/tls.h"
 #include "quorate/server/config/tool_arguments.h"
 
@@ -82,6 +83,8 @@ struct Config {
   uint16_t port = 6379;         // 0: no TCP
   std::string unixsocket;       // a path; empty: none
   uint32_t unixsocketperm = 0;  // mode bits; 0: use the umask
+  std::string unixsocketgroup;  // empty: the group of the process
+  runtime::SocketOptions sockets;
   uint32_t tcp_backlog = 511;
   uint32_t timeout_s = 0;          // for idle clients; 0: never
   uint32_t tcp_keepalive_s = 300;  // 0: off
@@ -99,6 +102,8 @@ struct Config {
   std::string masteruser, masterauth;
   bool tls_replication = false;
   bool replica_read_only = true;
+  bool replica_serve_stale_data = true;
+  uint32_t min_replicas_to_write = 0, min_replicas_max_lag_s = 10;  // either 0: no minimum
   uint32_t replica_priority = 100;
   bool replica_announced = true;
   uint64_t repl_backlog_bytes = 1u << 20;
@@ -122,6 +127,7 @@ struct Config {
   std::string pidfile;
   std::string logfile;  // empty: standard output
   LogLevel loglevel = LogLevel::notice;
+  bool hide_user_data_from_log = false;
   uint32_t databases = 16;
   uint32_t threads = 1;     // 0: see shard_threads()
   uint32_t io_threads = 0;  // as in Redis, one more than there are I/O threads; 0: see io_threads()
@@ -296,7 +302,8 @@ class ConfigStore final : public redis::Settings {
 
   // A Check can veto a configuration before set() publishes it. The client receives its error.
   using Check = std::function<runtime::Status(const Config& next, std::span<const Change> changes)>;
-  // The checks run in the order in which they were added.
+  // The checks run in the order in which they were added. They cannot veto the cluster's shared
+  // directives: a node that kept `tls-replication no` would connect in plain text.
   void add_check(Check check) { checks_.push_back(std::move(check)); }
   // `callback` gets the lines of the users whenever a command has read or written the file that has
   // them.

@@ -12,8 +12,8 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case, wire
 from harness.authority import Authority
-from harness.operating_case import DISKLESS, OperatingCase, accepts, members, readiness, serve_only_tls
-from harness.replication_case import call
+from harness.operating_case import DISKLESS, OperatingCase, accepts, members, readiness, serve_only_tls, status_tool
+from harness.replication_case import call, url
 from harness.waiting import wait_until
 
 OLD, NEW = "old-password", "new-password"
@@ -49,6 +49,13 @@ class LoginCase(OperatingCase):
             node.login = ("admin",)
             aclfile(node).write_text(text)
         return self.found(cluster)
+
+    def restart_with(self, cluster, node, password):
+        """Restarts the node with this requirepass, which may leave the cluster with a warning."""
+        node.stop()
+        node.password = password
+        node.start()
+        self.wait_until_whole(cluster)
 
     def restart_and_read_log(self, cluster, node):
         """Restarts the node, and returns what it has logged since."""
@@ -177,11 +184,103 @@ class EditedUsers(LoginCase):
             node.login = (NEW,)
         self.wait_until_healthy(cluster)
         emptied.password = None
-        for node in (outdated, emptied):
-            self.restart(cluster, node)
+        for node in (emptied, outdated):
+            self.restart_with(cluster, node, node.password)
             self.assert_logins(cluster, accepted=[(NEW,)], refused=[(OLD,)])
             with wire.Connection(node.port) as anonymous:
                 self.assertRegex(str(anonymous.call("GET", "key")), "^NOAUTH")
+
+
+class Rollback(LoginCase):
+    OPERATOR = ("operator", "operator-password")
+
+    def with_password(self, password):
+        """Returns a running cluster that the test can reach whichever password is in force."""
+        cluster = self.found(self.planned(password=password, options=[("cluster-secret", "secret")]))
+        name, own = self.OPERATOR
+        self.assertEqual(call(cluster.nodes[0], "ACL", "SETUSER", name, "on", f">{own}", "+@all"), b"OK")
+        for node in cluster.nodes:
+            node.login = self.OPERATOR
+        return cluster
+
+    def wait_for_status(self, node, exit_code, text=""):
+        *user, password = node.login
+
+        def found():
+            code, output = status_tool(url(node, f"{''.join(user)}:{password}@"))
+            return code, " ".join(output.split())
+
+        wait_until((exit_code, text), lambda: (now := found())[0] == exit_code and text in now[1], details=found)
+
+    def test_an_earlier_password_takes_effect_again(self):
+        cluster = self.with_password(OLD)
+        for password, withdrawn in ((NEW, OLD), (OLD, NEW)):
+            for node in cluster.nodes:
+                self.restart_with(cluster, node, password)
+                self.assert_logins(cluster, accepted=[(password,)], refused=[(withdrawn,)])
+        self.wait_for_status(cluster.nodes[0], 0)
+        for file in pathlib.Path(cluster.nodes[0].directory).iterdir():
+            if file.is_file():
+                self.assertNotRegex(file.read_bytes(), f"{OLD}|{NEW}".encode(), file)
+
+    def test_an_earlier_aclfile_takes_effect_again(self):
+        cluster = self.with_aclfiles(users(app=OLD))
+        node, old, new = cluster.nodes[0], [("app", OLD)], [("app", NEW), ("added", NEW)]
+        for text, accepted, refused in ((users(app=NEW, added=NEW), new, old), (users(app=OLD), old, new)):
+            aclfile(node).write_text(text)
+            self.restart(cluster, node)
+            self.assert_logins(cluster, accepted, refused)
+
+    def test_a_node_without_a_record_brings_no_password_back(self):
+        cluster = self.with_password(OLD)
+        edited = cluster.nodes[0]
+        self.restart_with(cluster, edited, NEW)
+        self.assert_logins(cluster, accepted=[(NEW,)], refused=[(OLD,)])
+        newcomer = self.newcomer(cluster, options=[("cluster-secret", "secret")], password=OLD)
+        newcomer.login = self.OPERATOR
+        cluster.nodes.append(newcomer.start())
+        self.wait_for_status(edited, 1, f"The configured requirepass is not in force on 127.0.0.1:{newcomer.port}")
+        self.assert_logins(cluster, accepted=[(NEW,)], refused=[(OLD,)])
+        self.assertEqual(call(edited, "CONFIG", "SET", "requirepass", OLD), b"OK")
+        self.wait_for_status(edited, 0)
+
+    def test_a_node_without_a_record_brings_no_aclfile_back(self):
+        cluster = self.with_aclfiles(users(app=OLD))
+        edited, outdated, _ = cluster.nodes
+        aclfile(edited).write_text(users(app=NEW))
+        self.restart(cluster, edited)
+        newcomer = self.newcomer(cluster, options=[("aclfile", aclfile(outdated))])
+        newcomer.login = edited.login
+        cluster.nodes.append(newcomer.start())
+        self.wait_for_status(edited, 1, f"The configured users are not in force on 127.0.0.1:{newcomer.port}")
+        self.assert_logins(cluster, accepted=[("app", NEW)], refused=[("app", OLD)])
+        self.assertEqual(call(newcomer, "ACL", "SAVE"), b"OK")
+        self.wait_for_status(edited, 0)
+
+    def test_a_start_without_options_is_no_rollback(self):
+        cluster = self.with_password(OLD)
+        edited, node, _ = cluster.nodes
+        self.restart_with(cluster, edited, NEW)
+        for password in (None, OLD):
+            self.restart_with(cluster, node, password)
+        self.wait_for_status(edited, 1, "requirepass is not in force")
+        self.assert_logins(cluster, accepted=[(NEW,)], refused=[(OLD,)])
+
+    def test_a_rewritten_configuration_is_no_rollback(self):
+        cluster, file = self.with_password(OLD), self.folder() / "quorate.conf"
+        file.write_text(f"requirepass {OLD}\n")
+        node = self.newcomer(cluster, options=[("cluster-secret", "secret")], config_file=file)
+        node.login = self.OPERATOR
+        cluster.nodes.append(node.start())
+        self.wait_until_whole(cluster)
+        other = cluster.nodes[0]
+        self.assertEqual(call(other, "ACL", "SETUSER", "default", ">another"), b"OK")
+        self.assertEqual(call(node, "CONFIG", "SET", "requirepass", "saved"), b"OK")
+        self.assertEqual(call(node, "CONFIG", "REWRITE"), b"OK")
+        self.assertEqual(call(other, "CONFIG", "SET", "requirepass", NEW), b"OK")
+        self.restart_with(cluster, node, None)
+        self.wait_for_status(other, 0, "The configured users are not in force")
+        self.assert_logins(cluster, accepted=[(NEW,)], refused=[(OLD,), ("saved",)])
 
 
 def presented_name(port, context):

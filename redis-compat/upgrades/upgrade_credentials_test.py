@@ -11,8 +11,9 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case
-from harness.operating_case import DISKLESS
+from harness.operating_case import DISKLESS, status
 from harness.replication_case import call
+from harness.waiting import wait_until
 from security.admission_test import PASSWORD, PRIVATE, AdmissionCase
 from security.credentials_test import LoginCase, aclfile, users
 from upgrades.upgrade_test import build
@@ -22,6 +23,20 @@ RELEASE_0_13 = "8eabed52"
 
 class Upgrade(AdmissionCase, LoginCase):
     released = None
+    has_withdrawn_values = False
+
+    def wait_until_healthy(self, cluster):
+        """A node that keeps a withdrawn value has a warning about that, and must have no other one."""
+        if not self.has_withdrawn_values:
+            super().wait_until_healthy(cluster)
+            return
+
+        def other_problems():
+            problems = [problem for node in cluster.nodes for problem in status(node)["problems"]]
+            return [of for of in problems if of["severity"] != "notice" and "not in force" not in str(of)]
+
+        self.wait_until_whole(cluster)
+        wait_until("no other problem", lambda: not other_problems(), 120, 0.1, other_problems)
 
     def upgrade(self, cluster):
         with self.writing(cluster) as writer:
@@ -53,6 +68,7 @@ class Upgrade(AdmissionCase, LoginCase):
         self.assertEqual(call(first, "ACL", "SETUSER", "app", "resetpass", ">at-run-time"), b"OK")
         self.assertEqual(call(first, "ACL", "DELUSER", "former"), 1)
         unchanged = {"accepted": [("app", "at-run-time")], "refused": [("app", "in-the-file"), ("former", "gone")]}
+        self.has_withdrawn_values = True
         self.upgrade(cluster)
         self.assert_logins(cluster, **unchanged)
         # The file is known from now on, and only an edited one takes effect.
@@ -67,8 +83,10 @@ class Upgrade(AdmissionCase, LoginCase):
         self.assertEqual(call(cluster.nodes[0], "ACL", "SETUSER", "default", "resetpass", ">at-run-time"), b"OK")
         for node in cluster.nodes:
             node.login = ("at-run-time",)
+        self.has_withdrawn_values = True
         self.upgrade(cluster)
         self.restart(cluster, cluster.nodes[0])
+        self.assertIn("requirepass is not in force", str(status(cluster.nodes[0])["problems"]))
         self.assert_logins(cluster, accepted=[("at-run-time",)], refused=[(PASSWORD,)])
 
 

@@ -81,6 +81,16 @@ struct LoadingStats {
   uint64_t rdb_keys = 0;  // loaded from an RDB file; stays after the load
 };
 
+// Whether the cluster uses the credentials of this node's configuration (docs/operating/users.md).
+struct CredentialStats {
+  enum class State : uint8_t {
+    in_force,
+    changed,    // The cluster has changed them, or has further users.
+    withdrawn,  // The node was started with a value that the cluster has replaced.
+  };
+  State password = State::in_force, users = State::in_force;
+};
+
 // Says who will read an RDB file. A Redis replica gets a file that every Redis since 5.0 can read,
 // and the rest as commands (psync/master).
 enum class DumpFor : uint8_t { tool, replica };
@@ -95,6 +105,7 @@ class ServerControl {
   virtual MemoryStats memory() const = 0;
   virtual CpuStats cpu() const = 0;
   virtual ConnectionStats connections() const = 0;
+  virtual CredentialStats credentials() const { return {}; }
   // Stops the server; connections are closed.
   virtual void shutdown() = 0;
   // Whether a plain SHUTDOWN or a signal saves all keys first.

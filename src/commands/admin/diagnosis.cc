@@ -82,6 +82,7 @@ class Diagnosis {
     check_backup();
     check_clients();
     check_reports();
+    check_credentials();
     check_settings();
     std::ranges::move(diagnose_upgrade(status_), std::back_inserter(problems_));
     std::ranges::move(diagnose_speed(status_), std::back_inserter(problems_));
@@ -107,6 +108,7 @@ class Diagnosis {
   void check_backup();
   void check_clients();
   void check_reports();
+  void check_credentials();
   void check_settings();
 
   ReportedMembers members_where(const std::function<bool(const MemberReport&)>& holds) const {
@@ -474,6 +476,21 @@ void Diagnosis::check_reports() {
   add_for(members_where(
               [](const MemberReport& of) { return of.node.responds() && of.readiness.empty(); }),
           warning, "No status has arrived from", "Such a node has just failed or is overloaded.");
+}
+
+void Diagnosis::check_credentials() {
+  const ReportedMembers refused = members_with("configured_password", "withdrawn");
+  add_for(refused, warning, "The configured requirepass is not in force on",
+          "The cluster has replaced that password. Put the current one into the configuration. Or "
+          "return to the configured one on all nodes:",
+          redis_cli(refused.empty() ? status_.own() : *refused.front(),
+                    "CONFIG SET requirepass PASSWORD"));
+  const std::string advice =
+      "The cluster's users differ, and the log names them. ACL LOAD there applies the node's "
+      "aclfile. ACL SAVE or CONFIG REWRITE there writes the cluster's users instead.";
+  constexpr std::string_view kHeadline = "The configured users are not in force on";
+  add_for(members_with("configured_users", "withdrawn"), warning, kHeadline, advice);
+  add_for(members_with("configured_users", "changed"), notice, kHeadline, advice);
 }
 
 void Diagnosis::check_settings() {

@@ -373,7 +373,7 @@ void gather_node_stats(ShardEngine& engine, KeysOf keys, std::function<void(Node
     done({control.info(), control.memory(), control.cpu(), control.connections(), control.loading(),
           control.dump(), std::move(all), engine.commands(), engine.settings(),
           engine.cluster().view(), readiness_of(engine), engine.loop().clock().wall_ms(),
-          engine.is_cluster(), engine.availability().loading()});
+          engine.is_cluster(), engine.availability().loading(), control.credentials()});
   };
   engine.on_every_shard<ShardStats>(
       shard_stats,

@@ -59,6 +59,9 @@ void write_server(const NodeStats& stats, InfoSection& out) {
   out.field("config_file", server.config_file);
   if (const auto expiry_s = runtime::certificate_expiry_s(stats.settings.certificate_file))
     out.field("tls_certificate_expiry_time", *expiry_s);
+  constexpr std::string_view kStates[] = {"in_force", "changed", "withdrawn"};
+  out.field("configured_password", kStates[static_cast<size_t>(stats.credentials.password)]);
+  out.field("configured_users", kStates[static_cast<size_t>(stats.credentials.users)]);
   const auto has_clients = [](const runtime::ThreadStats& thread) { return thread.streams != 0; };
   out.field("io_threads_active", std::ranges::any_of(stats.shards.io_threads, has_clients) ? 1 : 0);
   out.field("availability_zone", stats.settings.availability_zone);

@@ -220,6 +220,7 @@ runtime::Status ConfigStore::rewrite() {
   if (text) written = runtime::replace_file(files_, path_, rewritten(*text, *current_));
   if (!written) return runtime::fail("Rewriting config file: " + written.error().message);
   if (current_->aclfile.empty()) on_users_file_(current_->users);
+  on_rewrite_();
   return {};
 }
 

@@ -8,6 +8,8 @@
 
 #include "quorate/acl/acl_text.h"
 #include "quorate/acl/acl_user.h"
+#include "quorate/cluster/followed_master.h"
+#include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 
@@ -31,6 +33,16 @@ bool is_new_content(const cluster::MemberList& members, std::string_view kind,
          members.setting(applied_record(kind, content).name) == nullptr;
 }
 
+std::string setting_text(const cluster::MemberList& members, std::string_view name) {
+  const cluster::Setting* const setting = members.setting(name);
+  return setting == nullptr ? std::string() : setting->value;
+}
+
+bool has_default_password(const cluster::SharedTexts& stored) {
+  const auto user = stored.find(redis::kDefaultUser);
+  return user != stored.end() && !user->second.contains(" nopass");
+}
+
 }  // namespace
 
 runtime::Status ConfiguredUsers::read(std::string_view lines, const Config& config) {
@@ -42,31 +54,74 @@ runtime::Status ConfiguredUsers::read(std::string_view lines, const Config& conf
   return {};
 }
 
+void ConfiguredUsers::start(const object::NodeId& self, std::string_view requirepass) {
+  record_name_ = "configured-users " + object::node_id_text(self);
+  saved_password_ = requirepass;
+  digests_at_start_ = saved_digests();
+  has_started_without_credentials_ = users_.empty() && requirepass.empty();
+}
+
+std::string ConfiguredUsers::users_digest() const {
+  return redis::password_digest(record_name_ + " users " + redis::user_lines(users_));
+}
+
+// A `requirepass` beside rules for the default user has no effect, and counts as none.
+std::string ConfiguredUsers::password_digest(std::string_view requirepass) const {
+  const std::string password(users_.contains(redis::kDefaultUser) ? "" : requirepass);
+  return redis::password_digest(record_name_ + " requirepass " + password);
+}
+
+std::string ConfiguredUsers::saved_digests() const {
+  return users_digest() + " " + password_digest(saved_password_);
+}
+
 std::vector<cluster::Setting> ConfiguredUsers::records(const cluster::MemberList& members,
                                                        std::string_view requirepass) const {
   std::vector<cluster::Setting> settings{applied_record(kAppliedUsers, redis::user_lines(users_)),
                                          applied_record(kAppliedPassword, requirepass)};
   std::erase_if(settings, [&](const auto& of) { return members.setting(of.name) != nullptr; });
+  // The next start may find either the saved values or, as in a container, the original ones.
+  std::string record = kept_record_;
+  if (const std::string saved = saved_digests(); saved != digests_at_start_) record += " " + saved;
+  if (record != setting_text(members, record_name_))
+    settings.push_back(cluster::next_setting(members, record_name_, std::move(record)));
   return settings;
 }
 
 std::vector<cluster::Setting> ConfiguredUsers::reconcile(const cluster::MemberList& members,
                                                          std::string_view requirepass,
-                                                         bool may_override) const {
+                                                         bool may_override) {
   const cluster::SharedTexts stored = shared_texts_of(members, cluster::TextKind::user);
-  cluster::SharedTexts changes = user_changes(
-      stored, may_override && is_new_content(members, kAppliedUsers, redis::user_lines(users_)));
-  changes.merge(password_change(
-      stored, requirepass, may_override && is_new_content(members, kAppliedPassword, requirepass)));
+  const std::string record = setting_text(members, record_name_);
+  const auto takes_effect = [&](std::string_view kind, std::string_view content,
+                                const std::string& digest) {
+    const bool has_changed = !record.empty() && !record.contains(digest);
+    return may_override && (has_changed || is_new_content(members, kind, content));
+  };
+  cluster::SharedTexts changes =
+      user_changes(stored, takes_effect(kAppliedUsers, redis::user_lines(users_), users_digest()),
+                   !record.empty());
+  changes.merge(
+      password_change(stored, requirepass,
+                      takes_effect(kAppliedPassword, requirepass, password_digest(requirepass))));
+  // If the node has lost its options for one start, getting them back is no rollback.
+  const bool has_lost_options = has_started_without_credentials_ && has_default_password(stored);
+  kept_record_ = has_lost_options ? record : digests_at_start_;
   std::vector<cluster::Setting> settings = text_settings(members, cluster::TextKind::user, changes);
   std::ranges::move(records(members, requirepass), std::back_inserter(settings));
   return settings;
 }
 
+void ConfiguredUsers::review(const cluster::SharedTexts& stored, std::string_view requirepass) {
+  if (password_state_ != State::in_force && accepts_password(stored, requirepass))
+    password_state_ = State::in_force;
+  if (users_state_ != State::in_force && differing_users(stored).empty())
+    users_state_ = State::in_force;
+}
+
 // A configuration without users deletes none, and one without the default user leaves that alone.
 // Otherwise a node that was started without its options would open the whole cluster.
-cluster::SharedTexts ConfiguredUsers::user_changes(const cluster::SharedTexts& stored,
-                                                   bool is_new) const {
+cluster::SharedTexts ConfiguredUsers::differing_users(const cluster::SharedTexts& stored) const {
   if (users_.empty()) return {};
   cluster::SharedTexts changes = users_;
   for (const auto& [name, rules] : stored) {
@@ -74,45 +129,56 @@ cluster::SharedTexts ConfiguredUsers::user_changes(const cluster::SharedTexts& s
     if (own == users_.end() && name != redis::kDefaultUser) changes.emplace(name, std::string());
     if (own != users_.end() && own->second == rules) changes.erase(name);
   }
+  return changes;
+}
+
+bool ConfiguredUsers::accepts_password(const cluster::SharedTexts& stored,
+                                       std::string_view requirepass) const {
+  const auto user = stored.find(redis::kDefaultUser);
+  return requirepass.empty() || users_.contains(redis::kDefaultUser) || user == stored.end() ||
+         user->second.contains("#" + redis::password_digest(requirepass));
+}
+
+cluster::SharedTexts ConfiguredUsers::user_changes(const cluster::SharedTexts& stored,
+                                                   bool takes_effect, bool has_record) {
+  cluster::SharedTexts changes = differing_users(stored);
   if (changes.empty()) return {};
-  const std::string names = fmt::format("{}", fmt::join(changes | std::views::keys, ", "));
-  if (is_new) {
-    runtime::log_event(
-        runtime::EventKind::configuration, runtime::Severity::notice,
-        fmt::format("'{}' is new to the cluster, and changes these users: {}", source_, names));
+  const std::string names =
+      redis::redacted(fmt::format("{}", fmt::join(changes | std::views::keys, ", ")));
+  if (takes_effect) {
+    runtime::log_event(runtime::EventKind::configuration, runtime::Severity::notice,
+                       fmt::format("'{}' was edited, and changes these users: {}", source_, names));
     return changes;
   }
-  spdlog::warn(
-      "'{}' is not applied, because it is not new to the cluster, or this is the node's first "
-      "start "
-      "in it with this release. The cluster's rules differ for these users: {}",
-      source_, names);
+  // It is normal that ACL SETUSER adds users, or changes them while a node keeps its file.
+  const auto is_deletion = [](const auto& change) { return change.second.empty(); };
+  const bool is_normal = has_record || std::ranges::all_of(changes, is_deletion);
+  users_state_ = is_normal ? State::changed : State::withdrawn;
+  spdlog::warn("'{}' is not in force. The cluster's rules differ for these users: {}", source_,
+               names);
   return {};
 }
 
-// Each node's own requirepass applies as long as the cluster has no rules for the default user. A
-// new one creates those rules, so that it also revokes the old one on the other nodes.
+// Each node's own requirepass applies as long as the cluster has no rules for the default user. An
+// edited one creates those rules, so that it also revokes the old one on the other nodes.
 cluster::SharedTexts ConfiguredUsers::password_change(const cluster::SharedTexts& stored,
                                                       std::string_view requirepass,
-                                                      bool is_new) const {
+                                                      bool takes_effect) {
+  if (requirepass.empty() || users_.contains(redis::kDefaultUser)) return {};
+  if (!takes_effect) {
+    if (accepts_password(stored, requirepass)) return {};
+    password_state_ = State::withdrawn;
+    spdlog::warn("requirepass is not in force. The cluster's default user has other passwords");
+    return {};
+  }
   const auto user = stored.find(redis::kDefaultUser);
   const bool has_rules = user != stored.end();
-  if (requirepass.empty() || users_.contains(redis::kDefaultUser) || (!has_rules && !is_new))
-    return {};
   std::string rules = has_rules ? redis::rules_with_password(user->second, requirepass, commands_)
                                 : redis::default_rules(requirepass);
   if (has_rules && rules == user->second) return {};
-  if (is_new) {
-    runtime::log_event(
-        runtime::EventKind::configuration, runtime::Severity::notice,
-        "requirepass is new to the cluster, and replaces the default user's passwords");
-    return {{std::string(redis::kDefaultUser), std::move(rules)}};
-  }
-  spdlog::warn(
-      "requirepass is not applied, because it is not new to the cluster, or this is the node's "
-      "first "
-      "start in it with this release. The cluster's default user has other passwords");
-  return {};
+  runtime::log_event(runtime::EventKind::configuration, runtime::Severity::notice,
+                     "requirepass was edited, and replaces the default user's passwords");
+  return {{std::string(redis::kDefaultUser), std::move(rules)}};
 }
 
 }  // namespace quorate::server

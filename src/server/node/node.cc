@@ -206,6 +206,7 @@ runtime::Status NodeImpl::read_configured_users(ClusterControlSettings& settings
   const auto lines = config.aclfile.empty() ? config.users : config_.read_users();
   if (!lines) return std::unexpected(lines.error());
   if (auto read = configured_users_.read(*lines, config); !read) return read;
+  configured_users_.start(settings.node, config.requirepass);
   settings.users = configured_users_.users();
   std::ranges::move(redis::plain_passwords(*lines), std::back_inserter(settings.passwords));
   config_.on_users_file([this](const std::string& changed) {
@@ -213,6 +214,10 @@ runtime::Status NodeImpl::read_configured_users(ClusterControlSettings& settings
     for (const std::string& password : redis::plain_passwords(changed)) {
       cluster_->note_password(password);
     }
+    loop_->post([this] { record_configured_users(); });
+  });
+  config_.on_rewrite([this] {
+    configured_users_.note_saved_password(requirepass());
     loop_->post([this] { record_configured_users(); });
   });
   return {};
@@ -224,6 +229,7 @@ void NodeImpl::record_configured_users() {
   const auto records = [this](const cluster::MemberList& members) {
     return configured_users_.records(members, requirepass());
   };
+  configured_users_.review(*cluster_->view()->users(), requirepass());
   if (!has_reconciled_users_ || records(cluster_->members()).empty()) return;
   cluster_->change_settings(records, [](const runtime::Status& status) {
     if (!status) spdlog::warn("{}", status.error().message);
@@ -420,6 +426,7 @@ void NodeImpl::save_and_shutdown(std::move_only_function<void()> refused) {
 
 void NodeImpl::view_changed(std::shared_ptr<const cluster::ClusterView> view) {
   config_.update_users(*view->users());
+  configured_users_.review(*view->users(), requirepass());
   config_.adopt_shared(cluster_->members());
   actors_->expect(*view);
   update_heartbeat();

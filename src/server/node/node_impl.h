@@ -85,6 +85,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
     return {cpu.system_s, cpu.user_s, limits_.cores()};
   }
   redis::ConnectionStats connections() const override { return clients_.stats(); }
+  redis::CredentialStats credentials() const override { return configured_users_.stats(); }
   void shutdown() override;
   redis::LoadingStats loading() const override { return loading_.stats(); }
   redis::DumpStats dump() const override { return dumps_.stats(); }

@@ -98,6 +98,7 @@ struct NodeStats {
   uint64_t now_ms = 0;
   bool is_cluster = false;
   bool loading = false;
+  CredentialStats credentials = {};
   bool for_sentinels = false;       // The client is connected to sentinel-port.
   OtherStreams other_streams = {};  // The section Replication includes them.
 };

@@ -310,6 +310,8 @@ class ConfigStore final : public redis::Settings {
   void on_users_file(std::function<void(const std::string&)> callback) {
     on_users_file_ = std::move(callback);
   }
+  // `callback` is called when CONFIG REWRITE has written the current configuration.
+  void on_rewrite(std::function<void()> callback) { on_rewrite_ = std::move(callback); }
 
   [[nodiscard]] const Snapshot& current() const { return current_; }
 
@@ -343,6 +345,7 @@ class ConfigStore final : public redis::Settings {
   std::function<void(const Snapshot&)> on_change_;
   std::vector<Check> checks_;
   std::function<void(const std::string&)> on_users_file_ = [](const std::string&) {};
+  std::function<void()> on_rewrite_ = [] {};
   Records adopted_;  // by the directive's name
 };
 

@@ -5,14 +5,16 @@ their meaning or are counted, and their configuration does not stop the start. T
 import json
 import math
 import pathlib
+import struct
+import subprocess
 import sys
 import tempfile
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case
 from harness import server as server_module
-from harness.mock_server import REDIS_7, REDIS_8, VALKEY, MockMaster
-from harness.replication_case import ReplicationCase, call
+from harness.mock_server import REDIS_7, REDIS_8, VALKEY, MockMaster, MockServer, encoded
+from harness.replication_case import ReplicationCase, call, url
 from harness.waiting import wait_until
 from search.saved_indexes import module_key, rdb
 
@@ -25,6 +27,31 @@ def full_bloom_filter(key, size):
     bits_per_item = -math.log(error) / math.log(2) ** 2
     layer = [int(8 * size / bits_per_item), error, 11, bits_per_item, 8 * size, 0, b"\xff" * size, 7]
     return module_key(key, "MBbloom--", 4, 7, 1, 5, 2, layer)
+
+
+def series(key, version):
+    """A series with the sample (10, 1.5), as RedisTimeSeries saves it from version 3 of its format on."""
+    settings = [key, 0, 4096, 1, 10, 1.5, 1, 0, 0, [0, 0.0] * (version >= 8)]
+    return module_key(key, "TSDB-TYPE", version, settings, 0, 0, 1, 10, 1, 16, struct.pack("<Qd", 10, 1.5))
+
+
+def sketch(key):
+    """A count-min sketch with one counter of four bytes, as Redis 8.12 saves it."""
+    return module_key(key, "CMSk-TYPE", 1, 1, 1, 7, 4, struct.pack("<I", 7))
+
+
+def payload(saved_key, name):
+    """Returns the DUMP payload for a key of an RDB file whose name is short."""
+    value = saved_key[:1] + saved_key[2 + len(name):] + b"\x09\0"
+    checksum = 0
+    for byte in value:
+        checksum ^= byte
+        for _ in range(8):
+            checksum = checksum >> 1 ^ (0x95AC9329AC4BC9B5 if checksum & 1 else 0)
+    return value + struct.pack("<Q", checksum)
+
+
+OTHER_VERSIONS = {b"v5": series(b"v5", 5), b"v7": series(b"v7", 7), b"v8": series(b"v8", 8), b"cms": sketch(b"cms")}
 
 
 class SourceCase(ReplicationCase):
@@ -88,6 +115,42 @@ class OneNode(SourceCase):
         self.assertEqual(call(node, "JSON.SET", "own", "$", '{"name":"x"}'), b"OK")
         self.assertEqual([call(node, name, "own", "$.name") for name in ("JSON.CLEAR", "JSON.DEL")], [0, 1])
         self.assertEqual(call(node, "EXISTS", "own"), 0)
+
+    def check_other_versions(self, node):
+        for key in ("v5", "v7", "v8"):
+            self.assertEqual(call(node, "TS.RANGE", key, "-", "+"), [[10, b"1.5"]])
+        self.assertEqual(call(node, "CMS.QUERY", "cms", "item"), [7])
+
+    def test_series_and_sketches_of_other_versions_are_replicated(self):
+        node = self.node()
+        self.follow(node, [], rdb(before_keys=b"".join(OTHER_VERSIONS.values())))
+        self.check_other_versions(node)
+        self.assertEqual(self.left_out(node), 0)
+        call(node, "REPLICAOF", "127.0.0.1", MockMaster(self, rdb(before_keys=series(b"new", 10)), []).port)
+        wait_until("the refusal", lambda: "TSDB-TYPE has the unknown version 10" in node.log(), details=node.log_tail)
+        self.check_other_versions(node)
+
+    def test_series_and_sketches_of_other_versions_are_imported_and_compared(self):
+        node, names, keys = self.node(), self.node(), dict(OTHER_VERSIONS)
+
+        def answer(name, arguments):
+            return encoded(payload(keys[arguments[0]], arguments[0]) if name == "DUMP" else call(names, name, *arguments))
+
+        def run_tool(tool):
+            for key in keys:
+                call(names, "TS.CREATE", key)
+            return subprocess.run([compat_case.binary(), tool, url(source), url(node)], text=True, timeout=60,
+                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+
+        source = MockServer(self, answer)
+        for tool in ("--import", "--compare"):
+            done = run_tool(tool)
+            self.assertEqual(done.returncode, 0, done.stdout)
+        self.check_other_versions(node)
+        keys[b"new"] = series(b"new", 10)
+        done = run_tool("--import")
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("its type TSDB-TYPE has the unknown version 10", done.stdout)
 
     def test_the_json_commands_of_redis_keep_their_meaning(self):
         for identity, emptied in ((REDIS_8, None), (REDIS_7, {})):

@@ -210,6 +210,7 @@ void RdbFileReader::read_module_data() {
   ModuleData data(input_);
   data.skip();  // whether the module saves this before or after the keys
   const std::string name = module_type_name(id);
+  const size_t index_commands = indexes_.commands.size();
   if (name == "ft_index0") {
     read_redisearch_indexes(data, version, indexes_);
   } else if (name == "Vk-Search") {
@@ -218,6 +219,10 @@ void RdbFileReader::read_module_data() {
     // A module that has nothing to save, such as an unused one of Redis Stack, saves counts of 0.
     while (data.is_at_zero()) data.skip();
     if (!data.at_end()) note_skipped("data of the module type " + name);
+  }
+  // Quorate creates these indexes, but saves them in a field that the module does not read.
+  if (indexes_.commands.size() != index_commands) {
+    note_skipped("search indexes in the format of their module");
   }
   while (!data.at_end()) data.skip();
 }

@@ -36,11 +36,11 @@ struct ModuleFormat {
 constexpr ModuleFormat kModuleFormats[] = {
     {ValueType::json, module_type_id("ReJSON-RL"), 2, 4},
     {ValueType::bloom, module_type_id("MBbloom--"), 4, 4},
-    {ValueType::count_min, module_type_id("CMSk-TYPE"), 0, 0},
+    {ValueType::count_min, module_type_id("CMSk-TYPE"), 0, 1},
     {ValueType::cuckoo, module_type_id("MBbloomCF"), 4, 4},
     {ValueType::t_digest, module_type_id("TDIS-TYPE"), 0, 0},
     {ValueType::top_k, module_type_id("TopK-TYPE"), 0, 0},
-    {ValueType::time_series, module_type_id("TSDB-TYPE"), 9, 9},
+    {ValueType::time_series, module_type_id("TSDB-TYPE"), 0, 9},
     {ValueType::suggestions, module_type_id("trietype0"), 0, 2},
     {ValueType::vector_set, module_type_id("vectorset"), 0, 0},
 };

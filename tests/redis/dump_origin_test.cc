@@ -160,6 +160,21 @@ TEST_P(DumpOrigin, ALoadNamesWhatItDoesNotKeep) {
             "data of the module type scdtype00, metadata that modules have attached to keys");
 }
 
+TEST_P(DumpOrigin, ALoadNamesIndexesThatItCannotSaveForTheirModule) {
+  // RediSearch's index "i" with the numeric field "n".
+  const ModuleValue::Field fields[] = {1ul, 1ul, "i", 0ul, 1ul, "n", 0ul, 2ul, 0ul, 0ul, "HASH",
+                                       1ul, "",  0ul, 0ul, 0ul, 0ul, 1.0, 0ul, 0ul, 0ul};
+  RdbOutput any_value, head;
+  write_module_value(any_value, {ValueType::json, 0, {std::begin(fields), std::end(fields)}});
+  head.byte(247);
+  head.length(module_type_id("ft_index0") + 22);
+  const size_t id_bytes = head.size() - 1;
+  const std::string file = file_with("REDIS0011", head.take() + any_value.take().substr(id_bytes));
+  EXPECT_EQ(load(file).value().omitted, "search indexes in the format of their module");
+  EXPECT_THAT(run({"FT._LIST"}), HasSubstr("i\r\n"));
+  EXPECT_EQ(load(save("redis-11")).value().omitted, "");
+}
+
 TEST_P(DumpOrigin, AnUnknownVersionOfAKnownTypeFailsTheLoad) {
   const auto file_with_key = [](uint64_t id) {
     RdbOutput output;

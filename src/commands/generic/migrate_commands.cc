@@ -10,6 +10,7 @@
 #include <array>
 #include <deque>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -25,6 +26,7 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/migrate_options.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/rdb/dump_payload.h"
 #include "quorate/session/session_table.h"
 
 #include "commands/generic/migrate_target.h"
@@ -112,7 +114,7 @@ class KeyMigration {
     if (is_error(pttl) || pttl == ":-2\r\n") co_return status_of(pttl);  // It may have expired.
     has_found_key_ = true;
 
-    auto restoring = call_target(restore_command(lock->key(), ReplyReader(dump).bulk(), pttl));
+    auto restoring = restore(&lock->key(), ReplyReader(dump).bulk(), pttl);
     const runtime::Result<std::string> refusal = co_await restoring;
     if (!refusal) co_return std::unexpected(refusal.error());
     // As in Redis, a key that the target refuses stays here, and the other keys still move.
@@ -142,6 +144,20 @@ class KeyMigration {
       if (!refusal->empty()) co_return runtime::fail(*refusal);
     }
     co_return Status();
+  }
+
+  // Returns as call_target() does. A target that refuses the payload may be a Valkey.
+  Async<runtime::Result<std::string>> restore(const object::Key* key, std::string_view payload,
+                                              std::string_view pttl) {
+    auto restoring = call_target(restore_command(*key, payload, pttl));
+    runtime::Result<std::string> refusal = co_await restoring;
+    if (!refusal || refusal->empty()) co_return refusal;
+    const std::optional<std::string> converted = payload_for_valkey(payload);
+    if (!converted) co_return refusal;
+    auto repeating = call_target(restore_command(*key, *converted, pttl));
+    runtime::Result<std::string> repeated = co_await repeating;
+    if (repeated && !repeated->empty()) co_return refusal;
+    co_return repeated;
   }
 
   std::string restore_command(const object::Key& key, std::string_view payload,

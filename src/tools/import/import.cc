@@ -73,6 +73,7 @@ class Import {
     std::string_view key = {};
     Copy copy = {};
     bool is_change = false;  // False if only the encoding differs, such as the order of elements.
+    std::string_view payload = {};
   };
 
   // A source that refuses DBSIZE only gets no estimate of the time.
@@ -112,7 +113,6 @@ class Import {
     if (!values) return std::unexpected(values.error());
     seen_ += page.keys.size();
     scanned_ += page.scanned;
-    CommandPipeline writes;
     std::vector<Restore> restores;
     for (size_t i = 0; i < page.keys.size(); ++i) {
       const CopiedValue& value = (*values)[i];
@@ -130,7 +130,8 @@ class Import {
           digest_of_payload(copying_.types, value.payload).value_or(payload_hash);
       const Restore restore{page.keys[i],
                             {payload_hash, digest, value.expiry_ms, pass_},
-                            before.digest != digest || !same_expiry};
+                            before.digest != digest || !same_expiry,
+                            value.payload};
       const auto reply = restore_in_pieces(worker, servers.target, page.db, page.keys[i], value);
       if (!reply) return std::unexpected(reply.error());
       if (!reply->empty()) {
@@ -138,14 +139,44 @@ class Import {
         continue;
       }
       restores.push_back(restore);
-      writes.add({"RESTORE", page.keys[i], std::to_string(ttl_ms_until(value.expiry_ms)),
-                  value.payload, "REPLACE"});
     }
+    return restore_all(worker, servers.target, page.db, restores);
+  }
+
+  // A target that refuses a payload may be a Valkey, which gets it again in its own dialect. If it
+  // refuses both, the first reason is reported.
+  runtime::Status restore_all(Worker& worker, RemoteServer& target, unsigned db,
+                              const std::vector<Restore>& restores) {
     if (restores.empty()) return {};
-    const auto replies = servers.target.execute(worker, page.db, writes);
+    CommandPipeline writes, repeats;
+    for (const Restore& restore : restores) add_restore(writes, restore, restore.payload);
+    const auto replies = target.execute(worker, db, writes);
     if (!replies) return std::unexpected(replies.error());
-    for (size_t i = 0; i < restores.size(); ++i) note(page.db, restores[i], (*replies)->each[i]);
+    std::vector<size_t> repeated;
+    for (size_t i = 0; i < restores.size(); ++i) {
+      const std::string_view reply = (*replies)->each[i];
+      if (const auto converted =
+              is_error(reply) ? payload_for_valkey(restores[i].payload) : std::nullopt) {
+        add_restore(repeats, restores[i], *converted);
+        repeated.push_back(i);
+      } else {
+        note(db, restores[i], reply);
+      }
+    }
+    if (repeated.empty()) return {};
+    const auto second_replies = target.execute(worker, db, repeats);
+    if (!second_replies) return std::unexpected(second_replies.error());
+    for (size_t i = 0; i < repeated.size(); ++i) {
+      const std::string_view reply = (*second_replies)->each[i];
+      note(db, restores[repeated[i]], is_error(reply) ? (*replies)->each[repeated[i]] : reply);
+    }
     return {};
+  }
+
+  void add_restore(CommandPipeline& pipeline, const Restore& restore,
+                   std::string_view payload) const {
+    const std::string ttl = std::to_string(ttl_ms_until(restore.copy.expiry_ms));
+    pipeline.add({"RESTORE", restore.key, ttl, payload, "REPLACE"});
   }
 
   // Returns the reply to the last piece that was sent. It is empty if the value needs a plain

@@ -12,6 +12,7 @@
 
 #include "quorate/psync/remote/reply_parts.h"
 #include "quorate/rdb/dump_payload.h"
+#include "quorate/rdb/rdb_module.h"
 #include "quorate/rdb/rdb_ops.h"
 #include "quorate/rdb/rdb_reader.h"
 
@@ -24,6 +25,15 @@ bool is_readable(std::string_view payload) {
   if (!opened) return false;
   RdbInput input(opened->value);
   return type_of(encoding_in(opened->dialect, input.byte()), input).has_value();
+}
+
+// Returns the reason if the payload has a known module type in an unknown version.
+std::string unknown_version_in(std::string_view payload) {
+  const auto opened = open_payload(payload);
+  if (!opened) return {};
+  RdbInput input(opened->value);
+  const bool is_module = RdbEncoding{input.byte()} == RdbEncoding::module;
+  return is_module ? peek_unknown_module_version(input) : std::string();
 }
 
 // Reads a value with the commands of its type. The result lacks the key's expiry.
@@ -97,6 +107,8 @@ runtime::Result<std::vector<CopiedValue>> read_values(const TypeTable& types, Wo
       auto plain = read_plainly(types, send, keys[i]);
       if (!plain) return std::unexpected(plain.error());
       value = *std::move(plain);
+      std::string unknown = value.error.empty() ? "" : unknown_version_in(text_in_reply(dump));
+      if (!unknown.empty()) value.error = std::move(unknown);
     }
     if (*ttl_ms >= 0 && !value.payload.empty()) {
       value.expiry_ms = now_ms + std::max<uint64_t>(static_cast<uint64_t>(*ttl_ms), 1);

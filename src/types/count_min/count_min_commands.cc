@@ -156,8 +156,11 @@ void cms_merge_command(CommandContext& context, CountMinRef& target) {
   if (!fits || total < 0 || !std::ranges::all_of(sums, std::in_range<uint32_t, int64_t>)) {
     return context.reply.error("CMS: MERGE overflow");
   }
-  target.assign(
-      {target.width(), target.depth(), static_cast<uint64_t>(total), {sums.begin(), sums.end()}});
+  target.assign({target.width(),
+                 target.depth(),
+                 static_cast<uint64_t>(total),
+                 {sums.begin(), sums.end()},
+                 target.cell_bytes()});
   context.reply.ok();
 }
 

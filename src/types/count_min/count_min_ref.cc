@@ -14,6 +14,8 @@ namespace {
 static_assert(std::endian::native == std::endian::little,
               "counters are stored as they are in memory");
 
+constexpr std::string_view kCellSizePart = "c";
+
 // Adds `amount` to the counter at that address, and returns the result.
 uint32_t counter_plus(const char* stored, uint64_t amount) {
   uint32_t counter = 0;
@@ -65,8 +67,15 @@ uint64_t CountMinRef::total() const {
   return sum;
 }
 
+uint64_t CountMinRef::cell_bytes() {
+  std::string scratch;
+  const auto stored = parts_.part(kCellSizePart, scratch);
+  return stored ? object::ByteReader(*stored).varint() : sizeof(uint32_t);
+}
+
 CountMinImage CountMinRef::image() {
-  CountMinImage image{width_, depth_, total(), std::vector<uint32_t>(width() * depth())};
+  CountMinImage image{width_, depth_, total(), std::vector<uint32_t>(width() * depth()),
+                      cell_bytes()};
   for (auto& [id, array] : arrays_) {
     const std::string bytes = array.counters.copy(0, image.bytes().size());
     for (size_t i = 0; i < image.counters.size(); ++i) {
@@ -82,6 +91,11 @@ void CountMinRef::assign(const CountMinImage& image) {
   depth_ = static_cast<uint32_t>(image.depth);
   parts_.reset(dimensions());
   arrays_.clear();
+  if (image.cell_bytes != sizeof(uint32_t)) {
+    std::string size;
+    object::ByteWriter(size).varint(image.cell_bytes);
+    parts_.put(kCellSizePart, size);
+  }
   if (image.counters.empty()) return;
   Array& array = array_of(0);
   array.counters.assign(0, image.bytes());

@@ -3,6 +3,7 @@
 //
 //   name                            payload
 //   (the root)                      width u32, depth u32
+//   'c'                             varint: CountMinImage::cell_bytes, unless that is 4
 //   'w' root's payload, array u64   varint: the sum of the increments in this array
 //   'p' array u64, number u32       a piece of the array's counters (sparse_bytes.h)
 //
@@ -26,6 +27,8 @@ struct CountMinImage {
   uint64_t width = 0, depth = 0;
   uint64_t total = 0;
   std::vector<uint32_t> counters = {};  // row by row; those that are missing at the end are 0
+  // The CELL_SIZE of a sketch from Redis 8.12. It only matters to RDB values.
+  uint64_t cell_bytes = sizeof(uint32_t);
 
   bool has_valid_size() const {
     return width != 0 && depth != 0 && width <= kSketchBytesMax / sizeof(uint32_t) / depth &&
@@ -51,6 +54,7 @@ class CountMinRef {
   uint64_t width() const { return width_; }
   uint64_t depth() const { return depth_; }
   uint64_t total() const;
+  uint64_t cell_bytes();
   CountMinImage image();
   // Creates the sketch or replaces its counters. REQUIRES: image.has_valid_size().
   void assign(const CountMinImage& image);

@@ -1,14 +1,16 @@
-// Converts between time series and the RDB values of RedisTimeSeries (TSDB-TYPE, version 9):
+// Converts between time series and the RDB values of RedisTimeSeries (TSDB-TYPE). Version 9 is:
 //
 //   value = key, retention, chunk size, encoding, newest timestamp, newest value, samples, policy,
 //           has source [, source], IGNORE's two values, count, label …, count, rule …, count, chunk
 //           …
 //
-// Only the samples within the retention are converted.
+// Every version is read, and a series is written in the oldest one that holds it, so that older
+// servers can load it. Only the samples within the retention are converted.
 #include <algorithm>
 #include <bit>
 #include <cfloat>
 #include <cmath>
+#include <iterator>
 #include <string>
 #include <utility>
 #include <vector>
@@ -23,7 +25,20 @@ namespace {
 constexpr std::string_view kSeriesRule =
     "a time series must be well-formed, with at most 256 rules and ascending timestamps below 2^63";
 
-constexpr unsigned kSeriesVersion = 9;
+// The first versions with these changes.
+constexpr unsigned kEncodingSince = 1;
+constexpr unsigned kChunksSince =
+    2;  // Before, the chunk size counts samples, and they form a list.
+constexpr unsigned kPolicySince = 3;  // It also flags the empty state of a rule with one number.
+constexpr unsigned kOverflowSince = 4;
+// RedisTimeSeries 1.6. No older version is written, because RESTORE drops the links of those.
+constexpr unsigned kRestoredLinksSince = 5;
+constexpr unsigned kAlignmentSince = 6;  // It adds twa, and removes the flag of min, max and range.
+constexpr unsigned kBareNumberSince =
+    7;  // Of the rules with one number, only `first` has the flag.
+constexpr unsigned kIgnoreSince = 8;
+constexpr unsigned kNanSince = 9;  // Redis 8.6
+
 constexpr uint64_t kUncompressed = 1, kCompressed = 2, kNoBucket = UINT64_MAX;
 constexpr size_t kPlainSampleBytes = 16;
 
@@ -51,22 +66,43 @@ void save_weighted_average(Fields& fields, const Summary& summary, Bucket bucket
              summary.valid, flag_of(false));
 }
 
-void save_rule(Fields& fields, SeriesRef& series, const Rule& rule, std::optional<Sample> newest) {
+unsigned oldest_version_of(const Rule& rule) {
+  if (rule.aggregator >= Aggregator::count_nan) return kNanSince;
+  const bool is_plain = rule.aggregator != Aggregator::twa && rule.buckets.alignment == 0;
+  return is_plain ? kRestoredLinksSince : kAlignmentSince;
+}
+
+unsigned oldest_version_of(const Root& root, bool has_nan) {
+  if (has_nan) return kNanSince;
+  const bool ignores = root.ignored_time_ms != 0 || root.ignored_difference != 0;
+  unsigned version = ignores ? kIgnoreSince : kRestoredLinksSince;
+  for (const Rule& rule : root.rules) version = std::max(version, oldest_version_of(rule));
+  return version;
+}
+
+void save_rule(ModuleValue& value, SeriesRef& series, const Rule& rule,
+               std::optional<Sample> newest) {
+  Fields& fields = value.fields;
   const Bucket bucket = newest ? rule.buckets.at(newest->time) : Bucket();
   const Summary of = newest ? summary_of_open(series, rule, bucket) : Summary();
   const bool is_empty = of.valid == 0;
-  add_fields(fields, rule.destination, rule.buckets.duration, rule.buckets.alignment,
-             uint64_t{std::to_underlying(rule.aggregator)}, newest ? bucket.begin : kNoBucket,
-             flag_of(of.concerns(rule.aggregator)));
+  // In older versions an open bucket has a sample.
+  const bool is_open = value.version >= kNanSince ? newest.has_value() : !is_empty;
+  add_fields(fields, rule.destination, rule.buckets.duration);
+  if (value.version >= kAlignmentSince) add_fields(fields, rule.buckets.alignment);
+  add_fields(fields, uint64_t{std::to_underlying(rule.aggregator)},
+             is_open ? bucket.begin : kNoBucket);
+  if (value.version >= kNanSince) add_fields(fields, flag_of(of.concerns(rule.aggregator)));
   switch (rule.aggregator) {
     case Aggregator::min:
     case Aggregator::max:
     case Aggregator::range:
-      return add_fields(fields, is_empty ? -DBL_MAX : of.max, is_empty ? DBL_MAX : of.min);
+      add_fields(fields, is_empty ? -DBL_MAX : of.max, is_empty ? DBL_MAX : of.min);
+      if (value.version < kAlignmentSince)
+        add_fields(fields, std::string(1, is_empty ? '\1' : '\0'));
+      return;
     case Aggregator::first:
       return add_fields(fields, of.first.value, flag_of(is_empty));
-    case Aggregator::last:
-      return add_fields(fields, of.last.value);
     case Aggregator::avg:
       return add_fields(fields, std::isinf(of.sum) ? of.result(Aggregator::avg) : of.sum,
                         static_cast<double>(of.valid), flag_of(std::isinf(of.sum)));
@@ -77,9 +113,13 @@ void save_rule(Fields& fields, SeriesRef& series, const Rule& rule, std::optiona
       return add_fields(fields, of.sum, static_cast<double>(of.squares), of.valid);
     case Aggregator::twa:
       return save_weighted_average(fields, of, bucket, sample_before(series, bucket));
+    case Aggregator::last:
+      add_fields(fields, of.last.value);
+      break;
     default:
-      return add_fields(fields, of.result(rule.aggregator));
+      add_fields(fields, of.result(rule.aggregator));
   }
+  if (value.version < kBareNumberSince) add_fields(fields, flag_of(is_empty));
 }
 
 // Fills chunks in the format of RDB files.
@@ -144,31 +184,33 @@ ModuleValue save_series(coordinator::KeySpace& space, const coordinator::KeyRef&
   SeriesRef series(space, key);
   const Root& root = series.root();
   const std::optional<Sample> newest = series.newest();
-  ModuleValue value{ValueType::time_series, kSeriesVersion};
+  Fields chunk_fields;
+  ChunkWriter chunks(chunk_fields, root);
+  uint64_t samples = 0;
+  bool has_nan = false;
+  series.visit(series.retained(), Direction::forward, [&](Sample sample) {
+    chunks.add(sample);
+    has_nan = has_nan || std::isnan(sample.value);
+    return ++samples != 0;
+  });
+
+  ModuleValue value{ValueType::time_series, oldest_version_of(root, has_nan)};
   Fields& fields = value.fields;
   add_fields(fields, std::string(key.key.name), root.retention_ms, root.chunk_bytes,
              root.is_compressed ? kCompressed : kUncompressed, newest.value_or(Sample()).time,
-             newest.value_or(Sample()).value);
-  const size_t samples_at = fields.size();
-  add_fields(fields, uint64_t{0}, uint64_t{std::to_underlying(root.policy)},
+             newest.value_or(Sample()).value, samples, uint64_t{std::to_underlying(root.policy)},
              flag_of(root.source.has_value()));
   if (root.source) add_fields(fields, *root.source);
+  if (value.version >= kIgnoreSince) {
+    add_fields(fields, root.ignored_time_ms, root.ignored_difference);
+  }
   const Labels labels = series.labels();
-  add_fields(fields, root.ignored_time_ms, root.ignored_difference, uint64_t{labels.size()});
+  add_fields(fields, uint64_t{labels.size()});
   for (const auto& [name, text] : labels) add_fields(fields, name, text);
   add_fields(fields, uint64_t{root.rules.size()});
-  for (const Rule& rule : root.rules) save_rule(fields, series, rule, newest);
-  const size_t chunks_at = fields.size();
-  add_fields(fields, uint64_t{0});
-  ChunkWriter chunks(fields, root);
-  uint64_t samples = 0;
-  series.visit(series.retained(), Direction::forward, [&](Sample sample) {
-    chunks.add(sample);
-    return ++samples != 0;
-  });
-  const uint64_t chunk_count = chunks.finish();
-  fields[samples_at] = samples;
-  fields[chunks_at] = chunk_count;
+  for (const Rule& rule : root.rules) save_rule(value, series, rule, newest);
+  add_fields(fields, chunks.finish());
+  std::ranges::move(chunk_fields, std::back_inserter(fields));
   return value;
 }
 
@@ -180,6 +222,7 @@ struct SeriesImage {
   Labels labels = {};
   std::vector<Chunk> chunks = {};
   std::vector<Sample> tail = {};  // the newest samples
+  uint64_t newest_time = 0;
 };
 
 uint64_t count_in(double number) {
@@ -187,24 +230,31 @@ uint64_t count_in(double number) {
 }
 
 // Returns a summary that gives the right result for this aggregator.
-Summary load_summary(ModuleFields& in, Aggregator aggregator) {
-  Summary of{.valid = flag_of(in.next<uint64_t>() != 0)};
+Summary load_summary(ModuleFields& in, unsigned version, Aggregator aggregator, bool is_open) {
+  Summary of{.valid = flag_of(version >= kNanSince ? in.next<uint64_t>() != 0 : is_open)};
   const double number = in.next<double>();
   of.sum = of.max = of.first.value = of.last.value = number;
   of.wide_sum = number;
+  const bool has_one_number = aggregator == Aggregator::sum || aggregator == Aggregator::count ||
+                              aggregator == Aggregator::last;
+  const bool has_flag =
+      aggregator == Aggregator::first || (has_one_number && version < kBareNumberSince);
+  const bool is_flagged_empty = has_flag && version >= kPolicySince && in.next<uint64_t>() != 0;
   switch (aggregator) {
     case Aggregator::min:
     case Aggregator::max:
     case Aggregator::range:
       of.min = in.next<double>();
+      if (of.min > of.max) of.valid = 0;
+      if (version < kAlignmentSince && in.next<std::string>().starts_with('\1')) of.valid = 0;
       break;
-    case Aggregator::first:
-      in.next<uint64_t>();
+    case Aggregator::first:  // Not every release maintains the flag of the others.
+      if (is_flagged_empty) of.valid = 0;
       break;
     case Aggregator::avg:
       of.valid = count_in(in.next<double>());
       // After an overflow Redis keeps the mean. Only the samples can replace it here.
-      if (in.next<uint64_t>() != 0) of.sum = kNan;
+      if (version >= kOverflowSince && in.next<uint64_t>() != 0) of.sum = kNan;
       break;
     case Aggregator::std_p:
     case Aggregator::std_s:
@@ -230,9 +280,9 @@ Summary load_summary(ModuleFields& in, Aggregator aggregator) {
   return of.valid == 0 ? Summary() : of;
 }
 
-bool load_rule(ModuleFields& in, uint64_t newest_time, std::vector<Rule>& rules) {
+bool load_rule(ModuleFields& in, unsigned version, uint64_t newest_time, std::vector<Rule>& rules) {
   Rule rule{in.next<std::string>()};
-  rule.buckets = {in.next<uint64_t>(), in.next<uint64_t>()};
+  rule.buckets = {in.next<uint64_t>(), version >= kAlignmentSince ? in.next<uint64_t>() : 0};
   const auto aggregator = aggregator_numbered(in.next<uint64_t>());
   const uint64_t open = in.next<uint64_t>();
   if (!aggregator || rule.buckets.duration == 0 || rules.size() == kRulesMax ||
@@ -240,7 +290,7 @@ bool load_rule(ModuleFields& in, uint64_t newest_time, std::vector<Rule>& rules)
     return false;
   }
   rule.aggregator = *aggregator;
-  const Summary inherited = load_summary(in, *aggregator);
+  const Summary inherited = load_summary(in, version, *aggregator, open != kNoBucket);
   const bool is_open = open == rule.buckets.at(newest_time).begin;
   if (open == kNoBucket || (is_open && !std::isnan(inherited.sum))) rule.since = newest_time + 1;
   if (is_open && rule.since != 0) rule.inherited = inherited;
@@ -267,16 +317,20 @@ bool load_chunk(ModuleFields& in, bool is_compressed, std::vector<Sample>& sampl
   return true;
 }
 
-bool load_samples(ModuleFields& in, uint64_t newest_time, SeriesImage& image) {
+bool load_samples(ModuleFields& in, unsigned version, SeriesImage& image) {
   const uint64_t retention = image.root.retention_ms;
   uint64_t next_time = 0;
   for (uint64_t left = in.next<uint64_t>(); left > 0 && in.ok(); --left) {
     std::vector<Sample> samples;
-    if (!load_chunk(in, image.root.is_compressed, samples)) return false;
+    if (version < kChunksSince) {
+      samples.push_back({in.next<uint64_t>(), in.next<double>()});
+    } else if (!load_chunk(in, image.root.is_compressed, samples)) {
+      return false;
+    }
     for (const Sample sample : samples) {
       if (sample.time < next_time || sample.time > kTimeMax) return false;
       next_time = sample.time + 1;
-      if (retention != 0 && sample.time + retention < newest_time) continue;
+      if (retention != 0 && sample.time + retention < image.newest_time) continue;
       if (image.tail.size() == Chunk::kSamplesMax)
         image.chunks.push_back(Chunk::of(std::exchange(image.tail, {})));
       image.tail.push_back(sample);
@@ -285,33 +339,52 @@ bool load_samples(ModuleFields& in, uint64_t newest_time, SeriesImage& image) {
   return true;
 }
 
+// Returns the newest timestamp of a value that ends in a list of samples.
+uint64_t last_listed_time(const Fields& fields) {
+  if (fields.size() < 2 || !std::holds_alternative<double>(fields.back())) return 0;
+  const auto* const time = std::get_if<uint64_t>(&fields[fields.size() - 2]);
+  return time == nullptr ? 0 : *time;
+}
+
+// Reads the fields between the key and the labels.
+bool load_settings(ModuleFields& in, const ModuleValue& value, SeriesImage& image) {
+  Root& root = image.root;
+  root.retention_ms = in.next<uint64_t>();
+  root.chunk_bytes = in.next<uint64_t>();
+  root.is_compressed =
+      value.version >= kEncodingSince && (in.next<uint64_t>() & kUncompressed) == 0;
+  if (value.version < kChunksSince) {
+    root.chunk_bytes *= kPlainSampleBytes;
+    image.newest_time = last_listed_time(value.fields);
+  } else {
+    image.newest_time = in.next<uint64_t>();
+    in.next<double>();
+    in.next<uint64_t>();
+    const uint64_t policy = value.version >= kPolicySince ? in.next<uint64_t>() : 0;
+    if (policy > std::to_underlying(DuplicatePolicy::sum)) return false;
+    root.policy = static_cast<DuplicatePolicy>(policy);
+    if (in.next<uint64_t>() != 0) root.source = in.next<std::string>();
+  }
+  if (value.version >= kIgnoreSince) {
+    root.ignored_time_ms = in.next<uint64_t>();
+    root.ignored_difference = in.next<double>();
+  }
+  return std::max(root.retention_ms, image.newest_time) <= kTimeMax;
+}
+
 std::optional<SeriesImage> decode_series(const ModuleValue& value) {
   ModuleFields in(value);
   SeriesImage image{in.next<std::string>()};
   Root& root = image.root;
-  root.retention_ms = in.next<uint64_t>();
-  root.chunk_bytes = in.next<uint64_t>();
-  root.is_compressed = (in.next<uint64_t>() & kUncompressed) == 0;
-  const uint64_t newest_time = in.next<uint64_t>();
-  in.next<double>();
-  in.next<uint64_t>();
-  const uint64_t policy = in.next<uint64_t>();
-  root.policy = static_cast<DuplicatePolicy>(policy);
-  if (in.next<uint64_t>() != 0) root.source = in.next<std::string>();
-  root.ignored_time_ms = in.next<uint64_t>();
-  root.ignored_difference = in.next<double>();
-  if (policy > std::to_underlying(DuplicatePolicy::sum) ||
-      std::max(root.retention_ms, newest_time) > kTimeMax) {
-    return std::nullopt;
-  }
+  if (!load_settings(in, value, image)) return std::nullopt;
   for (uint64_t left = in.next<uint64_t>(); left > 0 && in.ok(); --left) {
     const auto& name = in.next<std::string>();
     image.labels.emplace_back(name, in.next<std::string>());
   }
   for (uint64_t left = in.next<uint64_t>(); left > 0; --left) {
-    if (!load_rule(in, newest_time, root.rules)) return std::nullopt;
+    if (!load_rule(in, value.version, image.newest_time, root.rules)) return std::nullopt;
   }
-  if (!load_samples(in, newest_time, image) || !in.finished()) return std::nullopt;
+  if (!load_samples(in, value.version, image) || !in.finished()) return std::nullopt;
   if (image.tail.empty()) {
     for (Rule& rule : root.rules) rule.since = 0;
   }

@@ -150,21 +150,12 @@ class Saving(unittest.TestCase):
         connection = self.enterContext(server.start().connect())
         self.assertEqual(connection.call("MGET", "k0", "k1", "new"), [b"monday", b"tuesday", None])
 
-    def test_the_log_names_a_dump_that_was_put_there(self):
-        server, connection = self.start()
+    def test_a_backup_that_replaces_the_last_dump_is_loaded_at_the_start(self):
+        server, connection = self.start(("save", "3600 1"))
         self.backup(connection, server.directory)
         server.stop()
-        server.start().stop()
-        self.assertNotIn("DYN.LOAD", server.log())
         shutil.copy(f"{server.directory}/monday.rdb", f"{server.directory}/dump.rdb")
-        connection = self.enterContext(server.start().connect())
-        self.assertIn("redis-cli DYN.LOAD dump.rdb", server.log())
-        self.assertEqual(connection.call("DYN.LOAD", "dump.rdb"), b"OK")
-        self.check_restored(connection)
-        named = server.log().count("DYN.LOAD")
-        server.stop()
-        server.start()
-        self.assertEqual(server.log().count("DYN.LOAD"), named)
+        self.check_restored(self.enterContext(server.start().connect()))
 
     def test_a_restore_that_was_cut_off_begins_anew(self):
         server, connection = self.start()

@@ -350,16 +350,17 @@ class Follow(ReplicationCase):
                 wait_until("aborted", lambda of=connection: info(of)["master_failover_state"] == "no-failover")
                 self.assertEqual((info(connection)["role"], connection.call("GET", "j")), ("master", b"012"))
             with replica.connect() as connection:
-                self.assertEqual(connection.call("REPLICAOF", "NO", "ONE"), b"OK")
-            self.wait_for_info(replica, role="master")
+                self.assertIn("DYN.LEFTOUT RESET", connection.call("REPLICAOF", "NO", "ONE"))
+            master.kill()
             replica.kill()
             replica.start()
-            self.wait_for_info(replica, left_out_commands="3", left_out_keys="0")
+            self.wait_for_info(replica, role="slave", left_out_commands="3", left_out_keys="0")
             with replica.connect() as connection:
                 self.assertEqual(connection.call("XLEN", "s"), 1)
                 self.assertRegex(str(connection.call("DYN.LEFTOUT", "CLEAR")), "syntax error")
                 self.assertEqual(connection.call("DYN.LEFTOUT", "RESET"), b"OK")
-            self.wait_for_info(replica, left_out_commands="0")
+                self.assertEqual(connection.call("REPLICAOF", "NO", "ONE"), b"OK")
+            self.wait_for_info(replica, role="master", left_out_commands="0")
 
     def test_a_cache_keeps_on_disk_what_its_master_has_beyond_maxmemory(self):
         master = self.master()

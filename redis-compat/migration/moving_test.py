@@ -156,24 +156,6 @@ class Choice(unittest.TestCase):
         shutil.rmtree(pathlib.Path(self.folder, "appendonlydir"))
         self.assertEqual(self.stock(self.started(("appendonly", "yes"))), b"old")
 
-    def test_a_backup_that_is_put_back(self):
-        node = self.started()
-        self.assertEqual(self.stock(node), b"new")
-        node.stop()
-        node.start()
-        self.assertNotIn("is newer than the last stop", node.log())
-        node.stop()
-        dump = pathlib.Path(self.folder, "dump.rdb")
-        time.sleep(0.02)  # File times advance with the kernel's tick, which takes up to 10 ms.
-        dump.write_bytes(dump.read_bytes())
-        shutil.rmtree(pathlib.Path(self.folder, "appendonlydir"))
-        self.assertEqual(self.stock(node.start()), b"new")
-        self.assertIn("dump.rdb' is newer than the last stop", node.log())
-        folder = self.enterContext(tempfile.TemporaryDirectory())
-        shutil.copy(dump, folder)
-        self.folder = folder
-        self.assertEqual(self.stock(self.started()), b"old")
-
     def test_a_command_that_was_cut_off(self):
         last = max(pathlib.Path(self.folder, "appendonlydir").glob("*.incr.aof"))
         last.write_bytes(last.read_bytes()[:-3])

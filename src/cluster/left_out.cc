@@ -1,6 +1,7 @@
 #include "quorate/cluster/left_out.h"
 
 #include <charconv>
+#include <fmt/format.h>
 #include <string>
 
 #include "quorate/cluster/followed_master.h"
@@ -16,6 +17,14 @@ LeftOut LeftOut::of(const MemberList& members) {
   const char* const space = std::from_chars(text.data(), end, counts.commands).ptr;
   if (space != end) std::from_chars(space + 1, end, counts.keys);
   return counts;
+}
+
+runtime::Status LeftOut::check_none() const {
+  if (total() == 0) return {};
+  return runtime::fail(
+      fmt::format("{} keys and {} commands of the previous server were left out, and this could "
+                  "erase their last copy. DYN.LEFTOUT RESET gives them up",
+                  keys, commands));
 }
 
 Setting LeftOut::setting(const MemberList& members) const {

@@ -46,7 +46,7 @@ TEST_P(ServerCommands, SaveAnswersWhenEverythingIsSaved) {
   client.send(Words{"SAVE"});
   harness_.settle();
   harness_.control().end_dump(harness_.now_ms(), runtime::fail("the disk is full"));
-  EXPECT_EQ(client.reply(), error("ERR the keys could not be saved. Check logs."));
+  EXPECT_EQ(client.reply(), error("ERR the keys could not be saved: the disk is full"));
   EXPECT_EQ(run({"SAVE", "x"}), wrong_arity("save"));
 }
 

@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "quorate/cluster/member_list.h"
+#include "quorate/runtime/error.h"
 
 namespace quorate::cluster {
 
@@ -19,6 +20,9 @@ struct LeftOut {
   uint64_t keys = 0;      // keys whose types belong to Redis modules
 
   uint64_t total() const { return commands + keys; }
+  // Fails with the reason unless nothing is left out. Whatever could erase the last copy of that
+  // data calls this first: a promotion, a full synchronisation of a replica, and a save.
+  runtime::Status check_none() const;
 
   static LeftOut of(const MemberList& members);
   // Encodes the counts as a setting that supersedes the one in `members`.

@@ -92,6 +92,9 @@ void reply_when_unlinked(ShardEngine& engine, uint64_t deadline_us, Finish finis
 void promote_cluster(CommandContext& context) {
   constexpr uint64_t kTimeoutUs = 5'000'000;
   ShardEngine& engine = context.engine;
+  if (const auto is_complete = engine.cluster().view().left_out().check_none(); !is_complete) {
+    return context.reply.error("ERR The promotion is refused: " + is_complete.error().message);
+  }
   auto wait = [&engine, finish = context.defer()](const runtime::Status& status) mutable {
     if (!status) return finish([&](ReplyWriter& reply) { reply_status(reply, status); });
     reply_when_unlinked(engine, engine.loop().clock().monotonic_us() + kTimeoutUs,

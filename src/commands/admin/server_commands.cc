@@ -74,12 +74,17 @@ bool parse_shutdown(Args args, ShutdownOptions& options) {
   return !options.abort || !(options.save || options.nosave || options.now || options.force);
 }
 
+// Returns an empty text after a success.
+std::string save_error(const runtime::Status& status) {
+  return status ? "" : "ERR the keys could not be saved: " + status.error().message;
+}
+
 void save_command(CommandContext& context) {
   ServerControl& control = context.engine.control();
   control.executor().post([&control, &loop = context.engine.loop(),
                            finish = std::make_shared<Finish>(context.defer())] {
-    const auto send_reply = [&loop, finish](std::string_view error) {
-      loop.post([finish, error] {
+    const auto send_reply = [&loop, finish](std::string_view text) {
+      loop.post([finish, error = std::string(text)] {
         (*finish)([&](ReplyWriter& reply) {
           if (error.empty()) {
             reply.ok();
@@ -89,9 +94,8 @@ void save_command(CommandContext& context) {
         });
       });
     };
-    const bool begun = control.save_dump([send_reply](const runtime::Status& status) {
-      send_reply(status ? "" : "ERR the keys could not be saved. Check logs.");
-    });
+    const bool begun = control.save_dump(
+        [send_reply](const runtime::Status& status) { send_reply(save_error(status)); });
     if (!begun) send_reply(kSaveInProgress);
   });
 }
@@ -168,15 +172,19 @@ void dyn_upload_command(CommandContext& context) {
 void bgsave_command(CommandContext& context) {
   const bool schedule = context.args.size() == 2 && same_name(context.args[1], "SCHEDULE");
   if (context.args.size() > 1 && !schedule) return context.reply.error(kSyntaxError);
-  ask_control(
-      context, [](ServerControl& control) { return control.save_dump([](runtime::Status) {}); },
-      [](ReplyWriter& reply, bool begun) {
-        if (begun) {
-          reply.simple("Background saving started");
-        } else {
-          reply.error(kSaveInProgress);
-        }
-      });
+  const auto begin = [](ServerControl& control) {
+    const auto error = std::make_shared<std::string>();  // A save that is refused ends at once.
+    const bool begun =
+        control.save_dump([error](const runtime::Status& status) { *error = save_error(status); });
+    return begun ? *error : std::string(kSaveInProgress);
+  };
+  ask_control(context, begin, [](ReplyWriter& reply, const std::string& error) {
+    if (error.empty()) {
+      reply.simple("Background saving started");
+    } else {
+      reply.error(error);
+    }
+  });
 }
 
 // Starts a checkpoint. The rows on disk correspond to the base file of Redis's AOF.

@@ -131,7 +131,7 @@ void send_rdb_only(CommandContext& context, const std::string& head) {
 // ---- replication
 
 void join_stream(CommandContext& context, std::string_view replication_id, uint64_t offset,
-                 bool failover) {
+                 std::string_view option) {
   ClientState& client = *context.client;  // `finish` keeps its session alive
   // A replica gets no replies, so the command is ignored, as in Redis.
   if (client.replicates) return context.reply.error("ERR this connection is a replica already");
@@ -144,10 +144,19 @@ void join_stream(CommandContext& context, std::string_view replication_id, uint6
                      .port = client.listening_port,
                      .replication_id = std::string(replication_id),
                      .offset = offset,
-                     .legacy_sync = replication_id.empty()};
-  replica.send_reply = [&origin, finish](const std::string& text) {
-    origin.loop().post([finish, text] { (*finish)([&](ReplyWriter& reply) { reply.raw(text); }); });
+                     .legacy_sync = replication_id.empty(),
+                     .is_backup = same_name(option, "BACKUP")};
+  replica.send_reply = [&origin, &client, finish](const std::string& text) {
+    origin.loop().post([&client, finish, text] {
+      // A Redis that is refused tries SYNC on the same connection, and waits for the reply.
+      if (text.starts_with('-')) {
+        client.replicates = false;
+        client.replies = Replies::all;
+      }
+      (*finish)([&](ReplyWriter& reply) { reply.raw(text); });
+    });
   };
+  const bool failover = same_name(option, "FAILOVER");
   SyncRequest request{replica.address, replica.port, replica.replication_id, failover};
   if (request.ip.starts_with('[')) request.ip = request.ip.substr(1, request.ip.size() - 2);
   admit_replica(origin, request, [&origin, &client, replica](const std::string& error) {
@@ -161,7 +170,7 @@ void join_stream(CommandContext& context, std::string_view replication_id, uint6
 
 void sync_command(CommandContext& context) {
   if (context.client->wants_dump_only) return send_rdb_only(context, "");
-  join_stream(context, {}, 0, false);
+  join_stream(context, {}, 0, {});
 }
 
 void psync_command(CommandContext& context) {
@@ -171,10 +180,10 @@ void psync_command(CommandContext& context) {
   }
   const auto offset = integer_argument(context, 2);
   if (!offset) return;
-  const bool failover = context.args.size() > 3 && same_name(context.args[3], "FAILOVER");
+  const std::string_view option = context.args.size() > 3 ? context.args[3] : "";
   // PSYNC names the first byte that the replica lacks, counting from 1.
   join_stream(context, context.args[1], *offset < 1 ? 0 : static_cast<uint64_t>(*offset - 1),
-              failover);
+              option);
 }
 
 // ---- the table's entries

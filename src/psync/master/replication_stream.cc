@@ -72,6 +72,11 @@ void ReplicationStream::join(NewReplica replica) {
   }
   const bool partial = running_ && !replica.legacy_sync && replica.replication_id == id_ &&
                        replica.offset >= backlog_.begin() && replica.offset <= backlog_.end();
+  const runtime::Status is_complete = engine_.cluster().view().left_out().check_none();
+  if (!partial && !replica.is_backup && !is_complete) {
+    return replica.send_reply("-ERR The full copy is refused: " + is_complete.error().message +
+                              "\r\n");
+  }
   replicas_.add(replica);
   if (partial) {
     ++partial_syncs_;

@@ -44,8 +44,8 @@ ServerKind kind_of_server(std::string_view reply) {
 
 MasterProtocol::MasterProtocol(const Introduction& introduction, std::optional<StreamPosition> from,
                                Listener& listener)
-    : listener_(listener), from_(std::move(from)) {
-  const auto& [credentials, port] = introduction;
+    : listener_(listener), from_(std::move(from)), is_backup_(introduction.is_backup) {
+  const Credentials& credentials = introduction.credentials;
   using Kind = HandshakeStep::Kind;
   if (credentials.has_password()) {
     handshake_.push_back({Kind::auth});
@@ -53,7 +53,7 @@ MasterProtocol::MasterProtocol(const Introduction& introduction, std::optional<S
   }
   handshake_.push_back({Kind::ping, encoded({"PING"})});
   handshake_.push_back(
-      {Kind::replconf, encoded({"REPLCONF", "listening-port", std::to_string(port)})});
+      {Kind::replconf, encoded({"REPLCONF", "listening-port", std::to_string(introduction.port)})});
   handshake_.push_back({Kind::replconf, encoded({"REPLCONF", "capa", "eof", "capa", "psync2"})});
   // Without this, Valkey 9 omits the expiry times of hash fields. Redis refuses the option.
   handshake_.push_back({Kind::replconf, encoded({"REPLCONF", "version", "9.0.0"})});
@@ -72,7 +72,9 @@ void MasterProtocol::send_next() {
 void MasterProtocol::send_psync() {
   stage_ = Stage::psync;
   const std::string id = from_ ? from_->replication_id : "?";
-  output_ += encoded({"PSYNC", id, from_ ? std::to_string(from_->offset + 1) : "-1"});
+  const std::string offset = from_ ? std::to_string(from_->offset + 1) : "-1";
+  // Redis ignores a fourth word that it does not know.
+  output_ += is_backup_ ? encoded({"PSYNC", id, offset, "BACKUP"}) : encoded({"PSYNC", id, offset});
 }
 
 void MasterProtocol::acknowledge(uint64_t offset) {

@@ -77,12 +77,9 @@ void fail_over(ShardEngine& engine, const SyncRequest& request,
     return done("ERR PSYNC FAILOVER replid must match my replid.");
   }
   // The old master replaces its keys by ours, so it would lose what was left out here.
-  if (const uint64_t left_out = engine.cluster().view().left_out().total(); left_out != 0) {
-    spdlog::warn(
-        "FAILOVER is refused, because {} commands or keys of the master were left out. To accept "
-        "their loss: DYN.LEFTOUT RESET",
-        left_out);
-    return done("ERR PSYNC FAILOVER is refused: commands or keys of the master were left out");
+  if (const auto is_complete = engine.cluster().view().left_out().check_none(); !is_complete) {
+    spdlog::warn("FAILOVER is refused: {}", is_complete.error().message);
+    return done("ERR PSYNC FAILOVER is refused: " + is_complete.error().message);
   }
   change_settings(
       engine,

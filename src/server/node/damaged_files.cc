@@ -9,6 +9,7 @@
 #include "quorate/runtime/remove_tree.h"
 #include "quorate/storage/lmdb/row_store.h"
 
+#include "server/node/setting_aside.h"
 #include "server/node/settings_of.h"
 
 namespace quorate::server {
@@ -42,20 +43,10 @@ bool DamagedFiles::give_up(const runtime::Error& failure, const Config& config) 
 runtime::Status DamagedFiles::set_aside() {
   const std::string unfinished = path(kUnfinishedFolder);
   if (!files_.exists(unfinished)) return forget_former_cluster();
-  runtime::Status status = files_.sync_directory(directory_);
-  const auto names = files_.list(directory_);
-  if (!names) return std::unexpected(names.error());
-  for (const std::string& name : *names) {
-    const bool is_own =
-        name == "rows" || name == "node.identity" || name == "members" || name.ends_with(".qj");
-    if (status && is_own)
-      status = files_.rename(path(name), fmt::format("{}/{}", unfinished, name));
-  }
+  runtime::Status status = move_own_files(files_, directory_, unfinished);
   if (status && files_.exists(path(kDamagedFolder))) {
     status = runtime::remove_tree(files_, path(kDamagedFolder));
   }
-  if (status) status = files_.sync_directory(unfinished);
-  if (status) status = files_.sync_directory(directory_);
   if (status) status = files_.rename(unfinished, path(kDamagedFolder));
   return status ? files_.sync_directory(directory_) : status;
 }

@@ -14,6 +14,7 @@
 #include "quorate/storage/journal/journal.h"
 #include "quorate/storage/store/spread_databases.h"
 
+#include "server/node/setting_aside.h"
 #include "server/node/settings_of.h"
 
 namespace quorate::server {
@@ -31,8 +32,10 @@ constexpr const char* kWithoutDisk = " (a cache with 'persistence no' needs none
 
 }  // namespace
 
-DataDirectory::DataDirectory(runtime::FileSystem& files, const Config& config)
+DataDirectory::DataDirectory(runtime::FileSystem& files, const runtime::Clock& clock,
+                             const Config& config)
     : real_files_(files),
+      clock_(clock),
       null_files_(config.persistence ? nullptr : runtime::make_null_file_system()),
       files_(config.persistence ? files : *null_files_),
       directory_(config.dir) {}
@@ -40,6 +43,7 @@ DataDirectory::DataDirectory(runtime::FileSystem& files, const Config& config)
 runtime::Status DataDirectory::open(const Config& config, runtime::Random& random) {
   if (auto locked = lock(); !locked) return locked;
   if (auto moved = damaged_files().set_aside(); !moved) return moved;
+  if (auto moved = set_own_files_aside(); !moved) return moved;
   if (auto held = check_held_format(config); !held) return held;
   if (config.persistence) release_space();
   if (!config.pidfile.empty()) write_pidfile(config.pidfile);
@@ -82,6 +86,16 @@ runtime::Status DataDirectory::lock() {
     if (auto synced = files_.sync_directory(directory_); !synced) return synced;
   }
   return {};
+}
+
+runtime::Status DataDirectory::set_own_files_aside() {
+  if (!files_.exists(set_aside_folder())) return {};
+  const std::string folder = unused_path(files_, clock_, set_aside_folder());
+  runtime::Status status = move_own_files(files_, directory_, set_aside_folder());
+  if (status) status = files_.rename(set_aside_folder(), folder);
+  if (status) status = files_.sync_directory(directory_);
+  if (status) spdlog::warn("This node's former data is in '{}', which it never deletes", folder);
+  return status;
 }
 
 // The operator expects to be able to return to the release that has written the data.
@@ -171,7 +185,6 @@ runtime::Status DataDirectory::open_identity(const Config& config, runtime::Rand
   }
   const bool identity_found = loaded->has_value();
   identity_ = identity_found ? std::move(**loaded) : cluster::NodeIdentity::make(random);
-  if (identity_.clean) stopped_ms_ = files_.modified_ms(path("node.identity")).value_or(0);
   const bool store_known = !identity_found || store_id == identity_.store_id;
   if (!store_known) spdlog::warn("The row store was replaced: starting a new epoch");
   const auto spread = storage::has_spread_databases(files_, directory_);

@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "quorate/cluster/node_identity.h"
+#include "quorate/runtime/clock.h"
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/files.h"
 #include "quorate/runtime/random.h"
@@ -24,8 +25,8 @@ namespace quorate::server {
 
 class DataDirectory {
  public:
-  // REQUIRES: `files` outlives this.
-  DataDirectory(runtime::FileSystem& files, const Config& config);
+  // REQUIRES: `files` and `clock` outlive this.
+  DataDirectory(runtime::FileSystem& files, const runtime::Clock& clock, const Config& config);
 
   runtime::Status open(const Config& config, runtime::Random& random);
 
@@ -42,8 +43,6 @@ class DataDirectory {
   storage::RowStore& rows() { return *rows_; }
   cluster::NodeIdentity& identity() { return identity_; }
   const cluster::NodeIdentity& identity() const { return identity_; }
-  // Returns the Unix time of the last stop if that was clean, and 0 otherwise.
-  uint64_t stopped_ms() const { return stopped_ms_; }
   // Whether `hold-data-format` comes too late.
   bool has_newest_format() const { return has_newest_format_; }
   bool has_stopped_cleanly() const { return has_stopped_cleanly_; }
@@ -57,9 +56,13 @@ class DataDirectory {
   void reserve_space();
   // Records that the node has left its cluster (DYN.LEAVE). The next start removes the mark.
   runtime::Status mark_left();
+  // If this folder exists, open() moves the node's own files into it and gives it a unique name.
+  // The node is then empty.
+  std::string set_aside_folder() const { return path("set-aside"); }
 
  private:
   runtime::Status lock();
+  runtime::Status set_own_files_aside();
   runtime::Status check_held_format(const Config& config);
   void write_pidfile(const std::string& file);
   void release_space();
@@ -69,13 +72,13 @@ class DataDirectory {
   runtime::Status migrate_spread_databases(const Config& config);
 
   runtime::FileSystem& real_files_;
+  const runtime::Clock& clock_;
   const std::unique_ptr<runtime::FileSystem> null_files_;  // null for a persistent node
   runtime::FileSystem& files_;
   const std::string directory_;
   std::unique_ptr<runtime::FileLock> lock_;
   std::unique_ptr<storage::RowStore> rows_;
   cluster::NodeIdentity identity_;
-  uint64_t stopped_ms_ = 0;
   bool is_full_ = false, has_stopped_cleanly_ = false, has_newest_format_ = false;
 };
 

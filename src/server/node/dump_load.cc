@@ -15,10 +15,9 @@
 
 namespace quorate::server {
 
-runtime::Result<bool> DumpLoad::is_due(const Config& config, bool empty, bool joins) {
-  const bool begun = marker_files_.exists(mark());
-  if (!empty && !begun) return false;
-  auto found = find_redis_files(files_, directory_, config);
+runtime::Result<bool> DumpLoad::find_files() {
+  const bool begun = has_begun();
+  auto found = takeover_.find();
   if (!found) return std::unexpected(found.error());
   found_ = *std::move(found);
   if (begun) find_marked_backup();
@@ -27,12 +26,6 @@ runtime::Result<bool> DumpLoad::is_due(const Config& config, bool empty, bool jo
                          "' were loaded in part, and its files are gone: restore them, or start "
                          "with an empty directory");
   }
-  if (joins && !begun) {
-    if (!found_.paths.empty()) {
-      spdlog::warn("'{}' is not loaded, because this node joins a cluster", found_.paths.back());
-    }
-    return false;
-  }
   if (found_.paths.empty() && !found_.left.empty()) {
     spdlog::warn("'{}' is not loaded because of 'appendonly no', as in Redis", found_.left);
   }
@@ -40,7 +33,7 @@ runtime::Result<bool> DumpLoad::is_due(const Config& config, bool empty, bool jo
 }
 
 runtime::Status DumpLoad::forget_begun() {
-  if (!marker_files_.exists(mark())) return {};
+  if (!has_begun()) return {};
   const auto removed = marker_files_.remove(mark());
   return removed ? marker_files_.sync_directory(directory_) : removed;
 }
@@ -62,22 +55,11 @@ void DumpLoad::find_marked_backup() {
   found_.paths = std::move(paths);
 }
 
-// Such files come from a restored backup, or from a Redis that has run in this directory since.
-void DumpLoad::warn_of_newer_files(const Config& config, uint64_t stopped_ms) const {
-  const auto found = find_redis_files(files_, directory_, config);
-  if (!found || found->paths.empty() || stopped_ms == 0) return;
-  const std::string& last = found->paths.back();
-  if (files_.modified_ms(last).value_or(0) <= stopped_ms) return;
-  spdlog::warn(
-      "'{}' is newer than the last stop of this node, and not loaded: the node has data of its "
-      "own. To replace it with a dump: redis-cli DYN.LOAD {}",
-      last, last.substr(last.rfind('/') + 1));
-}
-
 runtime::Result<redis::SourceFiles> DumpLoad::open() {
+  if (auto begun = takeover_.begin_load(found_); !begun) return std::unexpected(begun.error());
   auto opened = found_.open(files_);
   if (!opened) return opened;
-  opened->begun = replaces_ || marker_files_.exists(mark());
+  opened->begun = replaces_ || has_begun();
   if (!marks_) return opened;
   const auto named = std::span(found_.paths).last(found_.append_only ? 1 : found_.paths.size());
   auto marked =
@@ -98,20 +80,19 @@ runtime::Result<std::vector<std::string>> DumpLoad::check(const redis::DumpLimit
   return std::vector(libraries.begin(), libraries.end());
 }
 
-void DumpLoad::replace(const std::vector<std::string>& names, const Shards& shards,
-                       uint64_t client_id, bool alone, const redis::DumpLimits& limits,
+void DumpLoad::replace(const std::vector<std::string>& names, uint64_t client_id,
+                       const redis::DumpLimits& limits,
                        std::move_only_function<void(runtime::Status)> ended) {
   for (const std::string& name : names) found_.paths.push_back(directory_ + "/" + name);
   replaces_ = true;
-  marks_ = alone;
+  marks_ = cluster_.members().size() == 1;
   ended_ = std::move(ended);
-  shards_ = &shards;
   disk_ = runtime::make_worker_thread("dump", runtime::Priority::background);
   disk_->post([this, client_id, limits] {
     control_.post([this, client_id, libraries = check(limits)] {
       disk_ = nullptr;
       if (!libraries) return finish(std::unexpected(libraries.error()));
-      ShardThread& first = *(*shards_)[0];
+      ShardThread& first = *shards_[0];
       first.loop().post([this, &first, client_id, code = *libraries] {
         control_.post([this, client_id, good = redis::check_libraries(first.engine(), code)] {
           if (good) {
@@ -127,7 +108,7 @@ void DumpLoad::replace(const std::vector<std::string>& names, const Shards& shar
 
 void DumpLoad::replace_by_checked(uint64_t client_id) {
   if (stopping_) return;
-  start(*shards_, client_id, [this, ended = std::move(ended_)](runtime::Status status) mutable {
+  start(client_id, [this, ended = std::move(ended_)](runtime::Status status) mutable {
     if (!status && stopping_) return;  // The file and its marker stay for the next start.
     // Another start must not undo what clients write from now on.
     if (!status && marks_) std::ignore = marker_files_.remove(mark());
@@ -135,9 +116,7 @@ void DumpLoad::replace_by_checked(uint64_t client_id) {
   });
 }
 
-void DumpLoad::start(const Shards& shards, uint64_t client_id,
-                     std::move_only_function<void(runtime::Status)> ended) {
-  shards_ = &shards;
+void DumpLoad::start(uint64_t client_id, std::move_only_function<void(runtime::Status)> ended) {
   ended_ = std::move(ended);
   auto files = open();
   if (!files) return finish(std::unexpected(files.error()));
@@ -158,12 +137,11 @@ void DumpLoad::start(const Shards& shards, uint64_t client_id,
 }
 
 void DumpLoad::run(uint64_t client_id, redis::SourceFiles files) {
-  const Shards& shards = *shards_;
-  for (const auto& shard : shards) {
+  for (const auto& shard : shards_) {
     shard->loop().post(
         [&engine = shard->engine(), client_id] { engine.availability().set_loader(client_id); });
   }
-  ShardThread& first = *shards[0];
+  ShardThread& first = *shards_[0];
   first.loop().post([this, &first, client_id, files = std::move(files)]() mutable {
     redis::LoadHandler handler;
     handler.progress = [this, bytes = files.bytes()](uint64_t left) {
@@ -184,18 +162,31 @@ void DumpLoad::loaded(const runtime::Result<redis::LoadedFiles>& result) {
   if (found_.append_only) spdlog::info("Replayed {} commands", result->commands);
   loading_.loaded_from_rdb(result->keys);
   if (result->module_keys != 0) spdlog::warn("Left out: {} keys of modules", result->module_keys);
-  sync();
+  if (!result->omitted.empty()) spdlog::info("Not loaded: {}", result->omitted);
+  committing_ = commit(*result);
+  committing_.start();
 }
 
-// The keys must be durable before the marker is removed and before any client changes one.
-void DumpLoad::sync() {
-  missing_ = shards_->size();
-  const auto done = [this] {
-    control_.post([this] {
-      if (--missing_ == 0) synced();
-    });
-  };
-  for (const auto& shard : *shards_) {
+// The keys must be durable, and the files recorded, before the marker is removed and before any
+// client changes a key.
+runtime::Async<void> DumpLoad::commit(redis::LoadedFiles loaded) {
+  auto collecting = collect_data_state(control_, shards_, cluster_.members());
+  const uint64_t state = co_await collecting;
+  const runtime::Signal synced;
+  sync(synced);
+  for (size_t missing = shards_.size(); missing != 0; --missing) co_await synced;
+  runtime::Status status = takeover_.end_load(loaded, state);
+  if (status) {
+    const runtime::Future<runtime::Status> lowered(control_);
+    fence_.lower(lowered.setter());
+    status = co_await lowered;
+  }
+  finish(status ? forget_begun() : status);
+}
+
+void DumpLoad::sync(const runtime::Signal& synced) {
+  const auto done = [this, send = synced.sender()] { control_.post(send); };
+  for (const auto& shard : shards_) {
     shard->loop().post([done, &store = shard->store()] {
       store.syncs().when_synced(store.journal().end_position(), [done, &store] {
         // A journal that has failed needs a checkpoint.
@@ -207,11 +198,6 @@ void DumpLoad::sync() {
       });
     });
   }
-}
-
-void DumpLoad::synced() {
-  fence_.lower(
-      [this](const runtime::Status& lowered) { finish(lowered ? forget_begun() : lowered); });
 }
 
 void DumpLoad::finish(const runtime::Status& status) {

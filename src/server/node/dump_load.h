@@ -13,47 +13,59 @@
 #include <string>
 #include <vector>
 
+#include "quorate/runtime/async.h"
 #include "quorate/runtime/files.h"
-#include "quorate/server/config/config.h"
+#include "quorate/server/membership/cluster_control.h"
 #include "quorate/session/file_load.h"
 
 #include "server/membership/load_fence.h"
 #include "server/node/data_directory.h"
+#include "server/node/data_state.h"
 #include "server/node/loading.h"
 #include "server/node/redis_files.h"
-#include "server/node/shard_thread.h"
+#include "server/node/takeover.h"
 
 namespace quorate::server {
 
 class DumpLoad {
  public:
-  using Shards = std::vector<std::unique_ptr<ShardThread>>;
+  // All references must outlive the load.
+  struct Parts {
+    runtime::Loop& control;
+    runtime::FileSystem& files;
+    const DataDirectory& data;
+    const ShardThreads& shards;
+    const ClusterControl& cluster;
+    Loading& loading;
+    LoadFence& fence;
+    Takeover& takeover;
+  };
 
-  DumpLoad(runtime::Executor& control, Loading& loading, LoadFence& fence,
-           runtime::FileSystem& files, const DataDirectory& data)
-      : control_(control),
-        loading_(loading),
-        fence_(fence),
-        files_(files),
-        marker_files_(data.state_files()),
-        directory_(data.path()) {}
+  explicit DumpLoad(const Parts& parts)
+      : control_(parts.control),
+        shards_(parts.shards),
+        cluster_(parts.cluster),
+        loading_(parts.loading),
+        fence_(parts.fence),
+        takeover_(parts.takeover),
+        files_(parts.files),
+        marker_files_(parts.data.state_files()),
+        directory_(parts.data.path()) {}
 
-  // Returns whether there is something to load, which requires an empty node or an unfinished load.
-  // It fails if the files of an unfinished load are gone, or if the files cannot be read.
-  runtime::Result<bool> is_due(const Config& config, bool empty, bool joins);
+  // Whether an earlier start has left a load unfinished.
+  bool has_begun() const { return marker_files_.exists(mark()); }
+  // Returns whether there are files to load. It fails if those of an unfinished load are gone, or
+  // if the files cannot be read. REQUIRES: the node is empty, or has_begun().
+  runtime::Result<bool> find_files();
   // Removes the marker. A member of a cluster does not repeat a load by itself, because the
   // operator may have repeated it on another node.
   runtime::Status forget_begun();
-  // Warns if a node that holds data finds files that are newer than its last clean stop.
-  void warn_of_newer_files(const Config& config, uint64_t stopped_ms) const;
-  // Begins a load as the internal client with that id. REQUIRES: is_due(), and the shards run and
-  // outlive this.
-  void start(const Shards& shards, uint64_t client_id,
-             std::move_only_function<void(runtime::Status)> ended);
+  // Begins a load as the internal client with that id. REQUIRES: find_files(), and the shards run.
+  void start(uint64_t client_id, std::move_only_function<void(runtime::Status)> ended);
   // The same for the dumps with these names, which together replace all keys of the whole cluster.
   // Nothing is removed unless every file can be read to its end.
-  void replace(const std::vector<std::string>& names, const Shards& shards, uint64_t client_id,
-               bool alone, const redis::DumpLimits& limits,
+  void replace(const std::vector<std::string>& names, uint64_t client_id,
+               const redis::DumpLimits& limits,
                std::move_only_function<void(runtime::Status)> ended);
   // Reports that the node stops. A load that does not complete is repeated at the next start.
   void leave() { stopping_ = true; }
@@ -66,19 +78,21 @@ class DumpLoad {
   void replace_by_checked(uint64_t client_id);
   void run(uint64_t client_id, redis::SourceFiles files);
   void loaded(const runtime::Result<redis::LoadedFiles>& result);
-  void sync();
-  void synced();
+  runtime::Async<void> commit(redis::LoadedFiles loaded);
+  void sync(const runtime::Signal& synced);
   void finish(const runtime::Status& status);
 
-  runtime::Executor& control_;
+  runtime::Loop& control_;
+  const ShardThreads& shards_;
+  const ClusterControl& cluster_;
   Loading& loading_;
   LoadFence& fence_;
+  Takeover& takeover_;
   runtime::FileSystem& files_;
   runtime::FileSystem& marker_files_;
   std::string directory_;
   RedisFiles found_;
-  const Shards* shards_ = nullptr;
-  size_t missing_ = 0;  // journals that are not synced yet
+  runtime::Async<void> committing_;
   bool replaces_ = false;
   bool stopping_ = false;
   bool marks_ = true;                        // false in a cluster, where no load is repeated

@@ -1,17 +1,17 @@
-// DumpSave writes all keys to one RDB file in the data directory, which Redis can load.
+// save_dump() writes all keys to one RDB file, which Redis can load. An internal client of a shard
+// (session/dump_client.h) writes the file.
 //
-// An internal client of a shard (session/dump_client.h) writes the file, which gets its
-// final name only when it is complete.
-//
-// Thread: the control thread; stats() may be called from any.
+// Thread: the control thread. The file is written on a thread of its own.
 #pragma once
 
-#include <atomic>
+#include <cstdint>
 #include <functional>
-#include <memory>
+#include <optional>
 #include <string>
 
 #include "quorate/engine/server_control.h"
+#include "quorate/rdb/rdb_origin.h"
+#include "quorate/runtime/async.h"
 #include "quorate/runtime/files.h"
 #include "quorate/runtime/loop.h"
 
@@ -19,34 +19,19 @@
 
 namespace quorate::server {
 
-class DumpSave {
- public:
-  using Ended = std::move_only_function<void(runtime::Status)>;
-
-  DumpSave(runtime::Loop& control, runtime::FileSystem& files) : control_(control), files_(files) {}
-
-  // `changes` is the number of changes so far. REQUIRES: no save is under way, and the shard runs
-  // and outlives this.
-  void start(ShardThread& shard, uint64_t client_id, uint64_t changes, const std::string& directory,
-             const std::string& name, redis::DumpFor purpose, Ended ended);
-  // Treats that many changes as saved.
-  void forget_changes(uint64_t changes) { changes_saved_ = changes; }
-  redis::DumpStats stats(uint64_t changes) const;
-
- private:
-  std::string unfinished() const { return path_ + ".unfinished"; }
-  runtime::Result<std::unique_ptr<runtime::File>> open();
-  runtime::Status publish();
-  void finish(runtime::Status status);
-
-  runtime::Loop& control_;
-  runtime::FileSystem& files_;
-  std::string directory_, path_;
-  Ended ended_;
-  uint64_t changes_before_ = 0;              // at the start of the current save
-  std::unique_ptr<runtime::Executor> disk_;  // null between saves
-  std::atomic<bool> failed_{false};
-  std::atomic<uint64_t> changes_saved_{0}, began_ms_{0}, saved_ms_{0}, saves_{0}, last_ms_{0};
+struct DumpSave {
+  runtime::Loop& control;
+  runtime::FileSystem& files;
+  ShardThread& shard;  // It runs, and its thread ends before the coroutine is destroyed.
+  uint64_t client_id = 0;
+  redis::DumpFor purpose = redis::DumpFor::tool;
+  std::optional<redis::RdbOrigin> origin;
+  // A temporary name. Whatever has it is removed, both before and after the save.
+  std::string path;
+  // Renames, copies or opens the complete file. It is called on the thread that has written it.
+  std::function<runtime::Status()> use;
 };
+
+runtime::Async<runtime::Status> save_dump(DumpSave save);
 
 }  // namespace quorate::server

@@ -8,11 +8,9 @@
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/server/process/log.h"
-#include "quorate/session/session_table.h"
 
 #include "server/config/access.h"
 #include "server/node/banner.h"
-#include "server/node/dump_upload.h"
 #include "server/node/lost_writes.h"
 #include "server/node/node_impl.h"
 #include "server/node/older_members.h"
@@ -242,7 +240,7 @@ void NodeImpl::catch_signals() {
       spdlog::info("Received {}, stopping", signal == SIGTERM ? "SIGTERM" : "SIGINT");
       const bool again = std::exchange(signalled_, true);
       if (again || !running_ || !saves_at_end()) return checkpoint_and_stop();
-      save_and_shutdown([this] { stop(); });
+      save_and_shutdown([this] { checkpoint_and_stop(); });
     });
     if (!caught) spdlog::warn("{}", caught.error().message);
   }
@@ -334,92 +332,9 @@ void NodeImpl::watch_first_checkpoints() {
   }
 }
 
-runtime::Status NodeImpl::find_dump() {
-  const bool joins = cluster_->members().size() > 1 || !start_.config.cluster_seeds.empty();
-  dump_load_ = std::make_unique<DumpLoad>(*loop_, loading_, *load_fence_, *files_, data_);
-  const cluster::MemberList& members = cluster_->members();
-  const bool fenced_member =
-      members.size() > 1 && members.setting(cluster::kLoadSetting) != nullptr;
-  const bool nothing_loaded = joins && !holds_data_ && !cluster_->view()->load();
-  if (fenced_member || nothing_loaded) {
-    if (auto forgotten = dump_load_->forget_begun(); !forgotten) return forgotten;
-  }
-  const auto due = dump_load_->is_due(start_.config, !holds_data_, joins);
-  if (!due) return std::unexpected(due.error());
-  if (!*due && holds_data_) dump_load_->warn_of_newer_files(start_.config, data_.stopped_ms());
-  if (!*due) dump_load_ = nullptr;
-  return {};
-}
-
 runtime::Status NodeImpl::listen_for_nodes() {
   const bool wanted = cluster_->members().size() > 1;
   return listeners_.open_for_nodes(start_.config, wanted, [this](int fd) { accept_node(fd); });
-}
-
-// ---- loads and saves
-
-void NodeImpl::load_found_dump() {
-  dump_load_->start(shards_, clients_.next_client_id(), [this](runtime::Status status) {
-    if (stopping_) return;
-    if (status) return loaded();
-    spdlog::critical("{}", status.error().message);
-    clean_ = false;
-    stop();
-  });
-}
-
-void NodeImpl::load_dump(const std::vector<std::string>& names,
-                         std::move_only_function<void(runtime::Status)> ended) {
-  if (loading().began_ms != 0) return ended(runtime::fail("Keys are being loaded already"));
-  if (dump().began_ms != 0) return ended(runtime::fail("Background save already in progress"));
-  loading_.begin();
-  dump_load_ = std::make_unique<DumpLoad>(*loop_, loading_, *load_fence_, *files_, data_);
-  const bool alone = cluster_->members().size() == 1;
-  const redis::DumpLimits limits{commands_.types(), shards_[0]->store().shape().databases,
-                                 config_.current()->proto_max_bulk_len_bytes};
-  dump_load_->replace(names, shards_, clients_.next_client_id(), alone, limits,
-                      [this, ended = std::move(ended)](runtime::Status status) mutable {
-                        if (!status) spdlog::error("{}", status.error().message);
-                        loading_.end();
-                        ended(std::move(status));
-                      });
-}
-
-runtime::Status NodeImpl::upload_dump(uint64_t id, uint64_t offset, const std::string& bytes) {
-  if (loading().began_ms != 0) return runtime::fail("Keys are being loaded already");
-  return write_upload(*files_, data_.path(), id, offset, bytes);
-}
-
-// A member of a cluster does not save, because the other nodes have the keys and keep changing
-// them.
-bool NodeImpl::saves_at_end() const {
-  return !config_.current()->save.empty() && cluster_->members().size() == 1;
-}
-
-// Writes are paused during the save, so the file has every write that was acknowledged.
-void NodeImpl::save_and_shutdown(std::move_only_function<void()> refused) {
-  if (keys_are_missing()) return stop();  // A partial dump must not replace a complete one.
-  if (dump().began_ms != 0) {
-    dumps_.after_save(
-        [this, refused = std::move(refused)]() mutable { save_and_shutdown(std::move(refused)); });
-    return;
-  }
-  const auto pause_writes = [this](uint64_t until_ms) {
-    for (auto& shard : shards_) {
-      shard->loop().post([&engine = shard->engine(), until_ms] {
-        until_ms == 0 ? engine.sessions().pause().end()
-                      : engine.sessions().pause().begin(until_ms, true);
-      });
-    }
-  };
-  constexpr uint64_t kDayMs = 86'400'000;
-  pause_writes(clock_->wall_ms() + kDayMs);
-  save_dump(
-      [this, pause_writes, refused = std::move(refused)](const runtime::Status& saved) mutable {
-        if (saved) return checkpoint_and_stop();
-        pause_writes(0);
-        refused();
-      });
 }
 
 // ---- the cluster
@@ -544,6 +459,7 @@ bool NodeImpl::run() {
   history_->close();
   // If a write after a shard's last sync were lost, a clean start would issue its dots again.
   if (clean_) {
+    dumps_.record_stop();
     data_.identity().clean = true;
     auto saved = actors_->save_now();
     if (!saved) spdlog::warn("{}", saved.error().message);

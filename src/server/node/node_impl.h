@@ -34,6 +34,7 @@
 #include "server/node/settings_of.h"
 #include "server/node/shard_thread.h"
 #include "server/node/storage_threads.h"
+#include "server/node/takeover.h"
 #include "server/process/log_limiter.h"
 
 namespace quorate::server {
@@ -45,7 +46,8 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
         clock_(runtime::make_system_clock()),
         random_(runtime::make_system_random()),
         files_(runtime::make_posix_file_system()),
-        data_(*files_, start_.config),
+        data_(*files_, *clock_, start_.config),
+        takeover_(*files_, *clock_, start_.config),
         loop_(runtime::UvLoop::make()),
         config_(start_.config, *files_, start_.config_file, [this](const auto& to) { apply(*to); }),
         log_limiter_(*loop_),
@@ -125,9 +127,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
     return server::admits_only_certificates(*config_.current());
   }
   std::vector<cluster::Setting> settings_on_serving(const cluster::MemberList& members,
-                                                    bool is_new) override {
-    return replicaof_settings(start_.config, members, is_new && dump_load_ == nullptr);
-  }
+                                                    bool is_new) override;
   std::vector<cluster::Setting> settings_on_catching_up(const cluster::MemberList& members,
                                                         bool may_override) override {
     has_reconciled_users_ = true;
@@ -150,8 +150,14 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   runtime::Status listen();
   runtime::Status recover();
   runtime::Status find_dump();
+  runtime::Status check_for_newer_files();
+  std::unique_ptr<DumpLoad> make_dump_load();
   runtime::Status listen_for_nodes();
   void load_found_dump();
+  void follow_configured_master();
+  // Whether the node writes the files that it has taken over when it stops.
+  bool hands_files_back() const;
+  void save_and_stop(Takeover::Targets targets, std::move_only_function<void()> refused);
   // Whether a load on any node is under way or was interrupted.
   bool keys_are_missing() const { return loading().began_ms != 0 || cluster_->view()->load(); }
   bool anything_written() const;
@@ -180,6 +186,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   std::unique_ptr<runtime::Random> random_;
   std::unique_ptr<runtime::FileSystem> files_;
   DataDirectory data_;
+  Takeover takeover_;
   std::unique_ptr<runtime::UvLoop> loop_;
   redis::CommandTable commands_;
   ConfigStore config_;
@@ -211,10 +218,11 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   std::map<uint64_t, DataCheck> data_checks_;
   uint64_t data_checks_begun_ = 0;
   bool holds_data_ = false;
+  bool holds_only_loaded_keys_ = false;  // at the start
   Loading loading_{*loop_, shards_};
   std::unique_ptr<DumpLoad> dump_load_;  // null if there is nothing to load
-  DumpScheduler dumps_{{*loop_, *clock_, *files_, config_, info_, shards_, clients_, data_.path(),
-                        [this] { return keys_are_missing(); }}};
+  DumpScheduler dumps_{{*loop_, *clock_, *files_, config_, info_, shards_, cluster_, clients_,
+                        takeover_, data_.path(), [this] { return keys_are_missing(); }}};
   std::unique_ptr<runtime::Timer> step_down_timer_;  // delays the end of the loop
   storage::RecoveryReport recovery_;
   size_t shards_running_ = 0, first_checkpoints_missing_ = 0;

@@ -1,4 +1,4 @@
-// Node::start() prepares the configuration, and opens a node. If that has to give up damaged files,
+// Node::start() prepares the configuration, and opens a node. If that has to set its files aside,
 // it opens a second one.
 #include <utility>
 

@@ -1,9 +1,11 @@
-// The steps in which a node stops: a last checkpoint, the drain of its clients, the end of its
-// shards, and the announcement to the other members.
+// The steps in which a node stops: a last save and checkpoint, the drain of its clients, the end of
+// its shards, and the announcement to the other members.
 #include <cstdlib>
 #include <utility>
 
+#include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/log.h"
+#include "quorate/session/session_table.h"
 
 #include "server/node/node_impl.h"
 #include "server/node/settings_of.h"
@@ -28,7 +30,46 @@ void NodeImpl::start_over() {
 
 void NodeImpl::shutdown() {
   spdlog::info("User requested shutdown...");
-  checkpoint_and_stop();
+  // The append-only files of a Redis have every write even after SHUTDOWN NOSAVE.
+  if (!hands_files_back() || !takeover_.needs_append_only()) return checkpoint_and_stop();
+  save_and_stop({.append_only = true}, [this] { checkpoint_and_stop(); });
+}
+
+bool NodeImpl::hands_files_back() const {
+  return start_.config.persistence && cluster_->members().size() == 1 && takeover_.origin();
+}
+
+// A member of a cluster does not save, because the other nodes have the keys and keep changing
+// them.
+bool NodeImpl::saves_at_end() const {
+  const bool has_save_points = !config_.current()->save.empty();
+  return hands_files_back() || (has_save_points && cluster_->members().size() == 1);
+}
+
+void NodeImpl::save_and_shutdown(std::move_only_function<void()> refused) {
+  const bool append_only = hands_files_back() && takeover_.needs_append_only();
+  save_and_stop({.dump = true, .append_only = append_only}, std::move(refused));
+}
+
+// Writes are paused during the save, so the files have every write that was acknowledged.
+void NodeImpl::save_and_stop(Takeover::Targets targets, std::move_only_function<void()> refused) {
+  if (keys_are_missing()) return stop();  // A partial dump must not replace a complete one.
+  const auto pause_writes = [this](uint64_t until_ms) {
+    for (auto& shard : shards_) {
+      shard->loop().post([&engine = shard->engine(), until_ms] {
+        until_ms == 0 ? engine.sessions().pause().end()
+                      : engine.sessions().pause().begin(until_ms, true);
+      });
+    }
+  };
+  constexpr uint64_t kDayMs = 86'400'000;
+  pause_writes(clock_->wall_ms() + kDayMs);
+  dumps_.save_at_stop(targets, [this, pause_writes, refused = std::move(refused)](
+                                   const runtime::Status& saved) mutable {
+    if (saved) return checkpoint_and_stop();
+    pause_writes(0);
+    refused();
+  });
 }
 
 // A second request skips both the checkpoint and the drain.

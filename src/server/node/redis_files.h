@@ -3,14 +3,13 @@
 //
 // The choice is that of Redis itself: `appendonly` decides between the dump and the append-only
 // files. If the configuration does not have that directive, the newer ones are chosen. A dump
-// without append-only files is always chosen. The append-only files are those that a manifest names
-// (Redis 7 and later), or the single file of earlier versions.
+// without append-only files is always chosen.
 //
 // Thread: any. Source: Redis 7.2 aof.c, loadAppendOnlyFiles().
 #pragma once
 
+#include <cstdint>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "quorate/runtime/error.h"
@@ -29,11 +28,12 @@ struct RedisFiles {
   runtime::Result<redis::SourceFiles> open(runtime::FileSystem& files) const;
 };
 
+// Says which files are the newer ones. If that is unknown, their times decide.
+enum class NewerFiles : uint8_t { unknown, dump, append_only };
+
 // Fails if a manifest cannot be read.
 runtime::Result<RedisFiles> find_redis_files(runtime::FileSystem& files,
-                                             const std::string& directory, const Config& config);
-
-// Returns the files that a manifest names, in the order in which they were written.
-runtime::Result<std::vector<std::string>> parse_manifest(std::string_view text);
+                                             const std::string& directory, const Config& config,
+                                             NewerFiles newer = NewerFiles::unknown);
 
 }  // namespace quorate::server

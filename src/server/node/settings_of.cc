@@ -233,7 +233,7 @@ redis::SettingsChange own_settings_change(const Config& config, const cluster::C
 
 std::vector<cluster::Setting> replicaof_settings(const Config& config,
                                                  const cluster::MemberList& members,
-                                                 bool is_empty) {
+                                                 bool has_own_keys) {
   const std::string& wanted = config.replicaof;
   const size_t space = wanted.find(' ');
   if (space == std::string::npos) return {};
@@ -241,7 +241,7 @@ std::vector<cluster::Setting> replicaof_settings(const Config& config,
   const auto port = static_cast<uint16_t>(std::stoul(wanted.substr(space + 1)));
   const auto followed = cluster::ReplicatedMaster::of(members);
   if (followed && followed->host == host && followed->port == port) return {};
-  if (is_empty) return {cluster::ReplicatedMaster::setting(members, host, port)};
+  if (!has_own_keys) return {cluster::ReplicatedMaster::setting(members, host, port)};
   spdlog::warn(
       "'replicaof {}' is not followed: there may be keys that did not come from there. To have "
       "them "

@@ -33,9 +33,10 @@ redis::SettingsChange own_settings_change(const Config& config, const cluster::C
                                           const cluster::MemberList& list,
                                           cluster::SharedTexts inherited);
 // Returns the setting that applies the directive `replicaof`. That replaces all keys, so it only
-// logs a warning unless the cluster `is_empty`.
+// logs a warning if the cluster `has_own_keys`, which no Redis has.
 std::vector<cluster::Setting> replicaof_settings(const Config& config,
-                                                 const cluster::MemberList& members, bool is_empty);
+                                                 const cluster::MemberList& members,
+                                                 bool has_own_keys);
 uint64_t data_format(const Config& config);
 // Returns the addresses of the members, as values of `cluster-seeds`.
 std::vector<std::string> seeds_of(const cluster::MemberList& members);

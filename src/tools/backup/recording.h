@@ -42,6 +42,7 @@ class Recording final : private StreamReader::Listener {
   uint64_t stalled_us() const;
 
  private:
+  bool is_backup() const override { return true; }
   runtime::Status on_full_sync(const StreamPosition& position) override;
   runtime::Status on_rdb(std::string_view bytes) override;
   runtime::Status on_stream_begin() override;

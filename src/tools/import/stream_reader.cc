@@ -14,7 +14,8 @@ runtime::Status StreamReader::read(Worker& worker, const std::optional<StreamPos
   position_ = from.value_or(StreamPosition());
   parser_.limits().bulk_bytes_max = INT64_MAX;
   connection_.open(worker.loop(), connector_, url_.host, url_.port, kConnectUs);
-  MasterProtocol protocol({url_.credentials}, from, *this);
+  MasterProtocol protocol({.credentials = url_.credentials, .is_backup = listener.is_backup()},
+                          from, *this);
   const auto timer = worker.loop().start_timer(kTickUs, kTickUs, [this] { each_second(); });
   while (status_ && !stopped_) {
     connection_.send(protocol.take_output());

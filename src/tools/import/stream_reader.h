@@ -39,6 +39,8 @@ class StreamReader final : private ServerConnection::Owner, private MasterProtoc
     virtual runtime::Status on_command(Args words, std::string_view encoded) = 0;
     // The commands that have arrived so far were passed on, or the worker was woken.
     virtual runtime::Status on_idle() { return {}; }
+    // Whether a full resynchronisation is stored beside the earlier ones, and replaces nothing.
+    virtual bool is_backup() const { return false; }
     // Returns the offset for REPLCONF ACK.
     virtual uint64_t acknowledged_offset(uint64_t passed_on) const { return passed_on; }
   };

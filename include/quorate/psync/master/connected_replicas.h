@@ -33,6 +33,7 @@ struct NewReplica {
   std::string replication_id = {};  // The ID of the stream that it replicated before, if any.
   uint64_t offset = 0;              // The offset of the next byte that it needs.
   bool legacy_sync = false;         // It has sent SYNC, whose reply has neither ID nor offset.
+  bool is_backup = false;           // It keeps its earlier copies (PSYNC id offset BACKUP).
   // Sends the reply. It is called once, on any thread.
   std::function<void(std::string)> send_reply = {};
 };

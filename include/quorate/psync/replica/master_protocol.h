@@ -49,6 +49,7 @@ class MasterProtocol {
   struct Introduction {
     Credentials credentials;  // Without a password, no AUTH is sent.
     uint16_t port = 0;        // this node's client port
+    bool is_backup = false;   // Quorate then sends a full copy even while keys are left out.
   };
 
   // `from` is the position for a partial resynchronisation. Without it a full one is requested.
@@ -100,6 +101,7 @@ class MasterProtocol {
 
   Listener& listener_;
   const std::optional<StreamPosition> from_;
+  const bool is_backup_;
   // The commands of the handshake, which are sent one at a time.
   std::vector<HandshakeStep> handshake_;
   size_t handshake_step_ = 0;

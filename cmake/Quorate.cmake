@@ -3,12 +3,14 @@
 # A module links only the modules below it, in the order that ARCHITECTURE.md gives for includes.
 # A new library also needs an entry in THIRD_PARTY_NOTICES.md.
 
+include(QuorateCompiler)
+
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 find_package(OpenSSL REQUIRED)
 find_package(spdlog REQUIRED)
 set(Boost_USE_STATIC_LIBS ON)
-find_package(Boost 1.81 REQUIRED COMPONENTS context)
+find_package(Boost 1.81 CONFIG REQUIRED COMPONENTS context)
 pkg_check_modules(LIBUV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
 pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
@@ -35,11 +37,6 @@ target_compile_options(quorate_flags INTERFACE -Wall -Wextra -Wpedantic -Werror
   -fno-omit-frame-pointer
   # Relative paths in __FILE__ keep assertion messages short and let clones share a compiler cache.
   -fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
-if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
-  # GCC bug 105651: "..." + std::string is wrongly reported as an overlapping copy.
-  target_compile_options(quorate_flags INTERFACE -Wno-restrict
-    -Wno-unknown-warning-option)
-endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
   # This warning depends on inlining, which varies with the path of the sources. It must not fail a build.
   target_compile_options(quorate_flags INTERFACE -Wno-error=maybe-uninitialized)
@@ -48,10 +45,6 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND QUORATE_UNITY)
   # This warning is meant for headers, but a unity build includes the source files too. GCC then reports the frame of
   # each coroutine that has a named lambda.
   target_compile_options(quorate_flags INTERFACE -Wno-subobject-linkage)
-endif()
-if(CMAKE_CXX_COMPILER_ID MATCHES Clang)
-  # libstdc++ 12's stable_sort calls a function that C++17 deprecated.
-  target_compile_options(quorate_flags INTERFACE -Wno-deprecated-declarations)
 endif()
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
   # CRC32C needs SSE 4.2. Every x86-64 server of the last decade supports this level.
@@ -67,6 +60,10 @@ endif()
 if(QUORATE_LTO)
   target_compile_options(quorate_flags INTERFACE -flto=auto)
   target_link_options(quorate_flags INTERFACE -flto=auto)
+endif()
+if(NOT QUORATE_SANITIZE)
+  # The package and the image are for Debian 12, whose C++ runtime is older than the compiler.
+  target_link_options(quorate_flags INTERFACE -static-libstdc++)
 endif()
 if(QUORATE_PROFILE STREQUAL generate)
   target_compile_options(quorate_flags INTERFACE -fprofile-generate -Wno-error)

@@ -36,7 +36,11 @@ set(QUORATE_UNITY_FOLDERS
 
 # These folders get less optimization, except in builds with link-time optimization. Each is made of whole unity groups.
 set(QUORATE_COLD_FOLDERS src/commands/admin src/http src/psync src/regions src/server src/tools)
-set(QUORATE_COLD_FLAGS -Og)
+# GCC cannot compile xxHash with -Og. It also refuses the precompiled header unless this option of -O2 stays on.
+set(QUORATE_COLD_FLAGS -O1)
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
+  list(APPEND QUORATE_COLD_FLAGS -munroll-only-small-loops)
+endif()
 
 # CMake would also pass the header's absolute path, which differs between clones.
 if(CMAKE_CXX_COMPILER_ID MATCHES Clang)

@@ -4,9 +4,15 @@
 #   docker run -p 6379:6379 -v quorate:/data quorate --appendonly yes
 
 ARG BASE=debian:12-slim
+ARG MICROMAMBA=mambaorg/micromamba:2
+
+FROM ${MICROMAMBA} AS micromamba
 
 FROM ${BASE} AS build
 WORKDIR /quorate
+COPY --from=micromamba /bin/micromamba /usr/local/bin/
+COPY scripts/install-toolchain scripts/
+RUN scripts/install-toolchain
 COPY scripts/setup scripts/
 RUN scripts/setup --run
 COPY CMakeLists.txt CMakePresets.json ./

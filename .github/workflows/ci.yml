@@ -28,6 +28,10 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: scripts/install-toolchain --node
       - uses: actions/cache@v4
         with:
           path: |
@@ -57,9 +61,13 @@ jobs:
         run: |
           echo "VERSION=${GITHUB_REF_NAME#v}" >>"$GITHUB_ENV"
           grep -F "project(quorate VERSION ${GITHUB_REF_NAME#v} " CMakeLists.txt
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - name: Build the package
         run: |
-          docker run --rm -v "$PWD:/quorate" debian:12 /quorate/scripts/package
+          docker run --rm -v "$PWD:/quorate" -v "$(command -v micromamba):/usr/local/bin/micromamba" -w /quorate \
+            debian:12 sh -c 'scripts/install-toolchain && scripts/package'
           mkdir dist
           cp "build/release/quorate_${VERSION}_$ARCHITECTURE.deb" dist/
       - name: Build the image

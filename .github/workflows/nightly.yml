@@ -47,10 +47,10 @@ jobs:
         with:
           fetch-depth: 0 # The upgrade tests build earlier releases.
           persist-credentials: false
-      - name: Install micromamba, without which the tests that need conda-forge are skipped
-        uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - run: scripts/install-toolchain --node
       - uses: actions/cache@v4
         with:
           path: ~/.cache/ccache

@@ -17,6 +17,7 @@ More than three nodes must keep their keys in the upgrade, and then restart with
 import argparse
 import contextlib
 import itertools
+import os
 import pathlib
 import random
 import subprocess
@@ -160,7 +161,8 @@ def build(commit):
             (["cmake", "--preset", "release", "-DQUORATE_TESTS=OFF"], None),
             (["cmake", "--build", "--preset", "release", "--target", "quorate-server"], None),
         ):
-            subprocess.run(command, cwd=source, input=given, check=True)
+            # Those releases were written for Debian's compiler, which their setup installs.
+            subprocess.run(command, cwd=source, input=given, check=True, env={**os.environ, "CXX": "g++-12"})
     return binary
 
 

@@ -109,7 +109,7 @@ runtime::Status AclSelector::add_channels(std::string_view glob) {
         "not have any effect. Try 'resetchannels' to start with an empty list of channels");
   }
   if (!is_pattern(glob)) return runtime::fail(kSyntax);
-  if (std::ranges::find(channels_, glob) == channels_.end()) channels_.emplace_back(glob);
+  if (!std::ranges::contains(channels_, glob)) channels_.emplace_back(glob);
   return {};
 }
 

@@ -73,9 +73,7 @@ std::vector<std::string> full_passwords(const cluster::SharedTexts& users,
   std::vector<std::string> digests;
   for (const std::string& of : rules) {
     const auto words = rules_in(of);
-    const auto has = [&](std::string_view word) {
-      return std::ranges::find(words, word) != words.end();
-    };
+    const auto has = [&](std::string_view word) { return std::ranges::contains(words, word); };
     const bool may_do_less =
         std::ranges::any_of(words, [](std::string_view word) { return word.starts_with('-'); });
     if (!has("on") || !has("~*") || !has("+@all") || may_do_less) continue;

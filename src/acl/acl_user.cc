@@ -122,8 +122,7 @@ runtime::Status AclUser::change_passwords(std::string_view rule) {
 // ---- permissions
 
 bool AclUser::accepts(std::string_view password) const {
-  return enabled_ && (no_password_ ||
-                      std::ranges::find(passwords_, password_digest(password)) != passwords_.end());
+  return enabled_ && (no_password_ || std::ranges::contains(passwords_, password_digest(password)));
 }
 
 std::optional<AclDenial> AclUser::denial(const CommandSpec& spec, Args args) const {

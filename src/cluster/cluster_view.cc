@@ -214,7 +214,7 @@ void ClusterView::set_other_ring(std::shared_ptr<const Ring> ring) {
     for (const Ring::Place at : ring->preference_list(slot)) {
       const Place place = place_of[at];
       other->lists.push_back(place);
-      if (std::ranges::find(first, place) == first.end()) other->all.push_back(place);
+      if (!std::ranges::contains(first, place)) other->all.push_back(place);
     }
     other->all_from.push_back(static_cast<uint32_t>(other->all.size()));
   }
@@ -319,7 +319,7 @@ void ClusterView::choose_stand_ins() {
     for (size_t i = 0; !enough && i < all.size() && next != first + copies; ++i) {
       const auto place = static_cast<Place>((slot + i) % all.size());
       const bool stays = members_[place].status == MemberStatus::normal;
-      const bool holds = std::ranges::find(list, place) != list.end();
+      const bool holds = std::ranges::contains(list, place);
       if (is_healthy(place) && stays && !holds) *next++ = place;
     }
     if (next == replicas) std::fill(first, replicas, kNobody);

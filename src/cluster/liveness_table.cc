@@ -20,7 +20,7 @@ LivenessTable::Outcome LivenessTable::apply(const LivenessRumor& rumor, uint64_t
   const bool same = rumor.incarnation == belief.incarnation;
   if (same && rumor.liveness == Liveness::suspected && belief.liveness == Liveness::suspected) {
     const auto& accusers = belief.accusers;
-    const bool again = std::ranges::find(accusers, rumor.from) != accusers.end();
+    const bool again = std::ranges::contains(accusers, rumor.from);
     if (again) return Outcome::known;
     belief.accusers.push_back(rumor.from);
     return Outcome::confirmed;

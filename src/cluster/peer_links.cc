@@ -97,7 +97,7 @@ bool PeerLinks::send(const NodeId& to, uint8_t type, std::string_view head,
 
 void PeerLinks::schedule_write(const NodeId& to, const PeerLink& link) {
   if (is_deferring_ && link.queued_bytes() < kDeferredBytes) {
-    if (std::ranges::find(deferred_, to) == deferred_.end()) deferred_.push_back(to);
+    if (!std::ranges::contains(deferred_, to)) deferred_.push_back(to);
     parts_.loop.start_once(deferral_, kDeferredUs, [this] { release_deferred(); });
   } else if (to_flush_.empty() || to_flush_.back() != to) {
     to_flush_.push_back(to);

@@ -72,7 +72,7 @@ class Joining {
     return slots + (to <= from ? object::kSlots : 0);
   }
   bool meet(Place member, PlaceList& list) const {
-    const bool fresh = std::ranges::find(list, member) == list.end();
+    const bool fresh = !std::ranges::contains(list, member);
     if (fresh && domains_.admits(list, member)) list.push_back(member);
     return list.size() == domains_.replicas();
   }

@@ -551,7 +551,7 @@ runtime::Status Admission::refusal(const Ticket& ticket, const object::Key& key)
   }
   if (!ticket.changes()) {
     const auto list = view_->preference_list(key.slot);
-    if (!is_closed() && std::ranges::find(list, view_->self()) != list.end()) return {};
+    if (!is_closed() && std::ranges::contains(list, view_->self())) return {};
     return try_again("this node is no longer a replica of the key");
   }
   if (is_closed() || !view_->self_coordinates(key.slot)) {

@@ -288,7 +288,7 @@ std::optional<NodeId> ShardCluster::route(uint16_t slot, Access access, QuorumCh
   const bool anywhere = wanted.read > 1 || wanted.read + wanted.write <= wanted.replicas;
   if (access == Access::read && anywhere && view_->self_is_alive()) {
     const auto list = view_->preference_list(slot);
-    if (std::ranges::find(list, view_->self()) != list.end()) return {};
+    if (std::ranges::contains(list, view_->self())) return {};
   }
   const ClusterView::Place place = view_->coordinator(slot);
   if (place == view_->self() || place == ClusterView::kNobody) return {};

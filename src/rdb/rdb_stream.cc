@@ -172,7 +172,7 @@ void read_consumers(RdbInput& input, RdbEncoding encoding, StreamGroup& group) {
     group.consumers.push_back(std::move(consumer));
   }
   if (encoding == RdbEncoding::stream_5) read_released(input, group);
-  if (std::ranges::find(group.pending, SIZE_MAX, &StreamPending::consumer) != group.pending.end()) {
+  if (std::ranges::contains(group.pending, SIZE_MAX, &StreamPending::consumer)) {
     input.reject("a pending entry without a consumer");
   }
 }

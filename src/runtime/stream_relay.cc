@@ -106,7 +106,7 @@ void StreamRelay::end_window(uint64_t now_us) {
   policy_.observe(window);
   update_placement();
   const auto must_be_vacated = [this](const auto& link) {
-    const bool is_retired = std::ranges::find(active_links_, link.get()) == active_links_.end();
+    const bool is_retired = !std::ranges::contains(active_links_, link.get());
     return link->streams != 0 && (placement_ == 0 || is_retired);
   };
   if (std::ranges::any_of(links_, must_be_vacated)) list_misplaced_streams();

@@ -131,7 +131,7 @@ void ClientPause::set_backlogged(unsigned shard, bool on) {
 }
 
 void ClientPause::update() {
-  const bool backlogged = std::ranges::find(backlogged_, true) != backlogged_.end();
+  const bool backlogged = std::ranges::contains(backlogged_, true);
   const Scope before = paused_;
   const bool pauses_writes = backlogged || !by_queries_.empty();
   paused_ = std::max(by_command_, pauses_writes ? Scope::writes : Scope::nothing);

@@ -24,7 +24,7 @@ namespace {
 bool is_queued(const CommandSpec& spec) {
   constexpr std::array kImmediate{CommandCode::multi, CommandCode::discard, CommandCode::watch,
                                   CommandCode::reset, CommandCode::quit};
-  return std::ranges::find(kImmediate, spec.code) == kImmediate.end();
+  return !std::ranges::contains(kImmediate, spec.code);
 }
 
 bool was_absent(const WatchedKey& key) { return key.version.is_absent(); }

@@ -34,7 +34,7 @@ class CausalContext {
   };
   using Runs = boost::container::small_vector<Run, 2>;
 
-  // Defined out of line: inlined, GCC 12 mistakes the move of a small_vector for an overread.
+  // These are defined out of line, because the code of small_vector for them is large.
   CausalContext() = default;
   CausalContext(const CausalContext& other);
   CausalContext(CausalContext&& other) noexcept;

@@ -5,9 +5,8 @@
 // where it waits, together with the coroutines that it awaits. A callback that arrives afterwards
 // is ignored.
 //
-// GCC 12 mishandles temporaries in co_await expressions, and the captures of a lambda do not
-// outlive it. So coroutines are named functions with parameters by value, and they await named
-// objects. It also warns of a local variable whose type is that of a lambda. Thread: the loop's.
+// The captures of a lambda do not outlive it, so coroutines are named functions with parameters by
+// value. Thread: the loop's.
 // REQUIRES: a coroutine does not destroy its own Async.
 #pragma once
 
@@ -78,7 +77,6 @@ class [[nodiscard]] Async {
   }
   bool is_running() const { return handle_ && !handle_.done(); }
 
-  // GCC 12 copies an awaiter that is named directly, so neither Async nor Future is one itself.
   struct Awaiter {
     Handle handle;
 

@@ -326,7 +326,7 @@ void client_unblock_command(CommandContext& context) {
        asks_others = context.slots == nullptr &&
                      context.engine.cluster().view().data_format() >= cluster::kRecoveryFormat,
        finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& unblocked) {
-        const bool is_here = std::ranges::find(unblocked, true) != unblocked.end();
+        const bool is_here = std::ranges::contains(unblocked, true);
         const auto send_reply = [finish, is_here](const NodeResponses& others) {
           const auto has_unblocked = [](const NodeResponse& of) { return of.body == ":1\r\n"; };
           const bool any = is_here || std::ranges::any_of(others, has_unblocked);

@@ -311,7 +311,7 @@ void dyn_leave_command(CommandContext& context) {
       },
       [&engine = context.engine,
        finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& keep) {
-        if (std::ranges::find(keep, true) != keep.end()) {
+        if (std::ranges::contains(keep, true)) {
           return (*finish)([](ReplyWriter& reply) {
             reply.error("TRYAGAIN this node still holds hints for other nodes, see DYN.HINTS");
           });

@@ -142,7 +142,7 @@ void reply_histogram(const coordinator::LatencyHistogram& times, ReplyWriter& re
 std::vector<const CommandSpec*> commands_named(const CommandTable& commands, Args names) {
   std::vector<const CommandSpec*> found;
   const auto add = [&](const CommandSpec& spec) {
-    if (std::ranges::find(found, &spec) == found.end()) found.push_back(&spec);
+    if (!std::ranges::contains(found, &spec)) found.push_back(&spec);
     for (const CommandSpec& subcommand : spec.subcommands) found.push_back(&subcommand);
   };
   if (names.empty()) std::ranges::for_each(commands.commands(), add);

@@ -45,7 +45,7 @@ void run_pause_step(ShardEngine& engine, Args command, const PauseStep& step, Pa
         ClientPause::kDrainTimeoutUs + kNodeResponseTimeoutUs);
   }
   engine.on_every_shard_async<bool>(step, [halves](const std::vector<bool>& drained) {
-    const bool all = std::ranges::find(drained, false) == drained.end();
+    const bool all = !std::ranges::contains(drained, false);
     halves->ended(all ? PauseFailure() : "a write that began before the pause has not ended");
   });
 }

@@ -196,7 +196,7 @@ void bgrewriteaof_command(CommandContext& context) {
         return running;
       },
       [finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& running) {
-        const bool all_ran = std::ranges::find(running, false) == running.end();
+        const bool all_ran = !std::ranges::contains(running, false);
         (*finish)([&](ReplyWriter& reply) {
           if (!all_ran) return reply.simple("Background append only file rewriting started");
           reply.error("ERR Background append only file rewriting already in progress");

@@ -221,7 +221,7 @@ void flush_shard(ShardEngine& engine, const Databases& databases, const object::
 // As in Redis, a flush of database 0 also drops the search indexes.
 void drop_indexes(ShardEngine& engine, const Databases& databases, std::function<void()> done) {
   if (engine.cluster().view().search_indexes()->empty() ||
-      std::ranges::find(databases, engine.databases().stored(0)) == databases.end()) {
+      !std::ranges::contains(databases, engine.databases().stored(0))) {
     return done();
   }
   const auto delete_all = [](cluster::SharedTexts texts) {
@@ -244,7 +244,7 @@ void flush_every_shard(ShardEngine& engine, Databases databases, const object::S
        finish = std::move(finish)](const std::vector<bool>& copied) {
         if (whole) engine.tracking_feed().flushed();
         (*finish)([&](ReplyWriter& reply) {
-          if (std::ranges::find(copied, false) == copied.end()) return reply.ok();
+          if (!std::ranges::contains(copied, false)) return reply.ok();
           reply.error("UNCERTAIN the flush did not reach its quorum and may take effect");
         });
       });

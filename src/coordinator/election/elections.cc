@@ -164,7 +164,7 @@ void Elections::note_applied(uint16_t slot, const NodeId& from, bool is_turn) {
     return parts_.history().mark_latest(slot, applying_turn_);
   Group* const group = group_of(slot);
   if (group == nullptr || from == parts_.view->self_id()) return;
-  if (is_turn && std::ranges::find(applying_, group) != applying_.end()) {
+  if (is_turn && std::ranges::contains(applying_, group)) {
     return parts_.history().mark(slot, applying_turn_);
   }
   group->recovery().note_repair(slot);

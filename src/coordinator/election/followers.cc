@@ -19,7 +19,7 @@ Followers::Followers(const ElectionParts& parts, std::shared_ptr<const TermLog> 
     : parts_(parts), log_(std::move(log)), on_change_(std::move(on_change)) {
   for (const object::NodeId& voter : parts_.voters()) {
     if (voter == log_->term().ballot.node) continue;
-    followers_.push_back({voter, std::ranges::find(installers, voter) != installers.end()});
+    followers_.push_back({voter, std::ranges::contains(installers, voter)});
   }
 }
 

@@ -81,7 +81,7 @@ void GroupTable::open_current_groups() {
   if (!view.has_elections()) return;
   for (const cluster::SlotGroups::Group& of_view : view.groups().all()) {
     const auto replicas = view.preference_list(of_view.first_slot);
-    if (std::ranges::find(replicas, view.self()) == replicas.end()) continue;
+    if (!std::ranges::contains(replicas, view.self())) continue;
     storage::GroupDefinition definition{
         of_view.id, view.groups().slots(of_view.id, shape.shard, shape.shards), {}};
     if (definition.slots.empty()) continue;

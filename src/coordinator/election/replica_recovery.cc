@@ -20,7 +20,7 @@ bool ReplicaRecovery::awaits_term() const {
 
 bool ReplicaRecovery::admits(const object::NodeId& from, uint16_t slot) const {
   if (sources_) return std::ranges::find(*sources_, from) != sources_->end();
-  if (std::ranges::find(admitted_, from) != admitted_.end()) return true;
+  if (std::ranges::contains(admitted_, from)) return true;
   if (!has_installed_ && parts_.shard.history().memory_of(slot) != Memory::intact) return false;
   return !parts_.history().rollback.quarantines(from);
 }

@@ -261,12 +261,12 @@ void Tail::protect(const object::Change& change) {
 }
 
 bool Tail::refuses_repair(const object::Change& change, const object::NodeId& from) const {
-  return is_stale(key_of(change)) && std::ranges::find(repaired_by_, from) == repaired_by_.end();
+  return is_stale(key_of(change)) && !std::ranges::contains(repaired_by_, from);
 }
 
 void Tail::when_shareable(const object::NodeId& to, const object::Key& key, Shareable done) {
   if (!has_strict_change(key) || runtime::mutant(runtime::Mutant::tail_shared)) return done(true);
-  if (!is_live_) return done(std::ranges::find(shared_with_, to) != shared_with_.end());
+  if (!is_live_) return done(std::ranges::contains(shared_with_, to));
   when_committed(std::move(done));
 }
 

@@ -63,7 +63,7 @@ void SlotTransfer::check_members() {
   unconfirmed_.clear();
   for (const ClusterView::Node& node : view_->members()) {
     const bool other = node.id != view_->self_id();
-    const bool is_confirmed = std::ranges::find(confirmed_, node.id) != confirmed_.end();
+    const bool is_confirmed = std::ranges::contains(confirmed_, node.id);
     const bool holds = node.status != MemberStatus::joining && !node.removed();
     if (other && !is_confirmed && holds) unconfirmed_.push_back(node.id);
   }
@@ -75,7 +75,7 @@ void SlotTransfer::confirm() {
   std::string request;
   object::ByteWriter(request).fixed64(view_->ring_digest());
   for (const NodeId& member : std::vector(unconfirmed_)) {
-    if (std::ranges::find(requested_, member) != requested_.end()) continue;
+    if (std::ranges::contains(requested_, member)) continue;
     requested_.push_back(member);
     parts_.calls.call(member, cluster::PeerService::confirm_stage, request, kRetryUs * 10,
                       [this, member, attempt = attempt_](cluster::PeerCalls::Response response) {
@@ -123,8 +123,7 @@ std::span<const ClusterView::Place> SlotTransfer::holders(uint16_t slot) const {
 
 bool SlotTransfer::lacks(uint16_t slot) const {
   const auto before = holders(slot);
-  return view_->holds(slot, view_->self()) &&
-         std::ranges::find(before, view_->self()) == before.end();
+  return view_->holds(slot, view_->self()) && !std::ranges::contains(before, view_->self());
 }
 
 // An impaired node can still send slots. Each slot starts with a different source, to spread the

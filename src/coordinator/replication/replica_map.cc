@@ -30,7 +30,7 @@ class MapMaker {
       Sets sets{others_of(view_.preference_list(slot))};
       const auto other = view_.other_list(slot);
       // The previous replicas stay peers, because turns in flight need their acknowledgements.
-      const bool was_replica = std::ranges::find(other, view_.self()) != other.end();
+      const bool was_replica = std::ranges::contains(other, view_.self());
       if (was_replica) others_of(other);
       if (!other.empty() && !view_.has_elections()) sets.push_back(others_of(other));
       if (sets.size() == 2 && sets[0] == sets[1]) sets.pop_back();
@@ -49,9 +49,8 @@ class MapMaker {
     auto& groups = map_->sloppy_group_of_slot;
     if (groups.empty()) groups.assign(object::kSlots, ReplicaMap::kNoGroup);
     std::vector<ClusterView::Place> all(stand_ins.begin(), stand_ins.end());
-    std::ranges::copy_if(view_.preference_list(slot), std::back_inserter(all), [&](auto place) {
-      return std::ranges::find(stand_ins, place) == stand_ins.end();
-    });
+    std::ranges::copy_if(view_.preference_list(slot), std::back_inserter(all),
+                         [&](auto place) { return !std::ranges::contains(stand_ins, place); });
     groups[slot] = number_of({others_of(all)});
   }
 
@@ -83,7 +82,7 @@ class MapMaker {
     for (auto others : sets) {
       const bool own = std::erase(others, kSelf) != 0;
       for (const Peer peer : others) {
-        const bool known = std::ranges::find(group.peers, peer) != group.peers.end();
+        const bool known = std::ranges::contains(group.peers, peer);
         if (!known) group.peers.push_back(peer);
       }
       const unsigned needed = view_.quorum().write - (own ? 1 : 0);

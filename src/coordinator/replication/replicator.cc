@@ -71,8 +71,7 @@ void Replicator::set_map(std::shared_ptr<const ReplicaMap> map) {
     // A replica that is up again starts a new round without backoff, however long it was down.
     const bool back = tracker_.is_down(peer) && !map_->down[i];
     tracker_.set_down(peer, map_->down[i]);
-    const bool is_new = before == nullptr ||
-                        std::ranges::find(before->peers, map_->peers[i]) == before->peers.end();
+    const bool is_new = before == nullptr || !std::ranges::contains(before->peers, map_->peers[i]);
     // A new replica gets changes at once, because its join may end before the first probe is due.
     if (is_new && peers_[peer]->is_probing()) resume_sending(peer);
     if (is_new || (back && peers_[peer]->progress.is_behind())) begin_round(peer);
@@ -80,7 +79,7 @@ void Replicator::set_map(std::shared_ptr<const ReplicaMap> map) {
   // Drop the queues of nodes that are no longer replicas. If such a node returns, it catches up.
   for (size_t i = 0; i < peers_.size(); ++i) {
     Peer& peer = *peers_[i];
-    if (std::ranges::find(map_->peers, peer.id) != map_->peers.end()) continue;
+    if (std::ranges::contains(map_->peers, peer.id)) continue;
     if (!peer.is_probing()) fall_behind(static_cast<PeerIndex>(i), "it has left");
     peer.retry = nullptr;
     peer.catch_up = nullptr;

@@ -98,7 +98,7 @@ void TrackingFeed::add_shard(unsigned shard, const object::SlotSet& slots, Done 
 
 void TrackingFeed::remove_shard(unsigned shard) {
   shards_[shard] = false;
-  has_shards_ = std::ranges::find(shards_, true) != shards_.end();
+  has_shards_ = std::ranges::contains(shards_, true);
   if (has_shards_) return;
   renewal_ = nullptr;
   numbers_.clear();

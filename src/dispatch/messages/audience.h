@@ -25,7 +25,7 @@ class Audience {
   bool is_everyone() const { return is_everyone_; }
   bool empty() const { return !is_everyone_ && nodes_.empty(); }
   bool contains(const object::NodeId& node) const {
-    return is_everyone_ || std::ranges::find(nodes_, hash_of(node)) != nodes_.end();
+    return is_everyone_ || std::ranges::contains(nodes_, hash_of(node));
   }
   void add(const object::NodeId& node) {
     if (!contains(node)) nodes_.push_back(hash_of(node));

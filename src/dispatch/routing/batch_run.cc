@@ -519,7 +519,7 @@ void BatchRun::batch_ran(Batch batch) {
 void BatchRun::await_first_commits() {
   boost::container::small_vector<coordinator::ReplicaSets, 8> awaited;
   for (const BatchState& batch : batches_) {
-    if (!batch.ran_at_once || std::ranges::find(awaited, batch.sets) != awaited.end()) continue;
+    if (!batch.ran_at_once || std::ranges::contains(awaited, batch.sets)) continue;
     awaited.push_back(batch.sets);
     await_commit(kNone, batch.sets);
   }

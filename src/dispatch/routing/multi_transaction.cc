@@ -47,7 +47,7 @@ bool needs_no_data(const CommandSpec& spec) {
   constexpr CommandCode kCodes[] = {CommandCode::echo,     CommandCode::ping, CommandCode::publish,
                                     CommandCode::spublish, CommandCode::time, CommandCode::unwatch,
                                     CommandCode::wait};
-  return spec.keys.empty() && std::ranges::find(kCodes, spec.code) != std::end(kCodes);
+  return spec.keys.empty() && std::ranges::contains(kCodes, spec.code);
 }
 
 // CLIENT REPLY would take replies out of the array that EXEC has announced.

@@ -84,7 +84,7 @@ Async<bool> confirm_read(ShardEngine& engine, const object::SlotSet& slots, Prom
       },
       confirmed.sender());
   const std::vector<bool> all = co_await confirmed;
-  co_return std::ranges::find(all, false) == all.end();
+  co_return !std::ranges::contains(all, false);
 }
 
 Async<void> run_if_settled(ShardEngine& engine, const Request& request, OutputBuffer& part) {

@@ -247,7 +247,7 @@ std::optional<std::vector<coordinator::TermId>> IntentParticipant::terms_of(
   for (const uint16_t slot : slots) {
     const std::optional<TermId> term = terms().term_of(slot);
     if (!term) return std::nullopt;
-    if (std::ranges::find(all, *term) == all.end()) all.push_back(*term);
+    if (!std::ranges::contains(all, *term)) all.push_back(*term);
   }
   return all;
 }

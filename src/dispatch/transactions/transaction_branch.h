@@ -38,7 +38,7 @@ struct TransactionBranch {
   bool join_term(const coordinator::Terms& served, uint16_t slot) {
     if (protocol == Protocol::loose) return true;
     const std::optional<coordinator::TermId> term = served.term_of(slot);
-    if (term && std::ranges::find(terms, *term) == terms.end()) terms.push_back(*term);
+    if (term && !std::ranges::contains(terms, *term)) terms.push_back(*term);
     return term.has_value();
   }
   // Whether another coordinator may have used the keys since they were locked.

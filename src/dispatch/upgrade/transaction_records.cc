@@ -64,7 +64,7 @@ void TransactionRecords::record(uint64_t transaction_id, Changes changes, Record
   std::vector<object::NodeId> first;
   for (const coordinator::SlotChanges& of : changes) {
     const auto node = engine_.shard_cluster()->route(of.slot, coordinator::Access::change);
-    if (node && std::ranges::find(first, *node) == first.end()) first.push_back(*node);
+    if (node && !std::ranges::contains(first, *node)) first.push_back(*node);
   }
   std::ranges::sort(first);
   keep_record(transaction_id, engine_.shard_cluster()->view()->self_id(), std::move(changes));
@@ -85,7 +85,7 @@ void TransactionRecords::replicate(Kind kind, uint64_t transaction_id,
   coordinator::encode_changes(records_[transaction_id].changes, out);
   const cluster::ClusterView& view = *engine_.shard_cluster()->view();
   for (const auto& member : view.members()) {
-    const bool known = std::ranges::find(first, member.id) != first.end();
+    const bool known = std::ranges::contains(first, member.id);
     if (!known && member.healthy() && member.id != view.self_id()) first.push_back(member.id);
   }
   engine_.coroutines().start(replicate_record(engine_, std::move(request), std::move(first),

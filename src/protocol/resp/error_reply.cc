@@ -57,7 +57,7 @@ ErrorCode code_in_text(std::string_view text) {
 
 runtime::Error error_in_text(std::string_view text) {
   const ErrorCode code = code_in_text(text);
-  const bool has_word = std::ranges::find(kCodeWords, code, &CodeWord::code) != kCodeWords.end();
+  const bool has_word = std::ranges::contains(kCodeWords, code, &CodeWord::code);
   if (has_word) text.remove_prefix(text.find(' ') + 1);
   return runtime::Error::with_code(code, std::string(text));
 }

@@ -193,7 +193,7 @@ void CommandTable::add_types(TypeTable types) {
 }
 
 void CommandTable::add_module(const ModuleInfo& module) {
-  if (std::ranges::find(modules_, &module) == modules_.end()) modules_.push_back(&module);
+  if (!std::ranges::contains(modules_, &module)) modules_.push_back(&module);
 }
 
 void CommandTable::add_to(std::string_view container, Bits category, ConstList<CommandSpec> specs) {

@@ -378,7 +378,7 @@ void ReplicationStream::append_flushes() {
         },
         [this, number = number_](const std::vector<bool>& all) {
           const bool old = !running_ || number != number_;
-          if (old || std::ranges::find(all, false) == all.end()) return;
+          if (old || !std::ranges::contains(all, false)) return;
           spdlog::warn(
               "A part of a database was flushed: replicas need "
               "a full resynchronisation");

@@ -77,7 +77,7 @@ ShardChanges::~ShardChanges() { engine_.change_feeds().remove(*this); }
 void ShardChanges::on_write(RecordType type, const object::Key& key, std::string_view element) {
   if (!slots_.contains(key.slot)) return;
   if (key.name.empty() && type == RecordType::flush) {
-    if (std::ranges::find(flushed_, key.db) == flushed_.end()) flushed_.push_back(key.db);
+    if (!std::ranges::contains(flushed_, key.db)) flushed_.push_back(key.db);
     return schedule_send();
   }
   if (type == RecordType::dropped) {
@@ -260,7 +260,7 @@ void ShardChanges::withdraw() {
   const std::shared_ptr<HeldBatch> held = std::exchange(held_, nullptr);
   for (const std::string& id : held->ids) change_of(key_of(id, engine_.hash_seed())).make_whole();
   for (const uint16_t db : held->batch.flushed) {
-    if (std::ranges::find(flushed_, db) == flushed_.end()) flushed_.push_back(db);
+    if (!std::ranges::contains(flushed_, db)) flushed_.push_back(db);
   }
   lost_ = lost_ || held->batch.lost || held->has_transfer;
   acknowledge_batch();

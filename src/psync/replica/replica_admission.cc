@@ -32,7 +32,7 @@ class PositionRead final : public LocalClient {
  public:
   using Done = std::function<void(const std::optional<StreamPosition>&)>;
 
-  static void start(ShardEngine& engine, uint64_t order, Done done) {
+  static void run(ShardEngine& engine, uint64_t order, Done done) {
     constexpr uint64_t kIdsFrom = uint64_t{3} << 61;  // above those of all other clients
     engine.sessions().open(std::make_unique<PositionRead>(engine.loop(), order, std::move(done)),
                            kIdsFrom + (engine.random().next() >> 3), InternalClient::yes);
@@ -111,7 +111,7 @@ void admit_replica(ShardEngine& engine, const SyncRequest& request, const Admiss
       [&engine, failover = request.failover, done, decide, master = *followed](const auto& shards) {
         // A master may close the link before it sends PSYNC FAILOVER.
         if (!failover && !shards[0].is_link_up(master.linked)) return done(kNoMasterLink);
-        PositionRead::start(engine, master.order, decide);
+        PositionRead::run(engine, master.order, decide);
       });
 }
 

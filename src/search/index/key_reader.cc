@@ -205,7 +205,7 @@ void KeyReader::load_all(Row& row, bool as_array) {
     bytes += sizeof(Row::value_type) + name.size() + value.size();
     if (bytes > kPartResultBytesMax) throw Refusal(kResultTooLarge);
     const auto earlier = std::span(row).first(known);
-    if (std::ranges::find(earlier, name, &Row::value_type::first) == earlier.end()) {
+    if (!std::ranges::contains(earlier, name, &Row::value_type::first)) {
       row.emplace_back(name, Value{std::string(value)});
     }
     return true;

@@ -21,7 +21,7 @@ bool RowOptions::parse(ArgumentReader& in) {
 // in lower case unless the field has UNF.
 void RowOptions::add_input(const Definition& definition, const std::string& name,
                            Selection& selection) const {
-  if (std::ranges::find(selection.columns, name, &Column::name) != selection.columns.end()) return;
+  if (std::ranges::contains(selection.columns, name, &Column::name)) return;
   const auto id = definition.find(name);
   if (!id && name != "__key" && !loads_all_)
     throw Refusal("Property `" + excerpt(name) + "` not loaded nor in schema");

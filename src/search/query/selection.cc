@@ -8,7 +8,7 @@ namespace quorate::redis::search {
 
 void Selection::add_column(const Definition& definition, std::string_view identifier,
                            std::string_view name) {
-  if (std::ranges::find(columns, name, &Column::name) != columns.end()) return;
+  if (std::ranges::contains(columns, name, &Column::name)) return;
   constexpr size_t kColumnsMax = 4096, kColumnNameBytesMax = 4096;
   if (columns.size() == kColumnsMax) throw Refusal("ERR more than 4096 fields are loaded");
   if (name.size() > kColumnNameBytesMax) throw Refusal("ERR the name of a field exceeds 4 KiB");

@@ -237,7 +237,7 @@ void NeighborGraph::reconnect(std::span<const VectorId> orphans, unsigned level,
     std::optional<Neighbor> nearest;
     for (const VectorId other : orphans) {
       if (other == id || links(other, level).size() == links_max_ ||
-          std::ranges::find(own, other) != own.end()) {
+          std::ranges::contains(own, other)) {
         continue;
       }
       const Neighbor candidate{distance(id, other), other};

@@ -167,7 +167,7 @@ class Loader {
   }
 
   void note_ignored(std::string_view name) {
-    if (std::ranges::find(ignored_, name) == ignored_.end()) ignored_.emplace_back(name);
+    if (!std::ranges::contains(ignored_, name)) ignored_.emplace_back(name);
   }
 
   // Redis keeps nothing on disk with `save ""` and `appendonly no`. Both must be given, because a

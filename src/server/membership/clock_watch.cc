@@ -34,7 +34,7 @@ constexpr uint64_t kWallMsMax = uint64_t{1} << 60;
 }  // namespace
 
 void ClockWatch::on_connected(const object::NodeId& member) {
-  if (std::ranges::find(peers_, member, &Peer::id) == peers_.end()) return;
+  if (!std::ranges::contains(peers_, member, &Peer::id)) return;
   std::string request;
   object::ByteWriter(request).varint(now_us());
   links_.send(member, kClockRequest, request);

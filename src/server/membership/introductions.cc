@@ -60,7 +60,7 @@ bool Introductions::admits(const NodeId& stranger, std::span<const Member> their
   if (has_room || only_theirs.empty()) {
     // An empty node merges first. If the contact were lost before it has, it would be a dead member
     // here, and might take writes of its own, with which it could never join.
-    const bool has_merged = std::ranges::find(theirs, parts_.self, &Member::id) != theirs.end();
+    const bool has_merged = std::ranges::contains(theirs, parts_.self, &Member::id);
     if (!we_hold_data || they_hold_data || has_merged) return true;
     introduce(stranger);
     return false;
@@ -85,8 +85,8 @@ bool Introductions::admits(const NodeId& stranger, std::span<const Member> their
 // Makes these members of this node's cluster `joining`, because they are to join another cluster
 // that already has enough members. Fails if this node is one of them and has data.
 runtime::Status Introductions::make_joining(const JoinFirst& request, const NodeId& stranger) {
-  const bool includes_self = own().status != MemberStatus::joining &&
-                             std::ranges::find(request.nodes, parts_.self) != request.nodes.end();
+  const bool includes_self =
+      own().status != MemberStatus::joining && std::ranges::contains(request.nodes, parts_.self);
   if (includes_self && parts_.holds_data()) {
     return runtime::fail(
         "a node that holds data cannot join a cluster that has as many members as there are copies "

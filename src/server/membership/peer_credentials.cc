@@ -41,7 +41,7 @@ PeerCredentials::PeerCredentials(const ClusterControlSettings& settings, const C
 void PeerCredentials::note_password(std::string_view password) {
   if (password.empty()) return;
   std::string digest = redis::password_digest(password);
-  if (std::ranges::find(passwords_, digest, &Password::digest) != passwords_.end()) return;
+  if (std::ranges::contains(passwords_, digest, &Password::digest)) return;
   passwords_.push_front({std::move(digest), cluster::password_key(password)});
   if (passwords_.size() > kRememberedPasswordsMax) passwords_.pop_back();
 }

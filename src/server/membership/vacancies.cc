@@ -109,7 +109,7 @@ bool Vacancies::keeps_majorities(const cluster::ClusterView& view,
   for (const cluster::ClusterView::Range range : view.ranges()) {
     const uint16_t slot = range.front();
     for (const auto list : {view.preference_list(slot), view.other_list(slot)}) {
-      if (std::ranges::find(list, place) == list.end()) continue;
+      if (!std::ranges::contains(list, place)) continue;
       const auto responding = std::ranges::count_if(list, [&](auto of) { return responds[of]; });
       if (2 * responding <= std::ssize(list)) return false;
     }

@@ -67,10 +67,7 @@ runtime::Async<uint64_t> collect_data_state(runtime::Loop& control, const ShardT
       control.post([send, of_keys = state_of_keys(store)] { send(of_keys); });
     });
   }
-  for (size_t missing = shards.size(); missing != 0; --missing) {
-    const uint64_t of_keys = co_await of_shards;
-    state += of_keys;
-  }
+  for (size_t missing = shards.size(); missing != 0; --missing) state += co_await of_shards;
   co_return state;
 }
 

@@ -47,7 +47,7 @@ void DumpLoad::find_marked_backup() {
     const size_t slash = named.rfind('/');
     if (slash == std::string::npos) return;
     const std::string& path = paths.emplace_back(directory_ + named.substr(slash));
-    const bool known = std::ranges::find(found_.paths, path) != found_.paths.end();
+    const bool known = std::ranges::contains(found_.paths, path);
     if (known || !files_.exists(path)) return;
   }
   if (paths.empty()) return;
@@ -170,8 +170,7 @@ void DumpLoad::loaded(const runtime::Result<redis::LoadedFiles>& result) {
 // The keys must be durable, and the files recorded, before the marker is removed and before any
 // client changes a key.
 runtime::Async<void> DumpLoad::commit(redis::LoadedFiles loaded) {
-  auto collecting = collect_data_state(control_, shards_, cluster_.members());
-  const uint64_t state = co_await collecting;
+  const uint64_t state = co_await collect_data_state(control_, shards_, cluster_.members());
   const runtime::Signal synced;
   sync(synced);
   for (size_t missing = shards_.size(); missing != 0; --missing) co_await synced;

@@ -54,8 +54,7 @@ runtime::Async<runtime::Status> save_dump(DumpSave save) {
   const runtime::Status written = co_await writing;
   const SaveResult using_file(save.control);
   use_and_remove(save, *disk, written, using_file);
-  runtime::Status used = co_await using_file;
-  co_return used;
+  co_return co_await using_file;
 }
 
 }  // namespace quorate::server

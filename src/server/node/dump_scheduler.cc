@@ -14,13 +14,6 @@ constexpr uint64_t kSaveCheckUs = 1'000'000;
 constexpr const char* kKeysAreMissing = "a load is under way or was interrupted";
 constexpr const char* kNodeStops = "the node is stopping";
 
-using OpenedCopy = runtime::Result<std::shared_ptr<runtime::File>>;
-
-runtime::Status open_copy(runtime::FileSystem* files, const std::string& path, OpenedCopy* copy) {
-  *copy = files->open(path, runtime::OpenMode::read_only);
-  return {};
-}
-
 }  // namespace
 
 // ---- saves
@@ -66,16 +59,15 @@ runtime::Async<void> DumpScheduler::run_save(Takeover::Targets targets, Occasion
                                              Ended ended) {
   began_ms_ = parts_.clock.wall_ms();
   const uint64_t changes_before = changes();
-  auto collecting = collect_data_state(parts_.loop, parts_.shards, parts_.cluster->members());
-  const uint64_t state = co_await collecting;
+  const uint64_t state =
+      co_await collect_data_state(parts_.loop, parts_.shards, parts_.cluster->members());
   const bool is_unchanged = occasion == Occasion::stop ? parts_.takeover.is_as_loaded(state)
                                                        : parts_.takeover.has_loaded_dump(state);
   runtime::Status status;
   if (is_unchanged) {
     spdlog::info("No file is written, because nothing has changed since the load");
   } else {
-    auto writing = write(targets, state);
-    status = co_await writing;
+    status = co_await write(targets, state);
   }
   if (status) {
     saved_ms_ = parts_.clock.wall_ms();
@@ -98,9 +90,10 @@ runtime::Async<runtime::Status> DumpScheduler::write(Takeover::Targets targets,
   if (runtime::Status allowed = check(targets); !allowed) co_return allowed;
   DumpSave save = dump_save(redis::DumpFor::tool, dump_path() + ".unfinished");
   save.origin = parts_.takeover.origin();
-  save.use = std::bind_front(&Takeover::publish, &parts_.takeover, save.path, targets, data_state);
-  auto saving = save_dump(std::move(save));
-  runtime::Status status = co_await saving;
+  save.use = [this, path = save.path, targets, data_state] {
+    return parts_.takeover.publish(path, targets, data_state);
+  };
+  runtime::Status status = co_await save_dump(std::move(save));
   if (!status) co_return status;
   std::string files = targets.dump ? "'" + dump_path() + "'" : "";
   if (targets.append_only) files += targets.dump ? " and the AOF" : "the AOF";
@@ -145,11 +138,13 @@ void DumpScheduler::make_copy(redis::DumpFor purpose, redis::ServerControl::Dump
 runtime::Async<void> DumpScheduler::run_copy(redis::DumpFor purpose,
                                              redis::ServerControl::DumpMade made) {
   is_copying_ = true;
-  OpenedCopy copy;
+  runtime::Result<std::shared_ptr<runtime::File>> copy;
   DumpSave save = dump_save(purpose, parts_.directory + "/replica.rdb.unfinished");
-  save.use = std::bind_front(open_copy, &parts_.files, save.path, &copy);
-  auto saving = save_dump(std::move(save));
-  const runtime::Status status = co_await saving;
+  save.use = [this, &copy, path = save.path] {
+    copy = parts_.files.open(path, runtime::OpenMode::read_only);
+    return runtime::Status();
+  };
+  const runtime::Status status = co_await save_dump(std::move(save));
   if (!status) copy = std::unexpected(status.error());
   is_copying_ = false;
   made(std::move(copy));

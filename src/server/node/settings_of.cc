@@ -260,7 +260,7 @@ std::vector<std::string> seeds_of(const cluster::MemberList& members) {
   for (const auto& [id, member] : members.members()) {
     if (!member.belongs() || member.address.ip.empty()) continue;
     std::string seed = cluster::node_address_text(member.address);
-    if (parse_seed(seed) && std::ranges::find(seeds, seed) == seeds.end()) {
+    if (parse_seed(seed) && !std::ranges::contains(seeds, seed)) {
       seeds.push_back(std::move(seed));
     }
   }

@@ -60,7 +60,7 @@ bool ChangeLog::end_part() {
 void ChangeLog::mark_part() {
   part_.marked = part_.changed = true;
   append_marker(RecordType::part, part_.transaction_id);
-  if (std::ranges::find(open_transactions_, part_.transaction_id) == open_transactions_.end()) {
+  if (!std::ranges::contains(open_transactions_, part_.transaction_id)) {
     open_transactions_.push_back(part_.transaction_id);
   }
 }

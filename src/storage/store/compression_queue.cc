@@ -138,7 +138,7 @@ void CompressionQueue::note_expanded(const object::Key& key) {
 }
 
 void CompressionQueue::note_flushed(uint16_t db) {
-  if (std::ranges::find(flushed_, db) == flushed_.end()) flushed_.push_back(db);
+  if (!std::ranges::contains(flushed_, db)) flushed_.push_back(db);
 }
 
 void CompressionQueue::end_turn() {

@@ -87,7 +87,7 @@ bool Merger::replaces(const object::Change& change, const WriteTarget& at) const
     return change.kind != ChangeKind::remove || core_.is_later(change.dot, change.hlc, *at.before);
   }
   if (at.before->form != Form::raw && at.before->form != Form::counter) return false;
-  return std::ranges::find(change.superseded, at.before->dot) != change.superseded.end();
+  return std::ranges::contains(change.superseded, at.before->dot);
 }
 
 runtime::Status Merger::apply_to_key(const object::Change& change) {

@@ -51,7 +51,7 @@ class Residency {
  private:
   struct RowKeyHash {
     size_t operator()(const RowKey& key) const {
-      return key.hash ^ key.slot ^ size_t { key.db } << 32;
+      return key.hash ^ key.slot ^ size_t{key.db} << 32;
     }
   };
 

@@ -79,7 +79,7 @@ void TurnHistory::save(uint64_t group, const GroupHistory& history) {
 void TurnHistory::advance(uint64_t group, uint64_t turn) {
   uint64_t& last = groups_[group].turn;
   last = std::max(last, turn);
-  if (std::ranges::find(advanced_, group) == advanced_.end()) advanced_.push_back(group);
+  if (!std::ranges::contains(advanced_, group)) advanced_.push_back(group);
 }
 
 void TurnHistory::forget(uint64_t group) {

@@ -583,13 +583,8 @@ void ElementTree::make_cold(const ColdLeaf& leaf) {
     const ElementPlace place = leaf_of_rank(begin + left - 1);
     QUORATE_ASSERT(!place.path.empty());  // Other leaves precede and follow it.
     left -= place.leaf->size();
-#pragma GCC diagnostic push
-#ifndef __clang__
-#pragma GCC diagnostic ignored "-Wmaybe-uninitialized"  // GCC 12 overlooks the assertion.
-#endif
     const auto& [branch, child] = place.path.back();
     add_along(place.path, (left == 0 ? leaf.sum : ElementSum{}) - branch->sum_of(child));
-#pragma GCC diagnostic pop
     destroy(place.leaf);
     if (left == 0) {
       relink(place.path, make_cold_block(leaf));

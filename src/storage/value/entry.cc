@@ -49,7 +49,6 @@ Entry* Entry::allocate(Shape at_least, std::string_view key, const EntryState& s
     std::memcpy(entry->writable(entry->after_header() + kExpiryBytes), &wide, sizeof wide);
   }
   entry->set_header(state);
-  // GCC 12 compiles std::ranges::copy to a byte-by-byte loop.
   key.copy(entry->writable(entry->tail()), key.size());
   return entry;
 }

@@ -51,7 +51,7 @@ void append_attribute_words(IndexCreation& words, std::string_view array) {
       words.insert(words.end(), {std::string(option->second), value});
     } else if (flag != kFlags.end() && (value == "0" || value == "1")) {
       if (value == "1") words.emplace_back(flag->second);
-    } else if (std::ranges::find(kStatistics, word) == kStatistics.end()) {
+    } else if (!std::ranges::contains(kStatistics, word)) {
       words.push_back(word);
       continue;
     }

@@ -148,7 +148,7 @@ void add_migrations(const std::vector<SlotMaster>& masters, Topology& topology) 
       const std::string_view id = open.destination;
       if (id.empty()) continue;
       topology.slot_state += fmt::format("{} to {}\n", master.id, id);
-      if (std::ranges::find(destinations, id) != destinations.end()) continue;
+      if (std::ranges::contains(destinations, id)) continue;
       destinations.push_back(id);
       topology.nodes.push_back(url_of_destination(id, master, masters));
     }

@@ -36,7 +36,8 @@ ModuleValue to_module_value(std::string_view text) {
 
 // A document may have grown beyond the limit of an argument, and must still load.
 std::optional<Value> from_module_value(const ModuleValue& value) {
-  const auto& bytes = ModuleFields(value).next<std::string>();
+  ModuleFields fields(value);
+  const auto& bytes = fields.next<std::string>();
   auto parsed = value.version == kCborVersion
                     ? parse(text_of_cbor(bytes).value_or(""), kTextBytesMax)
                     : parse(bytes, kTextBytesMax);

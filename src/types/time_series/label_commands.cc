@@ -49,7 +49,7 @@ struct Scanned {
     }
   }
   bool has_locked_series() const {
-    return std::ranges::find(matches, Match::kLocked, &Match::version) != matches.end();
+    return std::ranges::contains(matches, Match::kLocked, &Match::version);
   }
   bool has_no_series_beyond(const Scanned& earlier) const {
     return index_versions == earlier.index_versions &&

@@ -71,7 +71,7 @@ class StoreFeed {
   // Subscribing twice has the effect of subscribing once, and so has unsubscribing.
   void subscribe(StoreEvent event, StoreSubscriber& subscriber) {
     Subscribers& all = subscribers_[static_cast<size_t>(event)];
-    if (std::ranges::find(all, &subscriber) == all.end()) all.push_back(&subscriber);
+    if (!std::ranges::contains(all, &subscriber)) all.push_back(&subscriber);
   }
   void unsubscribe(StoreEvent event, StoreSubscriber& subscriber) {
     Subscribers& all = subscribers_[static_cast<size_t>(event)];

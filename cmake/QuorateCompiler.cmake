@@ -1,0 +1,18 @@
+# Requires GCC 16. Clang, which builds the sanitized tests and the fuzzers, uses the standard library of that GCC.
+
+set(QUORATE_COMPILER_VERSION_MIN 16)
+if(CMAKE_CXX_COMPILER_ID MATCHES Clang)
+  set(QUORATE_COMPILER_VERSION_MIN 22)
+endif()
+if(CMAKE_CXX_COMPILER_VERSION VERSION_LESS QUORATE_COMPILER_VERSION_MIN)
+  message(FATAL_ERROR "Quorate needs GCC 16 or Clang 22, but ${CMAKE_CXX_COMPILER} is ${CMAKE_CXX_COMPILER_VERSION}")
+endif()
+
+# By itself Clang finds only Debian's GCC, which is older.
+if(CMAKE_CXX_COMPILER_ID MATCHES Clang AND NOT CMAKE_CROSSCOMPILING)
+  execute_process(COMMAND g++ -print-libgcc-file-name OUTPUT_VARIABLE QUORATE_LIBGCC
+    OUTPUT_STRIP_TRAILING_WHITESPACE COMMAND_ERROR_IS_FATAL ANY)
+  cmake_path(GET QUORATE_LIBGCC PARENT_PATH QUORATE_GCC_DIRECTORY)
+  cmake_path(NORMAL_PATH QUORATE_GCC_DIRECTORY)
+  string(APPEND CMAKE_CXX_FLAGS " --gcc-install-dir=${QUORATE_GCC_DIRECTORY}")
+endif()

@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 4.4)
-project(quorate VERSION 0.14.0 LANGUAGES CXX)
+project(quorate VERSION 0.15.0 LANGUAGES CXX)
 if(CMAKE_INSTALL_PREFIX_INITIALIZED_TO_DEFAULT)
   set(CMAKE_INSTALL_PREFIX /usr CACHE PATH "The installation prefix; /usr as in Debian packages" FORCE)
 endif()

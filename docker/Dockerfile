@@ -31,7 +31,7 @@ FROM ${BASE}
 LABEL org.opencontainers.image.title="Quorate" \
       org.opencontainers.image.description="A drop-in Redis that stays writable when nodes fail" \
       org.opencontainers.image.licenses="BSD-3-Clause" \
-      org.opencontainers.image.version="0.14.0"
+      org.opencontainers.image.version="0.15.0"
 # The numbers of the official Redis image's user, so that a volume may change from one to the other.
 RUN groupadd --system --gid 999 quorate \
     && useradd --system --uid 999 --gid quorate --home-dir /data --shell /usr/sbin/nologin quorate \

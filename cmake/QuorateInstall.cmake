@@ -21,6 +21,16 @@ function(quorate_install_gzipped source destination)
   install(FILES ${gzipped} DESTINATION ${destination})
 endfunction()
 
+# Debian 12's C++ runtime is older than the compiler, so the server brings its own. It cannot be linked statically,
+# because Debian's C++ libraries would load a second one into the process.
+execute_process(COMMAND ${CMAKE_CXX_COMPILER} -print-file-name=libstdc++.so.6 OUTPUT_VARIABLE QUORATE_RUNTIME
+  OUTPUT_STRIP_TRAILING_WHITESPACE)
+set(QUORATE_STRIPPED_RUNTIME ${CMAKE_BINARY_DIR}/installed/libstdc++.so.6)
+install(CODE "execute_process(COMMAND ${CMAKE_STRIP} -o \"${QUORATE_STRIPPED_RUNTIME}\" \"${QUORATE_RUNTIME}\"
+  COMMAND_ERROR_IS_FATAL ANY)
+  file(RPATH_REMOVE FILE \"${QUORATE_STRIPPED_RUNTIME}\")")
+install(FILES ${QUORATE_STRIPPED_RUNTIME} DESTINATION lib/quorate)
+set_target_properties(quorate-server PROPERTIES INSTALL_RPATH $ORIGIN/../lib/quorate)
 install(TARGETS quorate-server RUNTIME)
 install(FILES ${CMAKE_BINARY_DIR}/installed/quorate.conf DESTINATION ${CMAKE_INSTALL_FULL_SYSCONFDIR}/quorate)
 install(FILES conf/debian/backup.conf DESTINATION ${CMAKE_INSTALL_FULL_SYSCONFDIR}/quorate)

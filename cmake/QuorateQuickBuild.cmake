@@ -1,5 +1,4 @@
-# What keeps the build short: ccache, a fast linker, precompiled headers, unity groups, and less optimization for
-# folders that are not on the path of a request.
+# What keeps the build short: ccache, a fast linker, precompiled headers and unity groups.
 
 find_program(QUORATE_CCACHE ccache)
 # An instrumented object has the absolute path of its profile, and no two profiles are the same.
@@ -33,14 +32,6 @@ set(QUORATE_UNITY_FOLDERS
   src/types/array src/types/time_series src/types/cuckoo src/types/t_digest src/types/top_k src/search/vector_set
   src/dispatch/colocation src/commands/admin src/server/node src/search/shape src/search/query
   tests/coordinator=2 tests/redis=3 tests/sim=2 tests/storage=2)
-
-# These folders get less optimization, except in builds with link-time optimization. Each is made of whole unity groups.
-set(QUORATE_COLD_FOLDERS src/commands/admin src/http src/psync src/regions src/server src/tools)
-# GCC cannot compile xxHash with -Og. It also refuses the precompiled header unless this option of -O2 stays on.
-set(QUORATE_COLD_FLAGS -O1)
-if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")
-  list(APPEND QUORATE_COLD_FLAGS -munroll-only-small-loops)
-endif()
 
 # CMake would also pass the header's absolute path, which differs between clones.
 if(CMAKE_CXX_COMPILER_ID MATCHES Clang)
@@ -83,14 +74,6 @@ function(quorate_unity_group result path)
   set(${result} ${group} PARENT_SCOPE)
 endfunction()
 
-# Lowers the optimization of `unit`, a source or a unity group, if `path` is in a cold folder.
-function(quorate_optimize_by_folder unit path)
-  list(JOIN QUORATE_COLD_FOLDERS | folders)
-  if(path MATCHES "^(${folders})(/|$)" AND CMAKE_BUILD_TYPE STREQUAL RelWithDebInfo AND NOT QUORATE_LTO)
-    set_source_files_properties(${unit} PROPERTIES COMPILE_OPTIONS "${QUORATE_COLD_FLAGS}")
-  endif()
-endfunction()
-
 # quorate_sources(<target> HEADER <precompiled header> SOURCES <files>…): adds the sources to the target, in unity groups
 # if QUORATE_UNITY is on. The target must have src/ or tests/ in its include path, whichever contains the sources.
 function(quorate_sources target)
@@ -110,7 +93,6 @@ function(quorate_sources target)
       string(APPEND text_of_${group} "${include}")
     else()
       target_sources(${target} PRIVATE ${source})
-      quorate_optimize_by_folder(${source} ${path})
     endif()
   endforeach()
   list(REMOVE_DUPLICATES groups)
@@ -119,13 +101,12 @@ function(quorate_sources target)
     set(unit ${CMAKE_CURRENT_BINARY_DIR}/unity/${target}/${name}.cc)
     file(CONFIGURE OUTPUT ${unit} CONTENT "${text_of_${group}}")
     target_sources(${target} PRIVATE ${unit})
-    quorate_optimize_by_folder(${unit} ${group})
   endforeach()
 endfunction()
 
 # quorate_prefer_optimized_code(<program> <libraries>…): names the static libraries before the program's own objects.
 #
-# Of the copies of an inline function, the linker keeps the first. That would be the copy of a cold folder or of a test,
+# Of the copies of an inline function, the linker keeps the first. That would be the copy of a test,
 # which is not optimized, and all modules would call it. mold accepts a library before the objects that need it.
 function(quorate_prefer_optimized_code program)
   if(QUORATE_USES_MOLD)

@@ -49,7 +49,7 @@ endfunction()
 # quorate_test_program(<target> <libraries>…): links a program of test cases with the product and the support library.
 function(quorate_test_program target)
   target_link_libraries(${target} PRIVATE quorate_test_case_flags quorate_test_support ${ARGN})
-  quorate_prefer_optimized_code(${target} ${QUORATE_OPTIMIZED_MODULES} quorate_test_support)
+  quorate_prefer_optimized_code(${target} ${QUORATE_MODULES} quorate_test_support)
 endfunction()
 
 # This target builds the programs of the tests with the label `unit`.

@@ -24,8 +24,10 @@ COPY scripts/build-optimized scripts/
 COPY redis-compat/benchmarks/*.py redis-compat/benchmarks/
 COPY redis-compat/harness/*.py redis-compat/harness/
 # In a container the network decides who may connect.
-RUN scripts/build-optimized -DQUORATE_PROTECTED_MODE=OFF \
-    && strip --strip-debug build/package/quorate-server
+# The server loads the compiler's C++ runtime from its own folder, because Debian's is older.
+RUN scripts/build-optimized -DQUORATE_PROTECTED_MODE=OFF -DCMAKE_BUILD_RPATH='$ORIGIN' \
+    && strip --strip-debug build/package/quorate-server \
+    && strip -o build/package/libstdc++.so.6 "$(c++ -print-file-name=libstdc++.so.6)"
 
 FROM ${BASE}
 LABEL org.opencontainers.image.title="Quorate" \
@@ -44,7 +46,7 @@ RUN apt-get update \
         libutf8proc2 libuv1 libzstd1 ca-certificates redis-tools \
     && apt-get clean \
     && rm -rf /var/lib/apt/lists/* /var/cache/debconf/*-old /var/log/apt /var/log/dpkg.log
-COPY --from=build /quorate/build/package/quorate-server /usr/local/libexec/quorate/
+COPY --from=build /quorate/build/package/quorate-server /quorate/build/package/libstdc++.so.6 /usr/local/libexec/quorate/
 COPY docker/entrypoint /usr/local/bin/quorate-entrypoint
 COPY docker/entrypoint /usr/bin/redis-server
 COPY docker/entrypoint /usr/bin/redis-stack-server

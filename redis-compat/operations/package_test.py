@@ -43,6 +43,7 @@ class Package(PackageCase):
         config = self.root / "etc/quorate/quorate.conf"
         self.assertIn("\ndir /var/lib/quorate\n", config.read_text())
         installed = self.root / "usr/bin/quorate-server"
+        self.assertIn(f"libstdc++.so.6 => {self.root}/", run("ldd", installed))
         version = re.search(r"v=(\S+)", run(installed, "--version")).group(1)
         self.assertIn(f"_{version}_", self.package.name)
         with server_module.Server(installed, config_file=config) as server:

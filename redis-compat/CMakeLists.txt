@@ -341,6 +341,7 @@ set_compat_property(RESOURCE_LOCK redis8 redis8 cluster_redis8 redis8_arrays clu
 set(part upgrade)
 compat_test(cluster_released 2 upgrades/released_test.py -k earlier_commits -k first_start -k options)
 # Each of these first builds a released server.
+compat_test(cluster_upgrade_from_0_14 8 upgrades/upgrade_test.py --commit 6c17db86)
 compat_test(cluster_upgrade 8 upgrades/upgrade_test.py --commit 8eabed52 --take-back)
 compat_test(cluster_upgrade_of_five 8 upgrades/upgrade_test.py --commit 8eabed52 --nodes 5)
 compat_test(cluster_upgrade_of_weak_quorums 8 upgrades/upgrade_test.py --commit 8eabed52 --option write-quorum=1
@@ -351,7 +352,7 @@ compat_test(cluster_upgrade_credentials 2 upgrades/upgrade_credentials_test.py)
 compat_test(cluster_upgrade_from_0_12 8 upgrades/upgrade_test.py --commit 836cd7a --full-stop --refuses)
 compat_test(cluster_upgrade_from_0_2 8 upgrades/upgrade_test.py --commit 83ab77b --full-stop)
 compat_test(cluster_upgrade_from_0_1 8 upgrades/upgrade_test.py --commit 8effdbe --full-stop)
-set_compat_property(TIMEOUT 3600 cluster_upgrade_from_0_12 cluster_upgrade_from_0_2 cluster_upgrade_from_0_1)
+set_compat_property(TIMEOUT 3600 cluster_upgrade_from_0_14 cluster_upgrade_from_0_12 cluster_upgrade_from_0_2 cluster_upgrade_from_0_1)
 # These use the same released server.
 set(upgrades_from_0_13 cluster_upgrade cluster_upgrade_of_five cluster_upgrade_of_weak_quorums cluster_upgrade_credentials
   cluster_upgrade_of_a_held_format)

@@ -133,13 +133,28 @@ class HandingBack(Volume):
                 end(node)
                 self.assertEqual(self.redis_files(), before)
 
-    def test_files_that_were_not_loaded_are_kept_once(self):
-        self.in_redis(AOF, ["SET", "n", 1])
-        dump = self.dump.read_bytes()
+    def test_the_originals_are_kept_once_even_if_redis_cannot_read_the_new_files(self):
+        self.in_redis(AOF, ["HSET", "h", "f", 1])
+        originals = self.redis_files()
         for _ in range(2):
-            self.in_quorate(AOF, ["INCR", "n"])
-        self.assertEqual([path.read_bytes() for path in self.volume.glob("dump.rdb.kept-*")], [dump])
-        self.assertEqual(len(os.listdir(self.volume / "appendonlydir")), 3)
+            node = self.quorate(AOF)
+            call(node, "HEXPIRE", "h", 9000, "FIELDS", 1, "f")
+            node.stop()
+            self.assertIn("need RDB version 12", node.log())
+        self.assertEqual(len(self.redis_files()), 2 * len(originals))
+        for kept in self.volume.rglob("*.kept-*"):
+            kept.rename(kept.with_suffix(""))
+        self.assertLessEqual(originals.items(), self.redis_files().items())
+        self.assertEqual(self.in_redis(AOF, ["HGET", "h", "f"]), b"1")
+
+    def test_a_dump_of_quorate_is_no_takeover(self):
+        node = self.node()
+        call(node, "SET", "n", 1)
+        call(node, "SAVE")
+        shutil.copy(f"{node.directory}/dump.rdb", self.volume)
+        before = self.redis_files()
+        self.assertEqual(self.in_quorate([], ["INCR", "n"]), 2)
+        self.assertEqual(self.redis_files(), before)
 
     def test_a_node_that_took_nothing_over_writes_no_dump(self):
         self.in_quorate([], ["SET", "n", 1])
@@ -201,6 +216,21 @@ class TakingOverAgain(Volume):
             self.dump.unlink()
             shutil.rmtree(self.volume / "appendonlydir", ignore_errors=True)
             self.assertEqual(self.in_quorate([], ["GET", "n"]), b"own")
+
+    def test_a_dump_is_no_proof_that_a_redis_with_append_only_files_had_the_writes(self):
+        self.in_redis(AOF, ["SET", "n", 1])
+        node = self.quorate()
+        call(node, "INCR", "n")
+        call(node, "SAVE")
+        node.kill()
+        self.assertEqual(self.in_redis(AOF, ["GET", "n"]), b"1")
+        self.assertIn("Both this node and another server have written", self.refusal())
+
+    def test_a_dump_without_the_keys_of_modules_lacks_writes(self):
+        self.in_redis(DUMP, ["SET", "n", 1])
+        self.in_quorate([("rdb-module-keys", "no")], ["JSON.SET", "j", "$", "{}"])
+        self.in_redis(DUMP, ["INCR", "n"])
+        self.assertIn("Both this node and another server have written", self.refusal())
 
     def test_a_redis_that_has_started_beside_the_data_is_not_overwritten(self):
         self.in_quorate([], ["SET", "own", 1])

@@ -192,6 +192,7 @@ void RdbFileReader::read_aux_field() {
     indexes_.commands.push_back(std::move(words));
   }
   if (name == kOriginField) {
+    named_origin_ = value;
     if (const auto origin = RdbOrigin::of_word(value)) writer_ = kind_of_origin(*origin);
   }
   if (name == "valkey-ver") writer_ = ServerKind::valkey;
@@ -241,7 +242,7 @@ void RdbFileReader::read_key(uint8_t encoding, RdbKey& key) {
     return;
   }
   if (const std::string unknown = peek_unknown_module_version(input_); !unknown.empty()) {
-    return input_.reject("the key " + quoted(key.name) + " cannot be read: " + unknown);
+    return input_.reject("the key " + redacted(quoted(key.name)) + " cannot be read: " + unknown);
   }
   skip_module_value(input_);
   ++skipped_.module_keys;
@@ -324,7 +325,7 @@ void RdbFileWriter::libraries(std::string_view libraries) {
 }
 
 void RdbFileWriter::name_origin() {
-  if (origin_ && version_ >= kAuxSince) aux_field(kOriginField, origin_->word());
+  if (version_ >= kAuxSince) aux_field(kOriginField, origin_ ? origin_->word() : "none");
 }
 
 void RdbFileWriter::index_text(std::string_view text) { aux_field(kIndexField, text); }

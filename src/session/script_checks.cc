@@ -33,7 +33,7 @@ const char* push_permission(ShardEngine& engine, const Request& script,
 }
 
 const char* refusal_of_call(const ShardEngine& engine, const Request& script, bool is_read_only,
-                            const CommandSpec* spec, Args args) {
+                            bool has_written, const CommandSpec* spec, Args args) {
   if (spec == nullptr) return "ERR Unknown Redis command called from script";
   if (!spec->arity_fits(args.size()) || spec->handler == nullptr) {
     return "ERR Wrong number of args calling Redis command from script";
@@ -44,6 +44,8 @@ const char* refusal_of_call(const ShardEngine& engine, const Request& script, bo
   if (is_read_only && spec->has(command_flag::kWrite | command_flag::kMayReplicate)) {
     return "ERR Write commands are not allowed from read-only scripts.";
   }
+  // As in Redis, the loss of a replica does not fail a script between two of its writes.
+  if (has_written && !engine.role().is_read_only()) return nullptr;
   const std::string_view forbidden = engine.role().refusal_of(*spec);
   return forbidden.empty() || script.by_internal_client ? nullptr : forbidden.data();
 }

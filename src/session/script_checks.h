@@ -9,7 +9,7 @@ namespace quorate::redis {
 
 // `spec` is null for an unknown command.
 const char* refusal_of_call(const ShardEngine& engine, const Request& script, bool is_read_only,
-                            const CommandSpec* spec, Args args);
+                            bool has_written, const CommandSpec* spec, Args args);
 // Finds the call's keys in the database that the script has selected. A lone node loads those of
 // this shard into memory.
 const char* load_call_keys(ShardEngine& engine, const CommandSpec& spec, Args args,

@@ -251,7 +251,9 @@ void ScriptRun::call(lua_State* lua) {
   if (const char* const why = read_call_arguments(*lua_, lua, args_))
     return push_call_error(lua, why);
   const CommandSpec* const spec = engine_.commands().find_for_client(args_, args_[0]);
-  if (const char* const why = refusal_of_call(engine_, request_, read_only_, spec, args_))
+  const bool has_written = effects_ != Effects::none;
+  if (const char* const why =
+          refusal_of_call(engine_, request_, read_only_, has_written, spec, args_))
     return push_call_error(lua, why);
   const std::string denial = denial_in_script(engine_, request_.restricted_as, *spec, args_);
   if (!denial.empty()) return push_call_error(lua, denial);

@@ -138,7 +138,8 @@ void ShardSnapshot::capture(const object::Key& key) {
   const std::optional<RdbEncoding> chosen =
       for_replica_ ? rdb.rdb9_encoding : origin_.encoding_for(own);
   if (!chosen) {
-    return fail(Kind::failed, "the key " + quoted(key.name) + " has a type that Valkey lacks");
+    return fail(Kind::failed,
+                "the key " + redacted(quoted(key.name)) + " has a type that Valkey lacks");
   }
   const RdbEncoding encoding = *chosen;
   if (for_replica_ && encoding != own) details_omitted_(key);

@@ -11,7 +11,7 @@ namespace {
 
 KnownFiles two_known_files() {
   return {redis::RdbOrigin{redis::RdbDialect::valkey, 80},
-          {{"my \"shop\"\n.rdb", KnownFile::Kind::loaded_in_part, {7, UINT64_MAX}, 1},
+          {{"my \"shop\"\n.rdb", KnownFile::Kind::loaded, {7, UINT64_MAX}, 1},
            {"appendonly.aof", KnownFile::Kind::written, {1, 2}, 3}}};
 }
 

@@ -78,9 +78,12 @@ class RdbFileReader {
   // The database that is selected where the replication stream continues after this file. A replica
   // passes its master's stream on unchanged, so no SELECT repeats it. Valid after the first next().
   uint64_t stream_db() const { return stream_db_; }
-  // These two are valid after the first next().
+  // These three are valid after the first next().
   ServerKind writer() const { return writer_; }
   RdbOrigin origin() const;
+  // Returns the origin for which Quorate has written the file, as a word, or "none". It is empty if
+  // another server has written the file.
+  const std::string& named_origin() const { return named_origin_; }
   const Skipped& skipped() const { return skipped_; }
   // Returns the code of the function libraries that were read since the last call.
   std::vector<std::string> take_libraries() { return std::exchange(libraries_, {}); }
@@ -106,6 +109,7 @@ class RdbFileReader {
   std::optional<uint64_t> moment_s_;
   uint64_t stream_db_ = 0;
   ServerKind writer_ = ServerKind::redis;
+  std::string named_origin_;
   Skipped skipped_;
   std::vector<std::string> libraries_;
   SavedIndexes indexes_;
@@ -127,7 +131,7 @@ class RdbFileWriter {
 
   // Reports that a key of the file has an encoding of this version (oldest_version_with()).
   void require_version(int version);
-  // Records the origin, if there is one, for a later RdbFileReader. REQUIRES: no key was written.
+  // Marks the file as Quorate's, and records its origin. REQUIRES: no key was written.
   void name_origin();
   // Writes function libraries, each preceded by kFunctionsInFile. REQUIRES: no key was written yet.
   void libraries(std::string_view libraries);

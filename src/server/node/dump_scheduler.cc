@@ -48,6 +48,7 @@ bool DumpScheduler::save(Ended ended) {
 }
 
 void DumpScheduler::save_at_stop(Takeover::Targets targets, Ended ended) {
+  if (state_at_stop_) return ended({});
   if (stopping_) return ended(runtime::fail(kNodeStops));
   if (began_ms_ == 0) return running_.start(run_save(targets, Occasion::stop, std::move(ended)));
   after_save_.emplace_back([this, targets, ended = std::move(ended)]() mutable {
@@ -88,6 +89,8 @@ runtime::Async<void> DumpScheduler::run_save(Takeover::Targets targets, Occasion
 runtime::Async<runtime::Status> DumpScheduler::write(Takeover::Targets targets,
                                                      uint64_t data_state) {
   if (runtime::Status allowed = check(targets); !allowed) co_return allowed;
+  // A file that may lack keys must never count as having all data of this node.
+  if (!parts_.config.current()->rdb_module_keys) data_state = 0;
   DumpSave save = dump_save(redis::DumpFor::tool, dump_path() + ".unfinished");
   save.origin = parts_.takeover.origin();
   save.use = [this, path = save.path, targets, data_state] {

@@ -15,8 +15,7 @@ namespace quorate::server {
 namespace {
 
 // They are in the order of KnownFile::Kind.
-constexpr std::array<std::string_view, 4> kFileKinds{"written", "loaded", "loaded-in-part",
-                                                     "not-loaded"};
+constexpr std::array<std::string_view, 3> kFileKinds{"written", "loaded", "not-loaded"};
 
 // Returns 0 if the file has no CRC, as with `rdbchecksum no`.
 runtime::Result<uint64_t> crc_of_rdb(runtime::File& file, uint64_t bytes) {

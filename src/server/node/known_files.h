@@ -34,7 +34,8 @@ runtime::Result<Checksum> checksum_of(runtime::FileSystem& files, const std::str
 
 // A dump, or the append-only files as a whole.
 struct KnownFile {
-  enum class Kind : uint8_t { written, loaded, loaded_in_part, not_loaded };
+  // A dump of Quorate counts as written, whichever node has written it.
+  enum class Kind : uint8_t { written, loaded, not_loaded };
 
   std::string name;  // dbfilename or appendfilename
   Kind kind = Kind::not_loaded;
@@ -43,9 +44,7 @@ struct KnownFile {
   uint64_t data_state = 0;
 
   bool has_state(uint64_t state) const { return state != 0 && data_state == state; }
-  bool was_loaded() const { return kind == Kind::loaded || kind == Kind::loaded_in_part; }
-  // Whether the file may have the last copy of something.
-  bool must_be_kept() const { return kind == Kind::loaded_in_part || kind == Kind::not_loaded; }
+  bool was_loaded() const { return kind == Kind::loaded; }
 
   friend bool operator==(const KnownFile&, const KnownFile&) = default;
 };

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <utility>
 
+#include "quorate/rdb/rdb_file.h"
 #include "quorate/runtime/log.h"
 
 #include "server/node/setting_aside.h"
@@ -13,8 +14,18 @@ namespace {
 
 using Kind = KnownFile::Kind;
 
-// Redis 5 and 6 read this version. An append-only file without an RDB preamble names none.
-constexpr redis::RdbOrigin kOriginOfCommands{.version = 9};
+struct RdbHead {
+  redis::RdbOrigin origin;
+  std::string named_origin;  // empty unless Quorate has written the file
+};
+
+std::optional<RdbHead> read_head(runtime::FileSystem& files, const std::string& path) {
+  const auto file = files.open(path, runtime::OpenMode::read_only);
+  if (!file) return std::nullopt;
+  redis::RdbFileReader reader(**file, (*file)->size().value_or(0));
+  if (!reader.next()) return std::nullopt;
+  return RdbHead{reader.origin(), reader.named_origin()};
+}
 
 uint64_t total_bytes(runtime::FileSystem& files, const std::vector<std::string>& paths) {
   uint64_t bytes = 0;
@@ -73,9 +84,15 @@ runtime::Result<RedisFiles> Takeover::find() {
 
 bool Takeover::are_unknown(const RedisFiles& found) const { return is_unknown(group_of(found)); }
 
+// A Redis with append-only files starts from those, even if its dump is what it has written last.
 bool Takeover::have_replaced(const RedisFiles& found, uint64_t data_state) const {
   if (is_as_loaded(data_state)) return true;
-  const std::string name = group_of(found).name;
+  const bool uses_append_only = needs_append_only() && files_.exists(append_only_.root());
+  return had_state(group_of(found).name, data_state) &&
+         (!uses_append_only || had_state(append_only_.name(), data_state));
+}
+
+bool Takeover::had_state(const std::string& name, uint64_t data_state) const {
   bool has_any = false;
   for (const KnownFile& file : known_.files) {
     if (file.name != name) continue;
@@ -108,13 +125,31 @@ runtime::Status Takeover::begin_load(const RedisFiles& found) {
 runtime::Status Takeover::end_load(const redis::LoadedFiles& loaded, uint64_t data_state) {
   std::optional<KnownFile> file = std::exchange(loading_, std::nullopt);
   if (!file) return {};
-  if (loaded.module_keys != 0 || loaded.failed_commands != 0 || !loaded.omitted.empty()) {
-    file->kind = Kind::loaded_in_part;
-  }
   file->data_state = data_state;
+  const auto head = read_head(files_, dump_path_);
+  if (file->name != config_.dbfilename) {
+    known_.origin = origin_of_append_only(loaded.origin);
+  } else if (!head || head->named_origin.empty()) {
+    known_.origin = loaded.origin;
+  } else {
+    if (loaded.module_keys == 0 && loaded.failed_commands == 0) file->kind = Kind::written;
+    if (const auto named = redis::RdbOrigin::of_word(head->named_origin)) known_.origin = named;
+  }
   known_.set(*file);
-  known_.origin = loaded.origin.value_or(kOriginOfCommands);
   return save_record();
+}
+
+// The files may have no RDB preamble, or one from before their server was replaced by Valkey.
+redis::RdbOrigin Takeover::origin_of_append_only(
+    std::optional<redis::RdbOrigin> of_preamble) const {
+  constexpr int kVersionOfRedis5 = 9, kVersionOfRedis7 = 10;
+  const auto dump = read_head(files_, dump_path_);
+  const bool is_foreign = dump && dump->named_origin != "none";
+  if (is_foreign && (!of_preamble || dump->origin.dialect == redis::RdbDialect::valkey)) {
+    return dump->origin;
+  }
+  const int oldest = append_only_.has_manifest() ? kVersionOfRedis7 : kVersionOfRedis5;
+  return of_preamble.value_or(redis::RdbOrigin{.version = oldest});
 }
 
 bool Takeover::is_as_loaded(uint64_t data_state) const {
@@ -148,6 +183,11 @@ runtime::Status Takeover::check(Targets targets) const {
 }
 
 runtime::Status Takeover::publish(const std::string& rdb, Targets targets, uint64_t data_state) {
+  const auto head = read_head(files_, rdb);
+  if (head && known_.origin && head->origin.version > known_.origin->version) {
+    spdlog::warn("The keys need RDB version {}, which the server of the original files cannot read",
+                 head->origin.version);
+  }
   runtime::Status status = check(targets);
   if (status && targets.append_only) status = publish_append_only(rdb, data_state);
   if (status && targets.dump) status = publish_dump(rdb, data_state);
@@ -245,9 +285,9 @@ void Takeover::note_not_loaded(const Group& group) {
 
 std::string Takeover::kept_path(const Group& group, const std::string& root) const {
   const KnownFile* const file = known(group);
-  if (file == nullptr || !file->must_be_kept()) return {};
+  if (file == nullptr || file->kind == Kind::written) return {};
   std::string kept = unused_path(files_, clock_, root + ".kept");
-  spdlog::info("'{}' is kept as '{}', because this node has not loaded all of it", root, kept);
+  spdlog::info("The original '{}' is kept as '{}'", root, kept);
   return kept;
 }
 

@@ -2,9 +2,10 @@
 // only copy of a Redis's data (docs/using/moving-in.md, "Start in the directory of a Redis").
 //
 // A node that has loaded such files has taken them over. It writes them in the dialect of their
-// server, and again when it stops, so that this server can return. A file is overwritten only if
-// this node has written it, or has loaded all of it. A file that the node knows, but has not loaded
-// completely, is renamed first. An unknown file, which another server has written, is left alone.
+// server, and again when it stops, so that this server can return. Only files that Quorate has
+// written are overwritten. Those of the other server are renamed first, because that server may
+// be unable to read what Quorate has added to its keys. A file that the node does not know, since
+// it has appeared later or the node is a member, is left alone.
 //
 // Thread: the control thread. publish() may run on another, during which only origin() is called.
 #pragma once
@@ -46,7 +47,7 @@ class Takeover {
   runtime::Result<RedisFiles> find();
   // Whether this node has neither loaded nor written these files.
   bool are_unknown(const RedisFiles& found) const;
-  // Whether the files that they have replaced had all data of a node with this state.
+  // Whether the server that has written them has started with all data of a node with this state.
   bool have_replaced(const RedisFiles& found, uint64_t data_state) const;
   // Returns the paths, in quotes, of all files and folders that a Redis would read.
   std::string roots() const;
@@ -89,6 +90,8 @@ class Takeover {
   // Returns null if the group has no files, or is unknown.
   const KnownFile* known(const Group& group) const;
   bool is_unknown(const Group& group) const;
+  bool had_state(const std::string& name, uint64_t data_state) const;
+  redis::RdbOrigin origin_of_append_only(std::optional<redis::RdbOrigin> of_preamble) const;
   void note_not_loaded(const Group& group);
   // Returns the path to which the root of a known group must be renamed, or an empty text.
   std::string kept_path(const Group& group, const std::string& root) const;

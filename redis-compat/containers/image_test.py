@@ -178,6 +178,19 @@ class Protections(ImageCase):
         wait_until("the key", lambda: self.cli(replica, "-p 6380 get key") == "value", details=replica.log)
         self.assertIn("READONLY", self.cli(replica, "-p 6380 set key other"))
 
+    def test_a_directory_in_place_of_a_file_is_ignored_only_if_the_password_is_set_elsewhere(self):
+        for path, command, environment in (
+            ("/redis.conf", ["/redis.conf", "--requirepass", PASSWORD], {}),
+            ("/redis-stack.conf", [], {"REDIS_ARGS": f"--requirepass {PASSWORD}"}),
+            (f"{BITNAMI_CONF}/overrides.conf", [], {"REDIS_PASSWORD": PASSWORD}),
+        ):
+            with self.subTest(path):
+                mounts = {path: self.folder()}
+                container = self.start(*command, mounts=mounts, environment=environment)
+                self.assertIn(f"'{path}' is a directory", container.log())
+                self.assert_protected(container)
+                self.assert_refused(path, *command[:1], mounts=mounts)
+
     def test_a_protection_that_cannot_be_given_stops_the_start(self):
         private = {"/redis-stack.conf": self.file(REQUIREPASS, 0o600)}
         self.assert_refused("/redis-stack.conf", mounts=private, user="1000:1000")

@@ -95,9 +95,9 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   for (const auto& [kind, texts] : {std::pair(TextKind::function_library, &ClusterView::libraries_),
                                     {TextKind::user, &ClusterView::users_},
                                     {TextKind::search_index, &ClusterView::indexes_}}) {
-    auto now = shared_texts_of(source.members, kind);
-    const bool same = previous != nullptr && *(previous->*texts) == now;
-    (*view).*texts = same ? previous->*texts : std::make_shared<const SharedTexts>(std::move(now));
+    const auto now = std::make_shared<const SharedTexts>(shared_texts_of(source.members, kind));
+    const bool same = previous != nullptr && *(previous->*texts) == *now;
+    (*view).*texts = same ? previous->*texts : now;
   }
   view->definitions_ = std::make_shared<const MemberList>(all_texts_of(source.members));
   view->data_format_ = common_data_format(source.members);
@@ -121,7 +121,7 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
 
 std::shared_ptr<const ClusterView> ClusterView::make(
     const std::function<Liveness(const NodeId&)>& liveness, const ClusterView& previous) {
-  const std::shared_ptr<ClusterView> view(new ClusterView(previous));
+  const auto view = std::make_shared<ClusterView>(previous);
   ++view->version_;
   view->set_liveness(liveness);
   return view;

@@ -61,13 +61,10 @@ class SystemClock final : public Clock {
 };
 
 uint64_t resident_bytes() {
-  std::FILE* file = std::fopen("/proc/self/statm", "r");
-  if (file == nullptr) return 0;
   // Exclude file-backed pages, such as the row store's, because the kernel can reclaim them.
-  unsigned long long size = 0, resident = 0, shared = 0;
-  const int fields = std::fscanf(file, "%llu %llu %llu", &size, &resident, &shared);
-  std::fclose(file);
-  return fields == 3 ? (resident - shared) * static_cast<uint64_t>(sysconf(_SC_PAGESIZE)) : 0;
+  uint64_t size = 0, resident = 0, shared = 0;
+  if (!(std::ifstream("/proc/self/statm") >> size >> resident >> shared)) return 0;
+  return (resident - shared) * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
 }
 
 uint64_t allocator_statistic(const char* name) {

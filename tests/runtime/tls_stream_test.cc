@@ -25,7 +25,7 @@ class TlsStreamTest : public testing::Test {
         "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj "
         "/CN=test -keyout " +
         folder() + "/key -out " + folder() + "/certificate 2>/dev/null";
-    ASSERT_EQ(std::system(make.c_str()), 0);
+    ASSERT_EQ(std::system(make.c_str()), 0);  // NOLINT(bugprone-command-processor)
   }
   static void TearDownTestSuite() { std::filesystem::remove_all(folder()); }
   static TlsSettings settings() {

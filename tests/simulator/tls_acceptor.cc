@@ -28,7 +28,7 @@ runtime::TlsContext make_context() {
   const std::string make =
       "openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=node -keyout " +
       settings.key_file + " -out " + settings.cert_file + " 2>/dev/null";
-  EXPECT_EQ(std::system(make.c_str()), 0);
+  EXPECT_EQ(std::system(make.c_str()), 0);  // NOLINT(bugprone-command-processor)
   auto files = runtime::TlsFiles::open(settings);
   EXPECT_TRUE(files) << files.error().message;
   runtime::TlsContext context =

@@ -22,7 +22,7 @@ constexpr size_t kPageBytes = 4096;
 
 class LostPagesTest : public RowStoreRig {
  protected:
-  runtime::Status put_all(const Rows& rows) {
+  runtime::Status try_put_all(const Rows& rows) {
     auto write = store_->begin_write();
     if (!write) return std::unexpected(write.error());
     for (const auto& [key, value] : rows) {
@@ -99,7 +99,7 @@ class LostPagesTest : public RowStoreRig {
 
 TEST_F(LostPagesTest, ABlockThatCannotBeReadDamagesItsRowsAlone) {
   const Rows rows = some_rows(2000);
-  ASSERT_TRUE(put_all(rows));
+  ASSERT_TRUE(try_put_all(rows));
   break_page_of("row 1001 ");
   const size_t damaged = count_damaged(rows);
   EXPECT_GT(damaged, 0U);
@@ -111,14 +111,14 @@ TEST_F(LostPagesTest, ABlockThatCannotBeReadDamagesItsRowsAlone) {
   ASSERT_FALSE(scanned);
   EXPECT_EQ(scanned.error().errno_value, kDamaged);
   // The disk is well again: the next writer finds out.
-  ASSERT_TRUE(put_all({{{1, 1, 1}, "new"}}));
+  ASSERT_TRUE(try_put_all({{{1, 1, 1}, "new"}}));
   EXPECT_EQ(count_damaged(rows), 0U);
 }
 
 // Whatever LMDB makes of a page that is lost under its hands never gets on disk.
 TEST_F(LostPagesTest, AWriteThatMeetsALostBlockIsNotCommitted) {
   Rows rows = some_rows(2000);
-  ASSERT_TRUE(put_all(rows));
+  ASSERT_TRUE(try_put_all(rows));
   std::mt19937_64 random(7);
   size_t refused = 0;
   for (int round = 0; round < 200; ++round) {
@@ -147,11 +147,11 @@ TEST_F(LostPagesTest, AWriteThatMeetsALostBlockIsNotCommitted) {
     write->reset();
     if (committed) rows = changed;
     count_damaged(rows);
-    ASSERT_TRUE(put_all({{{0, 1, 1}, "new"}}));
+    ASSERT_TRUE(try_put_all({{{0, 1, 1}, "new"}}));
     ASSERT_EQ(count_damaged(rows), 0U);
     if (rows.size() < 1000) {
       rows = some_rows(2000);
-      ASSERT_TRUE(put_all(rows));
+      ASSERT_TRUE(try_put_all(rows));
     }
   }
   EXPECT_GT(refused, 50U);
@@ -160,7 +160,7 @@ TEST_F(LostPagesTest, AWriteThatMeetsALostBlockIsNotCommitted) {
 // Each page of the file in turn: rows, what leads to them, lists of free pages, meta records.
 TEST_F(LostPagesTest, NoLostPageEndsTheProcessOrHidesARow) {
   const Rows rows = some_rows(1500);
-  ASSERT_TRUE(put_all(rows));
+  ASSERT_TRUE(try_put_all(rows));
   auto write = store_->begin_write();
   for (uint64_t i = 0; i < 2000; ++i) {
     ASSERT_TRUE((*write)->put_meta("record-" + std::to_string(i), std::string(50, 'm')));
@@ -198,7 +198,7 @@ TEST_F(LostPagesTest, NoLostPageEndsTheProcessOrHidesARow) {
     ASSERT_NO_FATAL_FAILURE(check());
     bool written = false;
     for (int attempt = 0; attempt < 2 && !written; ++attempt) {
-      written = put_all({{{1, 0, 50}, "a"}, {{15, 0, 750}, rows.at({15, 0, 750})}}).has_value();
+      written = try_put_all({{{1, 0, 50}, "a"}, {{15, 0, 750}, rows.at({15, 0, 750})}}).has_value();
     }
     unwritable += written ? 0 : 1;
     ASSERT_NO_FATAL_FAILURE(check());
@@ -211,7 +211,7 @@ TEST_F(LostPagesTest, NoLostPageEndsTheProcessOrHidesARow) {
 // is emptied to be brought from another node.
 TEST_F(LostPagesTest, LostRowsStayDamagedUntilTheirSlotsAreEmptied) {
   const Rows rows = some_rows(2000);
-  ASSERT_TRUE(put_all(rows));
+  ASSERT_TRUE(try_put_all(rows));
   lose_pages_of({"row 1001 ", "row 70 ", "row 1903 "});
   ASSERT_GT(count_damaged(rows), 2U);
   Rows whole;
@@ -223,7 +223,7 @@ TEST_F(LostPagesTest, LostRowsStayDamagedUntilTheirSlotsAreEmptied) {
       lost_slots.insert(key.slot);
     }
   }
-  ASSERT_TRUE(put_all(whole));
+  ASSERT_TRUE(try_put_all(whole));
   EXPECT_EQ(count_damaged(whole), 0U);
   reopen();
   EXPECT_EQ(count_damaged(whole), 0U);
@@ -251,7 +251,7 @@ TEST_F(LostPagesTest, LostRowsStayDamagedUntilTheirSlotsAreEmptied) {
   write->reset();  // before its store
   const RowKey gone{*lost_slots.begin(), 0, 7};
   EXPECT_FALSE((*store_->begin_read())->get(gone)->has_value());
-  ASSERT_TRUE(put_all(rows));
+  ASSERT_TRUE(try_put_all(rows));
   reopen();
   EXPECT_EQ(count_damaged(rows), 0U);
 }
@@ -260,10 +260,10 @@ TEST_F(LostPagesTest, AFileThatIsCutWhileItIsInUseDamagesRows) {
   const Rows rows = some_rows(2000);
   // The pages that lead to all others get old places, in the middle of the file.
   const auto move_roots = [this] {
-    for (uint64_t i = 0; i < 8; ++i) ASSERT_TRUE(put_all({{{0, 1, i}, "new"}}));
+    for (uint64_t i = 0; i < 8; ++i) ASSERT_TRUE(try_put_all({{{0, 1, i}, "new"}}));
   };
   move_roots();
-  ASSERT_TRUE(put_all(rows));
+  ASSERT_TRUE(try_put_all(rows));
   move_roots();
   std::filesystem::resize_file(data_file(),
                                std::filesystem::file_size(data_file()) - 40 * kPageBytes);

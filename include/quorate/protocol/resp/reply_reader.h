@@ -49,7 +49,7 @@ class ReplyReader {
 
   std::string_view bulk() {
     const uint64_t size = number('$');
-    if (!ok_ || size > rest_.size() || rest_.substr(size).substr(0, 2) != "\r\n") {
+    if (!ok_ || size > rest_.size() || !rest_.substr(size).starts_with("\r\n")) {
       reject();
       return {};
     }

@@ -40,6 +40,7 @@ class SortedSetRef : public coordinator::CollectionRef {
     }
     ranks_ = nullptr;
   }
+  // NOLINTNEXTLINE(bugprone-derived-method-shadowing-base-method): the ranks must be dropped too.
   bool remove(std::string_view member) {
     const bool removed = CollectionRef::remove(member);
     ranks_ = nullptr;

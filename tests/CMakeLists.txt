@@ -2,12 +2,15 @@
 # the linearizability checker and the rigs. All test programs link it, so that no file is compiled twice.
 file(GLOB support CONFIGURE_DEPENDS */*.cc)
 list(FILTER support EXCLUDE REGEX "(_test|_fuzzer|_bench|/main|/corpus_driver)\\.cc$")
+# It has a precompiled header of its own, because GCC accepts one only at the same level of optimization.
+add_library(quorate_test_support_flags INTERFACE)
+target_link_libraries(quorate_test_support_flags INTERFACE quorate_test_flags)
+target_compile_options(quorate_test_support_flags INTERFACE $<$<CONFIG:RelWithDebInfo>:-O1>)
+quorate_precompiled_header(quorate_test_support_headers LINKS quorate_test_support_flags
+  HEADERS ${QUORATE_ENGINE_HEADERS} <gmock/gmock.h> <gtest/gtest.h>)
 add_library(quorate_test_support STATIC EXCLUDE_FROM_ALL)
-quorate_sources(quorate_test_support HEADER quorate_engine_headers SOURCES ${support})
-target_link_libraries(quorate_test_support PRIVATE quorate_test_flags PUBLIC quorate_server)
-if(CMAKE_BUILD_TYPE STREQUAL RelWithDebInfo)
-  target_compile_options(quorate_test_support PRIVATE -O1)
-endif()
+quorate_sources(quorate_test_support HEADER quorate_test_support_headers SOURCES ${support})
+target_link_libraries(quorate_test_support PRIVATE quorate_test_support_flags PUBLIC quorate_server)
 
 if(QUORATE_TESTS MATCHES "all|units")
   # tests/redis covers the modules from protocol to http, and tools.

@@ -115,7 +115,8 @@ class RealServers(DialectCase):
 
     def test_redis_8_starts_from_the_dump_and_knows_its_idempotent_ids(self):
         additions = [("XADD", key, "IDMP", "producer", "id", "*", "f", "v") for key in ("stream", "long stream")]
-        commands = [*expiring_hash("large", LARGE), ("ARSET", "array", 5, "v"), ("XCFGSET", "stream", "IDMP-DURATION", 999),
+        commands = [*expiring_hash("large", LARGE), ("ARSET", "array", 5, "v"),
+                    ("XCFGSET", "stream", "IDMP-DURATION", 999),
                     *additions, *(("XNACK", "stream", "group", "FAIL", "IDS", 1, entry) for entry in ("3-1", "1-1"))]
         for server in self.check_the_dump_goes_back(self.redis_8(), commands):
             self.run_checked(server, additions)

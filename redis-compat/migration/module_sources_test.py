@@ -134,7 +134,9 @@ class OneNode(SourceCase):
         node, names, keys = self.node(), self.node(), dict(OTHER_VERSIONS)
 
         def answer(name, arguments):
-            return encoded(payload(keys[arguments[0]], arguments[0]) if name == "DUMP" else call(names, name, *arguments))
+            if name == "DUMP":
+                return encoded(payload(keys[arguments[0]], arguments[0]))
+            return encoded(call(names, name, *arguments))
 
         def run_tool(tool):
             for key in keys:

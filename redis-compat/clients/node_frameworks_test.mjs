@@ -145,7 +145,8 @@ describe("rate-limit-redis", () => {
 
 describe("connect-redis", () => {
   test("keeps sessions of express", async () => {
-    const { RedisStore } = require("connect-redis");
+    // The package exports nothing to require().
+    const { RedisStore } = require("./node_modules/connect-redis/dist/connect-redis.js");
     const client = await require("redis").createClient({ url: `redis://${host}:${port}/${db}` }).connect();
     const store = new RedisStore({ client, prefix: "session:", ttl: 60 });
     const session = { cookie: {}, user: "ann" };

@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { createRequire } from "node:module";
 
 const require = createRequire(process.env.QUORATE_TEST_MODULES + "/");
-const { RedisStore } = require("connect-redis");
+const { RedisStore } = require("./node_modules/connect-redis/dist/connect-redis.js"); // It exports nothing to require().
 const { RateLimiterRedis } = require("rate-limiter-flexible");
 
 async function startSite(port) {

@@ -82,11 +82,13 @@ int fsync(int file) { return sync_file(SYS_fsync, file); }
 
 int fdatasync(int file) { return sync_file(SYS_fdatasync, file); }
 
-// The C++ library opens its file streams with this.
+// The C++ library opens its file streams with one of these two, depending on how it was built.
 FILE* fopen64(const char* path, const char* mode) {
   static const auto real = reinterpret_cast<decltype(&fopen64)>(::dlsym(RTLD_NEXT, "fopen64"));
   const bool is_boot_id = std::string_view(path) == "/proc/sys/kernel/random/boot_id";
   return real(is_boot_id ? disk_file("boot_id").c_str() : path, mode);
 }
+
+FILE* fopen(const char* path, const char* mode) { return fopen64(path, mode); }
 
 }  // extern "C"

@@ -111,7 +111,8 @@ class OneNode(SourceCase):
     def test_the_json_commands_of_valkey_keep_their_meaning_or_are_counted(self):
         node = self.node(threads=2)
         self.check_valkey_json(node)
-        call(node, "REPLICAOF", "NO", "ONE")
+        call(node, "DYN.LEFTOUT", "RESET")
+        self.assertEqual(call(node, "REPLICAOF", "NO", "ONE"), b"OK")
         self.assertEqual(call(node, "JSON.SET", "own", "$", '{"name":"x"}'), b"OK")
         self.assertEqual([call(node, name, "own", "$.name") for name in ("JSON.CLEAR", "JSON.DEL")], [0, 1])
         self.assertEqual(call(node, "EXISTS", "own"), 0)

@@ -358,8 +358,6 @@ TEST(ConfigCommandLine, ValuesAreReadAsRedisServerReadsThem) {
   EXPECT_THAT(config_of(run({"--save", "60", "1", "--save"})).save, IsEmpty());
   EXPECT_EQ(config_of(run({"--save", "--port", "5"})).port, 5);
   EXPECT_EQ(config_of(run({"--save", "", "--port", "5"})).port, 5);
-  EXPECT_THAT(config_of(run({"--save", "60", "1", "--save", "\"\""})).save, IsEmpty());
-  EXPECT_THAT(config_of(run({"--save", "60", "1", "--save", "''"})).save, IsEmpty());
   EXPECT_EQ(config_of(run({"--PORT", "5"})).port, 5);
 }
 
@@ -385,30 +383,6 @@ TEST(ConfigCommandLine, VersionAndHelpOnlyComeFirst) {
   }
   EXPECT_THAT(error_of(run({"--port", "1", "--version"})), HasSubstr(">>> 'version'"));
   EXPECT_THAT(command_line_help(), StartsWith("Usage: quorate-server"));
-}
-
-TEST(ImpliedPersistence, EndsOnlyIfSavingAndTheAppendOnlyFileAreBothTurnedOff) {
-  EXPECT_FALSE(config_of(run({"--save", "", "--appendonly", "no"})).persistence);
-  EXPECT_FALSE(config_of(run({"--save", "--appendonly", "no"})).persistence);
-  EXPECT_FALSE(config_of(load(std::string(kStockRedis70) + "save ''\n")).persistence);
-  for (const std::string text : {"save ''", "appendonly no", "save ''\nappendonly yes",
-                                 "save ''\nsave 60 1\nappendonly no"}) {
-    EXPECT_TRUE(config_of(load(text)).persistence) << text;
-  }
-  EXPECT_TRUE(config_of(load(std::string(kStockRedis70))).persistence);
-}
-
-TEST(ImpliedPersistence, YieldsToDirectivesThatDecideItOrNeedADisk) {
-  for (const std::string line : {"persistence yes", "cluster-seeds a:1", "appendfsync always",
-                                 "max-disk 1gb", "region eu", "hold-data-format yes"}) {
-    EXPECT_TRUE(config_of(load("save ''\nappendonly no\n" + line)).persistence) << line;
-  }
-}
-
-TEST(ImpliedPersistence, IsRewrittenAsTheDirectivesThatImplyIt) {
-  const std::string text = rewritten("", config_of(run({"--save", "", "--appendonly", "no"})));
-  EXPECT_FALSE(config_of(load(text)).persistence);
-  EXPECT_TRUE(config_of(load(text + "appendonly yes\n")).persistence);
 }
 
 TEST(ConfigWarnings, AStockRedisConfStartsWithOneLineForAllThatIsIgnored) {

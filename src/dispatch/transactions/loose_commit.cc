@@ -73,7 +73,7 @@ class ChangeDelivery {
 
   Async<void> run() {
     Async<runtime::Status> delivering = deliver_all(std::move(plan_.branches));
-    co_await delivering;
+    std::ignore = co_await delivering;  // A failure is in `uncertain_`.
     report(uncertain_);
   }
 

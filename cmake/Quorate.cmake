@@ -58,6 +58,9 @@ if(QUORATE_MUTANTS)
   target_compile_definitions(quorate_flags INTERFACE QUORATE_MUTANTS)  # runtime/mutants.h
 endif()
 if(QUORATE_LTO)
+  # The system's archiver may lack the plugin of this compiler.
+  set(CMAKE_AR ${CMAKE_CXX_COMPILER_AR})
+  set(CMAKE_RANLIB ${CMAKE_CXX_COMPILER_RANLIB})
   target_compile_options(quorate_flags INTERFACE -flto=auto)
   target_link_options(quorate_flags INTERFACE -flto=auto)
 endif()

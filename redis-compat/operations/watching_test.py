@@ -155,7 +155,6 @@ class Metrics(unittest.TestCase):
             wait_until("no problem is left", lambda: findings(replica) == [])
             client.call("JSON.APPEND", "k", "v")
             wait_until("a command is left out", lambda: metrics(replica)["quorate_left_out_commands"] == 1)
-            other.call("REPLICAOF", "NO", "ONE")
             self.assertEqual(findings(replica), ["Data of another server was left out (commands: 1, keys: 0)."])
 
     def test_have_histograms_that_agree_with_the_calls(self):

@@ -84,8 +84,8 @@ class MovingIn(ReplicationCase):
         self.assertEqual(found[2:8], expected[2:8])
         self.assertEqual(*(pairs(each).get("stopwords_list") for each in (found, expected)))
 
-    def assert_stream_was_applied(self, node):
-        self.assert_indexes(node, ["i", "new"], 1)
+    def assert_stream_was_applied(self, node, left_out=1):
+        self.assert_indexes(node, ["i", "new"], left_out)
         self.assertEqual((keys_of(node, "@n:[2 9]"), keys_of(node, "@n:{3}", "last")), (["k2", "k3"], ["k3"]))
 
     def test_a_dump_of_each_version_of_redisearch(self):
@@ -192,9 +192,10 @@ class MovingIn(ReplicationCase):
     def test_a_node_follows_a_master_and_restarts(self):
         node = self.node()
         self.follow([node])
+        run(node, "DYN.LEFTOUT RESET")
         run(node, "REPLICAOF NO ONE")
         node.kill()
-        self.assert_stream_was_applied(node.start())
+        self.assert_stream_was_applied(node.start(), left_out=0)
 
     def test_a_cluster_follows_a_master(self):
         self.follow(self.cluster().nodes)

@@ -23,7 +23,7 @@ endfunction()
 
 # Debian 12's C++ runtime is older than the compiler, so the server brings its own. It cannot be linked statically,
 # because Debian's C++ libraries would load a second one into the process.
-execute_process(COMMAND ${CMAKE_CXX_COMPILER} -print-file-name=libstdc++.so.6 OUTPUT_VARIABLE QUORATE_RUNTIME
+execute_process(COMMAND ${CMAKE_CXX_COMPILER} -print-file-name=libstdc++.so OUTPUT_VARIABLE QUORATE_RUNTIME
   OUTPUT_STRIP_TRAILING_WHITESPACE)
 set(QUORATE_STRIPPED_RUNTIME ${CMAKE_BINARY_DIR}/installed/libstdc++.so.6)
 install(CODE "execute_process(COMMAND ${CMAKE_STRIP} -o \"${QUORATE_STRIPPED_RUNTIME}\" \"${QUORATE_RUNTIME}\"

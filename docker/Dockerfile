@@ -27,7 +27,7 @@ COPY redis-compat/harness/*.py redis-compat/harness/
 # The server loads the compiler's C++ runtime from its own folder, because Debian's is older.
 RUN scripts/build-optimized -DQUORATE_PROTECTED_MODE=OFF -DCMAKE_BUILD_RPATH='$ORIGIN' \
     && strip --strip-debug build/package/quorate-server \
-    && strip -o build/package/libstdc++.so.6 "$(c++ -print-file-name=libstdc++.so.6)"
+    && strip -o build/package/libstdc++.so.6 "$(c++ -print-file-name=libstdc++.so)"
 
 FROM ${BASE}
 LABEL org.opencontainers.image.title="Quorate" \

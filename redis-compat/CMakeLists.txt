@@ -156,6 +156,7 @@ compat_test(cluster_leave 2 history/leave_test.py --nodes 4 --keys 2000)
 compat_test(cluster_one_server 3 clustering/one_server_test.py ThreeNodes)
 # Caches
 compat_test(cache 3 storage/cache_test.py InMemory Unlink OnDisk.test_keys_that_are_read_stay_although_they_are_not_in_memory)
+compat_test(cluster_fair_eviction 2 storage/cache_test.py SessionsBesidePages)
 compat_test(cluster_unlink 2 storage/cache_test.py --nodes 3 Unlink)
 compat_test(cluster_diskless 2 storage/diskless_test.py LoneNode Restarts)
 # Moving in and back, backups and regions

@@ -5,6 +5,7 @@ import itertools
 import pathlib
 import random
 import sys
+import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
@@ -111,6 +112,48 @@ class InMemory(CacheCase):
         self.assertGreater(float(rates[20]["hit_rate_perc"]), float(rates[10]["hit_rate_perc"]) + 10)
         estimate = float(rates[10]["hit_rate_at_double_size_perc"])
         self.assertAlmostEqual(estimate, float(rates[20]["hit_rate_perc"]), delta=7)
+
+
+class SessionsBesidePages(CacheCase):
+    """Many small keys are read all the time, while few large ones that nobody reads overflow the cache."""
+
+    SESSIONS = 10_000
+
+    def surviving(self, server, sessions=(0, ""), pages=(0, ""), rounds=25):
+        """`sessions` and `pages` are a database and the prefix of the names. Returns a fraction of the sessions."""
+        with server.connect() as reader, server.connect() as writer:
+            reader.call("SELECT", sessions[0])
+            writer.call("SELECT", pages[0])
+            names = [f"{sessions[1]}session:{number}" for number in range(self.SESSIONS)]
+            reader.pipeline([("SET", name, "s" * 300) for name in names])
+            for turn in range(rounds):
+                alive = sum(reader.pipeline([("TOUCH", *names[at : at + 500]) for at in range(0, len(names), 500)]))
+                replies = writer.pipeline([("SET", f"{pages[1]}page:{turn}:{i}", "p" * 20_000) for i in range(100)])
+                self.assertEqual(set(replies), {b"OK"})
+                time.sleep(0.15)
+        nodes = getattr(server, "nodes", [server])
+        self.assertGreater(sum(int(node.info("stats")["evicted_keys"]) for node in nodes), 500)
+        return alive / self.SESSIONS
+
+    def cache(self, policy="allkeys-lru", **more):
+        return self.start(maxmemory="20mb", maxmemory_policy=policy, **more)
+
+    def test_in_another_database(self):
+        for policy in ("allkeys-lru", "allkeys-lfu", "allkeys-adaptive"):
+            with self.subTest(policy):
+                self.assertGreater(self.surviving(self.cache(policy), pages=(1, "")), 0.97)
+
+    def test_under_a_hash_tag(self):
+        self.assertGreater(self.surviving(self.cache(), sessions=(0, "{user}")), 0.97)
+
+    def test_on_one_of_several_shards(self):
+        self.assertGreater(self.surviving(self.cache(threads=6), sessions=(1, "")), 0.97)
+
+    def test_on_three_nodes(self):
+        self.assertGreater(self.surviving(self.cache(nodes=3), sessions=(2, ""), pages=(1, "")), 0.97)
+
+    def test_on_disk(self):
+        self.assertGreater(self.surviving(self.cache(max_disk="48mb"), sessions=(1, ""), rounds=40), 0.97)
 
 
 class OnDisk(CacheCase):

@@ -10,6 +10,7 @@
 #include "quorate/runtime/stream_relay.h"
 #include "quorate/session/session_table.h"
 #include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/memory_shares.h"
 #include "quorate/storage/store/turn_history.h"
 
 #include "server/node/lost_writes.h"
@@ -253,7 +254,7 @@ runtime::Status SimNode::open_shards(const Options& options) {
   const object::ActorId actor = *identity_.actors.find(identity_.actor());
   std::vector<coordinator::ShardCoordinator*> coordinators;
   std::vector<redis::ShardEngine*> engines;
-  const auto node_bytes = std::make_shared<std::atomic<uint64_t>>();
+  const auto shares = std::make_shared<storage::MemoryShares>(options.shards);
   for (unsigned i = 0; i < options.shards; ++i) {
     Shard shard;
     shard.loop = world_.make_loop(number_);
@@ -264,7 +265,7 @@ runtime::Status SimNode::open_shards(const Options& options) {
     if (!journal) return std::unexpected(journal.error());
     shard.store = std::make_unique<storage::ShardStore>(
         storage::ShardStore::Parts{*shard.loop, *shard.random, std::move(*journal), *rows_,
-                                   *cold_reader_, *checkpoint_worker_, identity_.actors, node_bytes,
+                                   *cold_reader_, *checkpoint_worker_, identity_.actors, shares,
                                    compressor_.get()},
         storage::ShardStore::Shape{i, options.shards, kDatabases, actor, identity_.hash_seed},
         options.store);

@@ -13,9 +13,10 @@ namespace {
 
 TEST(HitDensity, PrefersRecentKeysUntilItHasEvidence) {
   HitDensity density(0);
-  EXPECT_GT(density.sample(0, 0), density.sample(7, 5));
-  EXPECT_GT(density.sample(0, 5), density.sample(0, access_with_count(1) - 1));
-  EXPECT_GT(density.sample(0, access_with_count(1) - 1), 0);
+  EXPECT_GT(density.sample(0, 0, Census::yes), density.sample(7, 5, Census::yes));
+  EXPECT_GT(density.sample(0, 5, Census::yes),
+            density.sample(0, access_with_count(1) - 1, Census::yes));
+  EXPECT_GT(density.sample(0, access_with_count(1) - 1, Census::yes), 0);
 }
 
 TEST(HitDensity, ValuesAKeyByTheHitsThatItWillGetWhenItIsOlder) {
@@ -23,13 +24,13 @@ TEST(HitDensity, ValuesAKeyByTheHitsThatItWillGetWhenItIsOlder) {
   // Keys with the count 2 are read every minute, and those with the count 0 never.
   for (uint64_t i = 1; i <= 1000; ++i) {
     for (const uint32_t idle_s : {1U, 20U, 60U}) {
-      density.sample(0, idle_s);
-      density.sample(2, idle_s);
+      density.sample(0, idle_s, Census::yes);
+      density.sample(2, idle_s, Census::yes);
     }
     density.note_hit(2, 60);
     density.note_eviction(1000, i * 100'000);
   }
-  EXPECT_GT(density.sample(2, 20), 10 * density.sample(0, 1));
+  EXPECT_GT(density.sample(2, 20, Census::yes), 10 * density.sample(0, 1, Census::yes));
 }
 
 TEST(AdaptiveAccess, KeepsTheIdleTimeBesideALogarithmicCount) {

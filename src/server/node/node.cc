@@ -91,7 +91,8 @@ runtime::Status NodeImpl::open_shards() {
                              commands_,
                              *this};
   shared.peers = data_links_settings(config, data_.identity());
-  memory_.watch(shared.node_bytes);
+  shared.memory_shares = std::make_shared<storage::MemoryShares>(threads);
+  memory_.watch(shared.memory_shares);
   shared.node_tls = node_tls_;
   shared.heartbeat = &heartbeat_;
   shared.transferred = [this](unsigned shard, uint64_t ring) {

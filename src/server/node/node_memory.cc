@@ -67,7 +67,7 @@ redis::MemoryStats NodeMemory::stats() const {
 // A cache exceeds its limit by so much only if tombstones pile up (cache_budget.h).
 bool NodeMemory::is_short() const {
   const uint64_t limit = memory_limit_.load();
-  return limit != 0 && store_bytes_->load(std::memory_order_relaxed) > limit + limit / 6;
+  return limit != 0 && shares_->node_bytes() > limit + limit / 6;
 }
 
 // The records take several times the size of their window when they are decoded.

@@ -10,15 +10,14 @@
 
 #include "quorate/engine/server_control.h"
 #include "quorate/server/config/config.h"
+#include "quorate/storage/store/memory_shares.h"
 
 namespace quorate::server {
 
 class NodeMemory {
  public:
-  // `store_bytes` is the memory of all shards. REQUIRES: the shards' threads do not run yet.
-  void watch(std::shared_ptr<const std::atomic<uint64_t>> store_bytes) {
-    store_bytes_ = std::move(store_bytes);
-  }
+  // REQUIRES: the shards' threads do not run yet.
+  void watch(std::shared_ptr<const storage::MemoryShares> shares) { shares_ = std::move(shares); }
   // Also logs how the configuration relates to the container's limit, if that has changed.
   void apply(const Config& config);
 
@@ -32,7 +31,7 @@ class NodeMemory {
   std::atomic<uint64_t> memory_limit_{0};
   std::atomic<uint64_t> container_limit_{0}, container_needed_{0}, derived_limit_{0};
   std::atomic<MaxmemoryPolicy> policy_{MaxmemoryPolicy::noeviction};
-  std::shared_ptr<const std::atomic<uint64_t>> store_bytes_;
+  std::shared_ptr<const storage::MemoryShares> shares_;
   mutable std::atomic<uint64_t> memory_peak_{0};
 };
 

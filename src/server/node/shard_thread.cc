@@ -34,7 +34,7 @@ runtime::Result<std::unique_ptr<ShardThread>> ShardThread::make(
   shard->store_ = std::make_unique<storage::ShardStore>(
       storage::ShardStore::Parts{*shard->loop_, *shard->random_, std::move(*journal), shared.rows,
                                  shared.cold_reader, shared.checkpoint_thread, actors,
-                                 shared.node_bytes, &shared.compressor},
+                                 shared.memory_shares, &shared.compressor},
       shape, shard->configured_);
   shard->coordinator_ =
       std::make_unique<coordinator::ShardCoordinator>(*shard->loop_, *shard->store_, actors);

@@ -42,7 +42,7 @@ class ShardThread {
     ActorRegistry& actors;
     const redis::CommandTable& commands;
     redis::ServerControl& control;
-    std::shared_ptr<std::atomic<uint64_t>> node_bytes = std::make_shared<std::atomic<uint64_t>>();
+    std::shared_ptr<storage::MemoryShares> memory_shares = nullptr;
     std::shared_ptr<std::atomic<unsigned>> joining_shards =
         std::make_shared<std::atomic<unsigned>>();
     std::optional<cluster::PeerLinksSettings> peers = {};  // no value: it never has peers

@@ -4,6 +4,8 @@
 #include <boost/container/static_vector.hpp>
 #include <utility>
 
+#include "quorate/storage/store/memory_shares.h"
+
 #include "storage/store/checkpointer.h"
 #include "storage/value/terse_collection.h"
 
@@ -43,12 +45,10 @@ RowKey CompressionQueue::Queue::take() {
 
 void CompressionQueue::Queue::tick() { due = std::exchange(due_next, places.size()); }
 
-CompressionQueue::CompressionQueue(ShardStore& store, Compressor& compressor,
-                                   const std::atomic<uint64_t>* node_bytes)
+CompressionQueue::CompressionQueue(ShardStore& store, Compressor& compressor)
     : store_(store),
       core_(store.core()),
       compressor_(compressor),
-      node_bytes_(node_bytes),
       compressing_(store.settings().compression.on && !store.settings().compression.automatic) {}
 
 void CompressionQueue::start() {
@@ -73,8 +73,8 @@ CompressionStatistics CompressionQueue::statistics() const {
 }
 
 uint64_t CompressionQueue::node_bytes() const {
-  if (node_bytes_ == nullptr) return store_.memory_bytes() * store_.shape().shards;
-  return node_bytes_->load(std::memory_order_relaxed);
+  const MemoryShares* const shares = store_.memory_shares();
+  return shares != nullptr ? shares->node_bytes() : store_.memory_bytes() * store_.shape().shards;
 }
 
 bool CompressionQueue::should_compress() {

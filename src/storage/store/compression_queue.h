@@ -33,9 +33,7 @@ namespace quorate::storage {
 
 class CompressionQueue {
  public:
-  // `node_bytes` is the memory use of all shards, or null (ShardStore::Parts).
-  CompressionQueue(ShardStore& store, Compressor& compressor,
-                   const std::atomic<uint64_t>* node_bytes);
+  CompressionQueue(ShardStore& store, Compressor& compressor);
 
   // REQUIRES: recovery has finished.
   void start();
@@ -79,7 +77,6 @@ class CompressionQueue {
   ShardStore& store_;
   StoreCore& core_;
   Compressor& compressor_;
-  const std::atomic<uint64_t>* const node_bytes_;
   Queue fresh_, in_use_;
   std::unique_ptr<runtime::Timer> timer_;  // runs while a queue is not empty
   uint64_t timer_ms_ = 0;

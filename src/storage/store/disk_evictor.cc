@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <ranges>
 #include <utility>
 
 #include "quorate/storage/store/cache_budget.h"
@@ -25,8 +26,7 @@ constexpr uint64_t kRestUs = 500'000;
 
 }  // namespace
 
-DiskEvictor::DiskEvictor(ShardStore& store)
-    : store_(store), core_(store.core()), hand_(PlaceOrder::first(store.shape())) {}
+DiskEvictor::DiskEvictor(ShardStore& store) : store_(store), core_(store.core()), strata_(store) {}
 
 bool DiskEvictor::end_turn() {
   if (!store_.shape().is_persistent) return true;
@@ -76,47 +76,69 @@ void DiskEvictor::add_debt(const DiskBudget& budget, uint64_t written_bytes) {
 void DiskEvictor::scan() {
   const uint64_t due_bytes = static_cast<uint64_t>(std::max<int64_t>(debt_bytes_, 0)) +
                              (excess_ == Excess::evicting ? excess_bytes_ : 0);
-  const uint64_t wanted = std::clamp(due_bytes / victim_bytes_ * kCandidatesPerVictim,
-                                     kRowsPerScanMin, kRowsPerScanMax);
-  const PlaceOrder order(core_);
-  std::vector<RowKey> places;
-  std::vector<size_t> passed;  // for each of `places`, how many the hand passes before it
-  size_t all_passed = 0;
-  for (uint64_t rows = 0; rows < wanted && passed_places_ + all_passed <= order.size();
-       ++all_passed, hand_ = order.after(hand_)) {
-    if (!store_.workers().evictor->has_victims(hand_)) continue;
-    const SlotCounts& counts = core_.table().counts(hand_.db, hand_.slot);
-    if (counts.on_disk == 0 || counts.rows_stale) continue;
-    places.push_back(hand_);
-    passed.push_back(all_passed);
-    rows += counts.on_disk;
-  }
+  const auto wanted = static_cast<uint32_t>(std::clamp(
+      due_bytes / victim_bytes_ * kCandidatesPerVictim, kRowsPerScanMin, kRowsPerScanMax));
+  sample_rows_ = wanted_rows_ = wanted;
   state_ = State::scanning;
+  if (scans_whole_table_) return scan_part(Strata::whole_table(wanted));
+  strata_.update(core_.counters().all_keys() * victim_bytes_);
+  for (const Strata::Part& part : strata_.divide(wanted)) scan_part(part);
+}
+
+void DiskEvictor::scan_part(const Strata::Part& part) {
+  const PlaceOrder order(core_);
+  RowKey& cursor = strata_.cursor(part);
+  const size_t places_left =
+      strata_.places(part, order) - std::min<size_t>(passed_places_, order.size());
+  std::vector<RowKey> places;
+  std::vector<size_t> passed;  // for each of `places`, how many the cursor passes before it
+  size_t all_passed = 0;
+  for (uint64_t rows = 0; rows < part.keys && all_passed <= places_left;
+       ++all_passed, cursor = strata_.after(part, order, cursor)) {
+    if (!strata_.has_victims(part, cursor)) continue;
+    const SlotCounts& counts = core_.table().counts(cursor.db, cursor.slot);
+    if (counts.on_disk == 0 || counts.rows_stale) continue;
+    places.push_back(cursor);
+    passed.push_back(all_passed);
+    // The rest of a place may have few rows.
+    if (cursor.hash == 0) rows += counts.on_disk;
+  }
+  ++scanning_;
   store_.cold_reader().scan_all(
-      places, wanted, kRowBytesPerScan, core_.loop(),
-      [this, places, passed, all_passed](const std::vector<ColdResult>& rows, bool more) {
-        if (!more) {
-          passed_places_ += all_passed;
-          return scanned(rows);
+      places, part.keys, kRowBytesPerScan, core_.loop(),
+      [this, part, places, passed, all_passed](const std::vector<ColdResult>& rows, bool more) {
+        size_t really_passed = all_passed;
+        if (more) {  // The cursor goes back to where the scan has stopped.
+          const RowKey& last = rows.back().key;
+          strata_.cursor(part) = {last.slot, last.db, last.hash + 1};
+          const auto at = std::ranges::find_if(places, [&last](const RowKey& place) {
+            return place.slot == last.slot && place.db == last.db && place.hash <= last.hash;
+          });
+          really_passed = passed[static_cast<size_t>(at - places.begin())];
+          sample_rows_ = std::min(sample_rows_, wanted_rows_ * rows.size() / part.keys);
         }
-        // The hand goes back to where the scan has stopped.
-        hand_ = rows.back().key;
-        ++hand_.hash;
-        const auto last = std::ranges::find_if(places, [this](const RowKey& place) {
-          return place.slot == hand_.slot && place.db == hand_.db;
-        });
-        passed_places_ += passed[static_cast<size_t>(last - places.begin())];
-        scanned(rows);
+        if (Strata::is_whole_table(part)) passed_places_ += really_passed;
+        add_rows(part, rows);
+        part_scanned(part);
       });
 }
 
-void DiskEvictor::scanned(const std::vector<ColdResult>& rows) {
-  state_ = State::idle;
-  for (const ColdResult& row : rows) {
-    if (row.kind == ColdResult::Kind::found) add_candidates(row);
+void DiskEvictor::add_rows(const Strata::Part& part, const std::vector<ColdResult>& rows) {
+  for (const auto& [number, row] : std::views::enumerate(rows)) {
+    const Census census{std::cmp_less(number, part.representative_keys)};
+    if (row.kind == ColdResult::Kind::found) add_candidates(row, census);
   }
+}
+
+void DiskEvictor::part_scanned(const Strata::Part& part) {
+  if (--scanning_ != 0) return;
+  state_ = State::idle;
   const bool has_gone_round = passed_places_ > PlaceOrder(core_).size();
-  if (candidates_.size() < kCandidatesMin && !has_gone_round) return;
+  const bool needs_more = Strata::is_whole_table(part)
+                              ? candidates_.size() < kCandidatesMin && !has_gone_round
+                              : candidates_.empty();
+  scans_whole_table_ = needs_more;
+  if (needs_more) return;
   passed_places_ = 0;
   none_left_ = candidates_.empty();
   if (none_left_) return rest();
@@ -128,7 +150,7 @@ void DiskEvictor::rest() {
   rest_until_us_ = core_.loop().clock().monotonic_us() + kRestUs;
 }
 
-void DiskEvictor::add_candidates(const ColdResult& row) {
+void DiskEvictor::add_candidates(const ColdResult& row, Census census) {
   const uint64_t now_ms = store_.now_ms();
   visit_row(row.row, [&](const RowEntry& stored) {
     const object::Key key{stored.key, row.key.hash, row.key.slot, row.key.db};
@@ -137,16 +159,17 @@ void DiskEvictor::add_candidates(const ColdResult& row) {
     const EntryState state = entry != nullptr ? entry->state() : stored.state;
     if (state.form == Form::tombstone) return;
     if (core_.settings().eviction.volatile_only() && state.expiry_ms == 0) return;
-    const EvictionRank rank = entry != nullptr
-                                  ? core_.usage().rank(*entry, now_ms)
-                                  : core_.usage().rank_cold(key, state, row.row.size(), now_ms);
+    const EvictionRank rank =
+        entry != nullptr ? core_.usage().rank(*entry, now_ms, census)
+                         : core_.usage().rank_cold(key, state, row.row.size(), now_ms, census);
     candidates_.push_back({row.key, std::string(key.name), state.hlc, rank});
   });
 }
 
 void DiskEvictor::remove_best() {
   std::vector<Candidate> victims = std::exchange(candidates_, {});
-  const size_t count = std::max<size_t>(victims.size() / kCandidatesPerVictim, 1);
+  const size_t count =
+      std::max<size_t>(std::min(victims.size(), sample_rows_) / kCandidatesPerVictim, 1);
   const auto end = victims.begin() + static_cast<ptrdiff_t>(count);
   std::ranges::nth_element(victims, end - 1, std::greater(), &Candidate::rank);
   victims.erase(end, victims.end());
@@ -172,8 +195,9 @@ void DiskEvictor::remove(const Candidate& candidate) {
   Entry* const entry = store_.find(key);
   Evictor& evictor = *store_.workers().evictor;
   if (!is_visible(entry) || entry->hlc() != candidate.written) return;
-  if (!evicts(core_.settings()) || !evictor.is_allowed() || !evictor.has_victims(row)) return;
+  if (!evicts(core_.settings()) || !evictor.is_allowed() || !may_have_victims(store_, row)) return;
   const uint64_t bytes = entry->memory_bytes();
+  strata_.note_victim(row, bytes);
   victim_bytes_ += bytes / kCandidatesMin - victim_bytes_ / kCandidatesMin;
   const uint64_t position = store_.journal().end_position();
   evictor.evict(key, entry, core_.counters().all_keys() * victim_bytes_);

@@ -5,8 +5,9 @@
 // the writes: each journaled byte adds to a *debt*, the more so the fuller the disk is. Rows beyond
 // the budget, as after a change of the limit, are removed in rounds, with a checkpoint after each.
 //
-// A hand scans the rows on a cold-read thread, and the best eighth of them are loaded and removed.
-// Cold keys rank above those in memory. Thread: the shard's. See docs/internals/eviction.md.
+// Rows of all strata (strata.h) are scanned on a cold-read thread, and the best eighth of them are
+// loaded and removed. Cold keys rank above those in memory. Thread: the shard's. See
+// docs/internals/eviction.md.
 #pragma once
 
 #include <cstddef>
@@ -18,6 +19,7 @@
 #include "quorate/storage/store/shard_store.h"
 
 #include "storage/store/key_usage.h"
+#include "storage/store/strata.h"
 
 namespace quorate::storage {
 
@@ -35,7 +37,7 @@ class DiskEvictor {
     idle,
     scanning,
     removing,
-    barren,  // A whole round has found no candidate, so the hand rests.
+    barren,  // A whole round has found no candidate, so the evictor rests.
   };
   enum class Excess : uint8_t { unknown, evicting, erasing };
   struct Candidate {
@@ -48,8 +50,10 @@ class DiskEvictor {
   uint64_t take_written_bytes();
   void add_debt(const DiskBudget& budget, uint64_t written_bytes);
   void scan();
-  void scanned(const std::vector<ColdResult>& rows);
-  void add_candidates(const ColdResult& row);
+  void scan_part(const Strata::Part& part);
+  void add_rows(const Strata::Part& part, const std::vector<ColdResult>& rows);
+  void add_candidates(const ColdResult& row, Census census);
+  void part_scanned(const Strata::Part& part);
   void remove_best();
   void remove(const Candidate& candidate);
   void pay(uint64_t bytes);
@@ -58,9 +62,13 @@ class DiskEvictor {
   ShardStore& store_;
   StoreCore& core_;
   State state_ = State::idle;
-  RowKey hand_;
+  Strata strata_;
+  bool scans_whole_table_ = false;  // because the strata have given no candidate
+  size_t scanning_ = 0;             // parts of the current sample
+  // The size of the current sample, less the fraction that the limit on bytes has cut from a part.
+  size_t sample_rows_ = 0, wanted_rows_ = 0;
   std::vector<Candidate> candidates_;
-  size_t passed_places_ = 0;    // since the last victim was chosen
+  size_t passed_places_ = 0;    // by scans of the whole table, since the last victim
   size_t loading_ = 0;          // victims that are being loaded
   uint64_t rest_until_us_ = 0;  // when State::barren ends
   bool none_left_ = false;      // whether the last whole round found no candidate

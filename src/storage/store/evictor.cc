@@ -23,19 +23,10 @@ constexpr uint64_t kPausePerBarrenPass = 9;
 }  // namespace
 
 Evictor::Evictor(ShardStore& store)
-    : store_(store), core_(store.core()), hand_(PlaceOrder::first(store.shape())) {}
+    : store_(store), core_(store.core()), strata_(store), balance_(store) {}
 
 bool Evictor::is_allowed() const {
   return store_.write_refusal().empty() && !store_.removals().is_suspended();
-}
-
-bool Evictor::has_victims(const RowKey& place) const {
-  if (!core_.table().has_database(place.db)) return false;
-  const SlotCounts& counts = core_.table().counts(place.db, place.slot);
-  if ((core_.settings().eviction.volatile_only() ? counts.volatile_keys : counts.live) == 0) {
-    return false;
-  }
-  return store_.removals().may_evict(place.slot) && !store_.pins().in_use(place.slot);
 }
 
 void Evictor::evict(const object::Key& key, Entry* entry, uint64_t cache_bytes) {
@@ -67,7 +58,9 @@ bool Evictor::has_too_much() const {
 bool Evictor::end_turn() {
   const uint64_t all_created = core_.counters().created_keys();
   const uint64_t created = all_created - std::exchange(created_keys_, all_created);
-  if (!is_cache(core_.settings()) || !CacheBudget(store_).is_nearly_full()) return true;
+  if (!is_cache(core_.settings())) return true;
+  if (balance_.is_outdated()) publish_coldness();
+  if (!CacheBudget(store_).is_nearly_full()) return true;
   // A search for a victim would pass through all slots, in every turn.
   if (updated_share().is_empty() && !CacheBudget(store_).keys_overflow()) return true;
   const PlaceOrder order(core_);
@@ -102,9 +95,14 @@ Evictor::Evicted Evictor::evict_one(const PlaceOrder& order, uint64_t expected) 
   if (!is_allowed()) return Evicted::none;
   if (victims_.empty()) {
     const Evicted searched = search(order, std::min(expected, kVictimsPerSampleMax));
+    if (searched == Evicted::none && balance_.takes_back()) return Evicted::one;
     if (searched != Evicted::one) return searched;
   }
-  evict(victims_.back().key, victims_.back().entry, store_.memory_bytes_max());
+  const Victim& victim = victims_.back();
+  if (!balance_.spares(*victim.entry, victim.rank)) {
+    strata_.note_victim({victim.key.slot, victim.key.db, 0}, victim.entry->memory_bytes());
+    evict(victim.key, victim.entry, store_.memory_bytes_max());
+  }
   victims_.pop_back();
   return Evicted::one;
 }
@@ -113,13 +111,11 @@ Evictor::Evicted Evictor::search(const PlaceOrder& order, uint64_t count) {
   const uint64_t now_us = core_.loop().clock().monotonic_us();
   if (now_us < barren_until_us_ && candidates() == barren_candidates_) return Evicted::none;
   const uint64_t began_us = core_.loop().turn_us();
-  const EvictionSettings& eviction = core_.settings().eviction;
-  const size_t visited = sample(
-      order, std::max(count * eviction.samples, eviction.is_adaptive() ? kAdaptiveSamplesMin : 2));
+  const size_t visited = sample(order, count, Census::yes);
   if (!victims_.empty()) {
     barren_ = barren_us_ = 0;
     none_left_ = false;
-    keep_best(std::clamp<size_t>(victims_.size() / eviction.samples, 1, count));
+    keep_best(count);
     return Evicted::one;
   }
   barren_ += visited;
@@ -132,41 +128,75 @@ Evictor::Evicted Evictor::search(const PlaceOrder& order, uint64_t count) {
   return Evicted::none;
 }
 
-// A key that was just written is kept only if there is no other candidate.
+// Keeps up to `count` victims. A key that was just written is kept only if there is no other.
 void Evictor::keep_best(size_t count) {
+  count = std::clamp<size_t>(victims_.size() / core_.settings().eviction.samples, 1, count);
   const auto end = victims_.begin() + static_cast<ptrdiff_t>(count);
-  std::ranges::partial_sort(victims_, end, std::greater(), &Victim::rank);
+  if (count == 1) {
+    victims_.front() = *std::ranges::max_element(victims_, {}, &Victim::rank);
+  } else {
+    std::ranges::nth_element(victims_, end - 1, std::greater(), &Victim::rank);
+    std::ranges::sort(victims_.begin(), end, std::greater(), &Victim::rank);
+  }
   victims_.erase(end, victims_.end());
   while (victims_.size() > 1 && !victims_.back().rank.is_eligible) victims_.pop_back();
   std::ranges::reverse(victims_);
 }
 
-// Adds candidates to `victims_`, and returns the number of entries visited. Keys are in the order
-// of their hashes, so the next ones are as good as a random sample, and no key is ever missed.
-size_t Evictor::sample(const PlaceOrder& order, uint64_t wanted) {
+void Evictor::publish_coldness() {
+  victims_.clear();
+  const bool may_evict = is_allowed() && candidates() != 0 && !updated_share().is_empty();
+  if (may_evict) sample(PlaceOrder(core_), kVictimsPerSampleMax, Census::no);
+  if (!victims_.empty()) keep_best(kVictimsPerSampleMax);
+  for (const Victim& victim : victims_) balance_.note_victim(*victim.entry, victim.rank);
+  balance_.publish();
+}
+
+// Adds the candidates for `count` victims to `victims_`. If there are none, it returns the number
+// of entries that a walk through the whole table has visited.
+size_t Evictor::sample(const PlaceOrder& order, uint64_t count, Census census) {
+  const EvictionSettings& eviction = core_.settings().eviction;
+  const auto wanted = static_cast<uint32_t>(
+      std::max(count * eviction.samples, eviction.is_adaptive() ? kAdaptiveSamplesMin : 2));
+  strata_.update(core_.settings().memory_bytes_max);
+  for (const Strata::Part& part : strata_.divide(wanted)) {
+    const size_t visited = sample_part(order, part, census);
+    if (Strata::is_whole_table(part)) return visited;
+  }
+  return victims_.empty() ? sample_part(order, Strata::whole_table(wanted), census) : 0;
+}
+
+// Keys are in the order of their hashes, so the next ones of a stratum are as good as a random
+// sample of it, and no key is ever missed.
+size_t Evictor::sample_part(const PlaceOrder& order, const Strata::Part& part, Census census) {
   const bool volatile_only = core_.settings().eviction.volatile_only();
   const uint64_t now_ms = store_.now_ms();
+  const uint32_t counted = census == Census::yes ? part.representative_keys : 0;
+  RowKey& cursor = strata_.cursor(part);
+  const Entry* first = nullptr;
+  uint32_t taken = 0;
   size_t visited = 0;
   bool has_eligible = false;
   const auto consider = [&](uint64_t hash, Entry* entry) {
-    const bool has_gone_round = !victims_.empty() && victims_.front().entry == entry;
-    if (has_gone_round || victims_.size() == wanted ||
+    if (entry == first || taken == part.keys ||
         visited >= (has_eligible ? kCellsPerVictim : kCellsPerSearch)) {
-      hand_.hash = hash;
+      cursor.hash = hash;
       return false;
     }
     ++visited;
     if (entry->form() == Form::tombstone || (volatile_only && entry->expiry_ms() == 0)) return true;
-    const EvictionRank rank = core_.usage().rank(*entry, now_ms);
+    if (taken == 0) first = entry;
+    const EvictionRank rank = core_.usage().rank(*entry, now_ms, Census{taken++ < counted});
     has_eligible = has_eligible || rank.is_eligible;
-    victims_.push_back({entry, {entry->key(), hash, hand_.slot, hand_.db}, rank});
+    victims_.push_back({entry, {entry->key(), hash, cursor.slot, cursor.db}, rank});
     return true;
   };
-  // The first place is visited twice: its keys before the hand come last.
-  for (unsigned left = order.size() + 1; left > 0; --left) {
-    if (has_victims(hand_) && !core_.table().visit_slot(hand_.db, hand_.slot, hand_.hash, consider))
+  // The first place is visited twice: its keys before the cursor come last.
+  for (unsigned left = strata_.places(part, order) + 1; left > 0; --left) {
+    const bool has_victims = strata_.has_victims(part, cursor);
+    if (has_victims && !core_.table().visit_slot(cursor.db, cursor.slot, cursor.hash, consider))
       break;
-    hand_ = order.after(hand_);
+    cursor = strata_.after(part, order, cursor);
   }
   return visited;
 }

@@ -1,9 +1,9 @@
 // Evictor keeps a cache within its memory limit (cache_budget.h), by removing the keys that the
 // eviction policy ranks highest.
 //
-// A hand moves through the table in storage order, and the victims are the best of the next
-// few keys. In a cluster only a key's coordinator evicts it. The work per turn is bounded. Thread:
-// the shard's. See docs/internals/eviction.md.
+// The victims are the best of a small sample, to which all parts of the table contribute
+// (strata.h). In a cluster only a key's coordinator evicts it. The work per turn is bounded.
+// Thread: the shard's. See docs/internals/eviction.md.
 #pragma once
 
 #include <cstddef>
@@ -15,6 +15,8 @@
 #include "storage/store/coordinator_share.h"
 #include "storage/store/key_usage.h"
 #include "storage/store/place_order.h"
+#include "storage/store/shard_balance.h"
+#include "storage/store/strata.h"
 
 namespace quorate::storage {
 
@@ -28,8 +30,6 @@ class Evictor {
   // These are shared with the DiskEvictor.
   // Whether keys may be evicted at present.
   bool is_allowed() const;
-  // Whether the slot and database may have a victim, judged by their counts alone.
-  bool has_victims(const RowKey& place) const;
   // Removes the key from a cache of that size.
   void evict(const object::Key& key, Entry* entry, uint64_t cache_bytes);
   // Returns this node's part of the keys in a cluster.
@@ -51,14 +51,17 @@ class Evictor {
   Evicted evict_one(const PlaceOrder& order, uint64_t expected);
   Evicted search(const PlaceOrder& order, uint64_t count);
   void keep_best(size_t count);
-  size_t sample(const PlaceOrder& order, uint64_t wanted);
+  void publish_coldness();
+  size_t sample(const PlaceOrder& order, uint64_t count, Census census);
+  size_t sample_part(const PlaceOrder& order, const Strata::Part& part, Census census);
   uint64_t candidates() const;
 
   ShardStore& store_;
   StoreCore& core_;
   CoordinatorShare share_;
   uint64_t created_keys_ = 0;  // the store's count at the end of the last turn
-  RowKey hand_;
+  Strata strata_;
+  ShardBalance balance_;
   std::vector<Victim> victims_;  // chosen in this turn, the best one last
   size_t barren_ = 0;            // the entries visited since the last victim
   bool none_left_ = false;       // whether the last full round found no victim

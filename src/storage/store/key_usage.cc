@@ -92,9 +92,10 @@ void KeyUsage::resize_maps() {
   cold_.resize(evicts_cold_keys ? std::min(kCellsPerKey * keys_, cells_max) : 0);
 }
 
-EvictionRank KeyUsage::rank(Entry& entry, uint64_t now_ms) {
+EvictionRank KeyUsage::rank(Entry& entry, uint64_t now_ms, Census census) {
   const uint64_t bytes = eviction_.is_adaptive() ? entry.memory_bytes() : 0;
-  const EvictionRank result = rank(take_sample(eviction_, entry), entry.hlc(), bytes, now_ms);
+  const EvictionRank result =
+      rank(take_sample(eviction_, entry), entry.hlc(), bytes, now_ms, census);
   if (result.is_eligible || !is_cache(core_.settings())) return result;
   // Protecting a key that can never fit would only empty the cache.
   const bool fits = entry.memory_bytes() < core_.settings().memory_bytes_max * core_.shape().shards;
@@ -102,23 +103,24 @@ EvictionRank KeyUsage::rank(Entry& entry, uint64_t now_ms) {
 }
 
 EvictionRank KeyUsage::rank_cold(const object::Key& key, const EntryState& state, uint64_t bytes,
-                                 uint64_t now_ms) {
+                                 uint64_t now_ms, Census census) {
   const std::optional<uint32_t> known = cold_.find(identity_of(key));
   const uint64_t written_ms = std::min(object::hlc_ms(state.hlc), now_ms);
   const EvictionSample sample{known.value_or(initial_access(eviction_, written_ms)),
                               known.has_value(), false, state.expiry_ms};
-  EvictionRank result = rank(sample, state.hlc, bytes, now_ms);
+  EvictionRank result = rank(sample, state.hlc, bytes, now_ms, census);
   result.is_cold = true;
   return result;
 }
 
 EvictionRank KeyUsage::rank(const EvictionSample& sample, object::Hlc written, uint64_t bytes,
-                            uint64_t now_ms) {
+                            uint64_t now_ms, Census census) {
   uint64_t score = 0;
   if (eviction_.is_adaptive()) {
     const uint32_t idle = idle_s(eviction_, sample.access, now_ms);
-    const double hits_per_s =
-        density_ == nullptr ? 1.0 / (idle + 1) : density_->sample(use_count(sample.access), idle);
+    const double hits_per_s = density_ == nullptr
+                                  ? 1.0 / (idle + 1)
+                                  : density_->sample(use_count(sample.access), idle, census);
     // Positive numbers have the same order as their bits.
     score = std::bit_cast<uint64_t>(static_cast<double>(bytes) / hits_per_s);
   } else {

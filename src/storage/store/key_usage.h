@@ -48,9 +48,9 @@ class KeyUsage {
   void end_turn();
 
   // These take a sample for the adaptive policies, so each candidate is ranked only once.
-  EvictionRank rank(Entry& entry, uint64_t now_ms);
+  EvictionRank rank(Entry& entry, uint64_t now_ms, Census census);
   EvictionRank rank_cold(const object::Key& key, const EntryState& state, uint64_t bytes,
-                         uint64_t now_ms);
+                         uint64_t now_ms, Census census);
 
   uint64_t memory_bytes() const { return cold_.memory_bytes() + evicted_.memory_bytes(); }
 
@@ -58,7 +58,7 @@ class KeyUsage {
   static constexpr unsigned kAccessBits = 24;
 
   EvictionRank rank(const EvictionSample& sample, object::Hlc written, uint64_t bytes,
-                    uint64_t now_ms);
+                    uint64_t now_ms, Census census);
   void resize_maps();
 
   StoreCore& core_;

@@ -29,6 +29,10 @@ class PlaceOrder {
   RowKey after(const RowKey& place) const {
     const auto next = std::ranges::upper_bound(databases_, place.db);
     if (next != databases_.end()) return {place.slot, *next, 0};
+    return next_slot(place);
+  }
+  // The beginning of the next slot, in database 0.
+  RowKey next_slot(const RowKey& place) const {
     const unsigned slot = place.slot + shape_.shards;
     return slot < object::kSlots ? RowKey{static_cast<uint16_t>(slot), 0, 0} : first(shape_);
   }

@@ -6,6 +6,7 @@
 #include "quorate/storage/store/cache_budget.h"
 #include "quorate/storage/store/commit_records.h"
 #include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/memory_shares.h"
 #include "quorate/storage/store/memory_waiters.h"
 #include "quorate/storage/value/stored_object.h"
 
@@ -82,7 +83,7 @@ ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
       core_(parts.loop, parts.random, parts.actors, shape, settings),
       cold_reader_(parts.cold_reader),
       background_(parts.checkpoint_thread),
-      node_bytes_(std::move(parts.node_bytes)),
+      memory_shares_(std::move(parts.memory_shares)),
       syncs_(*this),
       damage_(core_),
       contexts_(core_),
@@ -97,8 +98,7 @@ ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
   workers_.pager = std::make_unique<SegmentPager>(*this);
   if (parts.compressor != nullptr) {
     core_.values().set_dictionaries(parts.compressor->dictionaries().all());
-    workers_.compression =
-        std::make_unique<CompressionQueue>(*this, *parts.compressor, node_bytes_.get());
+    workers_.compression = std::make_unique<CompressionQueue>(*this, *parts.compressor);
   }
   workers_.checkpointer =
       std::make_unique<Checkpointer>(*this, parts.rows, parts.compressor, parts.checkpoint_thread);
@@ -320,7 +320,7 @@ void ShardStore::set_keeps_tombstones(bool on) {
 // ---- turns and background work
 
 runtime::Status ShardStore::end_turn() {
-  publish_memory_use();
+  if (memory_shares_ != nullptr) memory_shares_->publish_use(shape().shard, memory_bytes());
   core_.values().forget_expanded();
   if (workers_.compression != nullptr) workers_.compression->end_turn();
   core_.usage().end_turn();
@@ -399,17 +399,8 @@ uint64_t ShardStore::memory_bytes() const {
 
 uint64_t ShardStore::memory_bytes_max() const {
   const uint64_t part = core_.settings().resident_bytes_max();
-  if (node_bytes_ == nullptr) return part;
-  const uint64_t others = node_bytes_->load(std::memory_order_relaxed) - published_bytes_;
-  return std::max(part,
-                  part * core_.shape().shards - std::min(part * core_.shape().shards, others));
-}
-
-void ShardStore::publish_memory_use() {
-  constexpr uint64_t kStep = 64u << 10;
-  const uint64_t bytes = memory_bytes();
-  if (node_bytes_ == nullptr || bytes / kStep == published_bytes_ / kStep) return;
-  node_bytes_->fetch_add(bytes - std::exchange(published_bytes_, bytes), std::memory_order_relaxed);
+  if (memory_shares_ == nullptr) return part;
+  return memory_shares_->limit(shape().shard, part, is_cache(core_.settings()));
 }
 
 }  // namespace quorate::storage

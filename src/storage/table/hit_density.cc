@@ -34,8 +34,9 @@ unsigned HitDensity::age_of(uint32_t idle_s) {
   return 2 * doublings - 1 + upper_half;
 }
 
-double HitDensity::sample(unsigned count, uint32_t idle_s) {
+double HitDensity::sample(unsigned count, uint32_t idle_s, Census census) {
   Class& of = classes_[count][age_of(idle_s)];
+  if (census == Census::no) return of.value;
   of.samples += 1;
   samples_ += 1;
   return of.value;

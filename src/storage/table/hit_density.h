@@ -15,13 +15,16 @@
 
 namespace quorate::storage {
 
+// Whether a sampled key is counted. Only keys that were all equally likely to be sampled may be.
+enum class Census : bool { no, yes };
+
 class HitDensity {
  public:
   explicit HitDensity(uint64_t now_us);
 
   void note_hit(unsigned count, uint32_t idle_s) { classes_[count][age_of(idle_s)].hits += 1; }
-  // Counts a key for the census, and returns its expected hits per second, which is positive.
-  double sample(unsigned count, uint32_t idle_s);
+  // Returns a key's expected hits per second, which is positive.
+  double sample(unsigned count, uint32_t idle_s, Census census);
   // Updates the expectations whenever an eighth of the cache's `keys` have been evicted.
   void note_eviction(uint64_t keys, uint64_t now_us);
 

@@ -25,7 +25,6 @@
 #pragma once
 
 #include <algorithm>
-#include <atomic>
 #include <cstdint>
 #include <expected>
 #include <functional>
@@ -67,6 +66,7 @@ class Compressor;
 class DiskEvictor;
 class ElectionStore;
 class Evictor;
+class MemoryShares;
 class ExpiryCycle;
 class MemoryWaiters;
 class Residency;
@@ -83,8 +83,8 @@ class ShardStore {
     ColdReader& cold_reader;
     runtime::Executor& checkpoint_thread;
     const object::ActorTable& actors;  // has the actor of every dot that arrives
-    // The memory use of all shards together. If it is null, the shard keeps to its own share.
-    std::shared_ptr<std::atomic<uint64_t>> node_bytes = nullptr;
+    // It is common to all shards. If it is null, the shard keeps to an even part of the limit.
+    std::shared_ptr<MemoryShares> memory_shares = nullptr;
     Compressor* compressor = nullptr;  // may be null if no value is or was ever compressed
   };
   // The classes that work in the background. Their headers are private to src/storage.
@@ -264,9 +264,9 @@ class ShardStore {
   // The memory of search indexes. It counts against the limit, and shrinks only with their keys.
   uint64_t index_bytes() const { return index_bytes_; }
   void set_index_bytes(uint64_t bytes) { index_bytes_ = bytes; }
-  // The shard's share of the limit plus what other shards leave of theirs, or 0 for no limit. A
-  // database other than 0 is a single slot, so one shard may need nearly all of the memory.
+  // The shard's current part of the limit (memory_shares.h), or 0 for no limit.
   uint64_t memory_bytes_max() const;
+  MemoryShares* memory_shares() const { return memory_shares_.get(); }
   uint64_t now_ms() const { return core_.now_ms(); }
   // A key or element counts as expired if its expiry is at or before this time.
   uint64_t due_ms() const { return removals_.shows_expired() ? 0 : trusted_now_ms(); }
@@ -276,7 +276,6 @@ class ShardStore {
  private:
   Entry* write_simple(WriteTarget& at, const EntryState& state);
   std::optional<Entry*> remove_leftovers(const WriteTarget& at);
-  void publish_memory_use();
 
   // The parts are members rather than pointers, so that reads and writes reach them at no cost.
   ChangeLog log_;
@@ -285,8 +284,7 @@ class ShardStore {
   UseObserver* use_observer_ = nullptr;
   ColdReader& cold_reader_;
   runtime::Executor& background_;
-  const std::shared_ptr<std::atomic<uint64_t>> node_bytes_;
-  uint64_t published_bytes_ = 0;  // this shard's contribution to *node_bytes_
+  const std::shared_ptr<MemoryShares> memory_shares_;
   SyncWaiters syncs_;
   SlotPins pins_;
   DamagedSlots damage_;

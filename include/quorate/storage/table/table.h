@@ -19,6 +19,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -155,6 +156,10 @@ class Table {
   // REQUIRES: slot % shards == shard, db < databases.
   SlotCounts& counts(uint16_t db, uint16_t slot);
   const SlotCounts& counts(uint16_t db, uint16_t slot) const;
+  // Returns the counts of all slots of this shard in order, or none unless has_database().
+  std::span<const SlotCounts> counts(uint16_t db) const {
+    return {databases_[db].counts.get(), has_database(db) ? slots_ : 0};
+  }
   // Whether the database has ever had a key in this table. If not, its counts() are all zero.
   bool has_database(uint16_t db) const;
 

@@ -447,7 +447,7 @@ Result<std::unique_ptr<Listener>> UvLoopImpl::listen_unix(const std::string& pat
   Status status;
   if (bind(descriptor, reinterpret_cast<sockaddr*>(&address), sizeof address) != 0)
     status = fail_errno(errno, "Creating Unix socket " + path);
-  // Nobody can connect before listen(), so the access is restricted first.
+  // The permissions are set before listen(), so no client can connect under the default ones.
   if (status) status = set_access(path, access);
   if (status && listen(descriptor, backlog) != 0)
     status = fail_errno(errno, "Creating Unix socket " + path);

@@ -56,7 +56,7 @@ void Strata::update(uint64_t cache_bytes) {
   if (strata_.size() == kFirstPlace) return recent_.clear();
   strata_[kCommon].keys = common_keys();
   uint64_t keys = 0;
-  for (Stratum& stratum : strata_) stratum.keys_through = keys += stratum.keys;
+  for (Stratum& stratum : strata_) stratum.cumulative_keys = keys += stratum.keys;
   for (uint32_t& stratum : recent_) {
     if (stratum != kCommon) stratum = stratum_of(old[stratum].cursor);
     ++strata_[stratum].recent_victims;
@@ -123,7 +123,7 @@ void Strata::note_victim(const RowKey& place, uint64_t bytes) {
 // Large values can take most of the memory and be few of the keys. A sample by keys alone would
 // then seldom have one.
 bool Strata::gives_many_victims(const Stratum& stratum) const {
-  const uint64_t all_keys = strata_.back().keys_through;
+  const uint64_t all_keys = strata_.back().cumulative_keys;
   return 2 * all_keys * stratum.recent_victims > 3 * stratum.keys * recent_.size();
 }
 
@@ -136,13 +136,13 @@ Strata::Stratum& Strata::draw(uint32_t stratum) {
 std::span<const Strata::Part> Strata::divide(uint32_t keys) {
   parts_.clear();
   if (strata_.size() == kFirstPlace) return {&parts_.emplace_back(whole_table(keys)), 1};
-  const uint64_t all_keys = strata_.back().keys_through;
+  const uint64_t all_keys = strata_.back().cumulative_keys;
   if (strata_[kFirstPlace].keys == all_keys)
     return {&parts_.emplace_back(kFirstPlace, keys, keys), 1};
   for (uint32_t i = 0; i < keys; ++i) {
     step_ += kGoldenStep;
     const uint64_t key = step_ * all_keys >> 32;
-    const auto at = std::ranges::upper_bound(strata_, key, {}, &Stratum::keys_through);
+    const auto at = std::ranges::upper_bound(strata_, key, {}, &Stratum::cumulative_keys);
     ++draw(static_cast<uint32_t>(at - strata_.begin())).by_keys;
     const size_t recent = next_read_++ % kRecentVictims;
     if (recent >= recent_.size()) continue;

@@ -68,7 +68,7 @@ class Strata {
   struct Stratum {
     RowKey cursor;
     uint64_t keys = 0;
-    uint64_t keys_through = 0;  // of this stratum and all before it
+    uint64_t cumulative_keys = 0;  // the sum of `keys` up to and including this stratum
     uint32_t recent_victims = 0;
     uint32_t by_keys = 0, by_victims = 0;  // its draws for the current sample
   };

@@ -34,8 +34,8 @@ constexpr unsigned kOverflowSince = 4;
 // RedisTimeSeries 1.6. No older version is written, because RESTORE drops the links of those.
 constexpr unsigned kRestoredLinksSince = 5;
 constexpr unsigned kAlignmentSince = 6;  // It adds twa, and removes the flag of min, max and range.
-constexpr unsigned kBareNumberSince =
-    7;  // Of the rules with one number, only `first` has the flag.
+// From this version on, `first` is the only rule with a single number that also saves the flag.
+constexpr unsigned kBareNumberSince = 7;
 constexpr unsigned kIgnoreSince = 8;
 constexpr unsigned kNanSince = 9;  // Redis 8.6
 

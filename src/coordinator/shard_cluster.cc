@@ -447,7 +447,7 @@ runtime::Status ShardCluster::judge(const cluster::PeerHello& peer) {
   }
   // An upgraded member announces its format by gossip, which may not have arrived yet.
   const bool has_old_format =
-      view_->member(view_->find(peer.node)).data_format < cluster::kHeldDataFormat;
+      view_->member(view_->find(peer.node)).data_format < cluster::kOldestMemberFormat;
   if (has_old_format && !peer.has_password_keys) return runtime::fail(cluster::kReleaseTooOld);
   return {};
 }

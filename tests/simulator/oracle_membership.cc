@@ -79,8 +79,9 @@ void OracleMembership::update_record(unsigned node) {
     ids_.push_back(member.id);
   }
   members_.merge(member);
-  members_.merge(cluster::data_format_setting(
-      member.id, config.holds_data_format ? cluster::kHeldDataFormat : cluster::kNewestDataFormat));
+  members_.merge(cluster::data_format_setting(member.id, config.holds_data_format
+                                                             ? cluster::kOldestMemberFormat
+                                                             : cluster::kNewestDataFormat));
   for (const auto& setting : cluster::candidacy_settings(members_, member.id, {member.weight})) {
     members_.merge(setting);
   }

@@ -34,7 +34,7 @@ struct ClusterSetup {
   MembershipKind membership = MembershipKind::oracle;
   unsigned shards = 1;  // per node
   cluster::Coordinators coordinators = cluster::Coordinators::spread;
-  bool holds_data_format = false;  // that of the last release
+  bool holds_data_format = false;  // the oldest that a member may have
   // If not, a node starts empty each time, and crashes when it drops its data. This needs gossip.
   bool is_persistent = true;
 };

@@ -17,16 +17,20 @@ inline constexpr uint64_t kModuleTypesFormat = 10;
 inline constexpr uint64_t kElectionsFormat = 11;
 // The format that added the recovery from power loss and damage (docs/internals/consensus.md).
 inline constexpr uint64_t kRecoveryFormat = 12;
-inline constexpr uint64_t kNewestDataFormat = kRecoveryFormat;
+// The format that added changes of an expiry, eviction requests, and the limits and ACL rules of
+// single databases.
+inline constexpr uint64_t kSharedCacheFormat = 13;
+inline constexpr uint64_t kNewestDataFormat = kSharedCacheFormat;
 // The format of the last release, which a node keeps under `hold-data-format`.
-inline constexpr uint64_t kHeldDataFormat = kElectionsFormat;
+inline constexpr uint64_t kHeldDataFormat = kRecoveryFormat;
+// A member with an older format is refused.
+inline constexpr uint64_t kOldestMemberFormat = kElectionsFormat;
 
 // Returns the setting with which a node announces its format.
 Setting data_format_setting(const object::NodeId& node, uint64_t format = kNewestDataFormat);
 // Returns the format that the node has announced, or 0 if it has announced none.
 uint64_t data_format_of(const MemberList& members, const object::NodeId& node);
-// Returns the newest format that all members can read. That is at least kHeldDataFormat, because a
-// member with an older one is refused until it is upgraded.
+// Returns the newest format that all members can read. That is at least kOldestMemberFormat.
 uint64_t common_data_format(const MemberList& members);
 
 }  // namespace quorate::cluster

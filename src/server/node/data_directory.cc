@@ -108,13 +108,16 @@ runtime::Status DataDirectory::check_held_format(const Config& config) {
     spdlog::warn("hold-data-format has no effect, because the data has the new format already");
     return {};
   }
-  const auto is_older = storage::has_journal_of(files_, directory_, cluster::kModuleTypesFormat);
-  if (!is_older) return std::unexpected(is_older.error());
-  if (!*is_older) return {};
-  return runtime::fail("hold-data-format keeps the format of 0.13.0, but the data in '" +
-                       directory_ +
-                       "' has that of 0.12.1. No file was changed: start the node without "
-                       "hold-data-format, with this release or with 0.13.0");
+  for (uint32_t format = 1; format < cluster::kHeldDataFormat; ++format) {
+    const auto is_older = storage::has_journal_of(files_, directory_, format);
+    if (!is_older) return std::unexpected(is_older.error());
+    if (!*is_older) continue;
+    return runtime::fail("hold-data-format keeps the format of 0.14.0, but the data in '" +
+                         directory_ +
+                         "' has an older one. No file was changed: start the node without "
+                         "hold-data-format, with this release or with 0.14.0");
+  }
+  return {};
 }
 
 // The journals may be all that can give space, because earlier releases have no reserve.

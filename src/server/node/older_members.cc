@@ -53,7 +53,7 @@ runtime::Status check_older_members(const Config& config, runtime::FileSystem& f
   cluster::PeerLinks links({loop, connector, random, reader}, settings);
   size_t open = 0;
   for (const auto& [id, member] : members.members()) {
-    if (!member.belongs() || cluster::data_format_of(members, id) >= cluster::kHeldDataFormat)
+    if (!member.belongs() || cluster::data_format_of(members, id) >= cluster::kOldestMemberFormat)
       continue;
     ++open;
     links.meet(member.address.ip, member.address.peer_port, [&](const auto&) {

@@ -51,7 +51,7 @@
 
 namespace quorate::storage {
 
-inline constexpr uint32_t kJournalVersion = 12;
+inline constexpr uint32_t kJournalVersion = 13;
 
 enum class SyncPolicy : uint8_t { always, everysec, no };
 

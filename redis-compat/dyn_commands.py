@@ -221,13 +221,16 @@ DESCRIPTIONS = {
         [this reply](../operating/monitoring.md#check-a-cluster).
         All members observe their counters for `milliseconds`, which is at most 10,000 and defaults to 1,000. With 0,
         problems that show only in rates are not found. The texts are meant for people, and may change.""",
-        """a map with `healthy` (1 or 0), `problems`, `summary` and `nodes`. `problems` is an array of maps with
+        """a map with `healthy` (1 or 0), `problems`, `summary`, `nodes` and `databases`.
+        `problems` is an array of maps with
         `severity`, `problem`, `advice` and `command`, the worst first. `summary` maps `nodes`, `keys`, `slots`, `disk`,
         `source` and `backup` to a line of text. It also has `coordinator` if one node coordinates all keys, and
         `region` and `regions` in a linked region. `nodes` has one map per member: `id`, `address`, `zone`, `status`,
         `liveness`, `readiness`, `version`, `uptime-seconds`, `clients`, `commands-per-second`, `memory-bytes`,
         `maxmemory-bytes`, `disk-free-bytes`, `disk-total-bytes`, `coordinated-slots` and `lag-ms`. An unknown text is
-        empty, and an unknown number is null.""",
+        empty, and an unknown number is null. `databases` has one map per database in use: `db`, `policy`,
+        `memory-bytes` of the member with the most, `maxmemory-bytes` (0 without a limit of its own), and the members'
+        sums `hits`, `misses` and `evicted-keys`.""",
     ),
     "dyn.wait": Description(
         "Waits until other regions have the writes of this connection.",

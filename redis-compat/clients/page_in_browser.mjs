@@ -22,6 +22,7 @@ try {
   await shows('#summary', '16,384 of 16,384 lack copies');
   await shows('#summary', 'free of');
   await shows('#nodes tbody tr:first-child', `${down}dead`);
+  await shows('#databases tbody tr:first-child', 'sharednoeviction');
   await shows('#largest tbody tr:first-child', key);
   await shows('#hotkeys tbody tr:first-child', key);
   await shows('#slowest tbody tr:first-child', 'EVAL for i = 1');

@@ -11,6 +11,7 @@
 
 #include "coordinator/election/elections.h"
 #include "coordinator/election_events.h"
+#include "coordinator/reads/eviction_requests.h"
 #include "coordinator/upgrade/slot_promises.h"
 
 namespace quorate::coordinator {
@@ -81,6 +82,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
                                 range_puller_},
              settings.reads),
       uses_(parts.loop, calls_, parts.coordinator.store()),
+      evictions_(std::make_unique<EvictionRequests>(calls_, parts.coordinator, catch_up_)),
       election_events_(std::make_unique<ElectionEvents>(*this, std::move(settings.on_elected))),
       elections_(
           std::make_unique<Elections>(*election_events_, repair_, puller_, parts.coordinator)),
@@ -175,6 +177,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   replicator_.set_map(ReplicaMap::of(view_));
   reads_.set_view(view_);
   uses_.set_view(view_);
+  evictions_->set_view(view_);
   puller_.set_reachable([this](const NodeId& node) { return seems_reachable(node); });
   catch_up_.set_view(view_);
   comparison_.set_view(view_);
@@ -365,6 +368,7 @@ void ShardCluster::end_turn() {
   settled_.end_turn();
   reads_.end_turn();  // The last other member may have left while commands wait for it.
   puller_.end_turn();
+  evictions_->end_turn();
   if (alone_) return;
   promises_->end_turn();
   calls_.flush();

@@ -1,5 +1,6 @@
 #include "quorate/engine/engine_statistics.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace quorate::redis {
@@ -8,6 +9,23 @@ namespace {
 constexpr size_t kErrorCodesMax = 128;
 
 }  // namespace
+
+void KeyLookups::add(const KeyLookups& other) {
+  by_database_.resize(std::max(by_database_.size(), other.by_database_.size()));
+  for (size_t db = 0; db < other.by_database_.size(); ++db) {
+    by_database_[db].hits += other.by_database_[db].hits;
+    by_database_[db].misses += other.by_database_[db].misses;
+  }
+}
+
+KeyLookups::Counts KeyLookups::all() const {
+  Counts sum;
+  for (const Counts& counts : by_database_) {
+    sum.hits += counts.hits;
+    sum.misses += counts.misses;
+  }
+  return sum;
+}
 
 void EngineStatistics::reset(size_t command_ids) {
   *this = {};

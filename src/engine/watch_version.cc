@@ -17,7 +17,7 @@ bool may_be_forgotten_in_restart(ShardEngine& engine, uint64_t watched_ms) {
   constexpr uint64_t kRecentMs = 6000;  // The clocks of two coordinators may differ.
   storage::ShardStore& store = engine.store();
   return engine.control().info().started_ms > watched_ms &&
-         (storage::is_cache(store.settings()) || store.now_ms() > watched_ms + kRecentMs);
+         (storage::any_pool_evicts(store.settings()) || store.now_ms() > watched_ms + kRecentMs);
 }
 
 }  // namespace

@@ -1,6 +1,9 @@
 #include "quorate/search/shard_search.h"
 
 #include <utility>
+#include <vector>
+
+#include "quorate/storage/store/key_pools.h"
 
 #include "search/command_lists.h"
 #include "search/shard/catalog.h"
@@ -26,12 +29,12 @@ void ShardSearch::take(std::shared_ptr<const cluster::SharedTexts> definitions) 
 
 bool ShardSearch::is_building() const { return catalog_->is_building(); }
 
-// The catalog reports the memory of its own indexes last.
 bool ShardSearch::work() {
   const bool sets_have_more = sets_->work();
   const bool catalog_has_more = catalog_->work();
-  storage::ShardStore& store = worker_->engine().store();
-  store.set_index_bytes(store.index_bytes() + sets_->memory_bytes());
+  std::vector<uint64_t> bytes = sets_->bytes_by_database();
+  bytes[catalog_->database()] += catalog_->memory_bytes();
+  worker_->engine().store().pools().set_index_bytes(std::move(bytes));
   return sets_have_more || catalog_has_more;
 }
 

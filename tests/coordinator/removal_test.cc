@@ -6,6 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "quorate/storage/store/key_pools.h"
+
 #include "coordinator/replica_rig.h"
 
 namespace quorate::coordinator {
@@ -81,7 +83,7 @@ TEST_F(RemovalTest, WithNothingToEvictItIsOutOfMemory) {
     store().settings().eviction.policy = policy;
     store().settings().memory_bytes_max = 1;
     node().in_turn([] {});
-    EXPECT_NE(store().reached_limit(), storage::ReachedLimit::none);
+    EXPECT_NE(store().pools().reached_limit(), storage::ReachedLimit::none);
     const uint64_t turns = store().statistics().demoted_keys;
     for (int i = 0; i < 5; ++i) node().in_turn([] {});
     EXPECT_EQ(store().statistics().demoted_keys, turns) << "dirty entries stay";

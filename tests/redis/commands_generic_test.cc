@@ -248,13 +248,13 @@ TEST_F(GenericCommands, HitsAndMisses) {
     run({command, "k"});
     run({command, "none"});
   }
-  EXPECT_EQ(statistics.keyspace_hits, 7);
-  EXPECT_EQ(statistics.keyspace_misses, 7);
+  EXPECT_EQ(statistics.lookups.all().hits, 7);
+  EXPECT_EQ(statistics.lookups.all().misses, 7);
   run({"PERSIST", "k"});
   run({"EXPIRE", "k", "10"});
   run({"DEL", "k", "none"});
-  EXPECT_EQ(statistics.keyspace_hits, 7);
-  EXPECT_EQ(statistics.keyspace_misses, 7);
+  EXPECT_EQ(statistics.lookups.all().hits, 7);
+  EXPECT_EQ(statistics.lookups.all().misses, 7);
 }
 
 TEST_F(GenericCommands, DatabasesAreSeparate) {

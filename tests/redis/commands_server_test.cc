@@ -259,7 +259,7 @@ TEST_P(ServerCommands, ConfigResetstatResetsEveryShard) {
   EXPECT_EQ(run({"CONFIG", "RESETSTAT"}), kOk);
   for (unsigned i = 0; i < GetParam(); ++i) {
     const EngineStatistics& statistics = harness_.engine(i).statistics();
-    EXPECT_EQ(statistics.keyspace_misses, 0u);
+    EXPECT_EQ(statistics.lookups.all().misses, 0u);
     EXPECT_EQ(statistics.error_replies, 0u);
     EXPECT_EQ(harness_.engine(i).store().statistics().expired_keys, 0u);
   }

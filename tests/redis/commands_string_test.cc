@@ -527,11 +527,11 @@ TEST_F(StringCommands, HitsAndMisses) {
                                     {"GETSET", "k", "1"}, {"SET", "k", "1", "GET"}, {"MGET", "k"},
                                     {"GETDEL", "k"}};
   for (const Words& request : reads) run(request);
-  EXPECT_EQ(statistics().keyspace_hits, reads.size());
-  EXPECT_EQ(statistics().keyspace_misses, 0);
+  EXPECT_EQ(statistics().lookups.all().hits, reads.size());
+  EXPECT_EQ(statistics().lookups.all().misses, 0);
   run({"GETDEL", "k"});
   run({"MGET", "k", "k", "k"});
-  EXPECT_EQ(statistics().keyspace_misses, 4);
+  EXPECT_EQ(statistics().lookups.all().misses, 4);
   for (const Words& write : std::vector<Words>{{"SET", "k", "1"},
                                                {"INCR", "k"},
                                                {"APPEND", "k", "1"},
@@ -539,8 +539,8 @@ TEST_F(StringCommands, HitsAndMisses) {
                                                {"SETEX", "k", "9", "1"}}) {
     run(write);
   }
-  EXPECT_EQ(statistics().keyspace_hits, reads.size());
-  EXPECT_EQ(statistics().keyspace_misses, 4);
+  EXPECT_EQ(statistics().lookups.all().hits, reads.size());
+  EXPECT_EQ(statistics().lookups.all().misses, 4);
 }
 
 TEST_F(StringCommands, EverythingSurvivesARestart) {

@@ -47,9 +47,10 @@ class Info : public testing::TestWithParam<unsigned> {
 INSTANTIATE_TEST_SUITE_P(Shards, Info, testing::Values(1u, 3u));
 
 TEST_P(Info, SectionsComeInRedissOrder) {
-  const Words usual{"Server",  "Clients", "Memory",  "Persistence", "Stats",    "Replication",
-                    "Threads", "CPU",     "Modules", "Errorstats",  "Cluster",  "Quorum",
-                    "Hints",   "Peers",   "Regions", "Siblings",    "Progress", "Keyspace"};
+  const Words usual{"Server",      "Clients",  "Memory",    "Persistence", "Stats",
+                    "Replication", "Threads",  "CPU",       "Modules",     "Errorstats",
+                    "Cluster",     "Quorum",   "Hints",     "Peers",       "Regions",
+                    "Siblings",    "Progress", "Databases", "Keyspace"};
   EXPECT_EQ(titles({}), usual);
   EXPECT_EQ(titles({"default"}), usual);
   Words all = usual;

@@ -93,7 +93,7 @@ TEST_F(ConfigStoreTest, SetPublishesANewSnapshotAndLeavesTheOldOne) {
   ASSERT_EQ(published_.size(), 1U);
   EXPECT_EQ(published_[0], store_.current());
   EXPECT_EQ(published_[0]->maxmemory_bytes, 1U << 20);
-  EXPECT_EQ(published_[0]->maxmemory_policy, MaxmemoryPolicy::allkeys_lfu);
+  EXPECT_EQ(published_[0]->maxmemory_policy, storage::EvictionPolicy::allkeys_lfu);
   EXPECT_EQ(*before, Config{});
   EXPECT_THAT(get({"maxmemory"}), ElementsAre(Pair("maxmemory", "1048576")));
 }

@@ -104,7 +104,7 @@ TEST(ConfigFile, EveryKindOfValueArrivesInItsField) {
   EXPECT_EQ(config.timeout_s, 5U);
   EXPECT_FALSE(config.protected_mode);
   EXPECT_EQ(config.maxmemory_bytes, uint64_t{2} << 30);
-  EXPECT_EQ(config.maxmemory_policy, MaxmemoryPolicy::allkeys_lru);
+  EXPECT_EQ(config.maxmemory_policy, storage::EvictionPolicy::allkeys_lru);
   EXPECT_EQ(config.appendfsync, AppendFsync::always);
   EXPECT_EQ(config.enable_debug_command, DebugCommand::local);
   EXPECT_EQ(config.slowlog_log_slower_than_us, -1);

@@ -137,6 +137,8 @@ enum class PeerService : uint8_t {
   interest_lease = 71,
   // That member is about to want others, too. Broadcast handles it.
   interest_revocation = 72,
+  // A full replica asks a coordinator to evict keys. EvictionRequests handles it.
+  eviction_request = 73,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

@@ -39,6 +39,7 @@
 namespace quorate::coordinator {
 
 class Elections;
+class EvictionRequests;
 class SlotPromises;
 
 class ShardCluster final : private cluster::PeerDirectory {
@@ -253,6 +254,7 @@ class ShardCluster final : private cluster::PeerDirectory {
   CatchUp catch_up_;
   QuorumReads reads_;
   UseReports uses_;
+  const std::unique_ptr<EvictionRequests> evictions_;
   const std::unique_ptr<ElectionEvents> election_events_;
   const std::unique_ptr<Elections> elections_;
   Terms& terms_;

@@ -3,6 +3,7 @@
 // Thread: the shard's. Other threads get copies.
 #pragma once
 
+#include <boost/container/small_vector.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -15,11 +16,31 @@
 
 namespace quorate::redis {
 
+// Counts the reads that have found their key and those that have not, by database.
+class KeyLookups {
+ public:
+  struct Counts {
+    uint64_t hits = 0, misses = 0;
+  };
+
+  void count(uint16_t db, bool is_hit) {
+    if (db >= by_database_.size()) [[unlikely]]
+      by_database_.resize(size_t{db} + 1);
+    ++(is_hit ? by_database_[db].hits : by_database_[db].misses);
+  }
+  void add(const KeyLookups& other);
+  Counts of(uint16_t db) const { return db < by_database_.size() ? by_database_[db] : Counts{}; }
+  Counts all() const;
+
+ private:
+  boost::container::small_vector<Counts, 16> by_database_;
+};
+
 struct EngineStatistics {
   uint64_t commands = 0, forwarded_commands = 0;
   uint64_t peer_commands = 0;  // run for other nodes
   uint64_t spanning_writes = 0, relocated_keys = 0;
-  uint64_t keyspace_hits = 0, keyspace_misses = 0;
+  KeyLookups lookups;
   uint64_t input_bytes = 0, output_bytes = 0;
   uint64_t reads = 0, writes = 0;  // on client connections
   uint64_t error_replies = 0;

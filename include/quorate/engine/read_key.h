@@ -18,8 +18,7 @@
 namespace quorate::redis {
 
 inline coordinator::KeyRef counted(CommandContext& context, const coordinator::KeyRef& key) {
-  EngineStatistics& statistics = context.engine.statistics();
-  ++(key.exists ? statistics.keyspace_hits : statistics.keyspace_misses);
+  context.engine.statistics().lookups.count(context.db, key.exists);
   return key;
 }
 

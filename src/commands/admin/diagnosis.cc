@@ -12,6 +12,7 @@
 #include "quorate/runtime/readable_numbers.h"
 #include "quorate/runtime/utc_time.h"
 
+#include "commands/admin/database_diagnosis.h"
 #include "commands/admin/region_diagnosis.h"
 #include "commands/admin/speed_diagnosis.h"
 #include "commands/admin/upgrade_diagnosis.h"
@@ -84,6 +85,7 @@ class Diagnosis {
     check_reports();
     check_credentials();
     check_settings();
+    std::ranges::move(diagnose_databases(status_), std::back_inserter(problems_));
     std::ranges::move(diagnose_upgrade(status_), std::back_inserter(problems_));
     std::ranges::move(diagnose_speed(status_), std::back_inserter(problems_));
     std::ranges::stable_sort(problems_, {}, &Problem::severity);

@@ -23,6 +23,7 @@
 #include "quorate/scripts/function_libraries.h"
 #include "quorate/scripts/script_library.h"
 #include "quorate/session/session_table.h"
+#include "quorate/storage/store/key_pools.h"
 
 namespace quorate::redis {
 namespace {
@@ -38,8 +39,7 @@ void add_statistics(EngineStatistics& to, const EngineStatistics& from) {
   to.spanning_writes += from.spanning_writes;
   to.relocated_keys += from.relocated_keys;
   to.peer_commands += from.peer_commands;
-  to.keyspace_hits += from.keyspace_hits;
-  to.keyspace_misses += from.keyspace_misses;
+  to.lookups.add(from.lookups);
   to.input_bytes += from.input_bytes;
   to.output_bytes += from.output_bytes;
   to.reads += from.reads;
@@ -70,6 +70,9 @@ void add_statistics(storage::StoreStatistics& to, const storage::StoreStatistics
   to.expired_fields += from.expired_fields;
   to.expired_fields_active += from.expired_fields_active;
   to.evicted_keys += from.evicted_keys;
+  add_counters(to.evicted_by_database, from.evicted_by_database);
+  to.eviction_requests += from.eviction_requests;
+  to.eviction_requests_vetoed += from.eviction_requests_vetoed;
   to.refilled_keys += from.refilled_keys;
   to.refilled_ghosts += from.refilled_ghosts;
   to.demoted_keys += from.demoted_keys;
@@ -125,6 +128,10 @@ void count_all_keys(const storage::ShardStore& store, ShardStats& stats) {
   for (uint16_t db = 0; db < databases; ++db) {
     stats.databases.push_back(count_and_sample(store, db, nullptr));
     stats.cells.push_back(table.size(db));
+    const storage::KeyPool& pool = store.pools().of(db);
+    stats.database_memory.push_back(
+        {store.pools().database_bytes(db), pool.is_common() ? 0 : pool.node_bytes_max(),
+         pool.eviction().policy, !pool.is_common() && pool.has_reached_limit()});
   }
 }
 
@@ -208,8 +215,8 @@ ShardStats shard_stats(ShardEngine& engine) {
   stats.tracked_readers = engine.tracking().readers();
   stats.tracked_prefixes = engine.tracking().prefixes();
   stats.writes_refused = !store.write_refusal().empty();
-  stats.has_reached_disk_limit = store.reached_limit() == storage::ReachedLimit::disk;
-  stats.has_reached_memory_limit = store.reached_limit() == storage::ReachedLimit::memory;
+  stats.has_reached_disk_limit = store.pools().reached_limit() == storage::ReachedLimit::disk;
+  stats.has_reached_memory_limit = store.pools().reached_limit() == storage::ReachedLimit::memory;
   const ClientPause& pause = engine.sessions().pause();
   stats.paused_ms = pause.is_by_command() ? pause.remaining_ms() : 0;
   stats.following = engine.role().master_link();
@@ -229,6 +236,8 @@ void ShardStats::add(const ShardStats& other) {
   databases.resize(std::max(databases.size(), other.databases.size()));
   for (size_t db = 0; db < other.databases.size(); ++db) {
     databases[db].add(other.databases[db]);
+    database_memory[db].bytes += other.database_memory[db].bytes;
+    database_memory[db].has_reached_limit |= other.database_memory[db].has_reached_limit;
   }
   add_counters(cells, other.cells);
   add_statistics(compression, other.compression);

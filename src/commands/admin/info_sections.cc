@@ -462,6 +462,7 @@ constexpr SectionSpec kSections[] = {
     {"Regions", {}, true, &write_regions},
     {"Siblings", {}, true, &write_siblings},
     {"Progress", {}, true, &write_progress},
+    {"Databases", {}, true, &write_databases},
     {"Keyspace", {}, true, &write_keyspace},
 };
 

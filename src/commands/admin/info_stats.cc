@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <fmt/format.h>
 #include <string_view>
 
 namespace quorate::redis {
@@ -10,14 +11,14 @@ namespace {
 // A client refills a key after a miss. So the share of refilled keys that a larger cache would
 // still have had is the share of the misses that it would have saved.
 void write_hit_rate_estimate(const NodeStats& stats, InfoSection& out) {
-  const EngineStatistics& engine = stats.shards.engine;
+  const KeyLookups::Counts lookups = stats.shards.engine.lookups.all();
   const storage::StoreStatistics& store = stats.shards.store;
   out.field("refilled_keys", store.refilled_keys);
   out.field("refilled_keys_saved_at_double_size", store.refilled_ghosts);
-  const uint64_t reads = engine.keyspace_hits + engine.keyspace_misses;
+  const uint64_t reads = lookups.hits + lookups.misses;
   if (store.refilled_keys == 0 || reads == 0) return;
   const double saved = std::min(quotient(store.refilled_ghosts, store.refilled_keys), 1.0);
-  const double missed = quotient(engine.keyspace_misses, reads);
+  const double missed = quotient(lookups.misses, reads);
   out.ratio("hit_rate_perc", 100 * (1 - missed));
   out.ratio("hit_rate_at_double_size_perc", 100 * (1 - missed * (1 - saved)));
 }
@@ -30,6 +31,14 @@ void write_colocation(InfoSection& out, const ShardStats& shards) {
   out.field("colocation_largest_slot_keys", shards.largest_slot_keys);
   if (shards.colocation_remedy.writes != 0)
     out.field("colocation_suggested_rule", shards.colocation_remedy.rule);
+}
+
+void write_residency(InfoSection& out, const storage::StoreStatistics& store) {
+  out.field("demoted_keys", store.demoted_keys);
+  out.field("demoted_segments", store.segments_released);
+  out.field("loaded_segments", store.segments_loaded);
+  out.field("blocking_segment_reads", store.segments_waited_for);
+  out.field("loaded_keys", store.loaded_keys);
 }
 
 void write_log_counts(InfoSection& out, const EngineStatistics& engine) {
@@ -76,8 +85,8 @@ void write_stats(const NodeStats& stats, InfoSection& out) {
   out.field("evicted_keys", store.evicted_keys);
   out.field("evicted_scripts", stats.shards.evicted_scripts);
   out.field("evicted_clients", engine.evicted_clients);
-  out.field("keyspace_hits", engine.keyspace_hits);
-  out.field("keyspace_misses", engine.keyspace_misses);
+  out.field("keyspace_hits", engine.lookups.all().hits);
+  out.field("keyspace_misses", engine.lookups.all().misses);
   out.field("pubsub_channels", stats.shards.channels);
   out.field("pubsub_patterns", stats.shards.patterns);
   out.field("pubsubshard_channels", stats.shards.shard_channels);
@@ -112,12 +121,27 @@ void write_stats(const NodeStats& stats, InfoSection& out) {
   out.field("forwarded_commands", engine.forwarded_commands);
   out.field("peer_commands", engine.peer_commands);
   write_colocation(out, stats.shards);
-  out.field("demoted_keys", store.demoted_keys);
-  out.field("demoted_segments", store.segments_released);
-  out.field("loaded_segments", store.segments_loaded);
-  out.field("blocking_segment_reads", store.segments_waited_for);
-  out.field("loaded_keys", store.loaded_keys);
+  out.field("eviction_requests", store.eviction_requests);
+  out.field("eviction_requests_vetoed", store.eviction_requests_vetoed);
+  write_residency(out, store);
   write_hit_rate_estimate(stats, out);
+}
+
+// A database is listed once it has a limit, or any of its figures is not 0.
+void write_databases(const NodeStats& stats, InfoSection& out) {
+  const ShardStats& shards = stats.shards;
+  for (size_t shown = 0; shown < shards.database_memory.size(); ++shown) {
+    const auto db = static_cast<uint16_t>(shards.map.stored(shown));
+    const DatabaseMemory& memory = shards.database_memory[db];
+    const KeyLookups::Counts lookups = shards.engine.lookups.of(db);
+    const uint64_t evicted = shards.store.evicted_by_database[db];
+    if (memory.bytes + memory.bytes_max + lookups.hits + lookups.misses + evicted == 0) continue;
+    out.field(fmt::format("database_{}", shown),
+              fmt::format("used_memory={},maxmemory={},maxmemory_policy={},maxmemory_reached={:d},"
+                          "keyspace_hits={},keyspace_misses={},evicted_keys={}",
+                          memory.bytes, memory.bytes_max, storage::name_of(memory.policy),
+                          memory.has_reached_limit, lookups.hits, lookups.misses, evicted));
+  }
 }
 
 }  // namespace quorate::redis

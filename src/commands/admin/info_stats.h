@@ -1,4 +1,4 @@
-// Writes the section Stats of INFO. Thread: any shard's.
+// Writes the sections Stats and Databases of INFO. Thread: any shard's.
 #pragma once
 
 #include "quorate/commands/admin/info.h"
@@ -7,5 +7,6 @@
 namespace quorate::redis {
 
 void write_stats(const NodeStats& stats, InfoSection& out);
+void write_databases(const NodeStats& stats, InfoSection& out);
 
 }  // namespace quorate::redis

@@ -15,6 +15,7 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
+#include "commands/admin/database_diagnosis.h"
 #include "commands/admin/diagnosis.h"
 
 namespace quorate::redis {
@@ -86,10 +87,28 @@ void write_status_member(const ClusterStatus& status, const MemberReport& member
   reply.integer(static_cast<int64_t>(status.lag_ms(member)));
 }
 
+void write_status_database(const DatabaseStatus& database, ReplyWriter& reply) {
+  const std::pair<std::string_view, uint64_t> numbers[] = {
+      {"db", database.number},
+      {"memory-bytes", database.bytes},
+      {"maxmemory-bytes", database.bytes_max},
+      {"hits", database.hits},
+      {"misses", database.misses},
+      {"evicted-keys", database.evicted_keys},
+  };
+  reply.map(std::size(numbers) + 1);
+  for (const auto& [name, number] : numbers) {
+    reply.bulk(name);
+    reply.integer(static_cast<int64_t>(number));
+  }
+  reply.bulk("policy");
+  reply.bulk(database.policy);
+}
+
 void write_status(const ClusterStatus& status, ReplyWriter& reply) {
   const std::vector<Problem> problems = diagnose(status);
   const bool healthy = problems.empty() || problems.front().severity == Problem::Severity::notice;
-  reply.map(4);
+  reply.map(5);
   reply.bulk("healthy");
   reply.integer(healthy ? 1 : 0);
   reply.bulk("problems");
@@ -104,6 +123,10 @@ void write_status(const ClusterStatus& status, ReplyWriter& reply) {
   reply.bulk("nodes");
   reply.array(status.members.size());
   for (const MemberReport& member : status.members) write_status_member(status, member, reply);
+  reply.bulk("databases");
+  const std::vector<DatabaseStatus> databases = databases_in(status);
+  reply.array(databases.size());
+  for (const DatabaseStatus& database : databases) write_status_database(database, reply);
 }
 
 // Returns the IP address of "ip:port" or "[ip]:port", and nothing for a Unix socket.

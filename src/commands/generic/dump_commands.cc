@@ -94,7 +94,7 @@ std::expected<size_t, std::string_view> check_value(CommandContext& context,
 }
 
 void set_access(CommandContext& context, const KeyRef& key, const RestoreOptions& options) {
-  const storage::EvictionSettings& eviction = context.engine.store().settings().eviction;
+  const storage::EvictionSettings& eviction = context.engine.store().core().eviction(context.db);
   const uint64_t now_ms = context.now_ms();
   if (eviction.uses_lfu() && options.frequency) {
     // The high bits hold the minute, and the low byte the counter.

@@ -45,7 +45,7 @@ void object_encoding_command(CommandContext& context) {
 void object_freq_command(CommandContext& context) {
   const auto key = examined(context);
   if (!key) return;
-  const storage::EvictionSettings& eviction = context.engine.store().settings().eviction;
+  const storage::EvictionSettings& eviction = context.engine.store().core().eviction(context.db);
   if (!eviction.uses_lfu()) {
     return context.reply.error(
         "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note "
@@ -58,7 +58,7 @@ void object_freq_command(CommandContext& context) {
 void object_idletime_command(CommandContext& context) {
   const auto key = examined(context);
   if (!key) return;
-  const storage::EvictionSettings& eviction = context.engine.store().settings().eviction;
+  const storage::EvictionSettings& eviction = context.engine.store().core().eviction(context.db);
   if (eviction.uses_lfu()) {
     return context.reply.error(
         "ERR An LFU maxmemory policy is selected, idle time not tracked. Please note that when "

@@ -19,6 +19,7 @@
 #include "quorate/scripts/function_libraries.h"
 #include "quorate/scripts/script_library.h"
 #include "quorate/session/script_run.h"
+#include "quorate/storage/store/key_pools.h"
 
 namespace quorate::redis {
 namespace {
@@ -104,14 +105,15 @@ void run_on_owner(CommandContext& context, ShardHandle owner, const Script& scri
 }
 
 // Returns the error if the script's flags forbid this call, and otherwise an empty text.
-std::string_view refusal_of(ShardEngine& engine, const Script& script, bool read_only) {
+std::string_view refusal_of(ShardEngine& engine, uint16_t db, const Script& script,
+                            bool read_only) {
   if (!script.flags) return {};
   if (script.has(script_flag::kNoCluster) && engine.is_cluster()) {
     return "ERR Can not run script on cluster, 'no-cluster' flag is set.";
   }
   if (script.has(script_flag::kNoWrites)) return {};
   if (read_only) return "ERR Can not execute a script with write flag using *_ro command.";
-  if (engine.store().reached_limit() != storage::ReachedLimit::none &&
+  if (engine.store().pools().reached_limit(db) != storage::ReachedLimit::none &&
       !script.has(script_flag::kAllowOom)) {
     return "OOM allow-oom flag is not set on the script, can not run it when used memory > "
            "'maxmemory'";
@@ -121,7 +123,7 @@ std::string_view refusal_of(ShardEngine& engine, const Script& script, bool read
 
 void run_script(CommandContext& context, const std::shared_ptr<Script>& script) {
   const bool read_only = context.spec.has(command_flag::kReadonly);
-  const std::string_view refusal = refusal_of(context.engine, *script, read_only);
+  const std::string_view refusal = refusal_of(context.engine, context.db, *script, read_only);
   if (!refusal.empty()) return context.reply.error(refusal);
   const bool may_wait = static_cast<bool>(context.make_deferred);
   ShardEngine& origin = context.engine;
@@ -166,7 +168,8 @@ void fetch_and_run_script(CommandContext& context) {
             script = engine.scripts().add(text, Keep::until_evicted).value_or(nullptr);
         }
         const std::string_view refusal =
-            script == nullptr ? kNoSuchScript : refusal_of(engine, *script, read_only);
+            script == nullptr ? kNoSuchScript
+                              : refusal_of(engine, copies->request(0).db, *script, read_only);
         // The reply must be asynchronous, even without other nodes.
         if (!refusal.empty()) {
           return engine.loop().post([finish = std::move(finish), refusal]() mutable {

@@ -1,8 +1,10 @@
 #include "quorate/coordinator/reads/use_reports.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "quorate/object/codec.h"
+#include "quorate/storage/store/key_pools.h"
 #include "quorate/storage/table/eviction.h"
 
 namespace quorate::coordinator {
@@ -17,10 +19,14 @@ constexpr size_t kUseBatchBytesMax = size_t{4} << 20;
 constexpr size_t kUseRequestBytes = size_t{32} << 10;
 constexpr uint64_t kUseTimeoutUs = 1'000'000;
 
+bool evicts_by_recency(const storage::KeyPool& pool) {
+  return (pool.eviction().uses_lru() || pool.eviction().is_adaptive()) && pool.evicts();
+}
+
 }  // namespace
 
 UseReports::UseReports(runtime::Loop& loop, cluster::PeerCalls& calls, storage::ShardStore& store)
-    : loop_(loop), calls_(calls), store_(store), settings_(store.settings()) {
+    : loop_(loop), calls_(calls), store_(store) {
   calls_.serve(
       cluster::PeerService::use_report,
       [this](const object::NodeId&, std::string_view request, cluster::PeerCalls::Reply reply) {
@@ -37,20 +43,17 @@ void UseReports::set_view(std::shared_ptr<const cluster::ClusterView> view) {
   store_.set_use_observer(has_replicas || view_->regions().is_linked() ? this : nullptr);
 }
 
-bool UseReports::evicts_by_recency() const {
-  return (settings_.eviction.uses_lru() || settings_.eviction.is_adaptive()) &&
-         (settings_.memory_bytes_max != 0 || settings_.disk_bytes_max != 0);
-}
-
 // The entry itself says whether the key was used earlier in the period, so that most reads end here
 // after a few comparisons.
 void UseReports::used(const object::Key& key, uint32_t access_before, uint32_t access_after) {
-  const storage::EvictionSettings& eviction = settings_.eviction;
-  const bool lru = evicts_by_recency();
+  const storage::KeyPool& pool = store_.pools().of(key.db);
+  const storage::EvictionSettings& eviction = pool.eviction();
+  const bool lru = evicts_by_recency(pool);
   if (access_before == access_after && !lru) return;
   if (eviction.uses_lfu()) {
     return add(key,
-               storage::lfu_uses_between(eviction, access_before, access_after, store_.now_ms()));
+               storage::lfu_uses_between(eviction, access_before, access_after, store_.now_ms()),
+               true);
   }
   if (!lru && view_->self_coordinates(key.slot)) return;
   // The periods of different keys begin at different seconds, which spreads their reports.
@@ -59,15 +62,15 @@ void UseReports::used(const object::Key& key, uint32_t access_before, uint32_t a
   const uint64_t now_s = store_.now_ms() / 1000 + phase;
   const uint64_t before_s = now_s - storage::idle_s(eviction, access_before, store_.now_ms());
   const bool new_period = before_s >> bits != now_s >> bits;
-  if (new_period || batch_.size() < prompt_keys_) add(key, 0);
+  if (new_period || batch_.size() < prompt_keys_) add(key, 0, lru);
 }
 
-void UseReports::add(const object::Key& key, uint64_t uses) {
+void UseReports::add(const object::Key& key, uint64_t uses, bool is_for_all) {
   if (key.name.size() > kKeyBytesMax || names_.size() > kUseBatchBytesMax) return;
   if (batch_.empty()) timer_ = loop_.start_timer(kBatchUs, 0, [this] { send_batch(); });
   const auto [at, is_new] = indexes_.try_emplace(key.id(), batch_.size());
   if (is_new) {
-    batch_.push_back({names_.size(), key.name.size(), 0, key.slot, key.location()});
+    batch_.push_back({names_.size(), key.name.size(), 0, key.slot, key.location(), is_for_all});
     names_.append(key.name);
   }
   batch_[at->second].uses += uses;
@@ -82,9 +85,7 @@ void UseReports::send_batch() {
     calls_.call(view_->members()[place].id, cluster::PeerService::use_report, std::move(request),
                 cluster::CallTimeout::while_healthy(kUseTimeoutUs), [](const auto&) {});
   };
-  // Without eviction only the coordinator needs them, for OBJECT IDLETIME.
-  const bool to_all = evicts_by_recency() || settings_.eviction.uses_lfu();
-  const bool to_regions = to_all && regions_ != nullptr && view_->regions().is_linked();
+  const bool to_regions = regions_ != nullptr && view_->regions().is_linked();
   std::string report;
   for (const Use& use : batch_) {
     report.clear();
@@ -92,10 +93,10 @@ void UseReports::send_batch() {
     out.varint(use.location);
     out.sized(std::string_view(names_).substr(use.name_offset, use.name_bytes));
     out.varint(use.uses);
-    if (to_regions) regions_->report_use(use.slot, report);
+    if (to_regions && use.is_for_all) regions_->report_use(use.slot, report);
     for (const Place place : view_->replicas(use.slot)) {
       if (place == view_->self() || !view_->member(place).healthy()) continue;
-      if (!to_all && place != view_->coordinator(use.slot)) continue;
+      if (!use.is_for_all && place != view_->coordinator(use.slot)) continue;
       requests[place] += report;
       if (requests[place].size() >= kUseRequestBytes) send(place);
     }
@@ -109,7 +110,9 @@ void UseReports::send_batch() {
   indexes_.clear();
   const uint64_t created = store_.core().counters().created_keys() -
                            std::exchange(created_keys_, store_.core().counters().created_keys());
-  prompt_keys_ = kPromptKeys + (evicts_by_recency() ? kPromptKeysPerCreatedKey * created : 0);
+  const bool has_lru = std::ranges::any_of(
+      store_.pools().all(), [](const auto& pool) { return evicts_by_recency(*pool); });
+  prompt_keys_ = kPromptKeys + (has_lru ? kPromptKeysPerCreatedKey * created : 0);
 }
 
 // The rest of a malformed request is skipped.

@@ -101,7 +101,7 @@ void SlotSweep::note_slots() {
 }
 
 void SlotSweep::apply_settings() {
-  if (!has_other_copies() || !storage::evicts(store_.settings())) {
+  if (!has_other_copies() || !storage::any_pool_evicts(store_.settings())) {
     cache_.noted.clear();
     cache_timer_.reset();
   } else if (cache_timer_ == nullptr) {

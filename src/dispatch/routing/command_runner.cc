@@ -15,6 +15,7 @@
 #include "quorate/dispatch/routing/speculation.h"
 #include "quorate/engine/remote_keys.h"
 #include "quorate/scripts/command_times.h"
+#include "quorate/storage/store/key_pools.h"
 
 #include "dispatch/routing/bounded_reply.h"
 
@@ -24,6 +25,25 @@ namespace {
 bool pop_will_wait(const CommandSpec& spec, std::string_view reply) {
   return spec.has(command_flag::kBlocking) && !SingleKeyPop::reads_streams(spec) &&
          is_null_reply(reply);
+}
+
+// The last key of COPY and MOVE is in the database that they write to. MOVE needs no memory of the
+// node, but does need some of that database.
+storage::ReachedLimit limit_that_refuses(const Request& request, const storage::ShardStore& store) {
+  using storage::ReachedLimit;
+  const uint16_t db = request.keys.empty() ? request.db : request.keys.back().db;
+  const ReachedLimit limit = store.pools().reached_limit(db);
+  if (limit == ReachedLimit::none || request.may_exceed_memory) return ReachedLimit::none;
+  const bool enters_database = limit == ReachedLimit::database && db != request.db;
+  return request.spec->has(command_flag::kDenyOom) || enters_database ? limit : ReachedLimit::none;
+}
+
+std::string_view out_of_memory_text(storage::ReachedLimit limit) {
+  if (limit == storage::ReachedLimit::disk)
+    return "OOM command not allowed when used disk > 'max-disk'.";
+  if (limit == storage::ReachedLimit::database)
+    return "OOM command not allowed when used memory > 'database-maxmemory'.";
+  return "OOM command not allowed when used memory > 'maxmemory'.";
 }
 
 }  // namespace
@@ -57,11 +77,9 @@ bool CommandRunner::refuses_write(const Request& request, ReplyWriter& reply) {
     error = "ERR the key is too long";
   } else if (!reason.empty() && !is_accepted_) {
     error = misconf_text(reason);
-  } else if (spec.has(command_flag::kDenyOom) && !request.may_exceed_memory &&
-             store_.reached_limit() != storage::ReachedLimit::none) {
-    error = store_.reached_limit() == storage::ReachedLimit::disk
-                ? "OOM command not allowed when used disk > 'max-disk'."
-                : "OOM command not allowed when used memory > 'maxmemory'.";
+  } else if (const auto limit = limit_that_refuses(request, store_);
+             limit != storage::ReachedLimit::none) {
+    error = out_of_memory_text(limit);
   } else if (engine_.availability().refuses_some()) [[unlikely]] {
     error = owner_refusal(request, engine_);
   }

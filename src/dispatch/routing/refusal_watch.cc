@@ -20,7 +20,7 @@ struct RefusalCode {
 constexpr std::array<RefusalCode, RefusalWatch::kCodes> kRefusalCodes{{
     {"NOQUORUM", "too few replicas are reachable. They have no effect"},
     {"UNCERTAIN", "too few replicas acknowledge writes in time. Those writes may take effect"},
-    {"OOM", "the data has reached maxmemory or max-disk"},
+    {"OOM", "the data has reached maxmemory, database-maxmemory or max-disk"},
     {"MISCONF", "the disk is full or fails"},
 }};
 

@@ -8,8 +8,7 @@ namespace quorate::redis {
 Speculation::Speculation(ShardEngine& engine, const Request& request)
     : engine_(engine),
       journal_position_(engine.store().journal().end_position()),
-      hits_before_(engine.statistics().keyspace_hits),
-      misses_before_(engine.statistics().keyspace_misses),
+      lookups_before_(engine.statistics().lookups),
       held_by_caller_(engine.subscriptions().held_messages()) {
   engine_.runner().begin_running();
   engine_.runner().set_speculation(this);
@@ -41,8 +40,7 @@ void Speculation::undo() {
   engine_.store().preparer().undo_speculation();
   EngineStatistics& statistics = engine_.statistics();
   for (const CommandSpec* const spec : counted_calls_) statistics.uncount_call(*spec);
-  statistics.keyspace_hits = hits_before_;
-  statistics.keyspace_misses = misses_before_;
+  statistics.lookups = lookups_before_;
 }
 
 void Speculation::keep() {

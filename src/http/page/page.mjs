@@ -100,6 +100,21 @@ function showState(loaded) {
     .map(([field, title]) => [title, status.summary[field]])));
   showFigures();
   showNodes();
+  showDatabases();
+}
+
+function showDatabases() {
+  const rows = status.databases.map((of) => [
+    String(of.db),
+    bytes(of['memory-bytes']),
+    of['maxmemory-bytes'] ? bytes(of['maxmemory-bytes']) : 'shared',
+    of.policy,
+    count(of.hits),
+    count(of.misses),
+    percent(of.hits + of.misses ? of.hits * 100 / (of.hits + of.misses) : null),
+    count(of['evicted-keys']),
+  ]);
+  show('databases', table(['Database', 'Memory', 'Limit', 'Policy', 'Hits', 'Misses', 'Hit rate', 'Evictions'], rows, 'No database is in use.'));
 }
 
 // ---- the nodes

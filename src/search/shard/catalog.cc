@@ -105,11 +105,14 @@ bool Catalog::work() {
   for (const auto& [name, index] : indexes_) all.push_back(index);
   bool has_more = false;
   for (const auto& index : all) has_more |= !index->is_dropped() && index->work();
-  uint64_t bytes = 0;
-  for (const auto& [name, index] : indexes_) bytes += index->memory_bytes();
-  engine_.store().set_index_bytes(bytes);
   update_is_building();
   return has_more;
+}
+
+uint64_t Catalog::memory_bytes() const {
+  uint64_t bytes = 0;
+  for (const auto& [name, index] : indexes_) bytes += index->memory_bytes();
+  return bytes;
 }
 
 }  // namespace quorate::redis::search

@@ -46,6 +46,9 @@ class Catalog final : private storage::StoreSubscriber {
 
   // The Worker's background work.
   bool work();
+  // The stored number of the database whose keys are indexed, and the memory of the indexes.
+  uint16_t database() const { return db_; }
+  uint64_t memory_bytes() const;
 
  private:
   void will_write(storage::RecordType type, const object::Key& key,

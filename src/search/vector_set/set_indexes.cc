@@ -6,7 +6,10 @@
 namespace quorate::redis::search {
 
 SetIndexes::SetIndexes(ShardEngine& engine, Worker& worker)
-    : engine_(engine), space_(engine.coordinator().keys()), worker_(worker) {
+    : engine_(engine),
+      space_(engine.coordinator().keys()),
+      worker_(worker),
+      bytes_by_database_(engine.store().shape().databases) {
   space_.set_vector_graphs(this);
 }
 
@@ -117,7 +120,7 @@ std::vector<SetIndexes::Links> SetIndexes::links(const coordinator::KeyRef& key)
 }
 
 void SetIndexes::drop(Indexes::iterator at) {
-  memory_bytes_ -= at->second.counted_bytes;
+  bytes_by_database_[key_at(at->first).db] -= at->second.counted_bytes;
   dropped_.push_back(std::move(at->second.index));
   indexes_.erase(at);
   if (indexes_.empty()) engine_.store().unsubscribe(storage::StoreEvent::write, *this);
@@ -148,8 +151,8 @@ bool SetIndexes::advance(Indexes::iterator at) {
   Pace pace([&is_over] { is_over = true; });
   const uint64_t version = space_.version(key);
   while (has_more && !is_over) has_more = index.advance(set, version, pace);
-  memory_bytes_ -= std::exchange(at->second.counted_bytes, index.memory_bytes());
-  memory_bytes_ += at->second.counted_bytes;
+  bytes_by_database_[name.db] -= std::exchange(at->second.counted_bytes, index.memory_bytes());
+  bytes_by_database_[name.db] += at->second.counted_bytes;
   return has_more;
 }
 

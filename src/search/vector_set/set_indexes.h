@@ -35,7 +35,7 @@ class SetIndexes final : public coordinator::VectorGraphs, private storage::Stor
 
   // The Worker's background work. Returns whether there is more.
   bool work();
-  size_t memory_bytes() const { return memory_bytes_; }
+  const std::vector<uint64_t>& bytes_by_database() const { return bytes_by_database_; }
 
  private:
   // The slot, the database and the name of a key.
@@ -65,7 +65,7 @@ class SetIndexes final : public coordinator::VectorGraphs, private storage::Stor
   std::set<Place> busy_;                            // the indexes that may have work
   Place last_advanced_;                             // They take turns.
   std::vector<std::unique_ptr<SetIndex>> dropped_;  // They are freed in slices.
-  size_t memory_bytes_ = 0;
+  std::vector<uint64_t> bytes_by_database_;
 };
 
 }  // namespace quorate::redis::search

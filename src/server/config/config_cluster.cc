@@ -269,6 +269,7 @@ std::optional<Contradiction> mutable_contradiction_in(const Config& config) {
                                      "'persistence no'",
                                      directive)};
   }
+  if (auto wrong = eviction_contradiction_in(config)) return wrong;
   return region_contradiction_in(config);
 }
 

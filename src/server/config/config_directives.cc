@@ -393,11 +393,7 @@ void add_memory(Table& table) {
   using C = Config;
   table.push_back(memory("maxmemory", &C::maxmemory_bytes, 0, kMemoryMax, kMutable,
                          "Memory limit; 0 for none"));
-  table.push_back(choice(
-      "maxmemory-policy", &C::maxmemory_policy,
-      {"volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru",
-       "allkeys-lfu", "allkeys-random", "noeviction", "volatile-adaptive", "allkeys-adaptive"},
-      kMutable | kShared, "Which keys are evicted"));
+  add_eviction_directives(table);
   table.push_back(integer("maxmemory-samples", &C::maxmemory_samples, 1, kIntMax,
                           kMutable | kShared, "Keys sampled for one eviction"));
   table.push_back(memory("max-disk", &C::max_disk_bytes, 0, kMemoryMax, kMutable,

@@ -73,6 +73,7 @@ struct Contradiction {
 // The part of that check which CONFIG SET can make fail.
 [[nodiscard]] std::optional<Contradiction> mutable_contradiction_in(const Config& config);
 [[nodiscard]] std::optional<Contradiction> region_contradiction_in(const Config& config);
+[[nodiscard]] std::optional<Contradiction> eviction_contradiction_in(const Config& config);
 [[nodiscard]] runtime::Status check_region_name(std::string_view name);
 
 // Returns a warning for each ignored directive that protects something in Redis and that has a
@@ -86,6 +87,7 @@ void add_tls_directives(std::vector<Directive>& table);
 void add_replication_directives(std::vector<Directive>& table);
 void add_cluster_directives(std::vector<Directive>& table);
 void add_series_directives(std::vector<Directive>& table);
+void add_eviction_directives(std::vector<Directive>& table);
 void add_region_directives(std::vector<Directive>& table);
 void add_ignored_directives(std::vector<Directive>& table);
 

@@ -86,6 +86,12 @@ runtime::Status check_names(std::span<const redis::Settings::Change> changes,
   return {};
 }
 
+// Clients name a database by its shown number, but files and the cluster by its stored one.
+Config with_shown_databases(Config config, const cluster::DatabaseMap& map) {
+  for (DatabaseMaxmemory& limit : config.database_maxmemory) limit.db = map.shown(limit.db);
+  return config;
+}
+
 // A URL or a path may have a secret too, so only a plain word or number is shown.
 void report_change(const Directive& directive, const Config& before, const Config& config) {
   constexpr std::string_view kPlain = "abcdefghijklmnopqrstuvwxyz0123456789-";
@@ -128,7 +134,8 @@ void ConfigStore::get(std::span<const std::string_view> patterns, const Sink& si
       find_pattern(pattern, found);
     }
   }
-  for (const auto& [name, directive] : found) sink(name, directive->get(*current_));
+  const Config shown = with_shown_databases(*current_, databases_);
+  for (const auto& [name, directive] : found) sink(name, directive->get(shown));
 }
 
 runtime::Status ConfigStore::set(std::span<const Change> changes) {
@@ -143,7 +150,8 @@ runtime::Status ConfigStore::set(std::span<const Change> changes) {
 // The cluster's directives arrive one by one, so only a client's are checked against the others.
 runtime::Status ConfigStore::change(std::span<const Change> changes, Origin origin) {
   if (auto status = check_names(changes, *current_); !status) return status;
-  auto next = std::make_shared<Config>(*current_);
+  const cluster::DatabaseMap map = origin == Origin::client ? databases_ : cluster::DatabaseMap();
+  auto next = std::make_shared<Config>(with_shown_databases(*current_, map));
   for (const auto& [name, value] : changes) {
     const Directive& directive = *find_directive(name);
     if (!directive.has(kMutable)) continue;
@@ -155,28 +163,41 @@ runtime::Status ConfigStore::change(std::span<const Change> changes, Origin orig
       return refused(name, "the node has 'persistence no', which only a restart can change");
     }
   }
+  for (DatabaseMaxmemory& limit : next->database_maxmemory) limit.db = map.stored(limit.db);
   if (origin == Origin::client) {
-    if (next->conflict_rules != current_->conflict_rules) {
-      return refused("conflict-policy", "can't set immutable config, except for owner= rules");
-    }
-    if (next->hold_data_format && !current_->hold_data_format) {
-      return refused("hold-data-format", "the data has the new format already");
-    }
-    const auto wrong = mutable_contradiction_in(*next);
-    if (wrong && !mutable_contradiction_in(*current_)) {
-      return refused(wrong->directives.front(), wrong->reason);
-    }
-    for (const Check& check : checks_) {
-      if (auto status = check(*next, changes); !status) {
-        return refused(changes.front().first, status.error().message);
-      }
-    }
+    if (auto status = check_for_client(*next, changes); !status) return status;
   }
   for (const std::string& warning : protection_warnings(*current_, *next)) {
     spdlog::warn("{}", warning);
   }
   current_ = std::move(next);
   on_change_(current_);
+  return {};
+}
+
+runtime::Status ConfigStore::check_for_client(const Config& next,
+                                              std::span<const Change> changes) const {
+  if (next.conflict_rules != current_->conflict_rules) {
+    return refused("conflict-policy", "can't set immutable config, except for owner= rules");
+  }
+  if (next.hold_data_format && !current_->hold_data_format) {
+    return refused("hold-data-format", "the data has the new format already");
+  }
+  // An older coordinator would evict the keys of all databases.
+  if (!next.database_maxmemory.empty() && current_->database_maxmemory.empty() &&
+      data_format_ < cluster::kSharedCacheFormat) {
+    return refused("database-maxmemory",
+                   "it needs all nodes to be upgraded, and hold-data-format to be off");
+  }
+  const auto wrong = mutable_contradiction_in(next);
+  if (wrong && !mutable_contradiction_in(*current_)) {
+    return refused(wrong->directives.front(), wrong->reason);
+  }
+  for (const Check& check : checks_) {
+    if (auto status = check(next, changes); !status) {
+      return refused(changes.front().first, status.error().message);
+    }
+  }
   return {};
 }
 
@@ -192,6 +213,8 @@ cluster::SharedTexts ConfigStore::shared_texts(std::span<const std::string> name
 
 // No value is logged, because it may be a secret.
 void ConfigStore::adopt_shared(const cluster::MemberList& members) {
+  databases_ = cluster::DatabaseMap::of(members);
+  data_format_ = cluster::common_data_format(members);
   const auto before = std::exchange(adopted_, text_records(members, cluster::TextKind::directive));
   inherit(before);
   for (const auto& [name, record] : adopted_) {

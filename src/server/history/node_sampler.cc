@@ -17,8 +17,8 @@ NodeSample NodeSampler::totals_of(const redis::NodeStats& stats) {
                    stats.now_ms - std::min(stats.now_ms, stats.server.started_ms),
                    shards.engine.commands,
                    shards.engine.error_replies,
-                   shards.engine.keyspace_hits,
-                   shards.engine.keyspace_misses,
+                   shards.engine.lookups.all().hits,
+                   shards.engine.lookups.all().misses,
                    shards.store.evicted_keys,
                    shards.store.refilled_keys,
                    shards.store.refilled_ghosts};

@@ -43,7 +43,7 @@ void NodeMemory::apply(const Config& config) {
   derived_limit_ = limits.derived;
   memory_limit_ = config.maxmemory_bytes;
   policy_ = config.maxmemory_policy;
-  const bool evicts = storage::evicts(store_settings(config, 1));
+  const bool evicts = storage::any_pool_evicts(store_settings(config, 1));
   runtime::keep_freed_pages_for(freed_pages_ms(evicts, limits.container));
 }
 
@@ -58,7 +58,7 @@ redis::MemoryStats NodeMemory::stats() const {
           memory.active,
           memory.mapped,
           memory_limit_.load(),
-          policy_name(policy_.load()),
+          std::string(storage::name_of(policy_.load())),
           container_limit_.load(),
           container_needed_.load(),
           derived_limit_.load()};

@@ -30,7 +30,7 @@ class NodeMemory {
  private:
   std::atomic<uint64_t> memory_limit_{0};
   std::atomic<uint64_t> container_limit_{0}, container_needed_{0}, derived_limit_{0};
-  std::atomic<MaxmemoryPolicy> policy_{MaxmemoryPolicy::noeviction};
+  std::atomic<storage::EvictionPolicy> policy_{storage::EvictionPolicy::noeviction};
   std::shared_ptr<const storage::MemoryShares> shares_;
   mutable std::atomic<uint64_t> memory_peak_{0};
 };

@@ -19,24 +19,6 @@
 namespace quorate::server {
 namespace {
 
-struct PolicyName {
-  MaxmemoryPolicy policy;
-  std::string_view name;
-};
-
-constexpr std::array<PolicyName, 10> kPolicies{{
-    {MaxmemoryPolicy::volatile_lru, "volatile-lru"},
-    {MaxmemoryPolicy::volatile_lfu, "volatile-lfu"},
-    {MaxmemoryPolicy::volatile_random, "volatile-random"},
-    {MaxmemoryPolicy::volatile_ttl, "volatile-ttl"},
-    {MaxmemoryPolicy::allkeys_lru, "allkeys-lru"},
-    {MaxmemoryPolicy::allkeys_lfu, "allkeys-lfu"},
-    {MaxmemoryPolicy::allkeys_random, "allkeys-random"},
-    {MaxmemoryPolicy::noeviction, "noeviction"},
-    {MaxmemoryPolicy::volatile_adaptive, "volatile-adaptive"},
-    {MaxmemoryPolicy::allkeys_adaptive, "allkeys-adaptive"},
-}};
-
 // Returns a specific address from `bind`, if there is one. It prefers one that other machines can
 // reach.
 std::string bound_ip(const Config& config) {
@@ -58,17 +40,6 @@ std::string peer_cluster_name(const Config& config) {
   return config.cluster_name.substr(0, cluster::kClusterNameBytesMax - suffix.size())
       .append(suffix);
 }
-
-}  // namespace
-
-std::string policy_name(MaxmemoryPolicy policy) {
-  for (const PolicyName& of : kPolicies) {
-    if (of.policy == policy) return std::string(of.name);
-  }
-  return "noeviction";
-}
-
-namespace {
 
 void copy_type_settings(const Config& config, redis::EngineSettings& settings) {
   settings.search_default_dialect = config.search_default_dialect;
@@ -164,10 +135,15 @@ storage::StoreSettings store_settings(const Config& config, unsigned shards) {
   settings.memory_bytes_max = config.maxmemory_bytes / shards;
   settings.disk_bytes_max = config.max_disk_bytes;
   settings.derived_bytes_max = MemoryLimits::of(config).derived / shards;
-  settings.eviction.policy = *storage::eviction_policy_of(policy_name(config.maxmemory_policy));
+  settings.eviction.policy = config.maxmemory_policy;
   settings.eviction.samples = config.maxmemory_samples;
   settings.eviction.lfu_log_factor = config.lfu_log_factor;
   settings.eviction.lfu_decay_minutes = config.lfu_decay_time_min;
+  for (const DatabaseMaxmemory& limit : config.database_maxmemory) {
+    if (limit.db >= config.databases) continue;  // Another member may have more databases.
+    settings.database_limits.push_back({limit.db, limit.bytes, settings.eviction});
+    settings.database_limits.back().eviction.policy = limit.policy;
+  }
   settings.compression.on = config.value_compression != ValueCompression::no;
   settings.compression.everything = config.value_compression == ValueCompression::always;
   settings.compression.automatic = config.value_compression == ValueCompression::automatic;

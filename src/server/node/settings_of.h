@@ -44,7 +44,6 @@ std::vector<std::string> seeds_of(const cluster::MemberList& members);
 storage::Journal::Options journal_options(const Config& config, unsigned shards,
                                           const storage::RowStore& rows);
 storage::SyncPolicy sync_policy(const Config& config);
-std::string policy_name(MaxmemoryPolicy policy);
 
 // Returns the port on which this node listens for other nodes, or 0 for none.
 uint16_t peer_port(const Config& config);

@@ -28,7 +28,9 @@ bool TombstoneBackpressure::advance() {
 }
 
 bool TombstoneBackpressure::is_exhausted() const {
-  return storage::is_cache(store_.core().settings()) && storage::CacheBudget(store_).is_exhausted();
+  const storage::StoreSettings& settings = store_.core().settings();
+  return storage::any_pool_evicts(settings) && settings.memory_bytes_max != 0 &&
+         storage::CacheBudget(store_).is_exhausted();
 }
 
 }  // namespace quorate::server

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "quorate/storage/store/key_pools.h"
 #include "quorate/storage/store/shard_store.h"
 
 #include "storage/store/key_usage.h"
@@ -16,26 +17,40 @@ constexpr uint64_t kEmptyTableBytes = 1024;
 // Evicting a smaller key frees little more than its own tombstone takes.
 constexpr uint64_t kDisplacedKeyBytesMin = 256;
 
-uint64_t keys_in_all_databases(const ShardStore& store) {
-  uint64_t keys = 0;
-  for (unsigned db = 0; db < store.shape().databases; ++db) {
-    keys += store.keys(static_cast<uint16_t>(db));
-  }
-  return keys;
-}
-
 }  // namespace
 
-// The tally still has the tombstones that a flush has detached from the table.
-CacheBudget::CacheBudget(const ShardStore& store)
-    : limit_(store.memory_bytes_max()),
-      tombstones_(std::min(store.table().tally().tombstone_bytes, store.table().memory_bytes())),
-      keys_(store.table().memory_bytes() - tombstones_ + store.index_bytes() +
-            store.core().usage().memory_bytes() + kEmptyTableBytes),
-      charged_(keys_) {
-  if (tombstones_ <= tombstone_allowance()) return;
-  if (keys_ < kDisplacedKeyBytesMin * keys_in_all_databases(store)) return;
-  charged_ += std::min(tombstones_ - tombstone_allowance(), limit_ / kDisplacedDivisor);
+bool any_pool_evicts(const StoreSettings& settings) {
+  const auto has_policy = [](const DatabaseLimit& limit) {
+    return limit.eviction.policy != EvictionPolicy::noeviction;
+  };
+  return evicts(settings) ||
+         (!settings.replicates_master && std::ranges::any_of(settings.database_limits, has_policy));
+}
+
+CacheBudget::CacheBudget(const ShardStore& store) : CacheBudget(store, store.pools().common()) {}
+
+CacheBudget::CacheBudget(const ShardStore& store, const KeyPool& pool)
+    : limit_(pool.bytes_max()), size_(limit_) {
+  if (!pool.is_common()) {
+    all_ = keys_ = pool.used_bytes();
+    charged_ = excess_over(keys_, pool.requested_bytes());
+    return;
+  }
+  const KeyPools& pools = store.pools();
+  const KeyPools::Limited limited = pools.limited();
+  const uint64_t table_bytes = store.table().memory_bytes();
+  // The tally still has the tombstones that a flush has detached from the table.
+  const uint64_t tombstones = std::min(store.table().tally().tombstone_bytes, table_bytes);
+  size_ += limited.bytes_max;
+  all_ = table_bytes + pools.index_bytes() + pools.usage_bytes() + kEmptyTableBytes;
+  keys_ = excess_over(all_, tombstones + limited.used_bytes);
+  charged_ = excess_over(keys_, pool.requested_bytes());
+  const uint64_t displaced =
+      excess_over(tombstones, limited.tombstone_bytes + tombstone_allowance());
+  if (displaced == 0 ||
+      all_ - tombstones < kDisplacedKeyBytesMin * store.core().counters().all_keys())
+    return;
+  charged_ += std::min(displaced, limit_ / kDisplacedDivisor);
 }
 
 }  // namespace quorate::storage

@@ -1,7 +1,5 @@
 #include "storage/store/coordinator_share.h"
 
-#include <vector>
-
 namespace quorate::storage {
 namespace {
 
@@ -11,40 +9,37 @@ constexpr uint64_t kEntriesPerShareChange = 16;
 
 }  // namespace
 
-// A slot that eviction has emptied still counts, or the share would shrink with the keys.
-void CoordinatorShare::update(ShardStore& store, uint64_t now_us) {
-  const uint64_t changes = store.log().changes() - changes_;
-  if (changes == 0 || now_us < updated_us_ + kShareUpdateMinUs) return;
-  const bool few = changes * kEntriesPerShareChange < store.table().size();
-  if (few && now_us < updated_us_ + kShareUpdateMaxUs) return;
-  changes_ = store.log().changes();
-  updated_us_ = now_us;
-  const StoreShape& shape = store.shape();
-  std::vector<uint16_t> databases;
+double CoordinatorShare::key_fraction() {
+  if (!store_.core().keeps_tombstones()) return 1;
+  const uint64_t now_us = store_.core().loop().clock().monotonic_us();
+  const uint64_t changes = store_.log().changes() - changes_;
+  const bool few = changes * kEntriesPerShareChange < store_.table().size();
+  if (changes != 0 && now_us >= updated_us_ + (few ? kShareUpdateMaxUs : kShareUpdateMinUs)) {
+    changes_ = store_.log().changes();
+    updated_us_ = now_us;
+    key_fraction_ = count();
+  }
+  return key_fraction_;
+}
+
+double CoordinatorShare::count() const {
+  const StoreShape& shape = store_.shape();
+  uint64_t keys = 0, own_keys = 0;
+  const auto add = [&](uint16_t slot, uint64_t live) {
+    keys += live;
+    if (live != 0 && store_.removals().may_evict(slot)) own_keys += live;
+  };
   for (unsigned number = 0; number < shape.databases; ++number) {
     const auto db = static_cast<uint16_t>(number);
-    if (store.table().has_database(db)) databases.push_back(db);
-  }
-  uint64_t slots = 0, own_slots = 0, bytes = 0, own_bytes = 0, keys = 0, own_keys = 0;
-  for (const uint16_t slot : object::slots_of_shard(shape.shard, shape.shards)) {
-    uint64_t slot_bytes = 0, slot_keys = 0;
-    for (const uint16_t db : databases) {
-      slot_bytes += store.table().counts(db, slot).entry_bytes;
-      slot_keys += store.table().counts(db, slot).live;
+    if (store_.keys(db) == 0 || !pool_.contains(db)) continue;
+    if (db != 0) {
+      add(object::key_slot({}, db), store_.keys(db));
+      continue;
     }
-    if (slot_bytes == 0 && store.clocks().clock(slot).empty()) continue;
-    const bool own = store.removals().may_evict(slot);
-    ++slots;
-    bytes += slot_bytes;
-    keys += slot_keys;
-    own_keys += own ? slot_keys : 0;
-    own_slots += own ? 1 : 0;
-    own_bytes += own ? slot_bytes : 0;
+    for (const uint16_t slot : object::slots_of_shard(shape.shard, shape.shards))
+      add(slot, store_.table().counts(db, slot).live);
   }
-  const uint64_t share = slots == 0 ? 0 : (bytes * own_slots + slots - 1) / slots;
-  excess_bytes_ = own_bytes - std::min(own_bytes, share);
-  empty_ = own_bytes == 0;
-  key_fraction_ = keys == 0 ? 1 : static_cast<double>(own_keys) / static_cast<double>(keys);
+  return keys == 0 ? 1 : static_cast<double>(own_keys) / static_cast<double>(keys);
 }
 
 }  // namespace quorate::storage

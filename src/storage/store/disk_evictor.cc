@@ -10,6 +10,7 @@
 #include "storage/store/checkpointer.h"
 #include "storage/store/evictor.h"
 #include "storage/store/place_order.h"
+#include "storage/store/shard_balance.h"
 
 namespace quorate::storage {
 namespace {
@@ -23,10 +24,22 @@ constexpr uint64_t kDebtDivisor = 50, kDebtBytesMin = 256u << 10;
 // least this part of the rows' budget.
 constexpr uint64_t kRoundDivisor = 100;
 constexpr uint64_t kRestUs = 500'000;
+// A node that coordinates few keys evicts at least this part of a round.
+constexpr double kRoundShareMin = 1.0 / 8;
+constexpr uint64_t kDiskColdnessValidUs = 500'000, kCollectDebtUs = 50'000;
+constexpr uint64_t kFillingUs = 10'000'000;
+
+// No policy needs the highest bit of the score to order its candidates.
+uint64_t coldness_on_disk(const EvictionRank& rank) {
+  constexpr uint64_t kColdBit = uint64_t{1} << 63;
+  if (!rank.is_eligible) return 0;
+  return (rank.is_cold ? kColdBit : 0) | (rank.score & ~kColdBit);
+}
 
 }  // namespace
 
-DiskEvictor::DiskEvictor(ShardStore& store) : store_(store), core_(store.core()), strata_(store) {}
+DiskEvictor::DiskEvictor(ShardStore& store)
+    : store_(store), core_(store.core()), pool_(store.pools().common()), strata_(store, pool_) {}
 
 bool DiskEvictor::end_turn() {
   if (!store_.shape().is_persistent) return true;
@@ -34,19 +47,24 @@ bool DiskEvictor::end_turn() {
   const DiskUse& disk = store_.workers().checkpointer->disk();
   const DiskBudget budget = disk.budget();
   const bool may_evict = evicts(core_.settings()) && !store_.removals().is_eviction_forbidden();
-  if (!may_evict || budget.eviction_ratio() == 0) {
+  if (!may_evict || !is_filling(budget)) {
+    wake_up_.reset();
     debt_bytes_ = 0;
     none_left_ = false;
     if (excess_ == Excess::evicting) excess_ = Excess::unknown;
     return may_evict || !disk.rows_exceed_limit();
   }
-  add_debt(budget, written_bytes);
-  if (state_ == State::barren && core_.loop().clock().monotonic_us() >= rest_until_us_) {
+  follow_writes(budget, written_bytes);
+  collect_debt();
+  const uint64_t now_us = core_.loop().clock().monotonic_us();
+  if (state_ == State::barren && now_us >= rest_until_us_) {
     state_ = State::idle;
     debt_bytes_ = std::min(debt_bytes_, debt_bytes_max_);
   }
-  const bool is_due = debt_bytes_ > 0 || excess_ == Excess::evicting;
-  if (state_ == State::idle && is_due && store_.workers().evictor->is_allowed()) scan();
+  const bool is_outdated = other_shards() != nullptr && now_us >= outdated_us_;
+  const bool may_wait = strata_.has_pinned_victims() && !is_behind();
+  const bool is_wanted = (is_due() || is_outdated) && !may_wait;
+  if (state_ == State::idle && is_wanted && pool_.evictor().is_allowed()) scan();
   const bool is_stuck = none_left_ && core_.settings().eviction.volatile_only();
   return !is_stuck || core_.settings().disk_bytes_max == 0 || budget.excess_bytes() == 0;
 }
@@ -58,19 +76,62 @@ uint64_t DiskEvictor::take_written_bytes() {
   return bytes - std::exchange(counted_journal_bytes_, bytes);
 }
 
-// A coordinator with more keys evicts more, so the keys of all coordinators last equally long.
-void DiskEvictor::add_debt(const DiskBudget& budget, uint64_t written_bytes) {
-  const double share = store_.workers().evictor->updated_share().key_fraction();
+// Up to a ratio of 1, each coordinator evicts by its share of the keys, because the others do so
+// too. A disk that fills beyond that is fuller than theirs, and its node takes over the rest.
+void DiskEvictor::follow_writes(const DiskBudget& budget, uint64_t written_bytes) {
+  const double share = pool_.evictor().own_fraction();
+  const double ratio = budget.eviction_ratio();
+  const double own_ratio = share * ratio + (1 - share) * 2 * std::max(ratio - 1, 0.0);
   const unsigned shards = store_.shape().shards;
-  debt_bytes_ +=
-      static_cast<int64_t>(static_cast<double>(written_bytes) * budget.eviction_ratio() * share);
+  add_debt(static_cast<uint64_t>(static_cast<double>(written_bytes) * own_ratio));
   debt_bytes_max_ =
       static_cast<int64_t>(std::max(budget.row_bytes() / kDebtDivisor / shards, kDebtBytesMin));
-  if (share == 0) debt_bytes_ = 0;
-  if (excess_ != Excess::unknown || budget.excess_bytes() == 0 || share == 0) return;
+  if (excess_ != Excess::unknown || budget.excess_bytes() == 0) return;
   const uint64_t round = std::max(budget.excess_bytes() / 2, budget.row_bytes() / kRoundDivisor);
-  excess_bytes_ = static_cast<uint64_t>(static_cast<double>(round) * share / shards);
+  excess_bytes_ =
+      static_cast<uint64_t>(static_cast<double>(round) * std::max(share, kRoundShareMin) / shards);
   excess_ = Excess::evicting;
+}
+
+// Returns null if there is no other shard, or the policy gives no ranks to compare.
+DiskDebts* DiskEvictor::other_shards() const {
+  const bool compares = pool_.shares() != nullptr && has_comparable_ranks(pool_.eviction().policy);
+  return compares ? &store_.memory_shares()->disk() : nullptr;
+}
+
+bool DiskEvictor::is_filling(const DiskBudget& budget) const {
+  DiskDebts* const debts = other_shards();
+  if (debts == nullptr) return budget.eviction_ratio() != 0;
+  const uint64_t now_us = core_.loop().clock().monotonic_us();
+  if (budget.eviction_ratio() != 0 && debts->filling_until_us() < now_us + kFillingUs / 2)
+    debts->note_filling_until(now_us + kFillingUs);
+  return now_us < debts->filling_until_us();
+}
+
+// What is not collected makes the other shards evict their own victims. Evictions free the disk
+// only at a checkpoint, which a shard without writes would not take.
+void DiskEvictor::collect_debt() {
+  DiskDebts* const debts = other_shards();
+  if (debts == nullptr || debt_bytes_ > debt_bytes_max_) return;
+  if (wake_up_ == nullptr)
+    wake_up_ = core_.loop().start_timer(kCollectDebtUs, kCollectDebtUs, [] {});
+  if (std::cmp_greater(collected_bytes_, debt_bytes_max_)) {
+    collected_bytes_ = 0;
+    store_.checkpoint([] {});
+  }
+  const uint64_t bytes = debts->collect(store_.shape().shard);
+  collected_bytes_ += bytes;
+  add_debt(bytes);
+}
+
+void DiskEvictor::publish_coldness(const std::vector<Candidate>& victims) {
+  DiskDebts* const debts = other_shards();
+  if (debts == nullptr) return;
+  std::vector<uint64_t> coldnesses;
+  coldnesses.reserve(victims.size());
+  for (const Candidate& victim : victims) coldnesses.push_back(coldness_on_disk(victim.rank));
+  debts->publish_coldness(store_.shape().shard, published_coldness(coldnesses));
+  outdated_us_ = core_.loop().clock().monotonic_us() + kDiskColdnessValidUs;
 }
 
 void DiskEvictor::scan() {
@@ -86,7 +147,7 @@ void DiskEvictor::scan() {
 }
 
 void DiskEvictor::scan_part(const Strata::Part& part) {
-  const PlaceOrder order(core_);
+  const PlaceOrder order(core_, &pool_);
   RowKey& cursor = strata_.cursor(part);
   const size_t places_left =
       strata_.places(part, order) - std::min<size_t>(passed_places_, order.size());
@@ -133,7 +194,7 @@ void DiskEvictor::add_rows(const Strata::Part& part, const std::vector<ColdResul
 void DiskEvictor::part_scanned(const Strata::Part& part) {
   if (--scanning_ != 0) return;
   state_ = State::idle;
-  const bool has_gone_round = passed_places_ > PlaceOrder(core_).size();
+  const bool has_gone_round = passed_places_ > PlaceOrder(core_, &pool_).size();
   const bool needs_more = Strata::is_whole_table(part)
                               ? candidates_.size() < kCandidatesMin && !has_gone_round
                               : candidates_.empty();
@@ -146,6 +207,7 @@ void DiskEvictor::part_scanned(const Strata::Part& part) {
 }
 
 void DiskEvictor::rest() {
+  publish_coldness({});
   state_ = State::barren;
   rest_until_us_ = core_.loop().clock().monotonic_us() + kRestUs;
 }
@@ -155,14 +217,14 @@ void DiskEvictor::add_candidates(const ColdResult& row, Census census) {
   visit_row(row.row, [&](const RowEntry& stored) {
     const object::Key key{stored.key, row.key.hash, row.key.slot, row.key.db};
     Entry* const entry = store_.find(key);
-    if (entry == nullptr && !core_.is_cold(key)) return;
+    if ((entry == nullptr && !core_.is_cold(key)) || store_.pools().is_requested(key)) return;
     const EntryState state = entry != nullptr ? entry->state() : stored.state;
     if (state.form == Form::tombstone) return;
     if (core_.settings().eviction.volatile_only() && state.expiry_ms == 0) return;
     const EvictionRank rank =
-        entry != nullptr ? core_.usage().rank(*entry, now_ms, census)
-                         : core_.usage().rank_cold(key, state, row.row.size(), now_ms, census);
-    candidates_.push_back({row.key, std::string(key.name), state.hlc, rank});
+        entry != nullptr ? pool_.usage().rank(*entry, now_ms, census)
+                         : pool_.usage().rank_cold(key, state, row.row.size(), now_ms, census);
+    candidates_.push_back({row.key, std::string(key.name), state.hlc, rank, row.row.size()});
   });
 }
 
@@ -173,8 +235,15 @@ void DiskEvictor::remove_best() {
   const auto end = victims.begin() + static_cast<ptrdiff_t>(count);
   std::ranges::nth_element(victims, end - 1, std::greater(), &Candidate::rank);
   victims.erase(end, victims.end());
+  publish_coldness(victims);
+  if (!is_due()) return;
   for (const Candidate& victim : victims) {
-    const object::Key key{victim.name, victim.row.hash, victim.row.slot, victim.row.db};
+    if (passes_on(victim)) continue;
+    const object::Key key = victim.key();
+    if (store_.removals().may_request_eviction(key.slot)) {
+      request_eviction(victim);
+      continue;
+    }
     if (!store_.needs_load(key)) {
       remove(victim);
       continue;
@@ -188,21 +257,47 @@ void DiskEvictor::remove_best() {
   }
 }
 
+bool DiskEvictor::passes_on(const Candidate& victim) {
+  DiskDebts* const debts = other_shards();
+  if (debts == nullptr || !debts->pass_on(store_.shape().shard, coldness_on_disk(victim.rank),
+                                          victim.bytes, static_cast<uint64_t>(debt_bytes_max_))) {
+    return false;
+  }
+  pay(victim.bytes);
+  return true;
+}
+
+// If the coordinator keeps the key, KeyPools adds its bytes to the debt again.
+void DiskEvictor::request_eviction(const Candidate& victim) {
+  const object::Key key = victim.key();
+  if (!pool_.evicts() || !pool_.contains(key.db) || !pool_.evictor().is_allowed()) return;
+  const Entry* const entry = store_.find(key);
+  const KeyUse use = entry != nullptr ? pool_.usage().use_of(*entry)
+                                      : pool_.usage().use_of_cold(key, victim.written);
+  store_.pools().begin_request(
+      {victim.name, key.hash, key.slot, key.db, EvictionReason::disk, use, victim.bytes});
+  note_victim(victim.row, victim.bytes);
+  pay(victim.bytes);
+}
+
 // The key may have been written or locked since it was ranked.
-void DiskEvictor::remove(const Candidate& candidate) {
-  const RowKey& row = candidate.row;
-  const object::Key key{candidate.name, row.hash, row.slot, row.db};
+void DiskEvictor::remove(const Candidate& victim) {
+  const object::Key key = victim.key();
   Entry* const entry = store_.find(key);
-  Evictor& evictor = *store_.workers().evictor;
-  if (!is_visible(entry) || entry->hlc() != candidate.written) return;
-  if (!evicts(core_.settings()) || !evictor.is_allowed() || !may_have_victims(store_, row)) return;
+  Evictor& evictor = pool_.evictor();
+  if (!pool_.evicts() || !evictor.may_evict(key, entry) || entry->hlc() != victim.written) return;
   const uint64_t bytes = entry->memory_bytes();
-  strata_.note_victim(row, bytes);
-  victim_bytes_ += bytes / kCandidatesMin - victim_bytes_ / kCandidatesMin;
+  note_victim(victim.row, bytes);
   const uint64_t position = store_.journal().end_position();
-  evictor.evict(key, entry, core_.counters().all_keys() * victim_bytes_);
+  evictor.evict(key, entry, pool_.candidates() * victim_bytes_);
   counted_journal_bytes_ += store_.journal().end_position() - position;
   pay(bytes);
+}
+
+void DiskEvictor::note_victim(const RowKey& row, uint64_t bytes) {
+  strata_.note_victim(row, bytes);
+  pool_.usage().note_victim();
+  victim_bytes_ += bytes / kCandidatesMin - victim_bytes_ / kCandidatesMin;
 }
 
 void DiskEvictor::pay(uint64_t bytes) {

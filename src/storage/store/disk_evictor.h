@@ -6,16 +6,20 @@
 // the budget, as after a change of the limit, are removed in rounds, with a checkpoint after each.
 //
 // Rows of all strata (strata.h) are scanned on a cold-read thread, and the best eighth of them are
-// loaded and removed. Cold keys rank above those in memory. Thread: the shard's. See
-// docs/internals/eviction.md.
+// loaded and removed. Cold keys rank above those in memory. A victim that another node coordinates
+// is left to that node (eviction_request.h), and one that is hotter than those of another shard
+// stays, while that shard takes over its part of the debt. Only the common pool (key_pools.h) has
+// victims. Thread: the shard's. See docs/internals/eviction.md.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <vector>
 
 #include "quorate/storage/store/disk_budget.h"
+#include "quorate/storage/store/memory_shares.h"
 #include "quorate/storage/store/shard_store.h"
 
 #include "storage/store/key_usage.h"
@@ -31,6 +35,7 @@ class DiskEvictor {
   bool end_turn();
   // Whether the debt is so large that writers must wait.
   bool is_behind() const { return state_ != State::barren && debt_bytes_ > debt_bytes_max_; }
+  void add_debt(uint64_t bytes) { debt_bytes_ += static_cast<int64_t>(bytes); }
 
  private:
   enum class State : uint8_t {
@@ -45,22 +50,34 @@ class DiskEvictor {
     std::string name;
     object::Hlc written = 0;
     EvictionRank rank;
+    uint64_t bytes = 0;  // of its row
+
+    object::Key key() const { return {name, row.hash, row.slot, row.db}; }
   };
 
   uint64_t take_written_bytes();
-  void add_debt(const DiskBudget& budget, uint64_t written_bytes);
+  void follow_writes(const DiskBudget& budget, uint64_t written_bytes);
+  bool is_due() const { return debt_bytes_ > 0 || excess_ == Excess::evicting; }
+  DiskDebts* other_shards() const;
+  bool is_filling(const DiskBudget& budget) const;
+  void collect_debt();
+  void publish_coldness(const std::vector<Candidate>& victims);
   void scan();
   void scan_part(const Strata::Part& part);
   void add_rows(const Strata::Part& part, const std::vector<ColdResult>& rows);
   void add_candidates(const ColdResult& row, Census census);
   void part_scanned(const Strata::Part& part);
   void remove_best();
-  void remove(const Candidate& candidate);
+  bool passes_on(const Candidate& victim);
+  void request_eviction(const Candidate& victim);
+  void remove(const Candidate& victim);
+  void note_victim(const RowKey& row, uint64_t bytes);
   void pay(uint64_t bytes);
   void rest();
 
   ShardStore& store_;
   StoreCore& core_;
+  const KeyPool& pool_;
   State state_ = State::idle;
   Strata strata_;
   bool scans_whole_table_ = false;  // because the strata have given no candidate
@@ -72,9 +89,13 @@ class DiskEvictor {
   size_t loading_ = 0;          // victims that are being loaded
   uint64_t rest_until_us_ = 0;  // when State::barren ends
   bool none_left_ = false;      // whether the last whole round found no candidate
+  uint64_t outdated_us_ = 0;    // when the coldness must be published again
+  std::unique_ptr<runtime::Timer>
+      wake_up_;  // causes turns, which collect what other shards pass on
 
   uint64_t counted_journal_bytes_ = 0;
   int64_t debt_bytes_ = 0, debt_bytes_max_ = 0;
+  uint64_t collected_bytes_ = 0;  // from other shards, since it last began a checkpoint for them
   uint64_t victim_bytes_ = 1024;  // a moving average
   Excess excess_ = Excess::unknown;
   uint64_t excess_bytes_ = 0;  // what the current round has yet to evict

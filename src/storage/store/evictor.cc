@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <functional>
+#include <string>
 #include <utility>
 
 #include "quorate/storage/store/cache_budget.h"
+#include "quorate/storage/value/stored_object.h"
 
 namespace quorate::storage {
 namespace {
@@ -22,58 +24,72 @@ constexpr uint64_t kPausePerBarrenPass = 9;
 
 }  // namespace
 
-Evictor::Evictor(ShardStore& store)
-    : store_(store), core_(store.core()), strata_(store), balance_(store) {}
+Evictor::Evictor(ShardStore& store, const KeyPool& pool)
+    : store_(store),
+      core_(store.core()),
+      pool_(pool),
+      usage_(pool.usage()),
+      share_(store, pool),
+      strata_(store, pool),
+      balance_(store, pool) {}
 
 bool Evictor::is_allowed() const {
   return store_.write_refusal().empty() && !store_.removals().is_suspended();
 }
 
+bool Evictor::may_evict(const object::Key& key, const Entry* entry) const {
+  const EvictionSettings& eviction = pool_.eviction();
+  if (!is_visible(entry) || eviction.policy == EvictionPolicy::noeviction) return false;
+  if (eviction.volatile_only() && entry->expiry_ms() == 0) return false;
+  return pool_.contains(key.db) && is_allowed() && store_.removals().may_evict(key.slot) &&
+         !store_.pins().in_use(key.slot);
+}
+
 void Evictor::evict(const object::Key& key, Entry* entry, uint64_t cache_bytes) {
   store_.log().feed().will_lose(key, Loss::evicted);
-  share_.note_evicted(entry->memory_bytes());
   // This node sees only the evictions of the keys that it coordinates.
   const double own_bytes = static_cast<double>(cache_bytes) * share_.key_fraction();
-  core_.usage().note_evicted(key, *entry, static_cast<uint64_t>(own_bytes));
-  store_.remove(key, entry);
+  usage_.note_evicted(key, *entry, static_cast<uint64_t>(own_bytes));
   ++core_.statistics().evicted_keys;
+  ++core_.statistics().evicted_by_database[key.db];
+  store_.remove(key, entry);
 }
 
-const CoordinatorShare& Evictor::updated_share() {
-  if (core_.keeps_tombstones()) {
-    share_.update(store_, core_.loop().clock().monotonic_us());
-  } else {
-    share_ = {};
-  }
-  return share_;
+// The policy is this node's consent. It need not have a limit itself.
+EvictionResponse Evictor::evict_on_request(const object::Key& key, const KeyUse& use) {
+  Entry* const entry = store_.find(key);
+  if (!may_evict(key, entry)) return {};
+  const KeyUse known = usage_.use_of(*entry);
+  if (known.is_hotter_than(use)) return {EvictionOutcome::vetoed, known};
+  const uint64_t cache_bytes =
+      pool_.is_cache() ? pool_.bytes_max() : pool_.candidates() * entry->memory_bytes();
+  evict(key, entry, cache_bytes);
+  return {EvictionOutcome::evicted};
 }
 
-bool Evictor::has_too_much() const {
-  const CacheBudget budget(store_);
-  return budget.is_full() || (share_.is_exceeded() && budget.is_nearly_full());
+bool Evictor::has_too_much(bool may_wait) const {
+  const CacheBudget budget(store_, pool_);
+  return may_wait ? budget.is_overfull() : budget.is_full();
 }
 
 // This may exceed its time limit in order to evict as many keys as the turn has created. Otherwise
 // it would fall behind.
 bool Evictor::end_turn() {
-  const uint64_t all_created = core_.counters().created_keys();
+  const uint64_t all_created = usage_.created_keys();
   const uint64_t created = all_created - std::exchange(created_keys_, all_created);
-  if (!is_cache(core_.settings())) return true;
   if (balance_.is_outdated()) publish_coldness();
-  if (!CacheBudget(store_).is_nearly_full()) return true;
-  // A search for a victim would pass through all slots, in every turn.
-  if (updated_share().is_empty() && !CacheBudget(store_).keys_overflow()) return true;
-  const PlaceOrder order(core_);
+  if (!CacheBudget(store_, pool_).is_full()) return true;
+  // Other coordinators, or the end of a transaction, will soon give better victims.
+  const bool may_wait = share_.key_fraction() == 0 || strata_.has_pinned_victims();
+  if (may_wait && !has_too_much(may_wait)) return true;
+  const PlaceOrder order(core_, &pool_);
   const uint64_t until_us = core_.loop().turn_us() + kEvictionUs;
   victims_.clear();
-  for (uint64_t i = 1; has_too_much(); ++i) {
+  for (uint64_t i = 1; i == 1 || has_too_much(may_wait); ++i) {
     const Evicted evicted = evict_one(order, i <= created ? created - i + 1 : i);
     if (evicted != Evicted::one) {
       if (evicted == Evicted::later) core_.loop().post([] {});
-      if (evicted == Evicted::later && !none_left_) return true;
-      // In a cluster the other coordinators may still make room.
-      const CacheBudget budget(store_);
-      return core_.keeps_tombstones() ? !budget.keys_overflow() : !budget.keys_exceed_limit();
+      return (evicted == Evicted::later && !none_left_) || accepts_writes_without_victim();
     }
     if (i >= created && i % kEvictedPerTimeCheck == 0 && core_.loop().turn_us() >= until_us) {
       core_.loop().post([] {});  // Eviction continues in another turn.
@@ -83,11 +99,25 @@ bool Evictor::end_turn() {
   return true;
 }
 
-// The number of keys that the policy allows to be evicted.
-uint64_t Evictor::candidates() const {
-  const KeyCounters& counters = core_.counters();
-  return core_.settings().eviction.volatile_only() ? counters.all_volatile_keys()
-                                                   : counters.all_keys();
+bool Evictor::accepts_writes_without_victim() const {
+  // A transaction can pin all victims for a moment, because a database is a single slot.
+  if (!pool_.eviction().volatile_only() && store_.pins().any_in_use() && pool_.candidates() != 0)
+    return true;
+  // In a cluster the other coordinators may still make room.
+  const CacheBudget budget(store_, pool_);
+  return core_.keeps_tombstones() ? !budget.keys_overflow() : !budget.keys_exceed_limit();
+}
+
+void Evictor::remove(const Victim& victim) {
+  const object::Key& key = victim.key;
+  const uint64_t bytes = victim.entry->memory_bytes();
+  strata_.note_victim({key.slot, key.db, 0}, bytes);
+  usage_.note_victim();
+  if (!store_.removals().may_request_eviction(key.slot))
+    return evict(key, victim.entry, pool_.bytes_max());
+  const auto reason = pool_.is_common() ? EvictionReason::memory : EvictionReason::database;
+  store_.pools().begin_request({std::string(key.name), key.hash, key.slot, key.db, reason,
+                                usage_.use_of(*victim.entry), bytes});
 }
 
 // `expected` is the number of evictions that the turn will probably need.
@@ -99,17 +129,14 @@ Evictor::Evicted Evictor::evict_one(const PlaceOrder& order, uint64_t expected) 
     if (searched != Evicted::one) return searched;
   }
   const Victim& victim = victims_.back();
-  if (!balance_.spares(*victim.entry, victim.rank)) {
-    strata_.note_victim({victim.key.slot, victim.key.db, 0}, victim.entry->memory_bytes());
-    evict(victim.key, victim.entry, store_.memory_bytes_max());
-  }
+  if (!balance_.spares(*victim.entry, victim.rank)) remove(victim);
   victims_.pop_back();
   return Evicted::one;
 }
 
 Evictor::Evicted Evictor::search(const PlaceOrder& order, uint64_t count) {
   const uint64_t now_us = core_.loop().clock().monotonic_us();
-  if (now_us < barren_until_us_ && candidates() == barren_candidates_) return Evicted::none;
+  if (now_us < barren_until_us_ && pool_.candidates() == barren_candidates_) return Evicted::none;
   const uint64_t began_us = core_.loop().turn_us();
   const size_t visited = sample(order, count, Census::yes);
   if (!victims_.empty()) {
@@ -123,14 +150,14 @@ Evictor::Evicted Evictor::search(const PlaceOrder& order, uint64_t count) {
   if (visited >= kCellsPerSearch && barren_ < core_.table().size()) return Evicted::later;
   barren_until_us_ = now_us + kPausePerBarrenPass * std::exchange(barren_us_, 0);
   barren_ = 0;
-  barren_candidates_ = candidates();
+  barren_candidates_ = pool_.candidates();
   none_left_ = true;
   return Evicted::none;
 }
 
 // Keeps up to `count` victims. A key that was just written is kept only if there is no other.
 void Evictor::keep_best(size_t count) {
-  count = std::clamp<size_t>(victims_.size() / core_.settings().eviction.samples, 1, count);
+  count = std::clamp<size_t>(victims_.size() / pool_.eviction().samples, 1, count);
   const auto end = victims_.begin() + static_cast<ptrdiff_t>(count);
   if (count == 1) {
     victims_.front() = *std::ranges::max_element(victims_, {}, &Victim::rank);
@@ -145,8 +172,8 @@ void Evictor::keep_best(size_t count) {
 
 void Evictor::publish_coldness() {
   victims_.clear();
-  const bool may_evict = is_allowed() && candidates() != 0 && !updated_share().is_empty();
-  if (may_evict) sample(PlaceOrder(core_), kVictimsPerSampleMax, Census::no);
+  if (is_allowed() && pool_.candidates() != 0)
+    sample(PlaceOrder(core_, &pool_), kVictimsPerSampleMax, Census::no);
   if (!victims_.empty()) keep_best(kVictimsPerSampleMax);
   for (const Victim& victim : victims_) balance_.note_victim(*victim.entry, victim.rank);
   balance_.publish();
@@ -155,10 +182,10 @@ void Evictor::publish_coldness() {
 // Adds the candidates for `count` victims to `victims_`. If there are none, it returns the number
 // of entries that a walk through the whole table has visited.
 size_t Evictor::sample(const PlaceOrder& order, uint64_t count, Census census) {
-  const EvictionSettings& eviction = core_.settings().eviction;
+  const EvictionSettings& eviction = pool_.eviction();
   const auto wanted = static_cast<uint32_t>(
       std::max(count * eviction.samples, eviction.is_adaptive() ? kAdaptiveSamplesMin : 2));
-  strata_.update(core_.settings().memory_bytes_max);
+  strata_.update(pool_.even_bytes());
   for (const Strata::Part& part : strata_.divide(wanted)) {
     const size_t visited = sample_part(order, part, census);
     if (Strata::is_whole_table(part)) return visited;
@@ -169,9 +196,10 @@ size_t Evictor::sample(const PlaceOrder& order, uint64_t count, Census census) {
 // Keys are in the order of their hashes, so the next ones of a stratum are as good as a random
 // sample of it, and no key is ever missed.
 size_t Evictor::sample_part(const PlaceOrder& order, const Strata::Part& part, Census census) {
-  const bool volatile_only = core_.settings().eviction.volatile_only();
+  const bool volatile_only = pool_.eviction().volatile_only();
   const uint64_t now_ms = store_.now_ms();
   const uint32_t counted = census == Census::yes ? part.representative_keys : 0;
+  const KeyPools& pools = store_.pools();
   RowKey& cursor = strata_.cursor(part);
   const Entry* first = nullptr;
   uint32_t taken = 0;
@@ -185,10 +213,12 @@ size_t Evictor::sample_part(const PlaceOrder& order, const Strata::Part& part, C
     }
     ++visited;
     if (entry->form() == Form::tombstone || (volatile_only && entry->expiry_ms() == 0)) return true;
+    const object::Key key{entry->key(), hash, cursor.slot, cursor.db};
+    if (pools.is_requested(key)) return true;
     if (taken == 0) first = entry;
-    const EvictionRank rank = core_.usage().rank(*entry, now_ms, Census{taken++ < counted});
+    const EvictionRank rank = usage_.rank(*entry, now_ms, Census{taken++ < counted});
     has_eligible = has_eligible || rank.is_eligible;
-    victims_.push_back({entry, {entry->key(), hash, cursor.slot, cursor.db}, rank});
+    victims_.push_back({entry, key, rank});
     return true;
   };
   // The first place is visited twice: its keys before the cursor come last.

@@ -1,9 +1,10 @@
-// Evictor keeps a cache within its memory limit (cache_budget.h), by removing the keys that the
-// eviction policy ranks highest.
+// Evictor keeps a pool of keys (key_pools.h) within its memory limit (cache_budget.h), by removing
+// the keys that its eviction policy ranks highest.
 //
-// The victims are the best of a small sample, to which all parts of the table contribute
-// (strata.h). In a cluster only a key's coordinator evicts it. The work per turn is bounded.
-// Thread: the shard's. See docs/internals/eviction.md.
+// The victims are the best of a small sample, to which all parts of the pool contribute (strata.h).
+// In a cluster only a key's coordinator evicts it, so the evictor requests the eviction of the
+// other victims (eviction_request.h). The work per turn is bounded. Thread: the shard's. See
+// docs/internals/eviction.md.
 #pragma once
 
 #include <cstddef>
@@ -22,18 +23,23 @@ namespace quorate::storage {
 
 class Evictor {
  public:
-  explicit Evictor(ShardStore& store);
+  Evictor(ShardStore& store, const KeyPool& pool);
 
   // Evicts keys if the cache is full. Returns false if it is, and the policy admits no victim.
+  // REQUIRES: the pool is a cache.
   bool end_turn();
+  // Evicts the victim of another replica, unless the key is hotter than `use`.
+  EvictionResponse evict_on_request(const object::Key& key, const KeyUse& use);
 
   // These are shared with the DiskEvictor.
   // Whether keys may be evicted at present.
   bool is_allowed() const;
+  // Whether this node may evict the entry now. REQUIRES: it is what find() returns for the key.
+  bool may_evict(const object::Key& key, const Entry* entry) const;
   // Removes the key from a cache of that size.
   void evict(const object::Key& key, Entry* entry, uint64_t cache_bytes);
-  // Returns this node's part of the keys in a cluster.
-  const CoordinatorShare& updated_share();
+  // The fraction of the pool's keys that this node coordinates.
+  double own_fraction() { return share_.key_fraction(); }
 
  private:
   enum class Evicted : uint8_t {
@@ -47,19 +53,22 @@ class Evictor {
     EvictionRank rank;
   };
 
-  bool has_too_much() const;
+  bool has_too_much(bool may_wait) const;
+  bool accepts_writes_without_victim() const;
+  void remove(const Victim& victim);
   Evicted evict_one(const PlaceOrder& order, uint64_t expected);
   Evicted search(const PlaceOrder& order, uint64_t count);
   void keep_best(size_t count);
   void publish_coldness();
   size_t sample(const PlaceOrder& order, uint64_t count, Census census);
   size_t sample_part(const PlaceOrder& order, const Strata::Part& part, Census census);
-  uint64_t candidates() const;
 
   ShardStore& store_;
   StoreCore& core_;
+  const KeyPool& pool_;
+  KeyUsage& usage_;
   CoordinatorShare share_;
-  uint64_t created_keys_ = 0;  // the store's count at the end of the last turn
+  uint64_t created_keys_ = 0;  // the pool's count at the end of the last turn
   Strata strata_;
   ShardBalance balance_;
   std::vector<Victim> victims_;  // chosen in this turn, the best one last

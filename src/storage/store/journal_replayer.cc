@@ -100,7 +100,7 @@ Entry* JournalReplayer::insert_placeholder(const object::Key& key, const Record&
   Entry* entry = Entry::make(key.name, state);
   entry->set_stored(true);
   entry->set_row_expires(record.before == Before::expiring);
-  entry->set_access(initial_access(core_.settings().eviction, core_.now_ms()));
+  entry->set_access(initial_access(core_.eviction(key.db), core_.now_ms()));
   core_.table().insert(key, entry);
   core_.counters().count_loaded(core_.counts(key));
   return entry;

@@ -12,38 +12,38 @@ constexpr double kShareMin = 0.25, kUnusedShareMin = 1.0 / 16;
 
 }  // namespace
 
-void MemoryShares::publish_use(unsigned shard, uint64_t bytes) {
-  std::atomic<uint64_t>& used_bytes = shards_[shard].used_bytes;
-  if (bytes / kPublishedStepBytes == used_bytes / kPublishedStepBytes) return;
-  node_bytes_.fetch_add(bytes - used_bytes.exchange(bytes), std::memory_order_relaxed);
+void PublishedBytes::publish(unsigned shard, uint64_t bytes) {
+  std::atomic<uint64_t>& published = shards_[shard].bytes;
+  if (bytes / kPublishedStepBytes == published / kPublishedStepBytes) return;
+  sum_.fetch_add(bytes - published.exchange(bytes), std::memory_order_relaxed);
 }
 
-uint64_t MemoryShares::limit(unsigned shard, uint64_t even_bytes, bool is_cache) const {
+uint64_t PoolShares::limit(unsigned shard, uint64_t even_bytes, bool is_cache) const {
   if (shards_.size() == 1) return even_bytes;
-  const Shard& own = shards_[shard];
   const uint64_t all = even_bytes * shards_.size();
-  const uint64_t left_by_others = all - std::min(all, node_bytes() - own.used_bytes);
-  const double share = is_cache ? own.share.load() : 1;
+  const uint64_t left_by_others = all - std::min(all, used_.sum() - used_.of(shard));
+  const double share = is_cache ? shards_[shard].share.load() : 1;
   const auto share_bytes = static_cast<uint64_t>(share * static_cast<double>(even_bytes));
   // A limit of 0 would mean that there is none.
   return std::max({share_bytes, left_by_others, std::min<uint64_t>(even_bytes, 1)});
 }
 
-void MemoryShares::publish_coldness(unsigned shard, uint64_t coldness) {
+void PoolShares::publish_coldness(unsigned shard, uint64_t coldness) {
   shards_[shard].coldness.store(coldness, std::memory_order_relaxed);
 }
 
 // A share that is not used goes first, whatever the coldness. Its shard has had no victim yet, and
 // takes the memory back if its victims turn out to be the hotter ones.
-bool MemoryShares::take(unsigned shard, uint64_t coldness, uint64_t bytes, uint64_t even_bytes) {
+bool PoolShares::take(unsigned shard, uint64_t coldness, uint64_t bytes, uint64_t even_bytes) {
   Shard& own = shards_[shard];
   const auto in_parts = [even_bytes](uint64_t amount) {
     return static_cast<double>(amount) / static_cast<double>(even_bytes);
   };
   Shard* giver = nullptr;
-  for (Shard& other : shards_) {
+  for (size_t number = 0; number < shards_.size(); ++number) {
+    Shard& other = shards_[number];
     if (&other == &own || other.share - in_parts(bytes) < kShareMin) continue;
-    if (other.share - in_parts(other.used_bytes) > kUnusedShareMin) {
+    if (other.share - in_parts(used_.of(number)) > kUnusedShareMin) {
       giver = &other;
       break;
     }
@@ -52,6 +52,17 @@ bool MemoryShares::take(unsigned shard, uint64_t coldness, uint64_t bytes, uint6
   if (giver == nullptr) return false;
   giver->share -= in_parts(bytes);
   own.share += in_parts(bytes);
+  return true;
+}
+
+bool DiskDebts::pass_on(unsigned shard, uint64_t coldness, uint64_t bytes, uint64_t bytes_max) {
+  Shard* taker = nullptr;
+  for (Shard& other : shards_) {
+    if (&other == &shards_[shard] || other.bytes >= bytes_max) continue;
+    if (other.coldness > (taker == nullptr ? coldness : taker->coldness.load())) taker = &other;
+  }
+  if (taker == nullptr) return false;
+  taker->bytes += bytes;
   return true;
 }
 

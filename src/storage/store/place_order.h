@@ -7,17 +7,20 @@
 #include <vector>
 
 #include "quorate/storage/lmdb/row_store.h"
+#include "quorate/storage/store/key_pools.h"
 #include "quorate/storage/store/store_core.h"
 
 namespace quorate::storage {
 
 class PlaceOrder {
  public:
-  // The order has the databases that are in use now, and always database 0.
-  explicit PlaceOrder(const StoreCore& core) : shape_(core.shape()) {
+  // The order has the databases that are in use now, and always database 0. With a pool, it has
+  // only the other databases of that pool.
+  explicit PlaceOrder(const StoreCore& core, const KeyPool* pool = nullptr) : shape_(core.shape()) {
     for (unsigned number = 1; number < shape_.databases; ++number) {
       const auto db = static_cast<uint16_t>(number);
-      if (core.table().has_database(db)) databases_.push_back(db);
+      if (core.table().has_database(db) && (pool == nullptr || pool->contains(db)))
+        databases_.push_back(db);
     }
   }
 

@@ -37,6 +37,9 @@ constexpr uint64_t kWarmAgainUs = 1'000'000;
 // store that is not a cache reserves this part of its limit for them.
 constexpr uint64_t kReserveDivisor = 8;
 constexpr uint64_t kReserveMax = 48ull << 20;
+// The databases with limits may leave nothing to the common pool. This part of their limits is then
+// allowed on top, for their tombstones and the buffers.
+constexpr uint64_t kAllowanceDivisor = 8;
 // A backlog that is larger than this part of the limit is loaded without its middle.
 constexpr uint64_t kResidentBacklogDivisor = 16;
 
@@ -125,7 +128,7 @@ void Residency::admit(const object::Key& key, OwnedEntry entry) {
   store_.contexts().note_context(key, state);
   if (state.expiry_ms != 0) core_.counters().note_expiry(counts, state.expiry_ms);
   entry->set_referenced(true);
-  core_.usage().note_loaded(key, *entry);
+  core_.usage(key.db).note_loaded(key, *entry);
   core_.values().forget_expanded(entry.get());
   core_.note_stored(key, entry.get());
   core_.table().insert(key, entry.release());
@@ -226,7 +229,8 @@ void Residency::end_turn() {
   dropper_.end_turn();
   if (must_demote() && !release_segments()) demote_some();
   // Every miss in a slot with cold rows would wait for the disk.
-  if (is_cache(core_.settings()) && core_.counters().cold_rows() != 0 &&
+  const bool keeps_keys_in_memory = is_cache(core_.settings()) || store_.pools().has_limits();
+  if (keeps_keys_in_memory && core_.counters().cold_rows() != 0 &&
       core_.loop().clock().monotonic_us() >= warm_again_us_) {
     start_warming();
   }
@@ -234,34 +238,50 @@ void Residency::end_turn() {
 
 bool Residency::is_out_of_memory() const {
   if (core_.settings().memory_bytes_max == 0 || is_cache(core_.settings())) return false;
-  if (!store_.shape().is_persistent) return store_.memory_bytes() > store_.memory_bytes_max();
-  return store_.index_bytes() > memory_limit();  // Demoting keys does not shrink their indexes.
+  const KeyPools& pools = store_.pools();
+  if (!store_.shape().is_persistent)
+    return pools.common().used_bytes() > pools.common().bytes_max();
+  // Demoting keys does not shrink their indexes.
+  return pools.index_bytes() - pools.limited().index_bytes > memory_limit();
+}
+
+// This includes the tombstones of all pools.
+uint64_t Residency::common_bytes() const {
+  return excess_over(store_.memory_bytes(), store_.pools().limited().used_bytes);
 }
 
 uint64_t Residency::memory_limit() const {
-  const uint64_t limit = store_.memory_bytes_max();
-  return limit - std::min(kReserveMax / store_.shape().shards, limit / kReserveDivisor);
+  const uint64_t limit = store_.pools().common().bytes_max();
+  const uint64_t reserve = std::min(kReserveMax / store_.shape().shards, limit / kReserveDivisor);
+  return std::max(limit - reserve, store_.pools().limited().bytes_max / kAllowanceDivisor);
 }
 
-// A lone cache has no use for the disk: it can evict every key, and its tombstones are not saved.
 bool Residency::must_demote() const {
-  if (!store_.shape().is_persistent) return false;
-  if (is_cache(core_.settings())) {
-    return core_.keeps_tombstones() && CacheBudget(store_).overflows();
-  }
-  return store_.memory_bytes_max() != 0 && store_.memory_bytes() > memory_limit();
+  return store_.shape().is_persistent &&
+         std::ranges::any_of(store_.pools().all(),
+                             [this](const auto& pool) { return must_demote(*pool); });
+}
+
+// A lone cache has no use for the disk: it can evict every key, and its tombstones are not saved. A
+// database that refuses writes exceeds its limit only if the limit was lowered below its keys.
+bool Residency::must_demote(const KeyPool& pool) const {
+  if (pool.is_cache()) return core_.keeps_tombstones() && CacheBudget(store_, pool).overflows();
+  if (!pool.is_common()) return CacheBudget(store_, pool).keys_overflow();
+  return pool.bytes_max() != 0 && common_bytes() > memory_limit();
 }
 
 // The middle of a backlog leaves memory before any key does. Returns whether any was released.
 bool Residency::release_segments() {
-  return !is_cache(core_.settings()) &&
-         store_.workers().pager->release(store_.memory_bytes() - memory_limit()) != 0;
+  const KeyPool& common = store_.pools().common();
+  return !common.is_cache() && must_demote(common) &&
+         store_.workers().pager->release(common_bytes() - memory_limit()) != 0;
 }
 
 // A cache evicts its keys instead, unless their coordinator is another node that fails to.
-bool Residency::demotes_keys(uint16_t slot) const {
-  if (!is_cache(core_.settings())) return true;
-  return !store_.removals().may_evict(slot) && CacheBudget(store_).keys_overflow();
+bool Residency::demotes_keys(uint16_t db, uint16_t slot) const {
+  const KeyPool& pool = store_.pools().of(db);
+  if (!pool.is_cache()) return !store_.pools().has_limits() || must_demote(pool);
+  return !store_.removals().may_evict(slot) && CacheBudget(store_, pool).keys_overflow();
 }
 
 bool Residency::demotable(const Entry* entry, uint16_t db, uint16_t slot) const {
@@ -314,7 +334,7 @@ bool Residency::demote_slot(uint16_t db, uint16_t slot, size_t& budget) {
   if (!core_.table().has_database(db)) return true;
   SlotCounts& counts = core_.table().counts(db, slot);
   if (counts.resident == 0 || store_.pins().in_use(slot)) return true;
-  const bool tombstones_only = !demotes_keys(slot);
+  const bool tombstones_only = !demotes_keys(db, slot);
   if (tombstones_only && counts.tombstones_on_disk == 0) return true;
   victims_.clear();
   uint64_t group_hash = 0;
@@ -356,7 +376,7 @@ bool Residency::demote_slot(uint16_t db, uint16_t slot, size_t& budget) {
     if (expiry_ms != 0) store_.workers().expiry_cycle->note_demoted(slot, db, expiry_ms);
     if (entry->form() == Form::tombstone) store_.workers().checkpointer->note_released(*entry);
     const object::Key key{entry->key(), hash, slot, db};
-    core_.usage().note_demoted(key, *entry);
+    core_.usage(key.db).note_demoted(key, *entry);
     core_.table().erase(key, entry);
   }
   core_.counters().count_demoted(counts, static_cast<uint32_t>(victims_.size()));
@@ -375,34 +395,38 @@ void Residency::end_warming() {
   warm_again_us_ = core_.loop().clock().monotonic_us() + kWarmAgainUs;
 }
 
-bool Residency::has_free_memory() const {
-  return store_.memory_bytes_max() == 0 || store_.memory_bytes() <= memory_limit() / 10 * 9;
+bool Residency::has_free_memory(const KeyPool& pool) const {
+  if (!pool.is_common()) return pool.used_bytes() < pool.bytes_max();
+  return pool.bytes_max() == 0 || common_bytes() <= memory_limit() / 10 * 9;
 }
 
 // A store with many times more on disk than in memory was filled under other settings. It must not
 // lose all that because a cache policy is set before `max-disk` is.
-bool Residency::evicts_to_warm() const {
+bool Residency::evicts_to_warm(const KeyPool& pool) const {
   constexpr uint64_t kColdPerResidentMax = 2;
-  return is_cache(core_.settings()) && !CacheBudget(store_).is_too_full_to_warm() &&
+  return pool.is_cache() && !CacheBudget(store_, pool).is_too_full_to_warm() &&
          core_.counters().cold_rows() <= kColdPerResidentMax * core_.table().size();
 }
 
 // Without free memory only keys are loaded that eviction can make room for.
-bool Residency::is_to_be_warmed(uint16_t db, uint16_t slot, bool free_memory) const {
+bool Residency::is_to_be_warmed(uint16_t db, uint16_t slot) const {
   const SlotCounts& counts = std::as_const(core_.table()).counts(db, slot);
   if (counts.cold == 0 || (warmed_once_ && store_.damage().is_damaged(slot))) return false;
-  return free_memory || !core_.settings().eviction.volatile_only() ||
-         counts.volatile_keys == counts.live;
+  const KeyPool& pool = store_.pools().of(db);
+  if (has_free_memory(pool)) return true;
+  return (!pool.eviction().volatile_only() || counts.volatile_keys == counts.live) &&
+         evicts_to_warm(pool);
 }
 
 // Loads one stretch of rows after the other, while memory has room for them.
 void Residency::warm() {
   const auto& shape = store_.shape();
-  const bool free_memory = has_free_memory();
-  if (core_.counters().cold_rows() == 0 || (!free_memory && !evicts_to_warm()))
+  const auto has_room = [this](const auto& pool) {
+    return has_free_memory(*pool) || evicts_to_warm(*pool);
+  };
+  if (core_.counters().cold_rows() == 0 || std::ranges::none_of(store_.pools().all(), has_room))
     return end_warming();
-  while (warm_from_.slot < object::kSlots &&
-         !is_to_be_warmed(warm_from_.db, warm_from_.slot, free_memory)) {
+  while (warm_from_.slot < object::kSlots && !is_to_be_warmed(warm_from_.db, warm_from_.slot)) {
     warm_from_.hash = 0;
     if (++warm_from_.db < shape.databases) continue;
     warm_from_.db = 0;

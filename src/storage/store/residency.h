@@ -13,6 +13,7 @@
 #include <memory>
 #include <vector>
 
+#include "quorate/storage/store/key_pools.h"
 #include "quorate/storage/store/shard_store.h"
 
 #include "storage/store/row_unpacker.h"
@@ -38,14 +39,14 @@ class Residency {
   runtime::Status load_ahead(const RowStore::Row& row);
   // Starts the turn's reads, and demotes keys if memory is short.
   void end_turn();
-  // Whether memory is so short that keys are demoted.
+  // Whether the memory of any pool (key_pools.h) is so short that keys are demoted.
   bool must_demote() const;
   // Demotes keys until memory is not short, or none can be demoted. It blocks the shard meanwhile.
   void demote_excess();
   void start_warming();
   // Makes the reads in flight start over, because a flush or the erasure of its rows outdates them.
   void invalidate_reads() { ++flushes_; }
-  // Whether a store that is no cache exceeds its memory limit with what cannot be demoted.
+  // Whether a common pool that is no cache exceeds its memory limit with what cannot be demoted.
   bool is_out_of_memory() const;
 
  private:
@@ -63,16 +64,18 @@ class Residency {
   void admit(const RowKey& at, std::vector<OwnedEntry> entries);
   void admit(const object::Key& key, OwnedEntry entry);
   ColdReader::Prepare unpacking();
+  uint64_t common_bytes() const;
   uint64_t memory_limit() const;
+  bool must_demote(const KeyPool& pool) const;
   bool release_segments();
   void demote_some();
   bool demote_slot(uint16_t db, uint16_t slot, size_t& budget);
-  bool demotes_keys(uint16_t slot) const;
+  bool demotes_keys(uint16_t db, uint16_t slot) const;
   bool demotable(const Entry* entry, uint16_t db, uint16_t slot) const;
   void end_warming();
-  bool has_free_memory() const;
-  bool evicts_to_warm() const;
-  bool is_to_be_warmed(uint16_t db, uint16_t slot, bool free_memory) const;
+  bool has_free_memory(const KeyPool& pool) const;
+  bool evicts_to_warm(const KeyPool& pool) const;
+  bool is_to_be_warmed(uint16_t db, uint16_t slot) const;
   void warm();
 
   ShardStore& store_;

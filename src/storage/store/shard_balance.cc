@@ -15,24 +15,33 @@ constexpr uint64_t kTakenBackDivisor = 64;
 
 }  // namespace
 
+uint64_t published_coldness(std::span<uint64_t> coldnesses) {
+  if (coldnesses.empty()) return 0;
+  const auto hotter =
+      coldnesses.begin() + static_cast<ptrdiff_t>(coldnesses.size() / kHotterVictimsDivisor);
+  std::ranges::nth_element(coldnesses, hotter);
+  return *hotter;
+}
+
+bool has_comparable_ranks(EvictionPolicy policy) {
+  return policy != EvictionPolicy::allkeys_random && policy != EvictionPolicy::volatile_random;
+}
+
 // The hottest keys are those that were just written and, under LRU, those that were just read. At
 // the beginning of a second, these would otherwise seem as old as what was published in the last.
 uint64_t ShardBalance::coldness_of(const Entry& victim, const EvictionRank& rank) const {
-  const EvictionSettings& eviction = store_.core().settings().eviction;
+  const EvictionSettings& eviction = pool_.eviction();
   const bool was_just_read = eviction.uses_lru() && victim.reused() &&
                              idle_s(eviction, victim.access(), store_.now_ms()) <= 1;
   return rank.is_eligible && !was_just_read ? std::max(rank.score, rank.score + 1) : 0;
 }
 
 bool ShardBalance::is_active() const {
-  const EvictionPolicy policy = store_.core().settings().eviction.policy;
-  return shares_ != nullptr && store_.shape().shards > 1 &&
-         policy != EvictionPolicy::allkeys_random && policy != EvictionPolicy::volatile_random;
+  return shares_ != nullptr && has_comparable_ranks(pool_.eviction().policy);
 }
 
 bool ShardBalance::take(uint64_t coldness, uint64_t bytes) {
-  const uint64_t even_bytes = store_.core().settings().memory_bytes_max;
-  return shares_->take(store_.shape().shard, coldness, bytes, even_bytes);
+  return shares_->take(store_.shape().shard, coldness, bytes, pool_.even_bytes());
 }
 
 bool ShardBalance::spares(const Entry& victim, const EvictionRank& rank) {
@@ -43,13 +52,12 @@ bool ShardBalance::spares(const Entry& victim, const EvictionRank& rank) {
 
 bool ShardBalance::takes_back() {
   if (!is_active() || !shares_->has_less_than_even(store_.shape().shard)) return false;
-  return take(0, store_.core().settings().memory_bytes_max / kTakenBackDivisor + 1);
+  return take(0, pool_.even_bytes() / kTakenBackDivisor + 1);
 }
 
 bool ShardBalance::is_outdated() const {
   if (!is_active()) return false;
-  const uint64_t node_limit = store_.core().settings().memory_bytes_max * store_.shape().shards;
-  return shares_->node_bytes() > node_limit / 2 &&
+  return shares_->used().sum() > pool_.node_bytes_max() / 2 &&
          store_.core().loop().clock().monotonic_us() >= outdated_us_;
 }
 
@@ -59,10 +67,8 @@ void ShardBalance::note_victim(const Entry& victim, const EvictionRank& rank) {
 }
 
 void ShardBalance::publish() {
-  const auto hotter =
-      coldnesses_.begin() + static_cast<ptrdiff_t>(coldnesses_.size() / kHotterVictimsDivisor);
-  std::ranges::nth_element(coldnesses_, hotter);
-  shares_->publish_coldness(store_.shape().shard, coldnesses_.empty() ? 0 : *hotter);
+  shares_->publish_coldness(store_.shape().shard,
+                            published_coldness({coldnesses_.data(), coldnesses_.size()}));
   coldnesses_.clear();
   outdated_us_ = store_.core().loop().clock().monotonic_us() + kColdnessValidUs;
 }

@@ -1,5 +1,5 @@
-// ShardBalance compares the victims of a cache's shard with those of the node's other shards, and
-// moves memory to this shard while its victims are the hotter ones (memory_shares.h).
+// ShardBalance compares the victims of a pool on this shard with those on the node's other shards,
+// and moves memory to this shard while its victims are the hotter ones (memory_shares.h).
 //
 // Thread: the shard's.
 #pragma once
@@ -7,6 +7,7 @@
 #include <boost/container/static_vector.hpp>
 #include <cstddef>
 #include <cstdint>
+#include <span>
 
 #include "quorate/storage/store/shard_store.h"
 
@@ -14,9 +15,15 @@
 
 namespace quorate::storage {
 
+// Returns what a shard with victims of these coldnesses publishes. It reorders them.
+uint64_t published_coldness(std::span<uint64_t> coldnesses);
+// Whether the ranks of that policy say anything about the keys.
+bool has_comparable_ranks(EvictionPolicy policy);
+
 class ShardBalance {
  public:
-  explicit ShardBalance(const ShardStore& store) : store_(store), shares_(store.memory_shares()) {}
+  ShardBalance(const ShardStore& store, const KeyPool& pool)
+      : store_(store), pool_(pool), shares_(pool.shares()) {}
 
   // Whether there are other shards, and the policy gives ranks that can be compared.
   bool is_active() const;
@@ -25,7 +32,7 @@ class ShardBalance {
   // Takes back a little of what other shards have taken, for a shard that has no victim.
   bool takes_back();
 
-  // Once the node is half full, a shard that has needed no victim for a while must still publish
+  // Once the pool is half full, a shard that has needed no victim for a while must still publish
   // how cold its keys are. It then passes some to note_victim(), and calls publish().
   bool is_outdated() const;
   void note_victim(const Entry& victim, const EvictionRank& rank);
@@ -38,7 +45,8 @@ class ShardBalance {
   bool take(uint64_t coldness, uint64_t bytes);
 
   const ShardStore& store_;
-  MemoryShares* const shares_;  // may be null
+  const KeyPool& pool_;
+  PoolShares* const shares_;  // may be null
   boost::container::static_vector<uint64_t, kVictimsPerPublication> coldnesses_;
   uint64_t outdated_us_ = 0;
 };

@@ -1,11 +1,13 @@
 #include "quorate/storage/store/shard_store.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "quorate/runtime/assert.h"
 #include "quorate/storage/store/cache_budget.h"
 #include "quorate/storage/store/commit_records.h"
 #include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/key_pools.h"
 #include "quorate/storage/store/memory_shares.h"
 #include "quorate/storage/store/memory_waiters.h"
 #include "quorate/storage/value/stored_object.h"
@@ -13,7 +15,6 @@
 #include "storage/store/checkpointer.h"
 #include "storage/store/compression_queue.h"
 #include "storage/store/disk_evictor.h"
-#include "storage/store/evictor.h"
 #include "storage/store/expiry_cycle.h"
 #include "storage/store/key_usage.h"
 #include "storage/store/residency.h"
@@ -69,18 +70,11 @@ bool may_continue_total(const StoreCore& core, const WriteTarget& at, uint64_t e
           at.element.empty() && total_of(*at.before).since != 0);
 }
 
-ReachedLimit make_room(const ShardStore::Workers& workers) {
-  workers.residency->end_turn();
-  const bool fits_memory = workers.evictor->end_turn() && !workers.residency->is_out_of_memory();
-  if (!workers.disk_evictor->end_turn()) return ReachedLimit::disk;
-  return fits_memory ? ReachedLimit::none : ReachedLimit::memory;
-}
-
 }  // namespace
 
 ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
     : log_(std::move(parts.journal), shape.shard),
-      core_(parts.loop, parts.random, parts.actors, shape, settings),
+      core_(parts.loop, parts.random, parts.actors, shape, std::move(settings)),
       cold_reader_(parts.cold_reader),
       background_(parts.checkpoint_thread),
       memory_shares_(std::move(parts.memory_shares)),
@@ -94,7 +88,9 @@ ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
       collections_(*this),
       tombstones_(*this),
       commit_records_(std::make_unique<CommitRecords>(journal(), shape)),
-      elections_(std::make_unique<ElectionStore>(journal(), shape)) {
+      elections_(std::make_unique<ElectionStore>(journal(), shape)),
+      pools_(std::make_unique<KeyPools>(*this)) {
+  core_.statistics().evicted_by_database.resize(shape.databases);
   workers_.pager = std::make_unique<SegmentPager>(*this);
   if (parts.compressor != nullptr) {
     core_.values().set_dictionaries(parts.compressor->dictionaries().all());
@@ -103,12 +99,11 @@ ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
   workers_.checkpointer =
       std::make_unique<Checkpointer>(*this, parts.rows, parts.compressor, parts.checkpoint_thread);
   workers_.residency = std::make_unique<Residency>(*this);
-  workers_.evictor = std::make_unique<Evictor>(*this);
   workers_.disk_evictor = std::make_unique<DiskEvictor>(*this);
   workers_.expiry_cycle = std::make_unique<ExpiryCycle>(*this);
   workers_.memory_waiters = std::make_unique<MemoryWaiters>(*this);
   workers_.scrubber = std::make_unique<Scrubber>(*this);
-  core_.attach(*workers_.pager, workers_.compression.get());
+  core_.attach(*pools_, *workers_.pager, workers_.compression.get());
 }
 
 ShardStore::~ShardStore() = default;
@@ -134,8 +129,9 @@ void ShardStore::touch(const object::Key& key, Entry* entry) {
   entry->set_reused(true);
   entry->set_used(true);
   const uint32_t before = entry->access();
-  core_.usage().note_hit(before);
-  entry->set_access(next_access(core_.settings().eviction, before, core_.now_ms(), core_.random()));
+  const KeyPool& pool = pools_->of(key.db);
+  pool.usage().note_hit(before);
+  entry->set_access(next_access(pool.eviction(), before, core_.now_ms(), core_.random()));
   if (use_observer_ != nullptr) use_observer_->used(key, before, entry->access());
 }
 
@@ -320,11 +316,11 @@ void ShardStore::set_keeps_tombstones(bool on) {
 // ---- turns and background work
 
 runtime::Status ShardStore::end_turn() {
+  pools_->update();
   if (memory_shares_ != nullptr) memory_shares_->publish_use(shape().shard, memory_bytes());
   core_.values().forget_expanded();
   if (workers_.compression != nullptr) workers_.compression->end_turn();
-  core_.usage().end_turn();
-  reached_limit_ = make_room(workers_);  // Evictions are journaled and replicated with the turn.
+  pools_->make_room();  // Evictions are journaled and replicated with the turn.
   elections_->end_turn();
   runtime::Status written = log_.end_turn();
   syncs_.end_turn();
@@ -386,21 +382,23 @@ void ShardStore::reset_statistics() {
   StoreStatistics& counts = core_.statistics();
   counts.expired_keys_active = counts.expired_fields = counts.expired_fields_active = 0;
   counts.expired_keys = counts.evicted_keys = counts.demoted_keys = counts.loaded_keys = 0;
+  std::ranges::fill(counts.evicted_by_database, 0);
+  counts.eviction_requests = counts.eviction_requests_vetoed = 0;
   counts.segments_released = counts.segments_loaded = counts.segments_waited_for = 0;
   counts.refilled_keys = counts.refilled_ghosts = 0;
   counts.damaged_rows = 0;
 }
 
 uint64_t ShardStore::memory_bytes() const {
-  return core_.table().memory_bytes() + index_bytes_ + journal().statistics().memory_bytes +
-         workers_.checkpointer->memory_bytes() + core_.usage().memory_bytes() +
+  return core_.table().memory_bytes() + pools_->index_bytes() +
+         journal().statistics().memory_bytes + workers_.checkpointer->memory_bytes() +
+         pools_->usage_bytes() +
          (workers_.compression != nullptr ? workers_.compression->memory_bytes() : 0);
 }
 
 uint64_t ShardStore::memory_bytes_max() const {
-  const uint64_t part = core_.settings().resident_bytes_max();
-  if (memory_shares_ == nullptr) return part;
-  return memory_shares_->limit(shape().shard, part, is_cache(core_.settings()));
+  const uint64_t common = pools_->common().bytes_max();
+  return common == 0 ? 0 : common + pools_->limited().bytes_max;
 }
 
 }  // namespace quorate::storage

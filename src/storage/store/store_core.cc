@@ -8,6 +8,7 @@
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/compression/dictionaries.h"
+#include "quorate/storage/store/key_pools.h"
 #include "quorate/storage/value/stored_object.h"
 
 #include "storage/store/compression_queue.h"
@@ -20,7 +21,7 @@ namespace quorate::storage {
 StoreCore::StoreCore(runtime::Loop& loop, runtime::Random& random, const object::ActorTable& actors,
                      StoreShape shape, StoreSettings settings)
     : shape_(shape),
-      settings_(settings),
+      settings_(std::move(settings)),
       loop_(loop),
       random_(random),
       table_(
@@ -30,16 +31,20 @@ StoreCore::StoreCore(runtime::Loop& loop, runtime::Random& random, const object:
       actors_(actors),
       collections_{actors},
       counters_(shape.databases),
-      values_(actors),
-      usage_(std::make_unique<KeyUsage>(*this)) {}
+      values_(actors) {}
 
 StoreCore::~StoreCore() = default;
 
-void StoreCore::attach(SegmentPager& pager, CompressionQueue* compression) {
+void StoreCore::attach(KeyPools& pools, SegmentPager& pager, CompressionQueue* compression) {
+  pools_ = &pools;
   collections_.cold_leaves = &pager;
   compression_ = compression;
   values_.set_compression(compression);
 }
+
+KeyUsage& StoreCore::usage(uint16_t db) const { return pools_->of(db).usage(); }
+
+const EvictionSettings& StoreCore::eviction(uint16_t db) const { return pools_->of(db).eviction(); }
 
 bool StoreCore::is_preparing() const {
   return undo_ != nullptr && undo_->kind() == UndoLog::Kind::prepare;
@@ -136,7 +141,7 @@ Entry* StoreCore::store(const object::Key& key, Entry* before, const EntryState&
   count_change(key, before, state.form != Form::tombstone, state.expiry_ms);
   if (state.form == Form::tombstone) note_removed(key, state);
   Entry* entry = before;
-  if (before == nullptr || undo_ != nullptr || !table_.assign(before, state)) {
+  if (before == nullptr || undo_ != nullptr || !table_.assign(key, before, state)) {
     entry = exchange(key, before, make_entry(key.name, state));
     if (const Collection* const elements = entry->collection()) {
       counters_.note_element_expiry(counts(key), *elements);
@@ -236,8 +241,8 @@ void StoreCore::replace(const object::Key& key, Entry* before, Entry* after, boo
 Entry* StoreCore::exchange(const object::Key& key, Entry* before, Entry* after) {
   if (before == nullptr) {
     const bool is_created = after->form() != Form::tombstone && !is_preparing();
-    after->set_access(is_created ? usage_->note_created(key)
-                                 : initial_access(settings_.eviction, now_ms()));
+    after->set_access(is_created ? usage(key.db).note_created(key)
+                                 : initial_access(eviction(key.db), now_ms()));
     table_.insert(key, after);
     if (undo_ != nullptr) undo_->note_new(key);
     return after;
@@ -289,12 +294,12 @@ void StoreCore::count_change(const object::Key& key, Entry* before, bool visible
   counters_.count_created();
   if (before == nullptr) return;
   // The new key inherits these from the tombstone, which still has the removed key's values.
-  before->set_access(usage_->note_created(key));
+  before->set_access(usage(key.db).note_created(key));
   before->set_reused(false);
 }
 
 void StoreCore::note_reported_uses(const object::Key& key, uint64_t uses) {
-  usage_->note_reported(key, uses);
+  usage(key.db).note_reported(key, uses);
 }
 
 void StoreCore::note_stored(const object::Key& key, Entry* entry) {

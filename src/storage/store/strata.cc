@@ -17,26 +17,32 @@ constexpr uint64_t kCrowdedKeysMin = 8;
 // random draws would often miss a stratum.
 constexpr uint32_t kGoldenStep = 0x9e3779b9;
 
-uint64_t evictable_keys(const ShardStore& store, const SlotCounts& counts) {
-  return store.core().settings().eviction.volatile_only() ? counts.volatile_keys : counts.live;
-}
-
 std::pair<uint16_t, uint16_t> database_and_slot(const RowKey& place) {
   return {place.db, place.slot};
 }
 
 }  // namespace
 
-bool may_have_victims(ShardStore& store, const RowKey& place) {
-  if (!store.table().has_database(place.db)) return false;
-  if (evictable_keys(store, store.table().counts(place.db, place.slot)) == 0) return false;
-  return store.removals().may_evict(place.slot) && !store.pins().in_use(place.slot);
-}
-
-Strata::Strata(ShardStore& store)
+Strata::Strata(ShardStore& store, const KeyPool& pool)
     : store_(store),
+      pool_(pool),
       strata_(kFirstPlace, Stratum{PlaceOrder::first(store.shape())}),
       is_crowded_(object::kSlots) {}
+
+uint64_t Strata::evictable_keys(const SlotCounts& counts) const {
+  return pool_.eviction().volatile_only() ? counts.volatile_keys : counts.live;
+}
+
+bool Strata::can_evict_in(uint16_t slot) const {
+  return store_.removals().may_evict(slot) || store_.removals().may_request_eviction(slot);
+}
+
+bool Strata::may_have_victims(const RowKey& place) const {
+  if (evictable_keys(store_.table().counts(place.db, place.slot)) == 0) return false;
+  if (!pool_.contains(place.db)) return false;
+  if (store_.removals().may_evict(place.slot)) return !store_.pins().in_use(place.slot);
+  return store_.removals().may_request_eviction(place.slot);
+}
 
 // ---- counting
 
@@ -63,29 +69,33 @@ void Strata::update(uint64_t cache_bytes) {
   }
 }
 
+std::span<const SlotCounts> Strata::counts_of_database_zero() const {
+  return pool_.contains(0) ? store_.table().counts(0) : std::span<const SlotCounts>();
+}
+
 // Returns the new strata, with the cursors of the old ones.
 std::vector<Strata::Stratum> Strata::find_places() const {
   std::vector<Stratum> found{{strata_[kWholeTable].cursor}, {strata_[kCommon].cursor}};
   const auto add = [&](const RowKey& place, uint64_t keys) {
-    if (keys == 0 || !store_.removals().may_evict(place.slot)) return;
+    if (keys == 0 || !can_evict_in(place.slot)) return;
     const uint32_t old = stratum_of(place);
     found.push_back({old == kCommon ? place : strata_[old].cursor, keys});
   };
   const StoreShape& shape = store_.shape();
   const uint64_t usual_keys_max = kCrowdedKeysMin + 2 * store_.keys(0) / shape.slots();
   unsigned slot = shape.shard;
-  for (const SlotCounts& counts : store_.table().counts(0)) {
+  for (const SlotCounts& counts : counts_of_database_zero()) {
     if (counts.live > usual_keys_max) {
-      add({static_cast<uint16_t>(slot), 0, 0}, evictable_keys(store_, counts));
+      add({static_cast<uint16_t>(slot), 0, 0}, evictable_keys(counts));
     }
     slot += shape.shards;
   }
   for (unsigned number = 1; number < shape.databases; ++number) {
     const auto db = static_cast<uint16_t>(number);
-    if (store_.keys(db) == 0) continue;
+    if (store_.keys(db) == 0 || !pool_.contains(db)) continue;
     const RowKey place{object::key_slot({}, db), db, 0};
     if (!shape.owns(place.slot)) continue;
-    add(place, evictable_keys(store_, store_.table().counts(db, place.slot)));
+    add(place, evictable_keys(store_.table().counts(db, place.slot)));
   }
   return found;
 }
@@ -93,10 +103,10 @@ std::vector<Strata::Stratum> Strata::find_places() const {
 uint64_t Strata::common_keys() const {
   uint64_t keys = 0;
   unsigned next = store_.shape().shard;
-  for (const SlotCounts& counts : store_.table().counts(0)) {
+  for (const SlotCounts& counts : counts_of_database_zero()) {
     const auto slot = static_cast<uint16_t>(std::exchange(next, next + store_.shape().shards));
-    if (counts.live == 0 || is_crowded_[slot] || !store_.removals().may_evict(slot)) continue;
-    keys += evictable_keys(store_, counts);
+    if (counts.live == 0 || is_crowded_[slot] || !can_evict_in(slot)) continue;
+    keys += evictable_keys(counts);
   }
   return keys;
 }
@@ -116,6 +126,14 @@ void Strata::note_victim(const RowKey& place, uint64_t bytes) {
   ++strata_[stratum].recent_victims;
   if (recent_.size() < kRecentVictims) return recent_.push_back(stratum);
   --strata_[std::exchange(recent_[next_written_++ % kRecentVictims], stratum)].recent_victims;
+}
+
+bool Strata::has_pinned_victims() const {
+  return store_.pins().any_in_use() && std::ranges::any_of(recent_, [this](uint32_t stratum) {
+           const uint16_t slot = strata_[stratum].cursor.slot;
+           return stratum != kCommon && store_.pins().in_use(slot) &&
+                  store_.removals().may_evict(slot);
+         });
 }
 
 // ---- dividing a sample

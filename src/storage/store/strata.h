@@ -1,4 +1,4 @@
-// Strata divides a shard's keys so that every part of the table contributes to each sample of an
+// Strata divides a pool's keys so that every part of the table contributes to each sample of an
 // evictor (stratified sampling).
 //
 // An evictor takes the next keys in storage order. A database other than 0, a hash tag and a
@@ -19,9 +19,6 @@
 
 namespace quorate::storage {
 
-// Whether the slot and database may have a victim, judged by their counts alone.
-bool may_have_victims(ShardStore& store, const RowKey& place);
-
 class Strata {
  public:
   // A stratum's part of one sample. It is valid until the next update().
@@ -32,12 +29,18 @@ class Strata {
     uint32_t representative_keys = 0;
   };
 
-  explicit Strata(ShardStore& store);
+  Strata(ShardStore& store, const KeyPool& pool);
+
+  // Whether the place may have a victim, judged by its counts alone. Its coordinator may be another
+  // node.
+  bool may_have_victims(const RowKey& place) const;
 
   // Counts the strata again if a second has passed, or if a small part of a cache of that size has
   // been evicted.
   void update(uint64_t cache_bytes);
   void note_victim(const RowKey& place, uint64_t bytes);
+  // Whether a command has pinned a stratum that gave recent victims. A sample would lack it.
+  bool has_pinned_victims() const;
 
   // Divides a sample of that many keys. The parts may add up to twice as many. The result is valid
   // until the next call.
@@ -58,7 +61,7 @@ class Strata {
   }
   // The walk of the common stratum passes the crowded slots, which do not belong to it.
   bool has_victims(const Part& part, const RowKey& place) const {
-    return (part.stratum != kCommon || !is_crowded_[place.slot]) && may_have_victims(store_, place);
+    return (part.stratum != kCommon || !is_crowded_[place.slot]) && may_have_victims(place);
   }
 
  private:
@@ -73,6 +76,9 @@ class Strata {
     uint32_t by_keys = 0, by_victims = 0;  // its draws for the current sample
   };
 
+  uint64_t evictable_keys(const SlotCounts& counts) const;
+  bool can_evict_in(uint16_t slot) const;
+  std::span<const SlotCounts> counts_of_database_zero() const;
   std::vector<Stratum> find_places() const;
   uint64_t common_keys() const;
   uint32_t stratum_of(const RowKey& place) const;
@@ -80,6 +86,7 @@ class Strata {
   Stratum& draw(uint32_t stratum);
 
   ShardStore& store_;
+  const KeyPool& pool_;
   std::vector<Stratum> strata_;   // From kFirstPlace on they are sorted by database and slot.
   std::vector<bool> is_crowded_;  // by slot of database 0
   boost::container::static_vector<uint32_t, kRecentVictims> recent_;  // the victims' strata

@@ -10,6 +10,20 @@ namespace {
 constexpr uint8_t kLfuInitial = 5;
 constexpr unsigned kCounterBits = 8;
 constexpr uint32_t kClockStepS = 60;
+constexpr uint32_t kUseCountMax = (1u << kUseCountBits) - 1;
+
+constexpr std::array<std::pair<std::string_view, EvictionPolicy>, 10> kPolicyNames{{
+    {"noeviction", EvictionPolicy::noeviction},
+    {"allkeys-lru", EvictionPolicy::allkeys_lru},
+    {"allkeys-lfu", EvictionPolicy::allkeys_lfu},
+    {"allkeys-random", EvictionPolicy::allkeys_random},
+    {"allkeys-adaptive", EvictionPolicy::allkeys_adaptive},
+    {"volatile-adaptive", EvictionPolicy::volatile_adaptive},
+    {"volatile-lru", EvictionPolicy::volatile_lru},
+    {"volatile-lfu", EvictionPolicy::volatile_lfu},
+    {"volatile-random", EvictionPolicy::volatile_random},
+    {"volatile-ttl", EvictionPolicy::volatile_ttl},
+}};
 
 uint32_t minutes(uint64_t now_ms) { return static_cast<uint32_t>(now_ms / 60'000) & 0xffffu; }
 
@@ -35,31 +49,23 @@ uint32_t time_mask(const EvictionSettings& settings) {
 
 // The counts stand for about 1, 2, 3, 4, 6, 10, 18 and 34 uses.
 unsigned next_use_count(unsigned count, runtime::Random& random) {
-  constexpr unsigned kExactCounts = 3, kCountMax = (1u << kUseCountBits) - 1;
+  constexpr unsigned kExactCounts = 3;
   if (count < kExactCounts) return count + 1;
-  if (count == kCountMax) return count;
+  if (count == kUseCountMax) return count;
   return random.below(uint64_t{2} << (count - kExactCounts)) == 0 ? count + 1 : count;
 }
 
 }  // namespace
 
 std::optional<EvictionPolicy> eviction_policy_of(std::string_view redis_name) {
-  static constexpr std::array<std::pair<std::string_view, EvictionPolicy>, 10> kNames{{
-      {"noeviction", EvictionPolicy::noeviction},
-      {"allkeys-lru", EvictionPolicy::allkeys_lru},
-      {"allkeys-lfu", EvictionPolicy::allkeys_lfu},
-      {"allkeys-random", EvictionPolicy::allkeys_random},
-      {"allkeys-adaptive", EvictionPolicy::allkeys_adaptive},
-      {"volatile-adaptive", EvictionPolicy::volatile_adaptive},
-      {"volatile-lru", EvictionPolicy::volatile_lru},
-      {"volatile-lfu", EvictionPolicy::volatile_lfu},
-      {"volatile-random", EvictionPolicy::volatile_random},
-      {"volatile-ttl", EvictionPolicy::volatile_ttl},
-  }};
-  for (const auto& [name, policy] : kNames) {
+  for (const auto& [name, policy] : kPolicyNames) {
     if (name == redis_name) return policy;
   }
   return std::nullopt;
+}
+
+std::string_view name_of(EvictionPolicy policy) {
+  return std::ranges::find(kPolicyNames, policy, [](const auto& of) { return of.second; })->first;
 }
 
 uint8_t lfu_counter(const EvictionSettings& settings, uint32_t access, uint64_t now_ms) {
@@ -115,6 +121,20 @@ uint32_t reported_access(const EvictionSettings& settings, uint32_t access, uint
     uses -= std::min(uses, step);
   }
   return minutes(now_ms) << kCounterBits | counter;
+}
+
+KeyUse key_use(const EvictionSettings& settings, uint32_t access, bool reused, uint64_t now_ms) {
+  if (settings.uses_lfu()) return {lfu_counter(settings, access, now_ms), 0};
+  if (settings.is_adaptive()) return {use_count(access), idle_s(settings, access, now_ms)};
+  if (settings.uses_lru()) return {reused ? 1U : 0U, idle_s(settings, access, now_ms)};
+  return {};
+}
+
+uint32_t access_after(const EvictionSettings& settings, const KeyUse& use, uint64_t now_ms) {
+  if (settings.uses_lfu())
+    return minutes(now_ms) << kCounterBits | std::min<uint32_t>(use.count, UINT8_MAX);
+  const unsigned count = settings.is_adaptive() ? std::min(use.count, kUseCountMax) : 0;
+  return access_with_count(count) | access_after_idling(settings, use.idle_s, now_ms);
 }
 
 EvictionSample take_sample(const EvictionSettings& settings, Entry& entry) {

@@ -15,6 +15,7 @@ namespace quorate::storage {
 namespace {
 
 constexpr size_t kLargeBytes = 512u << 10;
+constexpr size_t kTombstoneWordBytes = 8;  // Every allocation is a multiple of this.
 
 // SplitMix64's finaliser. It derives all the random numbers for a sample from one.
 uint64_t mixed(uint64_t value) {
@@ -70,6 +71,17 @@ void Table::tally(const Entry& entry, ptrdiff_t times) {
       factor * (entry.memory_bytes_with(plain_bytes(entry.state())) - entry.memory_bytes());
 }
 
+// This is for an entry that enters or leaves the place of `key`.
+void Table::tally(const object::Key& key, const Entry& entry, ptrdiff_t times) {
+  tally(entry, times);
+  if (entry.form() != Form::tombstone) return;
+  const size_t bytes = static_cast<size_t>(times) * entry.memory_bytes();
+  Database& database = databases_[key.db];
+  database.tombstone_bytes += bytes;
+  database.counts[index_of(key.slot)].tombstone_words +=
+      static_cast<uint32_t>(bytes / kTombstoneWordBytes);
+}
+
 void Table::destroy(Entry* entry) {
   tally(*entry, -1);
   discard(OwnedEntry(entry));
@@ -104,43 +116,42 @@ void Table::insert(const object::Key& key, Entry* entry) {
   const size_t index = index_of(key.slot);
   assert(hash_of_(entry->key()) == key.hash);
   editor_->insert(database.runs[index], key.hash, entry, database.counts[index].resident);
-  const size_t bytes = entry->memory_bytes();
-  tally(*entry, 1);
-  entry_bytes_ += bytes;
-  database.counts[index].entry_bytes += bytes;
+  tally(key, *entry, 1);
+  resized(key, entry->memory_bytes());
   count(database, index, 1);
 }
 
 OwnedEntry Table::exchange(const object::Key& key, Entry* before, Entry* after) {
   Cell* const cell = cell_of(leaf_of(*root_of(key.db, key.slot), key.hash), key.hash, before);
   *cell = {cell->tag(), after};
-  tally(*after, 1);
-  tally(*before, -1);
+  tally(key, *after, 1);
+  tally(key, *before, -1);
   resized(key, after->memory_bytes() - before->memory_bytes());
   return OwnedEntry(before);
 }
 
-bool Table::assign(Entry* entry, const EntryState& state) {
-  tally(*entry, -1);
+bool Table::assign(const object::Key& key, Entry* entry, const EntryState& state) {
+  tally(key, *entry, -1);
   const bool assigned = entry->assign(state);
-  tally(*entry, 1);
+  tally(key, *entry, 1);
   return assigned;
 }
 
 void Table::resized(const object::Key& place, size_t more) {
   entry_bytes_ += more;
-  databases_[place.db].counts[index_of(place.slot)].entry_bytes += more;
+  Database& database = databases_[place.db];
+  database.entry_bytes += more;
+  database.counts[index_of(place.slot)].entry_bytes += more;
 }
 
 void Table::erase(const object::Key& key, Entry* entry) {
   Database& database = databases_[key.db];
   const size_t index = index_of(key.slot);
   editor_->erase(database.runs[index], key.hash, entry);
-  const size_t bytes = entry->memory_bytes();
-  entry_bytes_ -= bytes;
-  database.counts[index].entry_bytes -= bytes;
+  resized(key, -entry->memory_bytes());
   count(database, index, -1);
-  destroy(entry);
+  tally(key, *entry, -1);
+  discard(OwnedEntry(entry));
 }
 
 void Table::detach_slot(uint16_t db, uint16_t slot) {
@@ -150,7 +161,9 @@ void Table::detach_slot(uint16_t db, uint16_t slot) {
   SlotCounts& counts = database.counts[index];
   if (counts.resident == 0) return;
   detached_.push_back(std::exchange(database.runs[index], Run{}));
-  entry_bytes_ -= std::exchange(counts.entry_bytes, 0);
+  entry_bytes_ -= counts.entry_bytes;
+  database.entry_bytes -= std::exchange(counts.entry_bytes, 0);
+  database.tombstone_bytes -= kTombstoneWordBytes * std::exchange(counts.tombstone_words, 0);
   count(database, index, -static_cast<ptrdiff_t>(counts.resident));
 }
 
@@ -233,6 +246,10 @@ size_t Table::memory_bytes() const {
   return database_bytes_ + entry_bytes_ + editor_->memory_bytes();
 }
 
+size_t Table::bytes_per_database() const {
+  return allocation_bytes(slots_ * sizeof(Run)) + allocation_bytes(slots_ * sizeof(SlotCounts));
+}
+
 uint64_t Table::moved_cells() const { return editor_->moved_cells(); }
 
 Table::Database& Table::opened(uint16_t db) {
@@ -241,8 +258,7 @@ Table::Database& Table::opened(uint16_t db) {
     database.runs = std::make_unique<Run[]>(slots_);
     database.counts = std::make_unique<SlotCounts[]>(slots_);
     database.group_cells.resize((slots_ + kGroupSlots - 1) / kGroupSlots);
-    database_bytes_ +=
-        allocation_bytes(slots_ * sizeof(Run)) + allocation_bytes(slots_ * sizeof(SlotCounts));
+    database_bytes_ += bytes_per_database();
   }
   return database;
 }

@@ -36,6 +36,13 @@ namespace quorate::redis {
 
 class ShardEngine;
 
+struct DatabaseMemory {
+  uint64_t bytes = 0;
+  uint64_t bytes_max = 0;  // It is 0 if the database has no limit of its own.
+  storage::EvictionPolicy policy = storage::EvictionPolicy::noeviction;
+  bool has_reached_limit = false;
+};
+
 // The statistics of one shard, or the sum of all shards.
 struct ShardStats {
   EngineStatistics engine;
@@ -44,8 +51,9 @@ struct ShardStats {
   storage::CompressionStatistics compression;
   coordinator::ClusterStats cluster;
   RegionStats regions;
-  cluster::DatabaseMap map;  // Maps shown numbers to the indexes of `databases` and `cells`.
+  cluster::DatabaseMap map;  // Maps shown numbers to the indexes of the next three.
   std::vector<KeyCounts> databases;
+  std::vector<DatabaseMemory> database_memory;
   std::vector<uint64_t> cells;  // By database: the keys in memory, including tombstones.
   uint64_t dirty_bytes = 0, cold_keys = 0, table_bytes = 0;
   uint64_t siblings_seen = 0;

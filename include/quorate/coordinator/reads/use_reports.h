@@ -1,8 +1,8 @@
 // UseReports notifies the other replicas of a key that it was used here, so that LRU and LFU
 // eviction, OBJECT IDLETIME and OBJECT FREQ count the commands at all nodes.
 //
-// Only a key's coordinator evicts it, but under LRU and LFU all replicas get the reports: any of
-// them may be the coordinator after a failover. So do the coordinators of linked caches, whose
+// Under LRU and LFU all replicas get the reports, because any of them may choose the key as a
+// victim, or be the coordinator after a failover. So do the coordinators of linked caches, whose
 // evictions remove the key here too. Reports are best effort, and a lost one is not sent again.
 //
 //     request = (location varint, key sized, uses varint) …          response: empty
@@ -52,19 +52,19 @@ class UseReports final : private storage::UseObserver {
     uint64_t uses = 0;
     uint16_t slot = 0;
     uint32_t location = 0;
+    bool is_for_all =
+        false;  // Without eviction only the coordinator needs it, for OBJECT IDLETIME.
   };
 
   // storage::UseObserver
   void used(const object::Key& key, uint32_t access_before, uint32_t access_after) override;
 
-  bool evicts_by_recency() const;
-  void add(const object::Key& key, uint64_t uses);
+  void add(const object::Key& key, uint64_t uses, bool is_for_all);
   void send_batch();
 
   runtime::Loop& loop_;
   cluster::PeerCalls& calls_;
   storage::ShardStore& store_;
-  const storage::StoreSettings& settings_;
   std::shared_ptr<const cluster::ClusterView> view_;
   LinkedRegions* regions_ = nullptr;
   std::vector<Use> batch_;

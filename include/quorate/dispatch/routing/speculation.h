@@ -14,6 +14,7 @@
 #include <cstdint>
 
 #include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/engine/engine_statistics.h"
 #include "quorate/engine/request.h"
 
 namespace quorate::redis {
@@ -45,7 +46,7 @@ class Speculation {
 
   ShardEngine& engine_;
   const uint64_t journal_position_;
-  const uint64_t hits_before_, misses_before_;
+  const KeyLookups lookups_before_;
   boost::container::small_vector<const CommandSpec*, 32> counted_calls_;
   HeldMessages* const held_by_caller_;  // null unless the caller holds messages back itself
   HeldMessages messages_;

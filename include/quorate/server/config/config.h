@@ -26,6 +26,8 @@
 #include "quorate/cluster/client_endpoint.h"
 #include "quorate/cluster/conflict_policies.h"
 #include "quorate/cluster/coordinator_choice.h"
+#include "quorate/cluster/data_format.h"
+#include "quorate/cluster/database_map.h"
 #include "quorate/cluster/region_settings.h"
 #include "quorate/cluster/shared_texts.h"
 #include "quorate/engine/settings.h"
@@ -34,6 +36,7 @@
 #include "quorate/runtime/socket_options.h"
 #include "quorate/runtime/tls.h"
 #include "quorate/server/config/tool_arguments.h"
+#include "quorate/storage/table/eviction.h"
 
 namespace quorate::server {
 
@@ -43,17 +46,13 @@ enum class ValueCompression : uint8_t { no, yes, always, automatic };
 enum class AppendFsync : uint8_t { everysec, always, no };
 enum class DebugCommand : uint8_t { no, yes, local };
 enum class TlsCluster : uint8_t { no, yes, prefer };  // prefer: TLS if both sides support it
-enum class MaxmemoryPolicy : uint8_t {
-  volatile_lru,
-  volatile_lfu,
-  volatile_random,
-  volatile_ttl,
-  allkeys_lru,
-  allkeys_lfu,
-  allkeys_random,
-  noeviction,
-  volatile_adaptive,
-  allkeys_adaptive,
+
+// One triple of `database-maxmemory`. The limit belongs to the keys, so `db` is the stored number
+// (cluster/database_map.h).
+struct DatabaseMaxmemory {
+  uint16_t db = 0;
+  uint64_t bytes = 0;
+  storage::EvictionPolicy policy = storage::EvictionPolicy::noeviction;
 };
 
 // A client is disconnected as soon as its output buffer exceeds `hard_bytes`, or when the buffer
@@ -137,7 +136,8 @@ struct Config {
 
   // Memory
   uint64_t maxmemory_bytes = 0;  // 0: no limit
-  MaxmemoryPolicy maxmemory_policy = MaxmemoryPolicy::noeviction;
+  storage::EvictionPolicy maxmemory_policy = storage::EvictionPolicy::noeviction;
+  std::vector<DatabaseMaxmemory> database_maxmemory;  // Each database occurs at most once.
   uint32_t maxmemory_samples = 5;
   uint64_t max_disk_bytes = 0;  // 0: no limit
   ValueCompression value_compression = ValueCompression::automatic;
@@ -337,6 +337,7 @@ class ConfigStore final : public redis::Settings {
   void inherit(const Records& before);
   enum class Origin : uint8_t { client, cluster };
   runtime::Status change(std::span<const Change> changes, Origin origin);
+  runtime::Status check_for_client(const Config& next, std::span<const Change> changes) const;
 
   Snapshot current_;
   const Snapshot configured_ = current_;  // as at the start
@@ -347,6 +348,9 @@ class ConfigStore final : public redis::Settings {
   std::function<void(const std::string&)> on_users_file_ = [](const std::string&) {};
   std::function<void()> on_rewrite_ = [] {};
   Records adopted_;  // by the directive's name
+  // These are the cluster's, as of the last adopt_shared().
+  cluster::DatabaseMap databases_;
+  uint64_t data_format_ = cluster::kNewestDataFormat;
 };
 
 }  // namespace quorate::server

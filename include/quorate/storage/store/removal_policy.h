@@ -2,8 +2,8 @@
 //
 // A lone node may do so everywhere. In a cluster only the slot's coordinator does, so that each
 // removal is one change, and it expires keys only if it knows their current expiry. On the other
-// replicas an expired key stays, invisible, until the coordinator's removal arrives, and keys that
-// do not fit into memory are demoted. Thread: the shard's.
+// replicas an expired key stays, invisible, until the coordinator's removal arrives. A replica
+// that is full asks the coordinator to evict (eviction_request.h). Thread: the shard's.
 #pragma once
 
 #include <cstdint>
@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "quorate/runtime/clock_check.h"
+#include "quorate/storage/store/eviction_request.h"
 #include "quorate/storage/value/entry.h"
 
 namespace quorate::storage {
@@ -28,6 +29,12 @@ class RemovalPolicy {
   void restrict_to(std::function<bool(uint16_t slot, Removal why)> may) { may_ = std::move(may); }
   bool may_evict(uint16_t slot) const {
     return !eviction_forbidden_ && (!may_ || may_(slot, Removal::evicted));
+  }
+  // The requester is null, as it is at first, if there is no other node to ask.
+  void set_requester(EvictionRequester* requester) { requester_ = requester; }
+  EvictionRequester* requester() const { return requester_; }
+  bool may_request_eviction(uint16_t slot) const {
+    return !eviction_forbidden_ && requester_ != nullptr && requester_->may_request(slot);
   }
   bool may_expire(uint16_t slot, Removal why = Removal::expired) const {
     return !suspended_ && (!may_ || may_(slot, why));
@@ -68,6 +75,7 @@ class RemovalPolicy {
  private:
   bool suspended_ = false, hides_expired_ = false, active_expiry_paused_ = false;
   bool eviction_forbidden_ = false;
+  EvictionRequester* requester_ = nullptr;
   runtime::ClockCheck clock_check_;
   std::function<bool(uint16_t, Removal)> may_;
   std::function<uint64_t(uint16_t, Form)> horizon_;

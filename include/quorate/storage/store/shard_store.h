@@ -65,7 +65,7 @@ class CommitRecords;
 class Compressor;
 class DiskEvictor;
 class ElectionStore;
-class Evictor;
+class KeyPools;
 class MemoryShares;
 class ExpiryCycle;
 class MemoryWaiters;
@@ -93,7 +93,6 @@ class ShardStore {
     std::unique_ptr<CompressionQueue> compression;  // null without a compressor
     std::unique_ptr<Checkpointer> checkpointer;
     std::unique_ptr<Residency> residency;
-    std::unique_ptr<Evictor> evictor;
     std::unique_ptr<DiskEvictor> disk_evictor;
     std::unique_ptr<ExpiryCycle> expiry_cycle;
     std::unique_ptr<MemoryWaiters> memory_waiters;
@@ -128,6 +127,7 @@ class ShardStore {
   const TombstoneReaper& tombstones() const { return tombstones_; }
   CommitRecords& commit_records() { return *commit_records_; }
   ElectionStore& elections() const { return *elections_; }
+  KeyPools& pools() const { return *pools_; }
   const Workers& workers() const { return workers_; }
   Journal& journal() const { return log_.journal(); }
   ColdReader& cold_reader() { return cold_reader_; }
@@ -243,9 +243,6 @@ class ShardStore {
   bool backlogged() const;
   // The reason for which writes must be refused, or an empty string.
   const std::string& write_refusal() const;
-  // The limit that is exceeded although nothing can be evicted. Commands that need memory must be
-  // refused unless it is `none`.
-  ReachedLimit reached_limit() const { return reached_limit_; }
 
   // ---- state and statistics; core().counters() has more
   uint64_t keys(uint16_t db) const { return core_.counters().keys(db); }
@@ -261,10 +258,7 @@ class ShardStore {
   // Resets the counts of keys and segments that were removed, demoted or loaded.
   void reset_statistics();
   uint64_t memory_bytes() const;
-  // The memory of search indexes. It counts against the limit, and shrinks only with their keys.
-  uint64_t index_bytes() const { return index_bytes_; }
-  void set_index_bytes(uint64_t bytes) { index_bytes_ = bytes; }
-  // The shard's current part of the limit (memory_shares.h), or 0 for no limit.
+  // The shard's current part of the limit, which all its pools share, or 0 for no limit.
   uint64_t memory_bytes_max() const;
   MemoryShares* memory_shares() const { return memory_shares_.get(); }
   uint64_t now_ms() const { return core_.now_ms(); }
@@ -297,9 +291,8 @@ class ShardStore {
   TombstoneReaper tombstones_;
   std::unique_ptr<CommitRecords> commit_records_;
   std::unique_ptr<ElectionStore> elections_;
+  std::unique_ptr<KeyPools> pools_;
   Workers workers_;
-  uint64_t index_bytes_ = 0;
-  ReachedLimit reached_limit_ = ReachedLimit::none;
 };
 
 }  // namespace quorate::storage

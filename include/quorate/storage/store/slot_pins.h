@@ -31,6 +31,7 @@ class SlotPins {
   bool in_use(uint16_t slot) const {
     return is_pinned(slot) || (!retained_.empty() && retained_.contains(slot));
   }
+  bool any_in_use() const { return !pinned_.empty() || !retained_.empty(); }
 
   // Transactions that pin a slot one after the other would starve a checkpoint. With this function
   // the checkpoint queues for the slot's lock; `task` must run while no transaction holds it.

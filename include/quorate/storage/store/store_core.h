@@ -30,6 +30,7 @@
 namespace quorate::storage {
 
 class CompressionQueue;
+class KeyPools;
 class KeyUsage;
 class SegmentPager;
 class UndoLog;
@@ -65,7 +66,7 @@ class StoreCore {
             StoreShape shape, StoreSettings settings);
   ~StoreCore();
   // REQUIRES: called once, before the first entry is made. `compression` may be null.
-  void attach(SegmentPager& pager, CompressionQueue* compression);
+  void attach(KeyPools& pools, SegmentPager& pager, CompressionQueue* compression);
 
   const StoreShape& shape() const { return shape_; }
   StoreSettings& settings() { return settings_; }
@@ -85,7 +86,9 @@ class StoreCore {
   KeyCounters& counters() { return counters_; }
   const KeyCounters& counters() const { return counters_; }
   AbsentKeys& absent_keys() { return absent_keys_; }
-  KeyUsage& usage() const { return *usage_; }
+  // These are those of the database's pool (key_pools.h).
+  KeyUsage& usage(uint16_t db) const;
+  const EvictionSettings& eviction(uint16_t db) const;
   ValueReader& values() { return values_; }
   const ValueReader& values() const { return values_; }
 
@@ -194,7 +197,7 @@ class StoreCore {
   ValueReader values_;
   StoreStatistics statistics_;
   AbsentKeys absent_keys_{actors_};
-  const std::unique_ptr<KeyUsage> usage_;
+  KeyPools* pools_ = nullptr;
 };
 
 }  // namespace quorate::storage

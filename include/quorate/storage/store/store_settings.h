@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <vector>
 
 #include "quorate/object/dot.h"
 #include "quorate/object/key.h"
@@ -34,6 +35,15 @@ struct CompressionSettings {
   uint64_t usable_memory_bytes = 0;  // the container's or machine's memory; 0 if unknown
 };
 
+// The memory limit and the policy of one database (key_pools.h).
+struct DatabaseLimit {
+  uint16_t db = 0;
+  uint64_t bytes_max = 0;  // the whole node's
+  EvictionSettings eviction;
+
+  bool operator==(const DatabaseLimit&) const = default;
+};
+
 // These may change while the shard runs.
 struct StoreSettings {
   uint64_t memory_bytes_max = 0;  // the shard's part; 0: unlimited
@@ -41,7 +51,8 @@ struct StoreSettings {
   // The shard's part of the limit that applies without memory_bytes_max, or 0. It is derived from
   // the container's limit, and only moves keys to disk: it neither evicts nor refuses writes.
   uint64_t derived_bytes_max = 0;
-  EvictionSettings eviction;
+  EvictionSettings eviction;  // for the databases without a limit of their own
+  std::vector<DatabaseLimit> database_limits;
   // A Redis master decides which keys exist, so keys are demoted whatever the eviction policy is.
   bool replicates_master = false;
   CompressionSettings compression;
@@ -66,12 +77,15 @@ struct StoreSettings {
   }
 };
 
-enum class ReachedLimit : uint8_t { none, memory, disk };
+enum class ReachedLimit : uint8_t { none, memory, database, disk };
 
 struct StoreStatistics {
   uint64_t expired_keys_active = 0;  // those of expired_keys that no command has found
   uint64_t expired_fields = 0, expired_fields_active = 0;  // likewise for the fields of hashes
   uint64_t expired_keys = 0, evicted_keys = 0, demoted_keys = 0, loaded_keys = 0;
+  std::vector<uint64_t> evicted_by_database;
+  // The keys that this node has asked their coordinators to evict, and those that were kept.
+  uint64_t eviction_requests = 0, eviction_requests_vetoed = 0;
   // These count the keys that were created since eviction began, and estimate how many of them a
   // cache of twice the size would still have had.
   uint64_t refilled_keys = 0, refilled_ghosts = 0;

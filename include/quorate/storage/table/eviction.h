@@ -30,6 +30,7 @@ enum class EvictionPolicy : uint8_t {
 };
 
 std::optional<EvictionPolicy> eviction_policy_of(std::string_view redis_name);
+std::string_view name_of(EvictionPolicy policy);
 
 struct EvictionSettings {
   EvictionPolicy policy = EvictionPolicy::noeviction;
@@ -48,6 +49,7 @@ struct EvictionSettings {
            policy == EvictionPolicy::volatile_adaptive;
   }
   bool volatile_only() const { return policy >= EvictionPolicy::volatile_lru; }
+  bool operator==(const EvictionSettings&) const = default;
 };
 
 // Is notified whenever a command on this node uses a key, with Entry::access before and after.
@@ -62,6 +64,17 @@ struct EvictionSample {
   uint32_t access = 0;
   bool reused = false, referenced = false;  // as in Entry
   uint64_t expiry_ms = 0;
+};
+
+// What a node knows about the use of a key, in a form that does not depend on the node's clock.
+struct KeyUse {
+  uint32_t count = 0;  // the LFU counter, the adaptive use count or, under LRU, 1 if it was reused
+  uint32_t idle_s = 0;
+
+  // Whether this includes a use that `other` lacks.
+  bool is_hotter_than(const KeyUse& other) const {
+    return count > other.count || (count != 0 && idle_s < other.idle_s);
+  }
 };
 
 inline constexpr unsigned kUseCountBits = 3, kAdaptiveTimeBits = 21;
@@ -94,6 +107,9 @@ uint32_t idle_s(const EvictionSettings& settings, uint32_t access, uint64_t now_
 // Returns Entry::access for a key that has been idle for that long, but for no more than half of
 // the time at which idle_s() wraps around. REQUIRES: the policy is not LFU.
 uint32_t access_after_idling(const EvictionSettings& settings, uint64_t seconds, uint64_t now_ms);
+// These convert between Entry::access and KeyUse. The random and TTL policies know of no use.
+KeyUse key_use(const EvictionSettings& settings, uint32_t access, bool reused, uint64_t now_ms);
+uint32_t access_after(const EvictionSettings& settings, const KeyUse& use, uint64_t now_ms);
 // The LFU counter with its decay applied, as OBJECT FREQ shows it.
 uint8_t lfu_counter(const EvictionSettings& settings, uint32_t access, uint64_t now_ms);
 

@@ -32,8 +32,9 @@ namespace quorate::storage {
 
 class RunEditor;
 
-// The shard's counters for one (db, slot). The table maintains `resident` and `entry_bytes`, and
-// only stores the others. They fit in one cache line, because every change touches them.
+// The shard's counters for one (db, slot). The table maintains `resident`, `entry_bytes` and
+// `tombstone_words`, and only stores the others. They fit in one cache line, because every change
+// touches them.
 struct alignas(64) SlotCounts {
   uint32_t resident = 0;          // cells in the table, tombstones included
   uint32_t live = 0;              // keys visible to clients, including expired ones not yet removed
@@ -47,7 +48,8 @@ struct alignas(64) SlotCounts {
   // A row on disk may be newer than the slot's saved clock, because the slot was checkpointed in
   // parts.
   bool rows_ahead = false;
-  bool rows_shared = false;  // a row on disk may contain several keys with the same hash
+  bool rows_shared = false;      // a row on disk may contain several keys with the same hash
+  uint32_t tombstone_words = 0;  // the part of entry_bytes that is tombstones, in units of 8 bytes
   uint64_t next_expiry_ms = UINT64_MAX;  // no key of the slot expires before this
   uint64_t entry_bytes = 0;              // memory used by the resident entries
   uint64_t dirty_bytes = 0;              // memory used by the dirty entries
@@ -125,7 +127,7 @@ class Table {
   // Accounts for an entry in the (db, slot) of `place` that has grown by `more` bytes, modulo 2^64.
   void resized(const object::Key& place, size_t more);
   // Calls Entry::assign() on an entry of this table, and updates the tally.
-  bool assign(Entry* entry, const EntryState& state);
+  bool assign(const object::Key& key, Entry* entry, const EntryState& state);
   // REQUIRES: find(key) == entry. Removes and destroys it.
   void erase(const object::Key& key, Entry* entry);
 
@@ -171,6 +173,11 @@ class Table {
   size_t size() const;  // cells, all databases
   size_t size(uint16_t db) const { return databases_[db].cells; }
   size_t memory_bytes() const;  // allocated bytes of cells, entries and per-slot data
+  // The allocated bytes of the database's entries, and the part of those that is tombstones.
+  size_t entry_bytes(uint16_t db) const { return databases_[db].entry_bytes; }
+  size_t tombstone_bytes(uint16_t db) const { return databases_[db].tombstone_bytes; }
+  // The per-slot data that each database takes once it has had a key.
+  size_t bytes_per_database() const;
   // Statistics over all entries, including detached ones.
   struct Tally {
     size_t tombstone_bytes = 0;
@@ -188,7 +195,7 @@ class Table {
     std::unique_ptr<Run[]> runs;  // by slot / shards; null until first used
     std::unique_ptr<SlotCounts[]> counts;
     std::vector<size_t> group_cells;  // cells per kGroupSlots slots, for sample()
-    size_t cells = 0;
+    size_t cells = 0, entry_bytes = 0, tombstone_bytes = 0;
   };
   static constexpr size_t kGroupSlots = 128;
   // kProbeLines covers the cells that cells_below() reads. kEntryLines covers the header, the key
@@ -213,6 +220,7 @@ class Table {
   Database& opened(uint16_t db);
   void count(Database& database, size_t index, ptrdiff_t cells);
   void tally(const Entry& entry, ptrdiff_t times);
+  void tally(const object::Key& key, const Entry& entry, ptrdiff_t times);
   void destroy(Entry* entry);
   void discard_unshared();
   const Run& leaf_at_random(const Database& database, size_t rank, uint64_t random,

@@ -1,0 +1,171 @@
+#include "coordinator/reads/eviction_requests.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "quorate/cluster/data_format.h"
+#include "quorate/object/codec.h"
+#include "quorate/storage/store/key_pools.h"
+#include "quorate/storage/value/stored_object.h"
+
+namespace quorate::coordinator {
+namespace {
+
+using storage::EvictionOutcome;
+
+constexpr uint64_t kEvictionTimeoutUs = 3'000'000;
+// A failed request counts as pending for this long. Otherwise the replica would repeat it at once.
+constexpr uint64_t kEvictionRetryUs = 10'000;
+
+void write_key_use(object::ByteWriter& out, const storage::KeyUse& use) {
+  out.varint(use.count);
+  out.varint(use.idle_s);
+}
+
+storage::KeyUse read_key_use(object::ByteReader& in) {
+  const auto count = static_cast<uint32_t>(in.varint());
+  return {count, static_cast<uint32_t>(in.varint())};
+}
+
+}  // namespace
+
+struct EvictionRequests::Served {
+  cluster::PeerCalls::Reply reply;
+  std::vector<storage::EvictionResponse> responses = {};
+  size_t open = 1;  // the loads of cold keys, and the loop that starts them
+};
+
+EvictionRequests::EvictionRequests(cluster::PeerCalls& calls, ShardCoordinator& coordinator,
+                                   const CatchUp& catch_up)
+    : calls_(calls), coordinator_(coordinator), store_(coordinator.store()), catch_up_(catch_up) {
+  calls_.serve(cluster::PeerService::eviction_request,
+               [this](const object::NodeId&, std::string_view body,
+                      cluster::PeerCalls::Reply reply) { serve(body, reply); });
+}
+
+EvictionRequests::~EvictionRequests() { store_.removals().set_requester(nullptr); }
+
+void EvictionRequests::set_view(std::shared_ptr<const cluster::ClusterView> view) {
+  view_ = std::move(view);
+  const bool can_ask = !view_->alone() && view_->data_format() >= cluster::kSharedCacheFormat;
+  store_.removals().set_requester(can_ask ? this : nullptr);
+}
+
+// ---- the replica
+
+// A node that catches up is full of keys whose removals it has yet to fetch.
+bool EvictionRequests::may_request(uint16_t slot) const {
+  const cluster::ClusterView::Place place = view_->coordinator(slot);
+  if (place == view_->self() || place == cluster::ClusterView::kNobody) return false;
+  return view_->member(place).healthy() && view_->self_is_alive() && !catch_up_.behind() &&
+         std::ranges::contains(view_->preference_list(slot), view_->self());
+}
+
+void EvictionRequests::request(storage::EvictionRequest request) {
+  const object::NodeId& to = view_->member(view_->coordinator(request.slot)).id;
+  const storage::Entry* const entry = store_.find(request.key());
+  unsent_[to].push_back({std::move(request), entry == nullptr ? 0 : entry->hlc()});
+}
+
+void EvictionRequests::end_turn() {
+  if (!evicted_.empty()) end_removed();
+  if (unsent_.empty()) return;
+  for (auto& [to, batch] : std::exchange(unsent_, {})) send(to, std::move(batch));
+}
+
+void EvictionRequests::send(const object::NodeId& to, Batch batch) {
+  std::string body;
+  object::ByteWriter out(body);
+  for (const Open& open : batch) {
+    const storage::EvictionRequest& request = open.request;
+    out.varint(request.key().location());
+    out.sized(request.name);
+    out.byte(std::to_underlying(request.reason));
+    write_key_use(out, request.use);
+  }
+  calls_.call(to, cluster::PeerService::eviction_request, body,
+              cluster::CallTimeout::while_healthy(kEvictionTimeoutUs),
+              [this, batch = std::move(batch)](cluster::PeerCalls::Response response) mutable {
+                receive(batch, response.value_or(""));
+              });
+}
+
+// A key that the response does not cover has failed.
+void EvictionRequests::receive(Batch& batch, std::string_view response) {
+  const bool had_failed = !failed_.empty();
+  object::ByteReader in(response);
+  const uint64_t now_us = coordinator_.loop().clock().monotonic_us();
+  for (Open& open : batch) {
+    const auto outcome = static_cast<EvictionOutcome>(in.byte());
+    const storage::KeyUse use = read_key_use(in);
+    if (in.ok() && outcome == EvictionOutcome::vetoed) {
+      store_.pools().end_request(open.request, {outcome, use});
+    } else if (in.ok() && outcome == EvictionOutcome::evicted) {
+      open.deadline_us = now_us + kEvictionTimeoutUs;
+      evicted_.push_back(std::move(open));
+    } else {
+      failed_.push_back(std::move(open));
+    }
+  }
+  end_removed();
+  if (had_failed || failed_.empty()) return;
+  retry_ = coordinator_.loop().start_timer(kEvictionRetryUs, 0, [this] { end_failed(); });
+}
+
+void EvictionRequests::end_failed() {
+  for (const Open& open : std::exchange(failed_, {})) store_.pools().end_request(open.request, {});
+}
+
+// A removal waits here while memory is short, or behind a change that loads a cold key.
+void EvictionRequests::end_removed() {
+  const uint64_t now_us = coordinator_.loop().clock().monotonic_us();
+  for (; !evicted_.empty(); evicted_.pop_front()) {
+    const Open& open = evicted_.front();
+    const storage::Entry* const entry = store_.find(open.request.key());
+    const bool remains = storage::is_visible(entry) && entry->hlc() == open.written;
+    if (remains && now_us < open.deadline_us) return;
+    store_.pools().end_request(open.request, {EvictionOutcome::evicted});
+  }
+}
+
+// ---- the coordinator
+
+// The rest of a malformed request is skipped.
+void EvictionRequests::serve(std::string_view body, cluster::PeerCalls::Reply reply) {
+  const storage::StoreShape& shape = store_.shape();
+  const auto served = std::make_shared<Served>(reply);
+  for (object::ByteReader in(body); in.remaining() != 0;) {
+    const uint64_t location = in.varint();
+    const auto key = object::Key::at(location, in.sized(), shape.hash_seed);
+    const auto reason = static_cast<storage::EvictionReason>(in.byte());
+    const storage::KeyUse use = read_key_use(in);
+    if (!in.ok() || key.db >= shape.databases || !shape.owns(key.slot)) break;
+    const size_t index = served->responses.size();
+    if (!store_.needs_load(key)) {
+      served->responses.push_back(store_.pools().serve_request(key, reason, use));
+      continue;
+    }
+    served->responses.emplace_back();
+    ++served->open;
+    storage::EvictionRequest cold{std::string(key.name), key.hash, key.slot, key.db, reason, use};
+    store_.load(key, [this, served, index, cold = std::move(cold)](const runtime::Status&) {
+      served->responses[index] = store_.pools().serve_request(cold.key(), cold.reason, cold.use);
+      respond_if_complete(*served);
+    });
+  }
+  respond_if_complete(*served);
+}
+
+void EvictionRequests::respond_if_complete(Served& served) {
+  if (--served.open != 0) return;
+  std::string body;
+  object::ByteWriter out(body);
+  for (const storage::EvictionResponse& response : served.responses) {
+    out.byte(std::to_underlying(response.outcome));
+    write_key_use(out, response.use);
+  }
+  coordinator_.after_turn(coordinator_.loop(),
+                          [reply = served.reply, body = std::move(body)] { reply(body); });
+}
+
+}  // namespace quorate::coordinator

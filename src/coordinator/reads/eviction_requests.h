@@ -1,0 +1,72 @@
+// EvictionRequests carries the requests of a full replica to the coordinators of its victims, and
+// serves those of other replicas (storage/store/eviction_request.h).
+//
+//     request  = (location varint, key sized, reason u8, use) …
+//     response = (outcome u8, use) …                   one for each key, in the same order
+//     use      = count varint, idle seconds varint
+//
+// The requests of a turn form one batch for each coordinator. The replica counts a key as freed
+// until it has applied the removal, which can be later than the response. Thread: the shard's. See
+// docs/internals/eviction.md, "In a cluster".
+#pragma once
+
+#include <deque>
+#include <map>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/cluster/cluster_view.h"
+#include "quorate/cluster/peer_calls.h"
+#include "quorate/coordinator/locks/shard_coordinator.h"
+#include "quorate/coordinator/replication/catch_up.h"
+#include "quorate/storage/store/eviction_request.h"
+
+namespace quorate::coordinator {
+
+class EvictionRequests final : private storage::EvictionRequester {
+ public:
+  // REQUIRES: all outlive it.
+  EvictionRequests(cluster::PeerCalls& calls, ShardCoordinator& coordinator,
+                   const CatchUp& catch_up);
+  ~EvictionRequests() override;
+  EvictionRequests(const EvictionRequests&) = delete;
+  EvictionRequests& operator=(const EvictionRequests&) = delete;
+
+  void set_view(std::shared_ptr<const cluster::ClusterView> view);
+  // Sends the turn's requests, and ends those whose keys are gone.
+  void end_turn();
+
+ private:
+  struct Open {
+    storage::EvictionRequest request;
+    object::Hlc written = 0;   // of the key's entry here; 0 if it is cold
+    uint64_t deadline_us = 0;  // for its removal
+  };
+  using Batch = std::vector<Open>;
+  struct Served;
+
+  // storage::EvictionRequester
+  bool may_request(uint16_t slot) const override;
+  void request(storage::EvictionRequest request) override;
+
+  void send(const object::NodeId& to, Batch batch);
+  void receive(Batch& batch, std::string_view response);
+  void end_failed();
+  void end_removed();
+  void serve(std::string_view body, cluster::PeerCalls::Reply reply);
+  void respond_if_complete(Served& served);
+
+  cluster::PeerCalls& calls_;
+  ShardCoordinator& coordinator_;
+  storage::ShardStore& store_;
+  const CatchUp& catch_up_;
+  std::shared_ptr<const cluster::ClusterView> view_;
+  std::map<object::NodeId, Batch> unsent_;
+  std::deque<Open> evicted_;  // They end when their removals have arrived.
+  Batch failed_;              // They end when `retry_` fires.
+  std::unique_ptr<runtime::Timer> retry_;
+};
+
+}  // namespace quorate::coordinator

@@ -64,6 +64,8 @@ runtime::Status AclSelector::apply(std::string_view rule, const CommandTable& co
     channels_.clear();
   } else if (is("allcommands", "+@all") || is("nocommands", "-@all")) {
     set_all_commands(is("allcommands", "+@all"), commands);
+  } else if (AclDatabases::is_rule(rule)) {
+    return databases_.apply(rule);
   } else if (rule.starts_with('~') || rule.starts_with('%')) {
     return add_keys(rule);
   } else if (rule.starts_with('&')) {
@@ -184,7 +186,11 @@ void AclSelector::note_rule(std::string_view name, bool allows) {
 
 // ---- permissions
 
-std::optional<AclDenial> AclSelector::denial(const CommandSpec& spec, Args args) const {
+std::optional<AclDenial> AclSelector::denial(const CommandSpec& spec, Args args,
+                                             SelectedDatabase db) const {
+  if (const auto argument = databases_.denial(spec, args, db)) {
+    return AclDenial{AclDenial::Reason::database, *argument};
+  }
   if (!allows_command(spec, args)) return AclDenial{};
   KeyReferences
       keys;  // This stays empty if the arguments are malformed; the command then reports the error.
@@ -270,6 +276,7 @@ std::string AclSelector::text() const {
   std::string text = keys_text();
   if (!all_channels_) append_word(text, "resetchannels");
   if (const std::string channels = channels_text(); !channels.empty()) append_word(text, channels);
+  if (databases_.is_limited()) append_word(text, databases_.text());
   append_word(text, commands_text());
   return text;
 }

@@ -7,8 +7,19 @@
 #include <vector>
 
 #include "quorate/acl/acl_user.h"
+#include "quorate/cluster/data_format.h"
+#include "quorate/protocol/resp/quoted_text.h"
 
 namespace quorate::redis {
+namespace {
+
+// REQUIRES: the rules are a result of AclUser::text(), which omits `alldbs` and never puts a rule
+// about databases next to a parenthesis.
+bool limits_databases(std::string_view rules) {
+  return std::ranges::any_of(rules_in(rules), AclDatabases::is_rule);
+}
+
+}  // namespace
 
 std::vector<std::string_view> rules_in(std::string_view text) {
   std::vector<std::string_view> words;
@@ -58,6 +69,21 @@ std::string user_lines(const cluster::SharedTexts& users) {
   return lines;
 }
 
+bool can_share_database_rules(const cluster::ClusterView& view) {
+  return view.alone() || view.data_format() >= cluster::kSharedCacheFormat;
+}
+
+runtime::Status refuse_database_rules(const cluster::SharedTexts& users) {
+  for (const auto& [name, rules] : users) {
+    if (!limits_databases(rules)) continue;
+    return runtime::fail(
+        fmt::format("the user '{}' cannot be limited to databases until all nodes are upgraded, "
+                    "and hold-data-format is off",
+                    redacted(name)));
+  }
+  return {};
+}
+
 std::string default_rules(std::string_view password) {
   return (password.empty() ? "on nopass" : "on #" + password_digest(password)) + " ~* &* +@all";
 }
@@ -76,7 +102,7 @@ std::vector<std::string> full_passwords(const cluster::SharedTexts& users,
     const auto has = [&](std::string_view word) { return std::ranges::contains(words, word); };
     const bool may_do_less =
         std::ranges::any_of(words, [](std::string_view word) { return word.starts_with('-'); });
-    if (!has("on") || !has("~*") || !has("+@all") || may_do_less) continue;
+    if (!has("on") || !has("~*") || !has("+@all") || may_do_less || limits_databases(of)) continue;
     if (has("nopass") && &of == &rules.front()) return {std::string()};
     for (const std::string_view word : words | std::views::reverse) {
       if (word.starts_with('#')) digests.emplace_back(word.substr(1));

@@ -125,23 +125,25 @@ bool AclUser::accepts(std::string_view password) const {
   return enabled_ && (no_password_ || std::ranges::contains(passwords_, password_digest(password)));
 }
 
-std::optional<AclDenial> AclUser::denial(const CommandSpec& spec, Args args) const {
-  AclDenial worst;
+std::optional<AclDenial> AclUser::denial(const CommandSpec& spec, Args args,
+                                         SelectedDatabase db) const {
   // Nodes use these to forward commands that have passed the ACL check. They are denied here,
   // because a client could wrap any command in them.
-  if (spec.code == CommandCode::dyn_exec || spec.code == CommandCode::dyn_guest) return worst;
+  if (spec.code == CommandCode::dyn_exec || spec.code == CommandCode::dyn_guest) return AclDenial{};
+  AclDenial worst{AclDenial::Reason::database};
   for (const AclSelector& selector : selectors_) {
-    const auto denial = selector.denial(spec, args);
+    const auto denial = selector.denial(spec, args, db);
     if (!denial) return std::nullopt;
     worst = std::max(worst, *denial);
   }
   return worst;
 }
 
-std::string_view AclUser::sort_denial(const CommandSpec& spec, Args args) const {
+std::string_view AclUser::sort_denial(const CommandSpec& spec, Args args,
+                                      SelectedDatabase db) const {
   if (spec.code != CommandCode::sort && spec.code != CommandCode::sort_ro) return {};
   const bool reads_all = std::ranges::any_of(selectors_, [&](const AclSelector& selector) {
-    return selector.reads_every_key() && !selector.denial(spec, args);
+    return selector.reads_every_key() && !selector.denial(spec, args, db);
   });
   for (size_t i = 2; !reads_all && i + 1 < args.size(); ++i) {
     const bool by = same_name(args[i], "BY");
@@ -163,6 +165,24 @@ std::string_view AclUser::sort_denial(const CommandSpec& spec, Args args) const 
 bool AclUser::may_listen(std::string_view name, AclSelector::Name kind) const {
   return std::ranges::any_of(
       selectors_, [&](const AclSelector& selector) { return selector.allows_channel(name, kind); });
+}
+
+bool AclUser::may_receive(std::string_view channel) const {
+  const auto db = has_database_rules() ? database_of_events(channel) : std::nullopt;
+  return !db || std::ranges::any_of(selectors_, [&](const AclSelector& selector) {
+    return selector.databases().contains(*db) &&
+           selector.allows_channel(channel, AclSelector::Name::channel);
+  });
+}
+
+bool AclUser::may_use_all_databases(unsigned count) const {
+  return std::ranges::any_of(selectors_, [count](const AclSelector& selector) {
+    return selector.databases().contains_first(count);
+  });
+}
+
+bool AclUser::has_database_rules() const {
+  return std::ranges::any_of(selectors_, &AclDatabases::is_limited, &AclSelector::databases);
 }
 
 std::string AclUser::text() const {

@@ -128,7 +128,7 @@ class Site final : public HealthSite {
   void serve(uint64_t id, const HttpRequest& request, Guards guards) override;
   std::expected<User, HttpResponse> authenticate(const runtime::Stream& stream,
                                                  const HttpRequest& request, Guards guards);
-  bool may_run(uint64_t id, const AclUser& user, Args args);
+  bool may_run(uint64_t id, const AclUser& user, Args args, uint16_t shown_db = 0);
   void serve_metrics(uint64_t id);
   void serve_history(uint64_t id, const HttpRequest& request);
   void serve_command(uint64_t id, const HttpRequest& request, const CommandPath& path,
@@ -191,10 +191,11 @@ std::expected<Site::User, HttpResponse> Site::authenticate(const runtime::Stream
 
 // Checks the user's permission, and responds with 403 if it is missing. A command that
 // rename-command has hidden is refused too.
-bool Site::may_run(uint64_t id, const AclUser& user, Args args) {
+bool Site::may_run(uint64_t id, const AclUser& user, Args args, uint16_t shown_db) {
   std::string_view name = args[0];
   const CommandSpec* const spec = engine_.commands().find_for_client(args, name);
-  if (spec != nullptr && !user.denial(*spec, args)) return true;
+  if (spec != nullptr && !user.denial(*spec, args, database_for_acl(engine_, shown_db)))
+    return true;
   const CommandSpec& wanted = *engine_.commands().find(args);
   respond(id, {403, "This user may not run '" + std::string(wanted.full_name) + "'.\n"});
   return false;
@@ -234,7 +235,8 @@ void Site::serve_command(uint64_t id, const HttpRequest& request, const CommandP
     call->args.emplace_back(call->argument);
     call->client.db = engine_.databases().stored(static_cast<uint16_t>(shown));
   }
-  if (may_run(id, user, path.needs_only_info ? Args(kInfoCall) : Args(call->args))) run(id, call);
+  const Args checked = path.needs_only_info ? Args(kInfoCall) : Args(call->args);
+  if (may_run(id, user, checked, engine_.databases().shown(call->client.db))) run(id, call);
 }
 
 void Site::run(uint64_t id, const std::shared_ptr<Call>& call) {

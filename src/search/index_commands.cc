@@ -122,7 +122,9 @@ void check_access(const CommandContext& context, const Definition& definition) {
   if (context.restricted_as == 0) return;
   const auto user = context.engine.users().find(context.restricted_as);
   for (const std::string& prefix : definition.prefixes) {
-    const auto reads = [&](const AclSelector& each) { return each.reads_keys_with(prefix); };
+    const auto reads = [&](const AclSelector& each) {
+      return each.databases().contains(0) && each.reads_keys_with(prefix);
+    };
     if (user == nullptr || std::ranges::none_of(user->selectors(), reads))
       throw Refusal("NOPERM User does not have the required permissions to change the index");
   }

@@ -70,7 +70,7 @@ std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64
   const auto sees = [&](uint16_t slot, std::string_view key) {
     if (share.slots != nullptr && !share.slots->contains(slot)) return false;
     const auto lets_read = [&](const AclSelector& each) {
-      return each.lets_read(*share.spec, key);
+      return each.lets_read(*share.spec, 0, key);
     };
     return share.restricted_as == 0 ||
            (user != nullptr && std::ranges::any_of(user->selectors(), lets_read));

@@ -6,6 +6,7 @@
 #include "quorate/acl/acl_log.h"
 #include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
+#include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/log.h"
@@ -30,6 +31,11 @@ bool may_keep_topics(const AclUser& user, const ClientTopics& topics) {
   return allowed(Topic::channel, AclSelector::Name::channel) &&
          allowed(Topic::shard_channel, AclSelector::Name::channel) &&
          allowed(Topic::pattern, AclSelector::Name::pattern);
+}
+
+bool watches_all_databases(const ClientState& client) {
+  return client.replicates || (client.tracking != nullptr && client.tracking->broadcast) ||
+         (client.topics != nullptr && !client.topics->of(Topic::requests).empty());
 }
 
 bool needs_definitions(const Request& request, const ClientState& client) {

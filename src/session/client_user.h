@@ -19,6 +19,9 @@ void log_in_by_certificate(ShardEngine& engine, ClientState& client, const std::
 
 // Returns whether the user may still subscribe to all these topics.
 bool may_keep_topics(const AclUser& user, const ClientTopics& topics);
+// Whether the client is sent the changes of every database: by SYNC, MONITOR or tracking with
+// BCAST.
+bool watches_all_databases(const ClientState& client);
 
 // Returns whether the request waits for a DefinitionRefresh. Commands such as PING and INFO do not.
 bool needs_definitions(const Request& request, const ClientState& client);

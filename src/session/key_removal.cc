@@ -17,6 +17,7 @@ class KeyRemoval final : public LocalClient {
       : LocalClient(engine.loop(), "key-removal:0"),
         engine_(engine),
         listing_(std::move(listing)),
+        db_(database_for_acl(engine, listing_.db)),
         done_(std::move(done)) {}
 
  private:
@@ -46,9 +47,11 @@ class KeyRemoval final : public LocalClient {
     const Request unlink{.spec = engine_.commands().find(args), .args = args, .keys = {}};
     if (listing_.restricted_as != 0) {
       const auto user = engine_.users().find(listing_.restricted_as);
-      const auto denial = user == nullptr ? AclDenial() : user->denial(*unlink.spec, args);
+      const auto denial = user == nullptr ? AclDenial() : user->denial(*unlink.spec, args, db_);
       if (denial && denial->reason == AclDenial::Reason::command) {
         error_ = "NOPERM No permissions to run the 'unlink' command";
+      } else if (denial && denial->reason == AclDenial::Reason::database) {
+        error_ = "NOPERM No permissions to access database";
       } else if (denial && !listing_.skips_denied_keys) {
         error_ = "NOPERM No permissions to access a key";
       }
@@ -73,6 +76,7 @@ class KeyRemoval final : public LocalClient {
 
   ShardEngine& engine_;
   KeyListing listing_;
+  const SelectedDatabase db_;
   KeysRemoved done_;
   std::vector<std::string> keys_;  // to be unlinked
   uint64_t removed_ = 0;

@@ -22,13 +22,14 @@ const char* load_call_keys(ShardEngine& engine, const CommandSpec& spec, Args ar
   return nullptr;
 }
 
-const char* push_permission(ShardEngine& engine, const Request& script,
+const char* push_permission(ShardEngine& engine, const Request& script, uint16_t shown_db,
                             std::vector<std::string_view>& args, lua_State* lua) {
   const CommandSpec* const spec = engine.commands().find_for_client(args, args[0]);
   if (spec == nullptr) return "ERR Invalid command passed to redis.acl_check_cmd()";
   const auto user = engine.users().find(script.restricted_as);
   const bool restricted = script.restricted_as != 0;
-  lua_pushboolean(lua, !restricted || (user != nullptr && !user->denial(*spec, args)) ? 1 : 0);
+  const SelectedDatabase db = database_for_acl(engine, shown_db);
+  lua_pushboolean(lua, !restricted || (user != nullptr && !user->denial(*spec, args, db)) ? 1 : 0);
   return nullptr;
 }
 

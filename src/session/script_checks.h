@@ -15,7 +15,7 @@ const char* refusal_of_call(const ShardEngine& engine, const Request& script, bo
 const char* load_call_keys(ShardEngine& engine, const CommandSpec& spec, Args args,
                            uint16_t shown_db, std::vector<object::Key>& keys);
 // Pushes the result of redis.acl_check_cmd().
-const char* push_permission(ShardEngine& engine, const Request& script,
+const char* push_permission(ShardEngine& engine, const Request& script, uint16_t shown_db,
                             std::vector<std::string_view>& args, lua_State* lua);
 
 }  // namespace quorate::redis

@@ -255,7 +255,7 @@ void ScriptRun::call(lua_State* lua) {
   if (const char* const why =
           refusal_of_call(engine_, request_, read_only_, has_written, spec, args_))
     return push_call_error(lua, why);
-  const std::string denial = denial_in_script(engine_, request_.restricted_as, *spec, args_);
+  const std::string denial = denial_in_script(engine_, request_.restricted_as, *spec, args_, db_);
   if (!denial.empty()) return push_call_error(lua, denial);
   if (const char* const why = load_call_keys(engine_, *spec, args_, db_, call_keys_))
     return push_call_error(lua, why);
@@ -313,7 +313,7 @@ void ScriptRun::wait_for_call(const Request& call) {
 
 const char* ScriptRun::check_permission(lua_State* lua) {
   if (const char* const why = read_call_arguments(*lua_, lua, args_)) return why;
-  return push_permission(engine_, request_, args_, lua);
+  return push_permission(engine_, request_, db_, args_, lua);
 }
 
 bool ScriptRun::is_declared(const object::Key& key) const {

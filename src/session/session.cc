@@ -93,6 +93,8 @@ void Session::refresh_user(bool reauthenticate) {
   users.follow(client_, user);
   update_limits();
   if (client_.topics != nullptr && !may_keep_topics(*user, *client_.topics)) return close();
+  if (watches_all_databases(client_) && !user->may_use_all_databases(engine_.settings().databases))
+    return close();
   if (blocking_pop_ != nullptr) blocking_pop_->check_permissions();
 }
 

@@ -19,6 +19,7 @@ TEST(AclText, APasswordForEverythingIsThatOfWhoMayDoEverything) {
   EXPECT_EQ(full_passwords({{"default", "off #1" + all},
                             {"a", "on #2 ~a* &* +@all"},
                             {"b", "on #3" + all + " -debug"},
+                            {"confined", "on #5 ~* &* db=1 +@all"},
                             {"c", "on nopass ~* &* -@all +get"},
                             {"d", "on #4" + all}},
                            ""),

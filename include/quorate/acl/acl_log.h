@@ -15,9 +15,9 @@ namespace quorate::redis {
 class ShardEngine;
 
 struct AclEvent {
-  std::string reason = {};   // "command", "key", "channel", "auth", "tls-cert"
+  std::string reason = {};   // "database", "command", "key", "channel", "auth", "tls-cert"
   std::string context = {};  // "toplevel", "multi", "lua"
-  std::string object = {};   // the command, key or channel that was denied
+  std::string object = {};   // the command, database, key or channel that was denied
   std::string user = {};
   std::string client = {};  // as in CLIENT LIST
 };

@@ -1,4 +1,5 @@
-// AclSelector is one set of ACL permissions: which commands may run, on which keys and channels.
+// AclSelector is one set of ACL permissions: which commands may run, in which databases, and on
+// which keys and channels.
 //
 // It is built from rules in the syntax of ACL SETUSER, and text() returns rules that rebuild it. An
 // error is the reason that ACL SETUSER reports.
@@ -13,6 +14,7 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/acl/acl_databases.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/error.h"
 
@@ -20,9 +22,9 @@ namespace quorate::redis {
 
 // The reason why a command is denied. If several selectors deny it, the greatest value is reported.
 struct AclDenial {
-  enum class Reason : uint8_t { command, key, channel };
+  enum class Reason : uint8_t { database, command, key, channel };
   Reason reason = Reason::command;
-  size_t argument = 0;  // index of the denied key or channel
+  size_t argument = 0;  // index of the denied database, key or channel, or else 0
 
   auto operator<=>(const AclDenial&) const = default;
 };
@@ -36,15 +38,18 @@ class AclSelector {
   runtime::Status apply(std::string_view rule, const CommandTable& commands);
 
   bool allows_all() const {
-    return future_commands_ && command_rules_.empty() && all_keys_ && all_channels_;
+    return future_commands_ && command_rules_.empty() && all_keys_ && all_channels_ &&
+           !databases_.is_limited();
   }
-  std::optional<AclDenial> denial(const CommandSpec& spec, Args args) const;
+  const AclDatabases& databases() const { return databases_; }
+  std::optional<AclDenial> denial(const CommandSpec& spec, Args args, SelectedDatabase db) const;
   // A subscription pattern must equal an allowed pattern literally.
   bool allows_channel(std::string_view name, Name kind) const;
   bool reads_every_key() const;
   // Whether the command may return a key that its arguments do not name.
-  bool lets_read(const CommandSpec& spec, std::string_view key) const {
-    return allows_command(spec, {}) && (all_keys_ || allows_key(key, key_flag::kAccess));
+  bool lets_read(const CommandSpec& spec, uint16_t db, std::string_view key) const {
+    return databases_.contains(db) && allows_command(spec, {}) &&
+           (all_keys_ || allows_key(key, key_flag::kAccess));
   }
 
   // Whether every key that begins with the prefix may be read.
@@ -89,6 +94,7 @@ class AclSelector {
   bool all_keys_ = false, all_channels_ = false;
   std::vector<KeyPattern> keys_;
   std::vector<std::string> channels_;
+  AclDatabases databases_;
 };
 
 }  // namespace quorate::redis

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/cluster/cluster_view.h"
 #include "quorate/cluster/shared_texts.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/error.h"
@@ -22,6 +23,11 @@ runtime::Result<cluster::SharedTexts> read_users(std::string_view lines, const s
                                                  bool all_channels, const CommandTable& commands);
 std::string user_lines(const cluster::SharedTexts& users);
 
+// Whether the other members can parse rules about databases, which an older one would not.
+bool can_share_database_rules(const cluster::ClusterView& view);
+// Returns an error that names the first user with such a rule, if there is one.
+runtime::Status refuse_database_rules(const cluster::SharedTexts& users);
+
 std::string password_digest(std::string_view password);  // SHA-256, in hex
 // Returns the rules of the default user when only requirepass configures it.
 std::string default_rules(std::string_view password);
@@ -29,9 +35,9 @@ std::string default_rules(std::string_view password);
 std::string rules_with_password(const std::string& rules, std::string_view password,
                                 const CommandTable& commands);
 
-// Returns the digests of the passwords that grant all commands and keys: first the default user's,
-// and of each user the newest first. If the default user has those rights without a password, the
-// result is one empty string.
+// Returns the digests of the passwords that grant all commands, databases and keys: first the
+// default user's, and of each user the newest first. If the default user has those rights without a
+// password, the result is one empty string.
 std::vector<std::string> full_passwords(const cluster::SharedTexts& users,
                                         std::string_view requirepass);
 // Returns the passwords that the content of an aclfile has in plain text.

@@ -39,11 +39,17 @@ class AclUser {
   bool accepts(std::string_view password) const;
 
   bool may_do_all() const { return selectors_.front().allows_all(); }
-  std::optional<AclDenial> denial(const CommandSpec& spec, Args args) const;
+  std::optional<AclDenial> denial(const CommandSpec& spec, Args args, SelectedDatabase db) const;
   // Returns the error for a SORT whose BY or GET could read keys that the user may not read.
   // Returns an empty string for any other request.
-  std::string_view sort_denial(const CommandSpec& spec, Args args) const;
+  std::string_view sort_denial(const CommandSpec& spec, Args args, SelectedDatabase db) const;
   bool may_listen(std::string_view name, AclSelector::Name kind) const;
+  // Whether a subscriber gets a message. It gets keyspace events only of its own databases, because
+  // one pattern can match those of all.
+  bool may_receive(std::string_view channel) const;
+  // Whether some selector may use all of that many databases.
+  bool may_use_all_databases(unsigned count) const;
+  bool has_database_rules() const;
 
   // The first selector is the root selector.
   const std::vector<AclSelector>& selectors() const { return selectors_; }

@@ -78,15 +78,47 @@ bool is_user_name(std::string_view name) {
          name.find_first_of(std::string_view(" \t\n\v\f\r\0", 7)) == std::string_view::npos;
 }
 
+// Commits a change of users and replies OK, unless another member could not parse their rules.
+void commit_rules(CommandContext& context, TextChange change) {
+  auto checked = [change = std::move(change),
+                  is_upgraded = can_share_database_rules(context.engine.cluster().view())](
+                     const cluster::SharedTexts& users) -> runtime::Result<cluster::SharedTexts> {
+    auto changes = change(users);
+    if (!changes || is_upgraded) return changes;
+    return refuse_database_rules(*changes).transform([&changes] { return *changes; });
+  };
+  commit_texts(context, cluster::TextKind::user, std::move(checked), std::string(reply::kOk));
+}
+
 // ---- replies
 
-void write_selector(ReplyWriter& reply, const AclSelector& selector) {
+// Only a user with rules about databases has that field, so that the reply for any other is
+// Redis's.
+void write_selector(ReplyWriter& reply, const AclSelector& selector, bool with_databases) {
   for (const auto& [name, value] : {std::pair("commands", selector.commands_text()),
                                     {"keys", selector.keys_text()},
                                     {"channels", selector.channels_text()}}) {
     reply.bulk(name);
     reply.bulk(value);
   }
+  if (!with_databases) return;
+  reply.bulk("databases");
+  reply.bulk(selector.databases().is_empty() ? "" : selector.databases().text());
+}
+
+std::string dry_run_text(const AclDenial& denial, const CommandSpec& spec, Args args) {
+  const std::string_view object = args[denial.argument];
+  switch (denial.reason) {
+    case AclDenial::Reason::database:
+      return fmt::format("access database {}", object);
+    case AclDenial::Reason::key:
+      return fmt::format("access the '{}' key", object);
+    case AclDenial::Reason::channel:
+      return fmt::format("access the '{}' channel", object);
+    case AclDenial::Reason::command:
+      break;
+  }
+  return fmt::format("run the '{}' command", spec.full_name);
 }
 
 void write_log_entry(ReplyWriter& reply, const AclLog::Entry& entry, uint64_t now_ms) {
@@ -135,7 +167,7 @@ void acl_setuser_command(CommandContext& context) {
     }
     return cluster::SharedTexts{{name, *std::move(changed)}};
   };
-  commit_texts(context, cluster::TextKind::user, std::move(change), std::string(reply::kOk));
+  commit_rules(context, std::move(change));
 }
 
 // The newest users may have one that this node has not heard of yet.
@@ -169,7 +201,7 @@ void acl_load_command(CommandContext& context) {
     }
     return changes;
   };
-  commit_texts(context, cluster::TextKind::user, std::move(change), std::string(reply::kOk));
+  commit_rules(context, std::move(change));
 }
 
 void acl_save_command(CommandContext& context) {
@@ -205,7 +237,9 @@ void acl_getuser_command(CommandContext& context) {
   const auto user = context.engine.users().find(context.args[2]);
   if (user == nullptr) return context.reply.null();
   ReplyWriter& reply = context.reply;
-  reply.map(6);
+  const bool with_databases = user->has_database_rules();
+  const size_t selector_fields = with_databases ? 4 : 3;
+  reply.map(3 + selector_fields);
   reply.bulk("flags");
   reply.set(user->needs_no_password() ? 2 : 1);
   reply.bulk(user->enabled() ? "on" : "off");
@@ -213,12 +247,12 @@ void acl_getuser_command(CommandContext& context) {
   reply.bulk("passwords");
   reply.array(user->passwords().size());
   for (const std::string& digest : user->passwords()) reply.bulk(digest);
-  write_selector(reply, user->selectors().front());
+  write_selector(reply, user->selectors().front(), with_databases);
   reply.bulk("selectors");
   reply.array(user->selectors().size() - 1);
   for (const AclSelector& selector : std::span(user->selectors()).subspan(1)) {
-    reply.map(3);
-    write_selector(reply, selector);
+    reply.map(selector_fields);
+    write_selector(reply, selector, with_databases);
   }
 }
 
@@ -233,15 +267,11 @@ void acl_dryrun_command(CommandContext& context) {
     return context.reply.error("ERR Command '" + std::string(args[0]) + "' not found");
   }
   if (!spec->arity_fits(args.size())) return context.reply.error(wrong_arity_text(*spec));
-  const auto denial = user->denial(*spec, args);
+  const uint16_t db = context.engine.databases().shown(context.db);
+  const auto denial = user->denial(*spec, args, database_for_acl(context.engine, db));
   if (!denial) return context.reply.ok();
-  if (denial->reason == AclDenial::Reason::command) {
-    return context.reply.bulk(fmt::format("User {} has no permissions to run the '{}' command",
-                                          user->name(), spec->full_name));
-  }
-  context.reply.bulk(fmt::format("User {} has no permissions to access the '{}' {}", user->name(),
-                                 args[denial->argument],
-                                 denial->reason == AclDenial::Reason::key ? "key" : "channel"));
+  context.reply.bulk(fmt::format("User {} has no permissions to {}", user->name(),
+                                 dry_run_text(*denial, *spec, args)));
 }
 
 void acl_log_command(CommandContext& context) {

@@ -63,8 +63,9 @@ void dyn_colocate_command(CommandContext& context) {
 
 constexpr CommandSpec kColocateCommands[] = {
     CommandSpec("dyn.colocate", -2,
-                command_flag::kAdmin | command_flag::kNoScript | command_flag::kNoMulti, {},
-                &dyn_colocate_command, "action<ADD|REMOVE|LIST> rule?*", "0.14.0",
+                command_flag::kAdmin | command_flag::kNoScript | command_flag::kNoMulti |
+                    command_flag::kUsesAllDatabases,
+                {}, &dyn_colocate_command, "action<ADD|REMOVE|LIST> rule?*", "0.14.0",
                 "O(N) for N keys in database 0, in slices; LIST is O(1)",
                 "Adds, removes or lists the rules that keep related keys in one slot."),
 };

@@ -299,8 +299,8 @@ constexpr std::string_view kHotKeysGetTips[] = {"nondeterministic_output", "requ
                                                 "response_policy:special"};
 
 constexpr CommandSpec kHotKeysSubcommands[] = {
-    CommandSpec("get", 2, kHotKeysFlags, {}, &hotkeys_get_command, "", "8.6.0",
-                "O(K) for K returned keys",
+    CommandSpec("get", 2, kHotKeysFlags | command_flag::kUsesAllDatabases, {}, &hotkeys_get_command,
+                "", "8.6.0", "O(K) for K returned keys",
                 "Returns the hottest keys for each metric of HOTKEYS START.",
                 {.tips = kHotKeysGetTips, .everywhere = true}),
     CommandSpec(

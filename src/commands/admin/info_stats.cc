@@ -54,6 +54,7 @@ void write_log_counts(InfoSection& out, const EngineStatistics& engine) {
   out.field("acl_access_denied_key", denials("key"));
   out.field("acl_access_denied_channel", denials("channel"));
   out.field("acl_access_denied_tls_cert", denials("tls-cert"));
+  out.field("acl_access_denied_db", denials("database"));
 }
 
 }  // namespace

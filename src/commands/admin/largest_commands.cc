@@ -128,10 +128,12 @@ void dyn_largest_command(CommandContext& context) {
 // ---- the table's entries
 
 constexpr CommandSpec kLargestCommands[] = {
-    CommandSpec(
-        "dyn.largest", -1, command_flag::kAdmin | command_flag::kNoScript | command_flag::kNoMulti,
-        {}, &dyn_largest_command, "count:integer?", "0.2.0", "O(N) for N keys in memory",
-        "Lists the keys that take most of this node's memory.", {.tips = kNondeterministicTips}),
+    CommandSpec("dyn.largest", -1,
+                command_flag::kAdmin | command_flag::kNoScript | command_flag::kNoMulti |
+                    command_flag::kUsesAllDatabases,
+                {}, &dyn_largest_command, "count:integer?", "0.2.0", "O(N) for N keys in memory",
+                "Lists the keys that take most of this node's memory.",
+                {.tips = kNondeterministicTips}),
 };
 
 }  // namespace

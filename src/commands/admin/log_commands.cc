@@ -171,9 +171,9 @@ constexpr HistoryEntry kSlowlogGetHistory[] = {
 constexpr std::string_view kLogType = "type<SLOW|LARGE-REQUEST|LARGE-REPLY>";
 
 constexpr CommandSpec kCommandLogSubcommands[] = {
-    CommandSpec("get", 4, kAdmin | kLoading | kStale, {}, &commandlog_get_command,
-                "count:integer type<SLOW|LARGE-REQUEST|LARGE-REPLY>", "8.1.0",
-                "O(N) for N returned entries",
+    CommandSpec("get", 4, kAdmin | kLoading | kStale | command_flag::kUsesAllDatabases, {},
+                &commandlog_get_command, "count:integer type<SLOW|LARGE-REQUEST|LARGE-REPLY>",
+                "8.1.0", "O(N) for N returned entries",
                 "Lists the newest slow commands, large requests or large replies.",
                 {.tips = kOfAllNodesTips}),
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &commandlog_help_command, "",
@@ -187,8 +187,9 @@ constexpr CommandSpec kCommandLogSubcommands[] = {
 };
 
 constexpr CommandSpec kSlowlogSubcommands[] = {
-    CommandSpec("get", -2, kAdmin | kLoading | kStale, {}, &slowlog_get_command, "count:integer?",
-                "2.2.12", "O(N) for N returned entries", "Lists the most recent slow commands.",
+    CommandSpec("get", -2, kAdmin | kLoading | kStale | command_flag::kUsesAllDatabases, {},
+                &slowlog_get_command, "count:integer?", "2.2.12", "O(N) for N returned entries",
+                "Lists the most recent slow commands.",
                 {.tips = kOfAllNodesTips, .history = kSlowlogGetHistory}),
     CommandSpec("help", 2, kLoading | kStale | kConstantTime, {}, &slowlog_help_command, "",
                 "6.2.0", "O(1)", "Lists the subcommands with their syntax."),

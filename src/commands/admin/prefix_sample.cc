@@ -39,7 +39,7 @@ class PrefixSampler {
   void list_places();
   bool visit(Place place, uint64_t& from, uint64_t to);
   void tally(uint16_t db, const storage::Entry& entry);
-  bool may_read(std::string_view key) const;
+  bool may_read(uint16_t db, std::string_view key) const;
   bool is_precise(double fraction) const;
   void extrapolate();
 
@@ -72,9 +72,12 @@ void PrefixSampler::list_places() {
   }
 }
 
-bool PrefixSampler::may_read(std::string_view key) const {
+bool PrefixSampler::may_read(uint16_t db, std::string_view key) const {
   if (query_.restricted_as == 0) return true;
-  const auto lets = [&](const AclSelector& each) { return each.lets_read(*query_.spec, key); };
+  const uint16_t shown = engine_.databases().shown(db);
+  const auto lets = [&](const AclSelector& each) {
+    return each.lets_read(*query_.spec, shown, key);
+  };
   return user_ != nullptr && std::ranges::any_of(user_->selectors(), lets);
 }
 
@@ -85,7 +88,7 @@ void PrefixSampler::tally(uint16_t db, const storage::Entry& entry) {
   visited_.bytes += size;
   const std::string_view key = entry.key();
   if (!key.starts_with(query_.base) || !entry.live_at(engine_.store().due_ms())) return;
-  if (key == kReplicaOffsetKey || !may_read(key)) return;
+  if (key == kReplicaOffsetKey || !may_read(db, key)) return;
   ++sample_.sampled_keys;
   counted_bytes_ += size;
   counted_squares_ += size * size;

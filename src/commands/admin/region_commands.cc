@@ -112,7 +112,7 @@ constexpr Bits kRegionCommandFlags = command_flag::kAdmin | command_flag::kNoScr
 constexpr CommandSpec kRegionCommands[] = {
     CommandSpec("dyn.link", 2,
                 kRegionCommandFlags | command_flag::kAllowBusy | command_flag::kSkipMonitor |
-                    command_flag::kSkipSlowlog,
+                    command_flag::kSkipSlowlog | command_flag::kUsesAllDatabases,
                 {}, &dyn_link_command, "frame", "0.12.1", "O(N) for a frame of N bytes",
                 "Carries a request of another region."),
     CommandSpec("dyn.regions", -1, kRegionCommandFlags, {}, &dyn_regions_command,

@@ -231,15 +231,19 @@ using command_flag::kStale;
 constexpr std::string_view kReplicaofSyntax = "args<host-port(host port:integer)|no-one(NO ONE)>";
 
 constexpr CommandSpec kReplicationCommands[] = {
-    CommandSpec("replicaof", 3, kAdmin | kNoScript | kStale | kNoAsyncLoading | kConstantTime, {},
-                &replicaof_command, kReplicaofSyntax, "5.0.0", "O(1)",
+    CommandSpec("replicaof", 3,
+                kAdmin | kNoScript | kStale | kNoAsyncLoading | kConstantTime |
+                    command_flag::kUsesAllDatabases,
+                {}, &replicaof_command, kReplicaofSyntax, "5.0.0", "O(1)",
                 "Starts or stops replicating a Redis or Valkey master."),
     CommandSpec(
         "role", 1, kNoScript | kLoading | kStale | kFast | kConstantTime, {}, &role_command, "",
         "2.8.12", "O(1)", "Tells whether this server is a master or a replica.",
         {.categories = acl_category::kAdmin | acl_category::kDangerous, .everywhere = true}),
-    CommandSpec("slaveof", 3, kAdmin | kNoScript | kStale | kNoAsyncLoading | kConstantTime, {},
-                &replicaof_command, kReplicaofSyntax, "1.0.0", "O(1)",
+    CommandSpec("slaveof", 3,
+                kAdmin | kNoScript | kStale | kNoAsyncLoading | kConstantTime |
+                    command_flag::kUsesAllDatabases,
+                {}, &replicaof_command, kReplicaofSyntax, "1.0.0", "O(1)",
                 "Is the older name of REPLICAOF.",
                 {.doc_flags = doc_flag::kDeprecated,
                  .deprecated_since = "5.0.0",

@@ -316,10 +316,11 @@ constexpr CommandSpec kServerServerCommands[] = {
     CommandSpec("bgsave", -1, kAdmin | kNoScript | kNoAsyncLoading | kConstantTime, {},
                 &bgsave_command, "SCHEDULE?@3.2.2", "1.0.0", "O(1)",
                 "Starts writing an RDB file and replies at once.", {.history = kBgsaveHistory}),
-    CommandSpec("debug", -2, kAdmin | kNoScript | kLoading | kStale | kProtected, {},
-                &debug_command, "", "1.0.0", "Varies with the subcommand.",
-                "Groups the commands that simulate delays for tests.",
-                {.doc_flags = doc_flag::kSyscmd}),
+    CommandSpec(
+        "debug", -2,
+        kAdmin | kNoScript | kLoading | kStale | kProtected | command_flag::kUsesAllDatabases, {},
+        &debug_command, "", "1.0.0", "Varies with the subcommand.",
+        "Groups the commands that simulate delays for tests.", {.doc_flags = doc_flag::kSyscmd}),
     CommandSpec("lastsave", 1, kLoading | kStale | kFast | kConstantTime, {}, &lastsave_command, "",
                 "1.0.0", "O(1)", "Tells when the latest save finished, in Unix seconds.",
                 {.categories = acl_category::kAdmin | acl_category::kDangerous,
@@ -344,11 +345,13 @@ constexpr CommandSpec kServerServerCommands[] = {
 };
 
 constexpr CommandSpec kServerDynamoCommands[] = {
-    CommandSpec("dyn.load", -2, kAdmin | kNoScript | kNoMulti, {}, &dyn_load_command,
-                "what<file:string|accept-partial(ACCEPT PARTIAL)>", "0.1.0", "O(N) for N keys",
+    CommandSpec("dyn.load", -2, kAdmin | kNoScript | kNoMulti | command_flag::kUsesAllDatabases, {},
+                &dyn_load_command, "what<file:string|accept-partial(ACCEPT PARTIAL)>", "0.1.0",
+                "O(N) for N keys",
                 "Replaces all keys and functions by those of an RDB file in the data directory."),
-    CommandSpec("dyn.upload", 4, kAdmin | kNoScript | kNoMulti, {}, &dyn_upload_command,
-                "id:integer offset:integer bytes:string", "0.12.1", "O(N) for N bytes",
+    CommandSpec("dyn.upload", 4, kAdmin | kNoScript | kNoMulti | command_flag::kUsesAllDatabases,
+                {}, &dyn_upload_command, "id:integer offset:integer bytes:string", "0.12.1",
+                "O(N) for N bytes",
                 "Stores a part of an RDB file in the data directory, for DYN.LOAD."),
 };
 

@@ -197,16 +197,20 @@ using command_flag::kNoScript;
 using command_flag::kStale;
 
 constexpr CommandSpec kSyncCommands[] = {
-    CommandSpec("psync", -3, kAdmin | kNoScript | kNoAsyncLoading | kNoMulti, {}, &psync_command,
-                "replicationid:string offset:integer", "2.8.0", "O(N) for N keys",
+    CommandSpec("psync", -3,
+                kAdmin | kNoScript | kNoAsyncLoading | kNoMulti | command_flag::kUsesAllDatabases,
+                {}, &psync_command, "replicationid:string offset:integer", "2.8.0",
+                "O(N) for N keys",
                 "Opens a replication stream for a replica, from an offset if possible."),
     CommandSpec("replconf", -1,
                 kAdmin | kNoScript | kLoading | kStale | kAllowBusy | command_flag::kConstantTime,
                 {}, &replconf_command, "", "3.0.0", "O(1)",
                 "Passes a replica's options and acknowledgements to its master.",
                 {.doc_flags = doc_flag::kSyscmd}),
-    CommandSpec("sync", 1, kAdmin | kNoScript | kNoAsyncLoading | kNoMulti, {}, &sync_command, "",
-                "1.0.0", "O(N) for N keys", "Sends a replica an RDB file and then every change."),
+    CommandSpec("sync", 1,
+                kAdmin | kNoScript | kNoAsyncLoading | kNoMulti | command_flag::kUsesAllDatabases,
+                {}, &sync_command, "", "1.0.0", "O(N) for N keys",
+                "Sends a replica an RDB file and then every change."),
 };
 
 }  // namespace

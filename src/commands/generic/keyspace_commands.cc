@@ -387,7 +387,7 @@ constexpr CommandSpec kKeyspaceServerCommands[] = {
                 {.categories = acl_category::kKeyspace,
                  .tips = kSumOfAllShardsTips,
                  .gather = Gather::sum}),
-    CommandSpec("flushall", -1, kWrite, {}, &flushall_command,
+    CommandSpec("flushall", -1, kWrite | command_flag::kUsesAllDatabases, {}, &flushall_command,
                 "flush-type<ASYNC@4.0.0|SYNC@6.2.0>?", "1.0.0", "O(N) for N stored keys",
                 "Empties every database.",
                 {.categories = acl_category::kKeyspace | acl_category::kDangerous,

@@ -25,8 +25,9 @@ void monitor_command(CommandContext& context) {
 // ---- command table entries
 
 constexpr CommandSpec kMonitorCommands[] = {
-    CommandSpec("monitor", 1, kDiagnosis | command_flag::kConstantTime, {}, &monitor_command, "",
-                "1.0.0", "O(1) for each request of any client",
+    CommandSpec("monitor", 1,
+                kDiagnosis | command_flag::kConstantTime | command_flag::kUsesAllDatabases, {},
+                &monitor_command, "", "1.0.0", "O(1) for each request of any client",
                 "Streams a line for each command that clients send."),
 };
 

@@ -4,6 +4,7 @@
 #include <numeric>
 #include <utility>
 
+#include "quorate/acl/acl_user.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/runtime/assert.h"
@@ -148,6 +149,7 @@ void Subscriptions::push(const Subscribers& audience, Topic topic, std::string_v
       engine_.clients().push(id, message.text);
       continue;
     }
+    if (client->restricted_as != 0 && !client->user->may_receive(message.channel)) continue;
     const int protocol = client->protocol;
     OutputBuffer& bytes = encoded[protocol == 3 ? 1 : 0];
     if (bytes.empty()) {

@@ -167,6 +167,9 @@ runtime::Status NodeImpl::open_cluster() {
       std::move(settings));
   if (!control) return std::unexpected(control.error());
   cluster_ = std::move(*control);
+  if (!redis::can_share_database_rules(*cluster_->view())) {
+    if (auto known = redis::refuse_database_rules(configured_users_.users()); !known) return known;
+  }
   config_.adopt_shared(cluster_->members());
   open_history();
   load_fence_ = std::make_unique<LoadFence>(*loop_, *cluster_, data_.identity().node);

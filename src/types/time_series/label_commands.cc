@@ -300,7 +300,7 @@ class ScatteredQuery {
     if (request().restricted_as == 0 || scan_.query.kind == LabelQuery::Kind::names) return true;
     const auto user = engine_.users().find(request().restricted_as);
     const auto lets = [&](const AclSelector& each) {
-      return each.lets_read(*request().spec, name);
+      return each.lets_read(*request().spec, engine_.databases().shown(scan_.db), name);
     };
     return user != nullptr && std::ranges::any_of(user->selectors(), lets);
   }

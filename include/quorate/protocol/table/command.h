@@ -95,6 +95,11 @@ inline constexpr Bits kInternal = 1u << 26;
 inline constexpr Bits kMigrates = 1u << 27;
 // It adds to a queue or an index, so it waits for the connection's earlier writes of other keys.
 inline constexpr Bits kHandsOnWork = 1u << 28;
+// It reveals or changes the keys of every database, so ACL rules must allow them all.
+inline constexpr Bits kUsesAllDatabases = 1u << 29;
+// It reveals keys of the selected database, although neither its key specs nor its ACL categories
+// say so.
+inline constexpr Bits kUsesSelectedDatabase = 1u << 30;
 }  // namespace command_flag
 
 namespace acl_category {

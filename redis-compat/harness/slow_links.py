@@ -22,6 +22,8 @@ class SlowLinks:
         self._random = random.Random(seed)
         self._jitter = jitter
         self._slow_ports, self._extra_s = set(), 0
+        self._is_whole = asyncio.Event()
+        self._is_whole.set()
         # The default selector, epoll, rounds every timeout up to a millisecond.
         self._loop = asyncio.SelectorEventLoop(None if jitter else selectors.SelectSelector())
         self._thread = threading.Thread(target=self._loop.run_forever, daemon=True)
@@ -37,6 +39,13 @@ class SlowLinks:
         """Adds `extra_s`, in each direction, on connections from or to one of `ports`. Replaces the
         previous call's choice."""
         self._slow_ports, self._extra_s = ports, extra_s
+
+    def cut(self):
+        """Holds back all bytes until heal(), as a partition does."""
+        self._loop.call_soon_threadsafe(self._is_whole.clear)
+
+    def heal(self):
+        self._loop.call_soon_threadsafe(self._is_whole.set)
 
     def close(self):
         self._loop.call_soon_threadsafe(self._loop.stop)
@@ -81,6 +90,7 @@ class SlowLinks:
                     break
                 if (wait_s := due - self._loop.time()) > 0:
                     await asyncio.sleep(wait_s)
+                await self._is_whole.wait()
                 writer.write(piece)
                 await writer.drain()
         except OSError:

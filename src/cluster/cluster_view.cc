@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "quorate/cluster/data_format.h"
+#include "quorate/cluster/superseded_member.h"
 
 namespace quorate::cluster {
 namespace {
@@ -246,6 +247,7 @@ void ClusterView::set_members(const Source& source) {
     node.data_format = data_format_of(source.members, node.id);
     node.candidacy = candidacy_of(source.members, node.id);
     node.is_on_probation = is_on_probation(source.members, node.id);
+    node.is_superseded = node.id != self_id_ && is_superseded(source.members, node.id);
   }
 }
 
@@ -266,7 +268,7 @@ void ClusterView::set_common_list(const NodeId& incumbent) {
 
 void ClusterView::set_liveness(const std::function<Liveness(const NodeId&)>& liveness) {
   for (Node& node : members_) {
-    node.liveness = liveness(node.id);
+    node.liveness = node.is_superseded ? Liveness::dead : liveness(node.id);
   }
   healthy_ = static_cast<size_t>(std::ranges::count_if(members_, &Node::healthy));
   const auto count_unhealthy = [this](std::span<const Place> list) {

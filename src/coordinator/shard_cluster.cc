@@ -265,7 +265,10 @@ void ShardCluster::apply_health_changes(const ClusterView& before) {
     };
     // If the node came back, TCP's backoff would delay the old connection for about as long as the
     // node was down.
-    if (now != ClusterView::kNobody && is_gone(view_->member(now)) && !is_gone(node)) {
+    const auto has_gone = [&](const ClusterView::Node& of) {
+      return (is_gone(of) && !is_gone(node)) || (of.is_superseded && !node.is_superseded);
+    };
+    if (now != ClusterView::kNobody && has_gone(view_->member(now))) {
       for (cluster::PeerCalls* const calls : {&calls_, &bulk_}) {
         calls->links().drop(node.id, "it is dead or being removed");
       }
@@ -444,6 +447,9 @@ runtime::Status ShardCluster::judge(const cluster::PeerHello& peer) {
   // A removed member may know only rings that are no longer in use.
   if (view_->member(view_->find(peer.node)).removed()) {
     return runtime::fail("it is being removed from this cluster");
+  }
+  if (view_->member(view_->find(peer.node)).is_superseded) {
+    return runtime::fail("it has missed removals of keys, and must restart empty");
   }
   if (peer.shards != shards_) {
     return runtime::fail("it has " + std::to_string(peer.shards) + " shard threads, this node " +

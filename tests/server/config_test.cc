@@ -476,7 +476,7 @@ TEST(ConfigOfTheCluster, WhatDoesNotGoTogetherStopsAtTheLineThatCameLast) {
             "write-quorum 4 is more than there are copies: replicas 3");
   EXPECT_THAT(error_of(load("read-quorum 3\nreplicas 5\nreplicas 2\n")),
               HasSubstr("at line 3\n>>> 'replicas 2'\n"));
-  EXPECT_THAT(error_of(run({"--replicas", "1"})),
+  EXPECT_THAT(error_of(run({"--read-quorum", "2", "--replicas", "1"})),
               HasSubstr("Reading the command line\n>>> 'replicas \"1\"'\nread-quorum 2 is more"));
   EXPECT_TRUE(load("write-quorum 4\nreplicas 4\n")) << "in whatever order";
   EXPECT_TRUE(load("replicas 1\nread-quorum 1\nwrite-quorum 1\n"));
@@ -507,7 +507,8 @@ TEST(ConfigOfTheCluster, BecomesSettingsOfTheControlPlane) {
             "argument(s) must be host:port or host:port@bus-port");
   EXPECT_EQ(given.zone, "z");
   EXPECT_EQ(given.weight, 2U);
-  EXPECT_EQ(given.quorum, (cluster::Quorum{4, 2, 2}));
+  EXPECT_EQ(given.quorum, (cluster::Quorum{4, 3, 3}));
+  EXPECT_EQ(settings("read-quorum 1\nread-quorum majority\n").quorum, (cluster::Quorum{3, 2, 2}));
   EXPECT_TRUE(given.conflict_policies.empty());
   EXPECT_EQ(settings("conflict-policy a lww\n").conflict_policies.of_key("abc"),
             cluster::ConflictPolicy::lww);

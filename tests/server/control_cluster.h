@@ -53,6 +53,7 @@ class ControlCluster {
     void left() override { has_left = true; }
     void start_over() override { must_start_over = true; }
     bool is_short_of_memory() const override { return lacks_memory; }
+    bool has_too_many_tombstones() const override { return lacks_memory; }
     std::string requirepass() const override { return password; }
 
     bool data = false, adopts = true, has_left = false;

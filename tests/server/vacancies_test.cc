@@ -14,6 +14,7 @@ class VacanciesTest : public ClusterControlTest {
     ControlCluster::Node& node = cluster_.node(number);
     node.place = place;
     node.settings.is_persistent = false;
+    node.settings.quorum = quorum_;
     for (unsigned seed = 1; seed <= seeds; ++seed) {
       node.settings.seeds.push_back({sim::SimNetwork::ip(seed), kPeerPort});
     }
@@ -21,11 +22,21 @@ class VacanciesTest : public ClusterControlTest {
   }
   void form(unsigned count = 3) {
     for (unsigned node = 1; node <= count; ++node) start_at(node, node, count);
-    run_for_s(count == 3 ? 10 : 60);
+    run_for_s(count <= 3 ? 10 : 60);
     ASSERT_TRUE(cluster_.agree(count)) << cluster_.log();
     for (unsigned node = 1; node <= count; ++node) cluster_.node(node).host.data = true;
   }
   bool must_start_over(unsigned node) { return cluster_.node(node).host.must_start_over; }
+  void form_pair(unsigned replicas = 2) {
+    quorum_ = {replicas, 1, 1};
+    form(2);
+  }
+  bool is_superseded(unsigned node, unsigned seen_by) {
+    const cluster::ClusterView& view = cluster_.view(seen_by);
+    return view.member(view.find(control_id(node))).is_superseded;
+  }
+
+  cluster::Quorum quorum_;
 };
 
 INSTANTIATE_TEST_SUITE_P(Seeds, VacanciesTest, ControlCluster::seeds());
@@ -133,6 +144,86 @@ TEST_P(VacanciesTest, ALeavingMemberThatHasTheLastCopyStays) {
   run_for_s(30);
   EXPECT_EQ(cluster_.view(5).members().size(), 5U) << cluster_.log();
   EXPECT_EQ(record(5, 5).status, cluster::MemberStatus::normal) << cluster_.log();
+}
+
+TEST_P(VacanciesTest, APairOutlastsAPartitionAndMerges) {
+  form_pair();
+  cluster_.network.part({1}, {2});
+  run_for_s(200);
+  EXPECT_FALSE(is_superseded(1, 2) || is_superseded(2, 1));
+  cluster_.network.heal();
+  run_for_s(30);
+  EXPECT_TRUE(cluster_.agree(2)) << cluster_.log();
+  EXPECT_FALSE(must_start_over(1) || must_start_over(2));
+}
+
+TEST_P(VacanciesTest, TheSurvivorOfAPairRemovesTheOtherOnlyForASuccessor) {
+  form_pair(2 + GetParam() % 2);
+  cluster_.node(2).host.lacks_memory = true;
+  cluster_.stop(1);
+  run_for_s(200);
+  ASSERT_NE(cluster_.seen(2, 1), std::nullopt);
+  EXPECT_TRUE(is_superseded(1, 2));
+  start_at(11, 1, 2);
+  run_for_s(15);
+  EXPECT_TRUE(cluster_.agree(2)) << cluster_.log();
+  EXPECT_FALSE(must_start_over(2) || must_start_over(11));
+}
+
+TEST_P(VacanciesTest, TheSurvivorOfAPairOutlastsASuccessorThatFailsToJoin) {
+  form_pair();
+  cluster_.transfers = false;
+  cluster_.stop(1);
+  start_at(11, 1, 2);
+  run_for_s(15);
+  cluster_.stop(11);
+  cluster_.node(2).host.lacks_memory = true;
+  run_for_s(200);
+  EXPECT_FALSE(must_start_over(2));
+  EXPECT_TRUE(is_superseded(11, 2));
+}
+
+TEST_P(VacanciesTest, ASupersededMemberStaysDeadAndStartsOver) {
+  form_pair();
+  cluster_.node(2).host.lacks_memory = true;
+  cluster_.network.part({1}, {2});
+  run_for_s(20);
+  cluster_.network.heal();
+  run_for_s(30);
+  EXPECT_EQ(cluster_.seen(2, 1), cluster::Liveness::dead);
+  EXPECT_TRUE(must_start_over(1)) << cluster_.log();
+  EXPECT_FALSE(must_start_over(2));
+}
+
+TEST_P(VacanciesTest, OfTwoThatSupersedeEachOtherOnlyOneStartsOver) {
+  form_pair();
+  for (unsigned node = 1; node <= 2; ++node) cluster_.node(node).host.lacks_memory = true;
+  cluster_.network.part({1}, {2});
+  run_for_s(20);
+  ASSERT_TRUE(is_superseded(1, 2) && is_superseded(2, 1));
+  cluster_.network.heal();
+  run_for_s(30);
+  EXPECT_FALSE(must_start_over(1));
+  EXPECT_TRUE(must_start_over(2)) << cluster_.log();
+}
+
+TEST_P(VacanciesTest, TwoNodesWithMajorityQuorumsAreNoPair) {
+  quorum_ = {2, 2, 2};
+  form(2);
+  cluster_.stop(1);
+  run_for_s(90);
+  EXPECT_TRUE(must_start_over(2));
+}
+
+TEST_P(VacanciesTest, TheLastTwoOfThreeSeedsAreNoPair) {
+  quorum_ = {3, 1, 1};
+  form();
+  cluster_.stop(1);
+  run_for_s(90);
+  ASSERT_TRUE(cluster_.agree(2)) << cluster_.log();
+  cluster_.stop(2);
+  run_for_s(90);
+  EXPECT_TRUE(must_start_over(3));
 }
 
 }  // namespace

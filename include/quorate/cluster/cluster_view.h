@@ -81,8 +81,9 @@ class ClusterView {
     uint16_t tls_port = 0;
     std::optional<Candidacy> candidacy = {};  // A member of an older release has none.
     bool is_on_probation = false;
-    std::string hostname = {};  // from `cluster-announce-hostname`
-    uint64_t data_format = 0;   // as it has announced
+    std::string hostname = {};   // from `cluster-announce-hostname`
+    uint64_t data_format = 0;    // as it has announced
+    bool is_superseded = false;  // If so, it counts as dead (superseded_member.h).
 
     uint32_t priority() const { return candidacy.value_or(Candidacy()).priority; }
     // Whether the member's replicas count towards quorums.

@@ -35,6 +35,16 @@ constexpr size_t kLooseKeysMax = 1'000'000;
 constexpr std::string_view kInstallersFailed = "the voters that it needs have failed";
 constexpr std::string_view kSuperseded = "a voter has promised a higher ballot";
 
+// Such voters never vote again, so no election can replace a key of this node by their copy.
+bool are_other_voters_superseded(const ElectionParts& parts) {
+  const cluster::ClusterView& view = parts.view();
+  return std::ranges::all_of(parts.voters(), [&view](const object::NodeId& voter) {
+    const cluster::ClusterView::Place place = view.find(voter);
+    return place != cluster::ClusterView::kNobody &&
+           (place == view.self() || view.member(place).is_superseded);
+  });
+}
+
 }  // namespace
 
 Group::Group(ShardElectionParts& shard, storage::ElectionState& state)
@@ -255,7 +265,8 @@ void Group::tick() {
   const bool is_delivered =
       !loose_keys_.empty() &&
       2 * (1 + parts_.host().copies(first_slot_, last_loose_turn_)) > parts_.voters().size();
-  if (is_delivered) loose_keys_ = {};
+  if (is_delivered || (!loose_keys_.empty() && are_other_voters_superseded(parts_)))
+    loose_keys_ = {};
   if (mixed_.is_tracking())
     mixed_.forget_committed(served() == nullptr ? UINT64_MAX : log_->committed());
   if (must_keep_tail()) {

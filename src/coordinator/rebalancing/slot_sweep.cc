@@ -48,7 +48,7 @@ void SlotSweep::set_view(std::shared_ptr<const ClusterView> view) {
 bool SlotSweep::all_healthy() const {
   if (!has_other_copies() || view_->self() == ClusterView::kNobody) return false;
   return std::ranges::all_of(view_->members(), [](const ClusterView::Node& node) {
-    return node.healthy() && node.status == cluster::MemberStatus::normal;
+    return node.is_superseded || (node.healthy() && node.status == cluster::MemberStatus::normal);
   });
 }
 
@@ -175,11 +175,14 @@ void SlotSweep::send_round(Series& series) {
   round->ring_digest = view_->ring_digest();
   round->may_sweep.assign(slots.size(), true);
   round->slots = std::move(slots);
-  round->missing = view_->members().size() - 1;
+  const auto is_asked = [this](const ClusterView::Node& node) {
+    return node.id != view_->self_id() && !node.is_superseded;
+  };
+  round->missing = static_cast<size_t>(std::ranges::count_if(view_->members(), is_asked));
   if (round->missing == 0) return query_regions(round);
   for (const ClusterView::Node& node : view_->members()) {
+    if (!is_asked(node)) continue;
     const ClusterView::Place place = view_->find(node.id);
-    if (place == view_->self()) continue;
     parts_.calls.call(node.id, cluster::PeerService::pull_slot, request, kTimeoutUs,
                       [this, round, place](const PeerCalls::Response& response) {
                         on_response(round, place, response);

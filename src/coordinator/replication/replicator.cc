@@ -561,7 +561,7 @@ ClusterStats::Peer Replicator::stats_of(const NodeId& node) const {
   const auto at = std::ranges::find_if(peers_, [&](const auto& peer) { return peer->id == node; });
   if (at == peers_.end()) return stats;
   const Peer& peer = **at;
-  stats.behind = peer.progress.is_behind();
+  stats.behind = peer.is_replica() && peer.progress.is_behind();
   stats.unacknowledged_bytes = peer.queued_bytes;
   if (!peer.queue.empty()) {
     stats.lag_us = parts_.loop.clock().monotonic_us() - peer.queue.front().since_us;

@@ -56,6 +56,21 @@ runtime::Status set_announce_hostname(Config& config, Words words) {
   return {};
 }
 
+Directive quorum(std::string_view name, uint32_t Config::* field, std::string_view summary) {
+  static constexpr std::string_view kMajority = "majority";
+  Directive directive = integer(name, field, 1, cluster::Ring::kReplicasMax, 0, summary);
+  directive.type += " or majority";
+  directive.set = [field, set = directive.set](Config& config, Words words) -> runtime::Status {
+    if (!parse_choice(words[0], {&kMajority, 1})) return set(config, words);
+    config.*field = 0;
+    return {};
+  };
+  directive.get = [field](const Config& config) {
+    return config.*field == 0 ? std::string(kMajority) : std::to_string(config.*field);
+  };
+  return directive;
+}
+
 std::string get_seeds(const Config& config) {
   return join(
       std::vector<std::string_view>(config.cluster_seeds.begin(), config.cluster_seeds.end()), " ");
@@ -210,10 +225,8 @@ void add_cluster_directives(std::vector<Directive>& table) {
   table.push_back(yes_no("reduce-tokens", &C::reduce_tokens, 0,
                          "An upgraded node takes as few positions on the ring as a new one"));
   table.push_back(integer("replicas", &C::replicas, 1, kReplicasMax, 0, "Replicas of each key: N"));
-  table.push_back(
-      integer("read-quorum", &C::read_quorum, 1, kReplicasMax, 0, "Replicas that a read needs: R"));
-  table.push_back(integer("write-quorum", &C::write_quorum, 1, kReplicasMax, 0,
-                          "Replicas that a write needs: W"));
+  table.push_back(quorum("read-quorum", &C::read_quorum, "Replicas that a read needs: R"));
+  table.push_back(quorum("write-quorum", &C::write_quorum, "Replicas that a write needs: W"));
   table.push_back(choice(cluster::kCoordinatorsDirective, &C::coordinators,
                          {cluster::kCoordinatorsNames.begin(), cluster::kCoordinatorsNames.end()},
                          kMutable | kShared | kAlwaysShared,

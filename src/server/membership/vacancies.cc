@@ -1,11 +1,15 @@
 #include "server/membership/vacancies.h"
 
 #include <algorithm>
+#include <utility>
 #include <vector>
 
+#include "quorate/cluster/data_format.h"
+#include "quorate/cluster/superseded_member.h"
 #include "quorate/runtime/log.h"
 
 #include "server/membership/joining.h"
+#include "server/membership/own_record.h"
 
 namespace quorate::server {
 namespace {
@@ -33,6 +37,10 @@ bool has_live_driver(const cluster::Gossip& gossip, const Member& removed) {
 }  // namespace
 
 std::optional<Vacancy> Vacancies::check(cluster::Gossip& gossip, const cluster::ClusterView& view) {
+  if (is_superseded(gossip.members(), self_)) {
+    start_over("This node has missed removals whose tombstones are purged");
+    return std::nullopt;
+  }
   const uint64_t now_us = loop_.clock().monotonic_us();
   note_failures(gossip, now_us);
   if (failed_since_us_.empty()) {
@@ -46,7 +54,9 @@ std::optional<Vacancy> Vacancies::check(cluster::Gossip& gossip, const cluster::
 
   const bool has_most_seeds = seeds_.has_most_seeds(gossip);
   const bool is_minority = !census.has_majority() || (!has_most_seeds && !view.yet_to_join());
-  watch_majority(is_minority && is_owner(*members.find(self_)), now_us);
+  const bool serves_alone = is_pair(members, view);
+  watch_majority(is_minority && !serves_alone && is_owner(*members.find(self_)), now_us);
+  if (serves_alone && host_.has_too_many_tombstones()) supersede_failed_members(gossip, now_us);
   if (!is_remover) return std::nullopt;
   // A round of ordinary probes takes many seconds, during which a node that is cut off would still
   // count a majority.
@@ -182,6 +192,26 @@ bool Vacancies::has_successor(const MemberList& members, const Member& failed) c
   });
 }
 
+// With a third seed, two other nodes could found a second cluster beside the survivor.
+bool Vacancies::is_pair(const MemberList& members, const cluster::ClusterView& view) const {
+  const cluster::Quorum& quorum = view.configured();
+  const auto owners =
+      std::ranges::count_if(members.members(), [](const auto& of) { return is_owner(of.second); });
+  return quorum.replicas > 1 && quorum.read == 1 && quorum.write == 1 && owners <= 2 &&
+         seed_count_ <= 2 && members.find(self_)->status == cluster::MemberStatus::normal &&
+         view.data_format() >= cluster::kSharedCacheFormat;
+}
+
+void Vacancies::supersede_failed_members(cluster::Gossip& gossip, uint64_t now_us) const {
+  for (const auto& [id, since_us] : failed_since_us_) {
+    if (now_us - since_us < kUrgentTimeoutUs || is_superseded(gossip.members(), id)) continue;
+    spdlog::warn(
+        "This node purges the tombstones that it has kept for node {}, which must restart empty",
+        name_in(gossip.members(), id));
+    gossip.announce(cluster::superseded_setting(id, self_));
+  }
+}
+
 void Vacancies::watch_majority(bool is_minority, uint64_t now_us) {
   if (!is_minority) return minority_since_us_.reset();
   if (!minority_since_us_) {
@@ -189,8 +219,12 @@ void Vacancies::watch_majority(bool is_minority, uint64_t now_us) {
     minority_since_us_ = now_us;
   }
   if (now_us - *minority_since_us_ < kTimeoutUs) return;
-  minority_since_us_ = now_us;
-  spdlog::warn("This node has been without a majority for a minute, and drops its data");
+  start_over("This node has been without a majority for a minute");
+}
+
+void Vacancies::start_over(std::string_view reason) {
+  if (std::exchange(is_starting_over_, true)) return;
+  spdlog::warn("{}, and drops its data", reason);
   host_.start_over();
 }
 

@@ -10,6 +10,10 @@
 // majority removes a member that may still be running. A node in a minority therefore counts as cut
 // off, and after kTimeoutUs drops its data, which the others may have changed since.
 //
+// A *pair* of nodes with quorums of 1 has no majority after a failure, and needs none. Each node
+// keeps serving, and removes the other only for a successor. When tombstones pile up, it marks the
+// other as superseded (cluster/superseded_member.h).
+//
 // Thread: the control thread.
 #pragma once
 
@@ -19,6 +23,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <string_view>
 
 #include "quorate/cluster/gossip.h"
 #include "quorate/runtime/loop.h"
@@ -40,7 +45,8 @@ class Vacancies {
         host_(host),
         seeds_(seeds),
         self_(settings.node),
-        is_persistent_(settings.is_persistent) {}
+        is_persistent_(settings.is_persistent),
+        seed_count_(settings.seeds.size()) {}
 
   // Returns a member that this node should remove now, and tells the host if it must start over.
   // Call it in each turn; a timer makes sure that there are turns while a timeout runs.
@@ -70,15 +76,20 @@ class Vacancies {
   std::optional<Vacancy> overdue_member(const cluster::Gossip& gossip,
                                         const cluster::ClusterView& view, const Census& census,
                                         uint64_t now_us) const;
+  bool is_pair(const cluster::MemberList& members, const cluster::ClusterView& view) const;
+  void supersede_failed_members(cluster::Gossip& gossip, uint64_t now_us) const;
   void watch_majority(bool is_minority, uint64_t now_us);
+  void start_over(std::string_view reason);
 
   runtime::Loop& loop_;
   ClusterHost& host_;
   const SeedWait& seeds_;
   const object::NodeId self_;
   const bool is_persistent_;
+  const size_t seed_count_;
   std::map<object::NodeId, uint64_t> failed_since_us_;
   std::optional<uint64_t> minority_since_us_;
+  bool is_starting_over_ = false;
   std::unique_ptr<runtime::Timer> wake_;
 };
 

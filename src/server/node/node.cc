@@ -203,6 +203,12 @@ void NodeImpl::open_history() {
       data_.path("events"));
 }
 
+bool NodeImpl::has_too_many_tombstones() const {
+  uint64_t bytes = 0;
+  for (const auto& shard : shards_) bytes += shard->assembly().waiting_tombstone_bytes();
+  return bytes > memory_.tombstone_bytes_max();
+}
+
 runtime::Status NodeImpl::read_configured_users(ClusterControlSettings& settings) {
   const Config& config = *config_.current();
   const auto lines = config.aclfile.empty() ? config.users : config_.read_users();

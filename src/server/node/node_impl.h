@@ -122,6 +122,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   void left() override;
   void start_over() override;
   bool is_short_of_memory() const override { return memory_.is_short(); }
+  bool has_too_many_tombstones() const override;
   std::string requirepass() const override { return config_.current()->requirepass; }
   bool admits_only_certificates() const override {
     return server::admits_only_certificates(*config_.current());

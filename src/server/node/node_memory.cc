@@ -70,6 +70,13 @@ bool NodeMemory::is_short() const {
   return limit != 0 && shares_->node_bytes() > limit + limit / 6;
 }
 
+// Beyond a twelfth of the limit, tombstones displace the keys of a cache (cache_budget.h).
+uint64_t NodeMemory::tombstone_bytes_max() const {
+  constexpr uint64_t kLimitDivisor = 12, kBytesWithoutLimit = 64 << 20;
+  const uint64_t limit = std::max(memory_limit_.load(), derived_limit_.load());
+  return limit == 0 ? kBytesWithoutLimit : limit / kLimitDivisor;
+}
+
 // The records take several times the size of their window when they are decoded.
 size_t NodeMemory::recovery_window_bytes(size_t wanted) const {
   constexpr uint64_t kWindowDivisor = 16, kWindowBytesMin = 1 << 20;

@@ -24,6 +24,8 @@ class NodeMemory {
   redis::MemoryStats stats() const;
   // Implements ClusterHost::is_short_of_memory().
   bool is_short() const;
+  // How much memory the tombstones may take that a node of a pair keeps for the other.
+  uint64_t tombstone_bytes_max() const;
   // Returns how much of the journal recovery may decode at once, given that it prefers `wanted`.
   size_t recovery_window_bytes(size_t wanted) const;
 

@@ -312,7 +312,11 @@ ClusterControlSettings cluster_settings(const Config& config) {
     settings.alternate_secret = alternate == "none" ? "" : alternate;
   }
   settings.passwords = config.user_passwords;
-  settings.quorum = {config.replicas, config.read_quorum, config.write_quorum};
+  const auto or_majority = [&config](uint32_t quorum) {
+    return quorum == 0 ? config.replicas / 2 + 1 : quorum;
+  };
+  settings.quorum = {config.replicas, or_majority(config.read_quorum),
+                     or_majority(config.write_quorum)};
   settings.conflict_policies = cluster::ConflictPolicies(config.conflict_rules);
   for (const std::string& seed : config.cluster_seeds) {
     settings.seeds.push_back(*parse_seed(seed));

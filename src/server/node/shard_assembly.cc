@@ -232,6 +232,8 @@ void ShardAssembly::check_colocation() {
 
 // ---- turns
 
+uint64_t ShardAssembly::waiting_tombstone_bytes() const { return tombstones_->waiting_bytes(); }
+
 // The replies are sent last, because they acknowledge what the journal has received.
 void ShardAssembly::end_turn() {
   sessions_->run_turn();

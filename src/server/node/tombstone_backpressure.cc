@@ -9,9 +9,12 @@ namespace quorate::server {
 
 void TombstoneBackpressure::follow(const cluster::ClusterView& view) {
   if (store_.shape().is_persistent) return;
+  const auto holds_up_sweep = [](const cluster::ClusterView::Node& member) {
+    return !member.responds() && !member.is_superseded;
+  };
   const bool had_failed_member =
-      std::exchange(has_failed_member_,
-                    !std::ranges::all_of(view.members(), &cluster::ClusterView::Node::responds));
+      std::exchange(has_failed_member_, std::ranges::any_of(view.members(), holds_up_sweep));
+  if (!has_failed_member_) waiting_bytes_ = 0;
   if (state_ == State::pausing || has_failed_member_ == had_failed_member) return;
   state_ = has_failed_member_ ? State::watching : State::idle;
 }

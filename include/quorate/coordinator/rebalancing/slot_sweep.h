@@ -4,7 +4,8 @@
 //
 // For each slot it first checks that the other members have on disk everything that the local slot
 // clock covers. All members must be healthy, because one that is down may still have a removed key,
-// or may need the local data. Tombstones also wait for all linked regions.
+// or may need the local data. Only a superseded member is not waited for, because it never returns
+// with its data. Tombstones also wait for all linked regions.
 //
 // A cache evicts a key for each one that it stores, and keeps the tombstones in memory. So it runs
 // a second series of rounds, for tombstones only, whose pace follows the rate of changes. Thread:

@@ -222,7 +222,8 @@ struct Config {
   std::string availability_zone;  // empty: the same as `zone`
   uint32_t weight = 1;
   bool reduce_tokens = false;
-  uint32_t replicas = 3, read_quorum = 2, write_quorum = 2;
+  uint32_t replicas = 3;
+  uint32_t read_quorum = 0, write_quorum = 0;  // 0: a majority of the replicas
   cluster::Coordinators coordinators = cluster::kDefaultCoordinators;
   uint32_t coordinator_priority = 0;  // 0: the same as `weight`
   bool read_leases = true;

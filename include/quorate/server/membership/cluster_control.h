@@ -93,6 +93,8 @@ class ClusterHost {
   // a new, empty one.
   virtual void start_over() = 0;
   virtual bool is_short_of_memory() const = 0;
+  // Whether the tombstones that wait for a failed member take more than their share of the memory.
+  virtual bool has_too_many_tombstones() const { return false; }
 };
 
 struct ClusterControlSettings {

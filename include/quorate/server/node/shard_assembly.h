@@ -36,6 +36,8 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   // Applies a new view of the cluster. The first view must be set before the first connection.
   void set_cluster(std::shared_ptr<const redis::ClusterReplies> cluster);
   void apply(const redis::EngineSettings& settings);
+  // The size of the tombstones that wait for a failed member. Thread: any.
+  uint64_t waiting_tombstone_bytes() const;
 
  private:
   // redis::CommandRunner::Notifier

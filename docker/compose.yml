@@ -4,6 +4,9 @@
 #
 # Clients of this machine use port 6379, 6380 or 6381; the page is at http://localhost:8379. Set
 # REDIS_PASSWORD before you publish the ports to other machines.
+#
+# If you add `mem_limit` and `--maxmemory`, make the limit at least 1.25 times `maxmemory` plus 64 MiB, and
+# 64 KiB more for each busy connection beyond a hundred.
 name: quorate
 
 x-node: &node

@@ -45,8 +45,9 @@ storage:
   size: 8Gi
   className: ""
 
-# Give a container a memory limit of at least twice `maxmemory`, plus 64 MiB. Without `maxmemory`, a node with storage
-# derives a limit from the container's by itself, and only moves idle keys to disk (docs/operating/sizing.md#memory).
+# Give a container a memory limit of at least 1.25 times `maxmemory` plus 64 MiB, and 64 KiB more for each busy connection
+# beyond a hundred: `maxmemory: 1gb` needs `limits: {memory: 1344Mi}`. Without `maxmemory`, a node with storage derives a
+# limit from the container's by itself, and only moves idle keys to disk (docs/operating/sizing.md#memory).
 resources:
   requests: {cpu: 250m, memory: 256Mi}
 nodeSelector: {}

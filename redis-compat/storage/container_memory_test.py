@@ -117,7 +117,7 @@ class Member(ContainerCase):
         cluster.nodes[coordinator].configure("coordinator-priority", 1000)
         self.found(cluster)
         self.wait_for_screen(limited, f"coordinator {cluster.addresses[coordinator]}")
-        self.assertEqual(int(limited.info("memory")["derived_memory_limit"]), (self.LIMIT - 64 * MIB) * 3 // 4)
+        self.assertEqual(int(limited.info("memory")["derived_memory_limit"]), (self.LIMIT - 64 * MIB) // 5 * 4)
         with Watchdog(limited) as watchdog:
             watchdog.phase = "intake"
             self.write(limited, range(self.KEYS), version=0)
@@ -253,7 +253,7 @@ class Resizing(ContainerCase):
         values = {f"k{n}": value_of(n) for n in range(self.KEYS)}
         self.store(node, values)
         self.assertGreater(self.memory(node, "used_memory"), 96 * MIB)
-        self.resize(node, 128 * MIB)
+        self.resize(node, 124 * MIB)
         self.assertEqual(self.memory(node, "derived_memory_limit"), 48 * MIB)
         wait_until("keys move to disk", lambda: self.memory(node, "used_memory") < 80 * MIB, 60, 0.1)
         self.resize(node, 512 * MIB)
@@ -296,15 +296,28 @@ class Warnings(ContainerCase):
     def warnings(node):
         return [line for line in node.log().splitlines() if " # " in line and "maxmemory" in line]
 
-    def test_a_maxmemory_needs_twice_its_size_and_64_mib(self):
-        fitting = self.in_container(maxmemory="96mb")
+    def test_a_maxmemory_needs_a_quarter_more_and_64_mib(self):
+        fitting = self.in_container(maxmemory="153mb")
         self.assertEqual(self.warnings(fitting), [])
         self.assertEqual(screen(fitting)[0], 0)
-        too_large = self.in_container(maxmemory="97mb")
+        too_large = self.in_container(maxmemory="154mb")
         self.assertTrue(self.warnings(too_large), too_large.log())
         code, output = screen(too_large)
         self.assertEqual(code, 1, output)
         self.assertRegex(output, "^WARNING .*maxmemory")
+
+    def test_busy_connections_beyond_a_hundred_need_64_kib_each(self):
+        node = self.in_container(maxmemory="153mb")
+        connections = [self.enterContext(node.connect()) for _ in range(120)]
+
+        def further_bytes(busy):
+            for connection in busy:
+                connection.call("PING")
+            report = connections[0].call("INFO", "memory").decode()
+            return int(report.split("container_memory_needed:")[1].split()[0]) - 153 * MIB * 5 // 4 - 64 * MIB
+
+        wait_until("all count as busy", lambda: further_bytes(connections) == 20 * 64 * 1024, 30, 0.1)
+        wait_until("idle ones do not count", lambda: further_bytes(connections[:100]) == 0, 30, 0.1)
 
     def test_status_follows_config_set(self):
         node = self.in_container()

@@ -8,6 +8,7 @@
 #include "quorate/repair/slot_source.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
+#include "quorate/storage/store/store_compression.h"
 
 #include "repair/local_keys.h"
 #include "repair/page_fetcher.h"
@@ -146,7 +147,8 @@ void SlotPuller::end_turn() {
     while (!with.waiting.empty() && with.comparing < compares_max && with.retry == nullptr)
       compare(id, with);
   }
-  if (page_bytes_ < kPendingPageBytesMax) fetcher_->flush();
+  const bool has_room = page_bytes_ < kPendingPageBytesMax;
+  if (has_room && !storage::StoreCompression(parts_.store).pauses_copies()) fetcher_->flush();
 }
 
 void SlotPuller::compare(const NodeId& id, Peer& with) {

@@ -12,6 +12,8 @@
 #include <fcntl.h>
 #include <filesystem>
 #include <fstream>
+#include <new>
+#include <optional>
 #include <pthread.h>
 #include <random>
 #include <sched.h>
@@ -25,9 +27,10 @@
 #include <unistd.h>
 #include <utility>
 
-// jemalloc's statistics; absent where a sanitizer brings its own allocator.
+// These are jemalloc's, and are absent where a sanitizer brings its own allocator.
 extern "C" __attribute__((weak)) int mallctl(const char* name, void* old, size_t* old_bytes,
                                              void* fresh, size_t fresh_bytes);
+extern "C" __attribute__((weak)) void* mallocx(size_t bytes, int flags);
 extern "C" __attribute__((weak)) void malloc_stats_print(void (*write)(void* to, const char* text),
                                                          void* to, const char* options);
 
@@ -71,6 +74,16 @@ uint64_t allocator_statistic(const char* name) {
   size_t value = 0;
   size_t bytes = sizeof value;
   return mallctl(name, &value, &bytes, nullptr, 0) == 0 ? value : 0;
+}
+
+// Creates an arena, and returns MALLOCX_ARENA(arena) | MALLOCX_TCACHE_NONE.
+std::optional<int> flags_of_new_arena() {
+  constexpr unsigned kArenaShift = 20, kWithoutThreadCache = 1u << 8;
+  if (mallctl == nullptr || mallocx == nullptr) return std::nullopt;
+  unsigned arena = 0;
+  size_t bytes = sizeof arena;
+  if (mallctl("arenas.create", &arena, &bytes, nullptr, 0) != 0) return std::nullopt;
+  return static_cast<int>((arena + 1) << kArenaShift | kWithoutThreadCache);
 }
 
 double seconds(const timeval& time) {
@@ -153,6 +166,12 @@ void keep_freed_pages_for(int64_t duration_ms) {
     const std::string name = "arena." + std::to_string(arena) + ".dirty_decay_ms";
     mallctl(name.c_str(), nullptr, nullptr, &wanted, sizeof wanted);
   }
+}
+
+void* allocate_long_lived(size_t bytes) {
+  static const std::optional<int> flags = flags_of_new_arena();
+  void* const memory = flags ? mallocx(bytes, *flags) : nullptr;
+  return memory != nullptr ? memory : ::operator new(bytes);
 }
 
 ProcessCpu process_cpu() {

@@ -49,6 +49,39 @@ TEST(KeyTurnover, IsFastWhileKeysLiveForSeconds) {
   EXPECT_FALSE(after_a_second(1000, 50));
 }
 
+TEST(KeyTurnover, IgnoresTheRemovalsOfACatchUp) {
+  KeyTurnover turnover;
+  uint64_t now_us = 0, created = 0;
+  const auto after_a_second = [&] {
+    turnover.update(now_us += 1'000'000, 1000, created += 500);
+    return turnover.is_fast();
+  };
+  after_a_second();
+  EXPECT_TRUE(after_a_second());
+  turnover.note_copied(KeyTurnover::kCatchUpBytes);
+  EXPECT_FALSE(turnover.is_fast());
+  EXPECT_FALSE(after_a_second());
+  EXPECT_FALSE(after_a_second());
+  turnover.note_copied(100);  // a read repair
+  EXPECT_TRUE(after_a_second());
+}
+
+TEST(CopyThrottle, AdmitsOneByteForTwoWhileTheCompressorIsBehind) {
+  constexpr uint64_t kBytes = CopyThrottle::kDebtBytesMax;
+  CopyThrottle throttle;
+  throttle.note_copied(kBytes);
+  EXPECT_FALSE(throttle.update(true));
+  throttle.note_compressed(kBytes - 1);
+  EXPECT_TRUE(throttle.pauses_copies());
+  throttle.note_compressed(1);
+  EXPECT_FALSE(throttle.pauses_copies());
+  EXPECT_TRUE(throttle.update(true));
+  EXPECT_FALSE(throttle.update(true));
+  throttle.note_copied(kBytes);
+  EXPECT_TRUE(throttle.update(false)) << "there is nothing to wait for";
+  EXPECT_FALSE(throttle.pauses_copies());
+}
+
 TEST(AttemptBackoff, ProbesASizeThatDoesNotShrinkUntilItDoes) {
   AttemptBackoff backoff;
   const auto attempts = [&](size_t bytes, bool shrinks) {

@@ -50,9 +50,8 @@ struct MemoryStats {
   uint64_t mapped = 0;     // all of the allocator's pages
   uint64_t limit = 0;      // maxmemory
   std::string policy;
-  uint64_t container_limit = 0;   // It is the cgroup's limit, or 0 if there is none.
-  uint64_t container_needed = 0;  // the limit that maxmemory calls for; 0 without maxmemory
-  uint64_t derived_limit = 0;     // applies instead of maxmemory, and only moves keys to disk
+  uint64_t container_limit = 0;  // It is the cgroup's limit, or 0 if there is none.
+  uint64_t derived_limit = 0;    // applies instead of maxmemory, and only moves keys to disk
 };
 
 struct CpuStats {

@@ -4,6 +4,7 @@
 // Thread: any. Units: bytes, seconds.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -33,6 +34,10 @@ std::string allocator_report();
 void release_free_memory();
 // Sets how long jemalloc keeps freed pages for reuse. Other allocators ignore it.
 void keep_freed_pages_for(int64_t duration_ms);
+// Like operator new, but allocates from a separate jemalloc arena, without the thread's cache.
+// Long-lived allocations among many short-lived ones would keep the pages of those in use. The
+// memory is freed with operator delete.
+void* allocate_long_lived(size_t bytes);
 ProcessCpu process_cpu();
 int process_id();
 uint64_t physical_memory();

@@ -8,6 +8,7 @@
 
 #include "quorate/commands/admin/info_section.h"
 #include "quorate/commands/admin/readiness.h"
+#include "quorate/engine/container_rule.h"
 #include "quorate/object/counter.h"
 #include "quorate/runtime/readable_numbers.h"
 #include "quorate/runtime/utc_time.h"
@@ -395,9 +396,9 @@ void Diagnosis::check_container(const MemberReport& member) {
   if (limit == 0) return;
   if (needed > limit) {
     add(warning, fmt::format("The maxmemory of {} does not fit its container.", member.address()),
-        fmt::format("The kernel may kill the node. Its limit is {}, and it needs {}: twice "
-                    "maxmemory plus 64 MiB. Raise the limit, or lower maxmemory.",
-                    readable_bytes(limit), readable_bytes(needed)));
+        fmt::format("The kernel may kill the node. Its limit is {}, and it needs {}: {}. "
+                    "Raise the limit, or lower maxmemory.",
+                    readable_bytes(limit), readable_bytes(needed), ContainerRule::text()));
   } else if (needed == 0 && report.number("derived_memory_limit") == 0) {
     const bool is_nearly_full = quotient(report.number("used_memory"), limit) > kContainerShareMax;
     add(is_nearly_full ? warning : notice,

@@ -13,6 +13,7 @@
 #include "quorate/object/string_object.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/storage/value/key_context.h"
 #include "quorate/storage/value/stored_object.h"
 
 #include "commands/generic/dyn_options.h"
@@ -69,7 +70,7 @@ std::string describe(ShardEngine& engine, const object::Key& key, unsigned proto
     const object::Actor& writer = *engine.coordinator().keys().actors().actor(entry->dot().actor);
     size_t values = removed ? 0 : 1;
     if (entry->form() == storage::Form::encoded) {
-      values = object::count_values(storage::object_of(entry->state()));
+      values = object::count_values(storage::outline_of(entry->state()));
     }
     write_text(reply, "changed-by", object::node_id_text(writer.node));
     write_number(reply, "changed-ms", object::hlc_ms(entry->hlc()));

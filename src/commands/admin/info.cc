@@ -13,6 +13,7 @@
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/engine/container_rule.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -135,14 +136,16 @@ void count_all_keys(const storage::ShardStore& store, ShardStats& stats) {
   }
 }
 
-void count_client_buffers(const ShardEngine& engine, ShardStats& stats) {
+void count_client_buffers(ShardEngine& engine, ShardStats& stats) {
   std::set<std::pair<uint16_t, std::string_view>> watched;
+  const uint64_t now_ms = engine.store().now_ms();
   for (const auto& [id, session] : engine.sessions()) {
     stats.input_bytes_max = std::max<uint64_t>(stats.input_bytes_max, session->input_bytes());
     stats.output_bytes_max = std::max<uint64_t>(stats.output_bytes_max, session->output_bytes());
     stats.client_bytes += session->memory_bytes();
     stats.blocked_clients += session->is_reported_blocked() ? 1 : 0;
     const ClientState& client = session->client();
+    stats.busy_clients += client.last_active_ms + ContainerRule::kBusyMs > now_ms ? 1 : 0;
     stats.pubsub_clients += client.topics != nullptr ? 1 : 0;
     stats.watching_clients += client.watched.empty() ? 0 : 1;
     for (const WatchedKey& key : client.watched) watched.emplace(key.db, key.name);
@@ -256,6 +259,7 @@ void ShardStats::add(const ShardStats& other) {
   input_bytes_max = std::max(input_bytes_max, other.input_bytes_max);
   output_bytes_max = std::max(output_bytes_max, other.output_bytes_max);
   client_bytes += other.client_bytes;
+  busy_clients += other.busy_clients;
   blocked_clients += other.blocked_clients;
   blocking_keys += other.blocking_keys;
   pubsub_clients += other.pubsub_clients;

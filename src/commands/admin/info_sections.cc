@@ -7,6 +7,7 @@
 
 #include "quorate/commands/admin/info.h"
 #include "quorate/commands/admin/info_section.h"
+#include "quorate/engine/container_rule.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/psync/master/stream_requests.h"
 #include "quorate/runtime/certificate_expiry.h"
@@ -115,7 +116,8 @@ void write_memory(const NodeStats& stats, InfoSection& out) {
   out.field("maxmemory_policy", memory.policy);
   if (memory.container_limit != 0) {
     out.field("container_memory_limit", memory.container_limit);
-    if (memory.container_needed != 0) out.field("container_memory_needed", memory.container_needed);
+    const uint64_t needed = ContainerRule::limit_for(memory.limit, stats.shards.busy_clients);
+    if (memory.limit != 0) out.field("container_memory_needed", needed);
     out.field("derived_memory_limit", memory.derived_limit);
   }
   out.ratio("allocator_frag_ratio", quotient(memory.active, used));

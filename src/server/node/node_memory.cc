@@ -60,7 +60,6 @@ redis::MemoryStats NodeMemory::stats() const {
           memory_limit_.load(),
           std::string(storage::name_of(policy_.load())),
           container_limit_.load(),
-          container_needed_.load(),
           derived_limit_.load()};
 }
 

@@ -32,6 +32,12 @@ void KeyTurnover::update(uint64_t now_us, uint64_t keys, uint64_t created_keys) 
   const auto removed =
       static_cast<int64_t>(removed_keys - std::exchange(removed_keys_, removed_keys));
   const uint64_t elapsed_us = now_us - std::exchange(since_us_, now_us);
+  const bool is_catching_up = std::exchange(copied_bytes_, 0) >= kCatchUpBytes;
+  if (std::exchange(was_catching_up_, is_catching_up) || is_catching_up) {
+    fast_ = false;
+    started_ = true;
+    return;
+  }
   if (!std::exchange(started_, true)) return;
   const uint64_t lifetime_us = fast_ ? 2 * kShortLivedUs : kShortLivedUs;
   fast_ = static_cast<double>(removed) * static_cast<double>(lifetime_us) >
@@ -56,6 +62,13 @@ void WriteThrottle::update(uint64_t now_us, bool compressor_is_behind) {
   if (was_paused) return;
   paused_since_us_ = now_us;
   batches_ = 0;
+}
+
+bool CopyThrottle::update(bool compressor_is_behind) {
+  const bool was_paused = was_paused_ || pauses_copies();
+  if (!compressor_is_behind) debt_bytes_ = 0;
+  was_paused_ = pauses_copies();
+  return was_paused && !was_paused_;
 }
 
 }  // namespace quorate::storage

@@ -1,6 +1,6 @@
 // These classes make the decisions for `value-compression auto`, and CompressionQueue carries them
-// out: whether to compress at all, which values are worth an attempt, and when writers must wait
-// for the compressor.
+// out: whether to compress at all, which values are worth an attempt, and when writers and
+// a catch-up must wait for the compressor.
 //
 // None of these classes reads a clock or the store. Thread: the shard's. Units: bytes,
 // microseconds. See docs/internals/compression.md.
@@ -37,11 +37,16 @@ class KeyTurnover {
   bool is_due(uint64_t now_us) const { return now_us >= since_us_ + kWindowUs || !started_; }
   // `keys` exist now, and `created_keys` were created since the start of the process.
   void update(uint64_t now_us, uint64_t keys, uint64_t created_keys);
-  bool is_fast() const { return fast_; }
+  // A node that catches up removes the keys that others have removed over a longer time. So a
+  // window in which this many bytes were copied says nothing about the lifetime of keys, and
+  // neither does the next.
+  static constexpr uint64_t kCatchUpBytes = 256u << 10;
+  void note_copied(uint64_t bytes) { copied_bytes_ += bytes; }
+  bool is_fast() const { return fast_ && copied_bytes_ < kCatchUpBytes; }
 
  private:
-  uint64_t since_us_ = 0, removed_keys_ = 0;
-  bool started_ = false, fast_ = false;
+  uint64_t since_us_ = 0, removed_keys_ = 0, copied_bytes_ = 0;
+  bool started_ = false, was_catching_up_ = false, fast_ = false;
 };
 
 // Skips most values in a size class in which recent attempts have all failed to shrink a value.
@@ -85,6 +90,23 @@ class WriteThrottle {
   uint64_t paused_since_us_ = 0, retry_at_us_ = 0;
   unsigned batches_ = 0;  // since the pause began
   bool paused_ = false;
+};
+
+// Paces a catch-up, which would otherwise fill the memory with uncompressed values. It may copy one
+// byte for every two that are compressed, so the writes of clients cannot starve it.
+class CopyThrottle {
+ public:
+  static constexpr uint64_t kDebtBytesMax = 1u << 20;
+
+  void note_copied(uint64_t bytes) { debt_bytes_ += 2 * bytes; }
+  void note_compressed(uint64_t bytes) { debt_bytes_ -= bytes < debt_bytes_ ? bytes : debt_bytes_; }
+  // Call this at the end of each turn. Returns whether a pause has just ended.
+  bool update(bool compressor_is_behind);
+  bool pauses_copies() const { return debt_bytes_ > kDebtBytesMax; }
+
+ private:
+  uint64_t debt_bytes_ = 0;
+  bool was_paused_ = false;
 };
 
 }  // namespace quorate::storage

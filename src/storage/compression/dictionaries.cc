@@ -6,6 +6,7 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/runtime/log.h"
+#include "quorate/storage/value/key_context.h"
 
 #include "storage/value/terse_collection.h"
 
@@ -55,6 +56,11 @@ bool DictionarySet::can_decompress(const EntryState& state) const {
 
 EntryState DictionarySet::plain(const EntryState& state, std::string& scratch) const {
   if (!state.compressed) return state;
+  if (has_context(state)) [[unlikely]] {
+    std::string compressed, value;
+    return with_context(plain(compressed_part_of(state, compressed), value), context_of(state),
+                        scratch);
+  }
   if (is_terse(state)) {
     expand_terse(state, scratch);
   } else {

@@ -13,6 +13,7 @@
 #include "quorate/storage/store/commit_records.h"
 #include "quorate/storage/store/election_store.h"
 #include "quorate/storage/table/table_run.h"
+#include "quorate/storage/value/key_context.h"
 
 #include "storage/store/checkpoint_batch.h"
 #include "storage/store/residency.h"
@@ -418,9 +419,10 @@ bool Checkpointer::copy_group(uint16_t slot, uint16_t db, uint64_t hash,
     note_row(counts, entry);
     if (batch_->bytes.size() == row.offset) append_row_header(batch_->bytes);
     const EntryState state = entry->state();
+    const bool is_only_for_memory = state.compressed && (is_terse(state) || has_context(state));
     append_row_entry(
         batch_->bytes, entry->key(),
-        is_terse(state) ? core_.values().dictionaries()->plain(state, expanded_) : state);
+        is_only_for_memory ? core_.values().dictionaries()->plain(state, expanded_) : state);
     pack({entry->key(), hash, slot, db}, entry);
   }
   row.bytes = batch_->bytes.size() - row.offset;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/storage/store/memory_shares.h"
+#include "quorate/storage/value/key_context.h"
 
 #include "storage/store/checkpointer.h"
 #include "storage/value/terse_collection.h"
@@ -99,11 +100,18 @@ bool CompressionQueue::is_candidate(const Entry& entry) const {
     return elements->may_be_packed() && !core_.is_large(*elements);
   }
   const size_t bytes = entry.payload().size();
-  if (entry.packed())
-    return bytes <= PackedCollection::bytes_max(Collection::type_in(entry.payload()), 1);
-  if (!compressing_ || entry.form() != Form::raw) return false;
-  return (bytes >= CompressionSettings::kBytesMin || settings.everything) &&
-         bytes <= CompressedValue::kPlainBytesMax;
+  if (entry.packed()) {
+    return bytes <= PackedCollection::bytes_max(Collection::type_in(entry.payload()), 1) ||
+           has_context(entry.state());
+  }
+  if (!compressing_ || !has_compressible_size(bytes)) return false;
+  return entry.form() == Form::raw || (entry.form() == Form::encoded && has_context(entry.state()));
+}
+
+bool CompressionQueue::has_compressible_size(size_t string_bytes) const {
+  return (string_bytes >= CompressionSettings::kBytesMin ||
+          core_.settings().compression.everything) &&
+         string_bytes <= CompressedValue::kPlainBytesMax;
 }
 
 bool CompressionQueue::is_hurried() const {
@@ -137,6 +145,11 @@ void CompressionQueue::note_expanded(const object::Key& key) {
   if (++expansions_ % kExpansionsPerKept == 0) read_often_.push_back({key.slot, key.db, key.hash});
 }
 
+void CompressionQueue::note_copied(size_t bytes) {
+  turnover_.note_copied(bytes);
+  copy_throttle_.note_copied(bytes);
+}
+
 void CompressionQueue::note_flushed(uint16_t db) {
   if (!std::ranges::contains(flushed_, db)) flushed_.push_back(db);
 }
@@ -152,6 +165,8 @@ void CompressionQueue::end_turn() {
   if (compressing_ && unseen_from_) scan_stored();
   send_due();
   throttle_writers();
+  const bool is_behind = compressing_ && batches_ != 0 && is_hurried();
+  if (copy_throttle_.update(is_behind)) core_.loop().post([] {});  // The catch-up continues.
 }
 
 void CompressionQueue::send_due() {
@@ -167,9 +182,9 @@ void CompressionQueue::send_due() {
     tick();
     timer_ = core_.loop().start_timer(tick_us, tick_us, tick);
   }
-  if (fresh_.due < kValuesPerBatch && fresh_.places.size() >= kValuesPerBatch && is_hurried()) {
+  const bool fills_batch = fresh_.places.size() >= kValuesPerBatch || pauses_copies();
+  if (fresh_.due < kValuesPerBatch && fills_batch && is_hurried())
     fresh_.due = fresh_.places.size();
-  }
   // A turn may bring more values than one batch takes.
   for (unsigned batches_left = kBatchesMax - batches_;
        batches_left > 0 && fresh_.due + in_use_.due != 0; --batches_left) {
@@ -230,9 +245,11 @@ void CompressionQueue::take(const RowKey& place, Entry* entry, CompressionBatch&
   if (entry == nullptr || !compressing_) return;
   const bool automatic = core_.settings().compression.automatic;
   if (automatic && !backoff_.should_try(entry->payload().size())) return;
+  const auto value = value_of(*entry);
+  if (!value) return;
   batch.values.push_back(
-      {place, entry->form(), batch.input.size(), entry->key().size(), entry->payload().size()});
-  batch.input.append(entry->key()).append(entry->payload());
+      {place, value->form, batch.input.size(), entry->key().size(), value->payload.size()});
+  batch.input.append(entry->key()).append(value->payload);
 }
 
 // Returns the packed entry; null if there is nothing for the compressor to do.
@@ -242,21 +259,36 @@ Entry* CompressionQueue::pack(const RowKey& place, Entry* entry) {
   if (elements != nullptr) {
     packed_.resize(elements->encoded_bytes());
     elements->encode(packed_.data());
-    if (!PackedCollection::holds(packed_)) return nullptr;
     state.payload = packed_;
   }
-  state.compressed =
-      state.payload.size() <= PackedCollection::kBytesMax && make_terse(state, terse_);
+  const auto value = without_context(state, core_.actors(), value_);
+  if (!value || (elements != nullptr && !PackedCollection::holds(value->payload))) return nullptr;
+  const bool is_tiny =
+      value->payload.size() <= PackedCollection::kBytesMax && make_terse(*value, terse_);
+  // A tiny collection with a context is queued again when that is pruned.
+  state.compressed = is_tiny && !has_context(state);
   if (state.compressed) state.payload = terse_;
   if (state.compressed || elements != nullptr) {
-    entry = core_.restate(key_at(place, entry->key()), entry, state);
+    entry = core_.restate(key_at(place, entry->key()), entry, state,
+                          state.compressed ? Lifetime::long_lived : Lifetime::unknown);
   }
-  return state.compressed ? nullptr : entry;
+  return is_tiny ? nullptr : entry;
+}
+
+// Returns what the compressor gets of the entry: a string or a packed collection, without the key's
+// context. The result is valid until the next call.
+std::optional<EntryState> CompressionQueue::value_of(const Entry& entry) {
+  if (entry.collection() != nullptr) return std::nullopt;
+  const auto value = without_context(entry.state(), core_.actors(), value_);
+  if (!value || value->form == Form::collection) return value;
+  return value->form == Form::raw && has_compressible_size(value->payload.size()) ? value
+                                                                                  : std::nullopt;
 }
 
 void CompressionQueue::replace_all(const CompressionBatch& batch) {
   --batches_;
   throttle_.note_batch_done();
+  copy_throttle_.note_compressed(batch.input.size());
   with_compressor_ -= batch.values.size();
   core_.values().set_dictionaries(batch.dictionaries);
   for (size_t i = 0; i < batch.values.size(); ++i) {
@@ -270,19 +302,32 @@ void CompressionQueue::replace(const CompressionBatch& batch,
                                const CompressionBatch::Value& value) {
   const object::Key key = key_at(value.row, batch.key(value));
   Entry* const entry = store_.find(key);
-  if (entry == nullptr || entry->queued() || !is_candidate(*entry)) return;
-  const bool same = entry->form() == value.form && entry->state().payload == batch.plain(value);
-  if (!same || !may_replace(key.slot, *entry)) return add(in_use_, value.row, entry);
+  if (entry == nullptr || !is_candidate(*entry)) return;
+  auto state = value_of(*entry);
+  const bool same = state && state->form == value.form && state->payload == batch.plain(value);
+  if (!same || !may_replace(key.slot, *entry)) {
+    if (!entry->queued()) add(in_use_, value.row, entry);
+    return;
+  }
   // Each read pays for the compression, so it must save at least an eighth.
-  const size_t bytes = entry->memory_bytes_with(value.payload_bytes);
-  const bool shrinks = bytes <= entry->memory_bytes() - entry->memory_bytes() / 8;
+  const size_t plain_bytes = entry->memory_bytes_with(value.plain_bytes);
+  const bool shrinks =
+      entry->memory_bytes_with(value.payload_bytes) <= plain_bytes - plain_bytes / 8;
   backoff_.note_result(value.plain_bytes, shrinks);
-  if (!shrinks && !core_.settings().compression.everything) return;
-  if (!entry->dirty()) store_.workers().checkpointer->note_compressed(value.plain_bytes);
-  EntryState state = entry->state();
-  state.payload = batch.payload(value);
-  state.compressed = true;
-  core_.counters().mark_dirty(core_.counts(key), core_.restate(key, entry, state));
+  if (!shrinks && !core_.settings().compression.everything) {
+    // The value must not keep a page in use whose other values have been compressed.
+    const bool is_inline = entry->payload().size() < Entry::kBlobBytesMin;
+    if (is_inline) core_.restate(key, entry, entry->state(), Lifetime::long_lived);
+    return;
+  }
+  state->payload = batch.payload(value);
+  state->compressed = true;
+  const object::CausalContext context = context_of(entry->state());
+  Entry* const after =
+      core_.restate(key, entry, with_context(*state, context, joined_), Lifetime::long_lived);
+  if (after->dirty() || !context.empty()) return;  // A row with a context cannot be compressed.
+  store_.workers().checkpointer->note_compressed(value.plain_bytes);
+  core_.counters().mark_dirty(core_.counts(key), after);
 }
 
 // Keeps the values of this hash uncompressed in memory. Their row may stay compressed.

@@ -41,10 +41,14 @@ class CompressionQueue {
   void note_stored(const object::Key& key, Entry* entry);
   // Notes that the key's value was expanded for a command.
   void note_expanded(const object::Key& key);
+  // Notes that a state of this size was copied from another replica.
+  void note_copied(size_t bytes);
   void note_flushed(uint16_t db);
   void end_turn();
   // Whether clients should not write until the compressor has made progress.
   bool pauses_writers() const { return throttle_.pauses_writers(); }
+  // The same for a catch-up.
+  bool pauses_copies() const { return copy_throttle_.pauses_copies(); }
 
   size_t size() const { return fresh_.places.size() + in_use_.places.size() + with_compressor_; }
   size_t memory_bytes() const { return size() * sizeof(RowKey); }
@@ -63,12 +67,14 @@ class CompressionQueue {
   void send_due();
   void throttle_writers();
   bool is_candidate(const Entry& entry) const;
+  bool has_compressible_size(size_t string_bytes) const;
   bool is_hurried() const;
   bool may_replace(uint16_t slot, const Entry& entry) const;
   void add(Queue& queue, const RowKey& place, Entry* entry);
   void send_some();
   void take(const RowKey& place, Entry* entry, CompressionBatch& batch);
   Entry* pack(const RowKey& place, Entry* entry);
+  std::optional<EntryState> value_of(const Entry& entry);
   void replace_all(const CompressionBatch& batch);
   void replace(const CompressionBatch& batch, const CompressionBatch::Value& value);
   void keep_expanded(const RowKey& place);
@@ -86,13 +92,14 @@ class CompressionQueue {
   KeyTurnover turnover_;
   AttemptBackoff backoff_;
   WriteThrottle throttle_;
+  CopyThrottle copy_throttle_;
   std::unique_ptr<runtime::Timer> pause_timer_;  // while writers are paused
   unsigned batches_ = 0;                         // batches that the compressor has
   size_t with_compressor_ = 0;                   // values in those batches
   unsigned expansions_ = 0;
-  std::vector<RowKey> read_often_;  // in this turn
-  std::vector<uint16_t> flushed_;   // databases, in this turn
-  std::string packed_, terse_;      // scratch
+  std::vector<RowKey> read_often_;               // in this turn
+  std::vector<uint16_t> flushed_;                // databases, in this turn
+  std::string packed_, terse_, value_, joined_;  // scratch
   // The position of the scan for values that were stored while compression was off.
   std::optional<RowKey> unseen_from_;
 };

@@ -4,6 +4,7 @@
 
 #include "quorate/runtime/assert.h"
 #include "quorate/storage/store/shard_store.h"
+#include "quorate/storage/value/key_context.h"
 #include "quorate/storage/value/stored_object.h"
 
 #include "storage/store/compression_queue.h"

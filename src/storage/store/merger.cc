@@ -10,6 +10,7 @@
 #include "quorate/storage/store/shard_store.h"
 #include "quorate/storage/value/stored_object.h"
 
+#include "storage/store/compression_queue.h"
 #include "storage/store/range_merge.h"
 
 namespace quorate::storage {
@@ -195,6 +196,9 @@ runtime::Status Merger::apply_merging(WriteTarget at, const object::Change& chan
     return {};
   }
   const bool is_state = object::is_state(change.kind);
+  if (const auto& compression = store_.workers().compression; compression != nullptr && is_state) {
+    compression->note_copied(change.payload.size());
+  }
   const bool takes_all = !is_state && !core_.clocks().is_scattered(at.key.slot) &&
                          merges_in_place(at.entry) &&
                          delta->change.seen.covers(store_.contexts().seen_by(at.key));

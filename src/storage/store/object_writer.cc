@@ -6,6 +6,7 @@
 #include "quorate/object/string_object.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/storage/store/shard_store.h"
+#include "quorate/storage/value/key_context.h"
 #include "quorate/storage/value/stored_object.h"
 
 namespace quorate::storage {
@@ -81,7 +82,7 @@ Entry* ObjectWriter::replace_collection(WriteTarget& at, const NewValue& value) 
   const object::Dot dot = core_.clocks().next(at.key.slot);
   store_.log().feed().will_drop(at.key);
   object::Object left;
-  if (at.before->collection != nullptr) left.seen = at.before->collection->seen();
+  left.seen = context_of(*at.before);
   object::Delta delta;
   delta.remove(dot);
   if (value.form != Form::tombstone) {

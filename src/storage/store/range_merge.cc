@@ -6,6 +6,7 @@
 
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/value/element_ranges.h"
+#include "quorate/storage/value/key_context.h"
 #include "quorate/storage/value/stored_object.h"
 
 #include "storage/value/segment_directory.h"
@@ -36,7 +37,7 @@ bool shows_uncovered(const EntryState& state, const SlotClocks& clocks, uint16_t
   } else if (state.form == Form::collection) {
     PackedCollection(state.payload).visit_all(check);
   } else {
-    for (const object::Element& element : object_of(state).elements) {
+    for (const object::Element& element : outline_of(state).elements) {
       for (const auto& version : element.versions) uncovered |= !clocks.covers(slot, version.dot);
     }
   }

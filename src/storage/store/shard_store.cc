@@ -14,6 +14,7 @@
 
 #include "storage/store/checkpointer.h"
 #include "storage/store/compression_queue.h"
+#include "storage/store/context_pruner.h"
 #include "storage/store/disk_evictor.h"
 #include "storage/store/expiry_cycle.h"
 #include "storage/store/key_usage.h"
@@ -96,6 +97,8 @@ ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
     core_.values().set_dictionaries(parts.compressor->dictionaries().all());
     workers_.compression = std::make_unique<CompressionQueue>(*this, *parts.compressor);
   }
+  workers_.context_pruner = std::make_unique<ContextPruner>(*this);
+  contexts_.attach(*workers_.context_pruner);
   workers_.checkpointer =
       std::make_unique<Checkpointer>(*this, parts.rows, parts.compressor, parts.checkpoint_thread);
   workers_.residency = std::make_unique<Residency>(*this);
@@ -337,6 +340,7 @@ void ShardStore::start_background() {
   workers_.residency->start_warming();
   workers_.expiry_cycle->start();
   workers_.scrubber->start();
+  workers_.context_pruner->start();
   if (workers_.compression != nullptr) workers_.compression->start();
 }
 

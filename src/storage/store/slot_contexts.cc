@@ -1,16 +1,10 @@
 #include "quorate/storage/store/slot_contexts.h"
 
-#include "quorate/storage/value/stored_object.h"
+#include "quorate/storage/value/key_context.h"
+
+#include "storage/store/context_pruner.h"
 
 namespace quorate::storage {
-
-object::CausalContext context_of(const EntryState& state) {
-  const bool simple = state.form == Form::raw || state.form == Form::counter;
-  if (state.collection != nullptr) return state.collection->seen();
-  if (simple || state.payload.empty()) return {};
-  if (state.form == Form::collection) return Collection::seen_in(state.payload);
-  return object_of(state).seen;
-}
 
 object::SlotClock SlotContexts::clock_for(uint16_t slot, uint16_t db) const {
   object::CausalContext clock = core_.clocks().clock(slot);
@@ -59,7 +53,15 @@ bool SlotContexts::keys_see_ahead(uint16_t slot, uint16_t db) {
 }
 
 void SlotContexts::note_context(const object::Key& key, const EntryState& state) {
-  if (is_ahead(key.slot, state)) seen_ahead_[{key.slot, key.db}].join(context_of(state));
+  if (!has_context(state)) return;
+  const object::CausalContext context = context_of(state);
+  if (!core_.clocks().covers(key.slot, context)) seen_ahead_[{key.slot, key.db}].join(context);
+  pruner_->add(key);
+}
+
+void SlotContexts::note_seen(const object::Key& key, const object::CausalContext::Run& run) {
+  seen_ahead_[{key.slot, key.db}].add(run);
+  pruner_->add(key);
 }
 
 // ---- flushes

@@ -261,8 +261,9 @@ Entry* StoreCore::exchange(const object::Key& key, Entry* before, Entry* after) 
   return after;
 }
 
-Entry* StoreCore::restate(const object::Key& key, Entry* entry, const EntryState& state) {
-  Entry* const other = Entry::make(key.name, state);
+Entry* StoreCore::restate(const object::Key& key, Entry* entry, const EntryState& state,
+                          Lifetime lifetime) {
+  Entry* const other = Entry::make(key.name, state, lifetime);
   other->set_referenced(entry->referenced());
   values_.forget_expanded(other);
   const bool dirty = entry->dirty();

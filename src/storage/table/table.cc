@@ -7,6 +7,7 @@
 #include "quorate/object/codec.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/storage/value/compressed_value.h"
+#include "quorate/storage/value/key_context.h"
 
 #include "storage/table/run_editor.h"
 #include "storage/value/terse_collection.h"
@@ -31,12 +32,14 @@ size_t scaled(uint64_t random, size_t limit) {
 }
 
 size_t plain_bytes(const EntryState& compressed) {
-  if (!is_terse(compressed)) {
-    return CompressedValue::parse(compressed.form, compressed.payload)->plain_bytes();
+  thread_local std::string scratch;
+  if (is_terse(compressed)) {
+    expand_terse(compressed, scratch);
+    return scratch.size();
   }
-  thread_local std::string plain;
-  expand_terse(compressed, plain);
-  return plain.size();
+  const EntryState value = compressed_part_of(compressed, scratch);
+  const size_t context_bytes = compressed.payload.size() - value.payload.size();
+  return context_bytes + CompressedValue::parse(value.form, value.payload)->plain_bytes();
 }
 
 }  // namespace

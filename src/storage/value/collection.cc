@@ -34,6 +34,13 @@ std::string head_of(ElementType type, const object::CausalContext& seen) {
   return head;
 }
 
+// Every read of a packed collection calls this, and nearly all have an empty causal context.
+std::string_view packed_blocks_in(std::string_view encoded) {
+  if (encoded[PackedCollection::kHeadBytes - 1] != 0) [[unlikely]]
+    return Collection::blocks_in(encoded);
+  return encoded.substr(PackedCollection::kHeadBytes);
+}
+
 // The timestamp with which an element competes for the key's type. Of a composite value only the
 // root does, because other parts may be left over from a value that was removed.
 object::Hlc precedence_of(const ElementView& element) {
@@ -59,6 +66,17 @@ object::Object object_with(const VisitAll& visit_all) {
 Collection::Rare::Rare() = default;
 Collection::Rare::~Rare() = default;
 const Collection::Rare Collection::kNothingRare{};
+
+bool Collection::Rare::is_empty() const {
+  return seen.runs() == 0 && segments == nullptr && unsaved_bytes == 0 &&
+         next_expiry_ms == UINT64_MAX && next_expiry_scan_ms == 0 && others == 0 && !newest;
+}
+
+void Collection::set_seen(const object::CausalContext& seen) {
+  if (seen.empty() && rare_ == nullptr) return;
+  make_rare().seen = ScatteredDots(seen);
+  if (rare_->is_empty()) rare_.reset();
+}
 
 Collection::Collection(const CollectionContext& context, const object::Object& object)
     : Collection(context) {
@@ -470,7 +488,7 @@ bool PackedCollection::holds(std::string_view encoded) {
 }
 
 PackedCollection::PackedCollection(std::string_view encoded)
-    : PackedCollection(object::ByteReader(encoded.substr(kHeadBytes))) {}
+    : PackedCollection(object::ByteReader(packed_blocks_in(encoded))) {}
 
 PackedCollection::PackedCollection(object::ByteReader blocks)
     : block_(ElementBlock::Packed::read(blocks)), more_blocks_(blocks.raw(blocks.remaining())) {}

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/process.h"
 #include "quorate/storage/value/collection.h"
 
 namespace quorate::storage {
@@ -32,12 +33,14 @@ size_t Entry::allocated_bytes(Shape shape, size_t key_bytes, size_t payload_byte
 }
 
 Entry* Entry::allocate(Shape at_least, std::string_view key, const EntryState& state,
-                       size_t payload_bytes) {
+                       size_t payload_bytes, Lifetime lifetime) {
   QUORATE_ASSERT(key.size() < kKeyBytesMax && payload_bytes <= object::Blob::kMaxBytes);
   const Shape shape = std::max({at_least, shape_for(state.expiry_ms, state.dot, state.hlc),
                                 key.size() >= kLongKey ? Shape::wide : Shape::lasting});
   // Allocate the whole size class, because assign() may use the spare bytes later.
-  void* memory = ::operator new(allocated_bytes(shape, key.size(), payload_bytes));
+  const size_t bytes = allocated_bytes(shape, key.size(), payload_bytes);
+  void* memory = lifetime == Lifetime::long_lived ? runtime::allocate_long_lived(bytes)
+                                                  : ::operator new(bytes);
   // The analyzer does not see that a size class is never smaller than the requested size.
   // NOLINTNEXTLINE(clang-analyzer-cplusplus.PlacementNew)
   auto* entry = new (memory) Entry;
@@ -53,10 +56,10 @@ Entry* Entry::allocate(Shape at_least, std::string_view key, const EntryState& s
   return entry;
 }
 
-Entry* Entry::make(std::string_view key, const EntryState& state) {
+Entry* Entry::make(std::string_view key, const EntryState& state, Lifetime lifetime) {
   const std::string_view payload = state.payload;
   if (is_blob_size(payload.size())) return make(key, state, object::Blob::make(payload));
-  Entry* entry = allocate(Shape::lasting, key, state, payload.size());
+  Entry* entry = allocate(Shape::lasting, key, state, payload.size(), lifetime);
   payload.copy(entry->writable(entry->after_key()), payload.size());
   return entry;
 }

@@ -2,7 +2,7 @@
 
 #include "quorate/object/key.h"
 #include "quorate/storage/value/collection.h"
-#include "quorate/storage/value/stored_object.h"
+#include "quorate/storage/value/key_context.h"
 
 namespace quorate::storage {
 
@@ -16,7 +16,7 @@ uint64_t versions_digest(const EntryState& state, const object::ActorTable& acto
     });
     return sum;
   }
-  const object::Object object = object_of(state);
+  const object::Object object = outline_of(state);
   for (const object::Element& element : object.elements) {
     for (const object::Version& version : element.versions) sum += actors.digest(version.dot);
   }

@@ -10,6 +10,7 @@
 #include "quorate/object/string_object.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
+#include "quorate/storage/value/key_context.h"
 
 namespace quorate::storage {
 namespace {
@@ -76,8 +77,10 @@ object::Object object_of(const EntryState& state) {
         object::version_of_total({state.dot, item.total, item.since}, state.hlc, state.expiry_ms));
   }
   if (state.form == Form::collection) {
-    return state.collection != nullptr ? state.collection->object()
-                                       : PackedCollection(state.payload).object();
+    if (state.collection != nullptr) return state.collection->object();
+    object::Object object = PackedCollection(state.payload).object();
+    object.seen = context_of(state);
+    return object;
   }
   if (state.payload.empty()) return {};
   auto object = object::Object::decode(state.payload);
@@ -98,15 +101,15 @@ uint64_t digest_of(const EntryState& state, const object::ActorTable& actors) {
   if (simple) [[likely]]
     return actors.digest(state.dot);
   if (state.collection != nullptr) return state.collection->digest();
-  QUORATE_ASSERT(!state.compressed);
   uint64_t digest = 0;
   if (state.form == Form::collection) {
+    QUORATE_ASSERT(!state.compressed);
     PackedCollection(state.payload).visit_all([&](const ElementView& element) {
       digest += digest_of(element.state, actors);
     });
     return digest;
   }
-  return digest_of(object_of(state), actors);
+  return digest_of(outline_of(state), actors);
 }
 
 uint64_t digest_of(const object::Object& object, const object::ActorTable& actors) {

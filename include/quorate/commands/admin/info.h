@@ -65,6 +65,7 @@ struct ShardStats {
   uint64_t journal_bytes = 0, journal_segments = 0, journal_memory_bytes = 0, journal_syncs = 0;
   uint64_t journal_sync_lag_ms = 0;  // The age of the oldest change that is not synced.
   uint64_t input_bytes_max = 0, output_bytes_max = 0, client_bytes = 0;  // client buffers
+  uint64_t busy_clients = 0;                                             // see ContainerRule
   uint64_t lua_bytes = 0, script_bytes = 0, library_bytes = 0;
   // These are not summed, because every shard has all scripts and subscriptions.
   uint64_t scripts = 0, evicted_scripts = 0, functions = 0, libraries = 0;

@@ -63,6 +63,7 @@ namespace quorate::storage {
 class Checkpointer;
 class CommitRecords;
 class Compressor;
+class ContextPruner;
 class DiskEvictor;
 class ElectionStore;
 class KeyPools;
@@ -91,6 +92,7 @@ class ShardStore {
   struct Workers {
     std::unique_ptr<SegmentPager> pager;
     std::unique_ptr<CompressionQueue> compression;  // null without a compressor
+    std::unique_ptr<ContextPruner> context_pruner;
     std::unique_ptr<Checkpointer> checkpointer;
     std::unique_ptr<Residency> residency;
     std::unique_ptr<DiskEvictor> disk_evictor;

@@ -23,12 +23,13 @@
 
 namespace quorate::storage {
 
-// The dots that a key had seen beyond its slot clock when this state was stored.
-object::CausalContext context_of(const EntryState& state);
+class ContextPruner;
 
 class SlotContexts {
  public:
   explicit SlotContexts(StoreCore& core) : core_(core) {}
+  // The pruner is told of each key that has a context. REQUIRES: called before a key is stored.
+  void attach(ContextPruner& pruner) { pruner_ = &pruner; }
 
   // The slot clock as the keys of that database know it, joined with the contexts of flushes.
   object::SlotClock clock_for(uint16_t slot, uint16_t db) const;
@@ -50,9 +51,7 @@ class SlotContexts {
   // Must be called for each state that comes into memory and may have a context.
   void note_context(const object::Key& key, const EntryState& state);
   // Notes dots that the key has seen and the slot clock lacks.
-  void note_seen(const object::Key& key, const object::CausalContext::Run& run) {
-    seen_ahead_[{key.slot, key.db}].add(run);
-  }
+  void note_seen(const object::Key& key, const object::CausalContext::Run& run);
   void forget_keys(uint16_t slot, uint16_t db) { seen_ahead_.erase({slot, db}); }
 
   // ---- flushes, both local and merged ones
@@ -81,6 +80,7 @@ class SlotContexts {
   };
 
   StoreCore& core_;
+  ContextPruner* pruner_ = nullptr;
   boost::unordered_flat_map<SlotAndDb, Flushes> flushed_;
   boost::unordered_flat_map<SlotAndDb, ScatteredDots> seen_ahead_;  // as of the last check
 };

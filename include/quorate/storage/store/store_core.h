@@ -152,7 +152,8 @@ class StoreCore {
   // is not dirty yet, and the caller must have called count_change().
   Entry* exchange(const object::Key& key, Entry* before, Entry* after);
   // Replaces the entry by one with the same marks and another representation of its value.
-  Entry* restate(const object::Key& key, Entry* entry, const EntryState& state);
+  Entry* restate(const object::Key& key, Entry* entry, const EntryState& state,
+                 Lifetime lifetime = Lifetime::unknown);
   // Replaces a clean collection by its encoded form, if it is small and simple.
   void pack(const object::Key& key, Entry* entry, std::string_view encoded);
   // Keeps the memory counts right while change() alters the entry's collection in place. REQUIRES:

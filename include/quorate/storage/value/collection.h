@@ -135,9 +135,7 @@ class Collection {
   }
   bool has_seen(object::Dot dot) const { return has_seen({dot.actor, dot.n, dot.n}); }
   bool has_own_context() const { return rare().seen.runs() != 0; }
-  void set_seen(const object::CausalContext& seen) {
-    if (!seen.empty() || rare_ != nullptr) make_rare().seen = ScatteredDots(seen);
-  }
+  void set_seen(const object::CausalContext& seen);
   void add_seen(const ScatteredDots::Run& dots) { make_rare().seen.add(dots); }
   // Drops the dots that the slot clock now covers. See ScatteredDots::drop_while().
   template <class IsKnown>
@@ -244,6 +242,7 @@ class Collection {
   struct Rare {
     Rare();
     ~Rare();
+    bool is_empty() const;
 
     ScatteredDots seen;
     std::unique_ptr<SegmentDirectory> segments;
@@ -312,12 +311,13 @@ class PackedCollection {
     return is_document ? kDocumentBytesMax : kBytesMax;
   }
   static constexpr size_t kHeadBytes = 3;  // format, type, empty causal context
-  // Whether these bytes encode a collection that meets the conditions above.
+  // Whether these bytes encode a collection that meets the conditions above, and has no causal
+  // context.
   static bool holds(std::string_view encoded);
   // Replaces `out` with the encoding of these elements. REQUIRES: there is at least one.
   static void encode(ElementType type, std::span<const ElementView> elements, std::string& out);
 
-  // REQUIRES: holds(encoded).
+  // REQUIRES: holds(encoded), apart from a causal context (key_context.h), which this ignores.
   explicit PackedCollection(std::string_view encoded);
 
   size_t size() const;

@@ -11,7 +11,7 @@
 // of the slot clock or it keeps counter totals.
 //
 // The payload of a string or of a packed collection may be compressed (compressed_value.h,
-// terse_collection.h): read it through ShardStore::read().
+// terse_collection.h, key_context.h): read it through ShardStore::read().
 //
 // Layout:  header (20) | expiry (8) | Wide (24) | key | payload
 //
@@ -68,6 +68,10 @@ struct EntryState {
   bool compressed = false;  // only in the table and in rows; never in journals or on the wire
 };
 
+// An entry is long-lived if it has its final form after compression. Such entries are allocated
+// apart from the others, so that the pages of uncompressed values become free as a whole.
+enum class Lifetime : uint8_t { unknown, long_lived };
+
 class [[gnu::packed, gnu::aligned(4)]] Entry {
  public:
   static constexpr size_t kBlobBytesMin = 4095;
@@ -76,7 +80,8 @@ class [[gnu::packed, gnu::aligned(4)]] Entry {
   static constexpr size_t kKeyBytesMax = size_t{1} << 29;
 
   // Allocates an entry that is aligned to 16 bytes, with access() 0 and no mark set.
-  static Entry* make(std::string_view key, const EntryState& state);
+  static Entry* make(std::string_view key, const EntryState& state,
+                     Lifetime lifetime = Lifetime::unknown);
   // The same, but the payload is `blob` and state.payload is ignored. The blob is shared if it has
   // at least kBlobBytesMin bytes, and copied otherwise.
   static Entry* make(std::string_view key, const EntryState& state, object::BlobRef blob);
@@ -215,7 +220,7 @@ class [[gnu::packed, gnu::aligned(4)]] Entry {
   }
   static size_t allocated_bytes(Shape shape, size_t key_bytes, size_t payload_bytes);
   static Entry* allocate(Shape at_least, std::string_view key, const EntryState& state,
-                         size_t payload_bytes);
+                         size_t payload_bytes, Lifetime lifetime = Lifetime::unknown);
   void set_header(const EntryState& state);
   void set_payload_pointer(const void* payload);
 

@@ -12,6 +12,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case
 from harness import cluster as cluster_module
 from harness import server as server_module
+from harness.operating_case import DISKLESS
 from harness.waiting import wait_until
 from replies import random_test
 
@@ -196,6 +197,94 @@ class OneNode(unittest.TestCase):
         random_test.BATCH = COMMANDS_PER_REST
         self.assertIsNone(random_test.compare(server, reference, commands, RANDOM_COMMANDS, 2))
         self.assertGreater(commands.compressed, RANDOM_COMMANDS / COMMANDS_PER_REST * 3)
+
+
+class Users(unittest.TestCase):
+    """The values of the first tenant all contain a token, which the second one tries to guess."""
+
+    TOKEN, OTHER_TOKEN = (random.Random(seed).randbytes(24).hex() for seed in (1, 2))
+
+    def start(self, options=()):
+        options = [*options_for("yes"), *options]
+        return self.enterContext(server_module.Server(compat_case.binary(), threads=2, options=options))
+
+    @staticmethod
+    def value(number, token):
+        return json.dumps({"user": number, "upstream": "https://billing.example.com/v2/invoices", "token": token})
+
+    def write_tokens(self, server, db=0):
+        with server.connect() as connection:
+            connection.call("SELECT", db)
+            connection.pipeline([("SET", f"tenant:1:{n}", self.value(n, self.TOKEN)) for n in range(SESSIONS)])
+        wait_for(server, "compression_waiting_values", lambda values: values == 0)
+
+    def write_guesses(self, server):
+        with server.connect() as connection:
+            connection.call("SET", "tenant:2:right", self.value(1, self.TOKEN))
+            connection.call("SET", "tenant:2:wrong", self.value(1, self.OTHER_TOKEN))
+
+    def set_users(self, server, **rules):
+        with server.connect() as connection:
+            for name, rule in rules.items():
+                self.assertEqual(connection.call("ACL", "SETUSER", name, "reset", "+@all", *rule.split()), b"OK")
+
+    def reveals_token(self, server):
+        """For each node, whether the right guess is smaller there."""
+        wait_for(server, "compression_waiting_values", lambda values: values == 0)
+        reveals = []
+        for node in nodes_of(server):
+            with node.connect() as connection:
+                sizes = [connection.call("MEMORY", "USAGE", f"tenant:2:{guess}") for guess in ("right", "wrong")]
+            reveals.append(sizes[0] < sizes[1])
+        return reveals
+
+    def test_a_size_reveals_nothing_of_other_patterns_even_after_a_kill(self):
+        server = self.start()
+        self.write_tokens(server)
+        self.write_guesses(server)
+        self.assertNotIn(False, self.reveals_token(server), "without users the keys share a dictionary")
+        users = {"first": "~tenant:1:*", "second": "~other (+@all ~tenant:2:*)"}
+        self.set_users(server, **users)
+        wait_until("the sizes are equal", lambda: True not in self.reveals_token(server), WITHIN_S, 0.01)
+        self.write_guesses(server)
+        self.assertNotIn(True, self.reveals_token(server))
+        rest(server)
+        server.kill()
+        server.start()
+        if len(nodes_of(server)) == 1:  # As in Redis, a lone node forgets ACL SETUSER.
+            self.set_users(server, **users)
+        wait_for(server, "compressed_values", lambda count: count > SESSIONS / 2)
+        self.write_guesses(server)
+        self.assertNotIn(True, self.reveals_token(server))
+
+    def test_a_size_reveals_nothing_to_a_user_who_may_only_write(self):
+        server = self.start()
+        self.set_users(server, writer="%R~* %W~tenant:*")
+        self.write_tokens(server)
+        self.write_guesses(server)
+        self.assertNotIn(False, self.reveals_token(server), "this user may read the token")
+        self.set_users(server, writer="%W~tenant:*")
+        self.write_guesses(server)
+        wait_until("the sizes are equal", lambda: True not in self.reveals_token(server), WITHIN_S, 0.01)
+
+    def test_databases_share_no_dictionary_and_one_goes_with_its_values_without_a_disk(self):
+        server = self.start(DISKLESS)
+        self.write_tokens(server, db=1)
+        self.write_guesses(server)
+        self.assertNotIn(True, self.reveals_token(server))
+        self.write_tokens(server)
+        wait_for(server, "compression_dictionaries", lambda count: count == 2)
+        with server.connect() as connection:
+            connection.call("FLUSHDB")
+            wait_for(server, "compression_dictionaries", lambda count: count == 1)
+            connection.call("SELECT", 1)
+            self.assertEqual(connection.call("GET", "tenant:1:2999"), self.value(2999, self.TOKEN).encode())
+
+
+class UsersOnThreeNodes(Users):
+    def start(self, options=()):
+        options = [*options_for("yes"), *options]
+        return self.enterContext(cluster_module.Cluster(compat_case.binary(), 3, options=options))
 
 
 class ThreeNodes(OneNode):

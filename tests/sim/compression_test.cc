@@ -2,10 +2,15 @@
 #include <cerrno>
 #include <gtest/gtest.h>
 #include <map>
+#include <set>
 #include <string>
+#include <vector>
+
+#include "quorate/storage/store/store_compression.h"
 
 #include "redis/reply_text.h"
 #include "simulator/driven_node.h"
+#include "storage/sample_patterns.h"
 #include "storage/sample_values.h"
 
 namespace quorate::sim {
@@ -283,6 +288,129 @@ TEST_F(Compression, AValueWhoseDictionaryIsLostIsUnreadable) {
   writing.reset();
   restart();
   EXPECT_TRUE(node_.run(0, {"GET", "sess:499"}).starts_with("-ERR the key could not be read"));
+}
+
+TEST_F(Compression, RemovesADictionarySoonAfterItsLastValue) {
+  write_sessions(0);
+  write_sessions(1);
+  node_.pass(kRestUs);
+  node_.checkpoint();
+  ASSERT_EQ(dictionaries_on_disk(), 2U);
+  redis::Words words{"DEL"};
+  for (const auto& [key, value] : values_[0]) words.push_back(key);
+  node_.run(0, words);
+  node_.pass(kRestUs);
+  EXPECT_EQ(statistics().dictionaries, 1U);
+  EXPECT_EQ(dictionaries_on_disk(), 1U);
+  expect_values(1);
+}
+
+class TenantCompression : public Compression {
+ protected:
+  using Ids = std::set<storage::Dictionary::Id>;
+
+  // Does what the users and the data format of a cluster view do.
+  void set_patterns(const std::vector<std::string>& globs, bool saves_keys = true) {
+    node_.loop().post([this, globs, saves_keys] {
+      const storage::StoreCompression compression(node_.store());
+      compression.set_key_patterns(storage::patterns_of(globs));
+      compression.set_saves_dictionary_keys(saves_keys);
+    });
+    node_.pass(1000);
+  }
+  void write_tenants() {
+    write_sessions(0, "tenant:1:");
+    write_sessions(0, "tenant:2:");
+    node_.pass(kRestUs);
+  }
+  Ids dictionaries_of(const std::string& prefix) {
+    Ids ids;
+    for (const auto& [key, value] : values_[0]) {
+      const storage::Entry* const entry = node_.find(key);
+      if (!key.starts_with(prefix) || entry == nullptr || !entry->compressed()) continue;
+      ids.insert(storage::CompressedValue::parse(entry->form(), entry->payload())->dictionary);
+    }
+    ids.erase(storage::Dictionary::kNone);
+    return ids;
+  }
+  void expect_tenants_apart() {
+    const Ids first = dictionaries_of("tenant:1:"), second = dictionaries_of("tenant:2:");
+    EXPECT_FALSE(first.empty());
+    EXPECT_FALSE(second.empty());
+    for (const auto id : first) EXPECT_FALSE(second.contains(id));
+    expect_values();
+  }
+  std::string usage_of(const std::string& key) { return node_.run(0, {"MEMORY", "USAGE", key}); }
+
+  const std::vector<std::string> tenants_{"tenant:1:*", "tenant:2:*"};
+};
+
+TEST_F(TenantCompression, KeepsItsDictionariesThroughARestartAndANewTenant) {
+  set_patterns(tenants_);
+  write_tenants();
+  expect_tenants_apart();
+  const Ids before = dictionaries_of("tenant:");
+  node_.checkpoint();
+  restart();
+  set_patterns({"tenant:1:*", "tenant:2:*", "tenant:3:*"});
+  write_sessions(0, "tenant:1:more:");
+  node_.pass(kRestUs);
+  expect_tenants_apart();
+  for (const auto id : before) EXPECT_TRUE(dictionaries_of("tenant:").contains(id));
+}
+
+TEST_F(TenantCompression, ReplacesADictionaryThatLaterPatternsDivide) {
+  write_sessions(0, "tenant:2:");
+  const std::string plain_usage = usage_of("tenant:2:499");
+  write_tenants();
+  ASSERT_EQ(dictionaries_of("tenant:1:"), dictionaries_of("tenant:2:"));
+  ASSERT_NE(usage_of("tenant:2:499"), plain_usage);
+  node_.checkpoint();
+  set_patterns(tenants_);
+  EXPECT_EQ(usage_of("tenant:2:499"), plain_usage) << "even before it is compressed again";
+  node_.pass(3 * kRestUs);
+  expect_tenants_apart();
+  EXPECT_EQ(dictionaries_on_disk(), dictionaries_of("tenant:").size());
+}
+
+TEST_F(TenantCompression, SeparatesValuesThatWereOnDiskWhenThePatternsChanged) {
+  write_tenants();
+  node_.checkpoint();
+  node_.options().store.memory_bytes_max = 1 << 20;  // no row is loaded unasked
+  node_.options().store.compression.on = false;
+  restart();
+  set_patterns(tenants_);
+  ASSERT_EQ(node_.find("tenant:2:499"), nullptr);
+  node_.options().store.memory_bytes_max = 0;
+  node_.apply_options();
+  expect_values();
+  node_.pass(2 * kRestUs);
+  expect_tenants_apart();
+}
+
+TEST_F(TenantCompression, SavesWhatADictionaryWasTrainedOnOnlyInTheNewFormat) {
+  const auto records_name_patterns = [this] {
+    bool found = false;
+    const auto check = [&found](std::string_view, std::string_view record) {
+      found = found || record.contains("tenant:1:*");
+    };
+    node_.run(0, {"SET", "dirty", "1"});
+    node_.checkpoint();
+    EXPECT_TRUE(node_.rows().begin_read().value()->scan_meta("dictionary", check));
+    return found;
+  };
+  set_patterns(tenants_, false);
+  write_tenants();
+  EXPECT_FALSE(records_name_patterns());
+  const Ids before = dictionaries_of("tenant:");
+  restart();
+  set_patterns(tenants_, false);
+  node_.pass(2 * kRestUs);
+  expect_tenants_apart();
+  for (const auto id : before) EXPECT_FALSE(dictionaries_of("tenant:").contains(id));
+  EXPECT_FALSE(records_name_patterns());
+  set_patterns(tenants_, true);
+  EXPECT_TRUE(records_name_patterns());
 }
 
 class AutoCompression : public Compression {

@@ -1,8 +1,10 @@
 #include "storage/compression/dictionary_trainer.h"
 
 #include <gtest/gtest.h>
+#include <memory>
 #include <string>
 
+#include "storage/sample_patterns.h"
 #include "storage/sample_values.h"
 
 namespace quorate::storage {
@@ -16,7 +18,7 @@ class DictionaryTrainerTest : public testing::Test {
     std::string payload;
     for (unsigned i = 0; i < values; ++i) {
       const std::string plain = sample(*random_);
-      trainer_.learn(family, plain);
+      trainer_.learn(family, family.prefix + std::to_string(i), plain);
       payload.clear();
       trainer_.compress(family, plain, payload);
     }
@@ -84,6 +86,23 @@ TEST_F(DictionaryTrainerTest, KeepsDatabasesApart) {
   trainer_.forget_database(0);
   EXPECT_GT(percent_left(sessions_, &sample_session), 70U);
   EXPECT_LT(percent_left(other, &sample_session), 30U);
+  trainer_.set_patterns(std::make_shared<const KeyPatterns>(patterns_of({"other:*"})));
+  EXPECT_GT(percent_left(sessions_, &sample_session), 70U) << "a flushed one does not return";
+  EXPECT_LT(percent_left(other, &sample_session), 30U);
+}
+
+TEST_F(DictionaryTrainerTest, SharesNoneBetweenPatternsEvenIfTheFamiliesRunOut) {
+  const auto tenant = [](unsigned number) {
+    return Family{0, Form::raw, "", std::to_string(number) + ":* "};
+  };
+  learn({}, &sample_session, 300);
+  for (unsigned number = 0; number < 40; ++number)
+    learn(tenant(number), &sample_session, number == 0 ? 400 : 70);
+  learn(tenant(40), &sample_session, 400);
+  EXPECT_LT(percent_left({}, &sample_session), 40U);
+  EXPECT_LT(percent_left(tenant(0), &sample_session), 40U);
+  EXPECT_GT(percent_left(tenant(1), &sample_session), 70U);
+  EXPECT_GT(percent_left(tenant(40), &sample_session), 70U);
 }
 
 }  // namespace

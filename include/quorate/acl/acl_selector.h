@@ -55,6 +55,12 @@ class AclSelector {
   // Whether every key that begins with the prefix may be read.
   bool reads_keys_with(std::string_view prefix) const;
 
+  // Calls visit(glob, allows_reads) for each key pattern. `allkeys` is no pattern.
+  template <class Visit>
+  void visit_key_patterns(const Visit& visit) const {
+    for (const KeyPattern& pattern : keys_) visit(pattern.glob, (pattern.access & kRead) != 0);
+  }
+
   // These return the rules as ACL GETUSER shows them.
   std::string commands_text() const;
   std::string keys_text() const;

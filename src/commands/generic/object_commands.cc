@@ -12,6 +12,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/storage/store/store_compression.h"
 
 namespace quorate::redis {
 namespace {
@@ -87,7 +88,9 @@ void memory_usage_command(CommandContext& context) {
   const auto key = examined(context);
   if (!key) return;
   constexpr size_t kCellBytes = sizeof(storage::Cell);
-  context.reply.integer(static_cast<int64_t>(kCellBytes + key->entry->memory_bytes()));
+  const size_t bytes =
+      kCellBytes + storage::StoreCompression(context.engine.store()).reported_bytes(*key->entry);
+  context.reply.integer(static_cast<int64_t>(bytes));
 }
 
 // ---- the table's entries

@@ -3,8 +3,10 @@
 #include <cstdint>
 #include <utility>
 
+#include "quorate/acl/acl_key_patterns.h"
 #include "quorate/acl/acl_log.h"
 #include "quorate/acl/acl_users.h"
+#include "quorate/cluster/data_format.h"
 #include "quorate/commands/admin/sentinel.h"
 #include "quorate/dispatch/colocation/key_mover.h"
 #include "quorate/dispatch/colocation/rule_changes.h"
@@ -37,6 +39,7 @@
 #include "quorate/search/shard_search.h"
 #include "quorate/session/session_table.h"
 #include "quorate/snapshot/snapshot_participant.h"
+#include "quorate/storage/store/store_compression.h"
 
 #include "server/node/tombstone_backpressure.h"
 
@@ -141,6 +144,8 @@ void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> clu
   if (before != nullptr) redis::publish_master_switch(engine_, before->view());
   engine_.availability().read_view();
   tombstones_->follow(view);
+  storage::StoreCompression(engine_.store())
+      .set_saves_dictionary_keys(view.data_format() >= cluster::kSharedCacheFormat);
   apply_databases(view.databases());
   sessions_->gate().follow(cluster::Colocation::of(view.definitions()),
                            before != nullptr && !before->view().yet_to_join());
@@ -189,7 +194,10 @@ void ShardAssembly::apply_key_event_classes() {
 
 void ShardAssembly::apply_users(const cluster::ClusterView* view, bool reauthenticate) {
   const auto texts = view == nullptr ? nullptr : view->users();
-  if (users_->take(texts, engine_.settings().password)) sessions_->refresh_users(reauthenticate);
+  if (!users_->take(texts, engine_.settings().password)) return;
+  storage::StoreCompression(engine_.store())
+      .set_key_patterns(redis::key_patterns_of(users_->all()));
+  sessions_->refresh_users(reauthenticate);
 }
 
 void ShardAssembly::apply_databases(const cluster::DatabaseMap& databases) {

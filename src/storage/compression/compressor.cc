@@ -1,6 +1,7 @@
 #include "quorate/storage/compression/compressor.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "quorate/runtime/log.h"
@@ -57,17 +58,26 @@ void Compressor::compress(CompressionBatch batch, runtime::Executor& reply_to,
 // Trains on all values first, so that even a family's first values are compressed with its
 // dictionary.
 void Compressor::compress(CompressionBatch& batch) {
-  std::vector<Family> families;
+  trainer_->set_patterns(batch.patterns);
+  std::vector<std::optional<Family>> families;  // none if the key may use no dictionary
   families.reserve(batch.values.size());
   for (const CompressionBatch::Value& value : batch.values) {
-    families.push_back({value.row.db, value.form, prefix_of(batch.key(value))});
-    trainer_->learn(families.back(), batch.plain(value));
+    const std::string_view key = batch.key(value);
+    std::optional<Family>& family = families.emplace_back();
+    auto patterns = batch.patterns->covering(key);
+    if (!patterns) continue;
+    family = Family{value.row.db, value.form, prefix_of(key), *std::move(patterns)};
+    trainer_->learn(*family, key, batch.plain(value));
   }
   runtime::PeriodicYield gives_way;
   for (size_t i = 0; i < batch.values.size(); ++i) {
     CompressionBatch::Value& value = batch.values[i];
     value.payload_offset = batch.output.size();
-    unneeded_.erase(trainer_->compress(families[i], batch.plain(value), batch.output));
+    if (const std::optional<Family>& family = families[i]) {
+      unneeded_.erase(trainer_->compress(*family, batch.plain(value), batch.output));
+    } else {
+      ValueEncoder().encode(value.form, batch.plain(value), batch.output);
+    }
     value.payload_bytes = batch.output.size() - value.payload_offset;
     gives_way.piece_done();
   }
@@ -83,7 +93,11 @@ void Compressor::flushed(uint16_t db) {
   });
 }
 
-// Values that were compressed earlier are in the shard's table before its checkpoint begins,
+void Compressor::sweep() {
+  thread_.post([this] { begin_sweep(); });
+}
+
+// Values that were compressed earlier are in the shard's table before it lists its dictionaries,
 // because this thread posts both tasks in that order.
 void Compressor::begin_sweep() {
   next_sweep_us_ = 0;
@@ -93,13 +107,28 @@ void Compressor::begin_sweep() {
   if (all->by_id.empty()) return;
   sweeping_ = true;
   for (const auto& [id, dictionary] : all->by_id) unneeded_.insert(id);
-  checkpoints_missing_ = shards_.size();
+  shards_missing_ = shards_.size();
+  for (const Shard& shard : shards_) {
+    shard.loop->post([this, list_used = shard.list_used] {
+      list_used([this](std::vector<Dictionary::Id> used) {
+        thread_.post([this, used = std::move(used)] {
+          for (const Dictionary::Id id : used) unneeded_.erase(id);
+          if (--shards_missing_ == 0) checkpoint_shards();
+        });
+      });
+    });
+  }
+}
+
+// From now on an entry can get a marked dictionary only from a row, which the scan will find.
+void Compressor::checkpoint_shards() {
+  if (unneeded_.empty()) return end_sweep();
+  shards_missing_ = shards_.size();
   for (const Shard& shard : shards_) {
     shard.loop->post([this, checkpoint = shard.checkpoint] {
-      checkpoint([this](bool is_saved) {
-        thread_.post([this, is_saved] {
-          if (!is_saved) unneeded_.clear();
-          if (--checkpoints_missing_ == 0) sweep_rows({});
+      checkpoint([this] {
+        thread_.post([this] {
+          if (--shards_missing_ == 0) sweep_rows({});
         });
       });
     });

@@ -21,7 +21,7 @@ std::string record_name(Dictionary::Id id) {
   return std::string(kRecordPrefix) + std::to_string(id);
 }
 
-std::string encode_dictionary(const Dictionary& dictionary) {
+std::string encode_dictionary(const Dictionary& dictionary, bool with_keys) {
   std::string record;
   object::ByteWriter out(record);
   out.varint(dictionary.id);
@@ -29,6 +29,10 @@ std::string encode_dictionary(const Dictionary& dictionary) {
   out.byte(static_cast<uint8_t>(dictionary.family.form));
   out.sized(dictionary.family.prefix);
   out.sized(dictionary.bytes);
+  if (!with_keys) return record;
+  out.sized(dictionary.family.patterns);
+  out.sized(dictionary.keys.prefix);
+  out.sized(dictionary.keys.other_patterns);
   return record;
 }
 
@@ -39,12 +43,18 @@ std::shared_ptr<const Dictionary> decode_dictionary(std::string_view record) {
   const auto form = static_cast<Form>(in.byte());
   const std::string_view prefix = in.sized();
   const std::string_view bytes = in.sized();
+  Family family{static_cast<uint16_t>(db), form, std::string(prefix)};
+  SampledKeys keys;
+  if (in.remaining() != 0) {
+    family.patterns = in.sized();
+    keys.prefix = in.sized();
+    keys.other_patterns = in.sized();
+  }
   if (!in.finished() || id == Dictionary::kNone || id > UINT32_MAX || db > UINT16_MAX) {
     return nullptr;
   }
-  return Dictionary::make(static_cast<Dictionary::Id>(id),
-                          {static_cast<uint16_t>(db), form, std::string(prefix)},
-                          std::string(bytes));
+  return Dictionary::make(static_cast<Dictionary::Id>(id), std::move(family), std::string(bytes),
+                          std::move(keys));
 }
 
 }  // namespace
@@ -105,12 +115,12 @@ runtime::Status Dictionaries::load(RowStore& rows) {
           malformed = name;
           return;
         }
-        saved_.insert(dictionary->id);
+        saved_.emplace(dictionary->id, true);
         loaded.by_id.emplace(dictionary->id, dictionary);
       });
   if (!scanned) return scanned;
   if (!malformed.empty()) return runtime::fail("the record of " + malformed + " is malformed");
-  if (!saved_.empty()) last_id_ = *saved_.rbegin();
+  if (!saved_.empty()) last_id_ = saved_.rbegin()->first;
   all_ = std::make_shared<const DictionarySet>(std::move(loaded));
   return {};
 }
@@ -120,10 +130,12 @@ std::shared_ptr<const DictionarySet> Dictionaries::all() const {
   return all_;
 }
 
-std::shared_ptr<const Dictionary> Dictionaries::add(Family family, std::string bytes) {
+std::shared_ptr<const Dictionary> Dictionaries::add(Family family, std::string bytes,
+                                                    SampledKeys keys) {
   const std::lock_guard lock(mutex_);
   if (all_->by_id.size() >= kMax) return nullptr;
-  auto dictionary = Dictionary::make(last_id_ + 1, std::move(family), std::move(bytes));
+  auto dictionary =
+      Dictionary::make(last_id_ + 1, std::move(family), std::move(bytes), std::move(keys));
   if (dictionary == nullptr) return nullptr;
   DictionarySet more = *all_;
   more.by_id.emplace(++last_id_, dictionary);
@@ -140,22 +152,25 @@ void Dictionaries::remove(Dictionary::Id id) {
 
 runtime::Status Dictionaries::save(RowStore& rows) {
   const auto now = all();
-  std::set<Dictionary::Id> ids;
-  for (const auto& [id, dictionary] : now->by_id) ids.insert(id);
-  if (ids == saved_) return {};
+  const bool with_keys = saves_keys_;
+  std::map<Dictionary::Id, bool> wanted;
+  for (const auto& [id, dictionary] : now->by_id) {
+    wanted.emplace(id, with_keys || (saved_.contains(id) && saved_.at(id)));
+  }
+  if (wanted == saved_) return {};
   auto writing = rows.begin_write();
   if (!writing) return std::unexpected(writing.error());
-  for (const Dictionary::Id id : saved_) {
-    if (ids.contains(id)) continue;
+  for (const auto& [id, has_keys] : saved_) {
+    if (wanted.contains(id)) continue;
     if (auto erased = (*writing)->erase_meta(record_name(id)); !erased) return erased;
   }
   for (const auto& [id, dictionary] : now->by_id) {
-    if (saved_.contains(id)) continue;
-    auto put = (*writing)->put_meta(record_name(id), encode_dictionary(*dictionary));
+    if (saved_.contains(id) && saved_.at(id) == wanted.at(id)) continue;
+    auto put = (*writing)->put_meta(record_name(id), encode_dictionary(*dictionary, with_keys));
     if (!put) return put;
   }
   if (auto committed = (*writing)->commit(); !committed) return committed;
-  saved_ = std::move(ids);
+  saved_ = std::move(wanted);
   return {};
 }
 

@@ -10,6 +10,7 @@ namespace quorate::storage {
 namespace {
 
 constexpr size_t kPrefixBytesMax = 64, kPartBytesMax = 24;
+constexpr size_t kKeyPrefixBytesMax = 128;
 constexpr size_t kLearnersMax = 32;
 constexpr size_t kRareMax = 256;
 constexpr unsigned kFrequent = 64;
@@ -39,7 +40,7 @@ size_t train_into(std::string& dictionary, const std::string& samples,
                                                  static_cast<unsigned>(sizes.size()), &parameters);
 }
 
-Family of_any_key(const Family& family) { return {family.db, family.form, {}}; }
+Family of_any_key(const Family& family) { return {family.db, family.form, {}, family.patterns}; }
 
 bool looks_like_id(std::string_view part) {
   return part.size() > kPartBytesMax ||
@@ -59,9 +60,25 @@ std::string prefix_of(std::string_view key) {
 }
 
 DictionaryTrainer::DictionaryTrainer(Dictionaries& dictionaries) : dictionaries_(dictionaries) {
+  assign_dictionaries();
+}
+
+void DictionaryTrainer::set_patterns(std::shared_ptr<const KeyPatterns> patterns) {
+  if (patterns == patterns_ || *patterns == *patterns_) return;
+  patterns_ = std::move(patterns);
+  learners_.clear();
+  rare_.clear();
+  assign_dictionaries();
+}
+
+void DictionaryTrainer::assign_dictionaries() {
   const auto all = dictionaries_.all();
   for (const auto& [id, dictionary] : all->by_id) {
-    Learner& learner = learners_[dictionary->family];
+    auto covering = patterns_->covering(*dictionary);
+    if (!covering || flushed_.contains(id)) continue;
+    Family family = dictionary->family;
+    family.patterns = *std::move(covering);
+    Learner& learner = learners_[family];
     learner.encoder = ValueEncoder(*dictionary);
     learner.due_bytes = kBackoffBytes;
   }
@@ -84,21 +101,22 @@ bool DictionaryTrainer::is_frequent(const Family& family) {
   return false;
 }
 
-// Returns the family's learner, and creates it if needed. Returns null if the prefix is rare or
+// Returns the family's learner, and creates it if needed. Returns null if the family is rare or
 // there are too many learners.
 DictionaryTrainer::Learner* DictionaryTrainer::learner_of(const Family& family) {
   if (const auto at = learners_.find(family); at != learners_.end()) return &at->second;
   if (learners_.size() >= kLearnersMax) return nullptr;
-  if (!family.prefix.empty() && !is_frequent(family)) return nullptr;
+  const bool is_general = family.prefix.empty() && family.patterns.empty();
+  if (!is_general && !is_frequent(family)) return nullptr;
   Learner& learner = learners_[family];
   learner.wanted_bytes = kFirstSamplesBytes;
   return &learner;
 }
 
-void DictionaryTrainer::learn(const Family& family, std::string_view plain) {
+void DictionaryTrainer::learn(const Family& family, std::string_view key, std::string_view plain) {
   Learner* const learner = learner_of(family);
   if (learner == nullptr) {
-    if (!family.prefix.empty()) learn(of_any_key(family), plain);
+    if (!family.prefix.empty()) learn(of_any_key(family), key, plain);
     return;
   }
   learner->seen_bytes += plain.size();
@@ -106,6 +124,9 @@ void DictionaryTrainer::learn(const Family& family, std::string_view plain) {
   if (learner->wanted_bytes == 0) learner->wanted_bytes = kSamplesBytes;
   const std::string_view sample = plain.substr(0, kSampleBytesMax);
   learner->samples.reserve(learner->wanted_bytes + kSampleBytesMax);
+  std::string& prefix = learner->key_prefix;
+  if (learner->sample_sizes.empty()) prefix = key.substr(0, kKeyPrefixBytesMax);
+  prefix.erase(std::ranges::mismatch(prefix, key).in1, prefix.end());
   learner->samples += sample;
   learner->sample_sizes.push_back(sample.size());
   if (learner->samples.size() >= learner->wanted_bytes &&
@@ -158,7 +179,9 @@ void DictionaryTrainer::train_dictionary(const Family& family, Learner& learner)
     bytes.resize(size);
     const double ratio = ratio_with(ValueEncoder(Dictionary{.family = {}, .bytes = bytes}));
     const bool helps = ratio < kBetter * std::min(learner.ratio, 1.0);
-    if (const auto added = helps ? dictionaries_.add(family, std::move(bytes)) : nullptr) {
+    SampledKeys keys = patterns_->describe(family, std::exchange(learner.key_prefix, {}));
+    if (const auto added =
+            helps ? dictionaries_.add(family, std::move(bytes), std::move(keys)) : nullptr) {
       learner.encoder = ValueEncoder(*added);
       learner.ratio = ratio;
       learner.failed_trainings = 0;
@@ -194,10 +217,15 @@ void DictionaryTrainer::forget_database(uint16_t db) {
   const auto is_of_database = [db](const auto& item) { return item.first.db == db; };
   std::erase_if(learners_, is_of_database);
   std::erase_if(rare_, is_of_database);
+  const auto all = dictionaries_.all();
+  for (const auto& [id, dictionary] : all->by_id) {
+    if (dictionary->family.db == db) flushed_.insert(id);
+  }
 }
 
 void DictionaryTrainer::forget_dictionary(Dictionary::Id id) {
   std::erase_if(learners_, [id](const auto& of) { return of.second.encoder.dictionary() == id; });
+  flushed_.erase(id);
 }
 
 }  // namespace quorate::storage

@@ -11,11 +11,14 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "quorate/storage/compression/dictionaries.h"
+#include "quorate/storage/compression/key_patterns.h"
 
 namespace quorate::storage {
 
@@ -28,8 +31,12 @@ class DictionaryTrainer {
   // Starts with the newest stored dictionary of each family.
   explicit DictionaryTrainer(Dictionaries& dictionaries);
 
+  // Sets the patterns from which the callers derive Family::patterns; at first there are none. If
+  // they have changed, all samples are discarded, and each dictionary goes to the family that may
+  // use it now, if there is one.
+  void set_patterns(std::shared_ptr<const KeyPatterns> patterns);
   // Samples the value. This may train a dictionary, which takes a tenth of a second.
-  void learn(const Family& family, std::string_view plain);
+  void learn(const Family& family, std::string_view key, std::string_view plain);
   // Appends the compressed payload, and returns the id of its dictionary.
   Dictionary::Id compress(const Family& family, std::string_view plain, std::string& out);
   // Discards the samples of a database and stops using its dictionaries.
@@ -47,6 +54,7 @@ class DictionaryTrainer {
     ValueEncoder encoder;  // has no dictionary until the family gets its own
     std::string samples;
     std::vector<size_t> sample_sizes;
+    std::string key_prefix;   // common to the keys of the samples
     size_t wanted_bytes = 0;  // sample bytes for the next training; 0 while not sampling
     // seen_bytes is the total size of all values so far. The next training is due when it reaches
     // due_bytes. A worse ratio can trigger one earlier, but not before earliest_bytes.
@@ -56,14 +64,17 @@ class DictionaryTrainer {
     SizeTotals recent;
   };
 
+  void assign_dictionaries();
   Learner* learner_of(const Family& family);
   bool is_frequent(const Family& family);
   const ValueEncoder& encoder_of(const Family& family) const;
   void train_dictionary(const Family& family, Learner& learner);
 
   Dictionaries& dictionaries_;
+  std::shared_ptr<const KeyPatterns> patterns_ = std::make_shared<const KeyPatterns>();
+  std::set<Dictionary::Id> flushed_;  // dictionaries that are not used for new values
   std::map<Family, Learner> learners_;
-  std::map<Family, unsigned> rare_;  // a lower bound for the count of each prefix without a learner
+  std::map<Family, unsigned> rare_;  // a lower bound for the count of each family without a learner
   const ValueEncoder without_dictionary_;
 };
 

@@ -29,6 +29,9 @@ constexpr uint64_t kHurriedDivisor = 4;
 constexpr size_t kBehindDivisor = 64;
 constexpr size_t kCellsWalkedPerTurn = 1024;
 constexpr uint64_t kTickUsMin = 1000;
+// A sweep begins this long after the last entry with some dictionary has gone. If keys are on disk,
+// that happens often, and the sweep may have to read many rows.
+constexpr uint64_t kSweepAfterUs = 10'000'000, kSweepOfColdRowsAfterUs = 3'600'000'000;
 
 object::Key key_at(const RowKey& place, std::string_view name = {}) {
   return {name, place.hash, place.slot, place.db};
@@ -54,15 +57,42 @@ CompressionQueue::CompressionQueue(ShardStore& store, Compressor& compressor)
 
 void CompressionQueue::start() {
   started_ = true;
-  const auto checkpoint = [this](std::function<void(bool)> done) {
-    if (store_.shape().is_persistent)
-      return store_.checkpoint(std::bind_front(std::move(done), true));
-    done(core_.counters().all_keys() == 0 || core_.table().tally().compressed_values == 0);
-  };
-  compressor_.join({&core_.loop(), checkpoint,
+  compressor_.join({&core_.loop(), [this](auto done) { list_used(std::move(done)); },
+                    [this](auto done) { store_.checkpoint(std::move(done)); },
                     [this](auto all) { core_.values().set_dictionaries(std::move(all)); }},
                    store_.shape().shards);
   core_.loop().post([] {});  // a turn, for what recovery has stored
+}
+
+// The entries that an undo log holds are not counted, and those of a flush are until they are
+// freed.
+void CompressionQueue::list_used(std::function<void(std::vector<Dictionary::Id>)> done) {
+  if (core_.has_undo_log() || core_.table().has_detached()) {
+    return core_.loop().start_once(list_timer_, kTickUsMin,
+                                   [this, done = std::move(done)] { list_used(done); });
+  }
+  std::vector<Dictionary::Id> used;
+  for (const auto& [id, entries] : core_.table().tally().entries_by_dictionary) used.push_back(id);
+  done(std::move(used));
+}
+
+void CompressionQueue::sweep_after_releases() {
+  const uint64_t released = core_.table().tally().released_dictionaries;
+  if (std::exchange(released_dictionaries_, released) == released) return;
+  const uint64_t delay_us = store_.cold_rows() == 0 ? kSweepAfterUs : kSweepOfColdRowsAfterUs;
+  core_.loop().start_once(sweep_timer_, delay_us, [this] { compressor_.sweep(); });
+}
+
+void CompressionQueue::set_key_patterns(KeyPatterns patterns) {
+  if (!foreign_.set_patterns(std::move(patterns)) || foreign_.patterns()->empty()) return;
+  if (!core_.table().tally().entries_by_dictionary.empty()) start_scan();
+}
+
+size_t CompressionQueue::reported_bytes(const Entry& entry) const {
+  const DictionarySet& dictionaries = *core_.values().dictionaries();
+  if (!foreign_.is_used_by(entry, dictionaries)) return entry.memory_bytes();
+  std::string scratch;
+  return entry.memory_bytes_with(dictionaries.plain(entry.state(), scratch).payload.size());
 }
 
 CompressionStatistics CompressionQueue::statistics() const {
@@ -94,8 +124,8 @@ bool CompressionQueue::should_compress() {
 }
 
 bool CompressionQueue::is_candidate(const Entry& entry) const {
-  const CompressionSettings& settings = core_.settings().compression;
-  if (!settings.on || entry.compressed()) return false;
+  if (entry.compressed()) return foreign_.is_used_by(entry, *core_.values().dictionaries());
+  if (!core_.settings().compression.on) return false;
   if (const Collection* const elements = entry.collection()) {
     return elements->may_be_packed() && !core_.is_large(*elements);
   }
@@ -155,14 +185,15 @@ void CompressionQueue::note_flushed(uint16_t db) {
 }
 
 void CompressionQueue::end_turn() {
-  compressing_ = should_compress();
-  if (!compressing_) unseen_from_ = RowKey{static_cast<uint16_t>(store_.shape().shard), 0, 0};
+  const bool was_compressing = std::exchange(compressing_, should_compress());
+  if (compressing_ && !was_compressing) start_scan();
   if (!started_) return;
   for (const uint16_t db : flushed_) compressor_.flushed(db);
   flushed_.clear();
   for (const RowKey& place : read_often_) keep_expanded(place);
   read_often_.clear();
-  if (compressing_ && unseen_from_) scan_stored();
+  if (unseen_from_) scan_stored();
+  sweep_after_releases();
   send_due();
   throttle_writers();
   const bool is_behind = compressing_ && batches_ != 0 && is_hurried();
@@ -214,6 +245,7 @@ void CompressionQueue::throttle_writers() {
 void CompressionQueue::send_some() {
   CompressionBatch batch;
   batch.now_us = core_.loop().clock().monotonic_us();
+  batch.patterns = foreign_.patterns();
   for (size_t taken = 0; taken < kValuesPerBatch && batch.input.size() < kBatchBytes;) {
     boost::container::static_vector<RowKey, kPlacesPerPrefetch> places;
     while (places.size() < places.capacity() && fresh_.due + in_use_.due != 0) {
@@ -241,10 +273,12 @@ void CompressionQueue::take(const RowKey& place, Entry* entry, CompressionBatch&
   if (!is_candidate(*entry)) return entry->set_queued(false);
   if (!may_replace(place.slot, *entry)) return add(in_use_, place, entry);
   entry->set_queued(false);  // this makes the key's other queue items stale
-  if (entry->form() == Form::collection) entry = pack(place, entry);
-  if (entry == nullptr || !compressing_) return;
-  const bool automatic = core_.settings().compression.automatic;
-  if (automatic && !backoff_.should_try(entry->payload().size())) return;
+  if (!entry->compressed()) {
+    if (entry->form() == Form::collection) entry = pack(place, entry);
+    if (entry == nullptr || !compressing_) return;
+    const bool automatic = core_.settings().compression.automatic;
+    if (automatic && !backoff_.should_try(entry->payload().size())) return;
+  }
   const auto value = value_of(*entry);
   if (!value) return;
   batch.values.push_back(
@@ -279,6 +313,10 @@ Entry* CompressionQueue::pack(const RowKey& place, Entry* entry) {
 // context. The result is valid until the next call.
 std::optional<EntryState> CompressionQueue::value_of(const Entry& entry) {
   if (entry.collection() != nullptr) return std::nullopt;
+  if (entry.compressed()) {
+    return core_.values().dictionaries()->plain(compressed_part_of(entry.state(), value_),
+                                                expanded_);
+  }
   const auto value = without_context(entry.state(), core_.actors(), value_);
   if (!value || value->form == Form::collection) return value;
   return value->form == Form::raw && has_compressible_size(value->payload.size()) ? value
@@ -305,7 +343,7 @@ void CompressionQueue::replace(const CompressionBatch& batch,
   if (entry == nullptr || !is_candidate(*entry)) return;
   auto state = value_of(*entry);
   const bool same = state && state->form == value.form && state->payload == batch.plain(value);
-  if (!same || !may_replace(key.slot, *entry)) {
+  if (!same || batch.patterns != foreign_.patterns() || !may_replace(key.slot, *entry)) {
     if (!entry->queued()) add(in_use_, value.row, entry);
     return;
   }
@@ -314,14 +352,15 @@ void CompressionQueue::replace(const CompressionBatch& batch,
   const bool shrinks =
       entry->memory_bytes_with(value.payload_bytes) <= plain_bytes - plain_bytes / 8;
   backoff_.note_result(value.plain_bytes, shrinks);
-  if (!shrinks && !core_.settings().compression.everything) {
+  if (shrinks || core_.settings().compression.everything) {
+    state->payload = batch.payload(value);
+    state->compressed = true;
+  } else if (!entry->compressed()) {
     // The value must not keep a page in use whose other values have been compressed.
     const bool is_inline = entry->payload().size() < Entry::kBlobBytesMin;
     if (is_inline) core_.restate(key, entry, entry->state(), Lifetime::long_lived);
     return;
   }
-  state->payload = batch.payload(value);
-  state->compressed = true;
   const object::CausalContext context = context_of(entry->state());
   Entry* const after =
       core_.restate(key, entry, with_context(*state, context, joined_), Lifetime::long_lived);
@@ -340,6 +379,10 @@ void CompressionQueue::keep_expanded(const RowKey& place) {
                           core_.values().dictionaries()->plain(entry->state(), scratch));
     if (!entry->queued()) add(in_use_, place, entry);
   });
+}
+
+void CompressionQueue::start_scan() {
+  unseen_from_ = RowKey{static_cast<uint16_t>(store_.shape().shard), 0, 0};
 }
 
 void CompressionQueue::scan_stored() {

@@ -8,7 +8,8 @@
 // A value waits in one of the two queues for one to two delays, except that fresh values do not
 // wait when memory is short. A small collection is packed first, and a very small one is made terse
 // instead of being compressed. Under `value-compression auto`, only collections are queued, and
-// nothing is compressed, until memory is short.
+// nothing is compressed, until memory is short. A value whose key may no longer use its dictionary
+// is queued like a fresh one, whatever the settings are.
 //
 // Invariant: an entry that is marked as queued is in a queue. The queues hold row keys instead of
 // entries, so they need no notice when a key is removed. Thread: the shard's. See
@@ -19,6 +20,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -28,6 +30,7 @@
 #include "quorate/storage/store/shard_store.h"
 
 #include "storage/compression/auto_compression.h"
+#include "storage/compression/foreign_dictionaries.h"
 
 namespace quorate::storage {
 
@@ -44,6 +47,10 @@ class CompressionQueue {
   // Notes that a state of this size was copied from another replica.
   void note_copied(size_t bytes);
   void note_flushed(uint16_t db);
+  // See the functions of the same names in StoreCompression.
+  void set_key_patterns(KeyPatterns patterns);
+  void set_saves_dictionary_keys(bool on) { compressor_.dictionaries().set_saves_keys(on); }
+  size_t reported_bytes(const Entry& entry) const;
   void end_turn();
   // Whether clients should not write until the compressor has made progress.
   bool pauses_writers() const { return throttle_.pauses_writers(); }
@@ -78,7 +85,10 @@ class CompressionQueue {
   void replace_all(const CompressionBatch& batch);
   void replace(const CompressionBatch& batch, const CompressionBatch::Value& value);
   void keep_expanded(const RowKey& place);
+  void start_scan();
   void scan_stored();
+  void list_used(std::function<void(std::vector<Dictionary::Id>)> done);
+  void sweep_after_releases();
 
   ShardStore& store_;
   StoreCore& core_;
@@ -91,16 +101,20 @@ class CompressionQueue {
   MemoryPressure pressure_;
   KeyTurnover turnover_;
   AttemptBackoff backoff_;
+  ForeignDictionaries foreign_;
+  uint64_t released_dictionaries_ = 0;  // as of the last turn
+  std::unique_ptr<runtime::Timer> sweep_timer_, list_timer_;
   WriteThrottle throttle_;
   CopyThrottle copy_throttle_;
   std::unique_ptr<runtime::Timer> pause_timer_;  // while writers are paused
   unsigned batches_ = 0;                         // batches that the compressor has
   size_t with_compressor_ = 0;                   // values in those batches
   unsigned expansions_ = 0;
-  std::vector<RowKey> read_often_;               // in this turn
-  std::vector<uint16_t> flushed_;                // databases, in this turn
-  std::string packed_, terse_, value_, joined_;  // scratch
-  // The position of the scan for values that were stored while compression was off.
+  std::vector<RowKey> read_often_;                          // in this turn
+  std::vector<uint16_t> flushed_;                           // databases, in this turn
+  std::string packed_, terse_, expanded_, value_, joined_;  // scratch
+  // The position of the scan for values that were stored while compression was off, or under other
+  // key patterns.
   std::optional<RowKey> unseen_from_;
 };
 

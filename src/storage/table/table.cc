@@ -31,15 +31,21 @@ size_t scaled(uint64_t random, size_t limit) {
   return static_cast<size_t>(static_cast<object::Uint128>(random) * limit >> 64);
 }
 
-size_t plain_bytes(const EntryState& compressed) {
+struct CompressionFacts {
+  size_t plain_bytes = 0;
+  Dictionary::Id dictionary = Dictionary::kNone;
+};
+
+CompressionFacts facts_of(const EntryState& compressed) {
   thread_local std::string scratch;
   if (is_terse(compressed)) {
     expand_terse(compressed, scratch);
-    return scratch.size();
+    return {scratch.size()};
   }
-  const EntryState value = compressed_part_of(compressed, scratch);
-  const size_t context_bytes = compressed.payload.size() - value.payload.size();
-  return context_bytes + CompressedValue::parse(value.form, value.payload)->plain_bytes();
+  const EntryState part = compressed_part_of(compressed, scratch);
+  const size_t context_bytes = compressed.payload.size() - part.payload.size();
+  const auto value = CompressedValue::parse(part.form, part.payload);
+  return {context_bytes + value->plain_bytes(), value->dictionary};
 }
 
 }  // namespace
@@ -70,8 +76,14 @@ void Table::tally(const Entry& entry, ptrdiff_t times) {
   if (!entry.compressed()) [[likely]]
     return;
   tally_.compressed_values += factor;
-  tally_.saved_bytes +=
-      factor * (entry.memory_bytes_with(plain_bytes(entry.state())) - entry.memory_bytes());
+  const auto [plain_bytes, dictionary] = facts_of(entry.state());
+  tally_.saved_bytes += factor * (entry.memory_bytes_with(plain_bytes) - entry.memory_bytes());
+  if (dictionary == Dictionary::kNone) return;
+  size_t& entries = tally_.entries_by_dictionary[dictionary];
+  entries += factor;
+  if (entries != 0) return;
+  tally_.entries_by_dictionary.erase(dictionary);
+  ++tally_.released_dictionaries;
 }
 
 // This is for an entry that enters or leaves the place of `key`.

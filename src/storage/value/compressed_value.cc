@@ -46,11 +46,12 @@ ZSTD_CCtx* compressing_context() {
 
 }  // namespace
 
-std::shared_ptr<const Dictionary> Dictionary::make(Id id, Family family, std::string bytes) {
+std::shared_ptr<const Dictionary> Dictionary::make(Id id, Family family, std::string bytes,
+                                                   SampledKeys keys) {
   ZSTD_DDict* const tables = ZSTD_createDDict(bytes.data(), bytes.size());
   if (tables == nullptr) return nullptr;
-  return std::make_shared<const Dictionary>(
-      Dictionary{id, std::move(family), std::move(bytes), {tables, &ZSTD_freeDDict}});
+  return std::make_shared<const Dictionary>(Dictionary{
+      id, std::move(family), std::move(bytes), std::move(keys), {tables, &ZSTD_freeDDict}});
 }
 
 std::optional<CompressedValue> CompressedValue::parse(Form form, std::string_view payload) {

@@ -10,6 +10,7 @@
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/reply_limit.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/storage/store/store_compression.h"
 
 #include "types/json/json_call.h"
 #include "types/json/json_type.h"
@@ -215,8 +216,9 @@ void json_debug_memory_command(CommandContext& context) {
   }
   call.reply_each(std::nullopt, [&](const Node& node) {
     if (node.depth == 0) {
-      return context.reply.integer(
-          static_cast<int64_t>(call.document().key().entry->memory_bytes()));
+      const size_t bytes = storage::StoreCompression(context.engine.store())
+                               .reported_bytes(*call.document().key().entry);
+      return context.reply.integer(static_cast<int64_t>(bytes));
     }
     std::string text;
     call.document().append_text(node, text);

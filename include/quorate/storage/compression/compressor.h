@@ -1,10 +1,12 @@
 // The Compressor compresses values for all shards of a node on its own thread. It keeps each of the
 // node's dictionaries for as long as a value needs it.
 //
-// A mark-and-sweep pass finds unused dictionaries at startup, after a flush, and once an hour:
+// A mark-and-sweep pass finds unused dictionaries at startup, after a flush, when a shard's last
+// entry with some dictionary has gone, and once an hour:
 //
 //     mark every dictionary as unneeded; compressing a value with it clears the mark
-//     checkpoint every shard, so that each compressed value in memory has a row
+//     ask every shard which dictionaries its entries use, and clear their marks
+//     checkpoint every shard, so that the rows of removed and recompressed values are gone
 //     scan the rows and clear the mark of each dictionary used, until no mark is left
 //     remove the dictionaries that are still marked
 //
@@ -25,6 +27,7 @@
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/executor.h"
 #include "quorate/storage/compression/dictionaries.h"
+#include "quorate/storage/compression/key_patterns.h"
 #include "quorate/storage/lmdb/row_store.h"
 
 namespace quorate::storage {
@@ -50,6 +53,7 @@ struct CompressionBatch {
   std::vector<Value> values;
   std::string input, output;
   uint64_t now_us = 0;
+  std::shared_ptr<const KeyPatterns> patterns;        // not null
   std::shared_ptr<const DictionarySet> dictionaries;  // includes all that `output` needs
 };
 
@@ -65,8 +69,9 @@ class Compressor {
   // A shard's callbacks. They are called on its loop.
   struct Shard {
     runtime::Executor* loop = nullptr;
-    // `is_saved` says whether the rows now have all compressed values that the shard had before.
-    std::function<void(std::function<void(bool is_saved)> done)> checkpoint;
+    // `done` receives the dictionaries that entries in memory use.
+    std::function<void(std::function<void(std::vector<Dictionary::Id>)> done)> list_used;
+    std::function<void(std::function<void()> done)> checkpoint;
     std::function<void(std::shared_ptr<const DictionarySet>)> use_dictionaries;
   };
   // Registers a shard that has finished recovery. `shards` is the total number of shards.
@@ -78,6 +83,8 @@ class Compressor {
   // Reports a flush of the database. Its dictionaries contain fragments of the flushed data, so
   // they are no longer used for new values.
   void flushed(uint16_t db);
+  // Removes the dictionaries that neither entries nor rows need.
+  void sweep();
   // Cancels a running sweep, which would delay joining the thread.
   void stop() { stopped_ = true; }
   Dictionaries& dictionaries() { return dictionaries_; }
@@ -85,6 +92,7 @@ class Compressor {
  private:
   void compress(CompressionBatch& batch);
   void begin_sweep();
+  void checkpoint_shards();
   void sweep_rows(RowKey from);
   void end_sweep();
 
@@ -97,7 +105,7 @@ class Compressor {
   std::unique_ptr<DictionaryTrainer> trainer_;
   std::vector<Shard> shards_;
   bool all_joined_ = false, sweeping_ = false, sweep_again_ = false;
-  size_t checkpoints_missing_ = 0;
+  size_t shards_missing_ = 0;          // in the present step of the sweep
   std::set<Dictionary::Id> unneeded_;  // dictionaries that the sweep has not yet seen in use
   uint64_t next_sweep_us_ = 0;         // 0 means an hour after the next batch
 };

@@ -4,10 +4,11 @@
 // save() before it writes rows. Thread: any; save() on the checkpoint thread.
 #pragma once
 
+#include <atomic>
 #include <boost/container/flat_map.hpp>
+#include <map>
 #include <memory>
 #include <mutex>
-#include <set>
 #include <string>
 
 #include "quorate/runtime/error.h"
@@ -40,9 +41,12 @@ class Dictionaries {
 
   std::shared_ptr<const DictionarySet> all() const;
   // Returns null if there are already kMax dictionaries.
-  std::shared_ptr<const Dictionary> add(Family family, std::string bytes);
+  std::shared_ptr<const Dictionary> add(Family family, std::string bytes, SampledKeys keys);
   // REQUIRES: no value needs the dictionary.
   void remove(Dictionary::Id id);
+  // Sets whether a record may say which keys its dictionary was trained on. That needs data format
+  // 13. A dictionary that is loaded without it may have been trained on any keys of its database.
+  void set_saves_keys(bool on) { saves_keys_ = on; }
   // Writes the effects of add() and remove() to the row store.
   runtime::Status save(RowStore& rows);
 
@@ -50,7 +54,9 @@ class Dictionaries {
   mutable std::mutex mutex_;
   std::shared_ptr<const DictionarySet> all_ = std::make_shared<const DictionarySet>();
   Dictionary::Id last_id_ = Dictionary::kNone;
-  std::set<Dictionary::Id> saved_;  // only save() uses it
+  std::atomic<bool> saves_keys_ = false;
+  // Whether each saved record says all that is known of the keys. Only save() uses it.
+  std::map<Dictionary::Id, bool> saved_;
 };
 
 }  // namespace quorate::storage

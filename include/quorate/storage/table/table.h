@@ -13,6 +13,7 @@
 // docs/internals/storage.md.
 #pragma once
 
+#include <boost/container/flat_map.hpp>
 #include <boost/container/small_vector.hpp>
 #include <cstddef>
 #include <cstdint>
@@ -144,6 +145,7 @@ class Table {
   void detach_slot(uint16_t db, uint16_t slot);
   // Destroys about `entries` detached entries, a leaf at a time. Returns whether none is left.
   bool free_detached(size_t entries);
+  bool has_detached() const { return !detached_.empty(); }
   // Returns the large collections whose entries were destroyed. Freeing them is slow, so the caller
   // can do it on another thread.
   std::vector<std::unique_ptr<Collection>> take_discarded() {
@@ -182,6 +184,9 @@ class Table {
   struct Tally {
     size_t tombstone_bytes = 0;
     size_t compressed_values = 0, saved_bytes = 0;  // saved_bytes is modulo 2^64
+    // The number of entries that use each dictionary (compressed_value.h). No number is 0.
+    boost::container::flat_map<uint32_t, size_t> entries_by_dictionary;
+    uint64_t released_dictionaries = 0;  // how often such a number has reached 0
   };
   const Tally& tally() const { return tally_; }
   unsigned databases() const { return static_cast<unsigned>(databases_.size()); }

@@ -26,8 +26,17 @@ namespace quorate::storage {
 struct Family {
   uint16_t db = 0;
   Form form = Form::raw;
-  std::string prefix;  // the key prefix (dictionary_trainer.h); empty matches any key
+  std::string prefix;         // the key prefix (dictionary_trainer.h); empty matches any key
+  std::string patterns = {};  // the ACL key patterns that cover the keys (key_patterns.h)
   auto operator<=>(const Family&) const = default;
+};
+
+// What else is known about the keys of the values on which a dictionary was trained. It tells
+// whether the dictionary may still be used after the ACL key patterns have changed.
+struct SampledKeys {
+  std::string prefix;  // All of them begin with it.
+  // These patterns cover none of them. Those that cannot match the prefix are left out.
+  std::string other_patterns;
 };
 
 // A zstd dictionary trained on the values of one family. It is immutable.
@@ -37,11 +46,13 @@ class Dictionary {
   static constexpr Id kNone = 0;
 
   // Returns null if zstd rejects the bytes.
-  static std::shared_ptr<const Dictionary> make(Id id, Family family, std::string bytes);
+  static std::shared_ptr<const Dictionary> make(Id id, Family family, std::string bytes,
+                                                SampledKeys keys = {});
 
   Id id = kNone;
   Family family;
   std::string bytes;
+  SampledKeys keys = {};
   std::shared_ptr<const ZSTD_DDict_s> for_expanding = nullptr;
 };
 

@@ -53,16 +53,21 @@ Dispatch RequestPath::run(const Request& request) {
 }
 
 bool RequestPath::passes_pause(bool writes) {
-  if (!table_.pause().applies_to(writes)) [[likely]]
-    return true;
-  session_.block();
-  table_.pause().add(session_.shared_from_this());
-  return false;
+  if (table_.pause().applies_to(writes)) [[unlikely]] {
+    session_.block();
+    table_.pause().add(session_.shared_from_this());
+    return false;
+  }
+  if (writes && !table_.turn_limit().has_room()) [[unlikely]] {
+    session_.wait_for_turn();
+    return false;
+  }
+  return true;
 }
 
 Dispatch RequestPath::run_admitted(const Request& request) {
   client_.last_command = request.spec;
-  if (session_.replies().pending_count() >= kPendingMax) return Dispatch::stop;
+  if (session_.has_too_much_in_flight()) return Dispatch::stop;
   if (request.keys.empty()) return run_keyless(session_, request);
   if (is_sort(*request.spec)) [[unlikely]] {
     if (const SortScript script(request, engine_); script) return run_admitted(script.request());

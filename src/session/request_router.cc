@@ -33,8 +33,11 @@
 namespace quorate::redis {
 namespace {
 
-// When a connection has this many bytes of requests in flight, later requests stay in its input.
-constexpr size_t kFlightBytesMax = size_t{4} << 20;
+size_t bytes_of_arguments(const Request& request) {
+  size_t bytes = 0;
+  for (const std::string_view arg : request.args) bytes += arg.size();
+  return bytes;
+}
 
 // Intercepts the internal reply to WATCH, which is an array of the keys' versions. It stores the
 // versions in the client's state and passes OK on.
@@ -78,7 +81,7 @@ void send_separately(Session& session, const Request& request, std::shared_ptr<R
 class RequestRouter::BlockingSink : public ReplySink {
  public:
   explicit BlockingSink(std::shared_ptr<Session> session)
-      : session_(std::move(session)), reply_(session_->replies().reserve()) {
+      : session_(std::move(session)), reply_(session_->reserve_in_flight(0)) {
     session_->block();
   }
   void replied(std::string_view reply) override {
@@ -152,12 +155,13 @@ void RequestRouter::send_to_shard(const Request& request, unsigned shard) {
   if (request.spec->may_write()) client_.written.note_everywhere();
   const std::shared_ptr<Pipeline> owner = open_pipeline();
   const Destination to{{}, shard};
+  PendingReply& place = session_.reserve_in_flight(bytes_of_arguments(request));
   if (shard == engine_.shard()) {
     auto batch = pipeline_->make_batch(to);
-    pipeline_->add(*batch, request, {&replies_.reserve()});
+    pipeline_->add(*batch, request, {&place});
     return RoutedBatch::send(std::move(batch));
   }
-  pipeline_->add(pipeline_->batch_to(to), request, {&replies_.reserve()});
+  pipeline_->add(pipeline_->batch_to(to), request, {&place});
   ++engine_.statistics().forwarded_commands;
 }
 
@@ -190,10 +194,11 @@ bool RequestRouter::counts_receivers(const CommandSpec& spec) const {
 
 Dispatch RequestRouter::publish(const Request& request) {
   // Only direct requests and those in batches begin while an earlier PUBLISH waits for its reply.
-  const bool has_such_requests = flight_bytes_ != 0 || uncommitted_.requests != 0;
+  const bool has_such_requests = pipeline_ != nullptr || uncommitted_.requests != 0;
   if (publishes_ == 0 ? replies_.has_pending() : has_such_requests) return Dispatch::stop;
   ++publishes_;
-  PendingReply& place = replies_.reserve();  // The client's own messages follow its reply.
+  // The client's own messages follow its reply.
+  PendingReply& place = session_.reserve_in_flight(bytes_of_arguments(request));
   if (engine_.outbox().is_usable()) {
     publish_through_outbox(request, place);
     return Dispatch::go_on;
@@ -310,13 +315,10 @@ Dispatch RequestRouter::send_to_owners(const Request& request) {
   if (publishes_ != 0 && may_publish(*request.spec)) return Dispatch::stop;
   if (run_directly(request)) return Dispatch::go_on;
   if (would_overtake_uncommitted(request)) return Dispatch::stop;
-  if (flight_bytes_ > kFlightBytesMax && replies_.has_pending()) return Dispatch::stop;
   const std::shared_ptr<Pipeline> owner = open_pipeline();
   RoutedBatch* const batch = pipeline_->batch_for(request);
   if (batch == nullptr) return Dispatch::stop;
-  PendingReply& place = replies_.reserve();
-  for (const std::string_view arg : request.args) place.request_bytes += arg.size();
-  flight_bytes_ += place.request_bytes;
+  PendingReply& place = session_.reserve_in_flight(bytes_of_arguments(request));
   if (batch->destination().node) ++engine_.statistics().forwarded_commands;
   pipeline_->add(*batch, request, {&place});
   return Dispatch::go_on;
@@ -396,7 +398,6 @@ Dispatch RequestRouter::watch_in_cluster(const Request& request) {
 }
 
 void RequestRouter::replied(PendingReply& place, std::string_view reply) {
-  flight_bytes_ -= place.request_bytes;
   count_cluster_error(engine_, reply);
   replies_.fill(place, reply);
   session_.reply_done(place);
@@ -448,7 +449,8 @@ bool RequestRouter::run_directly(const Request& request) {
     defer = [this, &request] { return defer_script(request); };
     if (request.spec->may_write()) client_.written.note_everywhere();
   }
-  PendingReply& place = replies_.reserve();  // The client's own messages follow its reply.
+  // The client's own messages follow its reply. The send window limits what the request writes.
+  PendingReply& place = session_.reserve_in_flight(0);
   const DirectRequests::Outcome outcome = direct.run(session_, request, place, std::move(defer));
   if (outcome == DirectRequests::Outcome::ran) {
     note_uncommitted(request);

@@ -133,7 +133,10 @@ void RoutedBatch::send(std::shared_ptr<RoutedBatch> batch) {
   const unsigned shard = batch->to_.shard;
   if (shard == origin.shard()) return send_from(origin, std::move(batch));
   origin.engine(shard).post([batch = std::move(batch)](ShardEngine& there) mutable {
-    send_from(there, std::move(batch));
+    // A batch of reads waits, too, because it must not overtake its connection's writes.
+    TurnLimit& limit = there.sessions().turn_limit();
+    if (batch->to_.node || limit.has_room()) return send_from(there, std::move(batch));
+    limit.wait([&there, batch = std::move(batch)] mutable { send_from(there, std::move(batch)); });
   });
 }
 

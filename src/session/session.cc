@@ -28,7 +28,7 @@ namespace quorate::redis {
 namespace {
 
 constexpr size_t kReadBytesMin = 16 * 1024;
-// A session that cannot run its input stops reading when this much has accumulated.
+// A session that waits stops reading when this much input has accumulated, or sooner.
 constexpr size_t kBlockedInputBytesMax = 1 << 20;
 // The amount of buffered input that is run in one turn.
 constexpr size_t kWaitingBytesPerTurn = 64 * 1024;
@@ -49,7 +49,10 @@ size_t resident_bytes(const Buffer& buffer) {
 
 Session::Session(ShardEngine& engine, std::unique_ptr<runtime::Stream> stream, uint64_t client_id,
                  InternalClient internal_client)
-    : engine_(engine), table_(engine.sessions()), stream_(std::move(stream)) {
+    : engine_(engine),
+      table_(engine.sessions()),
+      stream_(std::move(stream)),
+      flight_(table_.flight_budget()) {
   client_.id = client_id;
   client_.peer_address = stream_->peer_address();
   client_.local_address = stream_->local_address();
@@ -158,7 +161,10 @@ std::span<char> Session::read_buffer() {
   TurnInput& turn = table_.turn_input();
   if (in_turn_input_) turn.run();
   reading_own_ = input_end_ != 0;
-  if (!reading_own_) return turn.read_space();
+  if (!reading_own_) {
+    const std::span<char> space = turn.read_space();
+    return table_.is_congested() ? space.first(kReadBytesMin) : space;
+  }
   // The buffer grows with the data that has arrived, not with the length that a header announces.
   const size_t wanted = input_end_ + kReadBytesMin;
   if (input_.size() < wanted) {
@@ -166,6 +172,9 @@ std::span<char> Session::read_buffer() {
     const size_t needed = std::max(wanted, parser_.needed());
     const size_t size = parser_.needed() == 0 ? doubled : std::min(doubled, needed);
     input_.resize_and_overwrite(size, [size](char* /*bytes*/, size_t /*room*/) { return size; });
+  }
+  if (table_.is_congested() && input_.size() > parser_.needed()) {
+    input_.resize(std::max(wanted, parser_.needed()));
   }
   return {input_.data() + input_end_, input_.size() - input_end_};
 }
@@ -244,6 +253,7 @@ size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end
       if (path_.check(request, replies_.tail())) path_.run_here(request, replies_.tail());
     } else if (path_.run(request) == Dispatch::stop) {
       while (blocked_ && ++i < end) engine_.key_mover().expect(batch.keys(batch.item(i)));
+      stopped_ = true;
       shown_to_monitor_ = is_monitored(engine_);
       replies_.set_muted(false);
       break;
@@ -292,9 +302,18 @@ void Session::end_read() {
 
 // Reading pauses while much input waits to run, which puts backpressure on the client.
 bool Session::may_read() const {
-  const bool waits = blocked_ || yielded_ || replies_.has_pending();
-  return !input_ended_ && replies_.pending_count() < RequestPath::kPendingMax &&
-         (!waits || input_end_ <= kBlockedInputBytesMax);
+  if (input_ended_) return false;
+  if (!blocked_ && !yielded_ && !replies_.has_pending()) return true;
+  return input_end_ == 0 || input_end_ <= waiting_input_bytes_max();
+}
+
+// Requests that cannot start stay in the socket, where they take no memory of this process. But a
+// client that may wait for long is read further, because only a read shows that it has closed.
+size_t Session::waiting_input_bytes_max() const {
+  if (waits() || table_.pause().is_by_command()) return kBlockedInputBytesMax;
+  const bool has_waiting_request = blocked_ || yielded_ || stopped_;
+  if (table_.is_congested()) return has_waiting_request ? 0 : kReadBytesMin;
+  return has_waiting_request ? kReadBytesMin : kBlockedInputBytesMax;
 }
 
 bool Session::on_end() {
@@ -330,7 +349,7 @@ void Session::run_buffered_input() {
 // Returns the number of bytes consumed. It begins no further batch after `enough` bytes.
 size_t Session::run_batches(std::string_view input, size_t enough) {
   size_t done = 0;
-  yielded_ = false;
+  yielded_ = stopped_ = false;
   while (done < input.size() && !blocked_ && !client_.close_after_reply) {
     yielded_ = done >= enough || (done > 0 && engine_.loop().turn_us() > kLongTurnUs);
     if (yielded_) break;
@@ -389,6 +408,14 @@ void Session::unblock() {
   if (!running_) resume_later();
 }
 
+void Session::wait_for_turn() {
+  blocked_ = true;
+  table_.turn_limit().wait([self = shared_from_this()] {
+    self->blocked_ = false;
+    self->resume();
+  });
+}
+
 void Session::push(std::string_view message) {
   if (closed_ || limits_.exceeded()) return;
   const bool muted = replies_.muted();
@@ -400,6 +427,7 @@ void Session::push(std::string_view message) {
 }
 
 void Session::reply_done(PendingReply& reply) {
+  flight_.remove(reply.request_bytes);
   count_cluster_error(engine_, reply.bytes.view());
   if (!replies_.complete(reply)) {
     if (limits_.enabled()) limits_.enforce_hard_limits();
@@ -412,21 +440,28 @@ void Session::reply_done(PendingReply& reply) {
   if (waited && !replies_.has_pending() && !running_) resume_later();
 }
 
-// Runs the buffered input and resumes reading. This is posted because the caller may be in the
-// middle of another session's request.
+// This is posted because the caller may be in the middle of another session's request.
 void Session::resume_later() {
   if (std::exchange(resume_posted_, true)) return;
   engine_.loop().post([self = shared_from_this()] {
     self->resume_posted_ = false;
-    if (self->closed_) return;
-    if (self->input_end_ != 0) self->run_buffered_input();
-    self->router_.send_batches();
-    self->mark_for_flush();
-    if (self->input_ended_) return self->close_if_idle();
-    if (!self->may_read()) return;
-    self->reading_paused_ = false;
-    self->stream_->resume_reading();
+    self->resume();
   });
+}
+
+// Runs the buffered input, and resumes reading if it may.
+void Session::resume() {
+  if (closed_) return;
+  if (input_end_ != 0) run_buffered_input();
+  router_.send_batches();
+  mark_for_flush();
+  if (input_ended_) return close_if_idle();
+  if (may_read()) {
+    reading_paused_ = false;
+    stream_->resume_reading();
+  } else if (!std::exchange(reading_paused_, true)) {
+    stream_->pause_reading();
+  }
 }
 
 void Session::mark_for_flush() {
@@ -494,6 +529,7 @@ void Session::on_closed() {
   engine_.subscriptions().remove_all(client_);
   engine_.tracking().stop(client_);
   router_.drop_batches();
+  flight_.clear();  // The replies of the dropped batches never come.
   replies_.discard();
   limits_.count_memory();
   input_ = {};

@@ -32,6 +32,8 @@ SessionTable::SessionTable(ShardEngine& engine,
                            std::function<void(uint64_t client_id)> replica_left)
     : engine_(engine),
       replica_left_(std::move(replica_left)),
+      flight_budget_(engine.store().settings()),
+      turn_limit_(engine.loop(), engine.store().log()),
       turn_input_(std::make_unique<TurnInput>(engine.store())),
       client_memory_(std::make_unique<ClientMemory>()),
       turn_batches_(std::make_unique<TurnBatches>()),
@@ -170,6 +172,7 @@ void SessionTable::run_turn() {
 }
 
 void SessionTable::flush() {
+  turn_limit_.end_turn();
   if (to_flush_.empty()) return;
   std::swap(to_flush_, flushing_);
   for (const auto& session : flushing_) session->end_turn();

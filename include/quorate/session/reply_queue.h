@@ -19,7 +19,7 @@ namespace quorate::redis {
 struct PendingReply {
   std::string text;          // a reply that arrived whole; most need no allocation
   OutputBuffer bytes;        // what follows `text`, or is being written
-  size_t request_bytes = 0;  // what RequestRouter has counted for the request
+  size_t request_bytes = 0;  // what the request counts in the FlightBudget
   size_t counted_bytes = 0;  // its part of ReplyQueue::pending_bytes()
   bool done = false;
   bool muted = false;  // it will be discarded

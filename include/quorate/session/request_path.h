@@ -4,8 +4,6 @@
 // MULTI, a blocking pop, a command without keys and the RequestRouter. Thread: the shard's.
 #pragma once
 
-#include <cstddef>
-
 #include "quorate/engine/client_state.h"
 #include "quorate/engine/command_context.h"
 #include "quorate/engine/request.h"
@@ -20,10 +18,6 @@ class SessionTable;
 
 class RequestPath {
  public:
-  // The number of replies that may be pending. The next request waits until all of them are
-  // complete.
-  static constexpr size_t kPendingMax = 4096;
-
   RequestPath(Session& session, ShardEngine& engine, ClientState& client);
 
   // Takes all of the steps below.
@@ -31,7 +25,8 @@ class RequestPath {
 
   // Returns false, and writes the error to `out`, if the client may not run the request.
   bool check(const Request& request, OutputBuffer& out);
-  // Returns false, and blocks the session, if the command must wait because of ClientPause.
+  // Returns false, and blocks the session, if the command must wait because of ClientPause or
+  // TurnLimit.
   bool passes_pause(bool writes);
   // Runs or routes a request that has passed both.
   Dispatch run_admitted(const Request& request);

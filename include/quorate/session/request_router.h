@@ -129,8 +129,7 @@ class RequestRouter {
   std::vector<std::shared_ptr<RoutedBatch>> batches_;  // being filled
   BatchId last_batch_;
   Uncommitted uncommitted_;
-  size_t flight_bytes_ = 0;  // the size of the arguments of the requests in pipeline_
-  size_t publishes_ = 0;     // the calls of publish() whose replies are incomplete
+  size_t publishes_ = 0;  // the calls of publish() whose replies are incomplete
 };
 
 }  // namespace quorate::redis

@@ -27,6 +27,7 @@
 #include "quorate/protocol/resp/request_parser.h"
 #include "quorate/runtime/stream.h"
 #include "quorate/session/connection_limits.h"
+#include "quorate/session/flight_budget.h"
 #include "quorate/session/reply_queue.h"
 #include "quorate/session/request_path.h"
 #include "quorate/session/request_router.h"
@@ -131,22 +132,41 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   // No further request runs between block() and unblock().
   void block() { blocked_ = true; }
   void unblock();
+  // Blocks the session until the TurnLimit has room for its next request.
+  void wait_for_turn();
   // Says when to send messages that are pushed before a deferred reply is complete.
   enum class Messages : uint8_t { at_once, behind_reply };
   // Blocks the session until the returned function is called with the reply of the current request.
   // That function keeps the session alive.
   Finish defer(Messages messages = Messages::at_once);
+  // Reserves the reply of a request that counts in the FlightBudget until reply_done().
+  // `argument_bytes` is the size of the arguments that are copied for it.
+  PendingReply& reserve_in_flight(size_t argument_bytes) {
+    PendingReply& reply = replies_.reserve();
+    reply.request_bytes = FlightBudget::kBytesPerRequest + argument_bytes;
+    flight_.add(reply.request_bytes);
+    return reply;
+  }
+  // Whether the next request must wait until all earlier ones have their replies.
+  bool has_too_much_in_flight() const {
+    return replies_.has_pending() &&
+           (flight_.is_exceeded() || replies_.pending_count() >= kPendingMax);
+  }
   // Completes a reply that was reserved in replies(), and resumes the input that waited for it.
   void reply_done(PendingReply& reply);
   void release_idle_memory();
 
  private:
+  static constexpr size_t kPendingMax = 4096;  // replies
+
   void run_buffered_input();
   size_t run_batches(std::string_view input, size_t enough);
   size_t run_batch(std::string_view input);
   void end_read();
   bool may_read() const;
+  size_t waiting_input_bytes_max() const;
   void resume_later();
+  void resume();
   void close_if_idle();
 
   void mark_for_flush();
@@ -163,6 +183,7 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   bool reading_own_ = false;       // the current read goes to input_, not to TurnInput
   bool in_turn_input_ = false;     // TurnInput has the last read and has not run it yet
   bool yielded_ = false;           // input_ could run, but was left for a later turn
+  bool stopped_ = false;           // the first request of input_ could not start
   bool resume_posted_ = false;     // by resume_later()
   bool reading_paused_ = false;    // until resume_later()
   bool input_ended_ = false;       // further input is ignored
@@ -175,6 +196,7 @@ class Session : public runtime::StreamHandler, public std::enable_shared_from_th
   bool closed_ = false;
 
   ReplyQueue replies_;
+  FlightBudget::Share flight_;
   OutputBuffer sending_;
   uint64_t reply_position_ = 0;  // replies wait until the journal is answerable up to here
   ConnectionLimits limits_{*this, engine_, client_};

@@ -1,8 +1,8 @@
 // SessionTable owns the client connections of one shard, by client id.
 //
 // It opens and drains them, runs their input and sends their replies at the end of each turn, and
-// has the state that they share: the turn's input, the pause and the memory of clients.
-// Thread: the shard's.
+// has the state that they share: the turn's input, the pause, and the limits on their work and
+// their memory. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -22,8 +22,10 @@
 #include "quorate/session/client_pause.h"
 #include "quorate/session/completed_scripts.h"
 #include "quorate/session/definition_refresh.h"
+#include "quorate/session/flight_budget.h"
 #include "quorate/session/placement_gate.h"
 #include "quorate/session/session.h"
+#include "quorate/session/turn_limit.h"
 
 namespace quorate::redis {
 
@@ -88,7 +90,7 @@ class SessionTable final : public ConnectedClients {
   void run_parsed_requests();
   // Does the same, and starts the requests that were routed to this shard in this turn.
   void run_turn();
-  // Sends the replies of this turn.
+  // Sends the replies of this turn, whose journal batch has been written.
   void flush();
   // Enforces `timeout` and the soft output limits, and frees idle buffers. It is called once a
   // second.
@@ -105,6 +107,12 @@ class SessionTable final : public ConnectedClients {
   // ---- for sessions
 
   TurnInput& turn_input() { return *turn_input_; }
+  FlightBudget& flight_budget() { return flight_budget_; }
+  TurnLimit& turn_limit() { return turn_limit_; }
+  // Whether requests are likely to wait, so that connections should leave them in their sockets.
+  bool is_congested() const {
+    return flight_budget_.is_tight() || !turn_limit_.has_room() || pause_.applies_to(true);
+  }
   DirectRequests& direct_requests() { return *direct_requests_; }
   Forwarder& forwarder() { return *forwarder_; }
   PopParking& parking() { return *parking_; }
@@ -123,6 +131,8 @@ class SessionTable final : public ConnectedClients {
 
   ShardEngine& engine_;
   std::function<void(uint64_t client_id)> replica_left_;
+  FlightBudget flight_budget_;
+  TurnLimit turn_limit_;
   std::unique_ptr<TurnInput> turn_input_;
   std::unique_ptr<ClientMemory> client_memory_;
   std::unique_ptr<TurnBatches> turn_batches_;

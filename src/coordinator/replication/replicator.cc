@@ -349,7 +349,11 @@ bool Replicator::is_unresponsive(PeerIndex index) const {
 bool Replicator::peer_window_open(PeerIndex index) const {
   const Peer& peer = *peers_[index];
   const size_t waiting = peer.queued_weight + peer.unsent_bytes();
-  return waiting <= std::min(settings_.unacknowledged_bytes_max / 2, memory_share()) ||
+  // Under load the windows of all replicas are full, and must fit into the memory together.
+  constexpr uint64_t kMemoryDivisor = 32, kWindowBytesMin = 1 << 20;
+  const uint64_t memory = parts_.coordinator.store().settings().resident_bytes_max();
+  const bool fits = waiting <= kWindowBytesMin || memory == 0 || waiting <= memory / kMemoryDivisor;
+  return (fits && waiting <= std::min(settings_.unacknowledged_bytes_max / 2, memory_share())) ||
          is_unresponsive(index);
 }
 

@@ -27,9 +27,6 @@ namespace {
 
 constexpr const char* kCongested = "the link to the requesting node is congested";
 constexpr uint64_t kOwnQuorumUs = 2'000'000;
-// When more bytes of replies than this wait for a peer, requests that have not run are refused with
-// -TRYAGAIN. A response must not exceed what the link can carry.
-constexpr size_t kResponseBytesMax = size_t{32} << 20;
 
 constexpr const char* kNeedsTransaction = "the request must run as a distributed transaction";
 constexpr const char* kOtherTerm = "the coordinator of the key has just changed";
@@ -37,6 +34,15 @@ constexpr std::string_view kSkipped =
     "-TRYAGAIN an earlier request of the connection could not run\r\n";
 // How many requests of a batch may wait for loads and quorum reads at the same time.
 constexpr size_t kLookAheadMax = 256;
+
+// Whether so many bytes wait for a peer that its requests are refused with -TRYAGAIN. The link is
+// still read, because it also carries votes and acknowledgements.
+bool is_too_much_to_send(ShardEngine& engine, size_t bytes) {
+  constexpr uint64_t kBytesMin = 2 << 20, kBytesMax = 32 << 20, kMemoryDivisor = 32;
+  if (bytes <= kBytesMin) return false;
+  const uint64_t memory = engine.store().settings().resident_bytes_max();
+  return bytes > kBytesMax || (memory != 0 && bytes > memory / kMemoryDivisor);
+}
 
 }  // namespace
 
@@ -135,7 +141,7 @@ void BatchRun::count_reply_bytes() {
 bool BatchRun::is_congested() {
   if (!peer_) return false;
   const auto& links = engine_.shard_cluster()->calls().links();
-  return *peer_reply_bytes_ + links.queued_bytes(*peer_) > kResponseBytesMax;
+  return is_too_much_to_send(engine_, *peer_reply_bytes_ + links.queued_bytes(*peer_));
 }
 
 template <class Write>

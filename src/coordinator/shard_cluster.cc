@@ -157,6 +157,7 @@ void ShardCluster::part() {
 ShardCluster::~ShardCluster() {
   coordinator_.store().unsubscribe(storage::StoreEvent::local_change, replicator_);
   coordinator_.store().removals().restrict_to(nullptr);
+  coordinator_.store().log().restrict_formats(nullptr);
   coordinator_.set_barrier(nullptr);
 }
 
@@ -190,6 +191,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   linked_ = view_->regions().is_linked();
   store.set_keeps_tombstones(!alone_ || linked_);
   store.core().set_sends_newest_changes(!alone_ && view_->has_recovery());
+  store.log().restrict_formats([this](uint64_t format) { return all_can_read(format); });
   store.removals().set_clock_check(view_->clock());
   coordinator_.set_alone(alone_);
   coordinator_.keys().set_has_elections(view_->may_discard_writes());

@@ -4,9 +4,12 @@
 //   change = kind and flags, location, actor, n, hlc (fixed 64), [expiry],
 //            key, [element], [count, { actor, n } …], by kind: payload | total, since | nothing |
 //            slot, context
+//
+// A batch with a change of the kind `expiry` has format 3 instead.
 #include "quorate/object/change.h"
 
 #include <optional>
+#include <utility>
 
 #include "quorate/object/counter.h"
 #include "quorate/runtime/assert.h"
@@ -17,13 +20,14 @@ namespace quorate::object {
 
 namespace {
 
-constexpr uint8_t kBatchFormat = 2;
+constexpr uint8_t kBatchFormat = 2, kBatchFormatWithExpiries = 3;
 constexpr uint8_t kChangeKindMask = 0x07;
 constexpr uint8_t kChangeHasExpiry = 0x08;
 constexpr uint8_t kChangeHasSuperseded = 0x10;
 constexpr uint8_t kChangeIsRange = 0x20;  // in place of a kind
 constexpr uint8_t kChangeHasElement = 0x40;
 constexpr uint8_t kChangeIsTrim = kChangeIsRange | kChangeHasSuperseded | kChangeHasElement;
+constexpr uint8_t kChangeIsExpiry = kChangeIsRange | kChangeHasSuperseded;
 constexpr uint8_t kChangeBits =
     kChangeKindMask | kChangeHasExpiry | kChangeHasSuperseded | kChangeHasElement;
 constexpr std::size_t kMinDotBytes = 2;
@@ -71,7 +75,8 @@ bool read_head(ByteReader& in, std::span<const ActorId> handles, Change& change)
   } else if (first == kChangeIsTrim) {
     change.kind = ChangeKind::trim;
   } else if ((first & ~kChangeBits) != 0) {
-    in.reject();
+    change.kind = ChangeKind::expiry;
+    if ((first & ~kChangeHasExpiry) != kChangeIsExpiry) in.reject();
   }
   const uint64_t location = in.varint();
   change.db = database_at(location);
@@ -79,7 +84,8 @@ bool read_head(ByteReader& in, std::span<const ActorId> handles, Change& change)
   change.hlc = in.fixed64();
   if ((first & kChangeHasExpiry) != 0) {
     change.expiry_ms = in.varint();
-    if (change.expiry_ms == 0 || change.kind > ChangeKind::counter) in.reject();
+    const bool may_expire = change.kind <= ChangeKind::counter || change.kind == ChangeKind::expiry;
+    if (change.expiry_ms == 0 || !may_expire) in.reject();
   }
   change.key = in.sized();
   if ((first & kChangeHasElement) != 0) {
@@ -106,7 +112,7 @@ void read_body(ByteReader& in, Change& change) {
     change.since = in.varint();
     if (change.total > kMaxTotal || change.total < -kMaxTotal) in.reject();
     if (change.since > change.dot.n) in.reject();
-  } else if (change.kind != ChangeKind::remove) {
+  } else if (change.kind != ChangeKind::remove && change.kind != ChangeKind::expiry) {
     change.payload = in.sized();
     if (change.payload.size() > Blob::kMaxBytes) in.reject();
   }
@@ -117,6 +123,7 @@ void read_body(ByteReader& in, Change& change) {
 runtime::Result<Delta> delta_of(const Change& change) {
   QUORATE_ASSERT(!is_flush(change.kind) && change.kind != ChangeKind::range);
   if (is_translated(change.kind)) return Delta::decode(change.payload);
+  if (change.kind == ChangeKind::expiry) return runtime::fail("changes: the value is omitted");
   Delta delta;
   if (change.kind == ChangeKind::remove || change.kind == ChangeKind::trim) {
     delta.remove(change.dot);
@@ -156,6 +163,7 @@ void ChangeWriter::add(const Change& change) {
   if (change.expiry_ms != 0) kind |= kChangeHasExpiry;
   if (!change.superseded.empty()) kind |= kChangeHasSuperseded;
   if (!change.element.empty()) kind |= kChangeHasElement;
+  if (change.kind == ChangeKind::expiry) omits_values_ = true;
   const bool shares = has_shared_value(change);
   const bool copies =
       (change.kind == ChangeKind::raw && !shares) || change.kind == ChangeKind::trim;
@@ -202,6 +210,7 @@ void ChangeWriter::add_like(const ChangeWriter& other, const Change& change) {
   if (named_ != other.named_) return add(change);
   last_begin_ = body_.size();
   body_.append(other.body_, other.last_begin_);
+  if (change.kind == ChangeKind::expiry) omits_values_ = true;
   if (has_shared_value(change)) share(other.splices_.back().value);
 }
 
@@ -237,7 +246,7 @@ void ChangeWriter::add_translated(const Change& change) {
 
 void ChangeWriter::finish(std::string& out) {
   ByteWriter writer(out);
-  writer.byte(kBatchFormat);
+  writer.byte(std::exchange(omits_values_, false) ? kBatchFormatWithExpiries : kBatchFormat);
   writer.varint(named_.size());
   for (const ActorId handle : named_) {
     const Actor* actor = actors_.actor(handle);
@@ -262,12 +271,18 @@ std::vector<Splice> ChangeWriter::finish_spliced(std::string& out) {
 
 runtime::Result<ChangeReader> ChangeReader::open(std::string_view batch) {
   ByteReader in(batch);
-  if (in.byte() != kBatchFormat) return runtime::fail("changes: unknown format");
+  if (in.byte() != kBatchFormat && !omits_values(batch))
+    return runtime::fail("changes: unknown format");
   std::vector<Actor> actors = read_actors(in);
   if (!in.ok()) return runtime::fail("changes: malformed actors");
   ChangeReader reader(batch.substr(batch.size() - in.remaining()));
   reader.actors_ = std::move(actors);
+  reader.omits_values_ = omits_values(batch);
   return reader;
+}
+
+bool ChangeReader::omits_values(std::string_view batch) {
+  return batch.starts_with(static_cast<char>(kBatchFormatWithExpiries));
 }
 
 runtime::Result<bool> ChangeReader::next(std::span<const ActorId> handles, Change& change) {
@@ -287,6 +302,7 @@ runtime::Result<bool> ChangeReader::next_untranslated(std::span<const ActorId> h
   if (read_head(in, handles, change)) {
     const uint64_t count = in.count(kMinDotBytes);
     if (count == 0) in.reject();
+    if (change.kind == ChangeKind::expiry && (count != 1 || !omits_values_)) in.reject();
     for (uint64_t i = 0; i < count && in.ok(); ++i) {
       superseded_.push_back(read_dot(in, handles));
       if (superseded_.back() == change.dot) in.reject();

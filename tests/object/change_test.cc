@@ -72,6 +72,30 @@ TEST_F(ChangeTest, ACopiedChangeIsEncodedAsIfItWereAdded) {
   }
 }
 
+TEST_F(ChangeTest, OnlyABatchWithANewExpiryHasTheNewFormat) {
+  const Dot base{b, 3};
+  Change change = raw_change("key", "");
+  EXPECT_FALSE(ChangeReader::omits_values(batch_of({&change, 1})));
+  change.kind = ChangeKind::expiry;
+  change.superseded = {&base, 1};
+  for (const uint64_t expiry_ms : {0U, 1234U}) {
+    change.expiry_ms = expiry_ms;
+    std::string batch = batch_of({&change, 1});
+    EXPECT_TRUE(ChangeReader::omits_values(batch));
+    auto reader = ChangeReader::open(batch);
+    Change read;
+    ASSERT_TRUE(reader->next(interned(*reader), read).value_or(false));
+    EXPECT_EQ(read.kind, ChangeKind::expiry);
+    EXPECT_EQ(read.expiry_ms, expiry_ms);
+    ASSERT_EQ(read.superseded.size(), 1U);
+    EXPECT_EQ(read.superseded[0], there(base));
+    EXPECT_FALSE(delta_of(read).has_value());
+    --batch[0];
+    reader = ChangeReader::open(batch);
+    EXPECT_FALSE(reader->next(interned(*reader), read).has_value());
+  }
+}
+
 TEST_F(ChangeTest, WritersShareLargeStrings) {
   const std::string large(ChangeWriter::kSharedBytesMin, 'x');
   const std::vector changes{raw_change("a", large), raw_change("b", "small"),

@@ -23,6 +23,9 @@ struct TrialWorkload {
 const std::vector<TrialWorkload> kTrialWorkloads = {
     {"Counter", {{"INCR", "k"}}, {"GET", "k"}},
     {"String", {{"SET", "k", "#"}, {"EXPIRE", "k", "1000"}, {"APPEND", "k", "x"}}, {"GET", "k"}},
+    {"Session",
+     {{"SETNX", "k", std::string(100, 'v')}, {"PEXPIREAT", "k", "400000000000#"}},
+     {"PEXPIRETIME", "k"}},
     {"Hash", {{"HSET", "k", "f#", "#"}, {"HINCRBY", "k", "n", "1"}}, {"HMGET", "k", "n", "f7"}},
     {"Set", {{"SADD", "k", "m#", "x"}, {"SREM", "k", "x"}}, {"SCARD", "k"}},
     {"SortedSet", {{"ZADD", "k", "#", "m#"}}, {"ZRANGE", "k", "0", "-1"}},

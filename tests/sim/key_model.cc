@@ -20,8 +20,12 @@ void visit_slot(Map& map, uint16_t db, uint16_t slot, Visit&& visit) {
   }
 }
 
-// What the put or remove makes of the key.
+// What the put, remove or expiry makes of the key.
 std::optional<KeyState> after(std::optional<KeyState> before, const Change& change) {
+  if (change.type == storage::RecordType::expiry) {
+    if (before) before->expiry_ms = change.expiry_ms;
+    return before;
+  }
   const bool removes = change.type == storage::RecordType::remove;
   if (change.element.empty()) {
     return removes ? std::nullopt : std::optional(KeyState{change.text, change.expiry_ms});
@@ -46,6 +50,7 @@ std::optional<KeyState> after(std::optional<KeyState> before, const Change& chan
 void apply_change(KeyStates& states, const Change& change) {
   const KeyId key{change.db, change.slot, change.key};
   switch (change.type) {
+    case storage::RecordType::expiry:
     case storage::RecordType::put:
     case storage::RecordType::remove: {
       const auto at = states.find(key);
@@ -87,6 +92,7 @@ void KeyModel::apply(unsigned shard, size_t index, const Change& change) {
   ++sequence_;
   const KeyId key{change.db, change.slot, change.key};
   switch (change.type) {
+    case storage::RecordType::expiry:
     case storage::RecordType::put:
     case storage::RecordType::remove: {
       std::vector<Version>& versions = versions_[key];

@@ -3,6 +3,8 @@
 #include <cstring>
 #include <utility>
 
+#include "quorate/object/codec.h"
+
 #include "storage/journal/journal_segment.h"
 
 namespace quorate::sim {
@@ -40,6 +42,9 @@ std::vector<Change> decode_batch(std::string_view batch, std::vector<Done>& done
     change.dot = record->state.dot;
     change.end_position = header->end();
     change.operation = operation;
+    if (record->type == storage::RecordType::expiry) {
+      change.expiry_ms = object::ByteReader(record->context).varint();
+    }
     if (record->type != storage::RecordType::put) continue;
     change.expiry_ms = record->state.expiry_ms;
     change.text = text_of(record->state);

@@ -85,6 +85,7 @@ std::vector<Record> records() {
   all.push_back({RecordType::dropped, Before::unknown, 5, 0, "", change});
   all.push_back({RecordType::commit, Before::unknown, 0, 0, "", {}, "record"});
   all.push_back({RecordType::election, Before::unknown, 0, 0, "", {}, "update"});
+  all.push_back({RecordType::expiry, Before::lasting, 5, 1, "a key", change, "base"});
   all.push_back({RecordType::trim, Before::lasting, 5, 1, "a key", change, "ids"});
   all.push_back({RecordType::patch, Before::expiring, 5, 1, "a key", change, "bytes"});
   return all;

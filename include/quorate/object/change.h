@@ -23,11 +23,12 @@
 //   range    The payload is RangeState::encode(). It uses no new dot; `dot` and `hlc` are those of
 //            the key's last change. Releases before 0.12.1 reject it.
 //   trim     A removal of several ordered elements, whose ids lie between `element` and the
-//   payload,
-//            both included. `superseded` has their dots in the order of the ids. It needs data
-//            format 12.
+//            payload, both included. `superseded` has their dots in the order of the ids. It needs
+//            data format 12.
+//   expiry   A raw change of a whole key without its payload, which is that of its *base*: the one
+//            version that it supersedes. It needs data format 13.
 // The dots in `superseded` belong to the same key and differ from the change's own dot. A raw,
-// counter, remove or trim change supersedes exactly those dots.
+// counter, remove, trim or expiry change supersedes exactly those dots.
 //
 // A batch begins with the list of its actors, and its dots refer to them by index, because actor
 // handles are local to a node (dot.h). The receiver interns the actors, and persists the new ones,
@@ -66,7 +67,8 @@ enum class ChangeKind : uint8_t {
   flushes,
   whole,
   range,
-  trim
+  trim,
+  expiry
 };
 
 constexpr bool is_flush(ChangeKind kind) {
@@ -74,7 +76,7 @@ constexpr bool is_flush(ChangeKind kind) {
 }
 // Whether the change is fully described by its dot, the dots that it supersedes, and a plain value.
 constexpr bool is_simple(ChangeKind kind) {
-  return kind <= ChangeKind::remove || kind == ChangeKind::trim;
+  return kind <= ChangeKind::remove || kind >= ChangeKind::trim;
 }
 constexpr bool is_state(ChangeKind kind) {
   return kind == ChangeKind::state || kind == ChangeKind::whole;
@@ -87,7 +89,7 @@ struct Change {
   uint16_t db = 0;
   Dot dot{};
   Hlc hlc = 0;
-  uint64_t expiry_ms = 0;  // for raw and counter; 0 means never
+  uint64_t expiry_ms = 0;  // for raw, counter and expiry; 0 means never
   Int128 total = 0;        // for counter
   uint64_t since = 0;      // for counter (baseline.h)
   std::string_view key{};  // empty for flushes
@@ -121,7 +123,8 @@ struct OwnedChange {
 };
 
 // Returns the delta that the change represents. Fails if the payload of a delta or state is
-// malformed. REQUIRES: the change is neither a flush nor a range.
+// malformed, and for the kind `expiry`, which lacks its value. REQUIRES: the change is neither a
+// flush nor a range.
 [[nodiscard]] runtime::Result<Delta> delta_of(const Change& change);
 
 // Returns a change of kind `range`, which points into the key's name and `payload`.
@@ -162,12 +165,15 @@ class ChangeWriter {
   std::vector<Splice> splices_;  // of body_
   std::size_t shared_bytes_ = 0;
   std::size_t last_begin_ = 0;  // the offset of the last change in body_
+  bool omits_values_ = false;   // see ChangeReader::omits_values()
 };
 
 class ChangeReader {
  public:
   // Reads the actors. `batch` outlives the reader.
   static runtime::Result<ChangeReader> open(std::string_view batch);
+  // Whether the batch may have changes of the kind `expiry`.
+  static bool omits_values(std::string_view batch);
 
   // The batch's actors, by index. Before calling next(), the caller must intern any that are new,
   // and persist them if it will persist the changes.
@@ -189,6 +195,7 @@ class ChangeReader {
 
   std::vector<Actor> actors_;
   std::string_view rest_;
+  bool omits_values_ = false;
   boost::container::small_vector<Dot, 4> superseded_;
   std::string scratch_;
 };

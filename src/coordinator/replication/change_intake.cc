@@ -1,5 +1,6 @@
 #include "quorate/coordinator/replication/change_intake.h"
 
+#include <algorithm>
 #include <array>
 #include <boost/container/small_vector.hpp>
 #include <list>
@@ -22,7 +23,7 @@ namespace quorate::coordinator {
 // keys are scattered over memory, and applying them one by one would stall on a cache miss for
 // each. So the table cells are prefetched first, then the entries and their elements, and only then
 // are the changes applied (ARCHITECTURE.md). A chunk accepts only the kinds up to
-// ChangeKind::remove, which point into nothing but the batch.
+// ChangeKind::remove and ChangeKind::expiry, which point into nothing but the batch.
 class ChangeChunk {
  public:
   struct Item {
@@ -32,7 +33,7 @@ class ChangeChunk {
   };
 
   static bool accepts(const object::Change& change) {
-    return change.kind <= object::ChangeKind::remove;
+    return change.kind <= object::ChangeKind::remove || change.kind == object::ChangeKind::expiry;
   }
   bool full() const { return size_ == items_.size(); }
 
@@ -85,6 +86,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
       : intake_(intake),
         from_(from),
         body_(body),
+        omits_values_(object::ChangeReader::omits_values(body)),
         accept_(std::move(accept)),
         done_(std::move(done)),
         finish_(std::move(finish)) {}
@@ -104,6 +106,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   // Applies a whole batch whose predecessors are applied. Returns false while it has to wait.
   bool advance() {
     if (state_ == State::ready) load_keys();
+    if (state_ == State::ready && omits_values_ && !has_bases()) end(Applied::later);
     if (state_ == State::ready && accept_()) apply_all(handles_);
     if (state_ != State::ready && state_ != State::applied) return false;
     for (const uint16_t slot : std::exchange(retained_, {})) intake_.store().pins().release(slot);
@@ -183,6 +186,26 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
                                self->intake_.advance_whole_batches();
                              });
     }
+  }
+
+  // Whether the base of each new expiry is in the store, or comes with this batch.
+  bool has_bases() {
+    const storage::ShardStore& store = intake_.store();
+    std::vector<std::pair<uint16_t, object::Dot>> coming, missing;
+    object::ChangeReader reader = reader_.value();
+    for (object::Change change; reader.next_untranslated(handles_, change).value_or(false);) {
+      if (!is_for_this_shard(change)) break;
+      if (store.clocks().covers(change.slot, change.dot)) continue;
+      coming.emplace_back(change.slot, change.dot);
+      if (change.kind == object::ChangeKind::expiry &&
+          !store.merger().can_apply_expiry(key_of(change), change)) {
+        missing.emplace_back(change.slot, change.superseded.front());
+      }
+    }
+    if (missing.empty()) return true;
+    std::ranges::sort(coming);
+    return std::ranges::all_of(
+        missing, [&](const auto& base) { return std::ranges::binary_search(coming, base); });
   }
 
   void apply_all(std::span<const object::ActorId> handles) {
@@ -328,6 +351,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   ChangeIntake& intake_;
   const ChangeSender from_;
   const std::string_view body_;  // valid until start() returns
+  const bool omits_values_;
   std::string kept_body_;
   State state_ = State::interning;
   Accept accept_;

@@ -56,7 +56,7 @@ void ChangeReceiver::serve(const object::NodeId& from, std::string_view body,
   if (!message) return reply.with_byte(Verdict::malformed);
   if (replicator_.leases_ != nullptr) replicator_.leases_->received(from, message->stamp);
   const ChangeSender sender{from, !message->is_copy, message->stamp};
-  intake_.apply_batch(sender, message->batch, responder(message->is_copy, reply));
+  intake_.apply_batch(sender, message->batch, responder(*message, reply));
 }
 
 void ChangeReceiver::serve_turn(const object::NodeId& from, std::string_view body,
@@ -82,14 +82,16 @@ void ChangeReceiver::serve_turn(const object::NodeId& from, std::string_view bod
     return false;
   };
   const ChangeSender sender{from, true, message->stamp, true};
-  intake_.apply_whole(sender, message->batch, std::move(accept),
-                      responder(message->is_copy, reply));
+  intake_.apply_whole(sender, message->batch, std::move(accept), responder(*message, reply));
 }
 
-ChangeIntake::Done ChangeReceiver::responder(bool is_copy, cluster::PeerCalls::Reply reply) {
-  return [this, is_copy, reply](Applied applied) {
+ChangeIntake::Done ChangeReceiver::responder(const ChangeMessage& message,
+                                             cluster::PeerCalls::Reply reply) {
+  const Verdict refusal =
+      object::ChangeReader::omits_values(message.batch) ? Verdict::lacks_base : Verdict::later;
+  return [this, is_copy = message.is_copy, refusal, reply](Applied applied) {
     if (applied == Applied::malformed) return reply.with_byte(Verdict::malformed);
-    if (applied == Applied::later) return reply.with_byte(Verdict::later);
+    if (applied == Applied::later) return reply.with_byte(refusal);
     if (replicator_.leases_ == nullptr) return reply.with_byte(Verdict::applied);
     // A read repair may return a change of this node that has not committed.
     const uint64_t turn = is_copy ? 0 : replicator_.tracker_.last_turn();

@@ -41,7 +41,7 @@ class ChangeReceiver final : public repair::ReplicaAccess {
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
   void serve_turn(const object::NodeId& from, std::string_view body,
                   cluster::PeerCalls::Reply reply);
-  ChangeIntake::Done responder(bool is_copy, cluster::PeerCalls::Reply reply);
+  ChangeIntake::Done responder(const ChangeMessage& message, cluster::PeerCalls::Reply reply);
   bool admit(const object::Change& change, const ChangeSender& from);
   void applied(const object::Change& change, uint64_t key_hash, const ChangeSender& from,
                bool is_new);

@@ -141,6 +141,18 @@ void Replicator::changed(const object::Change& change) {
   elections_->add(tracker_.last_turn() + 1, change, hash, durability);
 }
 
+// A complete follower has the changes of earlier terms, and gets this node's in their order. A
+// replica that is down must not make the others pay, so it catches up if it lacks a base.
+bool Replicator::has_base(const object::Change& change) const {
+  const uint16_t number = map_ == nullptr ? ReplicaMap::kNoGroup : map_->group_of(change);
+  if (number == ReplicaMap::kNoGroup || elections_ == nullptr) return false;
+  return std::ranges::all_of(tracker_.groups()[number].peers, [&](PeerIndex index) {
+    const Peer& peer = *peers_[index];
+    return tracker_.is_down(index) || (!peer.progress.has_missed_turns() &&
+                                       elections_->is_complete_follower(peer.id, change.slot));
+  });
+}
+
 void Replicator::end_turn(uint64_t position) {
   if (deadline_ != nullptr || !turn_groups_.empty()) allow_for_long_turn();
   if (turn_groups_.empty() && quorums_before_.empty()) return;
@@ -271,14 +283,19 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
       at->terms.on_acknowledged(peer.id, turn);
       return acknowledged(index, *at);
     case Verdict::superseded:
-      return superseded(index, *at);
+      return give_up(index, *at, TurnTerms::Refusal::superseded);
     case Verdict::malformed:
       fall_behind(index, "it cannot decode them");
       return release_replies();
+    case Verdict::lacks_base:
+      // The message may have overtaken the one with the base, so it is first sent again in order.
+      if (std::exchange(at->lacked_base, true) && at == peer.queue.begin())
+        return give_up(index, *at, TurnTerms::Refusal::not_yet);
+      [[fallthrough]];
     case Verdict::later:
       if (!response) break;
       // A replica that no longer knows the group cannot say that the turn is superseded.
-      if (at->terms.has_ended(turn)) return superseded(index, *at);
+      if (at->terms.has_ended(turn)) return give_up(index, *at, TurnTerms::Refusal::superseded);
       at->terms.on_refused(peer.id, TurnTerms::Refusal::not_yet);
       break;
   }
@@ -286,14 +303,14 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
   parts_.loop.start_once(peer.retry, settings_.retry_us, [this, index] { resend(index); });
 }
 
-// If an election adopts the turn, or it has loose changes, the replica gets them by catching up.
-void Replicator::superseded(PeerIndex index, Message& message) {
+// If the turn commits, is adopted or has loose changes, the replica gets them by catching up.
+void Replicator::give_up(PeerIndex index, Message& message, TurnTerms::Refusal why) {
   const TurnTerms terms = message.terms;
   tracker_.rejected(index, message.turn);
   peers_[index]->progress.miss(message.turn);
   begin_round(index);
   acknowledged(index, message);
-  terms.on_refused(peers_[index]->id, TurnTerms::Refusal::superseded);
+  terms.on_refused(peers_[index]->id, why);
   release_replies();
 }
 
@@ -347,8 +364,7 @@ bool Replicator::is_unresponsive(PeerIndex index) const {
 }
 
 bool Replicator::peer_window_open(PeerIndex index) const {
-  const Peer& peer = *peers_[index];
-  const size_t waiting = peer.queued_weight + peer.unsent_bytes();
+  const size_t waiting = peers_[index]->queued_weight + peers_[index]->unsent_bytes();
   // Under load the windows of all replicas are full, and must fit into the memory together.
   constexpr uint64_t kMemoryDivisor = 32, kWindowBytesMin = 1 << 20;
   const uint64_t memory = parts_.coordinator.store().settings().resident_bytes_max();

@@ -61,6 +61,13 @@ void PreparedChanges::changed(const object::Change& change) {
   changes_.emplace_back(change);
 }
 
+// The changes must be self-contained, because another node may have to commit them. So only a base
+// that is among them counts.
+bool PreparedChanges::has_base(const object::Change& change) const {
+  const uint64_t seed = store_.shape().hash_seed;
+  return keys_.contains(object::Key::in_slot(change.slot, change.key, change.db, seed).id());
+}
+
 void PreparedChanges::rolled_back(const object::Key& key, storage::OwnedEntry entry) {
   const auto at = keys_.find(key.id());
   // The entry has none of the changes.

@@ -63,10 +63,9 @@ runtime::Status ExpiryChange::replay(const Record& record) {
   return {};
 }
 
-// A prepared change keeps its value, because it is applied later, and perhaps by another node.
 bool ExpiryChange::may_omit_value() const {
   return (entry_->compressed() || entry_->payload().size() >= kOmittedBytesMin) &&
-         !core_.is_preparing() && store_.log().has_expiry_records();
+         store_.log().has_expiry_records();
 }
 
 void ExpiryChange::append_record(EntryState state) {

@@ -9,6 +9,7 @@
 #include "quorate/storage/value/stored_object.h"
 
 #include "storage/store/checkpointer.h"
+#include "storage/store/expiry_change.h"
 #include "storage/store/range_merge.h"
 #include "storage/store/residency.h"
 
@@ -61,7 +62,8 @@ std::optional<RowKey> JournalReplayer::row_to_replay(const Record& record) const
   if (has(record) && !record.late) return {};
   const object::Key key = key_of(record);
   if (!store_.needs_load(key)) return {};
-  if (changes_elements(record) && record.before != Before::absent) {
+  if (record.type == RecordType::expiry ||
+      (changes_elements(record) && record.before != Before::absent)) {
     return RowKey{key.slot, key.db, key.hash};
   }
   const SlotCounts& slot = core_.table().counts(key.db, key.slot);
@@ -110,6 +112,10 @@ runtime::Status JournalReplayer::replay(const Record& record) {
   if (changes_several_elements(record.type)) return replay_elements(record);
   if (record.type >= RecordType::merged) return replay_merged(record);
   if (has(record) && !record.late) return {};
+  if (record.type == RecordType::expiry) {
+    const object::Key key = key_of(record);
+    return ExpiryChange(store_, key, core_.find(key)).replay(record);
+  }
   Entry* before = nullptr;
   object::Key key;
   if (record.type != RecordType::flush) {

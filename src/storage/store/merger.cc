@@ -11,6 +11,7 @@
 #include "quorate/storage/value/stored_object.h"
 
 #include "storage/store/compression_queue.h"
+#include "storage/store/expiry_change.h"
 #include "storage/store/range_merge.h"
 
 namespace quorate::storage {
@@ -105,6 +106,7 @@ runtime::Status Merger::apply_to_key(const object::Change& change) {
   }
   if (change.kind == ChangeKind::trim) [[unlikely]]
     return apply_trim(key, change);
+  if (change.kind == ChangeKind::expiry) return apply_expiry(key, change);
   WriteTarget at = core_.target(key, core_.find(key), change.element);
   if (!replaces(change, at)) return apply_merging(std::move(at), change);
   (void)core_.hlc().observe(change.hlc, core_.now_ms());
@@ -122,6 +124,37 @@ runtime::Status Merger::apply_to_key(const object::Change& change) {
                       change.element);
   core_.store(at, state);
   return {};
+}
+
+bool Merger::has_seen(const object::Key& key, const Entry* entry, object::Dot dot) const {
+  const Collection* const elements = entry == nullptr ? nullptr : entry->collection();
+  return store_.contexts().has_seen(key, elements, dot) ||
+         (elements == nullptr && core_.values().object_of(entry).seen.covers(dot));
+}
+
+bool Merger::can_apply_expiry(const object::Key& key, const object::Change& change) const {
+  Entry* const entry = core_.find(key);
+  const ExpiryChange expiry(store_, key, entry);
+  const object::Dot base = change.superseded.front();
+  return expiry.is_plain(base) || has_seen(key, entry, change.dot) || expiry.value_of(base);
+}
+
+runtime::Status Merger::apply_expiry(const object::Key& key, const object::Change& change) {
+  Entry* const entry = core_.find(key);
+  ExpiryChange expiry(store_, key, entry);
+  const object::Dot base = change.superseded.front();
+  object::Change whole = change;
+  whole.kind = ChangeKind::raw;
+  if (expiry.is_plain(base) && replaces(whole, core_.target(key, entry, {}))) {
+    expiry.merge(change);
+    return {};
+  }
+  // A change that is already superseded needs no value, because the merge drops its version.
+  const auto value = expiry.value_of(base);
+  if (!value && !has_seen(key, entry, change.dot))
+    return runtime::fail("the version whose expiry has changed is not here");
+  if (value) whole.payload = value->view();
+  return apply_merging(core_.target(key, entry, {}), whole);
 }
 
 // A change of the whole key would scan a large collection.

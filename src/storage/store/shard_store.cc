@@ -16,6 +16,7 @@
 #include "storage/store/compression_queue.h"
 #include "storage/store/context_pruner.h"
 #include "storage/store/disk_evictor.h"
+#include "storage/store/expiry_change.h"
 #include "storage/store/expiry_cycle.h"
 #include "storage/store/key_usage.h"
 #include "storage/store/residency.h"
@@ -164,32 +165,16 @@ Entry* ShardStore::set_expiry(const object::Key& key, Entry* entry, uint64_t exp
   if (entry->packed() || (elements != nullptr && elements->type() != ElementType::string)) {
     return put_element(key, entry, Collection::kExpiryId, {Form::raw, expiry_ms, {}});
   }
+  if (entry->form() == Form::raw)
+    return ExpiryChange(*this, key, entry).write(expiry_ms, may_conflict);
   // A string that was merged with concurrent versions keeps that form when the node is alone again.
-  if (core_.replicated() || entry->form() == Form::encoded || elements != nullptr) [[unlikely]] {
-    WriteTarget at = core_.target(key, entry, {});
-    const bool keeps_total =
-        expiry_ms != 0 && may_continue_total(core_, at, expiry_ms, may_conflict);
-    if (entry->form() != Form::raw && !keeps_total)
-      return objects_.set_expiry(at, expiry_ms, may_conflict);
-    const Value value{entry->form(), expiry_ms, read(key, *entry).payload};
-    EntryState state = core_.next_state(key, entry, value);
-    if (may_conflict == object::MayConflict::yes) state.hlc = object::hlc_just_after(entry->hlc());
-    return write_simple(at, state);
-  }
-  const EntryState state = core_.next_state(
-      key, entry, {entry->form(), expiry_ms, core_.values().read(key, *entry).payload});
-  log_.append(RecordType::put, core_.before_of(key, entry), key, state);
-  SlotCounts& slot = core_.counts(key);
-  core_.counters().count_expiry(key, slot, entry->expiry_ms(), expiry_ms);
-  if (!core_.has_undo_log() && entry->has_room_for(expiry_ms, state.dot, state.hlc)) {
-    entry->set_expiry(expiry_ms, state.dot, state.hlc);
-  } else {
-    const EntryState kept{state.form,       state.dot, state.hlc,          expiry_ms,
-                          entry->payload(), nullptr,   entry->compressed()};
-    entry = core_.restate(key, entry, kept);
-  }
-  core_.counters().mark_dirty(slot, entry);
-  return entry;
+  WriteTarget at = core_.target(key, entry, {});
+  const bool keeps_total =
+      core_.replicated() ? expiry_ms != 0 && may_continue_total(core_, at, expiry_ms, may_conflict)
+                         : entry->form() == Form::counter;
+  if (!keeps_total) return objects_.set_expiry(at, expiry_ms, may_conflict);
+  return write_simple(at,
+                      core_.next_state(key, entry, {Form::counter, expiry_ms, entry->payload()}));
 }
 
 Entry* ShardStore::put_element(const object::Key& key, Entry* before, std::string_view id,

@@ -199,6 +199,30 @@ Entry* StoreCore::store_element(WriteTarget& at, const EntryState& state) {
   return entry;
 }
 
+// A prepare needs a new entry, which it hands to its observer. A speculation does not keep the old
+// one, because a script could then hold a second copy of all values.
+Entry* StoreCore::store_expiry(const object::Key& key, Entry* entry, const EntryState& state) {
+  count_change(key, entry, true, state.expiry_ms);
+  UndoLog* const undo = undo_;
+  const bool keeps_original = is_preparing() && !undo->has_replaced(key);
+  if (undo != nullptr && !keeps_original) {
+    undo->note_expiry(key, *entry);
+    undo_ = nullptr;
+  }
+  if (!keeps_original && entry->has_room_for(state.expiry_ms, state.dot, state.hlc)) {
+    entry->set_expiry(state.expiry_ms, state.dot, state.hlc);
+  } else {
+    entry = restate(key, entry,
+                    {Form::raw, state.dot, state.hlc, state.expiry_ms, entry->payload(), nullptr,
+                     entry->compressed()});
+  }
+  undo_ = undo;
+  entry->set_referenced(true);
+  counters_.mark_dirty(counts(key), entry);
+  note_stored(key, entry);
+  return entry;
+}
+
 void StoreCore::erase_run(const object::Key& key, Entry* entry, size_t first, size_t count) {
   if (count == 0) return;
   Collection& elements = *entry->collection();

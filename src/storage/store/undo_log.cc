@@ -23,6 +23,15 @@ UndoLog::Undo& UndoLog::undo(const object::Key& key) {
   return undo;
 }
 
+UndoLog::Undo& UndoLog::undo_in_place(const object::Key& key, const Entry& entry, Part part) {
+  Undo& undo = this->undo(key);
+  undo.part = part;
+  undo.head.dot = entry.dot();
+  undo.head.hlc = entry.hlc();
+  undo.head.expiry_ms = entry.expiry_ms();
+  return undo;
+}
+
 void UndoLog::note_replaced(const object::Key& key, OwnedEntry before, bool was_dirty) {
   if (!replaced_.insert(key.id()).second) {
     // A snapshot may have asked the table to keep the entry's collection.
@@ -36,16 +45,16 @@ void UndoLog::note_replaced(const object::Key& key, OwnedEntry before, bool was_
 
 void UndoLog::note_element(const object::Key& key, const Entry& entry, std::string_view id,
                            const EntryState* before) {
-  if (replaced_.contains(key.id())) return;
-  Undo& undo = this->undo(key);
-  undo.of_element = true;
+  if (has_replaced(key)) return;
+  Undo& undo = undo_in_place(key, entry, Part::element);
   undo.id = id;
-  undo.head.dot = entry.dot();
-  undo.head.hlc = entry.hlc();
-  undo.head.expiry_ms = entry.expiry_ms();
   if (before == nullptr) return;
   undo.payload = before->payload;
   undo.state = *before;
+}
+
+void UndoLog::note_expiry(const object::Key& key, const Entry& entry) {
+  if (!has_replaced(key)) undo_in_place(key, entry, Part::expiry);
 }
 
 void UndoLog::roll_back() {
@@ -71,10 +80,11 @@ void UndoLog::forget() {
 
 void UndoLog::roll_back(Undo& of) {
   const object::Key key{of.name, of.hash, of.slot, of.db};
-  if (of.of_element) {
-    roll_back_element(key, of);
-  } else {
+  if (of.part == Part::entry) {
     roll_back_entry(key, of);
+  } else {
+    if (of.part == Part::element) roll_back_element(key, of);
+    roll_back_head(key, of);
   }
   observer_.restored(key);
 }
@@ -101,16 +111,20 @@ void UndoLog::roll_back_entry(const object::Key& key, Undo& of) {
 void UndoLog::roll_back_element(const object::Key& key, const Undo& of) {
   Entry* const entry = core_.find(key);
   QUORATE_ASSERT(entry != nullptr && entry->collection() != nullptr);
-  SlotCounts& slot = core_.counts(key);
-  if (entry->dirty()) core_.counters().unmark_dirty(slot, entry);
+  if (entry->dirty()) core_.counters().unmark_dirty(core_.counts(key), entry);
   const size_t bytes = entry->memory_bytes();
   EntryState state = of.state;
   state.payload = of.payload;
   entry->collection()->set(of.id, state);
   core_.table().resized(key, entry->memory_bytes() - bytes);
+}
+
+void UndoLog::roll_back_head(const object::Key& key, const Undo& of) {
+  Entry* const entry = core_.find(key);
+  QUORATE_ASSERT(entry != nullptr);
   core_.count_change(key, entry, true, of.head.expiry_ms);
   entry->set_expiry(of.head.expiry_ms, of.head.dot, of.head.hlc);
-  core_.counters().mark_dirty(slot, entry);
+  core_.counters().mark_dirty(core_.counts(key), entry);
 }
 
 }  // namespace quorate::storage

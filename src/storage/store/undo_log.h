@@ -1,8 +1,8 @@
 // UndoLog records how to reverse the changes of one prepare or speculation (preparer.h).
 //
 // An entry that is replaced is kept as it is, and the rollback hands its successor to the observer.
-// For a collection that is changed in place, the earlier state of each changed element is kept.
-// Thread: the shard's.
+// For a collection that is changed in place, the earlier state of each changed element is kept, and
+// for a string the earlier expiry. Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_map.hpp>
@@ -31,6 +31,9 @@ class UndoLog {
   // The number of records and slots that the log has memory for.
   size_t capacity() const { return undo_.capacity() + clocks_.bucket_count(); }
 
+  // Whether the key's original entry is kept, so that its further changes need no record.
+  bool has_replaced(const object::Key& key) const { return replaced_.contains(key.id()); }
+
   // Must be called before each access to the key.
   void use(const object::Key& key);
   // Records that an absent key has got an entry.
@@ -41,28 +44,34 @@ class UndoLog {
   void note_element(const object::Key& key, const Entry& entry, std::string_view id,
                     const EntryState* before);
 
+  // Records that the expiry of a string is about to change. Its entry may grow, but not shrink.
+  void note_expiry(const object::Key& key, const Entry& entry);
+
   // Reverses all recorded changes, resets the slot clocks, and empties the log.
   void roll_back();
   // Empties the log, and so makes the changes final.
   void forget();
 
  private:
+  enum class Part : uint8_t { entry, element, expiry };
   struct Undo {
     std::string name;
     uint64_t hash = 0;
     uint16_t slot = 0, db = 0;
     OwnedEntry entry = nullptr;  // the replaced entry, if there was one
     bool was_dirty = false;
-    bool of_element = false;
+    Part part = Part::entry;
     std::string id, payload;
     EntryState state{Form::tombstone};  // the element's earlier state
-    EntryState head{};                  // the earlier state of the collection's entry
+    EntryState head{};                  // the earlier state of an entry that is changed in place
   };
 
   Undo& undo(const object::Key& key);
+  Undo& undo_in_place(const object::Key& key, const Entry& entry, Part part);
   void roll_back(Undo& of);
   void roll_back_entry(const object::Key& key, Undo& of);
   void roll_back_element(const object::Key& key, const Undo& of);
+  void roll_back_head(const object::Key& key, const Undo& of);
 
   StoreCore& core_;
   PrepareObserver& observer_;

@@ -139,6 +139,7 @@ size_t encode_record(const Record& record, char* out) {
       write_entry(writer, record.key, record.state);
       if (!record.element.empty()) write_sized(record.element);
       break;
+    case RecordType::expiry:
     case RecordType::joined:
     case RecordType::range:
     case RecordType::trim:
@@ -173,9 +174,8 @@ std::optional<Record> decode_record(std::string_view& bytes) {
   const unsigned type = first & ((1u << kBeforeShift) - 1);
   const unsigned before = (first >> kBeforeShift) & kBeforeMask;
   const bool of_element = (first & kOfElement) != 0;
-  if (type < static_cast<unsigned>(RecordType::put) || first >= 2 * kOfElement ||
-      (of_element && type != static_cast<unsigned>(RecordType::put) &&
-       type != static_cast<unsigned>(RecordType::merged))) {
+  if (first >= 2 * kOfElement || (of_element && type != static_cast<unsigned>(RecordType::put) &&
+                                  type != static_cast<unsigned>(RecordType::merged))) {
     return std::nullopt;
   }
   Record record;
@@ -208,6 +208,7 @@ std::optional<Record> decode_record(std::string_view& bytes) {
     case RecordType::dropped:
       read_change(in, record.state);
       break;
+    case RecordType::expiry:
     case RecordType::joined:
     case RecordType::range:
     case RecordType::trim:
@@ -224,6 +225,8 @@ std::optional<Record> decode_record(std::string_view& bytes) {
       record.context = in.sized();
       break;
   }
+  // Zeroed bytes must not pass as a record.
+  if (record.type == RecordType::expiry && record.context.empty()) in.reject();
   if (!in.ok()) return std::nullopt;
   advance(bytes, in);
   return record;

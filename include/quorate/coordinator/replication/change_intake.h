@@ -50,7 +50,7 @@ class ChangeIntake {
   // The same, but all changes are applied in one turn, after the earlier batches of this kind.
   // `accept` is called just before that. If it returns false, nothing is applied and `done` is not
   // called. `finish` is called after the last change, and what it writes is in the same journal
-  // batch.
+  // batch. If a new expiry lacks its base, nothing is applied, and it ends with Applied::later.
   using Accept = std::move_only_function<bool()>;
   using Finish = std::move_only_function<runtime::Status()>;
   void apply_whole(const ChangeSender& from, std::string_view batch, Accept accept, Done done,

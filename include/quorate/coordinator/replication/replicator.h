@@ -80,8 +80,9 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   //   malformed   The replica cannot decode them.
   //   later       It could not apply them now; the sender retries.
   //   superseded  It has promised a higher ballot than that of the turn, and applied nothing.
+  //   lacks_base  Like `later`, but the message omits values, which the replica may never get.
   // The values 3 and 4 are retired.
-  enum class Verdict : uint8_t { applied, malformed, later, superseded = 5 };
+  enum class Verdict : uint8_t { applied, malformed, later, superseded = 5, lacks_base };
   // Whether an election may discard the changes that this node makes.
   enum class Treatment : uint8_t { by_quorum, loose, strict };
 
@@ -143,6 +144,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
 
   // storage::StoreSubscriber
   void changed(const object::Change& change) override;
+  bool has_base(const object::Change& change) const override;
   // WriteBarrier
   void end_turn(uint64_t position) override;
   uint64_t pending_from() const override { return tracker_.pending_from(); }
@@ -232,6 +234,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
     uint64_t since_us = 0;  // when it was queued
     std::string body = {};
     State state = State::queued;
+    bool lacked_base = false;   // The replica has responded to it with Verdict::lacks_base.
     uint64_t overtaken_us = 0;  // when another replica acknowledged the turn, or 0
     TurnTerms terms = {};
     std::vector<object::Splice> splices = {};  // of the body
@@ -278,7 +281,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   void send_message(PeerIndex index, Message& message);
   void resend(PeerIndex index);
   void on_response(PeerIndex index, uint64_t turn, cluster::PeerCalls::Response response);
-  void superseded(PeerIndex index, Message& message);
+  void give_up(PeerIndex index, Message& message, TurnTerms::Refusal why);
   void acknowledged(PeerIndex index, Message& message);
   void fall_behind(PeerIndex index, const char* why);
   void resume_sending(PeerIndex index);

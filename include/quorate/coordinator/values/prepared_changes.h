@@ -88,6 +88,7 @@ class PreparedChanges final : private storage::PrepareObserver {
   std::vector<SlotChanges> encode(std::vector<size_t> indexes) const;
   void lend_kept(const object::Key& key, storage::OwnedEntry entry);
   void changed(const object::Change& change) override;
+  bool has_base(const object::Change& change) const override;
   void used(const object::Key& key) override;
   void rolled_back(const object::Key& key, storage::OwnedEntry entry) override;
 

@@ -7,8 +7,10 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/object/causal_context.h"
@@ -36,6 +38,15 @@ class ChangeLog {
   // was called for each of them before it changed.
   bool has_records_of_several_elements() const {
     return journal_->version() >= kSeveralElementsVersion;
+  }
+  // Whether RecordType::expiry and object::ChangeKind::expiry may be written.
+  bool has_expiry_records() const {
+    return journal_->version() >= kExpiryVersion &&
+           (!all_can_read_ || all_can_read_(kExpiryVersion));
+  }
+  // Sets the function that says whether all other nodes can read a data format. It may be null.
+  void restrict_formats(std::function<bool(uint64_t format)> all_can_read) {
+    all_can_read_ = std::move(all_can_read);
   }
   bool has_write_subscribers() const {
     return !suspended_ && feed_.has_subscribers(StoreEvent::write);
@@ -67,7 +78,7 @@ class ChangeLog {
   const std::vector<uint64_t>& open_transactions() const { return open_transactions_; }
 
  private:
-  static constexpr uint32_t kSeveralElementsVersion = 12;
+  static constexpr uint32_t kSeveralElementsVersion = 12, kExpiryVersion = 13;
 
   struct Part {
     uint64_t transaction_id = 0;  // 0 outside a part
@@ -86,6 +97,7 @@ class ChangeLog {
   std::vector<uint64_t> open_transactions_;
   std::atomic<uint64_t> changes_{0};  // only the shard's thread writes it
   StoreFeed feed_;
+  std::function<bool(uint64_t format)> all_can_read_;
 };
 
 }  // namespace quorate::storage

@@ -30,10 +30,13 @@ class Merger {
 
   // Merges another replica's change; a duplicate changes nothing. The result is that of
   // object::apply(), unless one of the replicas has lost data (object::unite). It fails, and
-  // changes nothing, if a delta or state is malformed. Flushes go to Flusher::apply(), which
-  // explains `all_loaded`. REQUIRES: the key is not cold; its name is shorter than
-  // Entry::kKeyBytesMax; all actors are in the actor table.
+  // changes nothing, if a delta or state is malformed, or an expiry lacks its base. Flushes go to
+  // Flusher::apply(), which explains `all_loaded`. REQUIRES: the key is not cold; its name is
+  // shorter than Entry::kKeyBytesMax; all actors are in the actor table.
   runtime::Status apply(const object::Change& change, bool all_loaded = false);
+  // Whether apply() can merge a change of the kind `expiry` now, because its base is here or the
+  // change is superseded. REQUIRES: the key is not cold.
+  bool can_apply_expiry(const object::Key& key, const object::Change& change) const;
   // Adds the dots to the slot clock. It fails if they include dots of this process that it has not
   // issued. REQUIRES: all effects of their changes are here (docs/internals/cluster.md says when
   // that is known).
@@ -84,6 +87,8 @@ class Merger {
  private:
   bool replaces(const object::Change& change, const WriteTarget& at) const;
   runtime::Status apply_to_key(const object::Change& change);
+  bool has_seen(const object::Key& key, const Entry* entry, object::Dot dot) const;
+  runtime::Status apply_expiry(const object::Key& key, const object::Change& change);
   runtime::Status apply_trim(const object::Key& key, const object::Change& change);
   object::Object with_change(const WriteTarget& at, const object::Delta& delta) const;
   object::Object with_state(const object::Key& key, object::Object record,

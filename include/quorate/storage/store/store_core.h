@@ -142,6 +142,8 @@ class StoreCore {
   Entry* store(WriteTarget& at, const EntryState& state) {
     return at.element.empty() ? store(at.key, at.entry, state) : store_element(at, state);
   }
+  // Gives a string the dot, the timestamp and the expiry of `state`, and keeps its payload.
+  Entry* store_expiry(const object::Key& key, Entry* entry, const EntryState& state);
   // See Collection::erase_run(). A store() of another element must follow, which updates the entry.
   // REQUIRES: the elements are resident.
   void erase_run(const object::Key& key, Entry* entry, size_t first, size_t count);

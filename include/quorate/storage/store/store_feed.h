@@ -64,6 +64,9 @@ class StoreSubscriber {
   // for merged ones. The change already has its dot and its journal record. The subscriber must not
   // call the store.
   virtual void changed(const object::Change& /*change*/) {}
+  // Whether changed() may get this change of the kind `expiry`, because those who receive it are
+  // expected to have its base. Otherwise it gets the change with its value.
+  virtual bool has_base(const object::Change& /*change*/) const { return false; }
 };
 
 class StoreFeed {
@@ -102,6 +105,11 @@ class StoreFeed {
   }
   void will_drop(const object::Key& key) const {
     for (StoreSubscriber* to : subscribers(StoreEvent::merge)) to->will_drop(key);
+  }
+  bool all_have_base(const object::Change& change) const {
+    if (diverted_ != nullptr && !diverted_->has_base(change)) return false;
+    return std::ranges::all_of(subscribers(StoreEvent::local_change),
+                               [&](const StoreSubscriber* of) { return of->has_base(change); });
   }
   void changed(const object::Change& change) const {
     if (diverted_ != nullptr) [[unlikely]]

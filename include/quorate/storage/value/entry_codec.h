@@ -20,6 +20,8 @@
 namespace quorate::storage {
 
 enum class RecordType : uint8_t {
+  // A new expiry of a string, without its value (expiry_change.h). It needs format 13.
+  expiry = 0,
   put = 1,     // The key's whole new state.
   remove = 2,  // The key has no state any more. The record carries the dot of the change.
   // All keys of the database in the shard's slots are gone. The record carries only the dots that
@@ -71,7 +73,7 @@ struct Record {
   std::string_view key;  // empty for flush
   // Complete for put and merged. Other types use only dot and hlc. A flush has one record per slot.
   EntryState state;
-  std::string_view context{};  // the payload of the types from merged on that have one
+  std::string_view context{};  // the payload of expiry, and of some types from merged on
   // For put and merged: the element that `state` belongs to (collection.h); empty for the key.
   std::string_view element{};
   // Set during recovery if the record belongs to a long-running transaction. Newer changes to other

@@ -350,8 +350,8 @@ set_compat_property(RESOURCE_LOCK redis8 redis8 cluster_redis8 redis8_arrays clu
 set(part upgrade)
 compat_test(cluster_released 2 upgrades/released_test.py -k earlier_commits -k first_start -k options)
 # Each of these first builds a released server.
-compat_test(cluster_upgrade_from_0_14 8 upgrades/upgrade_test.py --commit 6c17db86)
-compat_test(cluster_upgrade 8 upgrades/upgrade_test.py --commit 8eabed52 --take-back)
+compat_test(cluster_upgrade_from_0_14 8 upgrades/upgrade_test.py --commit 6c17db86 --take-back)
+compat_test(cluster_upgrade 8 upgrades/upgrade_test.py --commit 8eabed52)
 compat_test(cluster_upgrade_of_five 8 upgrades/upgrade_test.py --commit 8eabed52 --nodes 5)
 compat_test(cluster_upgrade_of_weak_quorums 8 upgrades/upgrade_test.py --commit 8eabed52 --option write-quorum=1
   --option read-quorum=3)

@@ -83,8 +83,13 @@ class Rules(BackupCase):
         self.assertRegex(call(node, *step), "^ERR DYN.RELOCATE command not allowed")
         self.assertEqual(call(node, "DYN.EXEC", 1, "k", 0, 1, 3, "SET", "k", "v"), [b"OK"])
         self.assertRegex(call(node, "DYN.EXEC", 1, "k", 0, 1, len(step), *step), "^ERR")
-        for option in ("cluster-enabled", "hold-data-format"):
-            self.assertRegex(call(self.node(options=[(option, "yes")]), "DYN.COLOCATE", "ADD", RULE), option)
+        node = self.node(options=[("cluster-enabled", "yes")])
+        self.assertRegex(call(node, "DYN.COLOCATE", "ADD", RULE), "cluster-enabled")
+
+    def test_the_held_format_has_rules(self):
+        node = self.node(options=[("hold-data-format", "yes")])
+        call(node, "DYN.COLOCATE", "ADD", RULE)
+        self.assertEqual(call(node, "DYN.COLOCATE", "LIST"), [RULE.encode()])
 
     def test_automatic_rules_can_be_turned_off(self):
         node = self.node(threads=2, options=[("auto-colocate", "no")])

@@ -22,7 +22,7 @@ from harness.waiting import wait_until
 
 RELEASED = pathlib.Path(__file__).resolve().parents[2] / "tests" / "released"
 FORMATS = RELEASED.parents[1] / "docs" / "internals" / "storage.md"
-LAST_RELEASE = "8eabed52"
+LAST_RELEASE = "6c17db86"
 # The number of nodes, by the cluster's folder in an archive. Only 8eabed52 and later releases have "five".
 CLUSTERS = {"nodes": 3, "five": 5}
 HIDDEN = {"rename-command", "user"}  # from CONFIG GET
@@ -37,6 +37,12 @@ READERS = {
     "ReJSON-RL": ("JSON.GET",),
     "MBbloom--": ("BF.MEXISTS", "item1", "item99", "absent"),
     "CMSk-TYPE": ("CMS.QUERY", "item1", "absent"),
+    "TSDB-TYPE": ("TS.RANGE", "-", "+"),
+    "array": ("ARGETRANGE", 0, 1200),
+    "vectorset": ("VEMB", "v7"),
+    "MBbloomCF": ("CF.MEXISTS", *range(300)),
+    "TopK-TYPE": ("TOPK.LIST", "WITHCOUNT"),
+    "TDIS-TYPE": ("TDIGEST.QUANTILE", 0.5, 0.9),
 }
 OTHERS = {
     "siblings": lambda call: sorted(call("DYN.GET", "cart")[1]),
@@ -58,8 +64,8 @@ OTHERS_BY_COMMIT = {
         ),
     },
 }
-READERS_BY_COMMIT["8eabed52"] = READERS_BY_COMMIT["836cd7a"]
-OTHERS_BY_COMMIT["8eabed52"] = OTHERS_BY_COMMIT["836cd7a"]
+READERS_BY_COMMIT["6c17db86"] = READERS_BY_COMMIT["8eabed52"] = READERS_BY_COMMIT["836cd7a"]
+OTHERS_BY_COMMIT["6c17db86"] = OTHERS_BY_COMMIT["8eabed52"] = OTHERS_BY_COMMIT["836cd7a"]
 
 
 def pairs(items):

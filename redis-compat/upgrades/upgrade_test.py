@@ -8,7 +8,7 @@ is refused must work within moments. A command whose connection ends, or that is
 
 The released server is built from the history of this repository (--commit), unless --old names one.
 With --take-back the nodes first upgrade under `hold-data-format`, and return to the released server,
-which must be 0.13.0. They then upgrade under that directive again, and CONFIG SET lifts it.
+which must be 0.14.0. They then upgrade under that directive again, and CONFIG SET lifts it.
 With --full-stop all nodes stop before the first one upgrades, as releases before 0.13.0 require. Clients
 then work before the stop, and others after the start. With --refuses, a node first refuses to upgrade alone.
 More than three nodes must keep their keys in the upgrade, and then restart with `reduce-tokens`.
@@ -250,7 +250,7 @@ def lift_hold(nodes):
             assert connection.call("CONFIG", "SET", "hold-data-format", "no") == b"OK"
             assert isinstance(connection.call("CONFIG", "SET", "hold-data-format", "yes"), wire.ReplyError)
     for node in nodes.nodes:
-        wait_until("the new format", lambda: node.info("quorum")["data_format"] == "12", PATIENCE_S)
+        wait_until("the new format", lambda: node.info("quorum")["data_format"] == "13", PATIENCE_S)
     node.stop()
     node.start()
     nodes.wait_until_agreed()
@@ -294,7 +294,7 @@ def terms(nodes):
 def main():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", maxsplit=1)[0])
     cluster.add_cluster_arguments(parser)
-    parser.add_argument("--commit", default="8eabed52", help="of the released server")
+    parser.add_argument("--commit", default="6c17db86", help="of the released server")
     parser.add_argument("--old", help="the binary of that commit, if it is built already")
     parser.add_argument("--seconds", type=float, default=3, help="between two restarts")
     parser.add_argument("--new-option", action="append", default=[], metavar="NAME=VALUE", help="of upgraded nodes")

@@ -59,10 +59,10 @@ bool ShardEngine::is_sentinel_for(const ClientState& client) const {
 
 std::string_view ShardEngine::upgrade_refusal(const TypeOps& type) const {
   if (type.data_format == 0) return {};
-  if (coordinator_.store().journal().version() < type.data_format) {
-    return "ERR this data type cannot be written under hold-data-format";
+  if (coordinator_.store().journal().version() >= type.data_format &&
+      (shard_cluster_ == nullptr || shard_cluster_->all_can_read(type.data_format))) {
+    return {};
   }
-  if (shard_cluster_ == nullptr || shard_cluster_->all_can_read(type.data_format)) return {};
   return "ERR this data type cannot be written until all nodes and regions are upgraded";
 }
 

@@ -10,7 +10,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case, wire
 from harness.operating_case import status_tool
 from harness.replication_case import as_map
-from harness.server import ServerFailed
+from harness.server import Server, ServerFailed
 from harness.waiting import wait_until
 from storage.cache_test import MIB, CacheCase, existing, store
 
@@ -215,6 +215,12 @@ class DatabaseLimits(SharedCase):
         wait_until("the keys in memory", lambda: used(server, 2) > 0.99 * before)
         self.assertEqual(self.select(server, 0).call("DBSIZE"), 15_000)
         self.assertRegex(push_until_refused(self.select(server, 2))[1], "^OOM")
+
+    def test_a_database_that_fills_is_compressed_although_the_node_has_no_limit(self):
+        options = [("database-maxmemory", "1 16mb allkeys-lru")]
+        server = self.enterContext(Server(compat_case.binary(), options=options))
+        self.select(server, 1).pipeline([("SET", f"k{number}", f"page {number} " * 200) for number in range(4000)])
+        wait_until("compression", lambda: used(server, 1) < 5 * MIB)
 
     def test_a_limit_follows_swapdb(self):
         server = self.shared()

@@ -4,6 +4,7 @@
 #include <boost/container/static_vector.hpp>
 #include <utility>
 
+#include "quorate/storage/store/key_pools.h"
 #include "quorate/storage/store/memory_shares.h"
 #include "quorate/storage/value/key_context.h"
 
@@ -108,13 +109,20 @@ uint64_t CompressionQueue::node_bytes() const {
   return shares != nullptr ? shares->node_bytes() : store_.memory_bytes() * store_.shape().shards;
 }
 
+// If databases have limits, the node counts as being as full as its fullest pool.
+uint64_t CompressionQueue::node_bytes_max() const {
+  const double fill = store_.pools().has_limits() ? store_.pools().largest_fill() : 0;
+  if (fill == 0) return core_.settings().memory_bytes_max * store_.shape().shards;
+  return std::max<uint64_t>(static_cast<uint64_t>(static_cast<double>(node_bytes()) / fill), 1);
+}
+
 bool CompressionQueue::should_compress() {
   const StoreSettings& settings = core_.settings();
   if (!settings.compression.on || !settings.compression.automatic) return settings.compression.on;
   const unsigned shards = store_.shape().shards;
   const auto saved_bytes = static_cast<int64_t>(core_.table().tally().saved_bytes);
   pressure_.update(node_bytes(), static_cast<uint64_t>(std::max<int64_t>(saved_bytes, 0)) * shards,
-                   settings.memory_bytes_max * shards, settings.compression.usable_memory_bytes);
+                   node_bytes_max(), settings.compression.usable_memory_bytes);
   if (!pressure_.is_short()) return false;
   const uint64_t now_us = core_.loop().clock().monotonic_us();
   if (turnover_.is_due(now_us)) {
@@ -226,9 +234,8 @@ void CompressionQueue::send_due() {
 void CompressionQueue::throttle_writers() {
   const StoreSettings& settings = core_.settings();
   if (!compressing_ && !throttle_.pauses_writers()) return;
-  const uint64_t max_bytes = settings.memory_bytes_max * store_.shape().shards;
-  const bool is_cache = settings.eviction.policy != EvictionPolicy::noeviction &&
-                        settings.disk_bytes_max == 0 && max_bytes != 0;
+  const uint64_t max_bytes = node_bytes_max();
+  const bool is_cache = std::ranges::any_of(store_.pools().all(), &KeyPool::is_cache);
   const bool behind = settings.compression.automatic && is_cache && batches_ != 0 &&
                       fresh_.places.size() > core_.table().size() / kBehindDivisor &&
                       node_bytes() > max_bytes - max_bytes / 4 &&

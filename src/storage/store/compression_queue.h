@@ -70,6 +70,7 @@ class CompressionQueue {
   };
 
   uint64_t node_bytes() const;
+  uint64_t node_bytes_max() const;
   bool should_compress();
   void send_due();
   void throttle_writers();

@@ -153,6 +153,16 @@ KeyPools::Limited KeyPools::sum_limited() const {
   return sum;
 }
 
+double KeyPools::largest_fill() const {
+  double largest = 0;
+  for (const auto& pool : all_) {
+    const auto limit = static_cast<double>(pool->bytes_max());
+    if (limit == 0 || (pool->is_common() && store_.settings().memory_bytes_max == 0)) continue;
+    largest = std::max(largest, static_cast<double>(pool->used_bytes()) / limit);
+  }
+  return largest;
+}
+
 uint64_t KeyPools::database_bytes(uint16_t db) const {
   const Table& table = store_.table();
   const uint64_t cells = std::min<uint64_t>(store_.keys(db), table.size(db));

@@ -90,6 +90,8 @@ class KeyPools {
   bool has_limits() const { return all_.size() > 1; }
   Limited limited() const { return has_limits() ? sum_limited() : Limited{}; }
 
+  // The largest fraction of its limit that a pool uses on this shard, or 0 if none has a limit.
+  double largest_fill() const;
   // The memory of the database's keys and their indexes, without tombstones.
   uint64_t database_bytes(uint16_t db) const;
   // The memory of search indexes, which shrinks only with their keys.

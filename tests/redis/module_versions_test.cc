@@ -84,6 +84,13 @@ ModuleValue series_of_version(unsigned version, const SavedRuleState& state) {
   return value;
 }
 
+TEST_F(ModuleVersions, ASeriesKeepsTheNewestVersionWhileAMemberReadsNoOther) {
+  run({"TS.ADD", "series", "10", "4"});
+  EXPECT_EQ(dump("series").version, 5U);
+  harness_.engine().store().log().restrict_formats([](uint64_t format) { return format <= 12; });
+  EXPECT_EQ(dump("series").version, 9U);
+}
+
 TEST_F(ModuleVersions, ASeriesOfEveryVersionContinuesItsRule) {
   for (unsigned version = 0; version <= 9; ++version) {
     for (size_t i = 0; i < rule_states_of(version).size(); ++i) {

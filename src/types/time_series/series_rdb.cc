@@ -15,6 +15,8 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/cluster/data_format.h"
+
 #include "types/module_type.h"
 #include "types/time_series/compaction.h"
 #include "types/time_series/series_type.h"
@@ -194,7 +196,10 @@ ModuleValue save_series(coordinator::KeySpace& space, const coordinator::KeyRef&
     return ++samples != 0;
   });
 
-  ModuleValue value{ValueType::time_series, oldest_version_of(root, has_nan)};
+  // Release 0.14.0 reads only the newest version.
+  const bool is_upgraded = space.store().log().may_write(cluster::kSharedCacheFormat);
+  ModuleValue value{ValueType::time_series,
+                    is_upgraded ? oldest_version_of(root, has_nan) : kNanSince};
   Fields& fields = value.fields;
   add_fields(fields, std::string(key.key.name), root.retention_ms, root.chunk_bytes,
              root.is_compressed ? kCompressed : kUncompressed, newest.value_or(Sample()).time,

@@ -39,11 +39,12 @@ class ChangeLog {
   bool has_records_of_several_elements() const {
     return journal_->version() >= kSeveralElementsVersion;
   }
-  // Whether RecordType::expiry and object::ChangeKind::expiry may be written.
-  bool has_expiry_records() const {
-    return journal_->version() >= kExpiryVersion &&
-           (!all_can_read_ || all_can_read_(kExpiryVersion));
+  // Whether this node writes that data format, and all other nodes can read it.
+  bool may_write(uint32_t format) const {
+    return journal_->version() >= format && (!all_can_read_ || all_can_read_(format));
   }
+  // Whether RecordType::expiry and object::ChangeKind::expiry may be written.
+  bool has_expiry_records() const { return may_write(kExpiryVersion); }
   // Sets the function that says whether all other nodes can read a data format. It may be null.
   void restrict_formats(std::function<bool(uint64_t format)> all_can_read) {
     all_can_read_ = std::move(all_can_read);

@@ -93,6 +93,7 @@ class AcrossCoordinators(SharedCase):
         connection = self.select(coordinator, 1)
         store(connection, range(8000), 2000)
         self.assertEqual(connection.call("TOUCH", *[f"k{number}" for number in range(1000)]), 1000)
+        time.sleep(1)  # Until then the keys count as just written.
         replica = next(node for node in cluster.nodes if node is not coordinator)
         replica.stop()  # It forgets which keys were used.
         replica.start()

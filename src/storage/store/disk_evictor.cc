@@ -26,7 +26,7 @@ constexpr uint64_t kRoundDivisor = 100;
 constexpr uint64_t kRestUs = 500'000;
 // A node that coordinates few keys evicts at least this part of a round.
 constexpr double kRoundShareMin = 1.0 / 8;
-constexpr uint64_t kDiskColdnessValidUs = 500'000, kCollectDebtUs = 50'000;
+constexpr uint64_t kDiskColdnessValidUs = 500'000, kCollectDebtUs = 20'000;
 constexpr uint64_t kFillingUs = 10'000'000;
 
 // No policy needs the highest bit of the score to order its candidates.
@@ -62,7 +62,7 @@ bool DiskEvictor::end_turn() {
     debt_bytes_ = std::min(debt_bytes_, debt_bytes_max_);
   }
   const bool is_outdated = other_shards() != nullptr && now_us >= outdated_us_;
-  const bool may_wait = strata_.has_pinned_victims() && !is_behind();
+  const bool may_wait = now_us < waits_until_us_ || (strata_.has_pinned_victims() && !is_behind());
   const bool is_wanted = (is_due() || is_outdated) && !may_wait;
   if (state_ == State::idle && is_wanted && pool_.evictor().is_allowed()) scan();
   const bool is_stuck = none_left_ && core_.settings().eviction.volatile_only();
@@ -108,7 +108,7 @@ bool DiskEvictor::is_filling(const DiskBudget& budget) const {
   return now_us < debts->filling_until_us();
 }
 
-// What is not collected makes the other shards evict their own victims. Evictions free the disk
+// What is not collected makes the other shards wait. Evictions free the disk
 // only at a checkpoint, which a shard without writes would not take.
 void DiskEvictor::collect_debt() {
   DiskDebts* const debts = other_shards();
@@ -257,14 +257,17 @@ void DiskEvictor::remove_best() {
   }
 }
 
+// Returns whether the victim stays, because another shard has colder ones.
 bool DiskEvictor::passes_on(const Candidate& victim) {
   DiskDebts* const debts = other_shards();
-  if (debts == nullptr || !debts->pass_on(store_.shape().shard, coldness_on_disk(victim.rank),
-                                          victim.bytes, static_cast<uint64_t>(debt_bytes_max_))) {
-    return false;
-  }
-  pay(victim.bytes);
-  return true;
+  if (debts == nullptr) return false;
+  const DiskDebts::Passed passed =
+      debts->pass_on(store_.shape().shard, coldness_on_disk(victim.rank), victim.bytes,
+                     static_cast<uint64_t>(debt_bytes_max_));
+  if (passed == DiskDebts::Passed::yes) pay(victim.bytes);
+  if (passed == DiskDebts::Passed::later)
+    waits_until_us_ = core_.loop().clock().monotonic_us() + kCollectDebtUs / 2;
+  return passed != DiskDebts::Passed::no;
 }
 
 // If the coordinator keeps the key, KeyPools adds its bytes to the debt again.

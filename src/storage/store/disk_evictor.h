@@ -85,11 +85,12 @@ class DiskEvictor {
   // The size of the current sample, less the fraction that the limit on bytes has cut from a part.
   size_t sample_rows_ = 0, wanted_rows_ = 0;
   std::vector<Candidate> candidates_;
-  size_t passed_places_ = 0;    // by scans of the whole table, since the last victim
-  size_t loading_ = 0;          // victims that are being loaded
-  uint64_t rest_until_us_ = 0;  // when State::barren ends
-  bool none_left_ = false;      // whether the last whole round found no candidate
-  uint64_t outdated_us_ = 0;    // when the coldness must be published again
+  size_t passed_places_ = 0;     // by scans of the whole table, since the last victim
+  size_t loading_ = 0;           // victims that are being loaded
+  uint64_t rest_until_us_ = 0;   // when State::barren ends
+  bool none_left_ = false;       // whether the last whole round found no candidate
+  uint64_t waits_until_us_ = 0;  // for another shard to collect what was passed on
+  uint64_t outdated_us_ = 0;     // when the coldness must be published again
   std::unique_ptr<runtime::Timer>
       wake_up_;  // causes turns, which collect what other shards pass on
 

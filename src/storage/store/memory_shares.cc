@@ -55,15 +55,17 @@ bool PoolShares::take(unsigned shard, uint64_t coldness, uint64_t bytes, uint64_
   return true;
 }
 
-bool DiskDebts::pass_on(unsigned shard, uint64_t coldness, uint64_t bytes, uint64_t bytes_max) {
+DiskDebts::Passed DiskDebts::pass_on(unsigned shard, uint64_t coldness, uint64_t bytes,
+                                     uint64_t bytes_max) {
   Shard* taker = nullptr;
   for (Shard& other : shards_) {
-    if (&other == &shards_[shard] || other.bytes >= bytes_max) continue;
+    if (&other == &shards_[shard]) continue;
     if (other.coldness > (taker == nullptr ? coldness : taker->coldness.load())) taker = &other;
   }
-  if (taker == nullptr) return false;
+  if (taker == nullptr) return Passed::no;
+  if (taker->bytes >= bytes_max) return Passed::later;
   taker->bytes += bytes;
-  return true;
+  return Passed::yes;
 }
 
 }  // namespace quorate::storage

@@ -71,9 +71,13 @@ class DiskDebts {
   uint64_t filling_until_us() const { return filling_until_us_; }
 
   void publish_coldness(unsigned shard, uint64_t coldness) { shards_[shard].coldness = coldness; }
-  // Passes `bytes` to the shard with the coldest victims, among those that have yet to collect less
-  // than `bytes_max`. Returns false if none of them has colder victims than `coldness`.
-  bool pass_on(unsigned shard, uint64_t coldness, uint64_t bytes, uint64_t bytes_max);
+  enum class Passed : uint8_t {
+    yes,
+    no,     // No other shard has colder victims.
+    later,  // The shard with the coldest victims has yet to collect `bytes_max`.
+  };
+  // Passes `bytes` to the shard with the coldest victims, if they are colder than `coldness`.
+  Passed pass_on(unsigned shard, uint64_t coldness, uint64_t bytes, uint64_t bytes_max);
   // Returns what was passed to the shard since its last call.
   uint64_t collect(unsigned shard) { return shards_[shard].bytes.exchange(0); }
 

@@ -29,13 +29,6 @@ constexpr double kRoundShareMin = 1.0 / 8;
 constexpr uint64_t kDiskColdnessValidUs = 500'000, kCollectDebtUs = 20'000;
 constexpr uint64_t kFillingUs = 10'000'000;
 
-// No policy needs the highest bit of the score to order its candidates.
-uint64_t coldness_on_disk(const EvictionRank& rank) {
-  constexpr uint64_t kColdBit = uint64_t{1} << 63;
-  if (!rank.is_eligible) return 0;
-  return (rank.is_cold ? kColdBit : 0) | (rank.score & ~kColdBit);
-}
-
 }  // namespace
 
 DiskEvictor::DiskEvictor(ShardStore& store)
@@ -129,7 +122,7 @@ void DiskEvictor::publish_coldness(const std::vector<Candidate>& victims) {
   if (debts == nullptr) return;
   std::vector<uint64_t> coldnesses;
   coldnesses.reserve(victims.size());
-  for (const Candidate& victim : victims) coldnesses.push_back(coldness_on_disk(victim.rank));
+  for (const Candidate& victim : victims) coldnesses.push_back(victim.rank.coldness());
   debts->publish_coldness(store_.shape().shard, published_coldness(coldnesses));
   outdated_us_ = core_.loop().clock().monotonic_us() + kDiskColdnessValidUs;
 }
@@ -262,7 +255,7 @@ bool DiskEvictor::passes_on(const Candidate& victim) {
   DiskDebts* const debts = other_shards();
   if (debts == nullptr) return false;
   const DiskDebts::Passed passed =
-      debts->pass_on(store_.shape().shard, coldness_on_disk(victim.rank), victim.bytes,
+      debts->pass_on(store_.shape().shard, victim.rank.coldness(), victim.bytes,
                      static_cast<uint64_t>(debt_bytes_max_));
   if (passed == DiskDebts::Passed::yes) pay(victim.bytes);
   if (passed == DiskDebts::Passed::later)

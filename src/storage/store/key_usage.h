@@ -7,6 +7,7 @@
 // the shard's. See docs/internals/eviction.md.
 #pragma once
 
+#include <algorithm>
 #include <compare>
 #include <cstdint>
 #include <memory>
@@ -23,9 +24,13 @@ namespace quorate::storage {
 // Of several candidates, the one with the highest rank is evicted.
 struct EvictionRank {
   bool is_eligible = false;  // A key that was just written is not, and its score is its age.
-  bool is_cold = false;
   uint64_t score = 0;
+  // This only breaks ties, because a burst of dirty keys can push hot ones out of memory.
+  bool is_cold = false;
+
   auto operator<=>(const EvictionRank&) const = default;
+  // The rank as one number for other shards (memory_shares.h).
+  uint64_t coldness() const { return is_eligible ? std::max(score, score + 1) : 0; }
 };
 
 class KeyUsage {

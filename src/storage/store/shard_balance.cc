@@ -33,7 +33,7 @@ uint64_t ShardBalance::coldness_of(const Entry& victim, const EvictionRank& rank
   const EvictionSettings& eviction = pool_.eviction();
   const bool was_just_read = eviction.uses_lru() && victim.reused() &&
                              idle_s(eviction, victim.access(), store_.now_ms()) <= 1;
-  return rank.is_eligible && !was_just_read ? std::max(rank.score, rank.score + 1) : 0;
+  return was_just_read ? 0 : rank.coldness();
 }
 
 bool ShardBalance::is_active() const {

@@ -71,7 +71,8 @@ void PowerLossHistory::draw_options() {
   options_.policy = std::array{SyncPolicy::always, SyncPolicy::always, SyncPolicy::everysec,
                                SyncPolicy::no}[below(4)];
   options_.segment_bytes = uint64_t{8} << (10 + below(4));
-  options_.store = {.eviction = {}, .compression = options_.store.compression};
+  options_.store = {
+      .eviction = {}, .database_limits = {}, .compression = options_.store.compression};
   options_.store.checkpoint_growth_percent = 0;
   if (chance(50)) options_.store.checkpoint_whole_slot_keys = 0;
   options_.store.checkpoint_bytes_min = uint64_t{4} << (10 + below(8));

@@ -53,6 +53,8 @@ struct DatabaseMaxmemory {
   uint16_t db = 0;
   uint64_t bytes = 0;
   storage::EvictionPolicy policy = storage::EvictionPolicy::noeviction;
+
+  bool operator==(const DatabaseMaxmemory&) const = default;
 };
 
 // A client is disconnected as soon as its output buffer exceeds `hard_bytes`, or when the buffer

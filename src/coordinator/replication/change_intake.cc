@@ -124,9 +124,10 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   }
 
   // Under `maxmemory`, new changes do not wait, so that one slow disk delays no writer. A derived
-  // limit is all that keeps the kernel from killing the process.
+  // limit is all that keeps the kernel from killing the process. A wait for the compressor is
+  // short, and without it this node would have keys evicted that fit once they are compressed.
   bool waits_for_memory() const {
-    if (!memory_waiters().empty()) return true;
+    if (!memory_waiters().empty() || memory_waiters().is_compressor_behind()) return true;
     const bool may_wait = from_.repairs || intake_.store().settings().memory_bytes_max == 0;
     return may_wait && memory_waiters().is_memory_short();
   }

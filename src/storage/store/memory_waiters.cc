@@ -5,6 +5,8 @@
 #include "quorate/storage/store/cache_budget.h"
 #include "quorate/storage/store/shard_store.h"
 
+#include "storage/store/compression_queue.h"
+
 namespace quorate::storage {
 namespace {
 
@@ -25,6 +27,11 @@ bool MemoryWaiters::is_memory_short() const {
          !store_.checkpoint_state().is_failing;
 }
 
+bool MemoryWaiters::is_compressor_behind() const {
+  const auto& compression = store_.workers().compression;
+  return compression != nullptr && compression->pauses_writers();
+}
+
 void MemoryWaiters::add(runtime::Task task) {
   if (empty()) wait_ends_us_ = store_.core().loop().clock().monotonic_us() + kMemoryWaitUs;
   tasks_.push_back(std::move(task));
@@ -34,7 +41,8 @@ void MemoryWaiters::add(runtime::Task task) {
 void MemoryWaiters::end_turn() {
   if (empty()) return;
   runtime::Loop& loop = store_.core().loop();
-  if (is_memory_short() && loop.clock().monotonic_us() < wait_ends_us_) return;
+  const bool must_wait = is_memory_short() || is_compressor_behind();
+  if (must_wait && loop.clock().monotonic_us() < wait_ends_us_) return;
   loop.post([this] {
     for (runtime::Task& task : std::exchange(tasks_, {})) task();
   });

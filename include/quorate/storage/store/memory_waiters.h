@@ -1,6 +1,7 @@
 // MemoryWaiters lets the changes of other nodes wait while dirty keys take half of a shard's memory
 // limit, so that the running checkpoint can make them clean (backpressure). Clients already wait at
-// a third, so a replica that keeps up with its coordinator does not get this far.
+// a third, so a replica that keeps up with its coordinator does not get this far. The changes also
+// wait whenever the compressor of a full cache makes clients wait.
 //
 // A wait lasts at most a second, because the checkpoint may itself be waiting for a transaction
 // that needs those changes. Thread: the shard's.
@@ -25,6 +26,7 @@ class MemoryWaiters {
   explicit MemoryWaiters(ShardStore& store) : store_(store) {}
 
   bool is_memory_short() const;
+  bool is_compressor_behind() const;
   bool empty() const { return tasks_.empty(); }
   // Runs the task in a later turn, when the wait has ended. The tasks run in order.
   void add(runtime::Task task);

@@ -317,7 +317,7 @@ TEST_F(ChangeTest, RefusesWhatNoWriterWrites) {
     changed[at] = byte;
     return read_all(changed);
   };
-  EXPECT_FALSE(with(0, 3)) << "format";
+  EXPECT_FALSE(with(0, 4)) << "format";
   EXPECT_FALSE(with(body, 6)) << "kind";
   EXPECT_FALSE(with(body, '\x80')) << "flag";
   EXPECT_FALSE(with(body + 2, 1)) << "an actor that is not named";

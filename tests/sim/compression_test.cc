@@ -318,9 +318,14 @@ class TenantCompression : public Compression {
     });
     node_.pass(1000);
   }
+  // The values that have a dictionary must be enough to train another one.
+  void store_tenants() {
+    for (const char* prefix :
+         {"tenant:1:", "tenant:1:1:", "tenant:2:1:", "tenant:2:2:", "tenant:1:2:", "tenant:2:"})
+      write_sessions(0, prefix);
+  }
   void write_tenants() {
-    write_sessions(0, "tenant:1:");
-    write_sessions(0, "tenant:2:");
+    store_tenants();
     node_.pass(kRestUs);
   }
   Ids dictionaries_of(const std::string& prefix) {
@@ -360,9 +365,9 @@ TEST_F(TenantCompression, KeepsItsDictionariesThroughARestartAndANewTenant) {
 }
 
 TEST_F(TenantCompression, ReplacesADictionaryThatLaterPatternsDivide) {
-  write_sessions(0, "tenant:2:");
+  store_tenants();
   const std::string plain_usage = usage_of("tenant:2:499");
-  write_tenants();
+  node_.pass(kRestUs);
   ASSERT_EQ(dictionaries_of("tenant:1:"), dictionaries_of("tenant:2:"));
   ASSERT_NE(usage_of("tenant:2:499"), plain_usage);
   node_.checkpoint();
@@ -370,6 +375,7 @@ TEST_F(TenantCompression, ReplacesADictionaryThatLaterPatternsDivide) {
   EXPECT_EQ(usage_of("tenant:2:499"), plain_usage) << "even before it is compressed again";
   node_.pass(3 * kRestUs);
   expect_tenants_apart();
+  node_.checkpoint();
   EXPECT_EQ(dictionaries_on_disk(), dictionaries_of("tenant:").size());
 }
 

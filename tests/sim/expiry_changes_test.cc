@@ -191,10 +191,10 @@ TEST_F(ExpiryChanges, AreNotAcknowledgedWithoutTheBase) {
   forget_session(follower(1));
   SimClient client(cluster_, leader_);
   client.send({{"MULTI"}, {"SET", "{session}other", "v"}, expire_at("session", 1), {"EXEC"}});
-  cluster_.world().run_for(100 * kMs);
-  EXPECT_FALSE(client.has_all_replies());
+  const SimClient::Replies replies = client.replies();
+  ASSERT_EQ(replies.size(), 4U);
+  EXPECT_TRUE(replies.back().starts_with("-UNCERTAIN")) << replies.back();
   EXPECT_EQ(cluster_.node(follower(0)).find("{session}other"), nullptr) << "half of a turn";
-  EXPECT_EQ(client.replies().size(), 4U);
   cluster_.world().run_for(10 * kSecond);
   EXPECT_EQ(cluster_.run(leader_, expire_at("session", 2)), redis::integer(1));
   cluster_.world().run_for(kSecond);

@@ -69,6 +69,14 @@ class HandingBack(Volume):
                         self.assertEqual(self.in_quorate(own_options, ["INCR", "n"]), expected)
                         self.assertEqual(self.in_redis(options, ["INCR", "n"]), expected + 1)
 
+    def test_the_node_takes_the_volume_again_if_the_dump_is_newer_than_the_last_write(self):
+        self.in_redis(AOF, ["SET", "n", 1])
+        self.assertEqual(self.in_quorate([], ["INCR", "n"]), 2)
+        self.assertEqual(self.in_redis(AOF, ["INCR", "n"]), 3)
+        for path in self.volume.glob("appendonlydir/*"):
+            os.utime(path, (time.time() - 60,) * 2)
+        self.assertEqual(self.in_quorate([], ["INCR", "n"]), 4)
+
     def test_the_single_append_only_file_is_replaced_by_a_single_one(self):
         single = self.volume / "appendonly.aof"
         single.write_bytes(wire.encode("SET", "n", 1))

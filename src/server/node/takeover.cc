@@ -92,9 +92,10 @@ bool Takeover::have_replaced(const RedisFiles& found, uint64_t data_state) const
          (!uses_append_only || had_state(append_only_.name(), data_state));
 }
 
+// This reads the saved record, because find() may have noted the newer files of that name.
 bool Takeover::had_state(const std::string& name, uint64_t data_state) const {
   bool has_any = false;
-  for (const KnownFile& file : known_.files) {
+  for (const KnownFile& file : saved_.files) {
     if (file.name != name) continue;
     if (!file.has_state(data_state)) return false;
     has_any = true;

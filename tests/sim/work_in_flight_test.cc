@@ -16,7 +16,7 @@ namespace {
 
 class WorkInFlight : public testing::Test {
  protected:
-  static constexpr int kClients = 40, kRequests = 200;
+  static constexpr int kClients = 40, kRequests = 400;
   static constexpr size_t kBudgetBytes = 1 << 20, kReadBytes = 64 << 10;
 
   // The replicas are slow, so that requests stay in flight.

@@ -157,11 +157,17 @@ std::span<const Strata::Part> Strata::divide(uint32_t keys) {
   const uint64_t all_keys = strata_.back().cumulative_keys;
   if (strata_[kFirstPlace].keys == all_keys)
     return {&parts_.emplace_back(kFirstPlace, keys, keys), 1};
+  // Usually no stratum gives many victims. If there are few strata, one check rules that out.
+  const bool may_give_many =
+      strata_.size() > keys || std::ranges::any_of(strata_, [this](const Stratum& stratum) {
+        return gives_many_victims(stratum);
+      });
   for (uint32_t i = 0; i < keys; ++i) {
     step_ += kGoldenStep;
     const uint64_t key = step_ * all_keys >> 32;
     const auto at = std::ranges::upper_bound(strata_, key, {}, &Stratum::cumulative_keys);
     ++draw(static_cast<uint32_t>(at - strata_.begin())).by_keys;
+    if (!may_give_many) continue;
     const size_t recent = next_read_++ % kRecentVictims;
     if (recent >= recent_.size()) continue;
     const Stratum& source = strata_[recent_[recent]];

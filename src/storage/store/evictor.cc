@@ -21,6 +21,15 @@ constexpr uint64_t kVictimsPerSampleMax = 16, kAdaptiveSamplesMin = 8;
 // A pass over all slots is slow. After one that found nothing, the next waits this many times as
 // long as it took, so that such passes use at most a tenth of the time.
 constexpr uint64_t kPausePerBarrenPass = 9;
+// A compressor is behind if more than this part of the keys wait for it.
+constexpr uint64_t kWaitingValuesDivisor = 64;
+
+// A replica that compresses later than the coordinator is full of values that will fit.
+bool awaits_compression(const ShardStore& store, const KeyPool& pool) {
+  return !CacheBudget(store, pool).is_exhausted() &&
+         store.compression_statistics().waiting_values >
+             store.table().size() / kWaitingValuesDivisor;
+}
 
 }  // namespace
 
@@ -81,7 +90,7 @@ bool Evictor::end_turn() {
   if (!CacheBudget(store_, pool_).is_full()) return true;
   // Other coordinators, or the end of a transaction, will soon give better victims.
   const bool may_wait = share_.key_fraction() == 0 || strata_.has_pinned_victims();
-  if (may_wait && !has_too_much(may_wait)) return true;
+  if (may_wait && (!has_too_much(may_wait) || awaits_compression(store_, pool_))) return true;
   const PlaceOrder order(core_, &pool_);
   const uint64_t until_us = core_.loop().turn_us() + kEvictionUs;
   victims_.clear();

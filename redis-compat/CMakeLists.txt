@@ -159,7 +159,7 @@ compat_test(cluster_one_server 3 clustering/one_server_test.py ThreeNodes)
 # Caches
 compat_test(cache 3 storage/cache_test.py InMemory Unlink OnDisk.test_keys_that_are_read_stay_although_they_are_not_in_memory)
 compat_test(cluster_fair_eviction 2 storage/cache_test.py SessionsBesidePages)
-compat_test(cluster_shared_cache 3 storage/shared_cache_test.py DatabaseLimits AcrossCoordinators.test_in_memory
+compat_test(cluster_shared_cache 3 storage/shared_cache_test.py DatabaseLimits
   AcrossCoordinators.test_the_coordinator_keeps_keys_that_the_replica_takes_for_unused)
 compat_test(cluster_unlink 2 storage/cache_test.py --nodes 3 Unlink)
 compat_test(cluster_diskless 2 storage/diskless_test.py LoneNode Restarts)
@@ -204,7 +204,7 @@ compat_test(cluster_spread_order 3 history/order_test.py --nodes 3 --seconds 2 -
 compat_test(cluster_spread_linearize 2 history/linearize_test.py ${checker} --nodes 3 ${spread})
 compat_test(order 2 history/order_test.py --seconds 3)
 compat_test(cluster_disk_cache 6 storage/cache_test.py OnDisk)
-compat_test(cluster_shared_disk_cache 4 storage/shared_cache_test.py AcrossCoordinators.test_on_disk AcrossShards)
+compat_test(cluster_shared_cache_fairness 4 storage/shared_cache_test.py AcrossCoordinators AcrossShards)
 compat_test(cluster_spread_unlink 2 storage/cache_test.py --nodes 3 --threads 2 ${spread} Unlink)
 compat_test(cluster_diskless_outages 2 storage/diskless_test.py Outages)
 compat_test(cluster_pair_outages 2 storage/cheap_caches_test.py LongOutage Partitions)

@@ -8,7 +8,7 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case, wire
-from harness.operating_case import status_tool
+from harness.operating_case import readiness, status_tool
 from harness.replication_case import as_map
 from harness.server import Server, ServerFailed
 from harness.waiting import wait_until
@@ -68,6 +68,8 @@ class AcrossCoordinators(SharedCase):
 
     def sessions_survive(self, rounds=25, **directives):
         cluster = self.start(nodes=5, **directives)
+        # A node that still catches up with another asks for no evictions.
+        wait_until("ready nodes", lambda: all(readiness(node) == "ready" for node in cluster.nodes))
         sessions, pages = self.databases(cluster)
         reader, writer = self.select(cluster, sessions), self.select(cluster, pages)
         store(reader, range(self.SESSIONS), 1000)

@@ -41,8 +41,8 @@ class EvictionRequests final : private storage::EvictionRequester {
  private:
   struct Open {
     storage::EvictionRequest request;
-    object::Hlc written = 0;   // of the key's entry here; 0 if it is cold
-    uint64_t deadline_us = 0;  // for its removal
+    object::Hlc written = 0;   // the timestamp of the local entry, or 0 if the key is cold
+    uint64_t deadline_us = 0;  // when the wait for its removal ends
   };
   using Batch = std::vector<Open>;
   struct Served;

@@ -38,7 +38,7 @@ class ContextPruner {
 
   ShardStore& store_;
   StoreCore& core_;
-  std::map<SlotAndDb, std::vector<uint64_t>> hashes_;  // of the keys that wait
+  std::map<SlotAndDb, std::vector<uint64_t>> hashes_;  // the keys that wait for a pass
   SlotAndDb next_;                                     // where the running pass continues
   std::unique_ptr<runtime::Timer> timer_;              // runs while keys wait
   uint64_t pause_us_ = 0;                              // between two passes; 0 before start()

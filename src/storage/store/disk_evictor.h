@@ -50,7 +50,7 @@ class DiskEvictor {
     std::string name;
     object::Hlc written = 0;
     EvictionRank rank;
-    uint64_t bytes = 0;  // of its row
+    uint64_t bytes = 0;  // the size of its row
 
     object::Key key() const { return {name, row.hash, row.slot, row.db}; }
   };

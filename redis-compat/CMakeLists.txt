@@ -161,6 +161,7 @@ compat_test(cache 3 storage/cache_test.py InMemory Unlink OnDisk.test_keys_that_
 compat_test(cluster_fair_eviction 2 storage/cache_test.py SessionsBesidePages)
 compat_test(cluster_shared_cache 3 storage/shared_cache_test.py DatabaseLimits
   AcrossCoordinators.test_the_coordinator_keeps_keys_that_the_replica_takes_for_unused)
+compat_test(cluster_cache_memory 2 storage/cache_memory_test.py Gaps Expiries)
 compat_test(cluster_unlink 2 storage/cache_test.py --nodes 3 Unlink)
 compat_test(cluster_diskless 2 storage/diskless_test.py LoneNode Restarts)
 compat_test(cluster_cheap_caches 2 storage/cheap_caches_test.py FewerReplicas Pair)

@@ -90,7 +90,9 @@ class AcrossCoordinators(SharedCase):
         self.sessions_survive(50, maxmemory="20mb", max_disk="64mb", maxmemory_policy="allkeys-adaptive")
 
     def test_the_coordinator_keeps_keys_that_the_replica_takes_for_unused(self):
-        cluster = self.start(nodes=3, coordinators="spread", maxmemory="40mb", maxmemory_policy="allkeys-lfu")
+        # The decay at a full minute would undo the one use that the test gives the keys.
+        lfu = {"maxmemory_policy": "allkeys-lfu", "lfu_decay_time": 0}
+        cluster = self.start(nodes=3, coordinators="spread", maxmemory="40mb", **lfu)
         coordinator, _ = self.place(cluster, 1)
         connection = self.select(coordinator, 1)
         store(connection, range(8000), 2000)
@@ -106,6 +108,18 @@ class AcrossCoordinators(SharedCase):
         self.assertEqual(existing(connection, range(1000)), 1000)
         self.assertGreater(connection.call("DBSIZE"), 3300)
         self.assertGreater(int(replica.info("stats")["eviction_requests_vetoed"]), 100)
+
+
+class InOneDatabase(SharedCase):
+    def test_single_writes_evict_no_hot_key_although_half_of_the_keys_are_hot(self):
+        server = self.start(maxmemory="8mb", maxmemory_policy="allkeys-lfu", lfu_decay_time=0)
+        connection = self.select(server, 0)
+        store(connection, range(2000), 100)
+        self.assertEqual(connection.call("TOUCH", *[f"k{number}" for number in range(2000)]), 2000)
+        for number in range(2000, 8000):
+            store(connection, [number], 3000)
+        self.assertGreater(int(server.info("stats")["evicted_keys"]), 3000)
+        self.assertGreater(existing(connection, range(2000)), 1995)
 
 
 class AcrossShards(SharedCase):
@@ -270,6 +284,11 @@ class DatabaseLimits(SharedCase):
         self.assertIn("region", connection.call("CONFIG", "SET", "region", "eu"))
         held = self.select(self.start(hold_data_format="yes"), 0)
         self.assertIn("hold-data-format", held.call("CONFIG", "SET", "database-maxmemory", self.LIMITS))
+        member = self.start(nodes=2, hold_data_format="yes").nodes[0]
+        member.stop()
+        member.configure("database-maxmemory", self.LIMITS)
+        with self.assertRaisesRegex(ServerFailed, "database-maxmemory needs all nodes to be upgraded"):
+            member.start()
         with self.assertRaisesRegex(ServerFailed, "add up to"):
             self.shared(maxmemory="8mb")
 

@@ -8,6 +8,7 @@
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/store/commit_records.h"
+#include "quorate/storage/store/key_pools.h"
 
 #include "coordinator/election/elections.h"
 #include "coordinator/election_events.h"
@@ -193,6 +194,9 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   store.core().set_sends_newest_changes(!alone_ && view_->has_recovery());
   store.log().restrict_formats([this](uint64_t format) { return all_can_read(format); });
   store.removals().set_clock_check(view_->clock());
+  store.pools().set_returning(view_->self() != ClusterView::kNobody &&
+                              view_->member(view_->self()).liveness ==
+                                  cluster::Liveness::returning);
   coordinator_.set_alone(alone_);
   coordinator_.keys().set_has_elections(view_->may_discard_writes());
   replicator_.set_regions(linked_ ? regions_ : nullptr);

@@ -465,9 +465,9 @@ void SlotPuller::remove_stale_keys(const PullRef& pull) {
   stale->remove(std::move(witnesses), [this, pull](const runtime::Result<size_t>& removed) {
     if (!removed) return end_fetch(pull, std::unexpected(removed.error()));
     if (*removed != 0 && !std::exchange(found_stale_keys_, true)) {
-      spdlog::warn(
-          "This node has keys that the cluster removed long ago, as after a start from an older "
-          "copy of its data directory. It removes them while it catches up");
+      spdlog::info(
+          "This node has keys that the cluster has removed while it was joining, or since the copy "
+          "of its data directory was made. It removes them while it catches up");
     }
     conclude(pull);
   });

@@ -12,7 +12,6 @@
 #include <fcntl.h>
 #include <filesystem>
 #include <fstream>
-#include <new>
 #include <optional>
 #include <pthread.h>
 #include <random>
@@ -26,13 +25,6 @@
 #include <thread>
 #include <unistd.h>
 #include <utility>
-
-// These are jemalloc's, and are absent where a sanitizer brings its own allocator.
-extern "C" __attribute__((weak)) int mallctl(const char* name, void* old, size_t* old_bytes,
-                                             void* fresh, size_t fresh_bytes);
-extern "C" __attribute__((weak)) void* mallocx(size_t bytes, int flags);
-extern "C" __attribute__((weak)) void malloc_stats_print(void (*write)(void* to, const char* text),
-                                                         void* to, const char* options);
 
 namespace quorate::runtime {
 namespace {
@@ -62,29 +54,6 @@ class SystemClock final : public Clock {
   uint64_t wall_ms() const override { return clock_us(CLOCK_REALTIME) / 1000; }
   uint64_t monotonic_us() const override { return clock_us(CLOCK_MONOTONIC); }
 };
-
-uint64_t resident_bytes() {
-  // Exclude file-backed pages, such as the row store's, because the kernel can reclaim them.
-  uint64_t size = 0, resident = 0, shared = 0;
-  if (!(std::ifstream("/proc/self/statm") >> size >> resident >> shared)) return 0;
-  return (resident - shared) * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
-}
-
-uint64_t allocator_statistic(const char* name) {
-  size_t value = 0;
-  size_t bytes = sizeof value;
-  return mallctl(name, &value, &bytes, nullptr, 0) == 0 ? value : 0;
-}
-
-// Creates an arena, and returns MALLOCX_ARENA(arena) | MALLOCX_TCACHE_NONE.
-std::optional<int> flags_of_new_arena() {
-  constexpr unsigned kArenaShift = 20, kWithoutThreadCache = 1u << 8;
-  if (mallctl == nullptr || mallocx == nullptr) return std::nullopt;
-  unsigned arena = 0;
-  size_t bytes = sizeof arena;
-  if (mallctl("arenas.create", &arena, &bytes, nullptr, 0) != 0) return std::nullopt;
-  return static_cast<int>((arena + 1) << kArenaShift | kWithoutThreadCache);
-}
 
 double seconds(const timeval& time) {
   return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_usec) / 1e6;
@@ -125,53 +94,10 @@ bool may_prioritise() {
 
 }  // namespace
 
-ProcessMemory process_memory() {
-  ProcessMemory memory;
-  memory.resident = resident_bytes();
-  memory.allocated = memory.active = memory.mapped = memory.resident;
-  if (mallctl != nullptr) {
-    uint64_t epoch = 1;  // writing it refreshes jemalloc's statistics
-    mallctl("epoch", nullptr, nullptr, &epoch, sizeof epoch);
-    memory.allocated = allocator_statistic("stats.allocated");
-    memory.active = allocator_statistic("stats.active");
-    memory.mapped = allocator_statistic("stats.resident");
-  }
-  return memory;
-}
-
-std::string allocator_report() {
-  std::string report;
-  if (malloc_stats_print == nullptr) return report;
-  const auto append = [](void* to, const char* text) { *static_cast<std::string*>(to) += text; };
-  malloc_stats_print(append, &report, "");
-  return report;
-}
-
-void release_free_memory() {
-  // MALLCTL_ARENAS_ALL is 4096 in every jemalloc from 5.0 on.
-  if (mallctl != nullptr) mallctl("arena.4096.purge", nullptr, nullptr, nullptr, 0);
-}
-
-void keep_freed_pages_for(int64_t duration_ms) {
-  if (mallctl == nullptr) return;
-  ssize_t wanted = duration_ms;
-  ssize_t before = wanted;
-  size_t bytes = sizeof before;
-  mallctl("arenas.dirty_decay_ms", &before, &bytes, &wanted, sizeof wanted);  // for new arenas
-  if (before == wanted) return;
-  unsigned arenas = 0;
-  bytes = sizeof arenas;
-  mallctl("arenas.narenas", &arenas, &bytes, nullptr, 0);
-  for (unsigned arena = 0; arena < arenas; ++arena) {
-    const std::string name = "arena." + std::to_string(arena) + ".dirty_decay_ms";
-    mallctl(name.c_str(), nullptr, nullptr, &wanted, sizeof wanted);
-  }
-}
-
-void* allocate_long_lived(size_t bytes) {
-  static const std::optional<int> flags = flags_of_new_arena();
-  void* const memory = flags ? mallocx(bytes, *flags) : nullptr;
-  return memory != nullptr ? memory : ::operator new(bytes);
+uint64_t resident_bytes() {
+  uint64_t size = 0, resident = 0, shared = 0;
+  if (!(std::ifstream("/proc/self/statm") >> size >> resident >> shared)) return 0;
+  return (resident - shared) * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
 }
 
 ProcessCpu process_cpu() {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cstdlib>
 
-#include "quorate/runtime/process.h"
+#include "quorate/runtime/allocator.h"
 
 namespace quorate::redis {
 namespace {

@@ -120,6 +120,18 @@ TEST_F(CopiedValues, AreCompressedOrMadeTerse) {
   EXPECT_EQ(cluster_.node(kCopier).find("tags:{0}1")->memory_bytes(), 48U);
 }
 
+TEST_F(CopiedValues, AreCompressedByAFollowerAsSoonAsByTheCoordinator) {
+  start({.on = true, .automatic = true}, 4 << 20);
+  write_strings(40, 100, 3);
+  for (unsigned i = 0; i < 2000; ++i) {
+    cluster_.run(0, {"HSET", "user:" + std::to_string(i), "session",
+                     storage::sample_session(*random_), "visits", "1", "theme", "dark"});
+  }
+  for (unsigned node = 0; node < kCopier; ++node) {
+    EXPECT_LT(store(node).compression_statistics().waiting_values, 600U) << node;
+  }
+}
+
 // In the simulator a catch-up is many times faster than the compressor.
 TEST_F(CopiedValues, WaitForTheCompressor) {
   constexpr uint64_t kLimit = 12 << 20;

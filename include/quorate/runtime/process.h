@@ -1,5 +1,4 @@
-// These functions query and control this process and its threads, through the operating system and
-// the allocator.
+// These functions query and control this process and its threads, through the operating system.
 //
 // Thread: any. Units: bytes, seconds.
 #pragma once
@@ -15,29 +14,12 @@
 
 namespace quorate::runtime {
 
-// With an allocator other than jemalloc, all four values are the same.
-struct ProcessMemory {
-  uint64_t allocated = 0;  // bytes that the program has allocated
-  uint64_t active = 0;     // pages that contain allocations
-  uint64_t mapped = 0;     // the allocator's resident pages, including free ones
-  uint64_t resident = 0;   // resident size of the process, without file-backed pages
-};
-
 struct ProcessCpu {
   double system_s = 0, user_s = 0;  // all threads
 };
 
-ProcessMemory process_memory();
-// Returns jemalloc's human-readable statistics, or an empty string with another allocator.
-std::string allocator_report();
-// Returns free pages to the system. The time it takes grows with their number.
-void release_free_memory();
-// Sets how long jemalloc keeps freed pages for reuse. Other allocators ignore it.
-void keep_freed_pages_for(int64_t duration_ms);
-// Like operator new, but allocates from a separate jemalloc arena, without the thread's cache.
-// Long-lived allocations among many short-lived ones would keep the pages of those in use. The
-// memory is freed with operator delete.
-void* allocate_long_lived(size_t bytes);
+// Excludes file-backed pages, such as the row store's, because the kernel can reclaim them.
+uint64_t resident_bytes();
 ProcessCpu process_cpu();
 int process_id();
 uint64_t physical_memory();

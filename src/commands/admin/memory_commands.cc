@@ -18,7 +18,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
-#include "quorate/runtime/process.h"
+#include "quorate/runtime/allocator.h"
 #include "quorate/storage/table/table.h"
 
 namespace quorate::redis {

@@ -48,8 +48,15 @@ void SlotSweep::set_view(std::shared_ptr<const ClusterView> view) {
 bool SlotSweep::all_healthy() const {
   if (!has_other_copies() || view_->self() == ClusterView::kNobody) return false;
   return std::ranges::all_of(view_->members(), [](const ClusterView::Node& node) {
-    return node.is_superseded || (node.healthy() && node.status == cluster::MemberStatus::normal);
+    return node.is_superseded || node.healthy();
   });
+}
+
+// While a member joins or leaves, it may still need a slot from any node that has it.
+bool SlotSweep::may_drop_slots() const {
+  return all_healthy() && std::ranges::all_of(view_->members(), [](const ClusterView::Node& node) {
+           return node.is_superseded || node.status == cluster::MemberStatus::normal;
+         });
 }
 
 void SlotSweep::tick() {
@@ -69,7 +76,7 @@ void SlotSweep::tick() {
 
 bool SlotSweep::repair_damage() {
   if (view_->alone() || view_->quorum().replicas == 1) return false;
-  if (!all_healthy() || !damaged_.round.expired()) return true;
+  if (!may_drop_slots() || !damaged_.round.expired()) return true;
   for (const auto& [slot, is_lost] : store_.damage().all()) {
     if (!is_lost && damaged_.noted.size() < repair::kComparedSlotsMax) {
       damaged_.noted.push_back({slot, {}});
@@ -197,6 +204,8 @@ void SlotSweep::on_response(const std::shared_ptr<Round>& of, ClusterView::Place
   if (round.ring_digest != view_->ring_digest()) return;
   const auto decoded =
       response ? repair::decode_coverage(*response, round.slots.size()) : std::nullopt;
+  // A joining node pulls its slots again in the handover, and then removes the keys that are gone.
+  const bool is_joining = view_->member(member).status == cluster::MemberStatus::joining;
   bool lacks_hints = false;
   size_t lacking = 0;
   for (size_t i = 0; i < round.slots.size(); ++i) {
@@ -204,10 +213,10 @@ void SlotSweep::on_response(const std::shared_ptr<Round>& of, ClusterView::Place
     const Compared result = decoded ? decoded->slots[i] : Compared::more;
     const bool holds = view_->holds(slot, member);
     const bool is_dropped = !is_replica_of(slot) || store_.damage().is_damaged(slot);
-    const bool harmless = !holds && (result == Compared::nothing || is_dropped);
+    const bool harmless = holds ? is_joining : result == Compared::nothing || is_dropped;
     round.may_sweep[i] = round.may_sweep[i] && (result == Compared::covered || harmless);
     lacks_hints = lacks_hints || (holds && !is_replica_of(slot) && result != Compared::covered);
-    lacking += holds && result != Compared::covered ? 1 : 0;
+    lacking += holds && !is_joining && result != Compared::covered ? 1 : 0;
   }
   round.too_early = round.too_early || (decoded && 2 * lacking > round.slots.size());
   if (decoded) keep_slots_with_late_changes(round, decoded->ahead);
@@ -268,10 +277,10 @@ void SlotSweep::sweep(const std::shared_ptr<Round>& round) {
   const repair::SlotClock& of = round->slots[round->next++];
   const bool damaged = store_.damage().is_damaged(of.slot);
   if (damaged || !is_replica_of(of.slot)) {
-    const bool same = store_.clocks().clock(of.slot) == of.clock;
+    const bool may_drop = may_drop_slots() && store_.clocks().clock(of.slot) == of.clock;
     if (is_replica_of(of.slot)) {
-      if (same && !store_.pins().in_use(of.slot)) renew_(of.slot);
-    } else if (same) {
+      if (may_drop && !store_.pins().in_use(of.slot)) renew_(of.slot);
+    } else if (may_drop) {
       store_.flusher().drop_slot(of.slot);
       store_.damage().note_repaired(of.slot);
     }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <numeric>
+#include <optional>
 #include <utility>
 
 #include "quorate/runtime/assert.h"
@@ -61,13 +62,6 @@ void PreparedChanges::changed(const object::Change& change) {
   changes_.emplace_back(change);
 }
 
-// The changes must be self-contained, because another node may have to commit them. So only a base
-// that is among them counts.
-bool PreparedChanges::has_base(const object::Change& change) const {
-  const uint64_t seed = store_.shape().hash_seed;
-  return keys_.contains(object::Key::in_slot(change.slot, change.key, change.db, seed).id());
-}
-
 void PreparedChanges::rolled_back(const object::Key& key, storage::OwnedEntry entry) {
   const auto at = keys_.find(key.id());
   // The entry has none of the changes.
@@ -103,11 +97,28 @@ void PreparedChanges::end() {
   newly_kept_.clear();
 }
 
+// Another node may have to commit an encoded change, so a new expiry gets its value unless its base
+// is an earlier change of the transaction. The key is locked, so the store still has any other
+// base.
+void PreparedChanges::add_self_contained(const object::Change& change,
+                                         object::ChangeWriter& writer) const {
+  if (change.kind != object::ChangeKind::expiry) return writer.add(change);
+  const auto key =
+      object::Key::in_slot(change.slot, change.key, change.db, store_.shape().hash_seed);
+  const std::optional<object::BlobRef> value = store_.merger().base_of(key, change);
+  object::Change whole = change;
+  if (value) {
+    whole.kind = object::ChangeKind::raw;
+    whole.payload = value->view();
+  }
+  writer.add(whole);
+}
+
 std::vector<SlotChanges> PreparedChanges::encode(std::vector<size_t> indexes) const {
   std::vector<SlotChanges> all;
   object::ChangeWriter writer(actors_);
   for_each_slot(indexes, [&](uint16_t slot, std::span<const size_t> of_slot) {
-    for (const size_t i : of_slot) writer.add(changes_[i].change);
+    for (const size_t i : of_slot) add_self_contained(changes_[i].change, writer);
     constexpr size_t kActorListBytes = 64;
     std::string& batch = all.emplace_back(SlotChanges{slot, {}}).batch;
     batch.reserve(writer.bytes() + kActorListBytes);

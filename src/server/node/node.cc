@@ -5,6 +5,7 @@
 #include "quorate/acl/acl_text.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/quoted_text.h"
+#include "quorate/runtime/allocator.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/server/process/log.h"
@@ -169,6 +170,10 @@ runtime::Status NodeImpl::open_cluster() {
   cluster_ = std::move(*control);
   if (!redis::can_share_database_rules(*cluster_->view())) {
     if (auto known = redis::refuse_database_rules(configured_users_.users()); !known) return known;
+    if (!start_.config.database_maxmemory.empty()) {
+      return runtime::fail(
+          "database-maxmemory needs all nodes to be upgraded, and hold-data-format to be off");
+    }
   }
   config_.adopt_shared(cluster_->members());
   open_history();
@@ -269,7 +274,7 @@ runtime::Status NodeImpl::listen() {
 }
 
 runtime::Status NodeImpl::recover() {
-  info_.startup_bytes = runtime::process_memory().allocated;
+  info_.startup_bytes = runtime::allocator_memory().allocated;
   std::vector<storage::ShardStore*> stores;
   stores.reserve(shards_.size());
   for (auto& shard : shards_) stores.push_back(&shard->store());

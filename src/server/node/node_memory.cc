@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "quorate/runtime/allocator.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/runtime/readable_numbers.h"
@@ -48,15 +49,15 @@ void NodeMemory::apply(const Config& config) {
 }
 
 redis::MemoryStats NodeMemory::stats() const {
-  const auto memory = runtime::process_memory();
+  const auto memory = runtime::allocator_memory();
   uint64_t peak = memory_peak_.load();
   while (peak < memory.allocated && !memory_peak_.compare_exchange_weak(peak, memory.allocated)) {
   }
   return {memory.allocated,
-          memory.resident,
+          runtime::resident_bytes(),
           std::max(peak, memory.allocated),
           memory.active,
-          memory.mapped,
+          memory.resident,
           memory_limit_.load(),
           std::string(storage::name_of(policy_.load())),
           container_limit_.load(),

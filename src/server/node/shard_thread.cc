@@ -8,6 +8,7 @@
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/session/session_table.h"
+#include "quorate/storage/store/defragmenter.h"
 
 #include "server/node/settings_of.h"
 
@@ -133,6 +134,7 @@ void ShardThread::run() {
     runtime::block_termination_signals();
     runtime::schedule_this_thread(runtime::WakesUp::soon);
     store_->start_background();
+    const storage::Defragmenter defragmenter(*store_);
     loop_->run();
     // The last turns of the loop may have written to the journal after its sync.
     while (ending_ == Ending::clean && !durable()) {

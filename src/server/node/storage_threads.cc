@@ -41,7 +41,8 @@ runtime::Status StorageThreads::start(storage::RowStore& rows, unsigned cold_rea
     pool.push_back(cold_pool_.back().get());
   }
   cold_reader_ = std::make_unique<storage::ColdReader>(rows, pool, &runtime::sleep_us);
-  compress_thread_ = runtime::make_worker_thread("compress", runtime::Priority::background);
+  // The writers of a full cache and a catch-up wait for this one.
+  compress_thread_ = runtime::make_worker_thread("compress");
   auto compressor = storage::Compressor::open(rows, *compress_thread_, *checkpoint_thread_);
   if (!compressor) return std::unexpected(compressor.error());
   compressor_ = std::move(*compressor);

@@ -42,6 +42,7 @@ class KeyTurnover {
   // neither does the next.
   static constexpr uint64_t kCatchUpBytes = 256u << 10;
   void note_copied(uint64_t bytes) { copied_bytes_ += bytes; }
+  bool is_catching_up() const { return was_catching_up_ || copied_bytes_ >= kCatchUpBytes; }
   bool is_fast() const { return fast_ && copied_bytes_ < kCatchUpBytes; }
 
  private:

@@ -12,6 +12,9 @@ namespace {
 
 // The fraction of the limit that tombstones may take from keys, as while a replica is down.
 constexpr uint64_t kDisplacedDivisor = 4;
+// A catch-up needs this fraction of the limit for its pages, the changes that wait for cold keys,
+// and the gaps that it leaves. Keys move to disk to make that room, but none is evicted for it.
+constexpr uint64_t kCatchUpDivisor = 3;
 // An empty cache takes some memory, too, so `maxmemory 1` refuses writes as it does in Redis.
 constexpr uint64_t kEmptyTableBytes = 1024;
 // Evicting a smaller key frees little more than its own tombstone takes.
@@ -47,10 +50,14 @@ CacheBudget::CacheBudget(const ShardStore& store, const KeyPool& pool)
   charged_ = excess_over(keys_, pool.requested_bytes());
   const uint64_t displaced =
       excess_over(tombstones, limited.tombstone_bytes + tombstone_allowance());
-  if (displaced == 0 ||
-      all_ - tombstones < kDisplacedKeyBytesMin * store.core().counters().all_keys())
-    return;
-  charged_ += std::min(displaced, limit_ / kDisplacedDivisor);
+  if (displaced != 0 &&
+      all_ - tombstones >= kDisplacedKeyBytesMin * store.core().counters().all_keys()) {
+    charged_ += std::min(displaced, limit_ / kDisplacedDivisor);
+  }
+  if (pools.is_returning() && store.shape().is_persistent) {
+    keys_ += limit_ / kCatchUpDivisor;
+    all_ += limit_ / kCatchUpDivisor;
+  }
 }
 
 }  // namespace quorate::storage

@@ -28,7 +28,6 @@ constexpr size_t kStalePlacesMax = 65'536;
 constexpr uint64_t kHurriedDivisor = 4;
 // Writers are not throttled while less than this part of the keys waits.
 constexpr size_t kBehindDivisor = 64;
-constexpr size_t kCellsWalkedPerTurn = 1024;
 constexpr uint64_t kTickUsMin = 1000;
 // A sweep begins this long after the last entry with some dictionary has gone. If keys are on disk,
 // that happens often, and the sweep may have to read many rows.
@@ -86,7 +85,7 @@ void CompressionQueue::sweep_after_releases() {
 
 void CompressionQueue::set_key_patterns(KeyPatterns patterns) {
   if (!foreign_.set_patterns(std::move(patterns)) || foreign_.patterns()->empty()) return;
-  if (!core_.table().tally().entries_by_dictionary.empty()) start_scan();
+  if (!core_.table().tally().entries_by_dictionary.empty()) scan_.emplace(core_);
 }
 
 size_t CompressionQueue::reported_bytes(const Entry& entry) const {
@@ -194,13 +193,13 @@ void CompressionQueue::note_flushed(uint16_t db) {
 
 void CompressionQueue::end_turn() {
   const bool was_compressing = std::exchange(compressing_, should_compress());
-  if (compressing_ && !was_compressing) start_scan();
+  if (compressing_ && !was_compressing) scan_.emplace(core_);
   if (!started_) return;
   for (const uint16_t db : flushed_) compressor_.flushed(db);
   flushed_.clear();
   for (const RowKey& place : read_often_) keep_expanded(place);
   read_often_.clear();
-  if (unseen_from_) scan_stored();
+  if (scan_) scan_stored();
   sweep_after_releases();
   send_due();
   throttle_writers();
@@ -224,6 +223,10 @@ void CompressionQueue::send_due() {
   const bool fills_batch = fresh_.places.size() >= kValuesPerBatch || pauses_copies();
   if (fresh_.due < kValuesPerBatch && fills_batch && is_hurried())
     fresh_.due = fresh_.places.size();
+  // A catch-up loads a key and merges it with each source, which is no sign of a client's use.
+  const bool is_catching_up = compressing_ && settings.automatic && turnover_.is_catching_up();
+  if (is_catching_up && in_use_.due == 0 && in_use_.places.size() >= kValuesPerBatch)
+    in_use_.due = in_use_.places.size();
   // A turn may bring more values than one batch takes.
   for (unsigned batches_left = kBatchesMax - batches_;
        batches_left > 0 && fresh_.due + in_use_.due != 0; --batches_left) {
@@ -388,26 +391,12 @@ void CompressionQueue::keep_expanded(const RowKey& place) {
   });
 }
 
-void CompressionQueue::start_scan() {
-  unseen_from_ = RowKey{static_cast<uint16_t>(store_.shape().shard), 0, 0};
-}
-
 void CompressionQueue::scan_stored() {
-  const ShardStore::Shape& shape = store_.shape();
-  RowKey& at = *unseen_from_;
   core_.loop().post([] {});  // continues in another turn
-  for (size_t cells = 0; at.slot < object::kSlots; ++cells) {
-    const auto visit = [&](uint64_t hash, Entry* entry) {
-      if (hash != std::exchange(at.hash, hash) && cells >= kCellsWalkedPerTurn) return false;
-      ++cells;
-      if (!entry->queued() && is_candidate(*entry)) add(fresh_, at, entry);
-      return true;
-    };
-    if (!core_.table().visit_slot(at.db, at.slot, at.hash, visit)) return;
-    at = at.db + 1u < shape.databases ? RowKey{at.slot, static_cast<uint16_t>(at.db + 1), 0}
-                                      : RowKey{static_cast<uint16_t>(at.slot + shape.shards), 0, 0};
-  }
-  unseen_from_.reset();
+  const auto queue = [this](const RowKey& place, Entry* entry) {
+    if (!entry->queued() && is_candidate(*entry)) add(fresh_, place, entry);
+  };
+  if (!scan_->advance(queue)) scan_.reset();
 }
 
 }  // namespace quorate::storage

@@ -6,10 +6,10 @@
 //                                         ^──────────────────────────────────┘
 //
 // A value waits in one of the two queues for one to two delays, except that fresh values do not
-// wait when memory is short. A small collection is packed first, and a very small one is made terse
-// instead of being compressed. Under `value-compression auto`, only collections are queued, and
-// nothing is compressed, until memory is short. A value whose key may no longer use its dictionary
-// is queued like a fresh one, whatever the settings are.
+// wait when memory is short, and no values do during a catch-up. A small collection is packed
+// first, and a very small one is made terse instead of being compressed. Under `value-compression
+// auto`, only collections are queued, and nothing is compressed, until memory is short. A value
+// whose key may no longer use its dictionary is queued like a fresh one, whatever the settings are.
 //
 // Invariant: an entry that is marked as queued is in a queue. The queues hold row keys instead of
 // entries, so they need no notice when a key is removed. Thread: the shard's. See
@@ -28,6 +28,7 @@
 
 #include "quorate/storage/compression/compressor.h"
 #include "quorate/storage/store/shard_store.h"
+#include "quorate/storage/store/table_scan.h"
 
 #include "storage/compression/auto_compression.h"
 #include "storage/compression/foreign_dictionaries.h"
@@ -86,7 +87,6 @@ class CompressionQueue {
   void replace_all(const CompressionBatch& batch);
   void replace(const CompressionBatch& batch, const CompressionBatch::Value& value);
   void keep_expanded(const RowKey& place);
-  void start_scan();
   void scan_stored();
   void list_used(std::function<void(std::vector<Dictionary::Id>)> done);
   void sweep_after_releases();
@@ -114,9 +114,8 @@ class CompressionQueue {
   std::vector<RowKey> read_often_;                          // in this turn
   std::vector<uint16_t> flushed_;                           // databases, in this turn
   std::string packed_, terse_, expanded_, value_, joined_;  // scratch
-  // The position of the scan for values that were stored while compression was off, or under other
-  // key patterns.
-  std::optional<RowKey> unseen_from_;
+  // The scan for values that were stored while compression was off, or under other key patterns.
+  std::optional<TableScan> scan_;
 };
 
 }  // namespace quorate::storage

@@ -139,6 +139,11 @@ bool Merger::can_apply_expiry(const object::Key& key, const object::Change& chan
   return expiry.is_plain(base) || has_seen(key, entry, change.dot) || expiry.value_of(base);
 }
 
+std::optional<object::BlobRef> Merger::base_of(const object::Key& key,
+                                               const object::Change& change) const {
+  return ExpiryChange(store_, key, core_.find(key)).value_of(change.superseded.front());
+}
+
 runtime::Status Merger::apply_expiry(const object::Key& key, const object::Change& change) {
   Entry* const entry = core_.find(key);
   ExpiryChange expiry(store_, key, entry);

@@ -33,7 +33,6 @@ class Preparer::Speculation final : public PrepareObserver {
 
  private:
   void changed(const object::Change& change) override { changes_.emplace_back(change); }
-  bool has_base(const object::Change& /*change*/) const override { return true; }
   void used(const object::Key& /*key*/) override {}
   void rolled_back(const object::Key& /*key*/, OwnedEntry /*entry*/) override {}
   void restored(const object::Key& key) override { log_.feed().undone(key); }

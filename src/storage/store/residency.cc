@@ -396,6 +396,7 @@ void Residency::end_warming() {
 }
 
 bool Residency::has_free_memory(const KeyPool& pool) const {
+  if (pool.is_cache() && CacheBudget(store_, pool).is_too_full_to_warm()) return false;
   if (!pool.is_common()) return pool.used_bytes() < pool.bytes_max();
   return pool.bytes_max() == 0 || common_bytes() <= memory_limit() / 10 * 9;
 }

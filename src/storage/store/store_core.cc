@@ -191,8 +191,10 @@ Entry* StoreCore::store_element(WriteTarget& at, const EntryState& state) {
     entry = exchange(key, entry, Entry::make(key.name, head, std::move(at.made)));
     note_stored(key, entry);
   } else {
+    // Another node's write is a use of the key, except for the further elements of one command.
+    const bool is_later = object::hlc_ms(head.hlc) != object::hlc_ms(entry->hlc());
+    if (state.dot.actor != shape_.actor && is_later) entry->set_used(true);
     entry->set_expiry(head.expiry_ms, head.dot, head.hlc);
-    if (state.dot.actor != shape_.actor) entry->set_used(true);  // as a local access would
   }
   entry->set_referenced(true);
   counters_.mark_dirty(slot, entry);

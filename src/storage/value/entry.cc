@@ -5,8 +5,8 @@
 #include <new>
 #include <utility>
 
+#include "quorate/runtime/allocator.h"
 #include "quorate/runtime/assert.h"
-#include "quorate/runtime/process.h"
 #include "quorate/storage/value/collection.h"
 
 namespace quorate::storage {

@@ -5,7 +5,7 @@
 // For each slot it first checks that the other members have on disk everything that the local slot
 // clock covers. All members must be healthy, because one that is down may still have a removed key,
 // or may need the local data. Only a superseded member is not waited for, because it never returns
-// with its data. Tombstones also wait for all linked regions.
+// with its data. Tombstones also wait for all linked regions, but not for a joining node.
 //
 // A cache evicts a key for each one that it stores, and keeps the tombstones in memory. So it runs
 // a second series of rounds, for tombstones only, whose pace follows the rate of changes. Thread:
@@ -73,6 +73,7 @@ class SlotSweep {
     return view_ != nullptr && (!view_->alone() || view_->regions().is_linked());
   }
   bool all_healthy() const;
+  bool may_drop_slots() const;
   bool is_replica_of(uint16_t slot) const { return view_->holds(slot, view_->self()); }
   void tick();
   void note_slots();

@@ -85,10 +85,10 @@ class PreparedChanges final : private storage::PrepareObserver {
   // Sorts these indexes of changes by slot, and calls visit(slot, its indexes in ascending order).
   template <class Visit>
   void for_each_slot(std::vector<size_t>& indexes, const Visit& visit) const;
+  void add_self_contained(const object::Change& change, object::ChangeWriter& writer) const;
   std::vector<SlotChanges> encode(std::vector<size_t> indexes) const;
   void lend_kept(const object::Key& key, storage::OwnedEntry entry);
   void changed(const object::Change& change) override;
-  bool has_base(const object::Change& change) const override;
   void used(const object::Key& key) override;
   void rolled_back(const object::Key& key, storage::OwnedEntry entry) override;
 

@@ -100,6 +100,10 @@ class KeyPools {
   // The memory of the policies' statistics.
   uint64_t usage_bytes() const;
 
+  // Whether the node has restarted and is catching up. Its caches then keep fewer keys in memory.
+  bool is_returning() const { return is_returning_; }
+  void set_returning(bool is_returning) { is_returning_ = is_returning; }
+
   // Follows StoreSettings::database_limits, and publishes the memory of the pools.
   void update();
   // Demotes or evicts keys wherever a limit is exceeded.
@@ -139,6 +143,7 @@ class KeyPools {
   uint64_t all_index_bytes_ = 0, all_requested_bytes_ = 0;
   boost::unordered_flat_set<uint64_t> requested_keys_;  // by Key::id()
   ReachedLimit reached_limit_ = ReachedLimit::none;
+  bool is_returning_ = false;
 };
 
 inline bool KeyPool::contains(uint16_t db) const { return &pools_.of(db) == this; }

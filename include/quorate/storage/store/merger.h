@@ -37,6 +37,9 @@ class Merger {
   // Whether apply() can merge a change of the kind `expiry` now, because its base is here or the
   // change is superseded. REQUIRES: the key is not cold.
   bool can_apply_expiry(const object::Key& key, const object::Change& change) const;
+  // Returns the value of such a change's base, if that is here. REQUIRES: the same.
+  std::optional<object::BlobRef> base_of(const object::Key& key,
+                                         const object::Change& change) const;
   // Adds the dots to the slot clock. It fails if they include dots of this process that it has not
   // issued. REQUIRES: all effects of their changes are here (docs/internals/cluster.md says when
   // that is known).

@@ -107,7 +107,6 @@ class StoreFeed {
     for (StoreSubscriber* to : subscribers(StoreEvent::merge)) to->will_drop(key);
   }
   bool all_have_base(const object::Change& change) const {
-    if (diverted_ != nullptr && !diverted_->has_base(change)) return false;
     return std::ranges::all_of(subscribers(StoreEvent::local_change),
                                [&](const StoreSubscriber* of) { return of->has_base(change); });
   }

@@ -159,7 +159,7 @@ compat_test(cluster_one_server 3 clustering/one_server_test.py ThreeNodes)
 # Caches
 compat_test(cache 3 storage/cache_test.py InMemory Unlink OnDisk.test_keys_that_are_read_stay_although_they_are_not_in_memory)
 compat_test(cluster_fair_eviction 2 storage/cache_test.py SessionsBesidePages)
-compat_test(cluster_shared_cache 3 storage/shared_cache_test.py DatabaseLimits
+compat_test(cluster_shared_cache 3 storage/shared_cache_test.py DatabaseLimits InOneDatabase
   AcrossCoordinators.test_the_coordinator_keeps_keys_that_the_replica_takes_for_unused)
 compat_test(cluster_cache_memory 2 storage/cache_memory_test.py Gaps Expiries)
 compat_test(cluster_unlink 2 storage/cache_test.py --nodes 3 Unlink)
@@ -351,23 +351,25 @@ set_compat_property(RESOURCE_LOCK redis8 redis8 cluster_redis8 redis8_arrays clu
 set(part upgrade)
 compat_test(cluster_released 2 upgrades/released_test.py -k earlier_commits -k first_start -k options)
 # Each of these first builds a released server.
-compat_test(cluster_upgrade_from_0_14 8 upgrades/upgrade_test.py --commit 6c17db86 --take-back)
-compat_test(cluster_upgrade 8 upgrades/upgrade_test.py --commit 8eabed52)
-compat_test(cluster_upgrade_of_five 8 upgrades/upgrade_test.py --commit 8eabed52 --nodes 5)
-compat_test(cluster_upgrade_of_weak_quorums 8 upgrades/upgrade_test.py --commit 8eabed52 --option write-quorum=1
+compat_test(cluster_upgrade 8 upgrades/upgrade_test.py --commit 6c17db86 --take-back)
+compat_test(cluster_upgrade_of_five 8 upgrades/upgrade_test.py --commit 6c17db86 --nodes 5)
+compat_test(cluster_upgrade_of_weak_quorums 8 upgrades/upgrade_test.py --commit 6c17db86 --option write-quorum=1
   --option read-quorum=3)
-compat_test(cluster_upgrade_of_a_held_format 8 upgrades/upgrade_test.py --commit 8eabed52 --full-stop --refuses
+compat_test(cluster_upgrade_of_a_held_format 8 upgrades/upgrade_test.py --commit 6c17db86 --full-stop --refuses
   --option hold-data-format=yes --new-option hold-data-format=no)
+compat_test(cluster_upgrade_from_0_13 8 upgrades/upgrade_test.py --commit 8eabed52 --full-stop --refuses --nodes 5
+  --many-tokens)
 compat_test(cluster_upgrade_credentials 2 upgrades/upgrade_credentials_test.py)
 compat_test(cluster_upgrade_from_0_12 8 upgrades/upgrade_test.py --commit 836cd7a --full-stop --refuses)
 compat_test(cluster_upgrade_from_0_2 8 upgrades/upgrade_test.py --commit 83ab77b --full-stop)
 compat_test(cluster_upgrade_from_0_1 8 upgrades/upgrade_test.py --commit 8effdbe --full-stop)
-set_compat_property(TIMEOUT 3600 cluster_upgrade_from_0_14 cluster_upgrade_from_0_12 cluster_upgrade_from_0_2 cluster_upgrade_from_0_1)
-# These use the same released server.
-set(upgrades_from_0_13 cluster_upgrade cluster_upgrade_of_five cluster_upgrade_of_weak_quorums cluster_upgrade_credentials
-  cluster_upgrade_of_a_held_format)
+# The tests of each of these two lists use the same released server.
+set(upgrades_from_0_14 cluster_upgrade cluster_upgrade_of_five cluster_upgrade_of_weak_quorums cluster_upgrade_of_a_held_format)
+set(upgrades_from_0_13 cluster_upgrade_from_0_13 cluster_upgrade_credentials)
+set_compat_property(RESOURCE_LOCK release_0_14 ${upgrades_from_0_14})
 set_compat_property(RESOURCE_LOCK release_0_13 ${upgrades_from_0_13})
-set_compat_property(TIMEOUT 3600 ${upgrades_from_0_13})
+set_compat_property(TIMEOUT 3600 ${upgrades_from_0_14} ${upgrades_from_0_13} cluster_upgrade_from_0_12 cluster_upgrade_from_0_2
+  cluster_upgrade_from_0_1)
 
 set(part package)
 compat_test(cluster_stateful_set 8 containers/stateful_set_test.py)

@@ -282,8 +282,7 @@ class Queries(SearchCase):
             self.assert_refused(error, "FT.SEARCH i", query)
         for line, error in (("FT.SEARCH i * LIMIT 999999 2", "LIMIT exceeds"), ("FT.SEARCH i * WHAT", "Unknown"),
                             ("FT.SEARCH i * SORTBY x", "nor in schema"), ("FT.SEARCH j *", "j: no such index"),
-                            ("FT.SEARCH i x EXPLAINSCORE", "not supported"),
-                            ("FT._DEFINE index/x y", "only the nodes")):
+                            ("FT.SEARCH i x EXPLAINSCORE", "not supported")):
             self.assert_refused(error, line)
 
     def test_short_requests_cannot_cause_unbounded_work(self):

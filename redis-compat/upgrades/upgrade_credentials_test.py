@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A cluster of 0.13.0 that has only a password upgrades node by node and keeps its users. Afterwards the hash of the
+"""A cluster of 0.13.0 that has only a password upgrades with a full stop and keeps its users. Afterwards the hash of the
 password, with which 0.13.0 authenticates, admits no node.
 
 The released server is built from the history of this repository, unless --old names its binary.
@@ -39,23 +39,19 @@ class Upgrade(AdmissionCase, LoginCase):
         wait_until("no other problem", lambda: not other_problems(), 120, 0.1, other_problems)
 
     def upgrade(self, cluster):
-        with self.writing(cluster) as writer:
-            for node in cluster.nodes:
-                node.binary = compat_case.binary()
-                self.restart(cluster, node, writer)
+        for node in cluster.nodes:
+            node.stop()
+            node.binary = compat_case.binary()
+        for node in cluster.nodes:
+            node.start()
+        self.wait_until_healthy(cluster)
 
-    def upgrade_with_only_a_password(self, options):
-        cluster = self.found(self.planned(binary=self.released, password=PASSWORD, options=options))
+    def test_a_cluster_with_only_a_password(self):
+        cluster = self.found(self.planned(binary=self.released, password=PASSWORD))
         self.store(cluster.nodes[0], PRIVATE)
         self.upgrade(cluster)
         self.assert_values(cluster.nodes, PRIVATE)
         self.assert_kept_out(cluster, lambda: self.with_only_the_hash(cluster, self.released))
-
-    def test_a_cluster_with_disks_and_only_a_password(self):
-        self.upgrade_with_only_a_password([])
-
-    def test_a_cluster_without_disks_and_with_only_a_password(self):
-        self.upgrade_with_only_a_password(DISKLESS)
 
     def test_an_old_node_with_only_the_hash_cannot_join_a_new_cluster(self):
         cluster = self.found(self.planned(password=PASSWORD))

@@ -9,9 +9,9 @@ is refused must work within moments. A command whose connection ends, or that is
 The released server is built from the history of this repository (--commit), unless --old names one.
 With --take-back the nodes first upgrade under `hold-data-format`, and return to the released server,
 which must be 0.14.0. They then upgrade under that directive again, and CONFIG SET lifts it.
-With --full-stop all nodes stop before the first one upgrades, as releases before 0.13.0 require. Clients
+With --full-stop all nodes stop before the first one upgrades, as releases before 0.14.0 require. Clients
 then work before the stop, and others after the start. With --refuses, a node first refuses to upgrade alone.
-More than three nodes must keep their keys in the upgrade, and then restart with `reduce-tokens`.
+More than three nodes must keep their keys in the upgrade. With --many-tokens they then restart with `reduce-tokens`.
 """
 
 import argparse
@@ -210,7 +210,7 @@ def check_refusal(nodes, binary, options):
     node.binary, node.options = str(binary), its_options + options
     with contextlib.suppress(server_module.ServerFailed):
         node.start()
-    assert "No file was changed" in node.log() and "without hold-data-format first" in node.log(), node.log()
+    assert "No file was changed" in node.log() and "by stopping all nodes" in node.log(), node.log()
     assert files and before == [path.read_bytes() for path in files]
     node.binary, node.options = released, its_options
     node.start()
@@ -257,9 +257,9 @@ def lift_hold(nodes):
     assert "hold-data-format has no effect" in node.log()
 
 
-def check_automatic_colocation(nodes):
-    """An upgraded cluster with more nodes than replicas moves no key unless it is asked to."""
-    expected = [b"auto-colocate", b"no" if len(nodes.nodes) > 3 else b"yes"]
+def check_automatic_colocation(nodes, is_off):
+    """A cluster from before 0.14.0 with more nodes than replicas moves no key unless it is asked to."""
+    expected = [b"auto-colocate", b"no" if is_off else b"yes"]
     for node in nodes.nodes:
         with node.connect() as connection:
             wait_until(str(expected), lambda: connection.call("CONFIG", "GET", "auto-colocate") == expected, PATIENCE_S)
@@ -302,6 +302,7 @@ def main():
     way.add_argument("--take-back", action="store_true", help="return once before the upgrade")
     way.add_argument("--full-stop", action="store_true", help="stop all nodes, and start all as new ones")
     parser.add_argument("--refuses", action="store_true", help="with --full-stop, try to upgrade one node first")
+    parser.add_argument("--many-tokens", action="store_true", help="the release has 32 tokens for each node")
     parser.set_defaults(nodes=3)
     arguments = parser.parse_args()
     binary = arguments.server
@@ -329,14 +330,15 @@ def main():
                 wait_until("an election", lambda: 0 not in terms(nodes), PATIENCE_S, details=nodes.log_tail)
             if arguments.nodes > 3:
                 assert placement(nodes) == placed, "the upgrade has moved keys"
+            if arguments.many_tokens:
                 reduce_tokens(nodes)
-        check_automatic_colocation(nodes)
+        check_automatic_colocation(nodes, is_off=arguments.many_tokens)
         failures = [failure for client in clients for failure in client.failures]
         for node in nodes.nodes:
             with node.connect() as connection:
                 failures += [wrong for client in clients for wrong in client.check(connection)]
         doubts = sum(client.doubts for client in clients)
-        restarts = len(nodes.nodes) * ((3 if arguments.take_back else 1) + (arguments.nodes > 3))
+        restarts = len(nodes.nodes) * ((3 if arguments.take_back else 1) + arguments.many_tokens)
         if doubts > 2 * CLIENTS * restarts:  # each has one command under way at a time
             failures.append(f"{doubts} commands were in doubt")
         commands = sum(client.commands for client in clients)

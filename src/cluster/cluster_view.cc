@@ -113,9 +113,7 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   const unsigned replicas = std::max(view->ring_->replicas(), 1U);
   view->quorum_ = {replicas, std::min(view->configured_.read, replicas),
                    std::min(view->configured_.write, replicas)};
-  const bool has_majority_writes = replicas > 1 && 2 * view->quorum_.write > replicas;
-  view->has_elections_ = !view->alone() && !view->on_ring().empty() &&
-                         (has_majority_writes || view->data_format_ >= kRecoveryFormat);
+  view->has_elections_ = !view->alone() && !view->on_ring().empty();
   view->set_liveness(source.liveness);
   return view;
 }

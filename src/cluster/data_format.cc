@@ -22,7 +22,7 @@ uint64_t common_data_format(const MemberList& members) {
   for (const auto& [id, member] : members.members()) {
     if (member.belongs()) format = std::min(format, data_format_of(members, id));
   }
-  return std::max(format, kOldestMemberFormat);
+  return std::max(format, kLastReleaseFormat);
 }
 
 }  // namespace quorate::cluster

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 #include <utility>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/runtime/assert.h"
 
 namespace quorate::cluster {
@@ -22,8 +23,7 @@ constexpr const char* kOtherSecret =
     "needs the requirepass of the cluster";
 constexpr const char* kNoCommonCredential =
     "this side admits new nodes only with a cluster-secret, because its clients need certificates "
-    "and tls-cluster is off, it knows its passwords only as hashes, or the other side has an older "
-    "release than all members";
+    "and tls-cluster is off, or because it knows its passwords only as hashes";
 
 std::string printable(std::string_view text) {
   std::string shown(text);
@@ -88,7 +88,8 @@ void PeerHello::encode(object::ByteWriter& out) const {
   out.varint(peer_port);
   out.fixed64(cluster_key_digest);
   out.fixed64(known_key_digest);
-  if (has_password_keys) out.byte(1);
+  out.byte(is_supported ? 1 : 0);
+  out.varint(databases);
 }
 
 runtime::Result<PeerHello> PeerHello::decode(std::string_view body) {
@@ -110,7 +111,8 @@ runtime::Result<PeerHello> PeerHello::decode(std::string_view body) {
   hello.peer_port = read_u16(in);
   hello.cluster_key_digest = in.fixed64();
   if (in.remaining() != 0) hello.known_key_digest = in.fixed64();
-  hello.has_password_keys = in.remaining() != 0 && in.byte() == 1;
+  hello.is_supported = in.remaining() != 0 && in.byte() == 1;
+  if (in.remaining() != 0) hello.databases = in.varint();
   if (!in.ok()) return runtime::fail("a hello that is truncated or has a number out of range");
   if (hello.version_min > hello.version_max || epoch > UINT32_MAX ||
       lane > static_cast<uint8_t>(PeerLane::bulk) ||
@@ -144,6 +146,10 @@ LaneRequest peek_lane(std::string_view bytes) {
   }
   const bool more_to_come = body.size() < body_bytes && bytes.size() < kLanePeekBytes;
   return !in.ok() && more_to_come ? LaneRequest{} : other;
+}
+
+bool holds_older_format(const PeerHello& peer, uint64_t announced) {
+  return peer.databases == 0 && announced != 0 && announced < kLastReleaseFormat;
 }
 
 std::optional<uint16_t> common_version(const PeerHello& a, const PeerHello& b) {
@@ -252,11 +258,8 @@ void PeerHandshake::handle_hello(std::string_view body) {
   peer_hello_ = packet_;
   version_ = *version;
   if (objects_to_hello()) return;
-  const bool has_keys = own_.has_password_keys && peer_.has_password_keys;
-  secrets_ = proof_.shared_with({peer_.known_key_digest, has_keys, role_ == Role::connects});
+  secrets_ = proof_.shared_with(peer_.known_key_digest);
   if (secrets_.empty()) return refuse(Objection::secret, kNoCommonCredential);
-  // An older release accepts only one proof.
-  if (!has_keys && role_ == Role::connects) secrets_.resize(1);
   expected_ = Expected::proof;
   if (role_ == Role::accepts) {
     own_.lane = peer_.lane;
@@ -275,8 +278,9 @@ bool PeerHandshake::objects_to_hello() {
   } else if (peer_.node == own_.node) {
     refuse(Objection::itself,
            fmt::format("both sides are node {}", object::node_id_text(own_.node)));
-  } else if (peer_.known_key_digest == 0) {
+  } else if (!peer_.is_supported) {
     refuse(Objection::version, kReleaseTooOld);
+    refusal_.code = runtime::ErrorCode::release_too_old;
   }
   return state_ != State::under_way;
 }

@@ -10,17 +10,11 @@ namespace quorate::cluster {
 namespace {
 
 // Returns the secrets that PeerProof::shared_with() has in place of an empty cluster-secret.
-std::vector<std::string> without_secret(const PeerProof& proof, const PeerProof::Peer& peer) {
-  if (proof.is_own_key(peer.key_digest)) {
-    std::string key = "member";
-    object::ByteWriter(key).fixed64(proof.cluster_key);
-    return {key};
-  }
-  if (peer.has_password_keys) return proof.password_keys;
-  const bool is_allowed = proof.open() || proof.digest_use == PeerProof::DigestUse::all ||
-                          (proof.digest_use == PeerProof::DigestUse::outgoing && peer.is_outgoing);
-  if (!is_allowed) return {};
-  return {proof.password_digest};
+std::vector<std::string> without_secret(const PeerProof& proof, uint64_t peer_digest) {
+  if (!proof.is_own_key(peer_digest)) return proof.password_keys;
+  std::string key = "member";
+  object::ByteWriter(key).fixed64(proof.cluster_key);
+  return {key};
 }
 
 }  // namespace
@@ -37,13 +31,13 @@ bool PeerProof::is_own_key(uint64_t digest) const {
          (alternate_secret && digest == cluster_key_digest(cluster_key, *alternate_secret));
 }
 
-std::vector<std::string> PeerProof::shared_with(const Peer& peer) const {
+std::vector<std::string> PeerProof::shared_with(uint64_t peer_digest) const {
   std::vector<std::string> secrets{secret};
   if (alternate_secret && *alternate_secret != secret) secrets.push_back(*alternate_secret);
   std::vector<std::string> shared;
   for (const std::string& of : secrets) {
     if (of.empty()) {
-      std::ranges::move(without_secret(*this, peer), std::back_inserter(shared));
+      std::ranges::move(without_secret(*this, peer_digest), std::back_inserter(shared));
     } else {
       shared.push_back(of);
     }

@@ -13,7 +13,6 @@
 #include "coordinator/election/elections.h"
 #include "coordinator/election_events.h"
 #include "coordinator/reads/eviction_requests.h"
-#include "coordinator/upgrade/slot_promises.h"
 
 namespace quorate::coordinator {
 namespace {
@@ -92,8 +91,6 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
       settled_({parts.loop, std::bind_front(&ShardCluster::claim, this),
                 std::bind_front(&ShardCluster::settle, this)},
                settings.shard, settings.shards),
-      promises_(std::make_unique<SlotPromises>(SlotPromises::Parts{
-          calls_, *election_events_, *elections_, settled_, settings.shard, settings.shards})),
       replica_reads_({parts.loop, parts.random, calls_, parts.coordinator.store(), parts.actors,
                       replicator_, puller_, catch_up_, *elections_, settled_}),
       admission_({parts.coordinator, replicator_, reads_, settled_, replica_reads_, catch_up_,
@@ -118,8 +115,7 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
 }
 
 bool ShardCluster::claim(uint16_t slot) {
-  return !recovers_transactions() && elections_->may_order_writes(slot) &&
-         (view_->has_elections() || promises_->claim(slot));
+  return !recovers_transactions() && view_->has_elections() && elections_->may_order_writes(slot);
 }
 
 // No slot gets a coordinator before the keys here have the changes of committed transactions.
@@ -191,7 +187,7 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   }
   linked_ = view_->regions().is_linked();
   store.set_keeps_tombstones(!alone_ || linked_);
-  store.core().set_sends_newest_changes(!alone_ && view_->has_recovery());
+  store.core().set_sends_newest_changes(!alone_ && view_->may_discard_writes());
   store.log().restrict_formats([this](uint64_t format) { return all_can_read(format); });
   store.removals().set_clock_check(view_->clock());
   store.pools().set_returning(view_->self() != ClusterView::kNobody &&
@@ -206,7 +202,6 @@ void ShardCluster::set_view(std::shared_ptr<const ClusterView> view) {
   if (before != nullptr) apply_health_changes(*before);
   settled_.set_view(view_);
   elections_->set_view(view_);
-  promises_->set_view(view_);
   replica_reads_.set_view(view_);
   offer_hints(store, replicator_, *view_, before.get());
   transfer_.set_view(view_);
@@ -379,7 +374,6 @@ void ShardCluster::end_turn() {
   puller_.end_turn();
   evictions_->end_turn();
   if (alone_) return;
-  promises_->end_turn();
   calls_.flush();
   bulk_.flush();
 }
@@ -461,10 +455,9 @@ runtime::Status ShardCluster::judge(const cluster::PeerHello& peer) {
     return runtime::fail("it has " + std::to_string(peer.shards) + " shard threads, this node " +
                          std::to_string(shards_) + ": all nodes must have the same number");
   }
-  // An upgraded member announces its format by gossip, which may not have arrived yet.
-  const bool has_old_format =
-      view_->member(view_->find(peer.node)).data_format < cluster::kOldestMemberFormat;
-  if (has_old_format && !peer.has_password_keys) return runtime::fail(cluster::kReleaseTooOld);
+  if (cluster::holds_older_format(peer, view_->member(view_->find(peer.node)).data_format)) {
+    return runtime::fail(cluster::kReleaseTooOld);
+  }
   return {};
 }
 

@@ -57,15 +57,6 @@ bool ShardEngine::is_sentinel_for(const ClientState& client) const {
   return settings_.sentinel_port != 0 && client.local_address.ends_with(port);
 }
 
-std::string_view ShardEngine::upgrade_refusal(const TypeOps& type) const {
-  if (type.data_format == 0) return {};
-  if (coordinator_.store().journal().version() >= type.data_format &&
-      (shard_cluster_ == nullptr || shard_cluster_->all_can_read(type.data_format))) {
-    return {};
-  }
-  return "ERR this data type cannot be written until all nodes and regions are upgraded";
-}
-
 void ShardEngine::run_after(uint64_t delay_us, runtime::Task task) {
   const uint64_t id = next_delayed_++;
   delayed_[id] = loop_.start_timer(delay_us, 0, [this, id, task = std::move(task)]() mutable {

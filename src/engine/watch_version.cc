@@ -33,10 +33,8 @@ WatchVersion WatchVersion::of(ShardEngine& engine, const object::Key& key) {
   if (engine.clustered()) {
     const auto term = engine.shard_cluster()->terms().term_of(key.slot);
     ticket += space.actors().digest({core.shape().actor, term ? term->round : 0});
-    if (engine.cluster().view().data_format() >= cluster::kRecoveryFormat) {
-      version.moment = {core.hlc().next(core.now_ms()),
-                        core.absent_keys().clock_of(core.shape().actor)};
-    }
+    version.moment = {core.hlc().next(core.now_ms()),
+                      core.absent_keys().clock_of(core.shape().actor)};
   }
   version.number = kReplaced + 1 + ticket % (UINT32_MAX - kReplaced);
   return version;

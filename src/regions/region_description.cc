@@ -41,9 +41,9 @@ runtime::Status check_settings(const RegionDescription& one, const RegionDescrip
   if (one.colocation.is_changing()) {
     return refuse_link("region {} is changing its colocation rules", one.name());
   }
-  if (!one.colocation.rules.empty() && other.data_format < cluster::kRecoveryFormat) {
-    return refuse_link("region {} has colocation rules, for which region {} must be upgraded",
-                       one.name(), other.name());
+  if (one.data_format < cluster::kLastReleaseFormat) {
+    return refuse_link("region {} has a data format before that of 0.14.0, and must be upgraded",
+                       one.name());
   }
   if (one.databases != other.databases) {
     return refuse_link("region {} has {} databases and region {} has {}", one.name(), one.databases,

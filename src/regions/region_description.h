@@ -35,7 +35,7 @@ struct RegionDescription {
   ReverseLink reverse = ReverseLink::up;
   std::shared_ptr<const RegionRoutes> routes = {};
   uint64_t data_format = 0;  // It is 0 if the description ends before this field.
-  // Hashes of the users without their passwords, and of the indexes. Release 0.12.1 sends 0.
+  // Hashes of the users without their passwords, and of the indexes.
   uint64_t users_digest = 0, indexes_digest = 0;
   cluster::Colocation colocation = {};
 

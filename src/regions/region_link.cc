@@ -4,7 +4,6 @@
 #include <fmt/format.h>
 #include <utility>
 
-#include "quorate/cluster/data_format.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/mutants.h"
 
@@ -261,13 +260,10 @@ uint64_t RegionLink::expiry_horizon_ms(uint16_t slot, storage::Form form) const 
 
 // ---- eviction
 
-// A congested link drops the reports, and release 0.12.1 does not know them.
+// A congested link drops the reports.
 void RegionLink::report_use(uint16_t slot, std::string_view report) {
   const auto& routes = outbox_.routes();
-  if (routes == nullptr || !other_->evicts || outbox_.is_congested() ||
-      other_->data_format < cluster::kElectionsFormat) {
-    return;
-  }
+  if (routes == nullptr || !other_->evicts || outbox_.is_congested()) return;
   uses_.resize(routes->endpoints().size());
   uses_[routes->endpoint_of(slot)] += report;
 }

@@ -117,8 +117,8 @@ void StaleKeys::query_witness(const FetchRequest& request) {
                  });
 }
 
-// A replica that lacks changes of the source may be an older copy itself, so it is not a witness. A
-// replica of an older release sends all its keys, so it need not be queried again.
+// A replica that lacks changes of the source may be an older copy itself, so it is not a witness.
+// One that sends all its keys need not be queried again.
 void StaleKeys::witness_responded(FetchRequest request, cluster::PeerCalls::Response response) {
   const auto page = response ? decode_page(*response) : std::nullopt;
   const bool counts =

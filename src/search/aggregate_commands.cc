@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/protocol/resp/reply_reader.h"
@@ -70,14 +69,12 @@ void push_down_head(const Definition& definition, const Pipeline::Head& head,
   selection.wanted = head.rows;
 }
 
-bool should_defer_load(ShardEngine& engine, const Aggregation& aggregation) {
+bool should_defer_load(const Aggregation& aggregation) {
   const Selection& selection = aggregation.selection;
   size_t rows = selection.wanted.value_or(SIZE_MAX);
   if (selection.query.is_knn) rows = selection.query.vectors.back().wanted.count;
-  const auto* const cluster = engine.shard_cluster();
   return rows > kDeferredRowsMin &&
-         (aggregation.cursor || aggregation.pipeline.rows_max() <= kDeferredRowsMax) &&
-         (cluster == nullptr || cluster->all_can_read(cluster::kElectionsFormat));
+         (aggregation.cursor || aggregation.pipeline.rows_max() <= kDeferredRowsMax);
 }
 
 std::shared_ptr<const DeferredLoad> deferred_load(const Definition& definition,
@@ -118,7 +115,7 @@ void parse_aggregation(ShardEngine& engine, const Definition& definition, const 
   push_down_head(definition, aggregation.pipeline.head(), selection);
   if (is_inputs_only || aggregation.pipeline.has_groups()) {
     rows.remove_unneeded_columns(selection);
-  } else if (!is_part && should_defer_load(engine, aggregation) &&
+  } else if (!is_part && should_defer_load(aggregation) &&
              rows.remove_unneeded_columns(selection)) {
     aggregation.load = deferred_load(definition, request, rows, selection);
   }

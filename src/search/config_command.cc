@@ -85,7 +85,7 @@ constexpr CommandSpec kModuleOptionCommands[] = {
     CommandSpec("get", 3, kConfigures, {}, ft_config_get_command, "option", "1.0.0", "O(1)",
                 "Reads the settings of search whose names match a pattern."),
     CommandSpec("set", 4, kConfigures, {}, handler<ft_config_set_command>, "option value", "1.0.0",
-                "O(1)", "Changes a setting of search on all nodes.", {.everywhere = true}),
+                "O(1)", "Changes a setting of search on all nodes."),
 };
 
 constexpr CommandSpec kSearchConfigCommands[] = {

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "quorate/acl/acl_users.h"
-#include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/table/index_texts.h"
@@ -69,29 +68,9 @@ std::string text_in(const cluster::SharedTexts& texts, const std::string& name) 
   return found == texts.end() ? std::string() : found->second;
 }
 
-// A node of release 0.13.0 sends this to the others.
-void ft_define_command(CommandContext& context) {
-  if (context.slots == nullptr)
-    throw Refusal("ERR only the nodes of the cluster send this command");
-  TextChanges changes;
-  for (ArgumentReader in(context.args.subspan(1)); !in.at_end();) {
-    const std::string_view name = in.text("a name"), text = in.text("a text");
-    if (name.size() > cluster::kTextNameBytesMax || text.size() > kDefinitionBytesMax) {
-      throw Refusal("ERR the definition is too large");
-    }
-    changes.emplace(name, text);
-  }
-  commit_texts(
-      context, cluster::TextKind::search_index, [changes](const auto&) { return changes; },
-      std::string(reply::kOk));
-}
-
 // `command` is the text that defines an index or an alias, and its first argument is the name.
-void define(CommandContext& context, std::string_view prefix, Args command, uint64_t data_format) {
+void define(CommandContext& context, std::string_view prefix, Args command) {
   ShardEngine& engine = context.engine;
-  if (engine.shard_cluster() != nullptr && !engine.shard_cluster()->all_can_read(data_format)) {
-    throw Refusal("ERR an index cannot be created until all nodes and regions are upgraded");
-  }
   if (command[1].size() > kDefinitionNameBytesMax) throw Refusal("ERR the name exceeds 190 bytes");
   std::string name = text_name(prefix, command[1]), text;
   append_command(text, command);
@@ -137,10 +116,10 @@ void ft_create_command(CommandContext& context) {
     if (!is_idempotent_form(context)) throw Refusal("Index already exists");
     return context.reply.ok();
   }
-  const uint64_t data_format = Definition::parse(context.args.subspan(1)).data_format();
+  Definition::parse(context.args.subspan(1));  // It throws if the definition is invalid.
   std::vector<std::string_view> command(context.args.begin(), context.args.end());
   command[0] = kCreateIndex;
-  define(context, kIndexTextPrefix, command, data_format);
+  define(context, kIndexTextPrefix, command);
 }
 
 // The schema ends the definition, so new fields are appended to it.
@@ -159,8 +138,8 @@ void ft_alter_command(CommandContext& context) {
           text_name(kIndexTextPrefix, definition.name)));
   std::vector<std::string_view> command(words.begin(), words.end());
   command.insert(command.end(), fields.begin(), fields.end());
-  const uint64_t data_format = Definition::parse(Args(command).subspan(1)).data_format();
-  define(context, kIndexTextPrefix, command, data_format);
+  Definition::parse(Args(command).subspan(1));  // It throws if a new field is invalid.
+  define(context, kIndexTextPrefix, command);
 }
 
 // Each page begins with the first document, because the earlier ones have been removed.
@@ -218,8 +197,7 @@ void ft_alias_command(CommandContext& context) {
   for (const std::string_view name : {alias, context.args[2]}) {
     if (const auto live = catalog.find(name)) check_access(context, *live->definition());
   }
-  define(context, kAliasTextPrefix, std::array{kSetAlias, alias, context.args[2]},
-         cluster::kModuleTypesFormat);
+  define(context, kAliasTextPrefix, std::array{kSetAlias, alias, context.args[2]});
 }
 
 void ft_aliasdel_command(CommandContext& context) {
@@ -281,11 +259,6 @@ constexpr CommandSpec kIndexCommands[] = {
     changing("ft.aliasdel", 2, handler<ft_aliasdel_command>, "alias",
              "Drops an alias and keeps its index."),
     changing("ft._aliasdelifx", 2, handler<ft_aliasdel_command>, "alias", kForReplicas),
-    CommandSpec("ft._define", -3, command_flag::kModule | command_flag::kAdmin | kNoScript, {},
-                handler<ft_define_command>, "definitions(name text)*", "2.0.0",
-                "O(D) for D index definitions.",
-                "Passes changed definitions of indexes to another node of the cluster.",
-                {.everywhere = true}),
 };
 
 }  // namespace

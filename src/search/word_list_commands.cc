@@ -6,7 +6,6 @@
 #include <set>
 #include <utility>
 
-#include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/object/key.h"
 #include "quorate/protocol/resp/command_text.h"
@@ -71,9 +70,6 @@ runtime::Result<cluster::SharedTexts> changed_word_list(WordListChange& change,
 }
 
 void check_word_list_command(const CommandContext& context) {
-  const auto* const cluster = context.engine.shard_cluster();
-  if (cluster != nullptr && !cluster->all_can_read(cluster::kRecoveryFormat))
-    throw Refusal("ERR words cannot be stored until all nodes and regions are upgraded");
   constexpr size_t kFramingBytes = 6;
   size_t bytes = 0;
   for (const std::string_view argument : context.args) bytes += kFramingBytes + argument.size();

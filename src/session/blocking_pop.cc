@@ -248,8 +248,7 @@ bool BlockingPop::can_park() const {
   };
   if (!std::ranges::all_of(request().keys, is_there)) return false;
   if (!engine_.clustered()) return at.shard != engine_.shard();
-  return engine_.cluster().view().data_format() >= cluster::kRecoveryFormat &&
-         request().quorums.empty() && fits_into_batch(engine_, request());
+  return request().quorums.empty() && fits_into_batch(engine_, request());
 }
 
 // Returns an empty string if the command has had no effect.

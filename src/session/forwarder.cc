@@ -51,8 +51,7 @@ ReceiptClient& Forwarder::receipts() const {
 void Forwarder::add(std::shared_ptr<RoutedBatch> batch) {
   const object::NodeId node = batch->destination().node.value();
   const std::string_view message = batch->message();
-  if (message.size() >= kCallBytes ||
-      engine_.shard_cluster()->view()->data_format() < cluster::kRecoveryFormat) {
+  if (message.size() >= kCallBytes) {
     flush();
     return send_alone(std::move(batch));
   }

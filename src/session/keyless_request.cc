@@ -63,7 +63,7 @@ Dispatch run_keyless(Session& session, const Request& request) {
     Request with_client = request;
     with_client.client = &client;
     router.run_over_shards(with_client, true);
-  } else if (may_publish(spec) && !client.is_internal && engine.outbox().is_usable()) {
+  } else if (may_publish(spec) && !client.is_internal && engine.clustered()) {
     if (session.replies().has_pending()) return Dispatch::stop;
     run_publishing(session, request);
   } else {

@@ -73,7 +73,7 @@ std::optional<object::NodeId> writer_for_wait(const ShardEngine& engine,
                                               const std::optional<object::NodeId>& coordinator,
                                               coordinator::QuorumChoice quorums) {
   const cluster::ClusterView& view = engine.cluster().view();
-  const bool is_strict = view.has_recovery() && !view.conflict_policies().any_sloppy() &&
+  const bool is_strict = view.may_discard_writes() && !view.conflict_policies().any_sloppy() &&
                          (quorums.write == 0 || quorums.write >= view.quorum().write);
   return is_strict ? WrittenSlots::kCoordinator : coordinator;
 }

@@ -199,24 +199,7 @@ Dispatch RequestRouter::publish(const Request& request) {
   ++publishes_;
   // The client's own messages follow its reply.
   PendingReply& place = session_.reserve_in_flight(bytes_of_arguments(request));
-  if (engine_.outbox().is_usable()) {
-    publish_through_outbox(request, place);
-    return Dispatch::go_on;
-  }
-  static const object::SlotSet kAllSlots = object::SlotSet::all();
-  Request local = request;
-  local.slots = &kAllSlots;  // This keeps the handler from broadcasting the message.
-  OutputBuffer reply;
-  session_.path().run_here(local, reply);
-  run_on_other_nodes(
-      engine_, request,
-      [this, session = session_.shared_from_this(), &place,
-       receivers = ReplyReader(reply.view()).number(':')](const NodeReplies& counts) mutable {
-        for (const std::string& count : counts) receivers += ReplyReader(count).number(':');
-        --publishes_;
-        ReplyWriter(place.bytes, 2).integer(static_cast<int64_t>(receivers));
-        session->reply_done(place);
-      });
+  publish_through_outbox(request, place);
   return Dispatch::go_on;
 }
 
@@ -333,10 +316,9 @@ void RequestRouter::send(const Request& request, std::shared_ptr<ReplySink> sink
 
 void RequestRouter::run_alone(const Request& request, std::shared_ptr<ReplySink> sink) {
   // A script goes to the coordinator of its first key, and locks the other keys from there.
-  // Release 0.13.0 refuses to do that for a script with a receipt.
   if (runs_script(*request.spec)) {
     using enum Pipeline::Receipts;
-    const bool has_receipt = engine_.cluster().view().has_recovery();
+    const bool has_receipt = engine_.cluster().view().may_discard_writes();
     return send_separately(session_, request, std::move(sink), has_receipt ? wanted : none);
   }
   const bool is_linked_part = request.keys.size() == 1 && follows_links(request);

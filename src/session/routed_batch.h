@@ -60,8 +60,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
     bool any = false;  // A script or a request with several keys is among them.
   };
 
-  // A batch whose id has no connection keeps only the order of each key. That is so on a lone node,
-  // and for a node of an older release.
+  // A batch whose id has no connection keeps only the order of each key. That is so on a lone node.
   RoutedBatch(std::shared_ptr<Pipeline> pipeline, const Destination& to, const BatchId& id);
 
   const Destination& destination() const { return to_; }

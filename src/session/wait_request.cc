@@ -75,7 +75,7 @@ void WaitRequest::collect() {
     }
   }
   for (cluster::ClusterView::Place place = 0; place < view.coordinated_slots().size(); ++place) {
-    Part whole{{}, 0, view.coordinated_slots()[place], view.has_recovery()};
+    Part whole{{}, 0, view.coordinated_slots()[place], view.may_discard_writes()};
     if (place != view.self()) whole.node = view.member(place).id;
     whole.slots.keep(coordinated);
     add_parts(whole);

@@ -187,9 +187,7 @@ bool SnapshotParticipant::is_quiescent(const Part& part) {
   if (runtime::mutant(runtime::Mutant::snapshot_within_transaction)) return true;
   if (engine_.coordinator().lock_table().has_transactions()) return false;
   if (!engine_.clustered()) return true;
-  if (!engine_.participant().records().empty() || engine_.participant().is_recovering() ||
-      engine_.flushes_in_flight() != 0)
-    return false;
+  if (engine_.participant().is_recovering() || engine_.flushes_in_flight() != 0) return false;
   return !part.plan.for_replica || !part.from ||
          engine_.shard_cluster()->replicator().has_acknowledged_all(*part.from);
 }

@@ -6,7 +6,6 @@
 #include <string_view>
 #include <vector>
 
-#include "quorate/cluster/data_format.h"
 #include "quorate/psync/remote/import_ops.h"
 #include "quorate/rdb/rdb_module.h"
 #include "quorate/rdb/rdb_ops.h"

@@ -15,7 +15,7 @@ TEST(DataFormat, IsCommonOnlyOnceEveryMemberHasAnnouncedIt) {
   EXPECT_EQ(common_data_format(members), kNewestDataFormat);
   members.merge(older);
   EXPECT_EQ(data_format_of(members, older.id), 0U);
-  EXPECT_EQ(common_data_format(members), kOldestMemberFormat);
+  EXPECT_EQ(common_data_format(members), kLastReleaseFormat);
   members.merge(data_format_setting(older.id));
   EXPECT_EQ(common_data_format(members), kNewestDataFormat);
 }

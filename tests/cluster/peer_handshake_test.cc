@@ -100,14 +100,15 @@ TEST(PeerHandshake, HellosComeBack) {
   ASSERT_TRUE(decoded);
   EXPECT_EQ(*decoded, hello);
   EXPECT_EQ(*PeerHello::decode(body + "fields of a later release"), hello);
-  const size_t of_0_13 = body.size() - 1;
+  const size_t of_0_14 = body.size() - 1, of_0_13 = of_0_14 - 1;
   const size_t of_0_1 = of_0_13 - sizeof(hello.known_key_digest);
   for (size_t size = 0; size < body.size(); ++size) {
     const auto decoded = PeerHello::decode(std::string_view(body).substr(0, size));
-    EXPECT_EQ(decoded.has_value(), size == of_0_1 || size == of_0_13) << size;
+    EXPECT_EQ(decoded.has_value(), size == of_0_1 || size >= of_0_13) << size;
     if (!decoded) continue;
     EXPECT_EQ(decoded->known_key_digest, size == of_0_1 ? 0 : hello.known_key_digest);
-    EXPECT_FALSE(decoded->has_password_keys);
+    EXPECT_EQ(decoded->is_supported, size == of_0_14);
+    EXPECT_EQ(decoded->databases, 0U);
   }
 }
 
@@ -191,11 +192,10 @@ TEST(PeerHandshake, WithoutASecretWhoJoinsProvesThePassword) {
   }
 }
 
-bool admits(const PeerProof& connecting, const PeerProof& accepting, bool is_older = false) {
+bool admits(const PeerProof& connecting, const PeerProof& accepting) {
   Pair pair;
   pair.connecting_proof = connecting;
   pair.accepting_proof = accepting;
-  pair.connecting.has_password_keys = !is_older;
   pair.run();
   return pair.connects->state() == PeerHandshake::State::done &&
          pair.accepts->state() == PeerHandshake::State::done;
@@ -210,17 +210,12 @@ TEST(PeerHandshake, OneCommonPasswordIsEnough) {
       admits({.password_keys = {}, .cluster_key = 2}, {.password_keys = {}, .cluster_key = 1}));
 }
 
-TEST(PeerHandshake, ThePasswordsDigestAdmitsANodeOnlyWhileAMemberIsOlder) {
-  using enum PeerProof::DigestUse;
-  const PeerProof thief{
-      .password_keys = {"5e88"}, .password_digest = "5e88", .digest_use = all, .cluster_key = 2};
-  PeerProof member{
-      .password_keys = {password_key("p")}, .password_digest = "5e88", .cluster_key = 1};
-  for (const auto use : {none, outgoing, all}) {
-    member.digest_use = use;
-    EXPECT_FALSE(admits(thief, member));
-    EXPECT_EQ(admits(thief, member, true), use == all);
-  }
+TEST(PeerHandshake, OnlyTheLastReleaseCanHoldAnOlderFormat) {
+  PeerHello peer;
+  EXPECT_TRUE(holds_older_format(peer, 11));
+  EXPECT_FALSE(holds_older_format(peer, 12));
+  peer.databases = 16;
+  EXPECT_FALSE(holds_older_format(peer, 11));
 }
 
 TEST(PeerHandshake, NeighboringStepsOfARotationAdmitEachOther) {
@@ -343,11 +338,11 @@ TEST(PeerHandshake, RefusesWhenNoVersionIsCommon) {
                       "no common protocol version: the other side speaks 4 to 5, this one 1 to 3");
 }
 
-TEST(PeerHandshake, RefusesTheShorterHelloOfTheFirstRelease) {
+TEST(PeerHandshake, RefusesTheShorterHelloOfOlderReleases) {
   std::string body;
   object::ByteWriter out(body);
   full_hello_of(1).encode(out);
-  body.resize(body.size() - sizeof(PeerHello::known_key_digest) - 1);
+  body.resize(body.size() - 2);
   const std::string packet = std::string{'\1', static_cast<char>(body.size()), '\0'} + body;
   for (const Role role : {Role::accepts, Role::connects}) {
     PeerHandshake side(role, full_hello_of(2), {.secret = "secret"}, welcome);

@@ -30,12 +30,5 @@ TEST(ChangeMessage, RefusesWhatIsNone) {
   }
 }
 
-TEST(ChangeMessage, SkipsThePromiseOfTheLastRelease) {
-  std::string bytes;
-  encode_head({.is_copy = true, .batch = {}}, bytes);
-  bytes = "\x09\x02\x07\xff\x7f" + bytes.substr(2) + "batch";
-  EXPECT_EQ(decode_message(bytes).value_or(ChangeMessage()).batch, "batch");
-}
-
 }  // namespace
 }  // namespace quorate::coordinator

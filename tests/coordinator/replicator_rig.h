@@ -94,7 +94,7 @@ class ReplicatorRig : public testing::Test {
     auto map = std::make_shared<ReplicaMap>();
     map->peers = {id_of(kOther)};
     map->down = {false};
-    map->groups = {{{0}, {{{{0}, needed}, true}}}};
+    map->groups = {{{{0}, needed}, true}};
     map->group_of_slot.assign(object::kSlots, 0);
     return map;
   }

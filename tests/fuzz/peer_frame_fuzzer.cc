@@ -132,8 +132,7 @@ void check_hello(std::string_view body) {
   std::string encoded;
   object::ByteWriter out(encoded);
   hello->encode(out);
-  constexpr size_t kReleased = sizeof(hello->known_key_digest);  // 0.1.0 says less by so much
-  require(body.starts_with(encoded) || body == encoded.substr(0, encoded.size() - kReleased));
+  require(PeerHello::decode(encoded) == *hello);
   PeerHandshake connects(Role::connects, *hello, {.secret = "secret"}, welcome);
   PeerHandshake accepts(Role::accepts, own_hello(), {.secret = "secret"}, welcome);
   for (int i = 0; i < 3; ++i) {

@@ -42,11 +42,11 @@ DIRECTLY_BELOW = {
 FOLDERS = {
     "storage": ("journal", "lmdb", "value", "table", "compression", "store"),
     "coordinator": (
-        *("values", "locks", "leadership", "election", "upgrade", "rebalancing", "replication"),
+        *("values", "locks", "leadership", "election", "rebalancing", "replication"),
         "reads",
     ),
     "protocol": ("resp", "table"),
-    "dispatch": ("listeners", "messages", "routing", "upgrade", "transactions", "colocation", "notifications"),
+    "dispatch": ("listeners", "messages", "routing", "transactions", "colocation", "notifications"),
     "psync": ("remote", "replica", "master"),
     "tools": ("import", "backup", "status"),
     "search": ("base", "text", "vector", "shape", "aggregate", "index", "query", "shard", "vector_set"),

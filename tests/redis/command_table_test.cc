@@ -217,9 +217,10 @@ TEST_F(CommandTableTest, CommandsAboutAllKeysSayHowTheyAreGathered) {
     EXPECT_TRUE(!by_handler || of.group.name == "search" || of.group.name == "timeseries" ||
                 of.name == "dyn.unlink" || of.name == "dyn.prefixes");
     if (of.gather != Gather::none && !by_handler) gathered.insert(of.full_name);
-    // Redis says of LOLWUT that it reads; it reads no key. SWAPDB is refused.
+    // Redis says of LOLWUT that it reads; it reads no key. SWAPDB is refused. Function libraries
+    // are shared definitions.
     const bool about_all_keys = of.keys.empty() && of.name != "help" && of.name != "lolwut" &&
-                                of.name != "swapdb" &&
+                                of.name != "swapdb" && !of.full_name.starts_with("function|") &&
                                 (of.has(command_flag::kWrite | command_flag::kReadonly) ||
                                  (of.categories & acl_category::kKeyspace) != 0);
     EXPECT_TRUE(!about_all_keys || of.gather != Gather::none || of.everywhere);

@@ -419,13 +419,12 @@ TEST_P(ClusterControlTest, MembersMustProveWhatTheyKnowAsSoonAsThereIsAPassword)
   start({1, 2});
   cluster_.meet(1, 2);
   run_for_s(5);
-  EXPECT_EQ(cluster_.node(1).control->members().setting("members-prove"), nullptr);
+  EXPECT_FALSE(cluster_.node(1).control->proof().guards());
   for (unsigned node = 1; node <= 2; ++node) cluster_.node(node).host.password = "secret";
   ClusterControl& control = *cluster_.node(1).control;
   cluster_.node(1).loop->post([&control] { control.update_peer_credentials(); });
   run_for_s(5);
   for (unsigned node = 1; node <= 2; ++node) {
-    EXPECT_NE(cluster_.node(node).control->members().setting("members-prove"), nullptr) << node;
     EXPECT_TRUE(cluster_.node(node).control->proof().guards()) << node;
   }
 }

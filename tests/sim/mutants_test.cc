@@ -175,12 +175,6 @@ std::string restore_a_member(uint64_t seed) {
 }
 std::string use_key_groups(uint64_t seed) { return KeyGroupHistory(seed, {}).run(); }
 std::string crash_one_node(uint64_t seed) { return WholeOperations(seed).run(); }
-// With one replica, the format of the last release has commit records.
-std::string crash_all_nodes(uint64_t seed) {
-  return WholeOperations(seed, WholeOperations::Crashes::all_nodes, {.holds_data_format = true},
-                         {1, 1, 1})
-      .run();
-}
 
 using RunHistories = void (*)(Mutant, Seeds);
 
@@ -244,9 +238,6 @@ TEST(Mutants, UntriedOperationsAreCaught) {
 }
 TEST(Mutants, UnvalidatedReadsAreCaught) {
   expect_caught(Mutant::reads_unvalidated, run_each<use_key_groups>, 1);
-}
-TEST(Mutants, LostCommitRecordsAreCaught) {
-  expect_caught(Mutant::commit_records_lost, run_each<crash_all_nodes>, 1);
 }
 TEST(Mutants, DumpOfUnsettledSlotsIsCaught) {
   expect_caught(Mutant::unsettled_slots_read, run_each<dump_after_join>, 1);

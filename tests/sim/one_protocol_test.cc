@@ -1,12 +1,10 @@
 // Terms and intents are used with every quorum, and leases belong to terms.
 #include <gtest/gtest.h>
 #include <memory>
-#include <sstream>
 #include <string>
 #include <vector>
 
 #include "quorate/coordinator/election/terms.h"
-#include "quorate/storage/store/commit_records.h"
 
 #include "redis/reply_text.h"
 #include "sim/whole_operations.h"
@@ -42,20 +40,6 @@ class OneProtocol : public testing::Test {
     for (int i = 0; i < kKeys; ++i) expected += redis::bulk(value);
     EXPECT_EQ(cluster_->run(node, with_keys("MGET")), expected) << "node " << node;
   }
-  // Sends an MSET, and returns whether a node has had a commit record before its reply.
-  bool mset_has_record(const std::string& value) {
-    const auto client = cluster_->connect(0);
-    SimNode::send(*client, redis::encode_request(with_keys("MSET", value)));
-    bool has_record = false;
-    cluster_->world().run_until(
-        [&] {
-          has_record |= !cluster_->node(0).shards()[0].store->commit_records().all().empty();
-          return !client->to_client.empty();
-        },
-        cluster_->world().now_us() + 5 * kSecond);
-    EXPECT_EQ(client->to_client, redis::kOk);
-    return has_record;
-  }
   // Appends to each key through the node, and expects to see all earlier appends.
   void append_to_all(unsigned node) {
     ++appends_;
@@ -89,21 +73,13 @@ TEST_F(OneProtocol, ARecoveringReplicaFormsNoReadQuorumWithASuspectedOne) {
   EXPECT_EQ(cluster_->run(recovering, {"GET", "key"}).substr(0, 9), "-NOQUORUM");
 }
 
-TEST_F(OneProtocol, EveryQuorumHasTermsAndNoCommitRecords) {
+TEST_F(OneProtocol, EveryQuorumHasTerms) {
   for (const cluster::Quorum quorum : {cluster::Quorum{3, 1, 1}, {1, 1, 1}, {2, 2, 1}}) {
     start(3, quorum);
     for (unsigned node = 0; node < 3; ++node) EXPECT_GT(shard(node).stats().term, 0U);
-    EXPECT_FALSE(mset_has_record("v"));
+    EXPECT_EQ(cluster_->run(0, with_keys("MSET", "v")), redis::kOk);
     expect_all(1, "v");
   }
-}
-
-TEST_F(OneProtocol, TheHeldFormatHasCommitRecordsWhereItHasNoElections) {
-  start(3, {3, 1, 1}, {.holds_data_format = true});
-  EXPECT_EQ(shard(0).stats().term, 0U);
-  EXPECT_TRUE(mset_has_record("v"));
-  pass(kSecond);
-  expect_all(1, "v");
 }
 
 TEST_F(OneProtocol, ANodeWithoutAMajorityServesLooseWritesTransactionsAndScans) {
@@ -113,7 +89,7 @@ TEST_F(OneProtocol, ANodeWithoutAMajorityServesLooseWritesTransactionsAndScans) 
   cluster_->part({0}, {1, 2});
   pass(2 * kSecond);
   for (const char* const value : {"first", "second", "third"}) {
-    EXPECT_FALSE(mset_has_record(value));
+    EXPECT_EQ(cluster_->run(0, with_keys("MSET", value)), redis::kOk);
     expect_all(0, value);
     EXPECT_EQ(cluster_->run(0, {"DBSIZE"}), redis::integer(kKeys));
     EXPECT_FALSE(shard(0).terms().has_frozen_tail());
@@ -162,18 +138,9 @@ TEST_F(OneProtocol, ASingleReplicaHandsItsSlotsOverWithEveryWrite) {
 TEST_F(OneProtocol, TransactionsOnSingleReplicasStayWholeThroughCrashes) {
   const Seeds seeds = Seeds::from_environment(1);
   for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
-    for (const bool holds_data_format : {false, true}) {
-      WholeOperations history(seed, WholeOperations::Crashes::all_nodes,
-                              {.holds_data_format = holds_data_format}, {1, 1, 1});
-      std::istringstream violations(history.run());
-      for (std::string violation; std::getline(violations, violation);) {
-        // The commit records of release 0.13.0 keep no locks through a restart, so a pop can
-        // repeat.
-        EXPECT_TRUE(holds_data_format && violation.contains(" is in two of "))
-            << "seed " << seed << ": " << violation;
-      }
-      EXPECT_GT(history.answered(), 0U);
-    }
+    WholeOperations history(seed, WholeOperations::Crashes::all_nodes, {}, {1, 1, 1});
+    EXPECT_EQ(history.run(), "") << "seed " << seed;
+    EXPECT_GT(history.answered(), 0U);
   }
 }
 

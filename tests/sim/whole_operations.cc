@@ -31,7 +31,7 @@ WholeOperations::WholeOperations(uint64_t seed, Crashes crashes, ClusterSetup se
   cluster_.set_up(setup);
   cluster_.options().compress_in_some(seed);
   if (crashes == Crashes::power_cuts) cluster_.options().policy = storage::SyncPolicy::always;
-  // Checkpoints remove the journal segments of open commit records.
+  // Checkpoints remove the journal segments of open intents.
   if (crashes != Crashes::one_node && seed % 2 == 0) {
     cluster_.options().store.checkpoint_bytes_min = kSmallJournalBytes;
     cluster_.options().segment_bytes = kSmallJournalBytes;
@@ -148,37 +148,9 @@ void WholeOperations::end(Client& client) {
   }
 }
 
-// A move between two keys of one coordinator has no commit record. If it has no reply when all
-// nodes crash, only that node may have it, and the next coordinator may then move the same job
-// again (docs/changes.md, "During the upgrade").
-void WholeOperations::note_repeatable_moves(unsigned node) {
-  const std::vector<SimNode::Shard>& shards = cluster_.node(node).shards();
-  const auto shard_of = [&](const std::string& key) -> const SimNode::Shard& {
-    return shards[object::key_slot(key) % shards.size()];
-  };
-  const auto coordinates = [&](const std::string& key) {
-    return shard_of(key).cluster->view()->self_coordinates(object::key_slot(key));
-  };
-  for (const Client& client : clients_) {
-    const redis::Words& move = client.move;
-    if (client.replies == 0 || move.empty()) continue;
-    if (!coordinates(move[1]) || !coordinates(move[2])) continue;
-    coordinator::ShardCoordinator& shard = *shard_of(move[2]).coordinator;
-    const object::Key destination = cluster_.node(node).key(move[2]);
-    if (move[0] == "SMOVE") {
-      repeatable_.insert("set" + move[3]);
-    } else if (!shard.store().needs_load(destination)) {
-      const redis::ListRef list(shard.keys(), shard.keys().open(destination));
-      std::string scratch;
-      if (list.exists()) repeatable_.insert("list" + std::string(list.value_at(0, scratch)));
-    }
-  }
-}
-
 // Clients are in the middle of transactions, and begin new ones as soon as the last node is up.
 void WholeOperations::crash_all_nodes() {
   for (unsigned node = 0; node < kNodes; ++node) {
-    note_repeatable_moves(node);
     cluster_.crash(node);
     if (crashes_ == Crashes::power_cuts) cluster_.node(node).disk().lose_power();
   }
@@ -223,7 +195,7 @@ std::string WholeOperations::lost_jobs() {
         const size_t at = all.find(job);
         if (at == std::string::npos)
           violations.append(job).append(" is in no ").append(kind) += '\n';
-        if (at != all.rfind(job) && !repeatable_.contains(kind + job))
+        if (at != all.rfind(job))
           violations.append(job).append(" is in two of ").append(kind) += '\n';
       }
     }

@@ -1,7 +1,7 @@
 // WholeOperations: clients move jobs between lists and sets of several nodes, and make transfers by
 // MULTI and by scripts, while nodes crash and come back. Each operation must have one outcome: no
 // job is gone from both keys, and no transfer has only one of its two ends. No job may be in two
-// keys either, apart from the one exception that the manual states: see note_repeatable_moves().
+// keys either.
 #pragma once
 
 #include <cstdint>
@@ -56,7 +56,6 @@ class WholeOperations {
   void begin_transfer(Client& client);
   void end(Client& client);
   void disturb();
-  void note_repeatable_moves(unsigned node);
   void crash_all_nodes();
   std::string lost_jobs();
   std::string half_transfers();
@@ -68,7 +67,6 @@ class WholeOperations {
   SimCluster cluster_;
   std::vector<Client> clients_;
   std::vector<Transfer> transfers_;
-  std::set<std::string> repeatable_;  // "list" or "set", followed by the job
   unsigned begun_ = 0, answered_ = 0, uncertain_ = 0, outages_ = 0;
   unsigned down_ = kNodes;  // none
   uint64_t next_disturbance_us_ = 0;

@@ -144,7 +144,7 @@ void FaultSchedule::plan_disk_fault(unsigned victim, uint64_t duration_us) {
         if (!may_forget(victim)) return;
         if (node.running()) cluster_.crash(victim);
         if (loss < 3 || below(2) == 0) node.lose_power();
-        if (loss == 3 && node.view()->has_recovery()) flip_journal_bit(victim);
+        if (loss == 3 && node.view()->may_discard_writes()) flip_journal_bit(victim);
         if (loss == 4) flip_row_bit(victim);
       });
   plan_start(victim, below(2) == 0 ? duration_us : below(200 * kMs));

@@ -145,7 +145,7 @@ server::ClusterControlSettings GossipMembership::settings_of(unsigned node) cons
   settings.candidacy = cluster::Candidacy{settings.weight};
   settings.coordinators = config.coordinators;
   settings.is_persistent = config.is_persistent;
-  if (config.holds_data_format) settings.data_format = cluster::kOldestMemberFormat;
+  if (config.holds_data_format) settings.data_format = cluster::kLastReleaseFormat;
   for (SimNode::Shard& shard : own.shards())
     settings.disk_waits.push_back(&shard.coordinator->disk_waits());
   for (unsigned seed = 0; seed < config.founders; ++seed) {

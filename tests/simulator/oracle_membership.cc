@@ -80,7 +80,7 @@ void OracleMembership::update_record(unsigned node) {
   }
   members_.merge(member);
   members_.merge(cluster::data_format_setting(member.id, config.holds_data_format
-                                                             ? cluster::kOldestMemberFormat
+                                                             ? cluster::kLastReleaseFormat
                                                              : cluster::kNewestDataFormat));
   for (const auto& setting : cluster::candidacy_settings(members_, member.id, {member.weight})) {
     members_.merge(setting);

@@ -426,7 +426,7 @@ runtime::Status SimNode::recover(const Options& options) {
   storage::RecoveryTask task{disk_,          directory_, *rows_,
                              fetch,          stores,     identity_.starts,
                              options.repair, nullptr,    window_bytes};
-  task.has_replicas = view_ != nullptr && view_->has_recovery();
+  task.has_replicas = view_ != nullptr && view_->may_discard_writes();
   auto report = storage::recover(task);
   if (!report) return std::unexpected(report.error());
   recovery_ = std::move(*report);

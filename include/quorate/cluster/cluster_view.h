@@ -79,7 +79,7 @@ class ClusterView {
     object::NodeId move_driver{};
     // The separate TLS port, or 0 if there is none. The port in `address` may still use TLS.
     uint16_t tls_port = 0;
-    std::optional<Candidacy> candidacy = {};  // A member of an older release has none.
+    std::optional<Candidacy> candidacy = {};  // It has none until it announces one.
     bool is_on_probation = false;
     std::string hostname = {};   // from `cluster-announce-hostname`
     uint64_t data_format = 0;    // as it has announced
@@ -189,14 +189,12 @@ class ClusterView {
   bool has_one_coordinator() const { return !common_list_.empty(); }
 
   // Whether the groups elect their coordinators (docs/internals/elections.md). A lone node needs no
-  // election, and the last release holds one only where may_discard_writes() is true.
+  // election.
   bool has_elections() const { return has_elections_; }
   // Whether a write with the cluster's W needs a term, because W is a majority.
   bool has_strict_writes() const { return has_elections_ && 2 * quorum_.write > quorum_.replicas; }
   // Whether an election may discard such a write, which it never does with a single replica.
   bool may_discard_writes() const { return has_strict_writes() && quorum_.replicas > 1; }
-  // Whether all members follow the rules for power loss and damage.
-  bool has_recovery() const { return may_discard_writes() && data_format_ >= kRecoveryFormat; }
   // The groups of the active ring. They matter only while there are elections.
   const SlotGroups& groups() const { return *groups_; }
   // Returns the ID of the slot's group, or 0 unless may_discard_writes().
@@ -208,12 +206,9 @@ class ClusterView {
   std::span<const Place> preference_list(uint16_t slot) const {
     return has_one_coordinator() ? std::span(common_list_) : ring_->preference_list(slot);
   }
-  // The slot's preference list on the other ring while a member joins or leaves; otherwise empty.
-  // Without elections a write needs W copies in this list, too. With elections it is empty until
-  // the handover, in which it names the previous replicas.
+  // The slot's previous replicas during a handover, and otherwise nothing.
   std::span<const Place> other_list(uint16_t slot) const {
-    const bool counts = other_ != nullptr && (!has_elections_ || handing_over());
-    return counts ? other_->list(slot) : std::span<const Place>();
+    return handing_over() ? other_->list(slot) : std::span<const Place>();
   }
   // The union of the slot's lists on both rings, beginning with the preference list.
   std::span<const Place> replicas(uint16_t slot) const {

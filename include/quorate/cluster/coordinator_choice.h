@@ -1,8 +1,7 @@
 // These functions read and write the cluster settings that decide which replica coordinates a slot
 // (docs/internals/cluster.md, "Groups and their coordinators").
 //
-// Older releases forward and save these settings without understanding them. A member therefore
-// announces its Candidacy, and the cluster has one coordinator only once all members have done so.
+// The cluster has one coordinator only once all members have announced their Candidacy.
 //
 // Thread: pure functions.
 #pragma once
@@ -52,7 +51,7 @@ struct Candidacy {
   friend bool operator==(const Candidacy&, const Candidacy&) = default;
 };
 
-// Returns nothing if the node runs an older release.
+// Returns nothing if the node has announced none yet.
 std::optional<Candidacy> candidacy_of(const MemberList& members, const object::NodeId& node);
 // Returns the setting that announces the candidacy. Empty if nothing changes.
 std::vector<Setting> candidacy_settings(const MemberList& members, const object::NodeId& node,

@@ -43,8 +43,8 @@ inline constexpr uint16_t kPeerVersionMax = 2;
 
 // The reason for refusing a node whose release cannot share a cluster with this one.
 inline constexpr const char* kReleaseTooOld =
-    "its release or its data format is older than that of 0.13.0: run all nodes with 0.13.0 and "
-    "without hold-data-format first, or stop all nodes and start them with the new release";
+    "its release or its data format is older than that of 0.14.0: such a cluster upgrades by "
+    "stopping all nodes and starting them with the new release";
 
 // These reasons are part of the wire format, because their Objection is only `judged`. The refused
 // side derives ErrorCode::address_reused and ErrorCode::foreign_cluster from them.
@@ -75,12 +75,12 @@ struct PeerHello {
   // A digest of the cluster key, which must not be revealed to unauthenticated peers. 0 means that
   // the sender will adopt the key of the cluster that it joins.
   uint64_t cluster_key_digest = 0;
-  // A digest of the sender's current cluster key, even if it may still adopt another one. 0 means
-  // release 0.1.0, whose hello ends before this field. The handshake refuses it.
+  // A digest of the sender's current cluster key, even if it may still adopt another one.
   uint64_t known_key_digest = 0;
-  // Whether the sender proves passwords by their keys (peer_proof.h), and accepts several proofs.
-  // The hellos of releases up to 0.13.0 end before this field.
-  bool has_password_keys = true;
+  // The hello of a release before 0.14.0 ends before this field, and the handshake refuses it.
+  bool is_supported = true;
+  // The sender's number of databases. The hello of 0.14.0 ends before this field, which is then 0.
+  uint64_t databases = 0;
 
   friend bool operator==(const PeerHello&, const PeerHello&) = default;
 
@@ -88,6 +88,10 @@ struct PeerHello {
   void encode(object::ByteWriter& out) const;
   static runtime::Result<PeerHello> decode(std::string_view body);
 };
+
+// Whether the peer is a node of 0.14.0 that keeps an earlier data format under `hold-data-format`.
+// `announced` is its format in the member list. For any later release that may just be outdated.
+bool holds_older_format(const PeerHello& peer, uint64_t announced);
 
 // Returns the highest version that both sides support.
 std::optional<uint16_t> common_version(const PeerHello& a, const PeerHello& b);
@@ -123,7 +127,8 @@ enum class Objection : uint8_t {
 // Whether this is the code of a Refusal.
 constexpr bool is_handshake_refusal(runtime::ErrorCode code) {
   using enum runtime::ErrorCode;
-  return code == refused || code == address_reused || code == foreign_cluster;
+  return code == refused || code == address_reused || code == foreign_cluster ||
+         code == release_too_old;
 }
 
 struct Refusal {

@@ -7,8 +7,7 @@
 // all keys without the password.
 //
 // The proof of a password uses a *password key*, which cannot be computed from the SHA-256 digest
-// that ACL LIST and backups show. Releases up to 0.13.0 use that digest, so it is accepted while
-// such a node is a member.
+// that ACL LIST and backups show.
 //
 // Thread: a plain value without shared state.
 #pragma once
@@ -24,16 +23,12 @@ namespace quorate::cluster {
 
 struct PeerProof {
   static constexpr size_t kPasswordKeysMax = 15;
-  // The connections on which a peer of an older release may prove a password by its digest.
-  enum class DigestUse : uint8_t { none, outgoing, all };
 
   std::string secret = {};
   // A second secret that is accepted during a rotation. An empty one stands for having no secret.
   std::optional<std::string> alternate_secret = {};
   // The keys of the passwords that admit a node. An empty key admits a node without a password.
   std::vector<std::string> password_keys = {std::string()};
-  std::string password_digest = {};  // empty if no password is required
-  DigestUse digest_use = DigestUse::none;
   uint64_t cluster_key = 0;
 
   friend bool operator==(const PeerProof&, const PeerProof&) = default;
@@ -47,14 +42,10 @@ struct PeerProof {
   // Whether a peer's digest is that of this cluster key, under either secret.
   bool is_own_key(uint64_t digest) const;
 
-  struct Peer {
-    uint64_t key_digest = 0;  // PeerHello::known_key_digest
-    bool has_password_keys = true;
-    bool is_outgoing = false;  // This node has opened the connection.
-  };
   // Returns the secrets of which the peer must know one, the preferred one first. There are at most
-  // kPasswordKeysMax + 1, and none if the peer cannot be admitted.
-  std::vector<std::string> shared_with(const Peer& peer) const;
+  // kPasswordKeysMax + 1, and none if the peer cannot be admitted. `peer_digest` is its
+  // PeerHello::known_key_digest.
+  std::vector<std::string> shared_with(uint64_t peer_digest) const;
 };
 
 // Returns a non-zero digest that is equal for equal keys and secrets.

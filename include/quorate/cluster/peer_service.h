@@ -18,8 +18,6 @@ enum class PeerService : uint8_t {
   drain = 0,
   // A node sends its changes, or a read repair, to another replica. ChangeReceiver handles it.
   replicate = 1,
-  // A node that reads a key compares it with another replica. QuorumReads handles it.
-  quorum_read = 2,
   // A replica compares slot clocks (data lane) or fetches a page of a slot (bulk lane) for
   // anti-entropy. SlotSource handles it.
   pull_slot = 4,
@@ -28,11 +26,6 @@ enum class PeerService : uint8_t {
   // A client's node sends a command about all keys, such as KEYS, to the coordinator of some slots.
   // serve_slot_requests() handles it.
   slot_command = 8,
-  // During an upgrade, a node tells another that the promises between them may no longer hold, so
-  // that the receiver settles the shared slots again. SlotPromises handles it.
-  doubt_promises = 10,
-  // During an upgrade, a coordinator requests a replica's promise. SlotPromises handles it.
-  promise = 11,
   // A node that runs WAIT requests the number of replicas that have another node's changes.
   // CopyWaits handles it.
   count_copies = 12,
@@ -50,12 +43,10 @@ enum class PeerService : uint8_t {
   // A transaction coordinator sends a step of a loose transaction, or ends a branch.
   // TransactionParticipant handles it.
   transaction_step = 17,
-  // A coordinator of release 0.13.0 requests its lease on slots. SlotPromises handles it.
-  coordinator_lease = 18,
   // A replica compares the digests of a slot with another replica. SlotComparison handles it.
   compare_slot = 19,
-  // During an upgrade, a node stores, checks or removes another node's copy of a transaction's
-  // commit record. TransactionRecords handles it.
+  // A node that finds a commit record on its disk asks whether the transaction's coordinator has
+  // one. RecoveredTransactions handles it.
   transaction_record = 20,
   // A node that serves a Redis replica fetches the changes of slots that it does not store.
   // ChangeFeeds handles it.
@@ -70,7 +61,6 @@ enum class PeerService : uint8_t {
   pull_slot_batch = 34,
   // On the bulk lane, a replica fetches ranges of a large collection, and RangeSource handles it.
   // On the data lane, a node tells a replica to pull a key from it, and RangePuller handles it.
-  // Release 0.13.0 sends an empty request on each new connection, and needs a response.
   ranges = 35,
   // A node reports to other replicas which keys were used, for eviction. UseReports handles it.
   use_report = 39,
@@ -86,9 +76,6 @@ enum class PeerService : uint8_t {
   // A node requests the state of another node's stream to Redis replicas, or that the stream gets
   // all changes. serve_stream_requests() handles it.
   replication_stream = 53,
-  // A node of release 0.13.0 sends the directives that CONFIG SET has changed.
-  // serve_shared_definitions() handles it.
-  shared_directives = 54,
   // A node forwards the request of another region, or sends one of its own about the links (bulk
   // lane). RegionRouter handles it.
   region = 55,
@@ -106,9 +93,8 @@ enum class PeerService : uint8_t {
   // Like forward_batch, for an elected coordinator, which records a receipt. PeerRequests
   // handles it.
   forward_with_receipt = 60,
-  // Like quorum_read, while there are elections. It names the sender's groups. QuorumReads handles
-  // it.
-  quorum_read_in_groups = 61,
+  // A node that reads a key compares it with another replica. QuorumReads handles it.
+  quorum_read = 61,
   // Like transaction_step, for a transaction that commits with intents. TransactionParticipant
   // handles it.
   transaction_step_in_term = 62,

@@ -40,7 +40,6 @@ namespace quorate::coordinator {
 
 class Elections;
 class EvictionRequests;
-class SlotPromises;
 
 class ShardCluster final : private cluster::PeerDirectory {
  public:
@@ -102,8 +101,7 @@ class ShardCluster final : private cluster::PeerDirectory {
   const std::shared_ptr<const cluster::ClusterView>& view() const { return view_; }
   bool alone() const { return alone_; }
   // Whether a write to these keys can be acknowledged without a majority of their replicas, as
-  // every write of a linked region is. This is false while a member could not read the metadata of
-  // such a write.
+  // every write of a linked region is.
   bool may_conflict(std::span<const object::Key> keys, QuorumChoice quorums) const;
   // Whether every shard of this node has fetched what the other members had when the node started
   // or joined, and is a voter whose copy an election can use. From then on the cluster survives the
@@ -260,7 +258,6 @@ class ShardCluster final : private cluster::PeerDirectory {
   Terms& terms_;
   const bool settles_;
   SettledSlots settled_;
-  const std::unique_ptr<SlotPromises> promises_;
   ReplicaReads replica_reads_;
   Admission admission_;
   SlotTransfer transfer_;

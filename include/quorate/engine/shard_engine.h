@@ -218,9 +218,6 @@ class ShardEngine {
     return !settings_.region.links.empty() || cluster_->view().regions().is_linked();
   }
   const ClusterReplies& cluster() const { return *cluster_; }
-  // Returns an error if a node that would receive values of this type cannot read them yet, and
-  // otherwise an empty string.
-  std::string_view upgrade_refusal(const TypeOps& type) const;
   const object::ContextSeal& context_seal() const { return context_seal_; }
   // Counts the bytes of replies to other nodes that have not been sent yet. The counter is shared
   // because a BatchRun that has such replies may outlive the engine.

@@ -42,12 +42,13 @@ enum class ErrorCode : uint8_t {
   no_library,
   filter_full,
   // The following codes never reach a client.
-  unreachable,          // No TCP connection was made. The message names the address.
-  refused,              // A server has refused a tool or a node, and would do so again.
-  address_reused,       // The same, because the peer is not the member that had its address.
-  foreign_cluster,      // The same, because both nodes have the data of different clusters.
-  access_denied,        // Another region has refused the password or the user of a link.
-  tls_failed,           // TLS needs an operator's attention, as with an untrusted certificate.
+  unreachable,      // No TCP connection was made. The message names the address.
+  refused,          // A server has refused a tool or a node, and would do so again.
+  address_reused,   // The same, because the peer is not the member that had its address.
+  foreign_cluster,  // The same, because both nodes have the data of different clusters.
+  release_too_old,  // The same, because the peer's data format is older than the last release's.
+  access_denied,    // Another region has refused the password or the user of a link.
+  tls_failed,       // TLS needs an operator's attention, as with an untrusted certificate.
   awaits_absent_voter,  // Only an absent voter may have some acknowledged changes.
 };
 

@@ -39,9 +39,8 @@ enum class Mutant : uint8_t {
   digests_despite_ahead,      // digests are compared although a key is ahead of its slot clock
   changed_ranges_not_resent,  // a transfer ends although a range has changed after it was compared
   ranges_not_remembered,      // a transferred key does not keep the source's causal context
-  commit_records_lost,   // recovery forgets the transactions that were committed and not completed
-  unsettled_slots_read,  // commands over all keys run on slots that are not settled
-  reads_unvalidated,     // MGET and EXISTS do not check that their keys are unchanged
+  unsettled_slots_read,       // commands over all keys run on slots that are not settled
+  reads_unvalidated,          // MGET and EXISTS do not check that their keys are unchanged
   // These affect snapshots.
   snapshot_without_copies,      // a key is written before the snapshot has its old value
   snapshot_unvalidated,         // the barrier passes although keys have changed between its rounds

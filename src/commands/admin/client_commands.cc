@@ -323,8 +323,7 @@ void client_unblock_command(CommandContext& context) {
         return session != nullptr && session->unblock_client(as_error);
       },
       [&here = context.engine, id = std::string(args[2]), as_error,
-       asks_others = context.slots == nullptr &&
-                     context.engine.cluster().view().data_format() >= cluster::kRecoveryFormat,
+       asks_others = context.slots == nullptr,
        finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& unblocked) {
         const bool is_here = std::ranges::contains(unblocked, true);
         const auto send_reply = [finish, is_here](const NodeResponses& others) {

@@ -97,7 +97,6 @@ void unsubscribe(CommandContext& context, Topic topic, std::string_view kind) {
   if (names.empty()) send_reply(nullptr);
 }
 
-// With `slots`, each node gets the command itself, as release 0.13.0 needs it.
 void publish(CommandContext& context, Topic topic) {
   using Kind = PubsubMessage::Kind;
   ShardEngine& engine = context.engine;
@@ -108,13 +107,11 @@ void publish(CommandContext& context, Topic topic) {
     held->emplace_back([&engine, kind, channel = std::string(channel), text = std::string(text)] {
       engine.effects().publish({kind, channel, text});
     });
-  } else if (engine.clustered() && context.slots == nullptr) {
+  } else if (engine.clustered()) {
     engine.effects().publish({kind, channel, text});
   } else {
-    const bool is_from_other_node = context.slots != nullptr && context.client == nullptr;
-    if (!is_from_other_node && engine.regions() != nullptr) {
+    if (engine.regions() != nullptr)
       engine.regions()->publish(kind == Kind::spublish, channel, text);
-    }
     return context.reply.integer(static_cast<int64_t>(subscriptions.publish(topic, channel, text)));
   }
   context.reply.integer(static_cast<int64_t>(subscriptions.receivers(topic, channel)));
@@ -285,8 +282,7 @@ constexpr CommandSpec kPubsubCommands[] = {
                 "O(N) for N patterns", "Subscribes this connection to channels by glob pattern."),
     CommandSpec("publish", 3, kPublishes, {}, &publish_command, "channel message", "2.0.0",
                 "O(N+M) for N recipients and M subscribed patterns",
-                "Delivers a message to a channel's subscribers on all nodes.",
-                {.everywhere = true}),
+                "Delivers a message to a channel's subscribers on all nodes."),
     CommandSpec("pubsub", -2, 0, {}, nullptr, "", "2.8.0", "Varies with the subcommand.",
                 "Groups the commands that inspect subscriptions.",
                 {.subcommands = kPubsubSubcommands}),
@@ -294,8 +290,7 @@ constexpr CommandSpec kPubsubCommands[] = {
                 "2.0.0", "O(N) for N patterns",
                 "Cancels the named pattern subscriptions, or all of them."),
     CommandSpec("spublish", 3, kPublishes, kShardChannel, &spublish_command, "shardchannel message",
-                "7.0.0", "O(N) for N recipients", "Acts as PUBLISH for the clients of SSUBSCRIBE.",
-                {.everywhere = true}),
+                "7.0.0", "O(N) for N recipients", "Acts as PUBLISH for the clients of SSUBSCRIBE."),
     CommandSpec("ssubscribe", -2, kSubscribes, kShardChannels, &ssubscribe_command, "shardchannel*",
                 "7.0.0", "O(N) for N shard channels",
                 "Subscribes this connection to shard channels."),

@@ -79,17 +79,14 @@ std::expected<size_t, std::string_view> check_value(CommandContext& context,
   const TypeOps* const type =
       type_with_encoding(context.engine.commands().types(), encoding, input);
   if (type == nullptr) return std::unexpected(kBadDataFormat);
-  if (const auto refusal = context.engine.upgrade_refusal(*type); !refusal.empty()) {
-    return std::unexpected(refusal);
-  }
   ValueCheck check(context.engine.commands().types(),
                    static_cast<uint64_t>(context.engine.settings().bulk_bytes_max),
                    ValueCheck::Duplicates::refused);
   if (input.ok()) read_value(input, encoding, check);
   if (!input.ok() || check.is_empty() || !check.refusal().empty())
     return std::unexpected(kBadDataFormat);
-  if (check.sketch_bytes() > sketch_bytes_max(context.engine))
-    return std::unexpected("ERR the value exceeds 128 MiB, which needs all nodes to be upgraded");
+  if (check.sketch_bytes() > kSketchBytesMax)
+    return std::unexpected("ERR the filter or sketch exceeds 512 MiB");
   return check.names();
 }
 

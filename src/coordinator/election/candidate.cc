@@ -101,7 +101,7 @@ Electorate Candidate::electorate(const Poll& poll) const {
   Electorate electorate{parts_.majority(), voters, parts_.voters().size() - voters};
   if (!previous_replicas_.empty()) electorate.predecessors = decided;
   electorate.may_roll_back =
-      parts_.shard.has_recovery() && parts_.is_current && previous_replicas_.empty();
+      parts_.shard.may_discard_writes() && parts_.is_current && previous_replicas_.empty();
   electorate.has_waited =
       majority_since_us_ && parts_.shard.now_us() >= *majority_since_us_ + kRollbackDelayUs;
   electorate.is_handing_over = parts_.view().handing_over();
@@ -211,7 +211,7 @@ Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan, std::vector<Vo
   Status status = co_await transferring;
   if (!status) co_return std::unexpected(status.error());
   install(ballot, plan);
-  if (!parts_.view().has_recovery()) plan.inherited_receipts.reset();  // 0.13.0 keeps its own log.
+  if (!parts_.view().may_discard_writes()) plan.inherited_receipts.reset();
   voter_.receipts().adopt(plan.inherited_receipts ? plan.inherited_receipts : plan.receipts);
   runtime::Future<bool> is_synced(parts_.loop());
   parts_.shard.coordinator.when_synced([set = is_synced.setter()] { set(true); });
@@ -229,7 +229,7 @@ Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task tas
   if (plan.rolls_back_to || plan.compares_with || recovery_.awaits_term() || has_quarantine) {
     exclusive.emplace(recovery_, task.sources);
   }
-  task.offers_own_changes = parts_.shard.has_recovery() && !plan.rolls_back_to &&
+  task.offers_own_changes = parts_.shard.may_discard_writes() && !plan.rolls_back_to &&
                             !plan.compares_with && !plan.is_unverified;
   Status status;
   if (plan.compares_with) {

@@ -127,7 +127,7 @@ std::string encode_vote(const Vote& vote) {
   out.sized(vote.tail_records);
   out.sized(vote.records);
   out.byte(vote.is_retired ? 1 : 0);
-  out.varint(0);  // Only release 0.13.0 uses these two fields.
+  out.varint(0);  // These two fields are unused, but 0.14.0 expects them.
   out.varint(0);
   if (vote.memory == storage::Memory::intact && vote.history == storage::GroupHistory())
     return body;

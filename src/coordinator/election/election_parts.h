@@ -76,7 +76,7 @@ struct ShardElectionParts {
   uint64_t now_us() const { return loop().clock().monotonic_us(); }
   storage::ElectionStore& store() const { return repair.store.elections(); }
   storage::TurnHistory& history() const { return store().history(); }
-  bool has_recovery() const { return view != nullptr && view->has_recovery(); }
+  bool may_discard_writes() const { return view != nullptr && view->may_discard_writes(); }
 };
 
 struct ElectionParts {

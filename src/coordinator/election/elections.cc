@@ -308,7 +308,7 @@ Voter::Acceptance Elections::accept(std::span<const TurnHeader> headers) {
   for (const TurnHeader& header : headers) {
     if (Group* const group = groups_.find(header.group)) {
       acceptance = std::max(acceptance, group->voter().check(header));
-    } else if (header.turn > header.committed || has_frozen_tail() || parts_.has_recovery()) {
+    } else if (header.turn > header.committed || has_frozen_tail() || parts_.may_discard_writes()) {
       acceptance = std::max(acceptance, not_yet);
     }
   }

@@ -141,8 +141,6 @@ class Elections final : public Terms {
   void doubt_terms();
 
  private:
-  friend class SlotPromises;
-
   bool has_strict_writes() const {
     return parts_.view != nullptr && parts_.view->has_strict_writes();
   }

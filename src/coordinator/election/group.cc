@@ -21,7 +21,6 @@ constexpr uint64_t kCampaignRetryUsMin = 10'000, kCampaignRetryUsMax = 200'000;
 // A term ends if a turn with only loose changes has not committed after this long.
 constexpr uint64_t kLooseTurnTimeoutUs = 2'000'000;
 // After elections were switched off, the last term has this long to commit its tail.
-constexpr uint64_t kLastCommitUs = 1'000'000;
 // The voters of a replaced group stand one after the other, in the order of their IDs. The delay
 // doubles with each attempt, so that a slow election is not interrupted for ever.
 constexpr uint64_t kDrainDelayUs = 200'000;
@@ -86,13 +85,12 @@ bool Group::must_drain() const {
   return parts_.shard.now_us() > role_since_us_ + (1 + rank) * delay_us;
 }
 
-// Without elections nothing can decide about a tail. Nor can the tail of an earlier group be
+// On a lone node nothing can decide about a tail. Nor can the tail of an earlier group be
 // replaced once all other previous replicas are removed.
 bool Group::must_keep_tail() const {
   const ClusterView& view = parts_.view();
   if (tail_.empty()) return false;
   if (view.alone() || view.self() == ClusterView::kNobody) return true;
-  if (!view.has_elections()) return parts_.shard.now_us() > role_since_us_ + kLastCommitUs;
   if (!view.handing_over() || standing().tail_term > standing().floor) return false;
   bool lacks_sources = false;
   tail_.keys().slots.for_each([&](uint16_t slot) {
@@ -449,7 +447,7 @@ void Group::confirm_term_with(const NodeId& node) {
   if (followers_ == nullptr || !std::ranges::binary_search(parts_.voters(), node)) return;
   followers_->doubt(node);
   parts_.loop().post([this] {
-    if (served() != nullptr && log_->last() != 0 && parts_.shard.has_recovery()) confirm();
+    if (served() != nullptr && log_->last() != 0 && parts_.shard.may_discard_writes()) confirm();
   });
 }
 

@@ -66,8 +66,8 @@ void GroupTable::forget_needless_losses() {
   const ClusterView& view = *parts_.view;
   object::SlotSet needless;
   parts_.history().forgetful().for_each([&](uint16_t slot) {
-    if (!parts_.has_recovery() || (current_[slot] == nullptr && owner_[slot] == nullptr &&
-                                   !(view.handing_over() && view.holds(slot, view.self())))) {
+    if (!parts_.may_discard_writes() || (current_[slot] == nullptr && owner_[slot] == nullptr &&
+                                         !(view.handing_over() && view.holds(slot, view.self())))) {
       needless.add(slot);
     }
   });
@@ -177,7 +177,7 @@ Vote GroupTable::vote_for(const object::SlotSet& slots, uint64_t id,
   if (const Group* const own = find(id); own != nullptr && own->standing().is_active) {
     vote.standing = own->standing();
     vote.has_tail = !own->tail().empty();
-    if (parts_.has_recovery()) vote.history = own->parts().history();
+    if (parts_.may_discard_writes()) vote.history = own->parts().history();
   } else {
     vote.standing = inherited_standing(slots);
     vote.history.rollback = inherited_rollback(slots);

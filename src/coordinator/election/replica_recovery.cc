@@ -108,13 +108,13 @@ bool ReplicaRecovery::must_pull() const {
   const storage::Standing& standing = parts_.standing();
   if (standing.installed.ballot.node == parts_.view().self_id()) return false;
   return standing.complete != standing.installed.ballot ||
-         (parts_.shard.has_recovery() && closed_gaps_ != gaps_);
+         (parts_.shard.may_discard_writes() && closed_gaps_ != gaps_);
 }
 
 void ReplicaRecovery::resume() {
   if (!followed_ || catch_up_.is_running()) return;
   pass_barrier();
-  const bool lacks_barrier = parts_.shard.has_recovery() && parts_.is_current &&
+  const bool lacks_barrier = parts_.shard.may_discard_writes() && parts_.is_current &&
                              (!parts_.history().is_whole || parts_.memory() != Memory::intact);
   if (!must_pull() && !lacks_barrier) return;
   catch_up_ = catch_up(*followed_);
@@ -136,7 +136,7 @@ Async<Status> ReplicaRecovery::catch_up(Ballot term) {
     parts_.state.save(next);
     closed_gaps_ = gaps;
   }
-  if (!parts_.shard.has_recovery() || !parts_.is_current) co_return Status();
+  if (!parts_.shard.may_discard_writes() || !parts_.is_current) co_return Status();
 
   const uint64_t repairs = repairs_;
   runtime::Future<std::optional<uint64_t>> committed(parts_.loop());

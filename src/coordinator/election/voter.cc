@@ -136,7 +136,8 @@ Voter::Acceptance Voter::check(const TurnHeader& header) {
   if (is_promised) note_committed(header.committed);
   if (header.ballot < parts_.history().rollback.ballot) return Acceptance::superseded;
   const bool follows = standing().installed.ballot == header.ballot && !installation_.is_running();
-  if (!recovery_.accepts_turns() || (is_promised && parts_.shard.has_recovery() && !follows)) {
+  if (!recovery_.accepts_turns() ||
+      (is_promised && parts_.shard.may_discard_writes() && !follows)) {
     return Acceptance::not_yet;
   }
   if (header.turn <= header.committed) {

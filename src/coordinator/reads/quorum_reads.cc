@@ -58,10 +58,9 @@ struct QuorumReads::Check {
 
 QuorumReads::QuorumReads(Parts parts, QuorumReadSettings settings)
     : parts_(parts), settings_(settings) {
-  parts_.calls.serve(cluster::PeerService::quorum_read, std::bind_front(&QuorumReads::serve, this));
   // The groups that follow those of the sender may have committed changes on other replicas.
   parts_.calls.serve(
-      cluster::PeerService::quorum_read_in_groups,
+      cluster::PeerService::quorum_read,
       [this](const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
         object::ByteReader in(body);
         if (view_ == nullptr || in.fixed64() != view_->groups().digest()) return reply({});
@@ -189,11 +188,7 @@ void QuorumReads::end_turn() {
 void QuorumReads::send(const BatchRef& batch) {
   std::string body;
   object::ByteWriter out(body);
-  auto service = cluster::PeerService::quorum_read;
-  if (view_->has_elections()) {
-    service = cluster::PeerService::quorum_read_in_groups;
-    out.fixed64(view_->groups().digest());
-  }
+  out.fixed64(view_->groups().digest());
   for (const CheckRef& check : batch->checks) {
     out.varint(check->key.location());
     out.sized(check->key.name);
@@ -204,7 +199,8 @@ void QuorumReads::send(const BatchRef& batch) {
   const uint64_t timeout_us =
       view_->is_healthy(batch->to) ? settings_.response_timeout_us : kUnhealthyTimeoutUs;
   parts_.calls.call(
-      batch->to, service, body, cluster::CallTimeout::while_healthy(timeout_us),
+      batch->to, cluster::PeerService::quorum_read, body,
+      cluster::CallTimeout::while_healthy(timeout_us),
       [this, batch](cluster::PeerCalls::Response response) { on_response(*batch, response); });
   if (batch->checks.empty()) return;
   in_flight_.push_back(batch);

@@ -28,7 +28,7 @@ std::optional<ChangeMessage> decode_message(std::string_view bytes) {
   object::ByteReader in(bytes);
   ChangeMessage message;
   in.varint();
-  for (uint64_t left = in.varint(); left > 0 && in.ok(); --left) in.varint();
+  in.varint();
   const uint64_t flags = in.varint();
   message.is_copy = (flags & ~kStampFlag) != 0;
   if (message.is_copy) {

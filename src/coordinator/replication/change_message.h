@@ -1,8 +1,7 @@
 // ChangeMessage is the request of PeerService::replicate: a header, followed by a batch of changes
 // (object/change.h).
 //
-//   message   = promise, flags, copy, stamp, unused, batch
-//   promise   = number, count, slot …, all varints; only release 0.13.0 has any, and it is ignored
+//   message   = 0, 0, flags, copy, stamp, unused, batch
 //   copy      = fixed64, varint; present with a flag below 2^55: it may count in a write quorum
 //   stamp     = term, sequence, committed, all varints; present with flag 2^55, for a lease holder
 //   unused    = sized; always empty

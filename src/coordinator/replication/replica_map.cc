@@ -12,9 +12,6 @@ namespace {
 
 using cluster::ClusterView;
 using Peer = ReplicaMap::Peer;
-// One set of replicas for each preference list of a slot.
-using Sets = std::vector<std::vector<Peer>>;
-
 // Makes a ReplicaMap of a view.
 class MapMaker {
  public:
@@ -27,14 +24,12 @@ class MapMaker {
       if (!view_.stand_ins(slot).empty())
         std::ranges::for_each(range, std::bind_front(&MapMaker::add_stand_ins, this));
       if (!view_.holds(slot, view_.self())) continue;
-      Sets sets{others_of(view_.preference_list(slot))};
+      const std::vector<Peer> replicas = others_of(view_.preference_list(slot));
       const auto other = view_.other_list(slot);
       // The previous replicas stay peers, because turns in flight need their acknowledgements.
       const bool was_replica = std::ranges::contains(other, view_.self());
       if (was_replica) others_of(other);
-      if (!other.empty() && !view_.has_elections()) sets.push_back(others_of(other));
-      if (sets.size() == 2 && sets[0] == sets[1]) sets.pop_back();
-      std::fill_n(&map_->group_of_slot[slot], range.size(), number_of(sets));
+      std::fill_n(&map_->group_of_slot[slot], range.size(), number_of(replicas));
     }
     return map_;
   }
@@ -51,12 +46,13 @@ class MapMaker {
     std::vector<ClusterView::Place> all(stand_ins.begin(), stand_ins.end());
     std::ranges::copy_if(view_.preference_list(slot), std::back_inserter(all),
                          [&](auto place) { return !std::ranges::contains(stand_ins, place); });
-    groups[slot] = number_of({others_of(all)});
+    groups[slot] = number_of(others_of(all));
   }
 
-  uint16_t number_of(const Sets& sets) {
-    const auto [at, fresh] = known_.try_emplace(sets, static_cast<uint16_t>(map_->groups.size()));
-    if (fresh) map_->groups.push_back(group_of(sets));
+  uint16_t number_of(const std::vector<Peer>& replicas) {
+    const auto [at, fresh] =
+        known_.try_emplace(replicas, static_cast<uint16_t>(map_->groups.size()));
+    if (fresh) map_->groups.push_back(group_of(replicas));
     return at->second;
   }
 
@@ -77,24 +73,16 @@ class MapMaker {
   }
 
   // A list that does not contain this node needs W other copies instead of W - 1.
-  ReplicaMap::Group group_of(const Sets& sets) const {
-    ReplicaMap::Group group;
-    for (auto others : sets) {
-      const bool own = std::erase(others, kSelf) != 0;
-      for (const Peer peer : others) {
-        const bool known = std::ranges::contains(group.peers, peer);
-        if (!known) group.peers.push_back(peer);
-      }
-      const unsigned needed = view_.quorum().write - (own ? 1 : 0);
-      const auto all = static_cast<unsigned>(others.size());
-      group.quorums.push_back({{{others.begin(), others.end()}, std::min(needed, all)}, own});
-    }
-    return group;
+  ReplicaMap::Group group_of(std::vector<Peer> others) const {
+    const bool own = std::erase(others, kSelf) != 0;
+    const unsigned needed = view_.quorum().write - (own ? 1 : 0);
+    const auto all = static_cast<unsigned>(others.size());
+    return {{{others.begin(), others.end()}, std::min(needed, all)}, own};
   }
 
   const ClusterView& view_;
   std::vector<Peer> peer_of_;
-  std::map<Sets, uint16_t> known_;
+  std::map<std::vector<Peer>, uint16_t> known_;
   std::shared_ptr<ReplicaMap> map_ = std::make_shared<ReplicaMap>();
 };
 

@@ -59,12 +59,7 @@ void Replicator::set_map(std::shared_ptr<const ReplicaMap> map) {
   const std::shared_ptr<const ReplicaMap> before = std::exchange(map_, std::move(map));
   std::vector<ReplicaMap::Group> groups = map_->groups;
   const auto own_number = [this](PeerIndex& peer) { peer = peer_index(map_->peers[peer]); };
-  for (ReplicaMap::Group& group : groups) {
-    std::ranges::for_each(group.peers, own_number);
-    for (ReplicaMap::Quorum& quorum : group.quorums) {
-      std::ranges::for_each(quorum.others.peers, own_number);
-    }
-  }
+  for (ReplicaMap::Group& group : groups) std::ranges::for_each(group.others.peers, own_number);
   tracker_.set_groups(map_, std::move(groups));
   for (size_t i = 0; i < map_->peers.size(); ++i) {
     const PeerIndex peer = peer_index(map_->peers[i]);
@@ -89,14 +84,11 @@ void Replicator::set_map(std::shared_ptr<const ReplicaMap> map) {
   release_replies();
 }
 
-// Appends the group's requirements, adjusted to what this turn's changes need.
+// Appends the group's requirement, adjusted to what this turn's changes need.
 void Replicator::add_quorums(uint16_t number, std::vector<Requirement>& quorums) const {
   QUORATE_ASSERT(in_turn_[number] != 0);
-  const ReplicaMap::Group& group = tracker_.groups()[number];
-  for (const ReplicaMap::Quorum& quorum : group.quorums) {
-    quorums.push_back(group.for_copies(quorum, in_turn_[number]));
-    quorums.back().sets = tracker_.set_of_group(number);
-  }
+  quorums.push_back(tracker_.groups()[number].for_copies(in_turn_[number]));
+  quorums.back().sets = tracker_.set_of_group(number);
 }
 
 void Replicator::require_copies(uint16_t number, unsigned copies) {
@@ -109,7 +101,7 @@ void Replicator::send_turn(uint16_t slot, size_t bytes) {
   const uint16_t number = map_->group_of_slot[slot];
   const ReplicaMap::Group& group = tracker_.groups()[number];
   require_copies(number, std::max(group.copies_max(), group.majority()));
-  for (const PeerIndex peer : group.peers) peers_[peer]->header_bytes += bytes;
+  for (const PeerIndex peer : group.others.peers) peers_[peer]->header_bytes += bytes;
 }
 
 void Replicator::changed(const object::Change& change) {
@@ -121,7 +113,7 @@ void Replicator::changed(const object::Change& change) {
   const unsigned copies = std::min(tracker_.groups()[number].copies_max() - 1, needed_max_) + 1;
   require_copies(number, copies);
   const object::ChangeWriter* first = nullptr;
-  for (const PeerIndex peer : tracker_.groups()[number].peers) {
+  for (const PeerIndex peer : tracker_.groups()[number].others.peers) {
     object::ChangeWriter& changes = peers_[peer]->changes;
     if (first == nullptr) {
       changes.add(change);
@@ -146,7 +138,7 @@ void Replicator::changed(const object::Change& change) {
 bool Replicator::has_base(const object::Change& change) const {
   const uint16_t number = map_ == nullptr ? ReplicaMap::kNoGroup : map_->group_of(change);
   if (number == ReplicaMap::kNoGroup || elections_ == nullptr) return false;
-  return std::ranges::all_of(tracker_.groups()[number].peers, [&](PeerIndex index) {
+  return std::ranges::all_of(tracker_.groups()[number].others.peers, [&](PeerIndex index) {
     const Peer& peer = *peers_[index];
     return tracker_.is_down(index) || (!peer.progress.has_missed_turns() &&
                                        elections_->is_complete_follower(peer.id, change.slot));
@@ -376,7 +368,7 @@ bool Replicator::peer_window_open(PeerIndex index) const {
 bool Replicator::send_window_open(uint16_t slot) const {
   const uint16_t number = widest_group(slot);
   if (number == ReplicaMap::kNoGroup) return true;
-  for (const PeerIndex peer : tracker_.groups()[number].peers) {
+  for (const PeerIndex peer : tracker_.groups()[number].others.peers) {
     if (peer_window_open(peer)) continue;
     send_window_was_full_ = true;
     return false;
@@ -403,7 +395,8 @@ unsigned Replicator::live_copies(uint16_t slot, uint64_t turn, bool in_term) con
     return !tracker_.is_down(index) && peers_[index]->progress.has(turn) &&
            (!in_term || elections_->is_complete_follower(peers_[index]->id, slot));
   };
-  const auto live = std::ranges::count_if(tracker_.groups()[widest_group(slot)].peers, counts);
+  const auto live =
+      std::ranges::count_if(tracker_.groups()[widest_group(slot)].others.peers, counts);
   return std::min(copies, static_cast<unsigned>(live));
 }
 

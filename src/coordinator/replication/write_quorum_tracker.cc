@@ -16,7 +16,7 @@ void WriteQuorumTracker::set_groups(std::shared_ptr<const ReplicaMap> map,
                                     std::vector<ReplicaMap::Group> groups) {
   QUORATE_ASSERT(groups.size() == map->groups.size());
   const auto have_same_peers = [](const ReplicaMap::Group& one, const ReplicaMap::Group& other) {
-    return one.peers == other.peers;
+    return one.others.peers == other.others.peers;
   };
   const bool keeps_sets = is_divided_ && map->view == nullptr &&
                           map->group_of_slot == map_->group_of_slot &&
@@ -34,7 +34,7 @@ void WriteQuorumTracker::renumber_sets() {
       std::ranges::max_element(sets_, {}, &SetState::timed_out_end)->timed_out_end;
   for (SetState& set : sets_) set = {{}, 0, timed_out_end};
   for (size_t number = 0; number < groups_.size(); ++number) {
-    std::ranges::copy(groups_[number].peers,
+    std::ranges::copy(groups_[number].others.peers,
                       std::back_inserter(sets_[number % kReplicaSetBits].peers));
   }
 }
@@ -128,14 +128,11 @@ bool WriteQuorumTracker::is_committed(std::span<const Need> needs, uint64_t turn
 unsigned WriteQuorumTracker::copies(uint16_t slot, uint64_t turn) const {
   const uint16_t number = map_ == nullptr ? ReplicaMap::kNoGroup : map_->widest_group(slot);
   if (number == ReplicaMap::kNoGroup || turn > last_turn()) return 0;
-  unsigned fewest = UINT_MAX;
-  for (const ReplicaMap::Quorum& quorum : groups_[number].quorums) {
-    const auto have = static_cast<unsigned>(std::ranges::count_if(
-        quorum.others.peers, [&](Peer peer) { return replicas_[peer].progress.has(turn); }));
-    // In a list without this node, one of the other replicas takes the place of the local copy.
-    fewest = std::min(fewest, have - (quorum.own ? 0 : std::min(have, 1U)));
-  }
-  return fewest;
+  const ReplicaMap::Group& group = groups_[number];
+  const auto have = static_cast<unsigned>(std::ranges::count_if(
+      group.others.peers, [&](Peer peer) { return replicas_[peer].progress.has(turn); }));
+  // In a list without this node, one of the other replicas takes the place of the local copy.
+  return have - (group.own ? 0 : std::min(have, 1U));
 }
 
 // ---- timing out

@@ -418,18 +418,12 @@ void KeySpace::set_element_expiry(KeyRef& ref, std::string_view id, uint64_t exp
     std::string scratch;
     return put_element(ref, id, std::string(text(*element(ref, id), scratch)), expiry_ms);
   }
-  if (can_amend_) {
-    element_written(ref, store_.objects().amend(ref.key, ref.entry, id, std::nullopt, expiry_ms));
-  } else {
-    storage::WriteTarget at = store_.core().target(ref.key, ref.entry, id);
-    element_written(ref, store_.objects().set_expiry(at, expiry_ms, may_conflict_));
-  }
+  element_written(ref, store_.objects().amend(ref.key, ref.entry, id, std::nullopt, expiry_ms));
   notify(ref.key);
 }
 
 void KeySpace::edit_element(KeyRef& ref, std::string_view id, std::string_view payload) {
-  if (!may_conflict() || !can_amend_ || elements(ref).shadows() != 0)
-    return put_element(ref, id, payload, 0);
+  if (!may_conflict() || elements(ref).shadows() != 0) return put_element(ref, id, payload, 0);
   element_written(ref, store_.objects().amend(ref.key, ref.entry, id, payload, 0));
   notify(ref.key);
 }

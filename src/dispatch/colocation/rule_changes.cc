@@ -86,9 +86,6 @@ Status RuleChanges::may_begin() const {
   const cluster::ClusterView& view = engine_.cluster().view();
   if (engine_.is_region())
     return runtime::fail("ERR the colocation rules of a linked region cannot change");
-  if (view.data_format() < cluster::kRecoveryFormat) {
-    return runtime::fail("ERR colocation rules need the data format of 0.14.0 on all nodes");
-  }
   if (engine_.availability().loading() || view.healthy_members() != view.members().size()) {
     return runtime::fail(ErrorCode::try_again,
                          "the colocation rules can change only while all nodes are healthy");

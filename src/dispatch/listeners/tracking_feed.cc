@@ -45,7 +45,6 @@ std::optional<ChangedKeys> decode(std::string_view message) {
 
 // Returns nothing unless the request is a subscription.
 std::optional<object::SlotSet> subscribed_slots(std::string_view request) {
-  if (request.empty()) return object::SlotSet::all();
   object::ByteReader in(request);
   if (in.byte() != kSubscribesToSlots) return std::nullopt;
   return object::SlotSet::decode(in);
@@ -54,7 +53,6 @@ std::optional<object::SlotSet> subscribed_slots(std::string_view request) {
 // Returns the IDs of the members that do not respond.
 std::string silent_members(const cluster::ClusterView& view) {
   std::string ids;
-  if (view.data_format() < cluster::kRecoveryFormat) return ids;
   for (const auto& node : view.members()) {
     if (!node.responds()) ids.append(node.id.begin(), node.id.end());
   }
@@ -63,11 +61,10 @@ std::string silent_members(const cluster::ClusterView& view) {
 
 // Whether a member that is dead in this view still responds to the node that has sent `silent`.
 bool is_death_disputed(const cluster::ClusterView& view, std::string_view silent) {
-  return view.data_format() >= cluster::kRecoveryFormat &&
-         std::ranges::any_of(view.members(), [silent](const auto& node) {
-           return node.liveness == cluster::Liveness::dead &&
-                  !silent.contains(std::string(node.id.begin(), node.id.end()));
-         });
+  return std::ranges::any_of(view.members(), [silent](const auto& node) {
+    return node.liveness == cluster::Liveness::dead &&
+           !silent.contains(std::string(node.id.begin(), node.id.end()));
+  });
 }
 
 // One round of subscription requests to all other nodes.
@@ -227,11 +224,8 @@ void TrackingFeed::subscribe_to_nodes(bool anew, Done done) {
   if (!engine_.clustered()) return round->one_ended();
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   const auto view = cluster.view();
-  std::string request;
-  if (view->data_format() >= cluster::kRecoveryFormat) {
-    request = kSubscribesToSlots;
-    slots_.encode(request);
-  }
+  std::string request(1, kSubscribesToSlots);
+  slots_.encode(request);
   for (const auto& node : view->members()) {
     if (node.id == view->self_id()) continue;
     ++round->missing;

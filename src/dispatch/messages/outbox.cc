@@ -25,16 +25,12 @@ void Outbox::follow_view() {
   if (broadcast_ == nullptr) return;
   broadcast_->follow_view();
   const auto before = std::exchange(responding_, {});
-  if (!is_usable()) return;
+  if (!engine_.clustered()) return;
   for (const cluster::ClusterView::Node& member : engine_.cluster().view().members()) {
     if (member.responds()) responding_.emplace_back(member.id, member.epoch);
   }
   std::ranges::sort(responding_);
   if (responding_ != before) open_bundle();
-}
-
-bool Outbox::is_usable() const {
-  return engine_.clustered() && engine_.cluster().view().data_format() >= cluster::kRecoveryFormat;
 }
 
 unsigned Outbox::needed_copies(coordinator::QuorumChoice quorums) const {

@@ -18,14 +18,14 @@ constexpr uint64_t kEffectsSender = 0;
 
 void TurnEffects::publish(const PubsubMessage& message, uint16_t slot) {
   if (captured_ != nullptr) return message.encode(*captured_);
-  if (!engine_.outbox().is_usable()) return publish(message);
+  if (!engine_.clustered()) return publish(message);
   message.encode(unopened_[engine_.cluster().view().group_of(slot)]);
 }
 
 // A request that only publishes gets a turn too, so that its receipt prevents a repetition.
 void TurnEffects::publish(const PubsubMessage& message) {
   if (captured_ != nullptr) return message.encode(*captured_);
-  if (request_ == nullptr || !engine_.outbox().is_usable()) {
+  if (request_ == nullptr || !engine_.clustered()) {
     publish_in_region(message);
     if (!message.is_event()) to_regions_(message);
     return;
@@ -39,18 +39,18 @@ void TurnEffects::publish(const PubsubMessage& message) {
 
 bool TurnEffects::is_strict(const Request& request) const {
   const cluster::ClusterView& view = engine_.cluster().view();
-  return view.has_recovery() && request.quorums.in(view.quorum()).write >= view.quorum().write &&
+  return view.may_discard_writes() &&
+         request.quorums.in(view.quorum()).write >= view.quorum().write &&
          !view.conflict_policies().sloppy(request.keys[0].name);
 }
 
 void TurnEffects::publish_in_region(const PubsubMessage& message) {
-  if (engine_.outbox().is_usable()) return engine_.outbox().add(message);
+  if (engine_.clustered()) return engine_.outbox().add(message);
   engine_.subscriptions().publish(message.topic(), message.channel, message.text);
-  if (message.kind != PubsubMessage::Kind::local_event) to_older_nodes_(message);
 }
 
 void TurnEffects::publish_captured(std::string messages) {
-  if (engine_.outbox().is_usable()) return queue_.push_back({nullptr, 0, std::move(messages)});
+  if (engine_.clustered()) return queue_.push_back({nullptr, 0, std::move(messages)});
   decode_each<PubsubMessage>(messages, [this](const PubsubMessage& message) { publish(message); });
   engine_.subscriptions().deliver();
 }
@@ -174,7 +174,7 @@ void TurnEffects::on_established(Established term,
   const auto own = std::make_shared<Term>(Term{std::move(term), engine_.shard()});
   terms_[group] = own;
   may_have_ended_terms_ = true;  // The winner in a group that is being drained serves nothing.
-  if (!engine_.outbox().is_usable() || !engine_.cluster().view().has_recovery()) return;
+  if (!engine_.cluster().view().may_discard_writes()) return;
   for (const coordinator::ReceiptLog& log : adopted) send_adopted(group, log);
   engine_.outbox().add(own->record(0, 0));
   own->reported = 0;
@@ -210,7 +210,7 @@ void TurnEffects::end(const Term& term) {
 // A successor's log may begin in the middle of the term. The other nodes then need to know that
 // they have all earlier messages.
 void TurnEffects::report_progress(Report report) {
-  if (!engine_.outbox().is_usable() || !engine_.cluster().view().has_recovery()) return;
+  if (!engine_.cluster().view().may_discard_writes()) return;
   release();
   for (const auto& [group, term] : terms_) {
     const uint64_t turn = std::min(term->established.committed(), first_pending_turn() - 1);

@@ -4,7 +4,6 @@
 #include <string>
 #include <utility>
 
-#include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
@@ -83,8 +82,6 @@ bool CommandRunner::refuses_write(const Request& request, ReplyWriter& reply) {
   } else if (engine_.availability().refuses_some()) [[unlikely]] {
     error = owner_refusal(request, engine_);
   }
-  if (spec.has(command_flag::kModule) && spec.type != nullptr && error.empty()) [[unlikely]]
-    error = engine_.upgrade_refusal(*spec.type);
   if (error.empty()) return false;
   reply.error(error);
   count_error(engine_.statistics().rejected, spec, error);
@@ -111,8 +108,6 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
     if (refuses_write(request, reply)) return;
     keys_.set_may_conflict(store_.replicated() && engine_.shard_cluster() != nullptr &&
                            engine_.shard_cluster()->may_conflict(request.keys, request.quorums));
-    if (keys_.may_conflict())
-      keys_.set_can_amend(engine_.shard_cluster()->all_can_read(cluster::kElectionsFormat));
   }
   if (!request.by_internal_client) [[likely]] {
     statistics.count_call(spec);

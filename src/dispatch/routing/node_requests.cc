@@ -4,7 +4,6 @@
 #include <memory>
 #include <utility>
 
-#include "quorate/dispatch/messages/message.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/engine/shard_engine.h"
@@ -97,16 +96,6 @@ void run_on_other_nodes(ShardEngine& engine, const Request& request,
                      }
                      done(replies);
                    });
-}
-
-void publish_on_older_nodes(ShardEngine& engine, const PubsubMessage& message) {
-  if (!engine.clustered()) return;
-  const std::string_view args[] = {message.topic() == Topic::channel ? "publish" : "spublish",
-                                   message.channel, message.text};
-  Request request;
-  request.spec = engine.commands().find(args);
-  request.args = args;
-  run_on_other_nodes(engine, request, nullptr);
 }
 
 void serve_node_requests(ShardEngine& engine, cluster::PeerCalls& calls) {

@@ -163,7 +163,6 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
                      std::bind_front(&Proposal::count_responses, shared_from_this(), phase));
   }
 
-  // A node of release 0.13.0 promises nothing, and gets the change by gossip.
   void count_responses(ProposalPhase phase, const NodeResponses& responses) {
     const cluster::ClusterView& view = engine_.cluster().view();
     const auto votes_of = [&](const object::NodeId& node) {
@@ -173,7 +172,6 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
     ptrdiff_t granted = votes_of(self_);
     bool is_refused = false;
     for (const auto& [node, body] : responses) {
-      if (!body && body.error() == cluster::CallFailure::unknown_service) granted += votes_of(node);
       if (!body || body->empty()) continue;
       object::ByteReader in(*body);
       const bool is_granted = in.byte() != 0;
@@ -241,10 +239,9 @@ std::string definitions_unless_equal(const MemberList& definitions, uint64_t dig
   return response;
 }
 
-// Returns whether the response counts towards the majority. A node of release 0.13.0 commits
-// nothing.
+// Returns whether the response counts towards the majority.
 bool merge_definitions(const cluster::PeerCalls::Response& response, MemberList& into) {
-  if (!response) return response.error() == cluster::CallFailure::unknown_service;
+  if (!response) return false;
   for (object::ByteReader in(*response); !in.finished();) {
     const Setting record = Setting::decode(in);
     if (!in.ok()) return false;
@@ -302,7 +299,7 @@ void commit_texts(ShardEngine& engine, TextKind kind, TextChange change, TextsCh
 }
 
 void commit_texts(CommandContext& context, TextKind kind, TextChange change, std::string reply) {
-  const bool is_of_users = kind == TextKind::user && context.slots == nullptr;
+  const bool is_of_users = kind == TextKind::user;
   auto changed = [reply = std::move(reply), sender = is_of_users ? sender_text(context.client) : "",
                   finish = context.defer()](const auto& changes) mutable {
     if (changes && !sender.empty()) report_changed_users(*changes, sender);
@@ -311,9 +308,6 @@ void commit_texts(CommandContext& context, TextKind kind, TextChange change, std
       writer.raw(reply);
     });
   };
-  if (context.slots != nullptr) {
-    return change_texts_here(context.engine, kind, std::move(change), std::move(changed));
-  }
   commit_texts(context.engine, kind, std::move(change), std::move(changed));
 }
 
@@ -384,15 +378,6 @@ void serve_shared_definitions(ShardEngine& engine, cluster::PeerCalls& calls) {
   calls.serve(cluster::PeerService::shared_definitions,
               [&engine](const object::NodeId&, std::string_view body, Reply reply) {
                 serve_proposal(engine, body, reply);
-              });
-  calls.serve(cluster::PeerService::shared_directives,
-              [&engine](const object::NodeId&, std::string_view body, Reply reply) {
-                object::ByteReader in(body);
-                Records records = decode_records(in, TextKind::directive);
-                if (!in.ok()) return;
-                change_settings(
-                    engine, [records = std::move(records)](const auto&) { return records; },
-                    [reply](const runtime::Status&) { reply({}); });
               });
 }
 

@@ -81,7 +81,7 @@ runtime::Async<void> IntentRecovery::resolve(storage::CommitId commit, uint16_t 
   if (const auto at = commits_.find(commit); at != commits_.end()) at->second.is_resolving = false;
 }
 
-// If elections have been switched off meanwhile, each replica applies its own intents.
+// A node that has become a lone one meanwhile holds no elections, and applies its own intents.
 runtime::Async<void> IntentRecovery::complete(storage::CommitId commit, uint16_t deciding_slot) {
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   CommitRequest request{CommitRequest::Kind::apply, commit, deciding_slot};

@@ -1,12 +1,10 @@
 #include "dispatch/transactions/loose_commit.h"
 
 #include <algorithm>
-#include <iterator>
 #include <memory>
 #include <utility>
 #include <vector>
 
-#include "quorate/dispatch/upgrade/transaction_records.h"
 #include "quorate/engine/shard_engine.h"
 
 #include "dispatch/transactions/step_requests.h"
@@ -143,8 +141,7 @@ Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan, bool may
   std::erase_if(plan.branches, [](const Parcel& branch) { return branch.changes.empty(); });
   if (plan.branches.empty()) co_return StepOutcome::done;
   if (may_abort && has_slot_moved(origin, plan)) co_return StepOutcome::refused;
-  const bool needs_record = !origin.shard_cluster()->view()->has_elections();
-  if (may_abort && plan.branches.size() == 1 && !needs_record) {
+  if (may_abort && plan.branches.size() == 1) {
     // The only participant with changes decides the outcome. It applies all of them in one turn if
     // it still has the keys locked and coordinates their slots, and otherwise applies none.
     const uint8_t flags = TransactionParticipant::kEndBranch | TransactionParticipant::kOnePhase;
@@ -156,23 +153,11 @@ Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan, bool may
     co_return response.lost ? StepOutcome::uncertain : response.outcome;
   }
 
-  // Once the record exists, the changes take effect whichever node fails.
-  std::vector<object::NodeId> copies;
-  if (needs_record) {
-    runtime::Future<std::vector<object::NodeId>> recorded(origin.loop());
-    TransactionChanges all;
-    for (const Parcel& branch : plan.branches)
-      std::ranges::copy(branch.changes, std::back_inserter(all));
-    origin.participant().records().record(transaction_id, std::move(all), recorded.setter());
-    copies = co_await recorded;
-  }
   runtime::Future<bool> delivery(origin.loop());
   origin.coroutines().start(
       std::make_unique<ChangeDelivery>(origin, std::move(plan), delivery.setter()));
   const bool is_uncertain = co_await delivery;
-  if (is_uncertain) co_return StepOutcome::uncertain;
-  if (needs_record) origin.participant().records().forget(transaction_id, copies);
-  co_return StepOutcome::done;
+  co_return is_uncertain ? StepOutcome::uncertain : StepOutcome::done;
 }
 
 }  // namespace quorate::redis

@@ -64,7 +64,7 @@ bool SharedTransactions::may_share(const Request& request) const {
   const cluster::ClusterView& view = *origin_.shard_cluster()->view();
   const bool has_events =
       origin_.settings().key_event_classes.find_first_not_of("KExe") != std::string::npos;
-  return view.has_recovery() && !view.conflict_policies().any_sloppy() && !has_events &&
+  return view.may_discard_writes() && !view.conflict_policies().any_sloppy() && !has_events &&
          request.spec->may_write() && request.quorums.empty() && request.origin == 0 &&
          !request.by_internal_client && !request.keys.empty() &&
          request.keys.size() <= kPartKeysMax && request_bytes_max(request) <= kPartBytesMax;
@@ -170,7 +170,7 @@ Async<void> SharedTransactions::run_shared(std::unique_ptr<Shared> shared) {
 // A blocked client must be served between two parts that use its key, so only the first one runs.
 Async<bool> SharedTransactions::lock(Shared& shared) {
   const bool waits_for_locks = shared.parts.front()->is_contended;
-  if (!origin_.shard_cluster()->view()->has_recovery()) co_return false;
+  if (!origin_.shard_cluster()->view()->may_discard_writes()) co_return false;
   if (waits_for_locks) {
     shared.transaction->stop_locking_if([](runtime::ErrorCode) { return true; });
     Async<runtime::Status> waiting = shared.transaction->lock();

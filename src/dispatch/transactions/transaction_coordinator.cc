@@ -190,7 +190,8 @@ Async<runtime::Status> TransactionCoordinator::lock_all() {
 // A script that takes the script lock may use any slot.
 bool TransactionCoordinator::must_be_loose() const {
   const cluster::ClusterView& view = *origin_.shard_cluster()->view();
-  if (view.has_strict_writes() || !view.has_elections()) return !view.has_elections();
+  if (!view.has_elections()) return true;
+  if (view.has_strict_writes()) return false;
   const auto lacks_majority = [&](uint16_t slot) {
     return 2 * view.healthy_replicas(slot) <= view.quorum().replicas;
   };
@@ -383,7 +384,7 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(L
   DecisionEffects effects = std::exchange(decision_, {});
   const bool has_effect = has_changes() || !effects.messages.empty() || locks == Locks::keep;
   if (effects.receipt && has_effect) plan.receipt_slot = keys_[0].slot;
-  if (plan.receipt_slot || (!is_loose_ && has_changes() && origin_.outbox().is_usable())) {
+  if (plan.receipt_slot || (!is_loose_ && has_changes() && origin_.clustered())) {
     plan.effects = std::exchange(effects, {}).encode();
   }
   for (Participant& participant : participants_) {

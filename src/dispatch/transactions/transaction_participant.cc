@@ -12,7 +12,7 @@
 
 #include "dispatch/transactions/intent_participant.h"
 #include "dispatch/transactions/intent_recovery.h"
-#include "dispatch/transactions/loose_commit.h"
+#include "dispatch/transactions/recovered_transactions.h"
 #include "dispatch/transactions/shared_transactions.h"
 #include "dispatch/transactions/transaction_branch.h"
 #include "dispatch/transactions/transaction_step.h"
@@ -27,7 +27,7 @@ constexpr uint64_t kBranchCheckUs = 500'000;
 
 TransactionParticipant::TransactionParticipant(ShardEngine& engine)
     : engine_(engine),
-      records_(engine, std::bind_front(&deliver_changes, std::ref(engine))),
+      recovered_(std::make_unique<RecoveredTransactions>(engine)),
       intents_(std::make_unique<IntentParticipant>(engine)),
       recovery_(std::make_unique<IntentRecovery>(engine, *intents_)),
       shared_(std::make_unique<SharedTransactions>(engine)) {}
@@ -52,7 +52,7 @@ void TransactionParticipant::serve(cluster::PeerCalls& calls) {
     calls.serve(service, std::bind_front(&TransactionParticipant::handle, this, service));
   }
   engine_.shard_cluster()->terms().on_change([this] { check_branches(); });
-  records_.serve(calls);
+  recovered_->serve(calls);
   serve_versioned_reads(engine_, calls);
 }
 
@@ -101,7 +101,7 @@ bool TransactionParticipant::has_unprepared_changes() const {
 }
 
 bool TransactionParticipant::is_recovering() const {
-  return records_.has_recovering() || recovery_->has_orphans();
+  return !recovered_->empty() || recovery_->has_orphans();
 }
 
 void TransactionParticipant::handle(cluster::PeerService service, const object::NodeId& from,
@@ -189,9 +189,7 @@ void TransactionParticipant::abort_earlier_incarnations(const object::NodeId& no
     const bool is_earlier = of >> 32 != transaction_id >> 32;
     if (branch->from == node && is_earlier) earlier.push_back(of);
   }
-  for (const uint64_t of : earlier) {
-    if (!records_.has(of)) end_abandoned_branch(of);
-  }
+  for (const uint64_t of : earlier) end_abandoned_branch(of);
 }
 
 bool TransactionParticipant::has_slot_moved(const Branch& branch) const {
@@ -201,7 +199,6 @@ bool TransactionParticipant::has_slot_moved(const Branch& branch) const {
 }
 
 object::SlotSet TransactionParticipant::before_handover() {
-  records_.apply_to_replicas();
   object::SlotSet withheld;
   for (const auto& [transaction_id, branch] : branches_) {
     if (branch->protocol == Branch::Protocol::intents) continue;
@@ -240,7 +237,7 @@ bool TransactionParticipant::is_abandoned(const Branch& branch, uint64_t now_us)
 // intents outlast the branch (IntentRecovery).
 void TransactionParticipant::check_branches() {
   end_branches_of_moved_slots();
-  records_.complete_late_transactions();
+  recovered_->complete();
   recovery_->check();
   const uint64_t now = engine_.loop().clock().monotonic_us();
   std::vector<uint64_t> lost;

@@ -377,7 +377,7 @@ class TransactionStep {
     if (has(Participant::kPrepare) && run_->size() != 0) {
       branch_->origin = run_->request(0).origin;
       branch_->prepared.begin();
-      if (engine_.outbox().is_usable()) engine_.effects().capture(&messages_);
+      if (engine_.clustered()) engine_.effects().capture(&messages_);
       run_->run_locked();
       engine_.effects().capture(nullptr);
       branch_->prepared.end();

@@ -3,7 +3,6 @@
 #include <cmath>
 #include <utility>
 
-#include "quorate/cluster/data_format.h"
 #include "quorate/object/key.h"
 #include "quorate/protocol/resp/command_text.h"
 
@@ -188,14 +187,6 @@ Definition Definition::parse(Args args) {
   append_command(encoded, args);
   definition.id = std::to_string(XXH3_64bits(encoded.data(), encoded.size()));
   return definition;
-}
-
-uint64_t Definition::data_format() const {
-  if (filter || std::ranges::count(fields, FieldType::shape, &Field::type) != 0)
-    return cluster::kRecoveryFormat;
-  const auto is_vamana = [](const Field& field) { return field.vector.is_vamana; };
-  return score_field || std::ranges::any_of(fields, is_vamana) ? cluster::kElectionsFormat
-                                                               : cluster::kModuleTypesFormat;
 }
 
 std::optional<FieldId> Definition::find(std::string_view field_name) const {

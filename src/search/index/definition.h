@@ -90,8 +90,6 @@ struct Definition {
   bool is_stop_word(std::string_view word) const {
     return (own_stop_words ? *own_stop_words : default_stop_words()).contains(word);
   }
-  // The data format that a node needs to parse this definition (cluster/data_format.h).
-  uint64_t data_format() const;
   std::optional<FieldId> find(std::string_view field_name) const;
   // Throws a Refusal if the index is on JSON and the identifier is no valid path.
   Source source_of(std::string_view identifier) const;

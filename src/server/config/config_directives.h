@@ -32,7 +32,7 @@ inline constexpr uint16_t kFileOnly = 32;  // CONFIG GET and CONFIG SET do not k
 inline constexpr uint16_t kIgnored = 64;   // it has no effect in Quorate
 // The directive is ignored, except when an empty node loads the files that a Redis has left.
 inline constexpr uint16_t kForRedisFiles = 128;
-// CONFIG SET changes it on all nodes of a cluster (dispatch/routing/shared_directives.h).
+// CONFIG SET changes it on all nodes of a cluster (dispatch/routing/shared_definitions.h).
 inline constexpr uint16_t kShared = 256;
 // With kShared: the nodes must agree on it, so it is shared even under `cluster-enabled yes`.
 inline constexpr uint16_t kAlwaysShared = 512;

@@ -89,7 +89,7 @@ bool ClockWatch::update(const cluster::Gossip& gossip, bool members_have_changed
 void ClockWatch::list_peers(const cluster::Gossip& gossip) {
   peers_.clear();
   for (const auto& [id, member] : gossip.members().members()) {
-    if (id == self_ || !member.belongs() || !cluster::candidacy_of(gossip.members(), id)) continue;
+    if (id == self_ || !member.belongs()) continue;
     peers_.push_back({id, gossip.liveness(id) <= cluster::Liveness::impaired});
   }
   has_news_ = true;

@@ -5,7 +5,7 @@
 //   response = that time, varint; the responder's wall time in milliseconds, varint; confirmed u8
 //
 // A sample is kept relative to this node's monotonic clock, so it stays valid when the wall clock
-// is set. Members of an older release do not take part. Thread: the control thread.
+// is set. Thread: the control thread.
 #pragma once
 
 #include <cstddef>

@@ -84,7 +84,7 @@ class ClusterControlImpl final : public ClusterControl,
     announce_all(credentials_.missing_settings(members()));
   }
   cluster::PeerProof proof() const override {
-    return credentials_.proof(members(), key_, !holds_data());
+    return credentials_.proof(members(), key_);
   }
 
   // redis::ClusterAdmin
@@ -362,7 +362,6 @@ runtime::Status ClusterControlImpl::judge(const PeerHello& peer) {
 }
 
 void ClusterControlImpl::on_proved(const PeerHello& peer, const std::string& local_address) {
-  credentials_.note_peer(peer);
   if (peer.cluster_key_digest != 0 && !key_is_fixed()) {
     peers_with_data_.insert(peer.node);
     if (members().size() == 1) expect_data();
@@ -580,9 +579,8 @@ void ClusterControlImpl::watch_members() {
   // Its seeds may now allow it to take all slots.
   if (move_.is_over() && all_are_joining(members())) advance_move();
   if (arrival_ && !yet_to_join_ && members().size() > 1 && own_liveness() == Liveness::alive) {
-    const bool is_managed = !settings_.seeds.empty() && !has_older_member(members());
     const bool may_override =
-        arrival_ == Arrival::restart || (arrival_ == Arrival::join && is_managed);
+        arrival_ == Arrival::restart || (arrival_ == Arrival::join && !settings_.seeds.empty());
     arrival_.reset();
     announce_all(parts_.host.settings_on_catching_up(members(), may_override));
   }

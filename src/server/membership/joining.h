@@ -82,7 +82,7 @@ runtime::Result<cluster::Member> removed_record(
     const cluster::MemberList& members, const cluster::Member& member, const object::NodeId& self,
     const std::function<bool(const object::NodeId&)>& is_dead);
 
-// The body of kJoinFirst: the ids, and then a byte of flags, which older releases omit and ignore.
+// The body of kJoinFirst: the ids, and then a byte of flags.
 struct JoinFirst {
   std::vector<object::NodeId> nodes;  // They must become `joining`.
   bool for_data = false;              // The cluster that they are to join has data.

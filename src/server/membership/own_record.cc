@@ -58,10 +58,8 @@ void resign(const object::NodeId& self, MemberList& list) {
 void announce(const ClusterControlSettings& settings, MemberList& list) {
   list.merge(cluster::data_format_setting(settings.node, settings.data_format));
   list.merge(password_keys_setting(settings.node));
-  if (settings.candidacy) {
-    for (const auto& setting : candidacy_settings(list, settings.node, *settings.candidacy)) {
-      list.merge(setting);
-    }
+  for (const auto& setting : candidacy_settings(list, settings.node, settings.candidacy)) {
+    list.merge(setting);
   }
   if (settings.coordinators != cluster::kDefaultCoordinators) {
     list.merge(cluster::configured_coordinators(settings.coordinators, settings.node));
@@ -175,7 +173,7 @@ MemberList list_at_start(const ClusterControlSettings& settings, std::optional<M
     own.weight = before->weight;
     own.zone = before->zone;
     own.host = before->host;
-    const bool is_upgraded = data_format_of(*file, settings.node) < cluster::kRecoveryFormat;
+    const bool is_upgraded = data_format_of(*file, settings.node) < cluster::kLastReleaseFormat;
     if (is_upgraded) file->merge(cluster::no_automatic_rules_setting());
   } else if (own.has_tokens() &&
              (own.weight != before->weight || needs_ring_move(settings, *file, own))) {

@@ -5,14 +5,9 @@
 #include "quorate/acl/acl_text.h"
 #include "quorate/cluster/shared_texts.h"
 
-#include "server/membership/own_record.h"
-
 namespace quorate::server {
 namespace {
 
-// Without this setting, a member of release 0.12.1 accepts a peer that has a member's id and proves
-// nothing.
-constexpr std::string_view kProofSetting = "members-prove";
 constexpr size_t kRememberedPasswordsMax = 1024;
 
 std::string key_setting_name(const std::string& digest) { return "password-key " + digest; }
@@ -25,12 +20,6 @@ cluster::Setting password_keys_setting(const object::NodeId& node) {
 
 bool has_password_keys(const cluster::MemberList& members, const object::NodeId& node) {
   return members.setting(password_keys_setting(node).name) != nullptr;
-}
-
-bool has_older_member(const cluster::MemberList& members) {
-  return std::ranges::any_of(members.members(), [&](const auto& entry) {
-    return entry.second.belongs() && !has_password_keys(members, entry.first);
-  });
 }
 
 PeerCredentials::PeerCredentials(const ClusterControlSettings& settings, const ClusterHost& host)
@@ -64,16 +53,13 @@ std::optional<std::string> PeerCredentials::own_key_of(const std::string& digest
   return known->key;
 }
 
-cluster::PeerProof PeerCredentials::proof(const cluster::MemberList& members, uint64_t cluster_key,
-                                          bool is_empty) const {
-  using DigestUse = cluster::PeerProof::DigestUse;
+cluster::PeerProof PeerCredentials::proof(const cluster::MemberList& members,
+                                          uint64_t cluster_key) const {
   cluster::PeerProof proof{.secret = settings_.secret,
                            .alternate_secret = settings_.alternate_secret,
                            .password_keys = {},
                            .cluster_key = cluster_key};
-  const std::vector<std::string> digests = admitting_digests(members);
-  if (digests.empty()) return proof;
-  for (const std::string& digest : digests) {
+  for (const std::string& digest : admitting_digests(members)) {
     if (proof.password_keys.size() == cluster::PeerProof::kPasswordKeysMax) break;
     if (digest.empty()) {
       proof.password_keys.emplace_back();
@@ -82,13 +68,6 @@ cluster::PeerProof PeerCredentials::proof(const cluster::MemberList& members, ui
     } else if (const cluster::Setting* const shared = members.setting(key_setting_name(digest))) {
       if (!shared->value.empty()) proof.password_keys.push_back(shared->value);
     }
-  }
-  proof.password_digest = digests.front();
-  const bool is_joining = is_empty && !is_founded(members);
-  if (has_older_member(members) || (is_joining && has_older_peer_)) {
-    proof.digest_use = DigestUse::all;
-  } else if (is_joining) {
-    proof.digest_use = DigestUse::outgoing;
   }
   return proof;
 }
@@ -101,9 +80,6 @@ std::vector<cluster::Setting> PeerCredentials::missing_settings(
   const std::vector<std::string> digests = admitting_digests(members);
   const bool is_open = digests.size() == 1 && digests.front().empty();
   if (is_open) return missing;
-  if (members.setting(kProofSetting) == nullptr) {
-    missing.push_back({std::string(kProofSetting), 1, settings_.node, "yes"});
-  }
   for (const std::string& digest : digests) {
     if (members.setting(key_setting_name(digest)) != nullptr) continue;
     if (auto key = own_key_of(digest)) {

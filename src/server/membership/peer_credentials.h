@@ -14,35 +14,26 @@
 #include <vector>
 
 #include "quorate/cluster/member_list.h"
-#include "quorate/cluster/peer_handshake.h"
 #include "quorate/cluster/peer_proof.h"
 #include "quorate/server/membership/cluster_control.h"
 
 namespace quorate::server {
 
-// Returns the setting by which a node announces that it proves passwords by their keys.
+// Returns the setting by which a node announces that it proves passwords by their keys. A node of
+// 0.14.0 accepts the digest of a password while a member lacks it.
 cluster::Setting password_keys_setting(const object::NodeId& node);
 bool has_password_keys(const cluster::MemberList& members, const object::NodeId& node);
-// Whether a member has a release up to 0.13.0, which proves passwords by their digests.
-bool has_older_member(const cluster::MemberList& members);
 
 class PeerCredentials {
  public:
   // REQUIRES: both outlive it.
   PeerCredentials(const ClusterControlSettings& settings, const ClusterHost& host);
 
-  // `is_empty` says that this node may still join another cluster.
-  cluster::PeerProof proof(const cluster::MemberList& members, uint64_t cluster_key,
-                           bool is_empty) const;
+  cluster::PeerProof proof(const cluster::MemberList& members, uint64_t cluster_key) const;
   // Returns the settings that the other members need in order to authenticate nodes as this one
   // does.
   std::vector<cluster::Setting> missing_settings(const cluster::MemberList& members) const;
   void note_password(std::string_view password);
-  // Call it for each peer that has authenticated. An empty node that has reached a node of an older
-  // release must accept the connections of that node's cluster.
-  void note_peer(const cluster::PeerHello& peer) {
-    has_older_peer_ = has_older_peer_ || !peer.has_password_keys;
-  }
 
  private:
   struct Password {
@@ -55,7 +46,6 @@ class PeerCredentials {
   const ClusterControlSettings& settings_;
   const ClusterHost& host_;
   std::deque<Password> passwords_;  // those that this process has seen, the newest first
-  bool has_older_peer_ = false;
 };
 
 }  // namespace quorate::server

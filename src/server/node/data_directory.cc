@@ -108,7 +108,7 @@ runtime::Status DataDirectory::check_held_format(const Config& config) {
     spdlog::warn("hold-data-format has no effect, because the data has the new format already");
     return {};
   }
-  for (uint32_t format = 1; format < cluster::kHeldDataFormat; ++format) {
+  for (uint32_t format = 1; format < cluster::kLastReleaseFormat; ++format) {
     const auto is_older = storage::has_journal_of(files_, directory_, format);
     if (!is_older) return std::unexpected(is_older.error());
     if (!*is_older) continue;

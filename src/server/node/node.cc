@@ -302,7 +302,7 @@ runtime::Status NodeImpl::recover() {
                              progress};
   task.run_loops = [this] { loading_.run_shards(); };
   task.window_bytes = memory_.recovery_window_bytes(task.window_bytes);
-  task.has_replicas = cluster_->view()->has_recovery();
+  task.has_replicas = cluster_->view()->may_discard_writes();
   auto report = storage::recover(task);
   if (!report) return std::unexpected(std::move(report.error()));
   recovery_ = std::move(*report);

@@ -4,7 +4,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "quorate/cluster/data_format.h"
 #include "quorate/cluster/member_list.h"
@@ -15,14 +14,14 @@
 namespace quorate::server {
 namespace {
 
-// Notes the release of each peer, and refuses it before either side has authenticated.
+// Checks the format of each peer, and refuses it before either side has authenticated.
 class HelloReader final : public cluster::PeerLinksOwner {
  public:
   explicit HelloReader(const cluster::MemberList& members) : members_(members) {}
 
   runtime::Status judge(const cluster::PeerHello& peer) override {
-    const cluster::Member* const member = members_.find(peer.node);
-    if (member != nullptr && !peer.has_password_keys) older_ = member->address;
+    if (cluster::holds_older_format(peer, cluster::data_format_of(members_, peer.node)))
+      return runtime::fail(runtime::ErrorCode::release_too_old, cluster::kReleaseTooOld);
     return runtime::fail("this node only checks the release of its peers");
   }
   std::optional<cluster::NodeAddress> address_of(const object::NodeId&) override { return {}; }
@@ -30,11 +29,8 @@ class HelloReader final : public cluster::PeerLinksOwner {
   void on_up(const object::NodeId&) override {}
   void on_down(const object::NodeId&, const runtime::Error&) override {}
 
-  const std::optional<cluster::NodeAddress>& older() const { return older_; }
-
  private:
   const cluster::MemberList& members_;
-  std::optional<cluster::NodeAddress> older_;
 };
 
 }  // namespace
@@ -52,19 +48,22 @@ runtime::Status check_older_members(const Config& config, runtime::FileSystem& f
   settings.proof.secret = "never proved";
   cluster::PeerLinks links({loop, connector, random, reader}, settings);
   size_t open = 0;
+  std::optional<cluster::NodeAddress> older;
   for (const auto& [id, member] : members.members()) {
-    if (!member.belongs() || cluster::data_format_of(members, id) >= cluster::kOldestMemberFormat)
+    if (!member.belongs() || cluster::data_format_of(members, id) >= cluster::kLastReleaseFormat)
       continue;
     ++open;
-    links.meet(member.address.ip, member.address.peer_port, [&](const auto&) {
-      if (--open == 0) loop.stop();
-    });
+    links.meet(member.address.ip, member.address.peer_port,
+               [&, address = member.address](const auto& met) {
+                 if (!met && met.error().code == runtime::ErrorCode::release_too_old)
+                   older = address;
+                 if (--open == 0) loop.stop();
+               });
   }
   if (open != 0) loop.run();
-  if (!reader.older()) return {};
+  if (!older) return {};
   return runtime::fail(fmt::format("No file was changed. The member {}:{} is running, and {}",
-                                   reader.older()->ip, reader.older()->port,
-                                   cluster::kReleaseTooOld));
+                                   older->ip, older->port, cluster::kReleaseTooOld));
 }
 
 }  // namespace quorate::server

@@ -1,5 +1,5 @@
 // check_older_members() keeps a node from converting its files while its cluster still runs with a
-// data format that this release cannot share (docs/changes.md, "Upgrading from 0.13.0"). It asks
+// data format that this release cannot share (docs/changes.md, "Upgrading from 0.14.0"). It asks
 // the members that the saved member list shows with such a format for their hellos. A member that
 // is stopped, or runs this release already, is no obstacle.
 //

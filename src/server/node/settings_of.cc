@@ -228,7 +228,7 @@ std::vector<cluster::Setting> replicaof_settings(const Config& config,
 
 uint64_t data_format(const Config& config) {
   static_assert(cluster::kNewestDataFormat == storage::kJournalVersion);
-  return config.hold_data_format ? cluster::kHeldDataFormat : cluster::kNewestDataFormat;
+  return config.hold_data_format ? cluster::kLastReleaseFormat : cluster::kNewestDataFormat;
 }
 
 std::vector<std::string> seeds_of(const cluster::MemberList& members) {

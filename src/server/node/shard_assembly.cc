@@ -72,8 +72,7 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
     const bool is_shard_channel = message.topic() == redis::Topic::shard_channel;
     if (regions_ != nullptr) regions_->publish(is_shard_channel, message.channel, message.text);
   };
-  make_service(effects_, services.effects, engine_, to_regions,
-               std::bind_front(&redis::publish_on_older_nodes, std::ref(engine_)));
+  make_service(effects_, services.effects, engine_, to_regions);
   make_service(key_events_, services.key_events, engine_);
   make_service(tracking_, services.tracking, engine_);
   make_service(tracking_feed_, services.tracking_feed, engine_);

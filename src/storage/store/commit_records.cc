@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "quorate/object/codec.h"
-#include "quorate/runtime/mutants.h"
 #include "quorate/storage/value/entry_codec.h"
 
 namespace quorate::storage {
@@ -120,7 +119,6 @@ void CommitRecords::restore(const CommitRecordRecovery& recovered, uint64_t gene
   for (const unsigned shard : recovered.saved_by_) {
     if (shard % shape_.shards == shape_.shard) saved_as_.insert(shard);
   }
-  if (runtime::mutant(runtime::Mutant::commit_records_lost)) return;
   for (const auto& [shard, records] : recovered.open_) {
     for (const auto& [transaction, record] : records) {
       if (record.committed || !open_.contains(transaction)) open_[transaction] = record;

@@ -8,8 +8,6 @@
 namespace quorate::storage {
 namespace {
 
-constexpr uint32_t kHistoryVersion = 12;
-
 std::string encoded_definition(const GroupDefinition& group) {
   std::string body;
   object::ByteWriter out(body);
@@ -31,8 +29,7 @@ ElectionStore::ElectionStore(Journal& journal, const StoreShape& shape)
     : journal_(journal),
       shape_(shape),
       intents_(shape),
-      history_(std::make_unique<TurnHistory>()),
-      has_unlogged_history_(!keeps_history()) {}
+      history_(std::make_unique<TurnHistory>()) {}
 
 ElectionStore::~ElectionStore() = default;
 
@@ -51,21 +48,12 @@ void ElectionStore::end_turn() {
   for (ElectionState* const state : extended_) state->flush();
   extended_.clear();
   const bool writes_batch = journal_.end_position() != journal_.written_position();
-  if (writes_batch || history_->has_updates() || (has_unlogged_history_ && keeps_history())) {
-    log_history();
-  }
+  if (writes_batch || history_->has_updates()) log_history();
 }
-
-bool ElectionStore::keeps_history() const { return journal_.version() >= kHistoryVersion; }
 
 void ElectionStore::log_history() {
   const std::string_view updates = history_->take_updates();
-  if (!keeps_history()) return;
-  if (std::exchange(has_unlogged_history_, false)) {
-    log(Kind::history, 0, 0, history_->encoded());
-  } else if (!updates.empty()) {
-    log(Kind::history, 0, 0, updates);
-  }
+  if (!updates.empty()) log(Kind::history, 0, 0, updates);
 }
 
 void ElectionStore::encode_update(Kind kind, uint64_t group, uint64_t turn, std::string_view body,
@@ -134,7 +122,7 @@ std::optional<std::pair<std::string, std::string>> ElectionStore::take_for_check
     }
   }
   add(Kind::intents, 0, 0, intents_.encoded([](const RecordId&) { return true; }));
-  if (keeps_history()) add(Kind::history, 0, 0, history_->encoded());
+  add(Kind::history, 0, 0, history_->encoded());
   return std::pair(saved_name(), std::move(value));
 }
 

@@ -28,8 +28,7 @@ ElementEditor::ElementEditor(ShardStore& store, const object::Key& key, Entry* e
       core_(store.core()),
       key_(key),
       entry_(entry),
-      patches_(!core_.replicated() && !core_.has_undo_log() && entry->collection() != nullptr &&
-               store.log().has_records_of_several_elements()) {}
+      patches_(!core_.replicated() && !core_.has_undo_log() && entry->collection() != nullptr) {}
 
 const std::optional<EntryState>& ElementEditor::read(std::string_view id) {
   return at_.emplace(core_.target(key_, entry_, id)).before;

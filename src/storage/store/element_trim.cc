@@ -9,8 +9,7 @@ namespace quorate::storage {
 
 bool ElementTrim::is_possible() const {
   const Collection* const elements = entry_ == nullptr ? nullptr : entry_->collection();
-  return elements != nullptr && elements->shadows() == 0 &&
-         store_.log().has_records_of_several_elements();
+  return elements != nullptr && elements->shadows() == 0;
 }
 
 // Both ids are included. Ids that no trim can have give an empty run.

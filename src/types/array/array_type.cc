@@ -2,8 +2,6 @@
 
 #include <string_view>
 
-#include "quorate/cluster/data_format.h"
-
 #include "types/array/array_ref.h"
 
 namespace quorate::redis {
@@ -32,7 +30,6 @@ constinit const TypeOps kArrayType{
     .tag = ArrayRef::kType,
     .name = "array",
     .module = nullptr,
-    .data_format = cluster::kRecoveryFormat,
     .event_class = 'a',
     .merge_event = array_merge_event,
     .commands = kArrayFamilies,

@@ -60,12 +60,12 @@ struct FilterOptions {
 
   // Returns false if the filter would be too large. The layers of a filter that scales have half
   // the error rate, a quarter and so on.
-  bool create(CommandContext& context, BloomRef& filter) const {
+  bool create(BloomRef& filter) const {
     BloomShape shape;
     shape.expansion = expansion.value_or(shape.expansion);
     if (is_non_scaling || expansion == 0) shape.options |= BloomShape::kNonScaling;
     shape.layers = {BloomLayer::sized_for(capacity, shape.scales() ? error_rate / 2 : error_rate)};
-    if (shape.is_valid() && shape.bytes() <= sketch_bytes_max(context.engine)) filter.create(shape);
+    if (shape.is_valid() && shape.bytes() <= kSketchBytesMax) filter.create(shape);
     return filter.exists();
   }
 
@@ -93,7 +93,7 @@ void bf_reserve_command(CommandContext& context, BloomRef& filter) {
     return context.reply.error("ERR Nonscaling filters cannot expand");
   }
   if (filter.exists()) return context.reply.error("ERR item exists");
-  if (options.create(context, filter)) {
+  if (options.create(filter)) {
     context.reply.ok();
   } else {
     context.reply.error(kFilterTooLarge);
@@ -107,22 +107,21 @@ void reply_added(ReplyWriter& reply, BloomRef::Added added) {
 }
 
 void bf_add_command(CommandContext& context, BloomRef& filter) {
-  if (!filter.exists()) FilterOptions().create(context, filter);
-  const auto results = filter.add(context.args.subspan(2), sketch_bytes_max(context.engine));
+  if (!filter.exists()) FilterOptions().create(filter);
+  const auto results = filter.add(context.args.subspan(2), kSketchBytesMax);
   reply_added(context.reply, results[0]);
 }
 
 // The reply ends with the first item that does not fit.
 void add_filter_items(CommandContext& context, BloomRef& filter, const FilterOptions& options,
                       Args items) {
-  if (!filter.exists() && !options.create(context, filter))
-    return context.reply.error(kFilterTooLarge);
+  if (!filter.exists() && !options.create(filter)) return context.reply.error(kFilterTooLarge);
   const BloomLayer& last = filter.shape().layers.back();
   const size_t written_bytes =
       std::min(last.bytes(), items.size() * last.hashes * SparseBytes::kPieceBytes);
   const size_t probes = filter.shape().probes_per_item(items.size());
   if (refuses_work(context, {items.size(), probes, written_bytes})) return;
-  const auto results = filter.add(items, sketch_bytes_max(context.engine));
+  const auto results = filter.add(items, kSketchBytesMax);
   context.reply.array(results.size());
   for (const BloomRef::Added added : results) reply_added(context.reply, added);
 }
@@ -283,7 +282,7 @@ void bf_loadchunk_command(CommandContext& context, BloomRef& filter) {
     const auto shape = BloomShape::from_header(chunk);
     if (!shape) return context.reply.error(kBadChunk);
     const auto is_too_large = [&](const BloomLayer& layer) {
-      return layer.bytes() > sketch_bytes_max(context.engine);
+      return layer.bytes() > kSketchBytesMax;
     };
     if (std::ranges::any_of(shape->layers, is_too_large))
       return context.reply.error(kFilterTooLarge);

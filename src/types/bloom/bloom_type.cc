@@ -22,7 +22,6 @@ constinit const TypeOps kBloomType{
     .tag = BloomRef::kType,
     .name = "MBbloom--",
     .module = &kSketchModule,
-    .data_format = cluster::kModuleTypesFormat,
     .event_class = 'd',
     .merge_event = bloom_merge_event,
     .commands = kBloomFamilies,

@@ -34,8 +34,7 @@ void with_sketch(CommandContext& context) {
 void create_sketch(CommandContext& context, const CountMinImage& empty) {
   const coordinator::KeyRef key = context.open(0);
   if (key.exists) return context.reply.error("CMS: key already exists");
-  if (!empty.has_valid_size() ||
-      empty.width * empty.depth * sizeof(uint32_t) > sketch_bytes_max(context.engine)) {
+  if (!empty.has_valid_size() || empty.width * empty.depth * sizeof(uint32_t) > kSketchBytesMax) {
     return context.reply.error(
         "CMS: the sketch would exceed 4096 rows or 512 MiB, or 128 MiB during an upgrade");
   }

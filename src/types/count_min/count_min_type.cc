@@ -22,7 +22,6 @@ constinit const TypeOps kCountMinType{
     .tag = CountMinRef::kType,
     .name = "CMSk-TYPE",
     .module = &kSketchModule,
-    .data_format = cluster::kModuleTypesFormat,
     .event_class = 'd',
     .merge_event = count_min_merge_event,
     .commands = kCountMinFamilies,

@@ -15,7 +15,6 @@ constinit const TypeOps kCuckooType{
     .tag = storage::ElementType::cuckoo,
     .name = "MBbloomCF",
     .module = &kSketchModule,
-    .data_format = cluster::kRecoveryFormat,
     .event_class = kNoEventClass,
     .merge_event = no_merge_event,
     .commands = kCuckooFamilies,

@@ -29,7 +29,6 @@ constinit const TypeOps kHashType{
     .tag = HashRef::kType,
     .name = "hash",
     .module = nullptr,
-    .data_format = 0,
     .event_class = 'h',
     .merge_event = hash_merge_event,
     .commands = kHashFamilies,

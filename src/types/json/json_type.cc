@@ -25,7 +25,6 @@ constinit const TypeOps kJsonType{
     .tag = json::Document::kType,
     .name = "ReJSON-RL",
     .module = &kJsonModule,
-    .data_format = cluster::kModuleTypesFormat,
     .event_class = 'd',
     .merge_event = json_merge_event,
     .commands = kJsonFamilies,

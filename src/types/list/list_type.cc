@@ -42,7 +42,6 @@ constinit const TypeOps kListType{
     .tag = ListRef::kType,
     .name = "list",
     .module = nullptr,
-    .data_format = 0,
     .event_class = 'l',
     .merge_event = list_merge_event,
     .commands = kListFamilies,

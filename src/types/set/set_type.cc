@@ -45,7 +45,6 @@ constinit const TypeOps kSetType{
     .tag = SetRef::kType,
     .name = "set",
     .module = nullptr,
-    .data_format = 0,
     .event_class = 's',
     .merge_event = set_merge_event,
     .commands = kSetFamilies,

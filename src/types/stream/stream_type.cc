@@ -42,7 +42,6 @@ constinit const TypeOps kStreamType{
     .tag = StreamRef::kType,
     .name = "stream",
     .module = nullptr,
-    .data_format = 0,
     .event_class = 't',
     .merge_event = stream_merge_event,
     .commands = kStreamFamilies,

@@ -41,7 +41,6 @@ constinit const TypeOps kStringType{
     .tag = StringRef::kType,
     .name = "string",
     .module = nullptr,
-    .data_format = 0,
     .event_class = '$',
     .merge_event = string_merge_event,
     .commands = kStringFamilies,

@@ -119,7 +119,6 @@ constinit const TypeOps kSuggestionsType{
     .tag = SuggestionsRef::kType,
     .name = "trietype0",
     .module = &kSearchModule,
-    .data_format = cluster::kElectionsFormat,
     .event_class = 'd',
     .merge_event = suggestions_merge_event,
     .commands = {},

@@ -16,7 +16,6 @@ constinit const TypeOps kTDigestType{
     .tag = storage::ElementType::t_digest,
     .name = "TDIS-TYPE",
     .module = &kSketchModule,
-    .data_format = cluster::kRecoveryFormat,
     .event_class = kNoEventClass,
     .merge_event = no_merge_event,
     .commands = kTDigestFamilies,

@@ -33,7 +33,6 @@ constinit const TypeOps kTimeSeriesType{
     .tag = SeriesRef::kType,
     .name = "TSDB-TYPE",
     .module = &kTimeSeriesModule,
-    .data_format = cluster::kRecoveryFormat,
     .event_class = 'd',
     .merge_event = series_merge_event,
     .commands = kSeriesFamilies,

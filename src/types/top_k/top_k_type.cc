@@ -16,7 +16,6 @@ constinit const TypeOps kTopKType{
     .tag = storage::ElementType::top_k,
     .name = "TopK-TYPE",
     .module = &kSketchModule,
-    .data_format = cluster::kRecoveryFormat,
     .event_class = kNoEventClass,
     .merge_event = no_merge_event,
     .commands = kTopKFamilies,

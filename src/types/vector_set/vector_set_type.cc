@@ -18,7 +18,6 @@ constinit const TypeOps kVectorSetType{
     .tag = VectorSetRef::kType,
     .name = "vectorset",
     .module = &kVectorSetModule,
-    .data_format = cluster::kRecoveryFormat,
     .event_class = kNoEventClass,
     .merge_event = no_merge_event,
     .commands = kVectorSetFamilies,

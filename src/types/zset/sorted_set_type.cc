@@ -50,7 +50,6 @@ constinit const TypeOps kSortedSetType{
     .tag = SortedSetRef::kType,
     .name = "zset",
     .module = nullptr,
-    .data_format = 0,
     .event_class = 'z',
     .merge_event = sorted_set_merge_event,
     .commands = kSortedSetFamilies,

@@ -1,9 +1,7 @@
 // ReplicaMap says, for each slot, which other nodes get this node's changes and how many of them
 // make a write quorum. It is computed from a ClusterView (docs/internals/cluster.md).
 //
-// Slots with the same other replicas form a group. While a member joins or leaves, a slot has two
-// preference lists, one per ring. Without elections a change then goes to the nodes of both, and
-// needs W copies in each, as in Raft's joint consensus. Thread: any; a map is immutable.
+// Slots with the same other replicas form a group. Thread: any; a map is immutable.
 #pragma once
 
 #include <algorithm>
@@ -31,24 +29,16 @@ struct ReplicaMap {
 
     friend bool operator==(const Requirement&, const Requirement&) = default;
   };
-  // The write quorum of one preference list.
-  struct Quorum {
-    Requirement others;
-    bool own = true;  // this node is in the list, so its copy counts
-  };
   struct Group {
-    boost::container::small_vector<Peer, 4> peers;  // every node that is sent the changes
-    boost::container::small_vector<Quorum, 2> quorums;
+    Requirement others;  // Its peers are all the nodes that are sent the changes.
+    bool own = true;     // This node is in the preference list, so its copy counts.
 
-    // The number of copies that the first quorum needs, the local one included.
-    unsigned copies_max() const { return quorums.front().others.needed + 1; }
-    unsigned majority() const {
-      return static_cast<unsigned>(quorums.front().others.peers.size() + 1) / 2 + 1;
-    }
+    // The number of copies that the write quorum needs, the local one included.
+    unsigned copies_max() const { return others.needed + 1; }
+    unsigned majority() const { return static_cast<unsigned>(others.peers.size() + 1) / 2 + 1; }
     // Returns the requirement for changes that need `copies` instead of copies_max().
-    Requirement for_copies(const Quorum& quorum, unsigned copies) const {
-      const unsigned more = quorum.others.needed + copies;
-      return {quorum.others.peers, more - std::min(more, copies_max())};
+    Requirement for_copies(unsigned copies) const {
+      return {others.peers, copies - std::min(copies, 1U)};
     }
   };
 

@@ -77,8 +77,6 @@ class KeySpace final : private storage::StoreSubscriber {
   // Says whether the writes of the next command may conflict. REQUIRES: if so, the store is
   // replicated.
   void set_may_conflict(bool may) { may_conflict_ = object::MayConflict{may}; }
-  // Says whether all replicas and regions can read amendments (object/version.h).
-  void set_can_amend(bool can) { can_amend_ = can; }
   bool may_conflict() const { return may_conflict_ == object::MayConflict::yes; }
 
   // Whether an election would discard, and not merge, what another coordinator writes meanwhile.
@@ -249,7 +247,7 @@ class KeySpace final : private storage::StoreSubscriber {
   const object::ActorTable& actors_;
   std::vector<KeyListener*> listeners_;
   VectorGraphs* vector_graphs_ = nullptr;
-  bool has_notified_ = false, can_amend_ = false, has_elections_ = false;
+  bool has_notified_ = false, has_elections_ = false;
   object::MayConflict may_conflict_ = object::MayConflict::no;
   mutable uint64_t siblings_seen_ = 0;
 };

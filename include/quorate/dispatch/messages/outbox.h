@@ -40,8 +40,6 @@ class Outbox {
   // REQUIRES: the engine has a ShardCluster.
   void serve_peers();
   void follow_view();
-  // Whether there are other members, and all of them know PeerService::messages.
-  bool is_usable() const;
 
   // A message needs as many copies as a write, or it could be lost with this node after its reply.
   unsigned needed_copies(coordinator::QuorumChoice quorums) const;

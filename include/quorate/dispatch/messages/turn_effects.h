@@ -31,11 +31,8 @@ class ShardEngine;
 class TurnEffects final : public coordinator::TermObserver {
  public:
   using Forward = std::function<void(const PubsubMessage&)>;
-  // `to_older_nodes` replaces the Outbox while a member has the format of release 0.13.0.
-  TurnEffects(ShardEngine& engine, Forward to_regions, Forward to_older_nodes)
-      : engine_(engine),
-        to_regions_(std::move(to_regions)),
-        to_older_nodes_(std::move(to_older_nodes)) {}
+  TurnEffects(ShardEngine& engine, Forward to_regions)
+      : engine_(engine), to_regions_(std::move(to_regions)) {}
 
   // Publishes the event of a key in the slot.
   void publish(const PubsubMessage& message, uint16_t slot);
@@ -108,7 +105,7 @@ class TurnEffects final : public coordinator::TermObserver {
   uint64_t first_pending_turn() const;
 
   ShardEngine& engine_;
-  const Forward to_regions_, to_older_nodes_;
+  const Forward to_regions_;
   const Request* request_ = nullptr;
   std::string* captured_ = nullptr;
   std::map<uint64_t, std::shared_ptr<Term>> terms_;  // by group

@@ -22,7 +22,6 @@
 namespace quorate::redis {
 
 class ShardEngine;
-struct PubsubMessage;
 
 using NodeReplies = std::vector<std::string>;
 
@@ -55,9 +54,6 @@ std::optional<std::string> first_failure(const ShardEngine& engine, const NodeRe
 void run_on_other_nodes(ShardEngine& engine, const Request& request,
                         std::move_only_function<void(const NodeReplies&)> done,
                         uint64_t timeout_us = kNodeResponseTimeoutUs);
-
-// Sends a message once to each other node, as release 0.13.0 expects it.
-void publish_on_older_nodes(ShardEngine& engine, const PubsubMessage& message);
 
 // Serves the requests of other nodes.
 void serve_node_requests(ShardEngine& engine, cluster::PeerCalls& calls);

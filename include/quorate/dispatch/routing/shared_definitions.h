@@ -27,8 +27,7 @@ namespace quorate::redis {
 // nodes. `change` runs again if another node's change has come between.
 void commit_texts(ShardEngine& engine, cluster::TextKind kind, TextChange change,
                   TextsChanged changed);
-// Does the same for a command, and then sends `reply` or the error. If a node of release 0.13.0 has
-// broadcast the command, only this node changes.
+// Does the same for a command, and then sends `reply` or the error.
 void commit_texts(CommandContext& context, cluster::TextKind kind, TextChange change,
                   std::string reply);
 // Returns the error reply for a failure of commit_texts().

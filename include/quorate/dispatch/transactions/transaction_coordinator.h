@@ -82,7 +82,7 @@ class TransactionCoordinator {
   runtime::Async<runtime::Status> lock();
   // Locks the keys that are free, instead of lock() or after it. The result has the state of each
   // key for which that is not LockState::locked, by Key::id(). REQUIRES:
-  // ClusterView::has_recovery().
+  // ClusterView::may_discard_writes().
   using LockStates = boost::unordered_flat_map<uint64_t, LockState>;
   runtime::Async<LockStates> try_lock();
   // Locks further keys after lock(). After a failure the transaction cannot commit.

@@ -37,8 +37,8 @@
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
+#include "quorate/coordinator/values/prepared_changes.h"
 #include "quorate/dispatch/transactions/commit_plan.h"
-#include "quorate/dispatch/upgrade/transaction_records.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/loop.h"
@@ -47,6 +47,7 @@ namespace quorate::redis {
 
 class IntentParticipant;
 class IntentRecovery;
+class RecoveredTransactions;
 class ShardEngine;
 class SharedTransactions;
 class TransactionStep;
@@ -60,8 +61,7 @@ class TransactionParticipant {
  public:
   static constexpr uint64_t kLockWaitUs = 100'000;     // how long a step waits for locks
   static constexpr uint64_t kLockLeaseUs = 4'000'000;  // how long a branch lasts without a step
-  // How long a branch keeps its locks after its transaction coordinator is found to be gone. In
-  // this time a node with the commit record can deliver the changes.
+  // How long a branch keeps its locks after its transaction coordinator is found to be gone.
   static constexpr uint64_t kTakeoverGraceUs = 300'000;
 
   // The error text of a step that did not get a lock.
@@ -139,15 +139,13 @@ class TransactionParticipant {
   // Ends the branches whose transaction coordinator is gone or whose slots have moved, and
   // completes late transactions. Call it when the cluster view has changed; a timer also calls it.
   void check_branches();
-  // Call this before the node hands slots over to a new coordinator. It applies the commit records
-  // to this shard's replicas, and returns the slots that must not be handed over yet: those of
-  // loose branches that have prepared changes and have lost a slot. The new coordinator must find
-  // these changes here, unless they are aborted.
+  // Call this before the node hands slots over to a new coordinator. It returns the slots that must
+  // not be handed over yet: those of loose branches that have prepared changes and have lost a
+  // slot. The new coordinator must find these changes here, unless they are aborted.
   object::SlotSet before_handover();
   // Whether a branch is writing a large value in pieces, which take effect without a commit.
   bool has_unprepared_changes() const;
   size_t size() const { return branches_.size(); }
-  TransactionRecords& records() { return records_; }
   // Whether a transaction is being completed after a failure, which may take long.
   bool is_recovering() const;
   const auto& branches() const { return branches_; }
@@ -170,7 +168,7 @@ class TransactionParticipant {
   void schedule_check();
 
   ShardEngine& engine_;
-  TransactionRecords records_;
+  const std::unique_ptr<RecoveredTransactions> recovered_;
   const std::unique_ptr<IntentParticipant> intents_;
   const std::unique_ptr<IntentRecovery> recovery_;
   const std::unique_ptr<SharedTransactions> shared_;

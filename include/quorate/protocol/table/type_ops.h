@@ -52,8 +52,6 @@ struct TypeOps {
   std::string_view name;
   // Null for a type that is built into Redis.
   const ModuleInfo* module;
-  // The first format that has the type (cluster/data_format.h), or 0 if all have it.
-  uint64_t data_format;
   // The letter that enables the type's events in notify-keyspace-events.
   char event_class;
   // Returns the keyspace event, if any, for another region's change, of which the command is not

@@ -109,7 +109,7 @@ struct ClusterControlSettings {
   std::string zone, machine;  // replicas are spread over zones, then over machines
   uint32_t weight = 1;
   bool reduces_tokens = false;
-  std::optional<cluster::Candidacy> candidacy = cluster::Candidacy();
+  cluster::Candidacy candidacy;
   uint64_t data_format = cluster::kNewestDataFormat;
   uint16_t shards = 1;
   std::string cluster_name, secret;

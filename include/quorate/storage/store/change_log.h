@@ -36,9 +36,7 @@ class ChangeLog {
               std::string_view context = {}, std::string_view element = {});
   // A record that changes several elements is appended with append_announced(), after announce()
   // was called for each of them before it changed.
-  bool has_records_of_several_elements() const {
-    return journal_->version() >= kSeveralElementsVersion;
-  }
+
   // Whether this node writes that data format, and all other nodes can read it.
   bool may_write(uint32_t format) const {
     return journal_->version() >= format && (!all_can_read_ || all_can_read_(format));
@@ -79,7 +77,7 @@ class ChangeLog {
   const std::vector<uint64_t>& open_transactions() const { return open_transactions_; }
 
  private:
-  static constexpr uint32_t kSeveralElementsVersion = 12, kExpiryVersion = 13;
+  static constexpr uint32_t kExpiryVersion = 13;
 
   struct Part {
     uint64_t transaction_id = 0;  // 0 outside a part

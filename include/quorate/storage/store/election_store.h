@@ -1,5 +1,5 @@
 // ElectionStore keeps the ElectionStates of a shard's groups, its IntentTable and its TurnHistory
-// durable (docs/internals/elections.md). A journal of format 11 does not get the history.
+// durable (docs/internals/elections.md).
 //
 // Every update is a journal record with a sequence number. A checkpoint saves the whole state when
 // it begins, and recovery replays the records with higher numbers. The state belongs to one number
@@ -76,7 +76,6 @@ class ElectionStore {
   void log(Kind kind, uint64_t group, uint64_t turn, std::string_view body);
   void log_definition(const GroupDefinition& group);
   void log_standing(uint64_t group, const Standing& standing);
-  bool keeps_history() const;
   void log_history();
   std::string saved_name() const;
   bool apply(object::ByteReader& in);
@@ -88,8 +87,7 @@ class ElectionStore {
   std::vector<ElectionState*> extended_;  // The journal may lack the end of their tails.
   IntentTable intents_;
   const std::unique_ptr<TurnHistory> history_;
-  bool has_unlogged_history_;  // The journal began in a format that has no history.
-  std::string record_;         // scratch
+  std::string record_;  // scratch
 };
 
 }  // namespace quorate::storage

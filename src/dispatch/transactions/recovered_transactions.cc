@@ -1,0 +1,114 @@
+#include "dispatch/transactions/recovered_transactions.h"
+
+#include <optional>
+#include <ranges>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "quorate/cluster/node_id.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/object/codec.h"
+#include "quorate/runtime/log.h"
+#include "quorate/storage/store/commit_records.h"
+
+#include "dispatch/transactions/loose_commit.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr uint8_t kRecordProbe = 3;
+constexpr std::string_view kHasRecordResponse = "\1";
+constexpr uint64_t kRecordRetryUs = 500'000, kRecordPatienceUs = 3'000'000;
+
+}  // namespace
+
+void RecoveredTransactions::serve(cluster::PeerCalls& calls) {
+  calls.serve(cluster::PeerService::transaction_record,
+              [this](const object::NodeId&, std::string_view request, const auto& reply) {
+                object::ByteReader in(request);
+                if (in.byte() != kRecordProbe) return;
+                const bool has_record =
+                    engine_.store().commit_records().all().contains(in.fixed64());
+                if (in.finished()) reply(has_record ? kHasRecordResponse : "");
+              });
+}
+
+bool RecoveredTransactions::empty() const { return engine_.store().commit_records().all().empty(); }
+
+void RecoveredTransactions::complete() {
+  const storage::CommitRecords& saved = engine_.store().commit_records();
+  if (!saved.recovering() || std::exchange(has_begun_, true)) return;
+  const auto transactions = saved.all() | std::views::keys | std::ranges::to<std::vector>();
+  unapplied_ = transactions.size() + 1;
+  for (const uint64_t transaction_id : transactions) {
+    engine_.coroutines().start(complete_one(transaction_id));
+  }
+  count_applied();
+}
+
+// The record is kept until the delivery is certain, so that another restart repeats it.
+runtime::Async<void> RecoveredTransactions::complete_one(uint64_t transaction_id) {
+  storage::CommitRecords& saved = engine_.store().commit_records();
+  const storage::CommitRecord record = saved.all().at(transaction_id);
+  object::ByteReader in(record.body);
+  const object::NodeId origin = cluster::read_node_id(in);
+  const TransactionChanges changes = coordinator::decode_changes(in);
+  bool is_due = in.finished();
+  if (!is_due) spdlog::error("The commit record of a transaction is malformed, and is dropped");
+  if (is_due && !record.committed) is_due = co_await may_have_committed(origin, transaction_id);
+  if (is_due) {
+    spdlog::info("Completing a transaction that an earlier release has left open");
+    if (!record.committed) saved.put(transaction_id, {true, record.body});
+    co_await apply_here(changes);
+  }
+  count_applied();
+  while (is_due) {
+    runtime::Future<bool> is_uncertain(engine_.loop());
+    deliver_changes(engine_, transaction_id, changes, is_uncertain.setter());
+    is_due = co_await is_uncertain;
+    if (is_due) co_await runtime::delay(engine_.loop(), kRecordRetryUs);
+  }
+  saved.erase(transaction_id);
+}
+
+runtime::Async<bool> RecoveredTransactions::may_have_committed(object::NodeId origin,
+                                                               uint64_t transaction_id) {
+  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  const runtime::Clock& clock = engine_.loop().clock();
+  const uint64_t deadline_us = clock.monotonic_us() + kRecordPatienceUs;
+  std::string request(1, kRecordProbe);
+  object::ByteWriter(request).fixed64(transaction_id);
+  while (origin != cluster.view()->self_id() && clock.monotonic_us() < deadline_us) {
+    runtime::Future<std::optional<bool>> probe(engine_.loop());
+    cluster.calls().call(
+        origin, cluster::PeerService::transaction_record, request, kRecordRetryUs,
+        [set = probe.setter()](const auto& response) {
+          set(response ? std::optional(*response == kHasRecordResponse) : std::nullopt);
+        });
+    const std::optional<bool> has_record = co_await probe;
+    if (has_record) co_return *has_record;
+    co_await runtime::delay(engine_.loop(), kRecordRetryUs);
+  }
+  co_return true;
+}
+
+// Applies the changes to this shard's replicas, without sending them to other nodes.
+runtime::Async<void> RecoveredTransactions::apply_here(TransactionChanges changes) {
+  coordinator::ShardCluster& cluster = *engine_.shard_cluster();
+  const auto view = cluster.view();
+  for (const coordinator::SlotChanges& of : changes) {
+    if (!engine_.store().shape().owns(of.slot) || !view->holds(of.slot, view->self())) continue;
+    runtime::Future<bool> applied(engine_.loop());
+    cluster.replicator().access().apply(view->self_id(), of.batch,
+                                        [set = applied.setter()](auto...) { set(true); });
+    co_await applied;
+  }
+}
+
+// The shard takes part in elections again once its keys have the changes of all records.
+void RecoveredTransactions::count_applied() {
+  if (--unapplied_ == 0) engine_.store().commit_records().end_recovery();
+}
+
+}  // namespace quorate::redis

@@ -12,6 +12,8 @@
 #include <sys/syscall.h>
 #include <thread>
 
+#include "quorate/runtime/allocator.h"
+
 namespace quorate::runtime {
 namespace {
 
@@ -54,10 +56,10 @@ TEST(ProcessDeathTest, AFilterThatKillsForPrioritiesDoesNotMeetTheServer) {
 
 TEST(Process, TheAllocatorReportsWhatItHolds) {
   const auto block = std::make_unique<std::string>(64 << 20, 'x');
-  const ProcessMemory memory = process_memory();
+  const AllocatorMemory memory = allocator_memory();
   EXPECT_GE(memory.allocated, block->size());
   EXPECT_LE(memory.allocated, memory.active);
-  EXPECT_LE(memory.active, memory.mapped);
+  EXPECT_LE(memory.active, memory.resident);
   const std::string report = allocator_report();
   EXPECT_TRUE(report.empty() || report.find("jemalloc") != std::string::npos) << report;
 }

@@ -180,6 +180,22 @@ TEST(UvLoop, ATimerNeverRunsTooSoon) {
   EXPECT_EQ(left, 0);
 }
 
+TEST(UvLoop, EndsTheTurnBetweenTimersThatStartEachOther) {
+  const auto loop = UvLoop::make();
+  std::unique_ptr<Timer> timer;
+  int steps = 0, steps_of_first_turn = 0;
+  loop->set_turn_end([&] {
+    if (steps_of_first_turn == 0) steps_of_first_turn = steps;
+  });
+  std::function<void()> step = [&] {
+    if (++steps == 20) return loop->stop();
+    loop->start_once(timer, 0, step);
+  };
+  loop->start_once(timer, 0, step);
+  loop->run();
+  EXPECT_EQ(steps_of_first_turn, 1);
+}
+
 TEST(UvLoop, ReadsItsClockOncePerTurn) {
   const auto loop = UvLoop::make();
   loop->post([&] {

@@ -33,9 +33,11 @@ class Defragmenter {
   ShardStore& store_;
   StoreCore& core_;
   uint64_t changes_ = 0;  // the store's count at the last check
+  uint64_t skipped_checks_ = 0;
   // The smallest gaps since the last pass, which could not close them.
   uint64_t lasting_gap_bytes_ = 0;
   std::optional<TableScan> pass_;
+  uint64_t paused_us_ = 0;  // when the last step of a pass ended
   std::unique_ptr<runtime::Timer> check_timer_, pass_timer_;
 };
 

@@ -155,6 +155,10 @@ class Collection {
   SegmentDirectory* segments() const { return rare().segments.get(); }
   void set_segments(std::unique_ptr<SegmentDirectory> segments);
   // See the functions of the same names in ElementTree.
+  void move_single_block(void* (*move)(void* block)) {
+    tree_.move_single_block(move);
+    if (ranks_ != nullptr) ranks_->move_single_block(move);
+  }
   void make_cold(const ColdLeaf& leaf) { tree_.make_cold(leaf); }
   void make_resident(std::string_view from, std::vector<OwnedBlock> blocks) {
     tree_.make_resident(from, std::move(blocks));

@@ -152,6 +152,10 @@ class ElementTree {
   // REQUIRES: `blocks` are the run of the cold leaf that begins at `from`.
   void make_resident(std::string_view from, std::vector<OwnedBlock> blocks);
 
+  // If the tree is a single block, this passes it to `move`, which returns its new address.
+  void move_single_block(void* (*move)(void* block)) {
+    if (root_ != nullptr && height_ == 0) root_ = move(root_);
+  }
   // REQUIRES: no leaf is cold.
   void shift_dots(uint64_t by);
 

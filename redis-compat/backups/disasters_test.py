@@ -43,9 +43,8 @@ class Disasters(BackupCase):
             shutil.rmtree(node.directory)
         return names
 
-    def forget(self, names):
-        for name in names:
-            wait_until("CLUSTER FORGET", lambda: call(self.nodes[0], "CLUSTER", "FORGET", name) == b"OK", 30)
+    def forget(self, *arguments):
+        wait_until("CLUSTER FORGET", lambda: call(self.nodes[0], "CLUSTER", "FORGET", *arguments) == b"OK", 30)
 
     def wait_for_three_copies(self):
         def has_them(node):
@@ -64,14 +63,14 @@ class Disasters(BackupCase):
     def test_one_node_is_replaced(self):
         names = self.lose_disks(self.nodes[2:])
         self.launch(self.nodes[2:])
-        self.forget(names)
+        self.forget(*names)
         self.assert_keys_survive_the_first_node()
 
     def test_the_cluster_starts_from_one_disk(self):
         names = self.lose_disks(self.nodes[1:])
         self.nodes[0].kill()
         self.launch(self.nodes)
-        self.forget(names)
+        self.forget(*names, "FORCE")
         self.assert_keys_survive_the_first_node()
 
     def test_all_disks_are_lost_while_the_backup_keeps_running(self):

@@ -135,8 +135,8 @@ class Replacement(OperatingCase):
         self.assertNotRegex(output, "(?i)keeps? working")
         for former_id in former_ids:
             self.assertIn(f"CLUSTER FORGET {former_id}", output)
-        for former_id in former_ids:
-            self.assertEqual(call(survivor, "CLUSTER", "FORGET", former_id), b"OK")
+        self.assertIn("add FORCE", call(survivor, "CLUSTER", "FORGET", *former_ids))
+        self.assertEqual(call(survivor, "CLUSTER", "FORGET", *former_ids, "FORCE"), b"OK")
         self.assert_replaced(cluster, former_ids)
 
     def test_two_of_five_without_disks_need_no_operator(self):

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""A cluster of 0.13.0 that has only a password upgrades with a full stop and keeps its users. Afterwards the hash of the
-password, with which 0.13.0 authenticates, admits no node.
+"""A cluster of 0.13.0 that has only a password upgrades with a full stop and keeps its users. Afterwards the hash of
+the password, with which 0.13.0 authenticates, admits no node.
 
 The released server is built from the history of this repository, unless --old names its binary.
 """
@@ -11,7 +11,7 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case
-from harness.operating_case import DISKLESS, status
+from harness.operating_case import status
 from harness.replication_case import call
 from harness.waiting import wait_until
 from security.admission_test import PASSWORD, PRIVATE, AdmissionCase

@@ -1,4 +1,4 @@
-// Members beyond the number of copies, which join in stages.
+// Members that join in stages.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -60,6 +60,49 @@ TEST_P(ClusterJoiningTest, AFurtherMemberJoinsInStages) {
   EXPECT_TRUE(cluster_.agree(4)) << cluster_.log();
   EXPECT_EQ(cluster_.view(1).mover(), cluster::ClusterView::kNobody);
   EXPECT_EQ(cluster_.view(1).ring().members().size(), 4U);
+}
+
+TEST_P(ClusterJoiningTest, EvenTheSecondMemberJoinsInStagesIfThereIsData) {
+  const unsigned full = GetParam() % 2 == 0 ? 1 : 3;
+  cluster_.node(full).host.data = true;
+  start({1, 2, 3});
+  cluster_.transfers = false;
+  cluster_.meet(2, 4 - full);  // The two empty nodes have met before.
+  run_for_s(GetParam() % 3);
+  cluster_.meet(2, full);
+  run_for_s(20);
+  for (unsigned node = 1; node <= 3; ++node) {
+    const cluster::Ring& ring = cluster_.view(node).ring();
+    if (cluster_.view(node).find(control_id(full)) == cluster::ClusterView::kNobody) continue;
+    ASSERT_EQ(ring.members().size(), 1U) << node;
+    EXPECT_EQ(ring.members().front().id, control_id(full)) << node;
+  }
+  cluster_.transfers = true;
+  cluster_.meet(4 - full, full);
+  run_for_s(30);
+  EXPECT_TRUE(cluster_.agree(3)) << cluster_.log();
+  EXPECT_EQ(cluster_.view(full).ring().members().size(), 3U);
+}
+
+TEST_P(ClusterJoiningTest, ANewMemberAdoptsTheDefaultQuorumsOfItsCluster) {
+  join(3);
+  cluster_.node(4).settings.quorum = {1, 1, 1};
+  start({4});
+  cluster_.meet(4, 2);
+  run_for_s(20);
+  EXPECT_TRUE(cluster_.agree(4)) << cluster_.log();
+  for (unsigned node = 1; node <= 4; ++node)
+    EXPECT_EQ(cluster_.view(node).configured(), cluster::Quorum()) << node;
+}
+
+TEST_P(ClusterJoiningTest, ANodeWithAnotherNumberOfDatabasesIsRefused) {
+  join(2);
+  cluster_.node(3).settings.databases = 4;
+  start({3});
+  cluster_.meet(3, 1);
+  run_for_s(10);
+  EXPECT_TRUE(cluster_.view(3).alone());
+  EXPECT_THAT(cluster_.log(), HasSubstr("the same number (databases)"));
 }
 
 TEST_P(ClusterJoiningTest, SeveralThatJoinAtOnceComeOneAfterTheOther) {

@@ -69,7 +69,7 @@ class LostMajorities : public testing::Test {
   }
   void forget_the_lost() {
     for (const std::string& id : lost_) {
-      ASSERT_EQ(cluster_.run(0, {"CLUSTER", "FORGET", id}), "+OK\r\n");
+      ASSERT_EQ(cluster_.run(0, {"CLUSTER", "FORGET", id, "FORCE"}), "+OK\r\n");
     }
   }
   void expect_recovery() {

@@ -1,9 +1,9 @@
 // Clock is the source of time for all modules above runtime. They never read the system clock
 // directly, so the simulator can control time.
 //
-// wall_ms is Unix time and may jump in either direction. monotonic_us only moves forward and has no
-// epoch. A loop's clock is read once per turn, so everything in a turn happens at the same instant.
-// Thread: that of the clock's loop.
+// wall_ms is Unix time and may jump in either direction. monotonic_us only moves forward, also in a
+// suspend, and has no epoch. A loop's clock is read once per turn, so everything in a turn happens
+// at the same instant. Thread: that of the clock's loop.
 #pragma once
 
 #include <cstdint>

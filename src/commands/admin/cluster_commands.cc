@@ -20,6 +20,8 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/runtime/connector.h"
 
+#include "commands/admin/forget_command.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -31,8 +33,8 @@ constexpr int64_t kPortMax = 65'535;
 constexpr std::array<std::string_view, 29> kClusterHelp{
     "COUNTKEYSINSLOT <slot>",
     "    Count the keys that belong to <slot>.",
-    "FORGET <node-id>",
-    "    Take that node off the member list.",
+    "FORGET <node-id> [<node-id> ...] [FORCE]",
+    "    Take those nodes off the member list. Without FORCE that needs a majority.",
     "GETKEYSINSLOT <slot> <count>",
     "    List up to <count> keys of <slot>.",
     "INFO",
@@ -294,15 +296,6 @@ void cluster_meet_command(CommandContext& context) {
       reply_status);
 }
 
-void cluster_forget_command(CommandContext& context) {
-  ask_control(
-      context,
-      [node = std::string(context.args[2])](ServerControl& control) {
-        return control.cluster().forget(node);
-      },
-      reply_status);
-}
-
 // A node may not leave while it stores hints, which would be lost with it.
 void dyn_leave_command(CommandContext& context) {
   context.engine.on_every_shard<bool>(
@@ -409,8 +402,8 @@ constexpr CommandSpec kClusterSubcommands[] = {
     CommandSpec("flushslots", 2, kChanges | kConstantTime, {}, &cluster_refused_command, "",
                 "3.0.0", "O(1)",
                 "Is refused, because the member list determines the placement of slots."),
-    CommandSpec("forget", 3, kChanges | kConstantTime, {}, &cluster_forget_command, "node-id",
-                "3.0.0", "O(1)", "Takes a node off the member list."),
+    CommandSpec("forget", -3, kChanges | kConstantTime, {}, &cluster_forget_command,
+                "node-id* FORCE?", "3.0.0", "O(1)", "Takes nodes off the member list."),
     CommandSpec("getkeysinslot", 4, kStale | command_flag::kUsesSelectedDatabase, {},
                 &cluster_getkeysinslot_command, "slot:integer count:integer", "3.0.0",
                 "O(N) for N returned keys", "Lists up to a given number of keys of one slot.",

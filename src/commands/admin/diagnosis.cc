@@ -183,7 +183,8 @@ void Diagnosis::check_elections() {
       "Another replica has lost power, has a damaged journal or has not caught up, so an absent "
       "node may have the only copy of acknowledged writes. Start it again. Only if it is lost for "
       "good, give up those writes:",
-      redis_cli(status_.own(), "CLUSTER FORGET " + object::node_id_text(absent.front()->node.id)));
+      redis_cli(status_.own(),
+                "CLUSTER FORGET " + object::node_id_text(absent.front()->node.id) + " FORCE"));
 }
 
 void Diagnosis::check_loads() {

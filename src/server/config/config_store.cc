@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/acl/acl_text.h"
+#include "quorate/cluster/cluster_view.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
@@ -211,10 +212,28 @@ cluster::SharedTexts ConfigStore::shared_texts(std::span<const std::string> name
   return texts;
 }
 
+void ConfigStore::adopt_quorum(const cluster::MemberList& members) {
+  const cluster::Quorum quorum = cluster::quorum_of(members);
+  const Config& own = *current_;
+  if (quorum == cluster::Quorum{own.replicas, own.copies_of(own.read_quorum),
+                                own.copies_of(own.write_quorum)}) {
+    return;
+  }
+  spdlog::warn("The cluster has N={} R={} W={}, which overrides the configuration", quorum.replicas,
+               quorum.read, quorum.write);
+  auto next = std::make_shared<Config>(own);
+  next->replicas = quorum.replicas;
+  next->read_quorum = quorum.read;
+  next->write_quorum = quorum.write;
+  current_ = std::move(next);
+  on_change_(current_);
+}
+
 // No value is logged, because it may be a secret.
 void ConfigStore::adopt_shared(const cluster::MemberList& members) {
   databases_ = cluster::DatabaseMap::of(members);
   data_format_ = cluster::common_data_format(members);
+  if (members.size() > 1) adopt_quorum(members);
   const auto before = std::exchange(adopted_, text_records(members, cluster::TextKind::directive));
   inherit(before);
   for (const auto& [name, record] : adopted_) {

@@ -83,9 +83,7 @@ class ClusterControlImpl final : public ClusterControl,
   void update_peer_credentials() override {
     announce_all(credentials_.missing_settings(members()));
   }
-  cluster::PeerProof proof() const override {
-    return credentials_.proof(members(), key_);
-  }
+  cluster::PeerProof proof() const override { return credentials_.proof(members(), key_); }
 
   // redis::ClusterAdmin
   runtime::Status meet(const std::string& host, uint16_t peer_port) override {
@@ -310,11 +308,12 @@ void ClusterControlImpl::start() {
 
 // ---- the cluster key
 
-// Announces the key as fixed once this node has data, so that nodes that meet it learn the key.
-// Returns whether it is fixed.
+// Announces the key as fixed once this node has data, so that nodes that meet it adopt the key and
+// the quorums. Returns whether it is fixed.
 bool ClusterControlImpl::fix_key() {
   if (!has_fixed_key(members()) && key_is_fixed())
     gossip_->announce(fixed_key_setting(key_, settings_.node));
+  if (own().status == MemberStatus::normal) announce_all(lasting_quorum(members(), settings_.node));
   return key_is_fixed();
 }
 

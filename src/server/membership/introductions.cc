@@ -12,6 +12,15 @@ using cluster::Member;
 using cluster::MemberStatus;
 using object::NodeId;
 
+namespace {
+
+Establishment establishment_of(bool has_data, bool is_founded) {
+  if (has_data) return Establishment::has_data;
+  return is_founded ? Establishment::founded : Establishment::none;
+}
+
+}  // namespace
+
 bool Introductions::belongs(const NodeId& node) const {
   const Member* const member = members().find(node);
   return member != nullptr && member->belongs();
@@ -42,8 +51,8 @@ void Introductions::on_connected(const NodeId& node) {
   if (is_silent && !mutual_.contains(node)) introduce(node);
 }
 
-// Decides whether to merge the list of a non-member. If the merged cluster would have more than N
-// members, one side must first become `joining`, and then joins in stages.
+// Decides whether to merge the list of a non-member. Unless a cluster is just being founded, one
+// side must first become `joining`, and then joins in stages.
 bool Introductions::admits(const NodeId& stranger, std::span<const Member> theirs,
                            std::span<const cluster::Setting> their_settings) {
   const auto record = std::ranges::find(theirs, stranger, &Member::id);
@@ -53,11 +62,18 @@ bool Introductions::admits(const NodeId& stranger, std::span<const Member> their
   const bool they_hold_data = std::ranges::any_of(their_settings, is_fixed_key);
   const OwnerDiff owners = compare_owners(members(), theirs);
   const auto& [only_theirs, only_ours, here] = owners;
+  const Sides sides{
+      parts_.self, stranger, establishment_of(we_hold_data, is_founded(members())),
+      establishment_of(they_hold_data, std::ranges::any_of(their_settings, is_founded_key))};
   // If no member here owns slots, this node is already `joining` and now learns of the cluster. It
   // must not bring empty owners along into a cluster with data.
-  const bool has_room = here == 0 ? they_hold_data || !awaits_data_
-                                  : here + only_theirs.size() <= quorum_of(members()).replicas;
-  if (has_room || only_theirs.empty()) {
+  Joiner joiner = Joiner::both_at_once;
+  if (!only_theirs.empty() && here != 0) {
+    joiner = who_joins(owners, sides, quorum_of(members()).replicas);
+  } else if (!only_theirs.empty() && awaits_data_ && !they_hold_data) {
+    joiner = Joiner::they;
+  }
+  if (joiner == Joiner::both_at_once) {
     // An empty node merges first. If the contact were lost before it has, it would be a dead member
     // here, and might take writes of its own, with which it could never join.
     const bool has_merged = std::ranges::contains(theirs, parts_.self, &Member::id);
@@ -65,7 +81,6 @@ bool Introductions::admits(const NodeId& stranger, std::span<const Member> their
     introduce(stranger);
     return false;
   }
-  const Joiner joiner = who_joins(owners, parts_.self, stranger, we_hold_data, they_hold_data);
   if (joiner == Joiner::none) {
     refuse(*record,
            "both are clusters, and would have more members than there are copies of a key: only "
@@ -82,8 +97,8 @@ bool Introductions::admits(const NodeId& stranger, std::span<const Member> their
   return joining && joiner == Joiner::this_node;  // otherwise they have to meet again
 }
 
-// Makes these members of this node's cluster `joining`, because they are to join another cluster
-// that already has enough members. Fails if this node is one of them and has data.
+// Makes these members of this node's cluster `joining`, because they are to join another cluster.
+// Fails if this node is one of them and has data.
 runtime::Status Introductions::make_joining(const JoinFirst& request, const NodeId& stranger) {
   const bool includes_self =
       own().status != MemberStatus::joining && std::ranges::contains(request.nodes, parts_.self);

@@ -159,11 +159,19 @@ OwnerDiff compare_owners(const MemberList& ours, std::span<const Member> theirs)
   return of;
 }
 
-Joiner who_joins(const OwnerDiff& owners, const NodeId& self, const NodeId& stranger,
-                 bool we_hold_data, bool they_hold_data) {
+Joiner who_joins(const OwnerDiff& owners, const Sides& sides, unsigned replicas) {
   const auto& [only_theirs, only_ours, here] = owners;
-  const bool they_can = only_ours.empty() || only_theirs == std::vector{stranger};
-  const bool we_can = only_ours == std::vector{self};
+  const bool they_can = only_ours.empty() || only_theirs == std::vector{sides.stranger};
+  const bool we_can = only_ours == std::vector{sides.self};
+  const Joiner our_side = we_can ? Joiner::this_node : Joiner::our_members;
+  const bool fits = here + only_theirs.size() <= replicas;
+  const bool are_two_clusters = only_ours.size() == here;
+  if (are_two_clusters && sides.ours != sides.theirs && (fits || they_can == we_can)) {
+    return sides.ours > sides.theirs ? Joiner::they : our_side;
+  }
+  if (fits) return Joiner::both_at_once;
+  const bool we_hold_data = sides.ours == Establishment::has_data;
+  const bool they_hold_data = sides.theirs == Establishment::has_data;
   if (they_can != we_can) return we_can ? Joiner::this_node : Joiner::they;
   if (!we_can && (we_hold_data || they_hold_data)) {
     if (!we_hold_data) return Joiner::our_members;
@@ -173,8 +181,7 @@ Joiner who_joins(const OwnerDiff& owners, const NodeId& self, const NodeId& stra
   // result, because nodes that are installed together may meet in any order.
   const bool we_do = std::pair(only_ours.size(), only_theirs.front()) <
                      std::pair(only_theirs.size(), only_ours.front());
-  if (!we_do) return Joiner::they;
-  return we_can ? Joiner::this_node : Joiner::our_members;
+  return we_do ? our_side : Joiner::they;
 }
 
 Member joining_record(Member own) {

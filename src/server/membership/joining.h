@@ -60,12 +60,18 @@ struct OwnerDiff {
   size_t here = 0;                          // the number of owners in our list
 };
 OwnerDiff compare_owners(const cluster::MemberList& ours, std::span<const cluster::Member> theirs);
-// Decides which side joins in stages when two lists together have more than N owners. Only a single
-// node can do so, or the nodes of a cluster without data. REQUIRES: `owners.only_theirs` is not
-// empty.
-enum class Joiner : uint8_t { none, they, this_node, our_members };
-Joiner who_joins(const OwnerDiff& owners, const object::NodeId& self,
-                 const object::NodeId& stranger, bool we_hold_data, bool they_hold_data);
+// What a cluster has to lose, in ascending order.
+enum class Establishment : uint8_t { none, founded, has_data };
+// Decides which side joins in stages, or that both lists may merge at once. The latter is only for
+// clusters that are equally established and have at most N owners together, and for two lists of
+// one cluster. With more owners, only a single node can join, or the nodes of a cluster without
+// data. REQUIRES: `owners.only_theirs` is not empty.
+enum class Joiner : uint8_t { none, both_at_once, they, this_node, our_members };
+struct Sides {
+  object::NodeId self{}, stranger{};
+  Establishment ours = Establishment::none, theirs = Establishment::none;
+};
+Joiner who_joins(const OwnerDiff& owners, const Sides& sides, unsigned replicas);
 
 // Returns the member whose join or leave this node drives. That is this node itself, unless it is
 // removing a dead member.

@@ -23,7 +23,8 @@ using cluster::MemberList;
 using cluster::MemberStatus;
 
 constexpr int kKeyBase = 16;
-constexpr uint64_t kFoundedKeyVersion = 1 << 10, kFixedKeyVersion = 1 << 20;
+// The initial settings of a lone node have version 1.
+constexpr uint64_t kSharedVersion = 2, kFoundedKeyVersion = 1 << 10, kFixedKeyVersion = 1 << 20;
 
 // Applies the configuration to the record. Its tokens, stage and version stay unchanged.
 Member record_of(const ClusterControlSettings& settings, const Member& before) {
@@ -94,9 +95,13 @@ cluster::Setting founded_key_setting(uint64_t key, const object::NodeId& writer)
   return founded;
 }
 
+bool is_founded_key(const cluster::Setting& setting) {
+  return setting.name == kClusterKeySetting && setting.version >= kFoundedKeyVersion;
+}
+
 bool is_founded(const MemberList& members) {
   const cluster::Setting* const setting = members.setting(kClusterKeySetting);
-  return setting != nullptr && setting->version >= kFoundedKeyVersion;
+  return setting != nullptr && is_founded_key(*setting);
 }
 
 std::optional<uint64_t> cluster_key_of(const cluster::Setting& setting) {
@@ -226,6 +231,18 @@ std::vector<cluster::Setting> lasting_settings(const MemberList& members,
   return lasting;
 }
 
+std::vector<cluster::Setting> lasting_quorum(const MemberList& members,
+                                             const object::NodeId& self) {
+  const cluster::Setting* const key = members.setting(kClusterKeySetting);
+  const uint64_t version = std::max<uint64_t>(key == nullptr ? 1 : key->version,
+                                              members.size() > 1 ? kSharedVersion : 1);
+  std::vector<cluster::Setting> settings = quorum_settings(quorum_of(members), self);
+  const cluster::Setting* const known = members.setting(settings.front().name);
+  if (version <= (known == nullptr ? 1 : known->version)) return {};
+  for (cluster::Setting& setting : settings) setting.version = version;
+  return settings;
+}
+
 std::optional<Member> record_among_others(const MemberList& members, const object::NodeId& self) {
   Member own = *members.find(self);
   const bool both_alone = members.size() == 2;
@@ -237,11 +254,6 @@ std::optional<Member> record_among_others(const MemberList& members, const objec
 }
 
 void warn_of_differences(const ClusterControlSettings& settings, const MemberList& members) {
-  const cluster::Quorum quorum = quorum_of(members);
-  if (quorum != settings.quorum) {
-    spdlog::warn("The cluster has N={} R={} W={}, which overrides the configuration",
-                 quorum.replicas, quorum.read, quorum.write);
-  }
   if (cluster::ConflictPolicies::of(members) != settings.conflict_policies) {
     spdlog::warn("The cluster's conflict-policy differs from the configuration and overrides it");
   }
@@ -260,6 +272,7 @@ cluster::PeerHello hello_of(const ClusterControlSettings& settings,
   hello.node = settings.node;
   hello.epoch = settings.epoch;
   hello.shards = settings.shards;
+  hello.databases = settings.databases;
   hello.ip = address.ip;
   hello.client_port = address.port;
   hello.peer_port = address.peer_port;
@@ -273,6 +286,11 @@ runtime::Status check_compatible(const cluster::PeerHello& peer, const cluster::
     return runtime::fail(fmt::format(
         "it has {} shard threads, this node {}: all nodes must have the same number (threads)",
         peer.shards, own.shards));
+  }
+  if (peer.databases != 0 && peer.databases != own.databases) {
+    return runtime::fail(fmt::format(
+        "it has {} databases, this node {}: all nodes must have the same number (databases)",
+        peer.databases, own.databases));
   }
   const bool both_fixed = peer.cluster_key_digest != 0 && own.cluster_key_digest != 0;
   if (both_fixed && !proof.is_own_key(peer.cluster_key_digest)) {

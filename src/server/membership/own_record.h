@@ -27,6 +27,7 @@ bool has_fixed_key(const cluster::MemberList& members);
 // supersedes the keys of nodes that still wait, and is superseded by a fixed one.
 cluster::Setting founded_key_setting(uint64_t key, const object::NodeId& writer);
 // Whether some member has served clients.
+bool is_founded_key(const cluster::Setting& setting);
 bool is_founded(const cluster::MemberList& members);
 // Returns nullopt if the setting is malformed.
 std::optional<uint64_t> cluster_key_of(const cluster::Setting& setting);
@@ -56,6 +57,10 @@ bool has_data_settings(const cluster::MemberList& members);
 
 // Whether this node has the lowest id of all members.
 bool has_lowest_id(const cluster::MemberList& members, const object::NodeId& self);
+// Returns the settings of N, R and W with the version of the cluster key, unless they have it. They
+// then win over those of any node that joins, even if they are the defaults.
+std::vector<cluster::Setting> lasting_quorum(const cluster::MemberList& members,
+                                             const object::NodeId& self);
 // These two apply when a lone node has met others. lasting_settings() returns its initial settings
 // with a higher version, so that they win over those of nodes that join later.
 // record_among_others() returns its record with new tokens that balance the ring, if it needs any.

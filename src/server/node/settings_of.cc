@@ -299,6 +299,7 @@ ClusterControlSettings cluster_settings(const Config& config) {
   const uint16_t port = config.port != 0 ? config.port : announced_tls_port(config);
   settings.address.port = or_else(config.cluster_announce_port, port);
   settings.address.peer_port = or_else(config.cluster_announce_bus_port, peer_port(config));
+  settings.databases = config.databases;
   settings.zone = config.zone;
   settings.weight = config.weight;
   settings.reduces_tokens = config.reduce_tokens;
@@ -312,11 +313,8 @@ ClusterControlSettings cluster_settings(const Config& config) {
     settings.alternate_secret = alternate == "none" ? "" : alternate;
   }
   settings.passwords = config.user_passwords;
-  const auto or_majority = [&config](uint32_t quorum) {
-    return quorum == 0 ? config.replicas / 2 + 1 : quorum;
-  };
-  settings.quorum = {config.replicas, or_majority(config.read_quorum),
-                     or_majority(config.write_quorum)};
+  settings.quorum = {config.replicas, config.copies_of(config.read_quorum),
+                     config.copies_of(config.write_quorum)};
   settings.conflict_policies = cluster::ConflictPolicies(config.conflict_rules);
   for (const std::string& seed : config.cluster_seeds) {
     settings.seeds.push_back(*parse_seed(seed));

@@ -17,7 +17,7 @@ constexpr size_t kCellsPerSearch = 2048;
 // After this many entries one candidate is enough, because few keys may have an expiry.
 constexpr size_t kCellsPerVictim = 512;
 // The best of a common sample are better victims than the best of several small ones.
-constexpr uint64_t kVictimsPerSampleMax = 16, kAdaptiveSamplesMin = 8;
+constexpr uint64_t kVictimsPerSampleMax = 16, kAdaptiveSamplesMin = 8, kSecondSampleFactor = 4;
 // A pass over all slots is slow. After one that found nothing, the next waits this many times as
 // long as it took, so that such passes use at most a tenth of the time.
 constexpr uint64_t kPausePerBarrenPass = 9;
@@ -152,6 +152,7 @@ Evictor::Evicted Evictor::search(const PlaceOrder& order, uint64_t count) {
     barren_ = barren_us_ = 0;
     none_left_ = false;
     keep_best(count);
+    replace_unlucky_sample(order, count);
     return Evicted::one;
   }
   barren_ += visited;
@@ -162,6 +163,20 @@ Evictor::Evicted Evictor::search(const PlaceOrder& order, uint64_t count) {
   barren_candidates_ = pool_.candidates();
   none_left_ = true;
   return Evicted::none;
+}
+
+// A small sample now and then has only hot keys. The sign of that is a victim with more uses than
+// the one before.
+void Evictor::replace_unlucky_sample(const PlaceOrder& order, uint64_t count) {
+  const auto worst_uses = [this] { return usage_.use_of(*victims_.front().entry).count; };
+  if (count == kVictimsPerSampleMax) return;
+  if (worst_uses() > victim_uses_) {
+    auto unlucky = std::exchange(victims_, {});
+    sample(order, std::min(kSecondSampleFactor * count, kVictimsPerSampleMax), Census::no);
+    if (victims_.empty()) victims_ = std::move(unlucky);
+    keep_best(count);
+  }
+  victim_uses_ = worst_uses();
 }
 
 // Keeps up to `count` victims. A key that was just written is kept only if there is no other.

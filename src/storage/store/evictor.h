@@ -58,6 +58,7 @@ class Evictor {
   void remove(const Victim& victim);
   Evicted evict_one(const PlaceOrder& order, uint64_t expected);
   Evicted search(const PlaceOrder& order, uint64_t count);
+  void replace_unlucky_sample(const PlaceOrder& order, uint64_t count);
   void keep_best(size_t count);
   void publish_coldness();
   size_t sample(const PlaceOrder& order, uint64_t count, Census census);
@@ -78,6 +79,7 @@ class Evictor {
   // After a round without a victim, the search pauses until this time, or until the number of
   // candidates changes.
   uint64_t barren_until_us_ = 0, barren_candidates_ = 0;
+  uint32_t victim_uses_ = 0;  // KeyUse::count of the last victim of a small sample
 };
 
 }  // namespace quorate::storage

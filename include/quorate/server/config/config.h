@@ -226,6 +226,7 @@ struct Config {
   bool reduce_tokens = false;
   uint32_t replicas = 3;
   uint32_t read_quorum = 0, write_quorum = 0;  // 0: a majority of the replicas
+  uint32_t copies_of(uint32_t quorum) const { return quorum == 0 ? replicas / 2 + 1 : quorum; }
   cluster::Coordinators coordinators = cluster::kDefaultCoordinators;
   uint32_t coordinator_priority = 0;  // 0: the same as `weight`
   bool read_leases = true;
@@ -338,6 +339,7 @@ class ConfigStore final : public redis::Settings {
   using Records = std::map<std::string, cluster::Setting>;
 
   void inherit(const Records& before);
+  void adopt_quorum(const cluster::MemberList& members);
   enum class Origin : uint8_t { client, cluster };
   runtime::Status change(std::span<const Change> changes, Origin origin);
   runtime::Status check_for_client(const Config& next, std::span<const Change> changes) const;

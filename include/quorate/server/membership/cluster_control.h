@@ -13,8 +13,8 @@
 // their cluster, or knows that they have none (seed_wait.h). SeedConflict reports a seed that
 // appears with data after a cluster was founded without it.
 //
-// Joining and leaving. While there are at most N members, each has all data, and a joining node is
-// `normal` at once. Any further node must be empty, and joins in stages (joining.h). It begins
+// Joining and leaving. The first N nodes that found a cluster together are `normal` at once. Any
+// other node must be empty, and joins in stages (joining.h). It begins
 // without tokens, and takes them when no other node is joining. Members that own slots admit one
 // node at a time, and that node proceeds once all have admitted it. If two begin at once, the one
 // with the higher id backs off. Each shard reports the end of its work in a stage to transferred();
@@ -112,6 +112,7 @@ struct ClusterControlSettings {
   cluster::Candidacy candidacy;
   uint64_t data_format = cluster::kNewestDataFormat;
   uint16_t shards = 1;
+  uint64_t databases = 16;
   std::string cluster_name, secret;
   std::optional<std::string> alternate_secret;  // PeerProof::alternate_secret
   std::vector<std::string> passwords;           // those of `users` that are known in plain text

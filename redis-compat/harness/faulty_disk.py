@@ -46,6 +46,10 @@ class FaultyDisk:
             self.set_fault(Fault.NONE)
 
     def lose_power(self, choices: random.Random | None = None) -> None:
+        self.detach(choices)
+        self._reboot()
+
+    def detach(self, choices: random.Random | None = None) -> None:
         """Erases what the killed server has not synced in its journal. With `choices`, a part of that may survive."""
         journals = list(self._data.rglob("*.qj"))
         last_start = max(map(_start_of, journals))
@@ -58,7 +62,6 @@ class FaultyDisk:
                     kept = choices.randint(kept, max(kept, len(content.rstrip(b"\0"))))
                 file.truncate(kept)
                 file.truncate(len(content))
-        self._reboot()
 
 
 def _start_of(journal: pathlib.Path) -> str:

@@ -175,7 +175,7 @@ class PowerCuts(DiskCase):
 class PowerCutOfOneNode(DiskCase):
     LOCKS = [f"lock:{number}" for number in range(100)]
 
-    def lose_the_second_copy(self):
+    def lose_the_second_copy(self, reboots=True):
         """Only the coordinator still has the locks, and it is down. Returns it and one of the other nodes."""
         self.start_cluster()
         coordinator, forgetful, behind = self.by_role()
@@ -186,7 +186,10 @@ class PowerCutOfOneNode(DiskCase):
             absent = node_id(coordinator)
             forgetful.kill()
         coordinator.kill()
-        self.disks[forgetful].lose_power()
+        if reboots:
+            self.disks[forgetful].lose_power()
+        else:
+            self.disks[forgetful].detach()
         forgetful.start()
         behind.start()
         wait_until("--status names the node", lambda: f"CLUSTER FORGET {absent}" in screen(behind)[1], WITHIN_S, 0.2,
@@ -195,8 +198,11 @@ class PowerCutOfOneNode(DiskCase):
         self.assertIsInstance(call(forgetful, "GET", self.LOCKS[0]), wire.ReplyError)
         return coordinator, absent, behind
 
-    def test_the_group_waits_for_the_only_copy(self):
-        coordinator, _, other = self.lose_the_second_copy()
+    def test_a_volume_that_loses_writes_without_a_reboot_is_noticed(self):
+        self.test_the_group_waits_for_the_only_copy(reboots=False)
+
+    def test_the_group_waits_for_the_only_copy(self, reboots=True):
+        coordinator, _, other = self.lose_the_second_copy(reboots)
         coordinator.start()
         self.wait_until_served(other)
         with other.connect() as connection:
@@ -204,7 +210,7 @@ class PowerCutOfOneNode(DiskCase):
 
     def test_the_operator_can_give_that_copy_up(self):
         _, absent, other = self.lose_the_second_copy()
-        wait_until("CLUSTER FORGET", lambda: call(other, "CLUSTER", "FORGET", absent) == b"OK", WITHIN_S, 0.2)
+        wait_until("CLUSTER FORGET", lambda: call(other, "CLUSTER", "FORGET", absent, "FORCE") == b"OK", WITHIN_S, 0.2)
         self.wait_until_served(other)
 
 

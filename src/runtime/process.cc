@@ -52,7 +52,7 @@ uint64_t clock_us(clockid_t id) {
 class SystemClock final : public Clock {
  public:
   uint64_t wall_ms() const override { return clock_us(CLOCK_REALTIME) / 1000; }
-  uint64_t monotonic_us() const override { return clock_us(CLOCK_MONOTONIC); }
+  uint64_t monotonic_us() const override { return clock_us(CLOCK_BOOTTIME); }
 };
 
 double seconds(const timeval& time) {

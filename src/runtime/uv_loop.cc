@@ -39,14 +39,14 @@ class TurnClock final : public Clock {
     if (wall_ms_ == 0) read();
     return monotonic_us_;
   }
-  uint64_t latest_us() const override { return read_clock_us(CLOCK_MONOTONIC); }
+  uint64_t latest_us() const override { return read_clock_us(CLOCK_BOOTTIME); }
   uint64_t latest_wall_us() const override { return read_clock_us(CLOCK_REALTIME); }
   void end_turn() { wall_ms_ = 0; }
 
  private:
   void read() const {
     wall_ms_ = read_clock_us(CLOCK_REALTIME) / 1000;
-    monotonic_us_ = read_clock_us(CLOCK_MONOTONIC);
+    monotonic_us_ = read_clock_us(CLOCK_BOOTTIME);
   }
 
   mutable uint64_t wall_ms_ = 0;  // 0: not read yet
@@ -76,7 +76,7 @@ void stop_abandoned_handle(uv_handle_t* handle, void* /*unused*/) {
 
 class UvTimer final : public Timer {
  public:
-  // Sets `fired` each time the timer has run.
+  // Sets `fired` each time the timer has run. The loop clears it before it polls.
   UvTimer(uv_loop_t* loop, uint64_t delay_us, uint64_t repeat_us, Task task, bool& fired)
       : timer_(new OwnedHandle<uv_timer_t>) {
     timer_->task = [task = std::move(task), &fired]() mutable {
@@ -87,7 +87,9 @@ class UvTimer final : public Timer {
     // libuv counts from its cached time, which dates from the start of the turn and is truncated to
     // milliseconds.
     uv_update_time(loop);
-    const uint64_t delay_ms = delay_us == 0 ? 0 : (delay_us + 999) / 1000 + 1;
+    // Without a delay, it would run a timer that another one starts before it polls again.
+    const uint64_t least_ms = fired ? 1 : 0;
+    const uint64_t delay_ms = delay_us == 0 ? least_ms : (delay_us + 999) / 1000 + 1;
     uv_timer_start(&timer_->handle, &fire, delay_ms, (repeat_us + 999) / 1000);
   }
   UvTimer(const UvTimer&) = delete;
@@ -283,7 +285,7 @@ class UvLoopImpl final : public UvLoop {
   uv_loop_t* native() { return &loop_; }
   uint64_t turn_us() const override {
     const uint64_t began = clock_.monotonic_us();
-    return read_clock_us(CLOCK_MONOTONIC) - began;
+    return read_clock_us(CLOCK_BOOTTIME) - began;
   }
 
   void set_socket_options(SocketOptions options) override { socket_options_ = std::move(options); }

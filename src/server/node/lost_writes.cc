@@ -18,9 +18,9 @@ void note_losses(const cluster::NodeIdentity& identity, bool has_stopped_cleanly
     runtime::log_event(runtime::EventKind::damage, runtime::Severity::critical,
                        "The journal is damaged, and this node has lost acknowledged writes");
   } else if (identity.power_loss_start == identity.starts) {
-    runtime::log_event(
-        runtime::EventKind::restart, runtime::Severity::warning,
-        "The machine has rebooted, and this node may have lost writes that were not synced");
+    runtime::log_event(runtime::EventKind::restart, runtime::Severity::warning,
+                       "The machine has rebooted or the volume was detached, and this node may "
+                       "have lost writes that were not synced");
   }
   if (!task.has_replicas || runtime::mutant(runtime::Mutant::power_loss_unnoticed)) return;
   for (storage::ShardStore* const shard : task.shards) {

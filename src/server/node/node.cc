@@ -306,6 +306,7 @@ runtime::Status NodeImpl::recover() {
   auto report = storage::recover(task);
   if (!report) return std::unexpected(std::move(report.error()));
   recovery_ = std::move(*report);
+  if (start_.config.persistence) renew_mark(stores);
   note_losses(data_.identity(), data_.has_stopped_cleanly(), recovery_, task);
   if (sync_policy(start_.config) == storage::SyncPolicy::always) record_syncs_always(true);
   for (const std::string& line : recovery_.torn) spdlog::warn("{}", line);
@@ -315,6 +316,16 @@ runtime::Status NodeImpl::recover() {
   holds_data_ = anything_written();
   if (recovery_.found_journal) watch_first_checkpoints();
   return {};
+}
+
+// On a full disk the loss is noted only in memory and in the journal.
+void NodeImpl::renew_mark(std::span<storage::ShardStore* const> stores) {
+  cluster::NodeIdentity& identity = data_.identity();
+  if (mark_.emplace(data_.path()).is_beyond(identity, recovery_.ends)) {
+    identity.power_loss_start = identity.starts;
+    if (auto saved = actors_->save_now(); !saved) spdlog::error("{}", saved.error().message);
+  }
+  mark_->follow(identity, stores);
 }
 
 // A node that switches to `appendfsync always` while it runs still has unsynced writes, so only its
@@ -479,6 +490,7 @@ bool NodeImpl::run() {
     auto saved = actors_->save_now();
     if (!saved) spdlog::warn("{}", saved.error().message);
     clean_ = saved.has_value();
+    if (clean_ && mark_) mark_->remove();
   }
   remove_runtime_files();
   if (next_start_) return clean_;

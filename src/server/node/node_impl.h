@@ -27,6 +27,7 @@
 #include "server/node/dump_scheduler.h"
 #include "server/node/final_checkpoint.h"
 #include "server/node/io_threads.h"
+#include "server/node/journal_mark.h"
 #include "server/node/limit_watch.h"
 #include "server/node/listeners.h"
 #include "server/node/loading.h"
@@ -141,6 +142,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   // Announces this node's TLS port, host name and candidacy to all nodes, if they have changed.
   void publish_own_settings();
   void record_syncs_always(bool syncs_always);
+  void renew_mark(std::span<storage::ShardStore* const> stores);
   // Runs the heartbeat while the node has peers.
   void update_heartbeat();
   runtime::Status open_directory();
@@ -187,6 +189,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   std::unique_ptr<runtime::Random> random_;
   std::unique_ptr<runtime::FileSystem> files_;
   DataDirectory data_;
+  std::optional<JournalMark> mark_;  // Only a persistent node has one.
   Takeover takeover_;
   std::unique_ptr<runtime::UvLoop> loop_;
   redis::CommandTable commands_;

@@ -259,6 +259,7 @@ Status SegmentedJournal::write_pending() {
     statistics_.unsynced_since_monotonic_us = loop_.clock().monotonic_us();
   }
   written_ = current().end;
+  if (mark_ != nullptr) *mark_ = written_;
   ++statistics_.batches;
   statistics_.bytes += batch_bytes;
   largest_batch_ = std::max<size_t>(largest_batch_, batch_bytes);

@@ -232,6 +232,7 @@ Status Chain::read_batches(const Deliver& deliver, ReadProgress& progress, Journ
     if (!durable && !repair_) return unreadable(segment, durable.error());
   }
   progress.reach(done_before + bytes);
+  survey.ends.push_back({segments_[0].name.generation, segments_[0].name.shard, expected_});
   return {};
 }
 

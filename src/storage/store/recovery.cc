@@ -280,6 +280,7 @@ runtime::Result<RecoveryReport> recover(const RecoveryTask& task) {
   report.torn = survey->torn;
   report.last_torn_generation = survey->last_torn_generation;
   report.has_damage = survey->has_damage;
+  report.ends = survey->ends;
   report.found_journal = !survey->files.empty();
   for (const ShardStore* shard : task.shards) {
     for (unsigned db = 0; db < shard->shape().databases; ++db) {

@@ -107,6 +107,9 @@ class Journal {
   // meanwhile share the next one. Under everysec a timer requests the syncs.
   virtual runtime::Status write_batch() = 0;
 
+  // Stores written_position() in `mark` after each later batch, before write_batch() returns.
+  void copy_position_to(uint64_t& mark) { mark_ = &mark; }
+
   // Called on the shard's thread each time synced_position() has advanced.
   virtual void on_synced(std::function<void()> callback) = 0;
   // Called on the shard's thread when a sync has failed: see restart().
@@ -154,6 +157,7 @@ class Journal {
 
   char* cursor_ = nullptr;  // end of the committed records
   char* limit_ = nullptr;   // end of the batch buffer
+  uint64_t* mark_ = nullptr;
 };
 
 // A batch that recovery has read. Batches are delivered in order within each (generation, shard),
@@ -167,6 +171,14 @@ struct RecoveredBatch {
   bool follows_damage = false;  // Synced batches of an earlier generation or shard were cut off.
 };
 
+// The position up to which the journal of a shard and generation is intact.
+struct JournalEnd {
+  uint64_t generation = 0;
+  uint32_t shard = 0;
+  uint64_t position = 0;
+};
+using JournalEnds = std::vector<JournalEnd>;
+
 struct JournalSurvey {
   uint64_t bytes = 0;  // valid payload bytes delivered
   uint64_t batches = 0;
@@ -175,6 +187,7 @@ struct JournalSurvey {
   uint64_t last_torn_generation = 0;
   // Whether a cut has dropped batches that were synced, or a file has been shortened.
   bool has_damage = false;
+  JournalEnds ends;
 };
 
 // Reads the segments of all generations before `generation`, which is the caller's own, and calls

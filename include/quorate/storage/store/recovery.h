@@ -32,9 +32,10 @@ struct RecoveryReport {
   uint64_t journal_bytes = 0;
   std::vector<std::string> torn;  // log lines about tails that were cut
   bool found_journal = false;
-  // These two are as in JournalSurvey.
+  // These three are as in JournalSurvey.
   uint64_t last_torn_generation = 0;
   bool has_damage = false;
+  JournalEnds ends;
 };
 
 // Reads rows, in ascending order of their keys.

@@ -64,11 +64,11 @@ class AllocationQuery {
   const bool exists_;
 };
 
-// The result of `experimental.utilization.query`. A region is the space for one allocation.
+// The result of `experimental.utilization.query`. Capacities count allocations.
 struct SlabUtilization {
-  uintptr_t next_slab = 0;                           // the slab that serves the next allocation
-  size_t free_regions = 0, regions = 0, bytes = 0;   // of the allocation's slab
-  size_t class_free_regions = 0, class_regions = 0;  // of its size class in its arena
+  uintptr_t next_slab = 0;                      // the slab that serves the next allocation
+  size_t unused = 0, capacity = 0, bytes = 0;   // of the allocation's slab
+  size_t class_unused = 0, class_capacity = 0;  // of its size class in its arena
 };
 
 }  // namespace
@@ -123,13 +123,13 @@ void* copy_out_of_sparse_slab(const void* memory) {
   static const AllocationQuery<SlabUtilization> utilization("experimental.utilization.query");
   static const AllocationQuery<unsigned> arena_lookup("arenas.lookup");
   const std::optional<SlabUtilization> slab = utilization.of(memory);
-  if (!slab || slab->free_regions == 0 ||
+  if (!slab || slab->unused == 0 ||
       reinterpret_cast<uintptr_t>(memory) - slab->next_slab < slab->bytes ||
-      slab->free_regions * slab->class_regions < slab->class_free_regions * slab->regions) {
+      slab->unused * slab->class_capacity < slab->class_unused * slab->capacity) {
     return nullptr;
   }
   const std::optional<unsigned> arena = arena_lookup.of(memory);
-  const size_t bytes = slab->bytes / slab->regions;
+  const size_t bytes = slab->bytes / slab->capacity;
   void* const copy = arena ? mallocx(bytes, flags_of_arena(*arena)) : nullptr;
   return copy == nullptr ? nullptr : std::memcpy(copy, memory, bytes);
 }

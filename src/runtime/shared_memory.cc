@@ -11,7 +11,7 @@ namespace quorate::runtime {
 namespace {
 
 // Returns an errno value, or 0. A store to a page that was never allocated could raise SIGBUS.
-int allocate_own_region(int descriptor, size_t bytes) {
+int allocate_own_object(int descriptor, size_t bytes) {
   struct stat status{};
   if (fstat(descriptor, &status) != 0) return errno;
   if (status.st_uid != geteuid()) return EACCES;
@@ -23,7 +23,7 @@ int allocate_own_region(int descriptor, size_t bytes) {
 Result<std::unique_ptr<SharedMemory>> SharedMemory::open(std::string name, size_t bytes) {
   name.insert(0, "/");
   const int descriptor = shm_open(name.c_str(), O_RDWR | O_CREAT, S_IRUSR | S_IWUSR);
-  int error = descriptor < 0 ? errno : allocate_own_region(descriptor, bytes);
+  int error = descriptor < 0 ? errno : allocate_own_object(descriptor, bytes);
   void* address = MAP_FAILED;
   if (error == 0) {
     address = mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0);
@@ -38,7 +38,7 @@ Result<std::unique_ptr<SharedMemory>> SharedMemory::open(std::string name, size_
       new SharedMemory(std::move(name), {static_cast<std::byte*>(address), bytes}));
 }
 
-SharedMemory::~SharedMemory() { munmap(region_.data(), region_.size()); }
+SharedMemory::~SharedMemory() { munmap(mapping_.data(), mapping_.size()); }
 
 void SharedMemory::remove() const { shm_unlink(name_.c_str()); }
 

@@ -397,6 +397,16 @@ TEST_P(ClusterControlTest, ANodeThatStartsAgainCountsAtOnceAndLeadsWhenItHasCaug
   for (const unsigned node : {1U, 2U, 3U}) EXPECT_EQ(slots_of_two(node), before) << node;
 }
 
+TEST_P(ClusterControlTest, ALongRecoverySuspectsNoMember) {
+  join(3);
+  cluster_.stop(2);
+  cluster_.node(2).host.on_view = [this] { EXPECT_EQ(cluster_.view(2).healthy_members(), 3U); };
+  cluster_.network.part({2}, {1, 3});
+  cluster_.start(2, 3 * kSecond);
+  cluster_.world.run_for(kSecond / 100);
+  EXPECT_NE(cluster_.node(2).host.view, nullptr);
+}
+
 TEST_P(ClusterControlTest, AnotherClustersNodeIsRefusedWithTheReason) {
   cluster_.node(2).settings.cluster_name = "other";
   cluster_.node(3).settings.secret = "wrong";

@@ -112,7 +112,8 @@ class ControlCluster {
     node.settings.secret = "s";
     return node;
   }
-  void start(unsigned number) {
+  // For `recovery_us` the node only recovers its data, and its shards reach no member.
+  void start(unsigned number, uint64_t recovery_us = 0) {
     Node& of = node(number);
     ++of.settings.incarnation;
     of.settings.cluster_key = of.host.cluster_key;
@@ -130,6 +131,10 @@ class ControlCluster {
       control.accept(std::move(stream));
     });
     of.loop->set_turn_end([&control] { control.end_turn(); });
+    if (recovery_us != 0) {
+      for (const auto& [id, member] : control.members().members()) control.doubt(id);
+      world.run_for(recovery_us);
+    }
     of.loop->post([&control] { control.start(); });
     if (catch_up_at_once) catch_up(number);
     of.host.on_join = [this, number] {

@@ -109,7 +109,8 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     if (state_ == State::ready && omits_values_ && !has_bases()) end(Applied::later);
     if (state_ == State::ready && accept_()) apply_all(handles_);
     if (state_ != State::ready && state_ != State::applied) return false;
-    for (const uint16_t slot : std::exchange(retained_, {})) intake_.store().pins().release(slot);
+    for (const uint64_t hash : std::exchange(retained_, {}))
+      intake_.store().pins().allow_demotion(hash);
     state_ = State::applied;
     return true;
   }
@@ -151,18 +152,18 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     reader_.emplace(std::move(*object::ChangeReader::open(kept_body_)));
   }
 
-  // Waits for the keys that are cold or locked. Their slots are retained from then on, so a key
+  // Waits for the keys that are cold or locked. No key of the batch is demoted from then on, so one
   // that is not in memory afterwards does not exist.
   void load_keys() {
     ShardCoordinator& coordinator = intake_.coordinator_;
     if (coordinator.lock_table().idle() && intake_.store().cold_rows() == 0) return;
-    std::vector<uint16_t> slots;
+    std::vector<uint64_t> hashes;
     std::vector<std::shared_ptr<object::OwnedChange>> absent;
     object::ChangeReader reader = reader_.value();
     for (object::Change change; reader.next_untranslated(handles_, change).value_or(false);) {
       if (!is_for_this_shard(change)) break;
-      slots.push_back(change.slot);
       const object::Key key = key_of(change);
+      hashes.push_back(key.hash);
       const bool is_repeated = !absent.empty() && key_of(absent.back()->change) == key;
       const bool is_ready =
           retained_.empty() ? coordinator.ready({&key, 1}) : !coordinator.lock_table().taken(key);
@@ -172,8 +173,8 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
     }
     if (absent.empty()) return;
     if (retained_.empty()) {
-      retained_ = std::move(slots);
-      for (const uint16_t slot : retained_) intake_.store().pins().retain(slot);
+      retained_ = std::move(hashes);
+      for (const uint64_t hash : retained_) intake_.store().pins().keep_resident(hash);
     }
     state_ = State::loading;
     missing_ = absent.size();
@@ -359,7 +360,7 @@ class ChangeIntake::Batch : public std::enable_shared_from_this<Batch> {
   Done done_;
   Finish finish_;
   std::vector<object::ActorId> handles_;  // only for a whole batch
-  std::vector<uint16_t> retained_;        // the slots whose keys it keeps in memory
+  std::vector<uint64_t> retained_;        // the hashes of the keys that it keeps in memory
   std::optional<object::ChangeReader> reader_;
   runtime::Status status_;
   size_t missing_ = 0;

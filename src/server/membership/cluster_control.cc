@@ -67,7 +67,11 @@ class ClusterControlImpl final : public ClusterControl,
   void accept(std::unique_ptr<runtime::Stream> stream) override;
   void end_turn() override;
   void transferred(unsigned shard, uint64_t ring_digest) override;
-  void doubt(const NodeId& node) override { gossip_->doubt(node); }
+  // During recovery no member can be reached. A node that started with all of them suspected would
+  // have none to catch up with.
+  void doubt(const NodeId& node) override {
+    if (started_) gossip_->doubt(node);
+  }
   void set_liveness(unsigned shard, Liveness own) override {
     QUORATE_ASSERT(shard < own_.size() && own <= Liveness::impaired);
     own_[shard] = own;

@@ -12,6 +12,8 @@ constexpr size_t kPruningStepsPerTurn = 2048;
 constexpr size_t kSpareHashes = 16;
 // The pause doubles while no key is added, because a slot clock may stay behind for long.
 constexpr uint64_t kPruningPauseUsMin = 2000, kPruningPauseUsMax = 1'000'000;
+// During a catch-up most slots have to wait. Checking them takes at most a tenth of the time.
+constexpr uint64_t kPauseUsPerWaitingSlot = 5;
 
 }  // namespace
 
@@ -48,6 +50,7 @@ void ContextPruner::continue_pass() {
     if (core_.has_undo_log() || store_.pins().in_use(slot) ||
         store_.contexts().keys_see_ahead(slot, db)) {
       ++at;
+      ++waiting_slots_;
       continue;
     }
     std::vector<uint64_t>& hashes = at->second;
@@ -62,7 +65,8 @@ void ContextPruner::continue_pass() {
     return schedule(0);
   }
   next_ = {};
-  schedule(std::exchange(pause_us_, std::min(2 * pause_us_, kPruningPauseUsMax)));
+  const uint64_t pause_us = std::exchange(pause_us_, std::min(2 * pause_us_, kPruningPauseUsMax));
+  schedule(std::max(pause_us, std::exchange(waiting_slots_, 0) * kPauseUsPerWaitingSlot));
 }
 
 // The key's row may keep the context, which does no harm.

@@ -40,6 +40,7 @@ class ContextPruner {
   StoreCore& core_;
   std::map<SlotAndDb, std::vector<uint64_t>> hashes_;  // the keys that wait for a pass
   SlotAndDb next_;                                     // where the running pass continues
+  size_t waiting_slots_ = 0;                           // those that it has skipped
   std::unique_ptr<runtime::Timer> timer_;              // runs while keys wait
   uint64_t pause_us_ = 0;                              // between two passes; 0 before start()
   std::string scratch_;

@@ -32,7 +32,9 @@ Defragmenter::Defragmenter(ShardStore& store)
 
 void Defragmenter::check() {
   const uint64_t limit = core_.settings().resident_bytes_max();
-  const uint64_t changes = store_.log().changes();
+  const StoreStatistics& statistics = core_.statistics();
+  const uint64_t changes =
+      store_.log().changes() + statistics.loaded_keys + statistics.demoted_keys;
   if (limit == 0 || pass_ || changes == changes_) return;
   if (changes - changes_ < kChangesPerGapCheck && ++skipped_checks_ <= kSkippedChecksMax) return;
   changes_ = changes;

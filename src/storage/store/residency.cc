@@ -358,7 +358,8 @@ bool Residency::demote_slot(uint16_t db, uint16_t slot, size_t& budget) {
         }
         if (budget > 0) --budget;
         if (budget % kCellsPerTimeCheck == 0 && core_.loop().turn_us() > hand_until_us_) budget = 0;
-        if (tombstones_only && entry->form() != Form::tombstone) {
+        if ((tombstones_only && entry->form() != Form::tombstone) ||
+            store_.pins().must_stay_resident(hash)) {
           group_stays = true;
         } else if (entry->referenced() || !demotable(entry, db, slot)) {
           may_demote_ = may_demote_ || entry->referenced();

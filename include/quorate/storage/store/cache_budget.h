@@ -52,7 +52,7 @@ class CacheBudget {
   bool is_overfull() const { return charged_ > limit_ + size_ / 32; }
   // Cold keys are not loaded in the background.
   bool is_too_full_to_warm() const {
-    return keys_ > limit_ + size_ / 32 || all_ > size_ + size_ / 10;
+    return keys_ > limit_ + size_ / 32 || all_ > size_ + size_ / 16;
   }
   // The coordinators do not evict enough, so their keys are demoted here.
   bool keys_overflow() const { return keys_ > limit_ + size_ / 16; }

@@ -1,6 +1,6 @@
 // SlotPins records the slots whose keys must stay in memory, because a command or a transaction
 // needs several of them at once. Keys of such a slot are not demoted, evicted, compressed or
-// expired in the background.
+// expired in the background. A single key can also be kept from being demoted.
 //
 // Pins are counted, so each call must be matched by one of its counterpart. Thread: the shard's.
 #pragma once
@@ -33,6 +33,16 @@ class SlotPins {
   }
   bool any_in_use() const { return !pinned_.empty() || !retained_.empty(); }
 
+  // These are for replicated changes that wait. A replica that lags has some in nearly every slot,
+  // and could free no memory if they retained whole slots.
+  void keep_resident(uint64_t key_hash) { ++resident_[key_hash]; }
+  void allow_demotion(uint64_t key_hash) {
+    if (--resident_[key_hash] == 0) resident_.erase(key_hash);
+  }
+  bool must_stay_resident(uint64_t key_hash) const {
+    return !resident_.empty() && resident_.contains(key_hash);
+  }
+
   // Transactions that pin a slot one after the other would starve a checkpoint. With this function
   // the checkpoint queues for the slot's lock; `task` must run while no transaction holds it.
   using RunLocked = std::function<void(uint16_t slot, runtime::Task task)>;
@@ -41,6 +51,7 @@ class SlotPins {
 
  private:
   boost::unordered_flat_map<uint16_t, unsigned> pinned_, retained_;
+  boost::unordered_flat_map<uint64_t, unsigned> resident_;
   RunLocked run_locked_;
 };
 

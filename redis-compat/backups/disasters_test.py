@@ -44,7 +44,7 @@ class Disasters(BackupCase):
         return names
 
     def forget(self, *arguments):
-        wait_until("CLUSTER FORGET", lambda: call(self.nodes[0], "CLUSTER", "FORGET", *arguments) == b"OK", 30)
+        wait_until("CLUSTER FORGET", lambda: call(self.nodes[0], "CLUSTER", "FORGET", *arguments)[:2] == b"OK", 30)
 
     def wait_for_three_copies(self):
         def has_them(node):

@@ -136,7 +136,8 @@ class Replacement(OperatingCase):
         for former_id in former_ids:
             self.assertIn(f"CLUSTER FORGET {former_id}", output)
         self.assertIn("add FORCE", call(survivor, "CLUSTER", "FORGET", *former_ids))
-        self.assertEqual(call(survivor, "CLUSTER", "FORGET", *former_ids, "FORCE"), b"OK")
+        reply = call(survivor, "CLUSTER", "FORGET", *former_ids, "FORCE")
+        self.assertRegex(reply, b"^OK, [0-9]+ slots may have lost writes$")
         self.assert_replaced(cluster, former_ids)
 
     def test_two_of_five_without_disks_need_no_operator(self):

@@ -210,7 +210,7 @@ class PowerCutOfOneNode(DiskCase):
 
     def test_the_operator_can_give_that_copy_up(self):
         _, absent, other = self.lose_the_second_copy()
-        wait_until("CLUSTER FORGET", lambda: call(other, "CLUSTER", "FORGET", absent, "FORCE") == b"OK", WITHIN_S, 0.2)
+        self.assertEqual(call(other, "CLUSTER", "FORGET", absent, "FORCE")[:2], b"OK")
         self.wait_until_served(other)
 
 

@@ -210,8 +210,8 @@ class Restarts(ClusterCase):
         other_id = call(other, "CLUSTER", "MYID")
         other.kill()
         self.assertGreater(int(last.info("memory")["used_memory"]), 40 * MIB)
-        self.assertRegex(call(last, "CLUSTER", "FORGET", other_id), "^NOQUORUM .* add FORCE")
-        self.assertEqual(call(last, "CLUSTER", "FORGET", other_id, "FORCE"), b"OK")
+        self.assertRegex(call(last, "CLUSTER", "FORGET", other_id), "^NOQUORUM .* FORCE")
+        self.assertEqual(call(last, "CLUSTER", "FORGET", other_id, "FORCE"), b"OK, 16384 slots may have lost writes")
         wait_until("memory is freed", lambda: int(last.info("memory")["used_memory"]) < 30 * MIB,
                    details=lambda: last.info("memory"))
 

@@ -1,10 +1,9 @@
 #include "quorate/cluster/cluster_view.h"
 
 #include <algorithm>
-#include <charconv>
 #include <functional>
 #include <numeric>
-#include <string_view>
+#include <set>
 #include <utility>
 
 #include "quorate/cluster/data_format.h"
@@ -16,20 +15,9 @@ namespace {
 using object::NodeId;
 using Place = ClusterView::Place;
 
-constexpr std::string_view kReplicas = "replicas";
-constexpr std::string_view kReadQuorum = "read-quorum";
-constexpr std::string_view kWriteQuorum = "write-quorum";
-constexpr uint64_t kDigestFactor = 0x9e3779b97f4a7c15U;
-
-unsigned number_of(const MemberList& members, std::string_view name, unsigned fallback) {
-  const Setting* setting = members.setting(name);
-  if (setting == nullptr) return fallback;
-  const std::string& text = setting->value;
-  unsigned value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  const bool valid = error == std::errc{} && end == text.data() + text.size() && value >= 1 &&
-                     value <= Ring::kReplicasMax;
-  return valid ? value : fallback;
+Quorum capped(const Quorum& quorum, const Ring& ring) {
+  const unsigned replicas = std::max(ring.replicas(), 1U);
+  return {replicas, std::min(quorum.read, replicas), std::min(quorum.write, replicas)};
 }
 
 Place find_in(std::span<const ClusterView::Node> nodes, const NodeId& id) {
@@ -38,48 +26,26 @@ Place find_in(std::span<const ClusterView::Node> nodes, const NodeId& id) {
   return static_cast<Place>(at - nodes.begin());
 }
 
-ClusterView::Node node_of(const Member& member) {
-  const bool alone = member.admitted == NodeId{};
-  return {member.id,    member.address,  member.zone,
-          member.host,  member.status,   member.weight,
-          member.epoch, Liveness::alive, alone ? member.id : member.admitted};
-}
-
-// Returns the joining or leaving member that this node's view must take into account, or null.
-const Member* moving_member_in(const ClusterView::Source& source) {
-  const Member* const self = source.members.find(source.self);
-  const Member* admitted = nullptr;
-  for (const auto& [id, member] : source.members.members()) {
-    if (!member.has_tokens()) continue;
-    if (member.status == MemberStatus::handover || member.status == MemberStatus::parting) {
-      return &member;
-    }
-    if (self == nullptr || member.status == MemberStatus::normal) continue;
-    if (self->admitted == id) admitted = &member;
-  }
-  return admitted;
+// Gossip may bring a member's record later than its place on the ring, or its tombstone earlier.
+ClusterView::Node node_of(const NodeId& id, const MemberList& members,
+                          const Configuration& configuration) {
+  Member unknown;
+  unknown.id = id;
+  const Member* const record = members.find(id);
+  const Member& member = record != nullptr && record->belongs() ? *record : unknown;
+  const RingMember* const placed = configuration.active.find(id);
+  return {.id = id,
+          .address = member.address,
+          .zone = placed != nullptr ? placed->zone : member.zone,
+          .host = member.host,
+          .status = configuration.status_of(member),
+          .weight = placed != nullptr ? placed->weight : member.weight,
+          .epoch = member.epoch,
+          .is_given_up = configuration.has_given_up(id),
+          .has_record = &member != &unknown};
 }
 
 }  // namespace
-
-Quorum quorum_of(const MemberList& members) {
-  const Quorum defaults;
-  Quorum quorum;
-  quorum.replicas = number_of(members, kReplicas, defaults.replicas);
-  quorum.read = std::min(number_of(members, kReadQuorum, defaults.read), quorum.replicas);
-  quorum.write = std::min(number_of(members, kWriteQuorum, defaults.write), quorum.replicas);
-  return quorum;
-}
-
-std::vector<Setting> quorum_settings(const Quorum& quorum, const NodeId& writer) {
-  std::vector<Setting> settings;
-  for (const auto& [name, value] : {std::pair(kReplicas, quorum.replicas),
-                                    {kReadQuorum, quorum.read},
-                                    {kWriteQuorum, quorum.write}}) {
-    settings.push_back({std::string(name), 1, writer, std::to_string(value)});
-  }
-  return settings;
-}
 
 std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
                                                      const ClusterView* previous) {
@@ -90,7 +56,10 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   view->seed_conflict_ = source.seed_conflict;
   view->clock_ = source.clock;
   view->notes_ = source.notes;
-  view->configured_ = quorum_of(source.members);
+  view->epochs_ = source.epochs;
+  view->configuration_ = std::make_shared<const Configuration>(
+      source.configuration != nullptr ? *source.configuration : Configuration::of(source.members));
+  view->configured_ = view->configuration_->active.quorum;
   view->conflict_policies_ =
       std::make_shared<const ConflictPolicies>(ConflictPolicies::of(source.members));
   for (const auto& [kind, texts] : {std::pair(TextKind::function_library, &ClusterView::libraries_),
@@ -110,9 +79,7 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   view->regions_ = RegionState::of(source.members);
   view->coordinators_setting_ = coordinators_of(source.members);
   view->make_rings(source, previous);
-  const unsigned replicas = std::max(view->ring_->replicas(), 1U);
-  view->quorum_ = {replicas, std::min(view->configured_.read, replicas),
-                   std::min(view->configured_.write, replicas)};
+  view->quorum_ = capped(view->configured_, *view->ring_);
   view->has_elections_ = !view->alone() && !view->on_ring().empty();
   view->set_liveness(source.liveness);
   return view;
@@ -133,55 +100,38 @@ bool ClusterView::load_interrupted() const {
 }
 
 void ClusterView::make_rings(const Source& source, const ClusterView* previous) {
-  const Member* const mover = moving_member_in(source);
-  std::vector<RingMember> members;
-  ring_digest_ = configured_.replicas * kDigestFactor;
-  for (const auto& [id, member] : source.members.members()) {
-    // A leaving member counts as normal until this node has admitted its move.
-    const bool stays = member.status == MemberStatus::leaving && &member != mover;
-    if (member.status != MemberStatus::normal && !stays) continue;
-    Member placed = member;
-    placed.status = MemberStatus::normal;
-    members.push_back(placed.on_ring());
-    ring_digest_ += placement_digest(placed);
-  }
-  if (mover != nullptr) ring_digest_ += placement_digest(*mover);
-  ring_ = ring_of(members, previous);
-  std::shared_ptr<const Ring> other;
-  if (mover != nullptr) {
-    members.push_back(mover->on_ring());
-    other = ring_of(std::move(members), previous);
-    // In these stages the ring that includes the mover is the active one.
-    if (mover->status == MemberStatus::handover || mover->status == MemberStatus::leaving)
-      std::swap(ring_, other);
-  }
+  const Configuration& now = *configuration_;
+  const bool has_other = now.stage != Configuration::Stage::stable;
+  handing_over_ = now.stage == Configuration::Stage::handover;
+  ring_digest_ = now.active.digest() + (has_other ? now.other.digest() + now.version() : 0);
+  ring_ = ring_of(now.active, previous);
   set_members(source);
   set_common_list(incumbent_of(source.members));
-  mover_ = mover == nullptr ? kNobody : find(mover->id);
   const bool has_same_ring = previous != nullptr && previous->ring_ == ring_;
   groups_ = has_same_ring && previous->has_one_coordinator() == has_one_coordinator()
                 ? previous->groups_
                 : std::make_shared<const SlotGroups>(*ring_, has_one_coordinator());
-  if (has_same_ring && previous->ring_digest_ == ring_digest_ && previous->mover_ == mover_ &&
-      previous->members_.size() == members_.size() && previous->common_list_ == common_list_) {
+  if (has_same_ring && previous->ring_digest_ == ring_digest_ &&
+      previous->common_list_ == common_list_ &&
+      std::ranges::equal(previous->members_, members_, {}, &Node::id, &Node::id)) {
     other_ = previous->other_;
     layout_ = previous->layout_;
     return;
   }
-  if (other != nullptr) set_other_ring(std::move(other));
+  if (has_other) set_other_ring(ring_of(now.other, previous));
   set_layout();
 }
 
-// The control thread answers no probe while it builds a ring. All stages of a join need only one.
-std::shared_ptr<const Ring> ClusterView::ring_of(std::vector<RingMember> members,
-                                                 const ClusterView* previous) const {
-  std::ranges::sort(members, {}, &RingMember::id);
-  if (previous != nullptr && previous->configured_.replicas == configured_.replicas) {
-    if (previous->ring_->members() == members) return previous->ring_;
-    const auto& other = previous->other_;
-    if (other != nullptr && other->ring->members() == members) return other->ring;
-  }
-  return std::make_shared<const Ring>(std::move(members), configured_.replicas);
+// The control thread answers no probe while it builds a ring. All stages of a move need only one.
+std::shared_ptr<const Ring> ClusterView::ring_of(const Placement& placement,
+                                                 const ClusterView* previous) {
+  const auto is_same = [&](const Placement& other) {
+    return other.quorum.replicas == placement.quorum.replicas && other.members == placement.members;
+  };
+  if (previous != nullptr && is_same(previous->configuration_->active)) return previous->ring_;
+  if (previous != nullptr && previous->is_moving() && is_same(previous->configuration_->other))
+    return previous->other_->ring;
+  return std::make_shared<const Ring>(placement.members, placement.quorum.replicas);
 }
 
 void ClusterView::set_layout() {
@@ -217,6 +167,7 @@ void ClusterView::set_other_ring(std::shared_ptr<const Ring> ring) {
     }
     other->all_from.push_back(static_cast<uint32_t>(other->all.size()));
   }
+  other->quorum = capped(configuration_->other.quorum, *ring);
   other->ring = std::move(ring);
   other_ = std::move(other);
 }
@@ -228,15 +179,16 @@ bool ClusterView::are_in_one_group(std::span<const object::Key> keys) const {
 }
 
 void ClusterView::set_members(const Source& source) {
-  std::vector<Node> others;
-  for (const RingMember& of : ring_->members()) {
-    members_.push_back(node_of(*source.members.find(of.id)));
-  }
+  std::set<NodeId> others;
+  for (const RingMember& member : configuration_->other.members) others.insert(member.id);
   for (const auto& [id, member] : source.members.members()) {
-    const bool listed = find_in(on_ring(), id) != kNobody;
-    if (member.belongs() && !listed) others.push_back(node_of(member));
+    if (member.belongs()) others.insert(id);
   }
-  members_.insert(members_.end(), others.begin(), others.end());
+  for (const RingMember& member : ring_->members()) {
+    members_.push_back(node_of(member.id, source.members, *configuration_));
+    others.erase(member.id);
+  }
+  for (const NodeId& id : others) members_.push_back(node_of(id, source.members, *configuration_));
   self_ = find(self_id_);
   for (Node& node : members_) {
     ClientEndpoint endpoint = client_endpoint_of(source.members, node.id);
@@ -254,7 +206,7 @@ void ClusterView::set_common_list(const NodeId& incumbent) {
   const auto is_candidate = [](const Node& node) { return node.candidacy.has_value(); };
   const bool all_hold_all_slots = on_ring().size() == ring_->replicas();
   if (coordinators_setting_ != Coordinators::single || !all_hold_all_slots ||
-      !std::ranges::all_of(members_, is_candidate)) {
+      !std::ranges::all_of(on_ring(), is_candidate)) {
     return;
   }
   common_list_.resize(on_ring().size());
@@ -266,13 +218,9 @@ void ClusterView::set_common_list(const NodeId& incumbent) {
 
 void ClusterView::set_liveness(const std::function<Liveness(const NodeId&)>& liveness) {
   for (Node& node : members_) {
-    node.liveness = node.is_superseded ? Liveness::dead : liveness(node.id);
+    node.liveness = node.is_superseded || !node.has_record ? Liveness::dead : liveness(node.id);
   }
   healthy_ = static_cast<size_t>(std::ranges::count_if(members_, &Node::healthy));
-  const auto count_unhealthy = [this](std::span<const Place> list) {
-    return static_cast<size_t>(
-        std::ranges::count_if(list, [this](Place of) { return !members_[of].healthy(); }));
-  };
   const bool has_probation = has_elections_ && !has_one_coordinator();
   const auto rank_of = [&](Place of) {
     return std::pair(members_[of].liveness, has_probation && members_[of].is_on_probation);
@@ -281,16 +229,27 @@ void ClusterView::set_liveness(const std::function<Liveness(const NodeId&)>& liv
   for (const Range range : ranges()) {
     const uint16_t own = range.front();
     const auto list = preference_list(has_elections_ ? groups_->of(own).first_slot : own);
-    // With few members, the other list may be shorter or longer than this one.
-    const size_t missing = std::max(count_unhealthy(list), count_unhealthy(other_list(own)));
-    const auto healthy = static_cast<uint8_t>(list.size() - std::min(missing, list.size()));
-    std::fill_n(&healthy_replicas_[own], range.size(), healthy);
+    unsigned healthy = count_healthy(list);
+    const auto before = other_list(own);
+    if (count_healthy(before) < std::min(source_quorum().read, count_remaining(before)))
+      healthy = std::min(healthy, count_healthy(before));
+    std::fill_n(&healthy_replicas_[own], range.size(), static_cast<uint8_t>(healthy));
     const auto best = std::ranges::min_element(list, {}, rank_of);
     std::fill_n(&coordinators_[own], range.size(), best == list.end() ? kNobody : *best);
     if (best == list.end()) continue;
     for (const uint16_t slot : range) coordinated_[*best].add(slot);
   }
   choose_stand_ins();
+}
+
+unsigned ClusterView::count_remaining(std::span<const Place> list) const {
+  return static_cast<unsigned>(
+      std::ranges::count_if(list, [this](Place of) { return !members_[of].is_given_up; }));
+}
+
+unsigned ClusterView::count_healthy(std::span<const Place> list) const {
+  return static_cast<unsigned>(
+      std::ranges::count_if(list, [this](Place of) { return members_[of].healthy(); }));
 }
 
 bool ClusterView::self_coordinates(const object::SlotSet& slots) const {
@@ -338,7 +297,7 @@ std::span<const Place> ClusterView::stand_ins(uint16_t slot) const {
 std::vector<NodeId> ClusterView::relays_for(const NodeId& id) const {
   std::vector<NodeId> ways;
   const Place to = find(id);
-  if (to == kNobody || !member(to).healthy() || member(to).removed()) return ways;
+  if (to == kNobody || !member(to).healthy() || member(to).is_given_up) return ways;
   for (const Node& node : members_) {
     if (node.healthy() && node.id != id && node.id != self_id_) ways.push_back(node.id);
   }

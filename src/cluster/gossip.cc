@@ -37,6 +37,10 @@ class GossipOfMembers final : public Gossip {
   void exchange_with(const NodeId& peer) override { send_list(peer, Kind::exchange); }
   void announce(const Member& record) override;
   void announce(const Setting& record) override;
+  void announce_urgently(const Setting& record) override {
+    broadcast({{}, {}, {record}});
+    announce(record);
+  }
 
   const MemberList& members() const override { return list_; }
   Liveness liveness(const NodeId& member) const override {
@@ -213,10 +217,7 @@ void GossipOfMembers::merge_member(const Member& record) {
     // Another node has a record of this node from an earlier incarnation, or one that this node did
     // not write. Our record must supersede it.
     if (known == nullptr || record.version < known->version) return;
-    // If this node started from an older copy of its directory, it may have joined or moved since
-    // that copy was made.
-    const bool moved = record.version > known->version && record.status == MemberStatus::normal;
-    Member own = moved ? placed_as(*known, record) : *known;
+    Member own = *known;
     own.version = record.version + 1;
     return announce(own);
   }

@@ -7,7 +7,7 @@
 namespace quorate::cluster {
 namespace {
 
-constexpr uint8_t kMemberFormat = 3;  // format 1 lacks `admitted`; 1 and 2 lack `returns`
+constexpr uint8_t kMemberFormat = 3;  // format 1 lacks `admitted`; 1 and 2 lack the last byte
 constexpr uint8_t kSettingFormat = 1;
 constexpr size_t kTokenBytesMin = 1;
 
@@ -65,7 +65,7 @@ void Member::encode(object::ByteWriter& out) const {
   out.varint(tokens.size());
   for (const TokenIndex token : tokens) out.varint(token);
   write_node_id(out, admitted);
-  out.byte(returns ? 1 : 0);
+  out.byte(wants_new_tokens ? 1 : 0);
 }
 
 Member Member::decode(object::ByteReader& in) {
@@ -94,15 +94,8 @@ Member Member::decode(object::ByteReader& in) {
     member.tokens.push_back(static_cast<TokenIndex>(read_up_to(in, UINT16_MAX)));
   }
   if (format > 1) member.admitted = read_node_id(in);
-  if (format > 2) member.returns = read_up_to(in, 1) != 0;
+  if (format > 2) member.wants_new_tokens = read_up_to(in, 1) != 0;
   return member;
-}
-
-Member placed_as(const Member& member, const Member& other) {
-  Member placed = other;
-  placed.epoch = member.epoch;
-  placed.address = member.address;
-  return placed;
 }
 
 void Setting::encode(object::ByteWriter& out) const {

@@ -13,7 +13,6 @@ constexpr std::string_view kMagic = "quorate-members";
 constexpr uint8_t kMembersFormat = 1;
 constexpr size_t kChecksumBytes = 8;
 constexpr size_t kMembersRecordBytesMin = 20;
-constexpr uint64_t kRingSeed = 1;
 
 template <class Record>
 std::string bytes_of(const Record& record) {
@@ -40,18 +39,6 @@ bool supersedes(const Setting& record, const Setting& known) {
 }
 
 }  // namespace
-
-uint64_t placement_digest(const Member& member) {
-  if (!member.belongs()) return 0;
-  Member placed;
-  placed.id = member.id;
-  placed.status = member.status;
-  placed.weight = member.weight;
-  placed.zone = member.zone;
-  placed.host = member.host;
-  placed.tokens = member.tokens;
-  return object::key_hash(bytes_of(placed), kRingSeed);
-}
 
 bool MemberList::merge(const Member& record) {
   const auto [at, fresh] = members_.try_emplace(record.id, record);
@@ -92,7 +79,9 @@ const Setting* MemberList::setting(std::string_view name) const {
 std::vector<RingMember> MemberList::on_ring() const {
   std::vector<RingMember> members;
   for (const auto& [id, member] : members_) {
-    if (member.status <= MemberStatus::normal) members.push_back(member.on_ring());
+    const bool is_active =
+        member.status >= MemberStatus::handover && member.status <= MemberStatus::leaving;
+    if (is_active && member.has_tokens()) members.push_back(member.on_ring());
   }
   return members;
 }

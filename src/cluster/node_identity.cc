@@ -112,6 +112,15 @@ void NodeIdentity::begin_member_incarnation(runtime::Random& random) {
   begin_incarnation(true);
 }
 
+std::set<uint32_t> NodeIdentity::epochs() const {
+  std::set<uint32_t> own;
+  for (size_t i = 0; i < actors.size(); ++i) {
+    const object::Actor& known = *actors.actor(static_cast<object::ActorId>(i));
+    if (known.node == node) own.insert(known.epoch);
+  }
+  return own;
+}
+
 std::string NodeIdentity::encode() const {
   std::string actor_bytes;
   actors.encode(actor_bytes);
@@ -120,8 +129,8 @@ std::string NodeIdentity::encode() const {
       "{}\nactors {}\n",
       kFirstLine, object::node_id_text(node), epoch, starts, hash_seed, cluster_key, store_id,
       clean ? "yes" : "no", to_hex(actor_bytes));
-  text += fmt::format("boot {}\nsyncs-always {}\npower-loss {}\n", boot_id,
-                      syncs_always ? "yes" : "no", power_loss_start);
+  text += fmt::format("boot {}\nsyncs-always {}\npower-loss {}\nunproven {}\n", boot_id,
+                      syncs_always ? "yes" : "no", power_loss_start, unproven_start);
   return text + fmt::format("check {:016x}\n", checksum(text));
 }
 
@@ -139,12 +148,14 @@ runtime::Result<NodeIdentity> NodeIdentity::decode(std::string_view text) {
   // Earlier releases used one number for both.
   of.emplace("cluster-key", of["hash-seed"]);
   of.emplace("power-loss", "0");
+  of.emplace("unproven", "0");
   NodeIdentity identity;
   const auto node = object::parse_node_id(of["node"]);
   const auto actor_bytes = from_hex(of["actors"]);
   if (!node || !actor_bytes || !read_number(of["epoch"], identity.epoch) ||
       !read_number(of["starts"], identity.starts) ||
       !read_number(of["power-loss"], identity.power_loss_start) ||
+      !read_number(of["unproven"], identity.unproven_start) ||
       !read_number(of["hash-seed"], identity.hash_seed, 16) ||
       !read_number(of["cluster-key"], identity.cluster_key, 16) || of["store"].size() != 32) {
     return runtime::fail("it is damaged (a line is missing or malformed)");

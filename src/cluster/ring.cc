@@ -93,9 +93,9 @@ class Holding {
 // the order of its walk. A full member rejects the slot whose walk reaches it latest, and that slot
 // proposes to its next member. So a member mostly gives up the slots that it would have only
 // without the newest member. A slot that no other member can take is kept regardless of the load.
-class Placement {
+class Assignment {
  public:
-  Placement(const TokenRing& ring, const Domains& domains) : ring_(ring), domains_(domains) {
+  Assignment(const TokenRing& ring, const Domains& domains) : ring_(ring), domains_(domains) {
     std::optional<size_t> previous;
     for (size_t slot = 0; slot < object::kSlots; ++slot) {
       const size_t token = ring.first_from(slot_begin(slot));
@@ -136,13 +136,13 @@ class Placement {
   std::vector<Holding> holdings_;
 };
 
-Claim Placement::claim(size_t slot, uint16_t rank) {
+Claim Assignment::claim(size_t slot, uint16_t rank) {
   const Walk::Stop& met = *stop(slots_[slot], rank);
   return {rank, ring_[met.token].position - slot_begin(slot), static_cast<uint16_t>(slot)};
 }
 
 // Assigns the slot to the next eligible member of its walk. Returns false if there is none.
-bool Placement::propose_to_next(Slot& slot) {
+bool Assignment::propose_to_next(Slot& slot) {
   PlaceList held;
   for (const uint16_t rank : slot.held) held.push_back(stop(slot, rank)->member);
   for (uint16_t rank = 0;; ++rank) {
@@ -156,7 +156,7 @@ bool Placement::propose_to_next(Slot& slot) {
 }
 
 // Whether the slot would still find all its replicas without the member of that rank.
-bool Placement::can_do_without(Slot& slot, uint16_t rank) {
+bool Assignment::can_do_without(Slot& slot, uint16_t rank) {
   Slot without = slot;
   without.held.erase(std::ranges::find(without.held, rank));
   without.refused.push_back(rank);
@@ -166,7 +166,7 @@ bool Placement::can_do_without(Slot& slot, uint16_t rank) {
   return true;
 }
 
-void Placement::fill(size_t slot) {
+void Assignment::fill(size_t slot) {
   boost::container::small_vector<size_t, 8> unfilled = {slot};
   while (!unfilled.empty()) {
     const size_t filling = unfilled.back();
@@ -191,19 +191,19 @@ void Placement::fill(size_t slot) {
   }
 }
 
-std::vector<Holding> Placement::holdings(double divisor, double slack) const {
+std::vector<Holding> Assignment::holdings(double divisor, double slack) const {
   std::vector<Holding> all;
   for (const double share : domains_.shares()) all.emplace_back(share / divisor, slack);
   return all;
 }
 
-void Placement::bound_loads() {
+void Assignment::bound_loads() {
   holdings_ = holdings(1, kLoadSlack);
   for (size_t slot = 0; slot < object::kSlots; ++slot) fill(slot);
   for (Slot& slot : slots_) std::sort(slot.held.begin(), slot.held.end());
 }
 
-void Placement::even_out_firsts() {
+void Assignment::even_out_firsts() {
   holdings_ = holdings(domains_.replicas(), kFirstSlack);
   for (size_t slot = 0; slot < object::kSlots; ++slot) {
     for (std::optional<size_t> proposing = slot; proposing;) {
@@ -226,7 +226,7 @@ void Placement::even_out_firsts() {
   }
 }
 
-std::vector<Place> Placement::places() {
+std::vector<Place> Assignment::places() {
   std::vector<Place> all;
   all.reserve(object::kSlots * domains_.replicas());
   for (Slot& slot : slots_) {
@@ -270,10 +270,10 @@ Ring::Ring(std::vector<RingMember> members, unsigned replicas) : members_(std::m
   const Domains domains(holding, replicas);
   replicas_ = domains.replicas();
   const TokenRing ring(std::move(tokens));
-  Placement placement(ring, domains);
-  placement.bound_loads();
-  placement.even_out_firsts();
-  places_ = placement.places();
+  Assignment assignment(ring, domains);
+  assignment.bound_loads();
+  assignment.even_out_firsts();
+  places_ = assignment.places();
   for (Place& place : places_) place = place_of[place];
 }
 

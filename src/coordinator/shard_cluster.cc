@@ -37,21 +37,10 @@ cluster::PeerLinksSettings with_lane(cluster::PeerLinksSettings settings, cluste
   return settings;
 }
 
-// Replicas that are being removed are not waited for.
+// Replicas that are given up are not waited for.
 bool has_healthy_majority(const ClusterView& view, std::span<const ClusterView::Place> replicas) {
-  size_t healthy = 0, remaining = 0;
-  for (const ClusterView::Place place : replicas) {
-    if (view.member(place).healthy()) ++healthy;
-    if (!view.member(place).removed()) ++remaining;
-  }
-  return healthy >= std::min(replicas.size() / 2 + 1, remaining);
-}
-
-// A node that can store nothing takes part in no election, and must not hold up a join.
-bool may_pull_slots(const Elections& elections, const storage::ShardStore& store,
-                    const SlotTransfer& transfer) {
-  return elections.has_handed_over() ||
-         (!store.write_refusal().empty() && transfer.progress().slots == 0);
+  return view.count_healthy(replicas) >=
+         std::min<size_t>(replicas.size() / 2 + 1, view.count_remaining(replicas));
 }
 
 }  // namespace
@@ -95,14 +84,13 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
                       replicator_, puller_, catch_up_, *elections_, settled_}),
       admission_({parts.coordinator, replicator_, reads_, settled_, replica_reads_, catch_up_,
                   puller_, *elections_, removals_, settles_, settings.heartbeat}),
-      transfer_(SlotTransfer::Parts{
-                    parts.loop, calls_, puller_,
-                    [this] {
-                      return replicator_.has_delivered(turn_of_ring_) &&
-                             !replica_reads_.grants().fenced();
-                    },
-                    std::move(settings.on_transferred),
-                    [this] { return may_pull_slots(*elections_, repair_.store, transfer_); }},
+      transfer_(SlotTransfer::Parts{parts.loop, puller_,
+                                    [this] {
+                                      return replicator_.has_delivered(turn_of_ring_) &&
+                                             !replica_reads_.grants().fenced();
+                                    },
+                                    std::move(settings.on_transferred),
+                                    [this] { return elections_->has_handed_over(); }},
                 settings.shard, settings.shards),
       removals_(
           repair_, [this](const NodeId& node) { replicator_.offer(node); },
@@ -262,7 +250,7 @@ void ShardCluster::apply_health_changes(const ClusterView& before) {
   for (const ClusterView::Node& node : before.members()) {
     const ClusterView::Place now = view_->find(node.id);
     const auto is_gone = [](const ClusterView::Node& of) {
-      return of.removed() || of.liveness == cluster::Liveness::dead;
+      return of.is_given_up || of.liveness == cluster::Liveness::dead;
     };
     // If the node came back, TCP's backoff would delay the old connection for about as long as the
     // node was down.
@@ -273,6 +261,8 @@ void ShardCluster::apply_health_changes(const ClusterView& before) {
       for (cluster::PeerCalls* const calls : {&calls_, &bulk_}) {
         calls->links().drop(node.id, "it is dead or being removed");
       }
+      if (view_->may_discard_writes() && view_->data_format() >= cluster::kConfigurationFormat)
+        replicator_.in_sync().remove(node.id);
     }
     if (now == ClusterView::kNobody || view_->member(now).healthy() == node.healthy()) continue;
     constexpr uint64_t kReunionUs = 10'000'000;
@@ -286,6 +276,12 @@ void ShardCluster::apply_health_changes(const ClusterView& before) {
       }
     }
   }
+}
+
+void ShardCluster::note_restore(runtime::Task synced) {
+  elections_->note_restore();
+  settled_.doubt_all();
+  coordinator_.when_synced(std::move(synced));
 }
 
 std::optional<NodeId> ShardCluster::route(uint16_t slot, Access access, QuorumChoice own) const {
@@ -444,8 +440,11 @@ runtime::Status ShardCluster::judge(const cluster::PeerHello& peer) {
   if (view_ == nullptr || view_->find(peer.node) == ClusterView::kNobody) {
     return runtime::fail("it is not a member of this cluster");
   }
+  if (view_->epochs() != nullptr && view_->epochs()->has_forgotten(peer.last_seen_epoch)) {
+    return runtime::fail("it knows a start of this node that the data directory lacks");
+  }
   // A removed member may know only rings that are no longer in use.
-  if (view_->member(view_->find(peer.node)).removed()) {
+  if (view_->member(view_->find(peer.node)).is_given_up) {
     return runtime::fail("it is being removed from this cluster");
   }
   if (view_->member(view_->find(peer.node)).is_superseded) {
@@ -459,6 +458,10 @@ runtime::Status ShardCluster::judge(const cluster::PeerHello& peer) {
     return runtime::fail(cluster::kReleaseTooOld);
   }
   return {};
+}
+
+uint32_t ShardCluster::last_seen_epoch(const NodeId& node) {
+  return view_->epochs() == nullptr ? 0 : view_->epochs()->last_seen_of(node);
 }
 
 ClusterStats ShardCluster::stats() const {

@@ -258,21 +258,26 @@ TEST_F(ClusterViewTest, WhileAMemberComesThereAreTwoRings) {
   std::set<uint64_t> digests{view_->ring_digest()};
   join(5, MemberStatus::joining);
   make();
-  EXPECT_EQ(view_->mover(), ClusterView::kNobody) << "it is not admitted here";
+  EXPECT_FALSE(view_->is_moving());
   EXPECT_EQ(view_->ring_digest(), *digests.begin());
   EXPECT_EQ(view_->members().size(), 5U);
 
-  change(1, [](Member& member) { member.admitted = scattered_id(5); });
-  make();
-  EXPECT_EQ(view_->member(view_->mover()).id, scattered_id(5));
+  Configuration configuration = view_->configuration();
+  const auto choose = [&](Configuration::Stage stage) {
+    ++configuration.number;
+    configuration.stage = stage;
+    list_.merge(configuration.setting());
+    return make().member(view_->find(scattered_id(5))).status;
+  };
+  configuration.other = configuration.active;
+  configuration.other.put(list_.find(scattered_id(5))->on_ring());
+  EXPECT_EQ(choose(Configuration::Stage::copying), MemberStatus::joining);
   EXPECT_EQ(lists_of(*view_, false), without);
   EXPECT_TRUE(view_->other_list(7).empty()) << "writes go only to the voters of the active ring";
   digests.insert(view_->ring_digest());
 
-  change(1, [](Member& member) { member.admitted = {}; });
-  change(5, [](Member& member) { member.status = MemberStatus::handover; });
-  make();
-  EXPECT_EQ(view_->member(view_->mover()).id, scattered_id(5)) << "all have admitted it";
+  std::swap(configuration.active, configuration.other);
+  EXPECT_EQ(choose(Configuration::Stage::handover), MemberStatus::handover);
   const auto with = lists_of(*view_, false);
   EXPECT_NE(with, without);
   EXPECT_EQ(lists_of(*view_, true), without);
@@ -284,9 +289,8 @@ TEST_F(ClusterViewTest, WhileAMemberComesThereAreTwoRings) {
   EXPECT_EQ(fresh->ring_digest(), view_->ring_digest());
   EXPECT_EQ(lists_of(*fresh, true), without);
 
-  change(5, [](Member& member) { member.status = MemberStatus::normal; });
-  make();
-  EXPECT_EQ(view_->mover(), ClusterView::kNobody);
+  configuration.other = {};
+  EXPECT_EQ(choose(Configuration::Stage::stable), MemberStatus::normal);
   EXPECT_EQ(lists_of(*view_, false), with);
   EXPECT_TRUE(view_->other_list(7).empty());
   digests.insert(view_->ring_digest());
@@ -317,15 +321,20 @@ TEST_F(ClusterViewTest, ReplicasAreThoseOfBothRings) {
   EXPECT_GT(more, object::kSlots / 3);
 }
 
-TEST_F(ClusterViewTest, WhoJoinsWithoutTokensWaits) {
+TEST_F(ClusterViewTest, AChosenConfigurationOverridesTheRecords) {
   for (unsigned i = 1; i <= 3; ++i) join(i);
   const uint64_t digest = make().ring_digest();
-  join(4, MemberStatus::joining);
-  change(4, [](Member& member) { member.tokens.clear(); });
-  change(1, [](Member& member) { member.admitted = scattered_id(4); });
-  make();
-  EXPECT_EQ(view_->mover(), ClusterView::kNobody);
-  EXPECT_EQ(view_->ring_digest(), digest);
+  Configuration first = view_->configuration();
+  first.number = 1;
+  list_.merge(first.setting());
+  join(4);
+  change(2, [](Member& member) { member.weight = 5; });
+  change(3, [](Member& member) { member.status = MemberStatus::left; });
+  set("replicas", "1");
+  EXPECT_EQ(make().ring_digest(), digest);
+  EXPECT_EQ(view_->configuration(), first);
+  EXPECT_EQ(view_->member(view_->find(scattered_id(4))).status, MemberStatus::joining);
+  EXPECT_EQ(view_->member(view_->find(scattered_id(3))).liveness, Liveness::dead);
 }
 
 TEST_F(ClusterViewTest, ANodeThatWasRemovedIsNowhere) {

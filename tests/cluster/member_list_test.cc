@@ -95,21 +95,7 @@ TEST(MemberList, AnyOrderAndRepetitionGivesTheSameList) {
   }
 }
 
-TEST(MemberList, ThePlacementDigestChangesWithWhatPlacesSlotsOnly) {
-  const uint64_t before = placement_digest(member(1));
-  Member moved = member(1, 2);
-  moved.address.ip = "10.1.1.1";
-  moved.admitted = id_of(7);
-  EXPECT_EQ(placement_digest(moved), before);
-  Member heavier = moved;
-  heavier.weight = 5;
-  EXPECT_NE(placement_digest(heavier), before);
-  Member gone = moved;
-  gone.status = MemberStatus::left;
-  EXPECT_EQ(placement_digest(gone), 0U);
-}
-
-TEST(MemberList, TheRingIsOfWhoWillOwnSlots) {
+TEST(MemberList, TheRingHasTheMembersThatOwnSlots) {
   MemberList list;
   uint8_t number = 1;
   for (const MemberStatus status :
@@ -121,7 +107,7 @@ TEST(MemberList, TheRingIsOfWhoWillOwnSlots) {
   }
   std::vector<object::NodeId> found;
   for (const RingMember& of : list.on_ring()) found.push_back(of.id);
-  EXPECT_THAT(found, testing::ElementsAre(id_of(1), id_of(2), id_of(3)));
+  EXPECT_THAT(found, testing::ElementsAre(id_of(2), id_of(3), id_of(4)));
 }
 
 TEST(MemberList, ComesBackFromItsBytes) {

@@ -100,15 +100,15 @@ TEST(PeerHandshake, HellosComeBack) {
   ASSERT_TRUE(decoded);
   EXPECT_EQ(*decoded, hello);
   EXPECT_EQ(*PeerHello::decode(body + "fields of a later release"), hello);
-  const size_t of_0_14 = body.size() - 1, of_0_13 = of_0_14 - 1;
+  const size_t of_0_14 = body.size() - 2, of_0_13 = of_0_14 - 1;
   const size_t of_0_1 = of_0_13 - sizeof(hello.known_key_digest);
   for (size_t size = 0; size < body.size(); ++size) {
     const auto decoded = PeerHello::decode(std::string_view(body).substr(0, size));
     EXPECT_EQ(decoded.has_value(), size == of_0_1 || size >= of_0_13) << size;
     if (!decoded) continue;
     EXPECT_EQ(decoded->known_key_digest, size == of_0_1 ? 0 : hello.known_key_digest);
-    EXPECT_EQ(decoded->is_supported, size == of_0_14);
-    EXPECT_EQ(decoded->databases, 0U);
+    EXPECT_EQ(decoded->is_supported, size >= of_0_14);
+    EXPECT_EQ(decoded->databases, size > of_0_14 ? hello.databases : 0U);
   }
 }
 
@@ -342,7 +342,7 @@ TEST(PeerHandshake, RefusesTheShorterHelloOfOlderReleases) {
   std::string body;
   object::ByteWriter out(body);
   full_hello_of(1).encode(out);
-  body.resize(body.size() - 2);
+  body.resize(body.size() - 3);
   const std::string packet = std::string{'\1', static_cast<char>(body.size()), '\0'} + body;
   for (const Role role : {Role::accepts, Role::connects}) {
     PeerHandshake side(role, full_hello_of(2), {.secret = "secret"}, welcome);

@@ -82,6 +82,24 @@ TEST_F(ElectionPlanAfterPowerLoss, RollsBackWithoutAVoterOnlyAfterWaitingForIt) 
   EXPECT_TRUE(waits({recovering(b_, 5), recovering(c_, 7, false)}));
 }
 
+TEST_F(ElectionPlanAfterPowerLoss, DoesNotRollBackForAnUnprovenVoter) {
+  electorate_.has_waited = true;
+  Vote unproven = recovering(b_, 5);
+  unproven.memory = storage::Memory::unproven;
+  EXPECT_TRUE(waits({unproven, recovering(c_, 5)}));
+  EXPECT_TRUE(waits({unproven, vote_of(c_, first_)}));
+}
+
+TEST_F(ElectionPlanAfterPowerLoss, WaitsOnlyForTheVotersThatTheLastWinnerHasListed) {
+  Vote winner = recovering(a_, 7), follower = recovering(b_, 6);
+  follower.unlisted = {c_};
+  EXPECT_TRUE(waits({winner, follower}));
+  winner.unlisted = {b_};
+  EXPECT_TRUE(waits({winner, follower}));
+  winner.unlisted = {b_, c_};
+  EXPECT_EQ(plan({winner, follower}).rolls_back_to, (storage::Position{first_, 7}));
+}
+
 TEST_F(ElectionPlanAfterPowerLoss, CountsNoDamagedVoter) {
   Vote damaged = vote_of(b_, first_);
   damaged.memory = storage::Memory::damaged;

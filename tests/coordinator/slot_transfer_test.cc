@@ -4,8 +4,6 @@
 #include <gtest/gtest.h>
 #include <pthread.h>
 
-#include "quorate/cluster/token_choice.h"
-
 #include "coordinator/replicator_rig.h"
 
 namespace quorate::coordinator {
@@ -13,14 +11,15 @@ namespace {
 
 class SlotTransferTest : public ReplicatorRig {
  protected:
-  // A view of this node, which comes to a cluster where nobody holds slots.
+  // A view of this node, which is to copy all slots from a dead one.
   static std::shared_ptr<const cluster::ClusterView> nobody_holds_slots() {
-    cluster::Member own;
-    own.id = own.admitted = id_of(1);
-    own.status = cluster::MemberStatus::joining;
-    own.tokens = cluster::choose_tokens({}, own.on_ring(), 3);
+    const cluster::RingMember own{id_of(1), 1, "", "", {0}}, dead{id_of(2), 1, "", "", {0}};
+    const cluster::Configuration copying{.number = 1,
+                                         .stage = cluster::Configuration::Stage::copying,
+                                         .active = {{dead}, {}},
+                                         .other = {{own, dead}, {}}};
     cluster::MemberList list;
-    list.merge(own);
+    list.merge(copying.setting());
     return cluster::ClusterView::make(
         {list, own.id, [](const NodeId&) { return cluster::Liveness::alive; }}, nullptr);
   }
@@ -48,7 +47,7 @@ TEST_F(SlotTransferTest, SlotsThatNobodyHoldsAreTriedAgainLater) {
                                   rig_.actors, replicator_->access()};
   repair::RangePuller ranges(parts, true);
   repair::SlotPuller puller(parts, ranges);
-  SlotTransfer transfer({*shard.loop, *calls_, puller, [] { return true; }, {}}, 0, 1);
+  SlotTransfer transfer({*shard.loop, puller, [] { return true; }, {}}, 0, 1);
   run_with_small_stack([&] { transfer.set_view(nobody_holds_slots()); });
   EXPECT_EQ(transfer.progress().stage, SlotTransfer::Stage::pulling);
   EXPECT_EQ(transfer.progress().failed, object::kSlots);

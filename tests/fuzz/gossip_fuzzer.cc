@@ -1,13 +1,14 @@
 // Arbitrary bytes as a gossip message and as a member list: what decodes encodes to the same bytes,
 // in the newest format, and a node that hears it stays within the rules of its list.
 //
-// First byte: odd: a member list, else a message.
+// First byte: odd: a member list or a configuration, else a message.
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
 #include <string>
 #include <string_view>
 
+#include "quorate/cluster/configuration.h"
 #include "quorate/cluster/member_list.h"
 
 #include "cluster/gossip_message.h"
@@ -27,6 +28,12 @@ void read_list(std::string_view bytes) {
   const auto again = cluster::MemberList::decode(list->encode());
   require(again.has_value() && *again == *list);
   require(again->digest() == list->digest());
+}
+
+void read_configuration(std::string_view bytes) {
+  const auto configuration = cluster::Configuration::decode(bytes);
+  require(!configuration ||
+          cluster::Configuration::decode(configuration->encode()) == configuration);
 }
 
 void read_message(std::string_view bytes) {
@@ -52,6 +59,7 @@ int test_one_input(const uint8_t* data, size_t size) {
   const std::string_view bytes(reinterpret_cast<const char*>(data) + 1, size - 1);
   if (data[0] % 2 == 1) {
     read_list(bytes);
+    read_configuration(bytes);
   } else {
     read_message(bytes);
   }

@@ -332,6 +332,22 @@ TEST_P(ClusterCommands, AddressesOfMeetingsAreChecked) {
   EXPECT_EQ(admin().asked, "") << "nothing of this was tried";
 }
 
+TEST_P(ClusterCommands, AQuorumThatIsAMajorityFollowsReplicas) {
+  EXPECT_EQ(run({"CONFIG", "SET", "replicas", "5"}), kOk);
+  EXPECT_EQ(admin().asked, "quorum 5 3 3");
+  EXPECT_EQ(run({"CONFIG", "SET", "READ-QUORUM", "1", "replicas", "4", "write-quorum", "majority"}),
+            kOk);
+  EXPECT_EQ(admin().asked, "quorum 4 1 3");
+  EXPECT_EQ(
+      run({"CONFIG", "SET", "write-quorum", "4"}),
+      error("ERR CONFIG SET failed - read-quorum and write-quorum cannot be more than replicas"));
+  EXPECT_EQ(run({"CONFIG", "SET", "replicas", "16"}),
+            error("ERR CONFIG SET failed - 'replicas' must be between 1 and 15"));
+  EXPECT_EQ(run({"CONFIG", "SET", "replicas", "5", "maxmemory", "1gb"}),
+            error("ERR CONFIG SET failed - replicas and the quorums cannot change together with "
+                  "other directives"));
+}
+
 TEST_P(ClusterCommands, ForgettingGoesToTheControlThread) {
   EXPECT_EQ(run({"CLUSTER", "FORGET", id_text(2)}), kOk);
   EXPECT_EQ(admin().asked, "forget " + id_text(2));

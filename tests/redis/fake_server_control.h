@@ -57,9 +57,15 @@ class FakeClusterAdmin final : public ClusterAdmin {
     asked = "meet " + host + " " + std::to_string(peer_port);
     return answer;
   }
-  runtime::Status forget(std::string_view node) override {
-    asked = "forget " + std::string(node);
-    return answer;
+  void forget(const std::vector<std::string>& nodes, bool /*is_forced*/,
+              SettingsChanged done) override {
+    asked = "forget " + nodes.front();
+    done(answer);
+  }
+  void change_quorum(const cluster::Quorum& quorum, SettingsChanged done) override {
+    asked = "quorum " + std::to_string(quorum.replicas) + " " + std::to_string(quorum.read) + " " +
+            std::to_string(quorum.write);
+    done(answer);
   }
   runtime::Status bootstrap() override {
     asked = "bootstrap";

@@ -5,7 +5,6 @@
 #include "quorate/server/membership/cluster_control.h"
 
 #include "server/control_cluster.h"
-#include "server/membership/joining.h"
 
 namespace quorate::server {
 namespace {
@@ -16,30 +15,6 @@ class ClusterJoiningTest : public ClusterControlTest {};
 
 INSTANTIATE_TEST_SUITE_P(Seeds, ClusterJoiningTest, ControlCluster::seeds());
 
-// A record that names a conductor stays so when its member has given up.
-TEST(ConductedBy, IsTheNodeItselfUnlessAnotherLeavesUnderIt) {
-  cluster::MemberList members;
-  cluster::Member self, other;
-  self.id = control_id(1);
-  self.tokens = {1};
-  other.id = control_id(2);
-  other.admitted = self.id;
-  other.status = cluster::MemberStatus::left;
-  members.merge(self);
-  members.merge(other);
-  EXPECT_EQ(stages_coordinated_by(members, self.id).id, self.id);
-  ++other.version;
-  other.status = cluster::MemberStatus::leaving;
-  other.tokens = {2};
-  members.merge(other);
-  EXPECT_EQ(stages_coordinated_by(members, self.id).id, self.id)
-      << "who came before it is not done";
-  ++self.version;
-  self.admitted = other.id;
-  members.merge(self);
-  EXPECT_EQ(stages_coordinated_by(members, self.id).id, other.id);
-}
-
 TEST_P(ClusterJoiningTest, AFurtherMemberJoinsInStages) {
   join(3);
   start({4});
@@ -49,8 +24,8 @@ TEST_P(ClusterJoiningTest, AFurtherMemberJoinsInStages) {
   for (unsigned node = 1; node <= 4; ++node) {
     const auto& view = cluster_.view(node);
     EXPECT_EQ(view.members().size(), 4U) << node;
-    ASSERT_NE(view.mover(), cluster::ClusterView::kNobody) << node;
-    EXPECT_EQ(view.member(view.mover()).id, control_id(4)) << node;
+    ASSERT_TRUE(view.is_moving()) << node;
+    EXPECT_TRUE(view.configuration().other.has(control_id(4))) << node;
     EXPECT_FALSE(view.handing_over());
     EXPECT_EQ(view.ring().members().size(), 3U);
   }
@@ -58,7 +33,7 @@ TEST_P(ClusterJoiningTest, AFurtherMemberJoinsInStages) {
   cluster_.transfers = true;
   run_for_s(10);
   EXPECT_TRUE(cluster_.agree(4)) << cluster_.log();
-  EXPECT_EQ(cluster_.view(1).mover(), cluster::ClusterView::kNobody);
+  EXPECT_FALSE(cluster_.view(1).is_moving());
   EXPECT_EQ(cluster_.view(1).ring().members().size(), 4U);
 }
 
@@ -67,9 +42,9 @@ TEST_P(ClusterJoiningTest, EvenTheSecondMemberJoinsInStagesIfThereIsData) {
   cluster_.node(full).host.data = true;
   start({1, 2, 3});
   cluster_.transfers = false;
-  cluster_.meet(2, 4 - full);  // The two empty nodes have met before.
-  run_for_s(GetParam() % 3);
   cluster_.meet(2, full);
+  run_for_s(GetParam() % 3);
+  cluster_.meet(full, 4 - full);
   run_for_s(20);
   for (unsigned node = 1; node <= 3; ++node) {
     const cluster::Ring& ring = cluster_.view(node).ring();
@@ -78,7 +53,6 @@ TEST_P(ClusterJoiningTest, EvenTheSecondMemberJoinsInStagesIfThereIsData) {
     EXPECT_EQ(ring.members().front().id, control_id(full)) << node;
   }
   cluster_.transfers = true;
-  cluster_.meet(4 - full, full);
   run_for_s(30);
   EXPECT_TRUE(cluster_.agree(3)) << cluster_.log();
   EXPECT_EQ(cluster_.view(full).ring().members().size(), 3U);
@@ -112,7 +86,7 @@ TEST_P(ClusterJoiningTest, SeveralThatJoinAtOnceComeOneAfterTheOther) {
   run_for_s(60);
   EXPECT_TRUE(cluster_.agree(7)) << cluster_.log();
   for (unsigned node = 1; node <= 7; ++node) {
-    EXPECT_EQ(cluster_.view(node).mover(), cluster::ClusterView::kNobody) << node;
+    EXPECT_FALSE(cluster_.view(node).is_moving()) << node;
     EXPECT_EQ(cluster_.view(node).ring().members().size(), 7U) << node;
   }
 }
@@ -123,12 +97,12 @@ TEST_P(ClusterJoiningTest, WhoCrashesWhileItJoinsGoesOnWhenItIsBack) {
   cluster_.transfers = false;
   cluster_.meet(1, 4);
   run_for_s(5);
-  ASSERT_NE(cluster_.view(1).mover(), cluster::ClusterView::kNobody) << cluster_.log();
+  ASSERT_TRUE(cluster_.view(1).is_moving()) << cluster_.log();
   cluster_.stop(4);
-  run_for_s(5);
   cluster_.transfers = true;
-  run_for_s(5);
-  EXPECT_NE(cluster_.view(1).mover(), cluster::ClusterView::kNobody);
+  run_for_s(20);
+  EXPECT_FALSE(cluster_.view(1).is_moving()) << "a dead node holds up no other move";
+  EXPECT_EQ(status(4, 1), cluster::MemberStatus::joining);
   start({4});
   run_for_s(20);
   EXPECT_TRUE(cluster_.agree(4)) << cluster_.log();
@@ -181,7 +155,7 @@ TEST_P(ClusterJoiningTest, WhoHoldsSlotsKeepsThemWhenAnotherComes) {
     cluster_.world.run_for(kSecond / 10);
     for (unsigned of = 1; of <= 4; ++of) {
       for (unsigned seen_by = 1; seen_by <= 4; ++seen_by) {
-        ASSERT_EQ(record(of, seen_by).status, cluster::MemberStatus::normal) << of << tenths;
+        ASSERT_EQ(status(of, seen_by), cluster::MemberStatus::normal) << of << tenths;
       }
     }
   }
@@ -196,7 +170,7 @@ TEST_P(ClusterJoiningTest, WhoHoldsSlotsOfMoreMembersThanCopiesIsNotForgotten) {
   cluster_.meet(4, 1);
   run_for_s(15);
   ASSERT_EQ(cluster_.view(1).ring().members().size(), 4U) << cluster_.log();
-  const auto forgotten = cluster_.node(1).control->forget(object::node_id_text(control_id(2)));
+  const auto forgotten = cluster_.forget(1, std::vector{2U});
   ASSERT_FALSE(forgotten);
   EXPECT_THAT(forgotten.error().message, HasSubstr("holds slots"));
   EXPECT_TRUE(cluster_.agree(4));
@@ -212,7 +186,7 @@ TEST_P(ClusterJoiningTest, WhoIsGoneIsForgottenSoThatAnotherCanJoinInItsPlace) {
   run_for_s(5);
   cluster_.forget(1, 3);
   run_for_s(5);
-  EXPECT_EQ(cluster_.view(1).members().size(), 3U);
+  EXPECT_EQ(status(3, 1), cluster::MemberStatus::leaving);
   cluster_.transfers = true;
   run_for_s(15);
   EXPECT_TRUE(cluster_.agree(3)) << cluster_.log();
@@ -230,31 +204,20 @@ TEST_P(ClusterJoiningTest, WhoHoldsDataDoesNotJoinAFullCluster) {
   run_for_s(20);
   EXPECT_TRUE(cluster_.view(4).alone());
   EXPECT_EQ(cluster_.view(1).members().size(), 3U);
-  EXPECT_THAT(cluster_.log(), HasSubstr("holds data"));
+  EXPECT_THAT(cluster_.log(), HasSubstr("hold data"));
 }
 
-TEST_P(ClusterJoiningTest, TwoClustersThatAreTooManyTogetherStayTwo) {
+TEST_P(ClusterJoiningTest, TwoClustersStayTwoEvenIfTheyAreEmpty) {
   start({1, 2, 3, 4});
   cluster_.meet(1, 2);
   cluster_.meet(3, 4);
   run_for_s(10);
-  for (unsigned node = 1; node <= 4; ++node) cluster_.node(node).host.data = true;
   cluster_.meet(2, 3);
   run_for_s(20);
   for (unsigned node = 1; node <= 4; ++node) {
     EXPECT_EQ(cluster_.view(node).members().size(), 2U) << node << cluster_.log();
   }
-}
-
-TEST_P(ClusterJoiningTest, TwoEmptyClustersBecomeOneInStages) {
-  start({1, 2, 3, 4});
-  cluster_.meet(1, 2);
-  cluster_.meet(3, 4);
-  run_for_s(10);
-  cluster_.meet(2, 3);
-  run_for_s(30);
-  EXPECT_TRUE(cluster_.agree(4)) << cluster_.log();
-  EXPECT_EQ(cluster_.view(1).ring().members().size(), 4U);
+  EXPECT_THAT(cluster_.log(), HasSubstr("are clusters already"));
 }
 
 }  // namespace

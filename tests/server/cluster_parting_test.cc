@@ -160,15 +160,20 @@ TEST_P(ClusterPartingTest, WhoWasForgottenWhileAwayCannotOutdoThatByStarting) {
 
 TEST_P(ClusterPartingTest, ForgettingAnswersAsRedis) {
   join(2);
-  ClusterControl& control = *cluster_.node(1).control;
-  EXPECT_EQ(control.forget("nobody").error().message, "Unknown node nobody");
+  const auto reply_to = [this](const std::string& name) {
+    const runtime::Status status =
+        cluster_.run(1, [&](ClusterControl& control, redis::SettingsChanged done) {
+          control.forget({name}, false, std::move(done));
+        });
+    return status ? "OK" : status.error().message;
+  };
+  EXPECT_EQ(reply_to("nobody"), "Unknown node nobody");
   const std::string stranger(40, '9');
-  EXPECT_EQ(control.forget(stranger).error().message, "Unknown node " + stranger);
-  EXPECT_EQ(control.forget(object::node_id_text(control_id(1))).error().message,
+  EXPECT_EQ(reply_to(stranger), "Unknown node " + stranger);
+  EXPECT_EQ(reply_to(object::node_id_text(control_id(1))),
             "I tried hard but I can't forget myself...");
   cluster_.forget(1, 2);
-  run_for_s(1);
-  EXPECT_TRUE(control.forget(object::node_id_text(control_id(2)))) << "it is forgotten already";
+  EXPECT_EQ(reply_to(object::node_id_text(control_id(2))), "OK") << "it is forgotten already";
 }
 
 }  // namespace

@@ -50,6 +50,10 @@ class ControlCluster {
       if (on_view) on_view();
     }
 
+    void note_restore(runtime::Task synced) override {
+      ++restores;
+      synced();
+    }
     void left() override { has_left = true; }
     void start_over() override { must_start_over = true; }
     bool is_short_of_memory() const override { return lacks_memory; }
@@ -61,7 +65,7 @@ class ControlCluster {
     uint64_t cluster_key = 0;
     std::string password;
     std::shared_ptr<const cluster::ClusterView> view;
-    unsigned views = 0;
+    unsigned views = 0, restores = 0;
     std::function<void()> on_view, on_join;
   };
   struct Node {
@@ -105,6 +109,7 @@ class ControlCluster {
     node.settings.node = control_id(number);
     node.settings.incarnation = 0;
     node.settings.file = "/data/members";
+    node.settings.promise_file = "/data/promises";
     node.settings.address.port = 6379;
     node.settings.address.peer_port = kPeerPort;
     node.settings.machine = "machine-" + std::to_string(number);
@@ -116,6 +121,7 @@ class ControlCluster {
   void start(unsigned number, uint64_t recovery_us = 0) {
     Node& of = node(number);
     ++of.settings.incarnation;
+    of.settings.epochs.insert(of.settings.epoch);
     of.settings.cluster_key = of.host.cluster_key;
     of.host.view.reset();
     of.loop = world.make_loop(of.place);
@@ -162,11 +168,29 @@ class ControlCluster {
     ClusterControl& control = *node(number).control;
     node(number).loop->post([&control] { EXPECT_TRUE(control.bootstrap()); });
   }
-  void forget(unsigned number, unsigned other) {
-    ClusterControl& control = *node(number).control;
-    node(number).loop->post([&control, other] {
-      EXPECT_TRUE(control.forget(object::node_id_text(control_id(other))));
+  // Returns the reply, for which it waits.
+  runtime::Status forget(unsigned number, const std::vector<unsigned>& others,
+                         bool is_forced = false) {
+    std::vector<std::string> names;
+    names.reserve(others.size());
+    for (const unsigned other : others) names.push_back(object::node_id_text(control_id(other)));
+    return run(number, [&](ClusterControl& control, redis::SettingsChanged done) {
+      control.forget(names, is_forced, std::move(done));
     });
+  }
+  void forget(unsigned number, unsigned other) {
+    const runtime::Status status = forget(number, std::vector{other});
+    EXPECT_TRUE(status) << status.error().message << log();
+  }
+  runtime::Status run(unsigned number,
+                      const std::function<void(ClusterControl&, redis::SettingsChanged)>& command) {
+    std::optional<runtime::Status> reply;
+    node(number).loop->post([&] {
+      command(*node(number).control,
+              [&reply](runtime::Status status) { reply = std::move(status); });
+    });
+    world.run_until([&] { return reply.has_value(); }, world.now_us() + 60 * kSecond);
+    return reply.value();
   }
 
   const cluster::ClusterView& view(unsigned number) { return *node(number).host.view; }
@@ -186,6 +210,7 @@ class ControlCluster {
       const cluster::ClusterView& of = *node.host.view;
       if (first == nullptr) key = node.host.cluster_key;
       if (first == nullptr) first = &of;
+      if (transfers && (of.is_moving() || of.ring().members().empty())) return false;
       if (of.members().size() != members || of.healthy_members() != members) return false;
       if (of.ring_digest() != first->ring_digest() || node.host.cluster_key != key) return false;
     }
@@ -194,32 +219,21 @@ class ControlCluster {
   std::string log() { return log_.str(); }
 
   bool catch_up_at_once = true;  // after a start or a join
-  // Whether shards of nodes that join are done with a stage as soon as all go along.
+  // Whether the shards do their part in each stage of a move.
   bool transfers = true;
 
   sim::SimWorld world;
   sim::SimNetwork network;
 
  private:
-  // In place of the node's one shard (coordinator/rebalancing/slot_transfer.h): nobody may be two
-  // stages behind.
+  // In place of the node's one shard (coordinator/rebalancing/slot_transfer.h).
   void watch(unsigned number, uint64_t life) {
     world.schedule(nodes_[number].place, kSecond / 10, [this, number, life] {
       Node& of = nodes_[number];
       if (!of.control || of.settings.incarnation != life) return;
       watch(number, life);
-      if (!transfers || of.host.view == nullptr) return;
-      const cluster::ClusterView& mine = *of.host.view;
-      if (mine.mover() == cluster::ClusterView::kNobody || mine.mover() != mine.self()) return;
-      for (const auto& other : mine.members()) {
-        if (other.status != cluster::MemberStatus::normal || other.removed()) continue;
-        const auto at = std::ranges::find_if(
-            nodes_, [&](const auto& entry) { return control_id(entry.first) == other.id; });
-        const bool along = at->second.control && at->second.host.view != nullptr &&
-                           at->second.host.view->ring_digest() == mine.ring_digest();
-        if (!along) return;
-      }
-      of.control->transferred(0, mine.ring_digest());
+      if (!transfers || of.host.view == nullptr || !of.host.view->is_moving()) return;
+      of.loop->post([&of] { of.control->transferred(0, of.host.view->ring_digest()); });
     });
   }
 
@@ -249,6 +263,13 @@ class ClusterControlTest : public testing::TestWithParam<uint64_t> {
   }
   const cluster::Member& record(unsigned of, unsigned seen_by) {
     return *cluster_.node(seen_by).control->members().find(control_id(of));
+  }
+
+  cluster::MemberStatus status(unsigned of, unsigned seen_by) {
+    return cluster_.view(seen_by).configuration().status_of(record(of, seen_by));
+  }
+  const cluster::RingMember& placed(unsigned of, unsigned seen_by) {
+    return *cluster_.view(seen_by).configuration().active.find(control_id(of));
   }
 
   ControlCluster cluster_{GetParam()};

@@ -50,7 +50,7 @@ TEST_P(FoundingTest, AWipedNodeWaitsForItsSeedsAndThenTakesItsOldPlace) {
   cluster_.network.heal();
   run_for_s(15);
   EXPECT_TRUE(cluster_.agree(3)) << cluster_.log();
-  EXPECT_EQ(record(13, 1).status, cluster::MemberStatus::normal);
+  EXPECT_EQ(status(13, 1), cluster::MemberStatus::normal);
   EXPECT_TRUE(cluster_.view(13).notes().awaited_seeds.empty());
 }
 

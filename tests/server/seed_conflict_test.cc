@@ -43,14 +43,13 @@ class SeedConflictTest : public ClusterControlTest {
     run_for_s(15);
   }
   void expect_the_survivors_cluster(std::initializer_list<unsigned> empty) {
-    cluster_.forget(3, 1);
-    cluster_.forget(3, 2);
+    EXPECT_TRUE(cluster_.forget(3, {1, 2}, true));
     run_for_s(20);
     EXPECT_TRUE(cluster_.agree(3)) << cluster_.log();
     EXPECT_FALSE(cluster_.view(3).seed_conflict());
     for (const unsigned node : empty) {
       EXPECT_EQ(cluster_.node(node).host.cluster_key, cluster_.node(3).host.cluster_key);
-      EXPECT_EQ(record(node, 3).status, cluster::MemberStatus::normal) << cluster_.log();
+      EXPECT_EQ(status(node, 3), cluster::MemberStatus::normal) << cluster_.log();
       EXPECT_FALSE(cluster_.view(node).yet_to_join() || cluster_.view(node).seed_conflict());
     }
   }
@@ -78,17 +77,17 @@ TEST_P(SeedConflictTest, TwoEmptyNodesWaitForTheSurvivorAndJoinIt) {
   run_for_s(6);
   ASSERT_EQ(cluster_.view(3).members().size(), 5U) << cluster_.log();
   for (const unsigned node : {4U, 5U}) {
-    EXPECT_EQ(record(node, 3).status, cluster::MemberStatus::joining) << "two members are away";
+    EXPECT_EQ(status(node, 3), cluster::MemberStatus::joining) << "two members are away";
   }
   expect_the_survivors_cluster({4, 5});
 }
 
-TEST_P(SeedConflictTest, ANewClusterThatIsStillEmptyJoinsALateSurvivor) {
+TEST_P(SeedConflictTest, ANewClusterThatIsStillEmptyReportsALateSurvivor) {
   found_a_cluster_without_the_survivor();
   EXPECT_FALSE(cluster_.view(4).yet_to_join() || cluster_.view(5).yet_to_join());
   start({3});
-  run_for_s(10);
-  expect_the_survivors_cluster({4, 5});
+  run_for_s(15);
+  for (const unsigned node : {3U, 4U, 5U}) EXPECT_TRUE(cluster_.view(node).seed_conflict()) << node;
 }
 
 TEST_P(SeedConflictTest, AReplacementDoesNotWaitForADeadSeed) {

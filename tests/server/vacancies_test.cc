@@ -82,7 +82,7 @@ TEST_P(VacanciesTest, AMinorityDoesNotCountTheMembersThatItHasYetToProbe) {
   cluster_.network.part({1}, {2, 3, 4, 5});
   run_for_s(30);
   for (unsigned node = 2; node <= 5; ++node) {
-    EXPECT_EQ(record(node, 1).status, cluster::MemberStatus::normal) << cluster_.log();
+    EXPECT_EQ(status(node, 1), cluster::MemberStatus::normal) << cluster_.log();
   }
 }
 
@@ -130,10 +130,10 @@ TEST_P(VacanciesTest, SuccessorsWaitForTheSurvivorsThatTheyCannotReach) {
   cluster_.transfers = true;
   run_for_s(90);
   EXPECT_EQ(cluster_.view(11).members().size(), 3U) << cluster_.log();
-  EXPECT_EQ(record(11, 11).status, cluster::MemberStatus::normal) << cluster_.log();
+  EXPECT_EQ(status(11, 11), cluster::MemberStatus::normal) << cluster_.log();
 }
 
-TEST_P(VacanciesTest, ALeavingMemberThatHasTheLastCopyStays) {
+TEST_P(VacanciesTest, ALeavingMemberThatHasTheLastCopyWaitsForOthers) {
   form(5);
   cluster_.transfers = false;
   ControlCluster::Node& last = cluster_.node(5);
@@ -142,8 +142,11 @@ TEST_P(VacanciesTest, ALeavingMemberThatHasTheLastCopyStays) {
   for (unsigned node = 1; node <= 4; ++node) cluster_.stop(node);
   for (unsigned node = 1; node <= 4; ++node) start_at(10 + node, node, 5);
   run_for_s(30);
-  EXPECT_EQ(cluster_.view(5).members().size(), 5U) << cluster_.log();
-  EXPECT_EQ(record(5, 5).status, cluster::MemberStatus::normal) << cluster_.log();
+  EXPECT_TRUE(cluster_.view(5).configuration().active.has(control_id(5))) << cluster_.log();
+  cluster_.transfers = true;
+  run_for_s(30);
+  EXPECT_TRUE(last.host.has_left);
+  EXPECT_EQ(cluster_.view(11).ring().members().size(), 4U) << cluster_.log();
 }
 
 TEST_P(VacanciesTest, APairOutlastsAPartitionAndMerges) {

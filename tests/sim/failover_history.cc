@@ -95,7 +95,8 @@ constexpr const char* kAuditScript = R"(
   return {sum, overdrawn, jobs, places})";
 
 bool needs_spare_node(OperatorTask task) {
-  return task == OperatorTask::join_and_leave || task == OperatorTask::replace_disk;
+  return task == OperatorTask::join_and_leave || task == OperatorTask::replace_disk ||
+         task == OperatorTask::reconfigure;
 }
 
 Words audit_of(const std::string& tag) {
@@ -241,6 +242,10 @@ void FailoverHistory::operate() {
     const bool is_single = cluster_.node(node).view()->coordinators() == single;
     if (!is_single) ++operator_requests_;
     cluster_.change_coordinators(node, is_single ? spread : single);
+  } else if (options_.operation == OperatorTask::change_replicas) {
+    change_replicas(node);
+  } else if (options_.operation == OperatorTask::reconfigure) {
+    reconfigure(node);
   } else if (options_.operation == OperatorTask::replace_disk && ++operator_requests_ > 2) {
     replace_lost_node(node);
   } else if (options_.operation == OperatorTask::join_and_leave && !cluster_.has_started(spare)) {
@@ -260,6 +265,25 @@ void FailoverHistory::replace_lost_node(unsigned member) {
       .send({{"CLUSTER", "FORGET", object::node_id_text(cluster_.node(0).identity().node)}});
 }
 
+void FailoverHistory::change_replicas(unsigned member) {
+  if (!cluster_.node(member).running()) return;
+  const bool has_three = cluster_.node(member).view()->configuration().wanted.replicas == 3;
+  SimClient(cluster_, member).send({{"CONFIG", "SET", "replicas", has_three ? "5" : "3"}});
+}
+
+// Node 0 leaves, or is forgotten while it is down or cut off, whichever comes first.
+void FailoverHistory::reconfigure(unsigned member) {
+  next_operation_us_ = now_us() + below(kSecond);
+  const uint64_t kind = below(8);
+  const unsigned node = kind == 0 ? 0 : member;
+  if (kind > 5 && !cluster_.has_started(options_.nodes)) return cluster_.join(options_.nodes);
+  if (kind > 3) return change_replicas(member);
+  if (!cluster_.node(node).running()) return;
+  const std::string first = object::node_id_text(cluster_.node(0).identity().node);
+  SimClient(cluster_, node)
+      .send({kind == 0 ? Words{"DYN.LEAVE"} : Words{"CLUSTER", "FORGET", first}});
+}
+
 bool FailoverHistory::are_all_alive() {
   for (unsigned node = 0; node < cluster_.size(); ++node) {
     if (!cluster_.node(node).running()) continue;
@@ -277,7 +301,7 @@ bool FailoverHistory::is_moving() {
   for (unsigned node = 0; node < cluster_.size(); ++node) {
     if (!cluster_.node(node).running()) continue;
     const cluster::ClusterView& view = *cluster_.node(node).view();
-    if (!cluster_.joined(node) || view.mover() != cluster::ClusterView::kNobody) return true;
+    if (!cluster_.joined(node) || view.is_moving()) return true;
   }
   return false;
 }
@@ -340,7 +364,9 @@ void FailoverHistory::end(Client& client, const std::string& reply) {
     return ended(Outcome::acknowledged, reply);
   }
   // A script's error may come after some of its writes.
-  const bool may_have_left = client.node == 0 && options_.operation == OperatorTask::join_and_leave;
+  const bool may_have_left =
+      client.node == 0 && (options_.operation == OperatorTask::join_and_leave ||
+                           options_.operation == OperatorTask::reconfigure);
   const bool is_starting = reply.starts_with("-LOADING") && (!client.was_served || may_have_left);
   const bool has_failed_disk = (options_.disks == FailoverOptions::Disks::failing_in_a_minority ||
                                 options_.disks == FailoverOptions::Disks::full) &&

@@ -42,6 +42,8 @@ struct FailoverOptions {
     join_and_leave,       // A node joins, and then another one leaves.
     replace_disk,         // A node fails for good, and an empty one replaces it.
     restore_disks,        // Nodes restart from old copies of their disks.
+    change_replicas,      // `replicas` goes from three to five and back.
+    reconfigure,          // Joins, leaves, removals and changes of `replicas` overlap.
     linked_region,        // A client of another region writes, too.
   };
   Operation operation = Operation::none;
@@ -85,6 +87,8 @@ class FailoverHistory {
   void fill(const std::string& tag);
   void operate();
   void replace_lost_node(unsigned member);
+  void change_replicas(unsigned member);
+  void reconfigure(unsigned member);
   bool are_all_alive();
   bool is_moving();
   void step(Client& client);

@@ -108,6 +108,16 @@ TEST_F(FailoverHistories, AreStrictlySerializableWhileDisksAreRestored) {
                                4);
 }
 
+TEST_F(FailoverHistories, AreStrictlySerializableWhileReplicasChanges) {
+  expect_strictly_serializable(
+      {.nodes = 5, .duration_us = 25 * kSecond, .operation = Operation::change_replicas}, 4);
+}
+
+TEST_F(FailoverHistories, AreStrictlySerializableWhileReconfigurationsOverlap) {
+  expect_strictly_serializable(
+      {.nodes = 4, .duration_us = 25 * kSecond, .operation = Operation::reconfigure}, 8);
+}
+
 TEST_F(FailoverHistories, AreStrictlySerializableInALinkedRegion) {
   expect_strictly_serializable({.operation = Operation::linked_region}, 8);
 }

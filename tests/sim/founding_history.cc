@@ -249,7 +249,6 @@ void FoundingHistory::step_client(unsigned node) {
   client.connection->send({{"INCR", key_of(static_cast<int>(counter))}});
 }
 
-// A member that is removed without stages disappears from the view at once.
 bool FoundingHistory::has_removed_a_running_node(unsigned node) {
   const cluster::ClusterView& view = *cluster_.node(node).view();
   std::set<object::NodeId>& known = known_members_[node];
@@ -259,7 +258,7 @@ bool FoundingHistory::has_removed_a_running_node(unsigned node) {
     const object::NodeId& id = cluster_.node(other).identity().node;
     const cluster::ClusterView::Place place = view.find(id);
     const bool is_gone = place == cluster::ClusterView::kNobody;
-    if (is_gone ? known.contains(id) : view.member(place).removed()) return true;
+    if (is_gone ? known.contains(id) : view.member(place).is_given_up) return true;
   }
   return false;
 }

@@ -1,6 +1,7 @@
 // Nodes with seeds never form a second cluster, and recover whenever a copy of each slot is left.
 #include "sim/founding_history.h"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <string>
 #include <vector>
@@ -68,9 +69,11 @@ class LostMajorities : public testing::Test {
     }
   }
   void forget_the_lost() {
-    for (const std::string& id : lost_) {
-      ASSERT_EQ(cluster_.run(0, {"CLUSTER", "FORGET", id, "FORCE"}), "+OK\r\n");
-    }
+    redis::Words request{"CLUSTER", "FORGET"};
+    request.append_range(lost_);
+    request.emplace_back("FORCE");
+    ASSERT_THAT(cluster_.run(0, request),
+                testing::MatchesRegex("\\+OK, [0-9]+ slots may have lost writes.*"));
   }
   void expect_recovery() {
     const uint64_t deadline_us = cluster_.world().now_us() + 60 * kSecond;

@@ -59,7 +59,7 @@ TEST_F(Transfer, WhoWasThereBeforeGetsItsNewSlotsToo) {
                              cluster_.world().now_us() + 60 * kSecond);
   ASSERT_TRUE(cluster_.joined(kFounders));
   cluster_.world().run_for(2 * kSecond);  // node 0 has heard of it
-  ASSERT_EQ(view().mover(), cluster::ClusterView::kNobody);
+  ASSERT_FALSE(view().is_moving());
   int between_old = 0, to_mover = 0;
   for (int i = 0; i < kKeys; ++i) {
     for (const object::NodeId& id : holders(key_of(i))) {

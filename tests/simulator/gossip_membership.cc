@@ -75,6 +75,7 @@ class GossipControlPlane final : public SimNode::ControlPlane, private server::C
     [[maybe_unused]] const runtime::Status saved = node_.set_cluster_key(key);
     return true;
   }
+  void note_restore(runtime::Task synced) override { note_restore_from(0, std::move(synced)); }
   void view_changed(std::shared_ptr<const cluster::ClusterView> view) override {
     for (SimNode::Shard& shard : node_.shards()) {
       shard.loop->post([&shard, proof = control_->proof()] { shard.cluster->set_proof(proof); });
@@ -88,6 +89,16 @@ class GossipControlPlane final : public SimNode::ControlPlane, private server::C
     world_.schedule(node_.number(), 0, [&node = node_] { node.crash_process(); });
   }
   bool is_short_of_memory() const override { return false; }
+
+  void note_restore_from(size_t index, runtime::Task done) {
+    if (index == node_.shards().size()) return loop_.post(std::move(done));
+    SimNode::Shard& shard = node_.shards()[index];
+    shard.loop->post([this, &shard, index, done = std::move(done)]() mutable {
+      shard.cluster->note_restore([this, index, done = std::move(done)]() mutable {
+        note_restore_from(index + 1, std::move(done));
+      });
+    });
+  }
 
   void check_shards_from(size_t index, runtime::Task done) {
     if (index == node_.shards().size()) return done();
@@ -134,6 +145,8 @@ server::ClusterControlSettings GossipMembership::settings_of(unsigned node) cons
   settings.incarnation = own.identity().starts;
   settings.cluster_key = own.identity().cluster_key;
   settings.file = own.directory() + "/members";
+  settings.promise_file = own.directory() + "/promises";
+  settings.epochs = own.identity().epochs();
   settings.address.ip = SimNetwork::ip(own.number());
   settings.address.peer_port = SimNode::kPeerPort;
   settings.machine = "machine-" + std::to_string(own.number());

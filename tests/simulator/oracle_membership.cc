@@ -8,6 +8,9 @@
 #include "quorate/cluster/token_choice.h"
 #include "quorate/runtime/assert.h"
 
+#include "server/membership/moves.h"
+#include "server/membership/own_record.h"
+
 namespace quorate::sim {
 namespace {
 
@@ -71,7 +74,8 @@ void OracleMembership::update_record(unsigned node) {
   member.epoch = identity.epoch;
   member.address = {SimNetwork::ip(node_at(node).number()), 6379, SimNode::kPeerPort};
   if (known == nullptr) {
-    const bool in_stages = formed_ && ids_.size() >= config.quorum.replicas;
+    const bool in_stages = formed_ && (ids_.size() >= config.quorum.replicas ||
+                                       cluster::Configuration::chosen(members_));
     member.status = in_stages ? cluster::MemberStatus::joining : cluster::MemberStatus::normal;
     if (node < config.weights.size()) member.weight = config.weights[node];
     member.tokens =
@@ -108,64 +112,62 @@ void OracleMembership::set_liveness(unsigned node, unsigned shard, cluster::Live
 
 // ---- joins and leaves
 
-void OracleMembership::change_record(unsigned node,
-                                     const std::function<void(cluster::Member&)>& change) {
-  cluster::Member member = *members_.find(ids_[node]);
-  ++member.version;
-  change(member);
-  members_.merge(member);
-}
-
 void OracleMembership::join(unsigned node) {
   QUORATE_ASSERT(node + 1 == ids_.size());
-  for (unsigned other = 0; other <= node; ++other) {
-    change_record(other, [&](cluster::Member& member) { member.admitted = ids_[node]; });
-  }
-  publish_later();
-  advance_stages(node);
+  advance_until([this, node] { return joined(node); });
 }
 
 bool OracleMembership::joined(unsigned node) const {
-  return node < ids_.size() && members_.find(ids_[node])->status == cluster::MemberStatus::normal;
+  return node < ids_.size() && cluster::Configuration::of(members_).status_of(
+                                   *members_.find(ids_[node])) == cluster::MemberStatus::normal;
 }
 
 void OracleMembership::leave(unsigned node) {
-  for (unsigned other = 0; other < ids_.size(); ++other) {
-    change_record(other, [&](cluster::Member& member) {
-      member.admitted = ids_[node];
-      if (other == node) member.status = cluster::MemberStatus::leaving;
-    });
+  cluster::Member member = *members_.find(ids_[node]);
+  ++member.version;
+  member.status = cluster::MemberStatus::leaving;
+  member.admitted = member.id;
+  members_.merge(member);
+  advance_until([this, node] { return left(node); });
+}
+
+void OracleMembership::advance_until(const std::function<bool()>& is_done) {
+  if (is_done()) return;
+  advance();
+  parts_.world.schedule(kOracle, kOracleDelayUs, [this, is_done] { advance_until(is_done); });
+}
+
+void OracleMembership::advance() {
+  const auto liveness = [this](const object::NodeId& id) {
+    const unsigned node = number_of(id);
+    return node_at(node).running() ? std::ranges::max(reported_[node]) : cluster::Liveness::dead;
+  };
+  true_view_ = cluster::ClusterView::make({members_, ids_[0], liveness}, true_view_.get());
+  cluster::Configuration next = server::next_step(
+      *true_view_, members_, [](const object::NodeId&) { return true; },
+      std::bind_front(&OracleMembership::has_finished_stage, this));
+  if (next == true_view_->configuration()) return;
+  ++next.number;
+  members_.merge(next.setting());
+  for (const cluster::Departure& departure : next.departures) {
+    if (next.is_on_a_ring(departure.node)) continue;
+    members_.merge(
+        server::left_record(*members_.find(departure.node), departure.tombstone_version));
   }
   publish_later();
-  advance_stages(node);
 }
 
-// Polls the node until it has joined or left.
-void OracleMembership::advance_stages(unsigned node) {
-  if (joined(node) || left(node)) return;
-  parts_.world.schedule(kOracle, kOracleDelayUs, [this, node] {
-    advance_stages(node);
-    if (!has_finished_stage(node)) return;
-    change_record(node, [](cluster::Member& member) {
-      member.status = static_cast<cluster::MemberStatus>(static_cast<uint8_t>(member.status) + 1);
-      if (!member.belongs()) member.tokens.clear();
-    });
-    publish(node);
-    publish_later();
-  });
+bool OracleMembership::has_finished_stage(const object::NodeId& id) const {
+  SimNode& node = node_at(number_of(id));
+  return node.running() && std::ranges::all_of(node.shards(), [this](const SimNode::Shard& shard) {
+           const coordinator::SlotTransfer& transfer = shard.cluster->transfer();
+           return transfer.ring_digest() == true_view_->ring_digest() &&
+                  transfer.progress().stage == coordinator::SlotTransfer::Stage::done;
+         });
 }
 
-bool OracleMembership::has_finished_stage(unsigned node) const {
-  SimNode& mover = node_at(node);
-  if (!mover.running() || mover.view() == nullptr || left(node)) return false;
-  const cluster::ClusterView& view = *mover.view();
-  const cluster::MemberStatus stage = members_.find(ids_[node])->status;
-  if (view.mover() != view.self() || view.member(view.self()).status != stage) return false;
-  return std::ranges::all_of(mover.shards(), [&](const SimNode::Shard& shard) {
-    const coordinator::SlotTransfer& transfer = shard.cluster->transfer();
-    return transfer.ring_digest() == view.ring_digest() &&
-           transfer.progress().stage == coordinator::SlotTransfer::Stage::done;
-  });
+unsigned OracleMembership::number_of(const object::NodeId& id) const {
+  return static_cast<unsigned>(std::ranges::find(ids_, id) - ids_.begin());
 }
 
 // ---- faults
@@ -200,7 +202,7 @@ bool OracleMembership::is_paused(unsigned node) const {
 
 cluster::Liveness OracleMembership::liveness_seen_by(unsigned node,
                                                      const object::NodeId& other) const {
-  const auto to = static_cast<unsigned>(std::ranges::find(ids_, other) - ids_.begin());
+  const unsigned to = number_of(other);
   const bool reachable = node_at(to).running() && !partitioned_[node][to] && !is_paused(to);
   return reachable ? std::ranges::max(reported_[to]) : cluster::Liveness::dead;
 }

@@ -1,9 +1,9 @@
 // OracleMembership replaces gossip and failure detection, for tests that need exact control.
 //
 // All nodes share one member list. A node's view of the others' liveness follows from which nodes
-// run and which can reach each other, at most kDetectionUs later. A joining or leaving node goes to
-// the next stage as soon as its shards are done. If there are fewer members than replicas of a key,
-// a node that starts is a normal member at once.
+// run and which can reach each other, at most kDetectionUs later. The oracle chooses the next
+// configuration of a move as soon as the shards are done. If there are fewer members than replicas
+// of a key, a node that starts is a normal member at once.
 //
 // Thread: the simulator's one. The world must not run after the oracle is destroyed.
 #pragma once
@@ -46,10 +46,11 @@ class OracleMembership final : public Membership {
 
   SimNode& node_at(unsigned node) const { return *parts_.nodes[node]; }
   void update_record(unsigned node);
-  void change_record(unsigned node, const std::function<void(cluster::Member&)>& change);
   void set_liveness(unsigned node, unsigned shard, cluster::Liveness own);
-  void advance_stages(unsigned node);
-  bool has_finished_stage(unsigned node) const;
+  void advance_until(const std::function<bool()>& is_done);
+  void advance();
+  bool has_finished_stage(const object::NodeId& id) const;
+  unsigned number_of(const object::NodeId& id) const;
   bool is_paused(unsigned node) const;
   cluster::Liveness liveness_seen_by(unsigned node, const object::NodeId& other) const;
   // Gives the node a view of the current state.
@@ -60,8 +61,9 @@ class OracleMembership final : public Membership {
   const Parts parts_;
   std::vector<object::NodeId> ids_;  // of the nodes that have been started so far
   cluster::MemberList members_;
-  std::vector<std::vector<bool>> partitioned_;            // by sender and receiver
-  std::vector<std::vector<cluster::Liveness>> reported_;  // by node and shard
+  std::shared_ptr<const cluster::ClusterView> true_view_;  // from which moves are planned
+  std::vector<std::vector<bool>> partitioned_;             // by sender and receiver
+  std::vector<std::vector<cluster::Liveness>> reported_;   // by node and shard
   bool formed_ = false;
 };
 

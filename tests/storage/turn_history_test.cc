@@ -41,9 +41,10 @@ TEST(TurnHistory, IsRebuiltFromItsUpdatesAndFromItsEncoding) {
     if (kind == 0) history.mark_repaired(slot);
     if (kind == 1) history.resolve_repairs(set_of({slot}), turn);
     if (kind == 2) history.reset_marks(set_of({slot, 9}));
-    if (kind == 3) history.set_memory(set_of({slot}), static_cast<Memory>(random() % 3));
+    if (kind == 3) history.set_memory(set_of({slot}), static_cast<Memory>(random() % 4));
     if (kind == 4) history.save(slot % 2, {turn, true, {{turn, {1}}, {{1, {2}}, 5}, {{1}, {3}}}});
     if (kind == 5) history.forget(slot % 2);
+    if (kind == 6) history.set_unlisted(std::vector<object::NodeId>(slot % 2, {7}));
     if (random() % 2 == 0) continue;
     ASSERT_TRUE(replayed.replay(history.take_updates()));
     ASSERT_EQ(replayed.encoded(), history.encoded()) << turn;

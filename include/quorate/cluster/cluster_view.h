@@ -6,9 +6,8 @@
 // in the ring's order, so a Ring::Place is an index into it. The ring alone decides which nodes
 // replicate a slot. Their order and their liveness decide which of them is the coordinator.
 //
-// While a member joins or leaves there are two rings, one with it and one without it
-// (docs/internals/membership.md, "Joining"). The first stage of such a move has no effect on the
-// view until this node has admitted the member (Member::admitted).
+// The configuration decides about the ring. During a move there are two, the active one and the
+// next or previous one (docs/internals/membership.md, "Moves").
 //
 // version() increases with each view that a process builds. Thread: any, since a view is immutable.
 #pragma once
@@ -25,12 +24,14 @@
 #include <vector>
 
 #include "quorate/cluster/client_endpoint.h"
+#include "quorate/cluster/configuration.h"
 #include "quorate/cluster/conflict_policies.h"
 #include "quorate/cluster/coordinator_choice.h"
 #include "quorate/cluster/data_format.h"
 #include "quorate/cluster/database_map.h"
 #include "quorate/cluster/followed_master.h"
 #include "quorate/cluster/gossip.h"
+#include "quorate/cluster/known_epochs.h"
 #include "quorate/cluster/left_out.h"
 #include "quorate/cluster/load_state.h"
 #include "quorate/cluster/member_list.h"
@@ -45,22 +46,6 @@
 
 namespace quorate::cluster {
 
-// Dynamo's N, R and W: the number of replicas of a key, and how many of them a read and a write
-// need (docs/internals/cluster.md).
-struct Quorum {
-  unsigned replicas = 3;  // N
-  unsigned read = 2;      // R
-  unsigned write = 2;     // W
-
-  friend bool operator==(const Quorum&, const Quorum&) = default;
-};
-
-// Reads the cluster's quorum from the settings in the member list. A missing or invalid value gets
-// its default.
-Quorum quorum_of(const MemberList& members);
-// Encodes the quorum as cluster settings written by `writer`.
-std::vector<Setting> quorum_settings(const Quorum& quorum, const object::NodeId& writer);
-
 class ClusterView {
  public:
   using Place = Ring::Place;
@@ -74,9 +59,8 @@ class ClusterView {
     uint32_t weight = 1;
     uint32_t epoch = 1;
     Liveness liveness = Liveness::alive;
-    // The node that drives this member's join or leave: the member itself, or another node if the
-    // member is dead.
-    object::NodeId move_driver{};
+    bool is_given_up = false;  // Its data counts as lost, and it is about to be removed.
+    bool has_record = true;    // If not, it counts as dead.
     // The separate TLS port, or 0 if there is none. The port in `address` may still use TLS.
     uint16_t tls_port = 0;
     std::optional<Candidacy> candidacy = {};  // It has none until it announces one.
@@ -89,8 +73,6 @@ class ClusterView {
     // Whether the member's replicas count towards quorums.
     bool healthy() const { return liveness <= Liveness::returning; }
     bool responds() const { return liveness <= Liveness::impaired; }
-    // Whether another node is removing this member from the cluster because it was dead.
-    bool removed() const { return status > MemberStatus::normal && move_driver != id; }
     // Returns the port to give to a client, depending on whether the client uses TLS.
     uint16_t port_for(bool tls) const { return tls && tls_port != 0 ? tls_port : address.port; }
     // Returns the host to give to a client. It is empty while the node does not know its address.
@@ -106,6 +88,8 @@ class ClusterView {
     bool seed_conflict = false;
     runtime::ClockCheck clock = {};
     MembershipNotes notes = {};
+    const Configuration* configuration = nullptr;  // By default it is the newest in the list.
+    std::shared_ptr<const KnownEpochs> epochs = nullptr;
   };
 
   // Builds a view. `previous` is the preceding view, or null.
@@ -125,7 +109,7 @@ class ClusterView {
     return place != kNobody && member(place).healthy();
   }
   // Returns the nodes that could relay a message to `id`: all healthy members except `id` and this
-  // node. The result is empty if `id` itself is unknown, unhealthy or being removed.
+  // node. The result is empty if `id` itself is unknown, unhealthy or given up.
   std::vector<object::NodeId> relays_for(const object::NodeId& id) const;
   // Returns kNobody if this node was removed from the cluster.
   Place self() const { return self_; }
@@ -145,23 +129,25 @@ class ClusterView {
   // Whether this node may decide by its own wall clock which keys have expired.
   bool trusts(const runtime::Clock& clock) const { return clock_.holds_for(clock); }
 
+  // Returns null if restored directories are not detected.
+  const KnownEpochs* epochs() const { return epochs_.get(); }
+
+  const Configuration& configuration() const { return *configuration_; }
   // The active ring, which decides where reads go and who coordinates a slot.
   const Ring& ring() const { return *ring_; }
-  // The member that is joining or leaving, or kNobody.
-  Place mover() const { return mover_; }
+  bool is_moving() const { return other_ != nullptr; }
   // Whether a move is in its second stage: the active ring is already the final one, and reads need
   // a quorum in both rings.
-  bool handing_over() const {
-    if (mover_ == kNobody) return false;
-    const MemberStatus status = member(mover_).status;
-    return status == MemberStatus::handover || status == MemberStatus::parting;
-  }
-  // A hash of everything that decides placement, including N and the mover's stage. Views with the
-  // same placement have the same digest.
+  bool handing_over() const { return handing_over_; }
+  // A hash of everything that decides placement, including N and the stage of a move. Views with
+  // the same placement have the same digest.
   uint64_t ring_digest() const { return ring_digest_; }
   // The configured quorum, and the effective one, which is capped by the number of members.
   const Quorum& configured() const { return configured_; }
   const Quorum& quorum() const { return quorum_; }
+  // The effective quorums of the ring that a move begins with, and of the one that it ends with.
+  const Quorum& source_quorum() const { return handing_over_ ? other_->quorum : quorum_; }
+  const Quorum& target_quorum() const { return is_copying() ? other_->quorum : quorum_; }
   const ConflictPolicies& conflict_policies() const { return *conflict_policies_; }
   // The newest data format that all members can read (data_format.h).
   uint64_t data_format() const { return data_format_; }
@@ -210,6 +196,16 @@ class ClusterView {
   std::span<const Place> other_list(uint16_t slot) const {
     return handing_over() ? other_->list(slot) : std::span<const Place>();
   }
+  // The slot's replicas at the beginning of a move, and at its end.
+  std::span<const Place> source_list(uint16_t slot) const {
+    return handing_over_ ? other_->list(slot) : preference_list(slot);
+  }
+  std::span<const Place> target_list(uint16_t slot) const {
+    return is_copying() ? other_->list(slot) : preference_list(slot);
+  }
+  // Counts the members of the list that are not given up.
+  unsigned count_remaining(std::span<const Place> list) const;
+  unsigned count_healthy(std::span<const Place> list) const;
   // The union of the slot's lists on both rings, beginning with the preference list.
   std::span<const Place> replicas(uint16_t slot) const {
     return other_ == nullptr ? preference_list(slot) : other_->replicas(slot);
@@ -223,8 +219,8 @@ class ClusterView {
   // far fewer of these ranges than slots.
   using Range = std::ranges::iota_view<uint16_t, uint16_t>;
   std::span<const Range> ranges() const { return layout_->ranges; }
-  // The number of the slot's healthy replicas. With two rings, the one with more unhealthy replicas
-  // counts.
+  // The number of the slot's healthy replicas. If the previous ring of a handover lacks a read
+  // quorum, only as many count as that ring has.
   unsigned healthy_replicas(uint16_t slot) const { return healthy_replicas_[slot]; }
   // The slot's coordinator: the first member of the preference list that has the best liveness in
   // that list. With elections, that is the list of the group's first slot, and members on probation
@@ -249,9 +245,10 @@ class ClusterView {
   std::span<const Place> stand_ins(uint16_t slot) const;
 
  private:
-  // The inactive ring during a join or leave. Its places are indices into members().
+  // The inactive ring during a move. Its places are indices into members().
   struct OtherRing {
     std::shared_ptr<const Ring> ring;
+    Quorum quorum;
     std::vector<Place> lists;        // ring->replicas() entries per slot
     std::vector<Place> all;          // each slot's union with the preference list, concatenated
     std::vector<uint32_t> all_from;  // each slot's offset in `all`, then the end offset
@@ -271,10 +268,11 @@ class ClusterView {
   };
 
   ClusterView() = default;
+  bool is_copying() const { return is_moving() && !handing_over_; }
   // These two reuse what has not changed since `previous`.
   void make_rings(const Source& source, const ClusterView* previous);
-  std::shared_ptr<const Ring> ring_of(std::vector<RingMember> members,
-                                      const ClusterView* previous) const;
+  static std::shared_ptr<const Ring> ring_of(const Placement& placement,
+                                             const ClusterView* previous);
   void set_layout();
   void set_other_ring(std::shared_ptr<const Ring> ring);
   void set_members(const Source& source);
@@ -292,14 +290,16 @@ class ClusterView {
   MembershipNotes notes_;
   std::vector<Node> members_;
   size_t healthy_ = 0;
+  std::shared_ptr<const KnownEpochs> epochs_;
+  std::shared_ptr<const Configuration> configuration_;
   std::shared_ptr<const Ring> ring_;
-  std::shared_ptr<const OtherRing> other_;  // null unless a member is joining or leaving
+  std::shared_ptr<const OtherRing> other_;  // null except during a move
   Coordinators coordinators_setting_ = kDefaultCoordinators;
   std::vector<Place> common_list_;  // empty unless has_one_coordinator()
   std::shared_ptr<const SlotGroups> groups_;
   std::shared_ptr<const Layout> layout_;
   bool has_elections_ = false;
-  Place mover_ = kNobody;
+  bool handing_over_ = false;
   uint64_t ring_digest_ = 0;
   Quorum configured_, quorum_;
   uint64_t data_format_ = 0;

@@ -17,6 +17,8 @@ inline constexpr uint64_t kLastReleaseFormat = 12;
 // The format that added changes of an expiry, eviction requests, and the limits and ACL rules of
 // single databases.
 inline constexpr uint64_t kSharedCacheFormat = 13;
+// The same format added configurations, the in-sync list and unproven replicas.
+inline constexpr uint64_t kConfigurationFormat = 13;
 inline constexpr uint64_t kNewestDataFormat = kSharedCacheFormat;
 
 // Returns the setting with which a node announces its format.

@@ -104,11 +104,13 @@ class Gossip {
   virtual void doubt(const object::NodeId& member) = 0;
   // Sets this node's liveness and broadcasts it at once. REQUIRES: `own` is no worse than impaired.
   virtual void set_own_liveness(Liveness own) = 0;
-  // Exchanges member lists with a node, which need not be a member. This is how two clusters merge.
+  // Exchanges member lists with a node, which need not be a member. This is how a node joins.
   virtual void exchange_with(const object::NodeId& peer) = 0;
   // Merges and disseminates a record that this node has changed. The record needs a higher version.
   virtual void announce(const Member& record) = 0;
   virtual void announce(const Setting& record) = 0;
+  // Does the same, but sends the setting to all members at once, as it does a member's record.
+  virtual void announce_urgently(const Setting& record) = 0;
 
   virtual const MemberList& members() const = 0;
   // Returns `alive` for an unknown node.

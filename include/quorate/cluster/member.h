@@ -19,18 +19,16 @@
 
 namespace quorate::cluster {
 
-// The stages of a member's lifecycle, in order. Of two records with the same version, the one with
-// the later stage wins.
+// The stages of a member's lifecycle, in order. A view derives them from the configuration
+// (cluster/configuration.h). A record says only whether its member wants to leave or has left,
+// unless no configuration was chosen yet. Of two records with the same version, the one with the
+// later stage wins.
 enum class MemberStatus : uint8_t {
-  // Without tokens, the member waits until no other one is joining. With tokens, it receives writes
-  // in addition to the old owners, and fetches its slots.
-  joining = 1,
-  handover = 2,  // owns its slots together with the old owners
+  joining = 1,   // It is on no ring yet, and may be copying its slots.
+  handover = 2,  // It takes its slots over from their previous replicas.
   normal = 3,
-  // Leaving mirrors joining. In `leaving`, the future owners receive writes in addition to this
-  // member. In `parting`, they own its slots together with it and fetch them.
   leaving = 4,
-  parting = 5,
+  parting = 5,  // It is only on the previous ring.
   // A tombstone that supersedes stale records. The node owns nothing and is not contacted.
   left = 6,
 };
@@ -60,32 +58,26 @@ struct Member {
   NodeAddress address;
   uint32_t weight = 1;
   std::string zone, host;
-  std::vector<TokenIndex> tokens;
-  // The joining or leaving member whose move this member has admitted, or zero. This member then
-  // sends writes to both the old and the new owners of the affected slots. It admits one move at a
-  // time, and no other until that member is normal or has left (see ClusterView). In the record of
-  // the moving member itself, this field names the node that drives the move.
+  std::vector<TokenIndex> tokens;  // They count only in configuration 0.
+  // The member itself if it leaves. Only 0.14.0 names other nodes here.
   object::NodeId admitted{};
-  // Set while the member leaves in order to rejoin with another weight or zone, until it has
-  // rejoined.
-  bool returns = false;
+  bool wants_new_tokens = false;  // See the directive `reduce-tokens`.
 
   friend bool operator==(const Member&, const Member&) = default;
 
-  // Whether the member takes part in placement, now or once it has joined.
   bool has_tokens() const { return belongs() && !tokens.empty(); }
   // Whether the node is still a member, so that others contact it and accept its messages.
   bool belongs() const { return status != MemberStatus::left; }
+  // A node of 0.14.0 also goes through these stages in order to get new tokens.
+  bool wants_to_leave() const {
+    return belongs() && status > MemberStatus::normal && !wants_new_tokens;
+  }
   RingMember on_ring() const { return {id, weight, zone, host, tokens}; }
 
   void encode(object::ByteWriter& out) const;
   // Marks `in` as failed if the record is malformed, exceeds a limit or has an unknown status.
   static Member decode(object::ByteReader& in);
 };
-
-// Returns the record `other`, with its stage and ring position, but with the epoch and the address
-// of `member`.
-Member placed_as(const Member& member, const Member& other);
 
 struct Setting {
   static constexpr size_t kNameBytesMax = 255;

@@ -27,9 +27,6 @@
 
 namespace quorate::cluster {
 
-// Returns a hash of the member's fields that affect the placement of slots, or 0 if it has left.
-uint64_t placement_digest(const Member& member);
-
 class MemberList {
  public:
   using Members = std::map<object::NodeId, Member>;
@@ -48,7 +45,7 @@ class MemberList {
   size_t size() const { return size_; }
 
   uint64_t digest() const { return digest_; }
-  // Returns the members that will own slots once all joins and leaves in progress have finished.
+  // Returns the members whose records put them on the active ring of configuration 0.
   std::vector<RingMember> on_ring() const;
 
   std::string encode() const;

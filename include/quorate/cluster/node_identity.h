@@ -19,6 +19,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "quorate/object/dot.h"
@@ -40,6 +41,7 @@ struct NodeIdentity {
   std::string boot_id = {};       // empty if it is not known
   bool syncs_always = false;      // The incarnation has acknowledged only what was synced.
   uint64_t power_loss_start = 0;  // the last start that followed a power loss, or 0
+  uint64_t unproven_start = 0;    // the last one that could not rule a power loss out, or 0
 
   static NodeIdentity make(runtime::Random& random);
 
@@ -52,6 +54,8 @@ struct NodeIdentity {
   // Begins a new incarnation of a cluster member, with a random epoch that it has never used.
   void begin_member_incarnation(runtime::Random& random);
   object::Actor actor() const { return {node, epoch}; }
+  // Returns the epochs of all incarnations so far.
+  std::set<uint32_t> epochs() const;
 
   std::string encode() const;
   static runtime::Result<NodeIdentity> decode(std::string_view text);

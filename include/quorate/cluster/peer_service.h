@@ -29,8 +29,6 @@ enum class PeerService : uint8_t {
   // A node that runs WAIT requests the number of replicas that have another node's changes.
   // CopyWaits handles it.
   count_copies = 12,
-  // A joining or leaving node checks that a member has adopted its stage. SlotTransfer handles it.
-  confirm_stage = 13,
   // A blocked client's node registers with a key's coordinator, and the coordinator wakes it.
   // PeerKeyWaits handles both directions.
   key_wait = 14,

@@ -142,6 +142,9 @@ class ShardCluster final : private cluster::PeerDirectory {
   // returned before the read.
   void confirm_read(const object::SlotSet& slots, uint64_t promises,
                     std::move_only_function<void(bool)> done);
+  // This node has started from an older copy of its directory. `synced` is called once the shard
+  // cannot forget that.
+  void note_restore(runtime::Task synced);
   // Sends the turn's peer requests. Call it after ShardCoordinator::end_turn().
   void end_turn();
 
@@ -176,6 +179,9 @@ class ShardCluster final : private cluster::PeerDirectory {
       return of_.address_of(node);
     }
     runtime::Status judge(const cluster::PeerHello& peer) override { return of_.judge(peer); }
+    uint32_t last_seen_epoch(const object::NodeId& node) override {
+      return of_.last_seen_epoch(node);
+    }
     std::vector<object::NodeId> relays_for(const object::NodeId& node) override {
       return of_.relays_for(node);
     }
@@ -187,6 +193,7 @@ class ShardCluster final : private cluster::PeerDirectory {
   // cluster::PeerDirectory
   std::optional<cluster::NodeAddress> address_of(const object::NodeId& node) override;
   runtime::Status judge(const cluster::PeerHello& peer) override;
+  uint32_t last_seen_epoch(const object::NodeId& node) override;
   std::vector<object::NodeId> relays_for(const object::NodeId& node) override {
     return view_ == nullptr ? std::vector<object::NodeId>() : view_->relays_for(node);
   }

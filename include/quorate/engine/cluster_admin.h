@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/cluster/configuration.h"
 #include "quorate/cluster/member_list.h"
 #include "quorate/object/dot.h"
 #include "quorate/runtime/error.h"
@@ -36,8 +37,11 @@ class ClusterAdmin {
   // Begins CLUSTER MEET with the node at that address; the outcome is logged. An error means that
   // this node does not meet others at all.
   virtual runtime::Status meet(const std::string& host, uint16_t peer_port) = 0;
-  // `node` is a node id of 40 hexadecimal digits.
-  virtual runtime::Status forget(std::string_view node) = 0;
+  // These two call `done` when the members have chosen a configuration with the change. The slots
+  // move afterwards. `nodes` are IDs of 40 hexadecimal digits.
+  virtual void forget(const std::vector<std::string>& nodes, bool is_forced,
+                      SettingsChanged done) = 0;
+  virtual void change_quorum(const cluster::Quorum& quorum, SettingsChanged done) = 0;
   // Lets this empty node serve without the seeds that it has not met (DYN.BOOTSTRAP).
   virtual runtime::Status bootstrap() = 0;
   // Reports a password that a user may be about to get. Only its digest is stored with the user,

@@ -20,7 +20,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/runtime/connector.h"
 
-#include "commands/admin/forget_command.h"
+#include "commands/admin/reconfiguration_commands.h"
 
 namespace quorate::redis {
 namespace {

@@ -45,6 +45,8 @@ struct ClusterStatus {
   std::vector<MemberReport> members;
   size_t self = 0;        // an index of `members`
   unsigned replicas = 0;  // the configured N
+  bool is_moving = false;
+  std::optional<cluster::Quorum> next_quorum = {};  // while the cluster changes to it
 
   const MemberReport& own() const { return members.at(self); }
   // Returns how many replicas a slot has, healthy or not.

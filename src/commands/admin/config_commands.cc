@@ -21,6 +21,8 @@
 #include "quorate/scripts/command_times.h"
 #include "quorate/scripts/script_library.h"
 
+#include "commands/admin/reconfiguration_commands.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -80,7 +82,7 @@ void set_on_other_nodes(ShardEngine& engine, const Words& command, Words names, 
        finish = std::move(finish)](const NodeResponses& responses) mutable {
         std::optional<std::string> failure = first_failure(engine, responses);
         const auto is_down = [](const auto& member) {
-          return !member.responds() && !member.removed();
+          return !member.responds() && !member.is_given_up;
         };
         if (!failure && std::ranges::any_of(engine.cluster().view().members(), is_down))
           failure = "a node is down";
@@ -184,6 +186,7 @@ void set_and_share(ShardEngine& engine, Words changes, std::function<void(Finish
 // A shared directive changes not even here unless an empty change has found a majority.
 void config_set_command(CommandContext& context) {
   if (context.args.size() % 2 != 0) return context.reply.error(kSyntaxError);
+  if (changes_quorum(context, arguments_of(context))) return;
   if (const auto password = new_password(context)) return change_password(context, *password);
   ShardEngine& engine = context.engine;
   auto set = std::bind_front(set_and_share, std::ref(engine), arguments_of(context),

@@ -75,6 +75,7 @@ class Diagnosis {
     for (const MemberReport& member : status_.members) check_liveness(member);
     check_lost_data();
     for (const MemberReport& member : status_.members) check_membership(member);
+    check_move();
     check_copies();
     check_refused_nodes();
     for (const MemberReport& member : status_.members) check_container(member);
@@ -104,6 +105,7 @@ class Diagnosis {
   void check_liveness(const MemberReport& member);
   void check_lost_data();
   void check_membership(const MemberReport& member);
+  void check_move();
   void check_copies();
   void check_refused_nodes();
   void check_container(const MemberReport& member);
@@ -126,7 +128,7 @@ class Diagnosis {
   }
   ReportedMembers unreachable_members() const {
     return members_where(
-        [](const MemberReport& of) { return !of.node.responds() && !of.node.removed(); });
+        [](const MemberReport& of) { return !of.node.responds() && !of.node.is_given_up; });
   }
   // Returns why the handshakes with an unreachable member fail, or nothing if none has reached it.
   std::string_view refusal_of(const MemberReport& member) const {
@@ -176,7 +178,7 @@ void Diagnosis::check_elections() {
   for (const MemberReport& member : status_.members)
     slots += member.report.number("election_waiting_slots");
   const ReportedMembers absent = members_where(
-      [](const MemberReport& of) { return !of.node.healthy() && !of.node.removed(); });
+      [](const MemberReport& of) { return !of.node.healthy() && !of.node.is_given_up; });
   if (slots == 0 || absent.empty()) return;
   add(critical,
       fmt::format("{} slots are waiting for {}.", readable_count(slots), addresses_of(absent)),
@@ -252,7 +254,7 @@ void Diagnosis::check_refused_writes() {
 
 void Diagnosis::check_liveness(const MemberReport& member) {
   const std::string address = member.address();
-  if (member.node.removed()) return;
+  if (member.node.is_given_up) return;
   if (member.report.number("clock_wrong") != 0) {
     const int64_t offset_ms =
         object::parse_integer(member.report.text("clock_offset_ms")).value_or(0);
@@ -277,15 +279,10 @@ void Diagnosis::check_liveness(const MemberReport& member) {
     add(critical, fmt::format("Node {} is not responding.", address),
         "It will be declared dead unless it responds soon. Check its process and the network.");
   } else if (member.node.liveness == Liveness::dead) {
-    // CLUSTER FORGET is refused by a member that joins or leaves.
-    const ReportedMembers able = members_where([](const MemberReport& of) {
-      return of.node.healthy() && of.node.status == MemberStatus::normal;
-    });
     add(critical, fmt::format("Node {} is down.", address),
         "Start it again, and it catches up. Only if its disk is lost for good, start an empty node "
         "and, unless that takes its place by itself, remove this one:",
-        redis_cli(able.empty() ? status_.own() : *able.front(),
-                  "CLUSTER FORGET " + object::node_id_text(member.node.id)));
+        redis_cli(status_.own(), "CLUSTER FORGET " + object::node_id_text(member.node.id)));
   }
 }
 
@@ -323,7 +320,7 @@ void Diagnosis::check_membership(const MemberReport& member) {
                "It serves no clients. Empty its directory and restart it to let it join again.");
   }
   if (stage == MemberStatus::normal && member.readiness != "joining") return;
-  const std::string_view move = member.node.removed()          ? "being removed"
+  const std::string_view move = member.node.is_given_up        ? "being removed"
                                 : stage > MemberStatus::normal ? "leaving"
                                                                : "joining";
   const ReportedMembers down = unreachable_members();
@@ -341,12 +338,32 @@ void Diagnosis::check_membership(const MemberReport& member) {
         redis_cli(member, "DYN.BOOTSTRAP"));
   }
   if (!down.empty()) {
-    advice = fmt::format("This is blocked until {} {} back or removed.", addresses_of(down),
-                         down.size() == 1 ? "is" : "are");
+    advice += fmt::format(" It waits for {} if some slot has no majority without {}.",
+                          addresses_of(down), down.size() == 1 ? "that node" : "those nodes");
   } else if (status_.members.size() == 1) {
     advice = "It has not found its cluster yet. Check cluster-seeds, and the log for refusals.";
   }
   add(warning, fmt::format("Node {} is {}.", member.address(), move), std::move(advice));
+}
+
+// A move for a member that joins or leaves is reported with that member.
+void Diagnosis::check_move() {
+  const auto is_normal = [](const MemberReport& of) {
+    return of.node.status == MemberStatus::normal;
+  };
+  const auto& next = status_.next_quorum;
+  if (!next && (!status_.is_moving || !std::ranges::all_of(status_.members, is_normal))) return;
+  std::string advice = "Slots are moving, and clients keep working.";
+  for (const MemberReport& member : status_.members) {
+    const std::string progress = progress_sentence(member.report);
+    if (!progress.empty())
+      advice += fmt::format(" Node {} copies slots.{}", member.address(), progress);
+  }
+  add(warning,
+      next ? fmt::format("The cluster changes to replicas {}, read-quorum {} and write-quorum {}.",
+                         next->replicas, next->read, next->write)
+           : "A node moves to its new place on the ring.",
+      std::move(advice));
 }
 
 void Diagnosis::check_copies() {

@@ -175,8 +175,13 @@ class StatusRun : public std::enable_shared_from_this<StatusRun> {
   ClusterStatus assemble() const {
     const cluster::ClusterView& view = engine_.cluster().view();
     ClusterStatus status{.members = {}, .replicas = view.configured().replicas};
+    status.is_moving = view.is_moving();
+    const cluster::Configuration& configuration = view.configuration();
+    const cluster::Placement& before =
+        view.handing_over() ? configuration.other : configuration.active;
+    if (configuration.wanted != before.quorum) status.next_quorum = configuration.wanted;
     MemberReport own{.node = {}, .report = own_, .readiness = std::string(own_.text("readiness"))};
-    own.node.id = own.node.move_driver = view.self_id();
+    own.node.id = view.self_id();
     own.node.status = cluster::MemberStatus::left;
     own.node.address.port = engine_.control().info().tcp_port;
     for (const cluster::ClusterView::Node& node : view.members()) {

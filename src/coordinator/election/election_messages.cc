@@ -129,10 +129,13 @@ std::string encode_vote(const Vote& vote) {
   out.byte(vote.is_retired ? 1 : 0);
   out.varint(0);  // These two fields are unused, but 0.14.0 expects them.
   out.varint(0);
-  if (vote.memory == storage::Memory::intact && vote.history == storage::GroupHistory())
+  if (vote.memory == storage::Memory::intact && vote.history == storage::GroupHistory() &&
+      vote.unlisted.empty()) {
     return body;
+  }
   out.byte(std::to_underlying(vote.memory));
   vote.history.encode(out);
+  if (!vote.unlisted.empty()) storage::encode_nodes(vote.unlisted, out);
   return body;
 }
 
@@ -155,7 +158,8 @@ std::optional<Vote> decode_vote(const object::NodeId& voter, std::string_view bo
     vote.memory = static_cast<storage::Memory>(in.byte());
     vote.history = storage::GroupHistory::decode(in);
   }
-  if (!in.finished() || vote.memory > storage::Memory::damaged) return std::nullopt;
+  if (in.remaining() != 0) vote.unlisted = storage::decode_nodes(in);
+  if (!in.finished() || vote.memory > storage::Memory::unproven) return std::nullopt;
   return vote;
 }
 

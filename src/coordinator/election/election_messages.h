@@ -43,6 +43,8 @@ struct Vote {
   // These are of format 12.
   storage::Memory memory = storage::Memory::intact;
   storage::GroupHistory history = {};
+  // The voters that are off this one's in-sync list. There are none before format 13.
+  std::vector<object::NodeId> unlisted = {};
 
   storage::Position position() const { return {standing.installed.ballot, history.turn}; }
 };

@@ -99,10 +99,10 @@ struct ElectionParts {
   storage::Memory memory() const { return shard.history().memory_of(slots()); }
 
   bool is_healthy(const object::NodeId& node) const { return view().is_healthy(node); }
-  // Whether the node may still respond, because it is not being removed.
+  // Whether the node may still respond, because it is not given up.
   bool remains(const object::NodeId& node) const {
     const cluster::ClusterView::Place place = view().find(node);
-    return place != cluster::ClusterView::kNobody && !view().member(place).removed();
+    return place != cluster::ClusterView::kNobody && !view().member(place).is_given_up;
   }
   size_t count_remaining(const std::vector<object::NodeId>& nodes) const {
     return static_cast<size_t>(
@@ -121,7 +121,7 @@ struct ElectionParts {
                  encode_election_request({id(), std::move(fields)}),
                  cluster::CallTimeout::while_healthy(timeout_us), std::move(done));
   }
-  // A group does not wait for voters that are being removed. If they are most of its voters, the
+  // A group does not wait for voters that are given up. If they are most of its voters, the
   // others decide with what they have, so that their slots can move to new replicas.
   size_t majority() const { return std::min(voters().size() / 2 + 1, count_remaining(voters())); }
   // Whether this replica may promise ballots, install terms and accept turns.

@@ -77,6 +77,17 @@ class Planner {
 
   bool has_witness() const { return has_witness(all_); }
 
+  // Whether the last winner votes, and so does everyone whose acknowledgements it has counted.
+  bool has_all_in_sync() const {
+    const auto winner = std::ranges::find(all_, last_.ballot.node, &Vote::voter);
+    if (is_first() || winner == all_.end() || !is_of_last_term(**winner)) return false;
+    const auto is_absent = [this](const object::NodeId& node) {
+      return !std::ranges::contains(all_, node, &Vote::voter);
+    };
+    const auto absent = std::ranges::count_if((*winner)->unlisted, is_absent);
+    return all_.size() + static_cast<size_t>(absent) == electorate_.voters + electorate_.removed;
+  }
+
   // Adopts the longest whole state of the last term. That has every committed turn that the winner
   // and its acknowledging followers had synced, if the winner is among the whole ones or a majority
   // has no later turn.
@@ -400,7 +411,8 @@ runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,
   Planner planner(counted, remaining);
   if (planner.has_witness()) return planner.plan();
   const bool has_waited = electorate.has_waited && count(Memory::recovering) >= electorate.majority;
-  if (electorate.may_roll_back && has_majority && (is_everyone || has_waited)) {
+  const bool awaits_nobody = is_everyone || has_waited || planner.has_all_in_sync();
+  if (electorate.may_roll_back && has_majority && awaits_nobody) {
     if (auto plan = planner.roll_back()) return *std::move(plan);
   }
   if (!is_everyone) {

@@ -68,7 +68,7 @@ struct Electorate {
     decided,    // Those that have stopped and have no tail have every committed change.
   };
   size_t majority = 0;
-  size_t voters = 0;  // without those that are being removed from the cluster
+  size_t voters = 0;  // without those that are given up
   size_t removed = 0;
   Predecessors predecessors = Predecessors::none;
   bool may_roll_back = false;

@@ -179,6 +179,13 @@ void Elections::note_dropped(uint16_t slot) {
   group->recovery().note_incomplete();
 }
 
+void Elections::note_restore() {
+  if (!parts_.may_discard_writes()) return;
+  parts_.history().set_memory(object::SlotSet::all(), storage::Memory::damaged);
+  may_be_recovering_ = true;
+  for (Group* const group : groups_.live()) group->note_damage();
+}
+
 // ---- Terms
 
 std::optional<TermId> Elections::term_of(uint16_t slot) const {

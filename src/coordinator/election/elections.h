@@ -83,6 +83,8 @@ class Elections final : public Terms {
   void note_applied(uint16_t slot, const object::NodeId& from, bool is_turn);
   // This replica has dropped a damaged slot, whose changes all others have.
   void note_dropped(uint16_t slot);
+  // This node has started from an older copy of its directory, so all its slots are damaged.
+  void note_restore();
 
   // ---- Terms
   std::optional<TermId> term_of(uint16_t slot) const override;

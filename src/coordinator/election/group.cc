@@ -95,7 +95,7 @@ bool Group::must_keep_tail() const {
   bool lacks_sources = false;
   tail_.keys().slots.for_each([&](uint16_t slot) {
     const auto is_source = [&](ClusterView::Place place) {
-      return place != view.self() && !view.member(place).removed();
+      return place != view.self() && !view.member(place).is_given_up;
     };
     lacks_sources = lacks_sources || std::ranges::none_of(view.other_list(slot), is_source);
   });
@@ -164,6 +164,13 @@ void Group::retire() {
   next.torn = true;
   next.floor = std::max({standing().floor, standing().installed.ballot, standing().tail_term});
   parts_.state.save(next);
+}
+
+void Group::note_damage() {
+  step_down("this replica is damaged");
+  voter_.stop();
+  voter_.note_damage();
+  recovery_.note_damage();
 }
 
 void Group::end_turn() {

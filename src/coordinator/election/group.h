@@ -60,6 +60,8 @@ class Group {
   bool has_work() const;
   // Ends this replica's part in the group. What is left of its tail can only be discarded.
   void retire();
+  // REQUIRES: the group's slots have just been marked as damaged.
+  void note_damage();
 
   const ElectionParts& parts() const { return parts_; }
   const storage::Standing& standing() const { return parts_.standing(); }

@@ -178,6 +178,10 @@ Vote GroupTable::vote_for(const object::SlotSet& slots, uint64_t id,
     vote.standing = own->standing();
     vote.has_tail = !own->tail().empty();
     if (parts_.may_discard_writes()) vote.history = own->parts().history();
+    if (parts_.view->data_format() >= cluster::kConfigurationFormat) {
+      std::ranges::set_intersection(parts_.history().unlisted(), own->parts().voters(),
+                                    std::back_inserter(vote.unlisted));
+    }
   } else {
     vote.standing = inherited_standing(slots);
     vote.history.rollback = inherited_rollback(slots);

@@ -68,6 +68,8 @@ class ReplicaRecovery {
   void note_repair(uint16_t slot);
   // Some slots were dropped, so the replica lacks committed changes.
   void note_incomplete();
+  // The replica has turned out to be damaged while it runs, so it needs a term again.
+  void note_damage() { has_installed_ = false; }
 
   // ---- catching up
   // The winner of the installed term has every committed change, so catching up can begin.

@@ -61,6 +61,8 @@ class Voter {
   // promises. One of them has promised every ballot that it may have forgotten.
   bool may_have_forgotten_promises() const;
   void relearn_promises();
+  // The replica has turned out to be damaged while it runs.
+  void note_damage() { has_polled_ = has_requested_records_ = false; }
 
  private:
   const storage::Standing& standing() const { return parts_.state.standing(); }

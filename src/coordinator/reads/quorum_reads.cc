@@ -103,20 +103,20 @@ void QuorumReads::begin(const CheckRef& check) {
   // A value on which replicas disagreed must reach a write quorum before it is returned.
   const uint16_t slot = check->key.slot;
   const auto stand_ins = view_->stand_ins(check->key);
-  const bool both = stand_ins.empty() && !view_->other_list(slot).empty() &&
-                    (check->differed || view_->handing_over());
+  const bool both = stand_ins.empty() && view_->handing_over();
   const auto replicas = both ? view_->replicas(slot) : view_->preference_list(slot);
   const auto list = stand_ins.empty() ? replicas : stand_ins;
   const auto all = static_cast<unsigned>(list.size());
   unsigned quorum = check->quorum;
   if (check->differed) quorum = std::max(quorum, view_->quorum().write);
-  if (both) quorum = any_of_both(slot, quorum);
+  if (both) quorum = any_of_both(slot, quorum, check->differed);
   check->missing = std::min(quorum, all) - 1;
   check->candidates.clear();
   check->next = 0;
   const ClusterView::Place first = stand_ins.empty() ? view_->coordinator(slot) : stand_ins[0];
   if (first != view_->self() && first != ClusterView::kNobody) check->candidates.push_back(first);
   for (const bool healthy : {true, false}) {
+    if (both && !healthy) break;
     for (const ClusterView::Place place : list) {
       if (place == view_->self() || place == first) continue;
       if (view_->member(place).healthy() == healthy) check->candidates.push_back(place);
@@ -136,11 +136,22 @@ void QuorumReads::begin(const CheckRef& check) {
   }
 }
 
-// Returns how many of the slot's replicas, chosen arbitrarily, contain a quorum of both rings.
-unsigned QuorumReads::any_of_both(uint16_t slot, unsigned quorum) const {
-  const unsigned copies = view_->quorum().replicas;
-  const auto all = static_cast<unsigned>(view_->replicas(slot).size());
-  return all - (copies - std::min(quorum, copies));
+// Returns how many of the slot's healthy replicas, chosen arbitrarily, contain a quorum of both
+// rings. This node counts as healthy, because its own copy is always read.
+unsigned QuorumReads::any_of_both(uint16_t slot, unsigned quorum, bool has_differed) const {
+  const auto count_usable = [this](std::span<const ClusterView::Place> list) {
+    return static_cast<unsigned>(std::ranges::count_if(list, [this](ClusterView::Place place) {
+      return place == view_->self() || view_->member(place).healthy();
+    }));
+  };
+  const auto needed_for = [&](std::span<const ClusterView::Place> list, unsigned copies) {
+    return count_usable(view_->replicas(slot)) - count_usable(list) +
+           std::min(copies, view_->count_remaining(list));
+  };
+  const cluster::Quorum& before = view_->source_quorum();
+  const unsigned copies_before = std::max(before.read, has_differed ? before.write : 1);
+  return std::max({needed_for(view_->preference_list(slot), quorum),
+                   needed_for(view_->other_list(slot), copies_before), 1U});
 }
 
 bool QuorumReads::two_copies_are_quorum(uint16_t slot) const {

@@ -52,9 +52,10 @@ bool SlotSweep::all_healthy() const {
   });
 }
 
-// While a member joins or leaves, it may still need a slot from any node that has it.
+// During a move, a member may still need a slot from any node that has it.
 bool SlotSweep::may_drop_slots() const {
-  return all_healthy() && std::ranges::all_of(view_->members(), [](const ClusterView::Node& node) {
+  return all_healthy() && !view_->is_moving() &&
+         std::ranges::all_of(view_->members(), [](const ClusterView::Node& node) {
            return node.is_superseded || node.status == cluster::MemberStatus::normal;
          });
 }

@@ -272,6 +272,7 @@ void Replicator::on_response(PeerIndex index, uint64_t turn,
       response && response->size() == 1 ? static_cast<Verdict>(response->front()) : Verdict::later;
   switch (verdict) {
     case Verdict::applied:
+      if (!in_sync_.admit(peer.id)) break;
       at->terms.on_acknowledged(peer.id, turn);
       return acknowledged(index, *at);
     case Verdict::superseded:

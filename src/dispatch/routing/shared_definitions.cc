@@ -36,7 +36,7 @@ constexpr uint64_t kBackoffAttemptsMin = 4, kBackoffAttemptsMax = 16;
 enum class ProposalPhase : uint8_t { prepare, accept, read };
 
 bool is_acceptor(const cluster::ClusterView::Node& member) {
-  return member.status >= cluster::MemberStatus::normal && !member.removed();
+  return member.status >= cluster::MemberStatus::normal && !member.is_given_up;
 }
 
 ptrdiff_t responding_acceptors(const cluster::ClusterView& view) {
@@ -319,7 +319,7 @@ bool has_definition_quorum(const cluster::ClusterView& view) {
   return responding_acceptors(view) >= needed_acceptors(view);
 }
 
-runtime::Async<bool> fetch_definitions(ShardEngine& engine, Majority majority) {
+runtime::Async<bool> fetch_definitions(ShardEngine& engine) {
   const auto view = engine.shard_cluster()->view();
   const auto newest = std::make_shared<MemberList>(view->definitions());
   std::string request(1, static_cast<char>(ProposalPhase::read));
@@ -338,8 +338,7 @@ runtime::Async<bool> fetch_definitions(ShardEngine& engine, Majority majority) {
           count(merge_definitions(response, *newest));
         });
   }
-  ptrdiff_t missing =
-      majority == Majority::always ? majority_of_acceptors(*view) : needed_acceptors(*view);
+  ptrdiff_t missing = needed_acceptors(*view);
   for (ptrdiff_t open = responding_acceptors(*view); missing > 0 && open >= missing; --open) {
     const bool counts = co_await responses;
     if (counts) --missing;

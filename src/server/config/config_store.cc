@@ -213,7 +213,9 @@ cluster::SharedTexts ConfigStore::shared_texts(std::span<const std::string> name
 }
 
 void ConfigStore::adopt_quorum(const cluster::MemberList& members) {
-  const cluster::Quorum quorum = cluster::quorum_of(members);
+  const cluster::Configuration configuration = cluster::Configuration::of(members);
+  if (configuration.active.members.empty()) return;
+  const cluster::Quorum& quorum = configuration.wanted;
   const Config& own = *current_;
   if (quorum == cluster::Quorum{own.replicas, own.copies_of(own.read_quorum),
                                 own.copies_of(own.write_quorum)}) {
@@ -223,8 +225,8 @@ void ConfigStore::adopt_quorum(const cluster::MemberList& members) {
                quorum.read, quorum.write);
   auto next = std::make_shared<Config>(own);
   next->replicas = quorum.replicas;
-  next->read_quorum = quorum.read;
-  next->write_quorum = quorum.write;
+  if (next->copies_of(own.read_quorum) != quorum.read) next->read_quorum = quorum.read;
+  if (next->copies_of(own.write_quorum) != quorum.write) next->write_quorum = quorum.write;
   current_ = std::move(next);
   on_change_(current_);
 }
@@ -233,7 +235,7 @@ void ConfigStore::adopt_quorum(const cluster::MemberList& members) {
 void ConfigStore::adopt_shared(const cluster::MemberList& members) {
   databases_ = cluster::DatabaseMap::of(members);
   data_format_ = cluster::common_data_format(members);
-  if (members.size() > 1) adopt_quorum(members);
+  adopt_quorum(members);
   const auto before = std::exchange(adopted_, text_records(members, cluster::TextKind::directive));
   inherit(before);
   for (const auto& [name, record] : adopted_) {

@@ -13,15 +13,14 @@
 #include "server/membership/gossip_lane.h"
 #include "server/membership/incumbency.h"
 #include "server/membership/introductions.h"
-#include "server/membership/joining.h"
 #include "server/membership/link_stats.h"
 #include "server/membership/meetings.h"
 #include "server/membership/member_file.h"
-#include "server/membership/member_removal.h"
-#include "server/membership/move_wait.h"
 #include "server/membership/own_record.h"
 #include "server/membership/peer_credentials.h"
+#include "server/membership/reconfiguration.h"
 #include "server/membership/refusal_log.h"
+#include "server/membership/restore_watch.h"
 #include "server/membership/seed_conflict.h"
 #include "server/membership/seed_wait.h"
 #include "server/membership/stall_watch.h"
@@ -30,6 +29,7 @@
 namespace quorate::server {
 namespace {
 
+using cluster::Departure;
 using cluster::Liveness;
 using cluster::Member;
 using cluster::MemberList;
@@ -39,6 +39,7 @@ using object::NodeId;
 
 constexpr uint64_t kReconnectMaxUs = 1'000'000;  // the longest backoff for an unreachable node
 constexpr uint64_t kDrainUs = 2'000'000;         // time for this node's departure to be gossiped
+constexpr const char* kYetToJoin = "This node has yet to join its cluster";
 constexpr unsigned kIncarnationShift = 32, kRestartShift = 16;
 
 class ClusterControlImpl final : public ClusterControl,
@@ -50,6 +51,7 @@ class ClusterControlImpl final : public ClusterControl,
       : parts_(parts),
         settings_(std::move(settings)),
         file_({parts.loop, parts.disk, parts.files}, settings_.file),
+        promise_file_({parts.loop, parts.disk, parts.files}, settings_.promise_file),
         key_(settings_.cluster_key),
         links_({parts.loop, parts.connector, parts.random, *this},
                {.hello = {}, .proof = {}, .retry_max_us = kReconnectMaxUs}),
@@ -94,7 +96,12 @@ class ClusterControlImpl final : public ClusterControl,
     meetings_.attempt(meetings_.add(Meetings::Kind::command, {host, peer_port}));
     return {};
   }
-  runtime::Status forget(std::string_view node) override { return removal_.forget(*gossip_, node); }
+  void forget(const std::vector<std::string>& nodes, bool is_forced,
+              redis::SettingsChanged done) override;
+  void change_quorum(const cluster::Quorum& quorum, redis::SettingsChanged done) override {
+    if (yet_to_join_) return done(runtime::fail(kYetToJoin));
+    reconfiguration_.change_quorum(quorum, std::move(done));
+  }
   runtime::Status bootstrap() override;
   void note_password(std::string_view password) override { credentials_.note_password(password); }
   runtime::Status leave() override;
@@ -116,6 +123,7 @@ class ClusterControlImpl final : public ClusterControl,
     introductions_.on_connected(node);
     if (belongs(node) && !has_met(node)) gossip_->exchange_with(node);
     clocks_.on_connected(node);
+    restores_.on_connected(node);
   }
   void on_down(const NodeId& node, const runtime::Error& why) override {
     gossip_->doubt(node);
@@ -163,11 +171,7 @@ class ClusterControlImpl final : public ClusterControl,
   void announce_all(const std::vector<cluster::Setting>& settings) {
     for (const cluster::Setting& setting : settings) gossip_->announce(setting);
   }
-  bool wants_to_move() {
-    return started_ && (needs_ring_move(settings_, members(), own()) || all_are_joining(members()));
-  }
-  void wait_to_move() { move_.begin(members(), wants_to_move()); }
-  void advance_move();
+  const cluster::Configuration& configuration() const { return reconfiguration_.current(); }
   std::string name_of(const NodeId& node) const { return name_in(members(), node); }
   std::function<Liveness(const NodeId&)> liveness() const {
     return [this](const NodeId& node) { return gossip_->liveness(node); };
@@ -187,17 +191,24 @@ class ClusterControlImpl final : public ClusterControl,
 
   void make_gossip(MemberList list);
   bool holds_data() const { return parts_.host.holds_data() || has_data_settings(members()); }
-  // Whether the cluster key can no longer change, because this node or another member has data. A
-  // key that empty nodes have agreed on can still change when they meet other nodes.
-  bool key_is_fixed() { return has_fixed_key(members()) || (holds_data() && !is_new_member()); }
-  // Whether this node has not served yet. Whatever it stores then is a copy of its members' data,
-  // which may have arrived before their key.
-  bool is_new_member() const { return yet_to_join_ && !expelled_; }
-  bool fix_key();
-  void agree_on_key();
-  void tell_members_of_key();
+  // Whether this node or another member has data.
+  bool cluster_has_data() { return has_fixed_key(members()) || (holds_data() && !is_new_member()); }
+  // Whether the cluster key can no longer change. Only a lone, empty node joins another cluster.
+  bool key_is_fixed() {
+    return cluster_has_data() ||
+           (members().size() > 1 && members().setting(cluster::kConfigurationSetting) != nullptr);
+  }
+  // Whether this node has not served yet, or has just given up its slots. Whatever it stores then
+  // is a copy of its members' data, which may have arrived before their key.
+  bool is_new_member() const { return (yet_to_join_ && !expelled_) || is_joining_; }
+  void fix_key();
+  void adopt_key();
+  void give_up_slots();
   void expect_data();
-  void join();
+  void note_restore(std::function<void()> done);
+  void remove_members(const std::vector<NodeId>& nodes, Departure::Cause cause, bool is_forced,
+                      redis::SettingsChanged done);
+  void bury_departed();
   void abandon_cluster(const std::string& reason);
   // Gives this node a new random cluster key. Its data may include keys that the cluster deletes
   // later, so it must not be able to rejoin with that data.
@@ -211,7 +222,7 @@ class ClusterControlImpl final : public ClusterControl,
 
   Parts parts_;
   const Settings settings_;
-  MemberFile file_;
+  MemberFile file_, promise_file_;
   uint64_t key_;
   cluster::PeerLinks links_;
   Meetings meetings_;
@@ -219,32 +230,40 @@ class ClusterControlImpl final : public ClusterControl,
   StallWatch stalls_{parts_.loop, settings_.disk_waits};
   Incumbency incumbency_{parts_.loop, settings_.node};
   SeedWait seed_wait_{parts_.loop, meetings_, settings_.is_persistent, settings_.has_been_member};
-  Vacancies vacancies_{parts_.loop, parts_.host, seed_wait_, settings_};
+  Reconfiguration reconfiguration_{
+      {parts_.loop, parts_.random, links_, file_, promise_file_, settings_, key_,
+       [this]() -> cluster::Gossip& { return *gossip_; },
+       [this] { return seed_wait_.may_found(*gossip_); },
+       [this](const NodeId& node) { return !vacancies_.awaits_removal(members(), node); }}};
+  Vacancies vacancies_{parts_.loop, parts_.host, seed_wait_, configuration(), settings_};
+  RestoreWatch restores_{links_, settings_,
+                         std::bind_front(&ClusterControlImpl::note_restore, this),
+                         [this] { list_changed_ = true; }};
   PeerCredentials credentials_{settings_, parts_.host};
   RefusalLog refusals_{parts_.loop};
   SeedConflict conflict_;
   Introductions introductions_{{settings_.node, links_, meetings_, refusals_,
                                 [this]() -> cluster::Gossip& { return *gossip_; },
-                                [this] { return holds_data(); }, [this] { return fix_key(); }}};
-  MemberRemoval removal_{settings_.node,
-                         [this](const NodeId& node) { introductions_.forget(node); }};
+                                [this] { fix_key(); },
+                                [this] {
+                                  give_up_slots();
+                                  gossip_->start();
+                                }}};
   std::unique_ptr<cluster::Gossip> gossip_;
   uint64_t restarts_ = 0;  // how often gossip_ was created
   OwnAddress address_;
   std::set<NodeId> peers_with_data_;  // those that connected while the cluster key was not fixed
-  std::set<NodeId> told_of_key_;      // the members that were sent key_ while it was not fixed
   bool started_ = false, was_alone_ = true, leaving_ = false, leave_requested_ = false;
   bool yet_to_join_ = false, list_changed_ = false, liveness_changed_ = false;
   // Whether this node was removed from its cluster. It must not serve its data then, because its
   // clients expect the cluster.
   bool expelled_ = false;
-  bool has_founded_ = false;       // It was the first member to serve.
+  bool is_joining_ = false;        // It has given up its slots, and has no cluster key yet.
   bool awaited_founding_ = false;  // It has waited in a cluster that was not founded yet.
   // The host has yet to be told that this node has caught up, and how it has become a member.
   enum class Arrival : uint8_t { join, restart, upgrade };
   std::optional<Arrival> arrival_ = Arrival::join;
   std::unique_ptr<runtime::Timer> drain_, join_timeout_;
-  MoveWait move_{parts_.loop, [this] { advance_move(); }};
   // These tasks run once a view of the current member list has been published.
   std::vector<runtime::Task> when_published_;
   std::shared_ptr<const cluster::ClusterView> view_;
@@ -264,6 +283,8 @@ PeerHello ClusterControlImpl::hello() {
 runtime::Status ClusterControlImpl::open() {
   auto loaded = file_.load();
   if (!loaded) return std::unexpected(loaded.error());
+  if (const auto promises = promise_file_.load(); !promises)
+    return std::unexpected(promises.error());
   const Member* const own = *loaded ? (*loaded)->find(settings_.node) : nullptr;
   const bool removed = own != nullptr && !own->belongs();
   if (removed) replace_cluster_key();
@@ -286,68 +307,48 @@ void ClusterControlImpl::make_gossip(MemberList list) {
   const uint64_t incarnation = settings_.incarnation << kIncarnationShift | restarts_++
                                                                                 << kRestartShift;
   was_alone_ = list.size() == 1;
-  told_of_key_.clear();
+  restores_.follow(list);
   gossip_.reset();
   gossip_ = cluster::Gossip::make({parts_.loop, parts_.random, *this, *this}, settings_.gossip,
                                   std::move(list), settings_.node, incarnation, own_liveness());
+  reconfiguration_.reset();
 }
 
 void ClusterControlImpl::start() {
   QUORATE_ASSERT(!started_ && gossip_ != nullptr);
   started_ = true;
-  leave_requested_ = own().status > MemberStatus::normal && !own().returns;
+  leave_requested_ = own().wants_to_leave();
   if (!was_alone_) warn_of_differences(settings_, members());
   list_changed_ = true;
   for (const ClusterSeed& seed : settings_.seeds) {
     meetings_.attempt(meetings_.add(Meetings::Kind::seed, seed));
   }
   yet_to_join_ = expelled_ || !holds_data();
+  const bool must_meet_seeds =
+      was_alone_ && !settings_.seeds.empty() && !configuration().is_chosen();
+  if (yet_to_join_ && !expelled_ && must_meet_seeds) give_up_slots();
   if (!yet_to_join_) begin_to_serve();
   end_turn();
   gossip_->start();
-  agree_on_key();
-  wait_to_move();
-  advance_move();
+  members_changed();
 }
 
 // ---- the cluster key
 
-// Announces the key as fixed once this node has data, so that nodes that meet it adopt the key and
-// the quorums. Returns whether it is fixed.
-bool ClusterControlImpl::fix_key() {
-  if (!has_fixed_key(members()) && key_is_fixed())
+// Announces the key once this node has data, so that nodes that meet it adopt the key.
+void ClusterControlImpl::fix_key() {
+  if (!has_fixed_key(members()) && cluster_has_data())
     gossip_->announce(fixed_key_setting(key_, settings_.node));
-  if (own().status == MemberStatus::normal) announce_all(lasting_quorum(members(), settings_.node));
-  return key_is_fixed();
 }
 
-// Adopts the cluster's key. If all members are empty, the one with the lowest id chooses it.
-void ClusterControlImpl::agree_on_key() {
-  if (members().size() > 1) fix_key();
-  const cluster::Setting* const setting = members().setting(kClusterKeySetting);
-  if (setting == nullptr) {
-    if (members().size() > 1 && has_lowest_id(members(), settings_.node)) {
-      gossip_->announce(cluster_key_setting(key_, settings_.node));
-    }
-    return;
-  }
-  const auto key = cluster_key_of(*setting);
-  if (key && *key != key_) {
-    if (!parts_.host.adopt_cluster_key(*key, is_new_member()))
+void ClusterControlImpl::adopt_key() {
+  if (const std::optional<uint64_t> key = cluster_key_of(members())) {
+    if (*key != key_ && !parts_.host.adopt_cluster_key(*key, is_new_member()))
       return abandon_cluster("it holds data of another cluster");
     key_ = *key;
-    told_of_key_.clear();
+    is_joining_ = false;
   }
-  if (!is_fixed_key(*setting)) tell_members_of_key();
-}
-
-// Empty nodes that meet at the same time may choose several keys. A rumor of the winning one can
-// miss a member, which would then get its first data under another key, and have to leave.
-void ClusterControlImpl::tell_members_of_key() {
-  for (const auto& [id, member] : members().members()) {
-    const bool is_other_member = id != settings_.node && member.belongs();
-    if (is_other_member && told_of_key_.insert(id).second) gossip_->exchange_with(id);
-  }
+  if (members().size() > 1) fix_key();
 }
 
 // ---- meeting
@@ -361,6 +362,9 @@ void ClusterControlImpl::accept(std::unique_ptr<runtime::Stream> stream) {
 
 runtime::Status ClusterControlImpl::judge(const PeerHello& peer) {
   fix_key();
+  const bool is_last_release = peer.databases == 0;
+  if (is_last_release && members().find(peer.node) == nullptr)
+    return runtime::fail(kUpgradeUnfinished);
   return check_compatible(peer, hello(), proof());
 }
 
@@ -389,50 +393,38 @@ void ClusterControlImpl::expect_data() {
   });
 }
 
-void ClusterControlImpl::join() {
-  QUORATE_ASSERT(started_ && !leaving_ && members().size() > 1);
-  announce_all(lasting_settings(members(), settings_.node));
-  auto changed = record_among_others(members(), settings_.node);
-  if (changed) gossip_->announce(*std::move(changed));
+void ClusterControlImpl::give_up_slots() {
+  QUORATE_ASSERT(members().size() == 1);
+  make_gossip(list_to_join(members(), settings_.node));
+  is_joining_ = list_changed_ = true;
 }
 
-// ---- joining in stages
-
-void ClusterControlImpl::advance_move() {
-  if (members().size() == 1) leave_requested_ = false;  // the others have left first
-  if (leaving_ || (members().size() == 1 && !all_are_joining(members()))) return;
-  const bool moves = own().returns || (move_.is_over() && may_move(members(), liveness()));
-  Leaves leaves = moves ? Leaves::to_return : Leaves::no;
-  if (leave_requested_) leaves = Leaves::for_good;
-  auto changed = joining_step(members(), settings_.node, leaves);
-  // A seed that is no member may belong to the cluster that all members are waiting to join.
-  if (!changed && move_.is_over() && seed_wait_.may_found(*gossip_)) {
-    changed = founding_record(members(), settings_.node, liveness());
-  }
-  if (changed) gossip_->announce(*std::move(changed));
+void ClusterControlImpl::note_restore(std::function<void()> done) {
+  parts_.host.note_restore([this, done = std::move(done)] {
+    reconfiguration_.paxos().set_may_have_forgotten(true, [done](bool is_saved) {
+      if (is_saved) done();
+    });
+  });
 }
+
+// ---- joining
 
 void ClusterControlImpl::transferred(unsigned shard, uint64_t ring_digest) {
   QUORATE_ASSERT(shard < settings_.shards);
   if (ring_digest != transferred_ring_) transferred_.clear();
   transferred_ring_ = ring_digest;
   transferred_.insert(shard);
-  if (view_->ring_digest() != ring_digest || transferred_.size() < settings_.shards || leaving_)
-    return;
-  auto changed = next_stage(stages_coordinated_by(members(), settings_.node));
-  if (!changed) return;
-  transferred_.clear();
-  if (changed->returns && !changed->belongs()) changed = rejoining_record(settings_, own());
-  spdlog::info("Node {} is {} now", name_of(changed->id), member_status_text(changed->status));
-  gossip_->announce(*std::move(changed));
+  const bool is_current =
+      view_->ring_digest() == ring_digest && view_->configuration() == configuration();
+  if (is_current && transferred_.size() == settings_.shards) reconfiguration_.note_ready();
 }
 
 runtime::Status ClusterControlImpl::bootstrap() {
-  if (!yet_to_join_) return runtime::fail("This node waits for no seeds");
+  if (!yet_to_join_ && !configuration().active.members.empty())
+    return runtime::fail("This node waits for no seeds");
   if (expelled_) return runtime::fail("This node was removed from its cluster, and has its data");
   spdlog::warn("DYN.BOOTSTRAP: this node no longer waits for the seeds that it has not met");
   seed_wait_.waive_unmet_seeds();
-  advance_move();
   return {};
 }
 
@@ -440,12 +432,71 @@ runtime::Status ClusterControlImpl::bootstrap() {
 
 runtime::Status ClusterControlImpl::leave() {
   if (members().size() == 1) return runtime::fail("This node is in no cluster");
-  leave_requested_ = true;
-  advance_move();
+  if (!configuration().is_chosen())
+    return runtime::fail(yet_to_join_ ? kYetToJoin : kUpgradeUnfinished);
+  if (std::exchange(leave_requested_, true)) return {};
+  Member changed = own();
+  ++changed.version;
+  changed.status = MemberStatus::leaving;
+  changed.admitted = changed.id;
+  changed.wants_new_tokens = false;
+  gossip_->announce(changed);
   return {};
 }
 
+// With loose quorums a member that is down may have the only copy of a write, so it is given up.
+void ClusterControlImpl::forget(const std::vector<std::string>& nodes, bool is_forced,
+                                redis::SettingsChanged done) {
+  const cluster::Placement& active = configuration().active;
+  std::vector<NodeId> ids;
+  Departure::Cause cause = is_forced ? Departure::Cause::given_up : Departure::Cause::forgotten;
+  for (const std::string& name : nodes) {
+    const auto id = object::parse_node_id(name);
+    if (!id || members().find(*id) == nullptr) return done(runtime::fail("Unknown node " + name));
+    if (*id == settings_.node)
+      return done(runtime::fail("I tried hard but I can't forget myself..."));
+    if (!belongs(*id)) continue;
+    const bool is_up = gossip_->liveness(*id) <= Liveness::impaired;
+    if (is_up && active.has(*id) && active.members.size() > active.quorum.replicas) {
+      return done(runtime::fail(
+          "The node holds slots, and there are more members than copies of a key: it has to hand "
+          "them to others first, by DYN.LEAVE"));
+    }
+    if (!is_up && !view_->has_strict_writes()) cause = Departure::Cause::given_up;
+    ids.push_back(*id);
+  }
+  remove_members(ids, cause, is_forced, std::move(done));
+}
+
+// Before a cluster is founded, there is nothing to agree on.
+void ClusterControlImpl::remove_members(const std::vector<NodeId>& nodes, Departure::Cause cause,
+                                        bool is_forced, redis::SettingsChanged done) {
+  if (!configuration().active.members.empty())
+    return reconfiguration_.remove(nodes, cause, is_forced, std::move(done));
+  cluster::Configuration none;
+  for (const NodeId& node : nodes) add_departure(none, *members().find(node), cause);
+  for (const Departure& departure : none.departures)
+    gossip_->announce(left_record(*members().find(departure.node), departure.tombstone_version));
+  if (done) done({});
+}
+
+// Every member writes the same tombstones, so none has to be in charge of that.
+void ClusterControlImpl::bury_departed() {
+  for (const Departure& departure : configuration().departures) {
+    const Member* const member = members().find(departure.node);
+    if (!configuration().is_chosen() || configuration().is_on_a_ring(departure.node) ||
+        member == nullptr || !member->belongs() || member->version >= departure.tombstone_version) {
+      continue;
+    }
+    spdlog::info("Node {} has left the cluster", name_of(departure.node));
+    introductions_.forget(departure.node);
+    gossip_->announce(left_record(*member, departure.tombstone_version));
+    if (departure.node == settings_.node) return removed();
+  }
+}
+
 void ClusterControlImpl::removed() {
+  if (leave_requested_ && !was_removed(own())) return;
   if (std::exchange(leaving_, true)) return;
   expelled_ = true;
   if (!settings_.is_persistent) {
@@ -462,10 +513,7 @@ void ClusterControlImpl::removed() {
 void ClusterControlImpl::abandon_cluster(const std::string& reason) {
   if (std::exchange(leaving_, true)) return;
   spdlog::error("This node leaves its cluster: {}", reason);
-  Member changed = own();
-  ++changed.version;
-  changed.status = MemberStatus::left;
-  gossip_->announce(changed);
+  gossip_->announce(left_record(own(), own().version + 1));
   drain_ = parts_.loop.start_timer(kDrainUs, 0,
                                    [this] { parts_.loop.post([this] { become_lone_node(); }); });
 }
@@ -497,6 +545,9 @@ std::optional<cluster::NodeAddress> ClusterControlImpl::address_of(const NodeId&
 void ClusterControlImpl::on_message(const NodeId& from, uint8_t type, std::string_view body) {
   if (type == kGossipMessage && belongs(from)) return gossip_->receive(from, body);
   if (type == kHistoryMessage && belongs(from)) return parts_.host.history_received(from, body);
+  if (belongs(from) &&
+      (reconfiguration_.receive(from, type, body) || restores_.receive(from, type, body)))
+    return;
   if (belongs(from) && clocks_.receive(from, type, body)) {
     // A node compares its clock only with those of its members.
     return introductions_.note_mutual(from);
@@ -510,7 +561,7 @@ void ClusterControlImpl::on_message(const NodeId& from, uint8_t type, std::strin
 
 void ClusterControlImpl::change_settings(const redis::SettingsChange& change,
                                          redis::SettingsChanged done) {
-  if (yet_to_join_) return done(runtime::fail("This node has yet to join its cluster"));
+  if (yet_to_join_) return done(runtime::fail(kYetToJoin));
   file_.when_idle([this, change, done = std::move(done)]() mutable {
     MemberList changed = members();
     std::vector<cluster::Setting> settings = change(changed);
@@ -529,21 +580,27 @@ void ClusterControlImpl::change_settings(const redis::SettingsChange& change,
 void ClusterControlImpl::members_changed() {
   list_changed_ = true;
   meetings_.members_changed();
-  move_.follow(members(), wants_to_move());
+  restores_.follow(members());
   if (leave_requested_ && !belongs(settings_.node) && !std::exchange(leaving_, true)) {
     drain_ = parts_.loop.start_timer(kDrainUs, 0, [this] { parts_.host.left(); });
   }
   if (!started_ || leaving_ || !belongs(settings_.node)) return;
   expelled_ = expelled_ && members().size() == 1;
-  if (std::exchange(was_alone_, members().size() == 1) && !was_alone_) join();
-  agree_on_key();
+  if (std::exchange(was_alone_, members().size() == 1) && !was_alone_)
+    announce_all(lasting_settings(members(), settings_.node));
+  adopt_key();
   update_peer_credentials();
-  advance_move();
+  if (leaving_) return;
+  Member record = configured_record(settings_, members());
+  if (was_alone_ && std::exchange(leave_requested_, false)) {  // The others have left first.
+    record.status = MemberStatus::normal;
+    ++record.version;
+  }
+  gossip_->announce(record);
 }
 
 void ClusterControlImpl::liveness_changed(const NodeId& member, Liveness liveness) {
   liveness_changed_ = true;
-  wait_to_move();
   incumbency_.on_liveness(*gossip_, member, liveness);
   if (belongs(member)) spdlog::info("Node {} is {}", name_of(member), liveness_text(liveness));
   if (liveness == Liveness::suspected) links_.renew(member);
@@ -553,14 +610,10 @@ void ClusterControlImpl::liveness_changed(const NodeId& member, Liveness livenes
 
 void ClusterControlImpl::begin_to_serve() {
   QUORATE_ASSERT(started_);
-  has_founded_ = !key_is_fixed() && !is_founded(members());
-  const bool is_new =
-      has_founded_ || (!key_is_fixed() && (awaited_founding_ || members().size() == 1));
+  const bool is_founder = awaited_founding_ && configuration().active.has(settings_.node);
+  const bool is_new = !cluster_has_data() && (is_founder || members().size() == 1);
   yet_to_join_ = false;
   list_changed_ = true;
-  if (has_founded_ && !settings_.seeds.empty()) {
-    gossip_->announce(founded_key_setting(key_, settings_.node));
-  }
   announce_all(parts_.host.settings_on_serving(members(), is_new));
 }
 
@@ -568,7 +621,7 @@ void ClusterControlImpl::watch_seeds() {
   if (!started_ || yet_to_join_ || leaving_ || settings_.seeds.empty()) return;
   const SeedConflict::Situation now{
       members(), meetings_.seed_states(),  settings_.node,
-      key_,      view_->healthy_members(), has_founded_ && !key_is_fixed()};
+      key_,      view_->healthy_members(), reconfiguration_.has_founded() && !cluster_has_data()};
   announce_all(SeedConflict::new_marks(now));
   if (conflict_.update(now)) list_changed_ = true;
 }
@@ -576,11 +629,9 @@ void ClusterControlImpl::watch_seeds() {
 void ClusterControlImpl::watch_members() {
   QUORATE_ASSERT(started_ && !leaving_);
   if (yet_to_join_ && (members().size() > 1 || !expelled_)) {
-    awaited_founding_ = awaited_founding_ || (members().size() > 1 && !is_founded(members()));
-    if (seed_wait_.may_serve(*gossip_)) begin_to_serve();
+    awaited_founding_ = awaited_founding_ || configuration().active.members.empty();
+    if (seed_wait_.may_serve(*gossip_, configuration())) begin_to_serve();
   }
-  // Its seeds may now allow it to take all slots.
-  if (move_.is_over() && all_are_joining(members())) advance_move();
   if (arrival_ && !yet_to_join_ && members().size() > 1 && own_liveness() == Liveness::alive) {
     const bool may_override =
         arrival_ == Arrival::restart || (arrival_ == Arrival::join && !settings_.seeds.empty());
@@ -588,15 +639,24 @@ void ClusterControlImpl::watch_members() {
     announce_all(parts_.host.settings_on_catching_up(members(), may_override));
   }
   const bool was_cut_off = vacancies_.is_cut_off();
-  // A removal with persistence depends on the ring, which the view does not have yet after a
-  // change.
-  if (!settings_.is_persistent || !list_changed_) {
-    if (const auto failed = vacancies_.check(*gossip_, *view_)) removal_.vacate(*gossip_, *failed);
+  // A removal depends on the ring, which the view does not have yet after a change.
+  if (!list_changed_) {
+    const std::vector<NodeId> lost = vacancies_.check(*gossip_, *view_);
+    if (!lost.empty())
+      remove_members(lost, Departure::Cause::given_up, !settings_.is_persistent, {});
   }
   if (vacancies_.is_cut_off() != was_cut_off) liveness_changed_ = true;
 }
 
 void ClusterControlImpl::end_turn() {
+  if (started_ && !leaving_ && belongs(settings_.node)) {
+    // The list of a lone node is saved at once. If the node were killed now, it would restart
+    // without knowing its cluster and serve alone.
+    if (list_changed_ && view_->alone() && (members().size() > 1 || !expelled_))
+      file_.keep(members(), true);
+    if (reconfiguration_.follow_member_list()) list_changed_ = true;
+    bury_departed();
+  }
   if (started_ && !leaving_ && belongs(settings_.node)) watch_members();
   watch_seeds();
   cluster::MembershipNotes notes{.seeds = settings_.seeds.size()};
@@ -615,20 +675,18 @@ void ClusterControlImpl::end_turn() {
   // The file must keep the record of a removal, so that the next incarnation knows of it.
   const bool should_save = started_ && (removed || members().size() > 1 || !expelled_);
   if (started_ && list_changed_ && !removed) {
-    // Save synchronously. If the node were killed now, it would restart without knowing its cluster
-    // and serve alone.
-    if (should_save && (view_->alone())) file_.keep(members(), true);
     list_changed_ = liveness_changed_ = false;
     update_link_credentials();
-    view_ =
-        cluster::ClusterView::make({members(), settings_.node, liveness_for_shards(), yet_to_join_,
-                                    conflict_.active(), clocks_.check(), std::move(notes)},
-                                   view_.get());
+    view_ = cluster::ClusterView::make(
+        {members(), settings_.node, liveness_for_shards(), yet_to_join_, conflict_.active(),
+         clocks_.check(), std::move(notes), &configuration(), restores_.epochs()},
+        view_.get());
     parts_.host.view_changed(view_);
   } else if (started_ && std::exchange(liveness_changed_, false)) {
     view_ = cluster::ClusterView::make(liveness_for_shards(), *view_);
     parts_.host.view_changed(view_);
   }
+  if (started_ && !leaving_ && !removed) reconfiguration_.update(*view_);
   if (started_ && !leaving_) incumbency_.check(*gossip_, *view_);
   // Gossip sends changes at once. They must be in effect here by then, but need not be on disk yet.
   if (should_save) file_.keep(members());

@@ -11,11 +11,13 @@ inline constexpr uint8_t kGossipMessage = 1;  // cluster/gossip_message.h
 inline constexpr uint8_t kMeetMessage = 2;
 // The sender refuses to merge the receiver's member list. The body is the reason.
 inline constexpr uint8_t kRefusal = 3;
-// The body lists nodes that must become `joining` and then meet again (JoinFirst).
-inline constexpr uint8_t kJoinFirst = 4;
 // These two compare wall clocks (clock_watch.h).
 inline constexpr uint8_t kClockRequest = 5, kClockResponse = 6;
-inline constexpr uint8_t kHistoryMessage = 7;  // server/history/cluster_history.h
+inline constexpr uint8_t kHistoryMessage = 7;                    // server/history/cluster_history.h
+inline constexpr uint8_t kPaxosRequest = 8, kPaxosResponse = 9;  // configuration_paxos.h
+// The sender has done its part in a stage of a move. The body is the configuration's version.
+inline constexpr uint8_t kStageDone = 10;
+inline constexpr uint8_t kLastSeenEpoch = 11, kPresentEpoch = 12;  // restore_watch.h
 inline constexpr size_t kRefusalBytesMax = 512;
 
 }  // namespace quorate::server

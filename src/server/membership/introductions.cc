@@ -1,22 +1,49 @@
 #include "server/membership/introductions.h"
 
 #include <algorithm>
+#include <optional>
+
+#include "quorate/cluster/configuration.h"
+#include "quorate/cluster/data_format.h"
 
 #include "server/membership/gossip_lane.h"
 #include "server/membership/own_record.h"
+#include "server/membership/reconfiguration.h"
 
 namespace quorate::server {
 
+using cluster::Configuration;
 using cluster::Liveness;
 using cluster::Member;
-using cluster::MemberStatus;
+using cluster::MemberList;
 using object::NodeId;
 
 namespace {
 
-Establishment establishment_of(bool has_data, bool is_founded) {
-  if (has_data) return Establishment::has_data;
-  return is_founded ? Establishment::founded : Establishment::none;
+// What the nodes of a member list have to lose, in ascending order.
+enum class Establishment : uint8_t {
+  waiting,  // No member stores slots.
+  lone,     // It is alone and empty.
+  founded,  // The same, but it has chosen a configuration.
+  cluster,  // It has data or several members, and joins no other.
+};
+
+Establishment establishment_of(const MemberList& list) {
+  const Configuration configuration = Configuration::of(list);
+  if (configuration.active.members.empty()) return Establishment::waiting;
+  if (list.size() > 1 || has_fixed_key(list)) return Establishment::cluster;
+  return configuration.is_chosen() ? Establishment::founded : Establishment::lone;
+}
+
+// Such a cluster must stay readable for 0.14.0, which knows no configurations.
+bool awaits_upgrade(const MemberList& list) {
+  const Configuration configuration = Configuration::of(list);
+  const auto is_older = [&list](const cluster::RingMember& member) {
+    return data_format_of(list, member.id) < cluster::kConfigurationFormat;
+  };
+  return !configuration.is_chosen() &&
+         (configuration.active.members.size() > 1 || has_fixed_key(list)) &&
+         std::ranges::any_of(configuration.active.members, is_older);
 }
 
 }  // namespace
@@ -34,7 +61,6 @@ std::optional<cluster::NodeAddress> Introductions::address_of(const NodeId& stra
 void Introductions::forget_all() {
   met_.clear();
   mutual_.clear();
-  awaits_data_ = false;
 }
 
 void Introductions::introduce(const NodeId& node) {
@@ -51,83 +77,46 @@ void Introductions::on_connected(const NodeId& node) {
   if (is_silent && !mutual_.contains(node)) introduce(node);
 }
 
-// Decides whether to merge the list of a non-member. Unless a cluster is just being founded, one
-// side must first become `joining`, and then joins in stages.
-bool Introductions::admits(const NodeId& stranger, std::span<const Member> theirs,
+// One of the two lists may be outdated, or one node may have lost its list.
+bool Introductions::is_of_same_cluster(const NodeId& stranger, const MemberList& theirs) const {
+  const Configuration own = Configuration::of(members()), other = Configuration::of(theirs);
+  if (own.is_chosen() && other.is_chosen()) return own.cluster_key == other.cluster_key;
+  const auto is_ours = [&](const cluster::RingMember& member) {
+    return member.id == parts_.self || own.active.has(member.id);
+  };
+  const std::optional<uint64_t> key = cluster_key_of(members());
+  const bool are_acquainted =
+      theirs.find(parts_.self) != nullptr || members().find(stranger) != nullptr;
+  return std::ranges::any_of(other.active.members, is_ours) ||
+         (key && key == cluster_key_of(theirs) && are_acquainted);
+}
+
+bool Introductions::admits(const NodeId& stranger, std::span<const Member> their_members,
                            std::span<const cluster::Setting> their_settings) {
-  const auto record = std::ranges::find(theirs, stranger, &Member::id);
-  if (record == theirs.end()) return false;  // a valid list contains its sender
+  MemberList theirs;
+  for (const Member& member : their_members) theirs.merge(member);
+  for (const cluster::Setting& setting : their_settings) theirs.merge(setting);
+  const Member* const record = theirs.find(stranger);
+  if (record == nullptr) return false;  // a valid list contains its sender
   stranger_ = {stranger, record->address};
-  const bool we_hold_data = parts_.fix_key();
-  const bool they_hold_data = std::ranges::any_of(their_settings, is_fixed_key);
-  const OwnerDiff owners = compare_owners(members(), theirs);
-  const auto& [only_theirs, only_ours, here] = owners;
-  const Sides sides{
-      parts_.self, stranger, establishment_of(we_hold_data, is_founded(members())),
-      establishment_of(they_hold_data, std::ranges::any_of(their_settings, is_founded_key))};
-  // If no member here owns slots, this node is already `joining` and now learns of the cluster. It
-  // must not bring empty owners along into a cluster with data.
-  Joiner joiner = Joiner::both_at_once;
-  if (!only_theirs.empty() && here != 0) {
-    joiner = who_joins(owners, sides, quorum_of(members()).replicas);
-  } else if (!only_theirs.empty() && awaits_data_ && !they_hold_data) {
-    joiner = Joiner::they;
+  parts_.fix_key();
+  if (is_of_same_cluster(stranger, theirs)) return true;
+  if (awaits_upgrade(members()) || awaits_upgrade(theirs)) {
+    refuse(*record, kUpgradeUnfinished);
+    return false;
   }
-  if (joiner == Joiner::both_at_once) {
-    // An empty node merges first. If the contact were lost before it has, it would be a dead member
-    // here, and might take writes of its own, with which it could never join.
-    const bool has_merged = std::ranges::contains(theirs, parts_.self, &Member::id);
-    if (!we_hold_data || they_hold_data || has_merged) return true;
+  const Establishment own = establishment_of(members()), other = establishment_of(theirs);
+  if (own == Establishment::waiting) return true;
+  if (own == Establishment::cluster && other == Establishment::cluster) {
+    refuse(*record, cluster::kOtherClustersData);
+  } else if (own < other || (own == other && parts_.self > stranger)) {
+    must_join_ = true;
+  } else {
+    // The joining side merges first. If the contact were lost before it has, it would be a dead
+    // member here, and might take writes of its own, with which it could never join.
     introduce(stranger);
-    return false;
   }
-  if (joiner == Joiner::none) {
-    refuse(*record,
-           "both are clusters, and would have more members than there are copies of a key: only "
-           "single nodes can join then");
-    return false;
-  }
-  if (joiner == Joiner::they) {
-    parts_.links.send(stranger, kJoinFirst,
-                      JoinFirst{only_theirs, we_hold_data || awaits_data_}.encode());
-    return false;
-  }
-  const auto joining = make_joining({only_ours, they_hold_data}, stranger);
-  if (!joining) refuse(*record, joining.error().message);
-  return joining && joiner == Joiner::this_node;  // otherwise they have to meet again
-}
-
-// Makes these members of this node's cluster `joining`, because they are to join another cluster.
-// Fails if this node is one of them and has data.
-runtime::Status Introductions::make_joining(const JoinFirst& request, const NodeId& stranger) {
-  const bool includes_self =
-      own().status != MemberStatus::joining && std::ranges::contains(request.nodes, parts_.self);
-  if (includes_self && parts_.holds_data()) {
-    return runtime::fail(
-        "a node that holds data cannot join a cluster that has as many members as there are copies "
-        "of a key");
-  }
-  awaits_data_ = awaits_data_ || request.for_data;
-  const auto cause = belongs(stranger) ? std::nullopt : std::optional(stranger);
-  for (const NodeId& node : request.nodes) {
-    if (node != parts_.self && belongs(node)) {
-      parts_.links.send(node, kJoinFirst, JoinFirst{{node}, request.for_data, cause}.encode());
-    }
-  }
-  if (includes_self) parts_.gossip().announce(joining_record(own()));
-  return {};
-}
-
-void Introductions::join_first(const NodeId& from, const JoinFirst& request) {
-  // Once the two lists have merged, the request is obsolete, and this may be the last owner.
-  if (request.stranger && belongs(*request.stranger)) return;
-  const bool was_joining = own().status == MemberStatus::joining;
-  const auto joining = make_joining(request, from);
-  if (!was_joining && own().status == MemberStatus::joining) parts_.gossip().exchange_with(from);
-  if (joining || belongs(from)) return;
-  met_.erase(from);
-  parts_.meetings.refused(from, joining.error().message);
-  parts_.links.send(from, kRefusal, joining.error().message);
+  return false;
 }
 
 void Introductions::refuse(const Member& stranger, const std::string& reason) {
@@ -143,10 +132,12 @@ void Introductions::receive(const NodeId& from, uint8_t type, std::string_view b
   } else if (type == kRefusal) {
     met_.erase(from);
     parts_.meetings.refused(from, std::string(body.substr(0, kRefusalBytesMax)));
-  } else if (type == kJoinFirst && (met_.contains(from) || belongs(from))) {
-    join_first(from, JoinFirst::decode(body));
   } else if (type == kGossipMessage && (met_.contains(from) || members().find(from) != nullptr)) {
     parts_.gossip().receive(from, body);
+    if (!std::exchange(must_join_, false)) return;
+    parts_.give_up_slots();
+    parts_.gossip().receive(from, body);
+    if (belongs(from)) introduce(from);
   }
 }
 

@@ -1,5 +1,6 @@
-// Introductions decides whose gossip a node accepts besides that of its members, and how its member
-// list merges with that of a node which it has met (docs/internals/membership.md, "Founding").
+// Introductions decides whose gossip a node accepts besides that of its members
+// (docs/internals/membership.md, "Meeting"). Two member lists merge only if at most one of them has
+// a ring, or if they belong to the same cluster. A lone, empty node gives up its ring for that.
 //
 // Thread: the control thread.
 #pragma once
@@ -17,7 +18,6 @@
 #include "quorate/cluster/peer_links.h"
 #include "quorate/runtime/error.h"
 
-#include "server/membership/joining.h"
 #include "server/membership/meetings.h"
 #include "server/membership/refusal_log.h"
 
@@ -31,9 +31,10 @@ class Introductions {
     Meetings& meetings;
     RefusalLog& refusals;
     std::function<cluster::Gossip&()> gossip;
-    std::function<bool()> holds_data;
-    // Announces the cluster key as fixed if this node has data. Returns whether it is fixed.
-    std::function<bool()> fix_key;
+    // Announces the cluster key as fixed if this node has data.
+    std::function<void()> fix_key;
+    // Replaces the gossip by one in whose list this node has no slots.
+    std::function<void()> give_up_slots;
   };
 
   explicit Introductions(Parts parts) : parts_(std::move(parts)) {}
@@ -44,10 +45,10 @@ class Introductions {
   void on_connected(const object::NodeId& node);
   // Reports that the member has shown that this node is in its list.
   void note_mutual(const object::NodeId& member) { mutual_.insert(member); }
-  // Handles a message that may make this node join. REQUIRES: `holds_data` is up to date.
+  // Handles a message that may make this node join. REQUIRES: it has just checked for data.
   void receive(const object::NodeId& from, uint8_t type, std::string_view body);
   // Implements GossipObserver::admits().
-  bool admits(const object::NodeId& stranger, std::span<const cluster::Member> theirs,
+  bool admits(const object::NodeId& stranger, std::span<const cluster::Member> their_members,
               std::span<const cluster::Setting> their_settings);
   // Returns the address of the last non-member that has sent its list, so that it gets the
   // response.
@@ -58,17 +59,15 @@ class Introductions {
 
  private:
   const cluster::MemberList& members() const { return parts_.gossip().members(); }
-  const cluster::Member& own() const { return *members().find(parts_.self); }
   bool belongs(const object::NodeId& node) const;
-  runtime::Status make_joining(const JoinFirst& request, const object::NodeId& stranger);
-  void join_first(const object::NodeId& from, const JoinFirst& request);
+  bool is_of_same_cluster(const object::NodeId& stranger, const cluster::MemberList& theirs) const;
   void refuse(const cluster::Member& stranger, const std::string& reason);
 
   Parts parts_;
   std::set<object::NodeId> met_;  // non-members whose gossip is accepted
   std::set<object::NodeId> mutual_;
   std::pair<object::NodeId, cluster::NodeAddress> stranger_;
-  bool awaits_data_ = false;  // This node has become `joining` for a cluster with data.
+  bool must_join_ = false;  // This node has to give up its slots before it merges the last list.
 };
 
 }  // namespace quorate::server

@@ -50,9 +50,11 @@ bool Meetings::is_trying_a_seed() const {
   });
 }
 
-bool Meetings::has_pending_seed() const {
+bool Meetings::is_contacting_a_seed() const {
   return std::ranges::any_of(meetings_, [this](const auto& entry) {
-    return entry.second.kind == Kind::seed && !has_met(entry.second);
+    const Meeting& meeting = entry.second;
+    const bool is_name = !runtime::is_ip_address(meeting.target.host);
+    return meeting.kind == Kind::seed && (is_name || !has_met(meeting));
   });
 }
 

@@ -54,7 +54,7 @@ class Meetings {
   bool is_trying_a_seed() const;
   // Whether some seed is still being contacted. A name that may resolve to several nodes is, even
   // after one of them was met.
-  bool has_pending_seed() const;
+  bool is_contacting_a_seed() const;
   // Returns the seeds that were not met, each with the reason of its last failure.
   std::vector<cluster::MembershipNotes::Note> unmet_seeds() const;
   // Returns the distinct nodes behind the seeds that were met.

@@ -9,9 +9,17 @@ constexpr uint64_t kSaveRetryUs = 1'000'000;
 
 }  // namespace
 
+runtime::Result<std::optional<cluster::MemberList>> MemberFile::load() {
+  auto loaded = cluster::load_members(files_, path_);
+  if (loaded && *loaded) saved_ = std::make_shared<const cluster::MemberList>(**loaded);
+  return loaded;
+}
+
 runtime::Status MemberFile::save_now(const cluster::MemberList& members) {
   auto saved = cluster::save_members(files_, path_, members);
-  if (saved) digest_ = members.digest();
+  if (!saved) return saved;
+  digest_ = members.digest();
+  saved_ = std::make_shared<const cluster::MemberList>(members);
   return saved;
 }
 
@@ -29,11 +37,11 @@ void MemberFile::keep(const cluster::MemberList& members, bool wait) {
 
 void MemberFile::save(cluster::MemberList members, Saved done) {
   digest_.reset();
-  const uint64_t digest = members.digest();
-  jobs_.run([&files = files_, path = path_,
-             members = std::move(members)] { return cluster::save_members(files, path, members); },
-            [this, digest, done = std::move(done)](runtime::Status saved) mutable {
-              if (saved) digest_ = digest;
+  const auto list = std::make_shared<const cluster::MemberList>(std::move(members));
+  jobs_.run([&files = files_, path = path_, list] { return save_members(files, path, *list); },
+            [this, list, done = std::move(done)](runtime::Status saved) mutable {
+              if (saved) digest_ = list->digest();
+              if (saved) saved_ = list;
               done(std::move(saved));
             });
 }

@@ -35,9 +35,9 @@ class MemberFile {
         failures_(parts.loop) {}
 
   // Returns nullopt if there is no file.
-  runtime::Result<std::optional<cluster::MemberList>> load() const {
-    return cluster::load_members(files_, path_);
-  }
+  runtime::Result<std::optional<cluster::MemberList>> load();
+  // The list that was last loaded or saved.
+  const cluster::MemberList& saved() const { return *saved_; }
   // Saves the list and blocks on the disk. This is meant for startup, when nothing else is waiting.
   runtime::Status save_now(const cluster::MemberList& members);
 
@@ -56,6 +56,7 @@ class MemberFile {
   const std::string path_;
   DiskJobs jobs_;
   LogLimiter failures_;
+  std::shared_ptr<const cluster::MemberList> saved_ = std::make_shared<cluster::MemberList>();
   std::optional<uint64_t> digest_;  // of the list in the file
   bool failed_ = false;             // a save has failed, and the retry delay is running
   std::unique_ptr<runtime::Timer> retry_;

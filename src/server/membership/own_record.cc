@@ -11,7 +11,6 @@
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/log.h"
 
-#include "server/membership/joining.h"
 #include "server/membership/peer_credentials.h"
 #include "server/membership/seed_conflict.h"
 
@@ -22,9 +21,10 @@ using cluster::Member;
 using cluster::MemberList;
 using cluster::MemberStatus;
 
+constexpr std::string_view kClusterKeySetting = "cluster-key";
 constexpr int kKeyBase = 16;
-// The initial settings of a lone node have version 1.
-constexpr uint64_t kSharedVersion = 2, kFoundedKeyVersion = 1 << 10, kFixedKeyVersion = 1 << 20;
+// In 0.14.0, empty nodes agree on a key with a lower version.
+constexpr uint64_t kFixedKeyVersion = 1 << 20;
 
 // Applies the configuration to the record. Its tokens, stage and version stay unchanged.
 Member record_of(const ClusterControlSettings& settings, const Member& before) {
@@ -68,48 +68,55 @@ void announce(const ClusterControlSettings& settings, MemberList& list) {
   resign(settings.node, list);
 }
 
+// A lone node is its own majority, so its options decide at each start.
+void keep_configuration(const ClusterControlSettings& settings, const MemberList& before,
+                        MemberList& alone) {
+  const auto chosen = cluster::Configuration::chosen(before);
+  if (!chosen) return;
+  cluster::Configuration next{.number = chosen->number,
+                              .forces = chosen->forces,
+                              .cluster_key = chosen->cluster_key,
+                              .active = {alone.on_ring(), settings.quorum},
+                              .wanted = settings.quorum};
+  if (next != *chosen) ++next.number;
+  alone.merge(next.setting());
+}
+
 }  // namespace
 
-cluster::Setting cluster_key_setting(uint64_t key, const object::NodeId& writer) {
-  return {std::string(kClusterKeySetting), 1, writer, fmt::format("{:016x}", key)};
-}
-
 cluster::Setting fixed_key_setting(uint64_t key, const object::NodeId& writer) {
-  cluster::Setting fixed = cluster_key_setting(key, writer);
-  fixed.version = kFixedKeyVersion;
-  return fixed;
-}
-
-bool is_fixed_key(const cluster::Setting& setting) {
-  return setting.name == kClusterKeySetting && setting.version >= kFixedKeyVersion;
+  return {std::string(kClusterKeySetting), kFixedKeyVersion, writer, fmt::format("{:016x}", key)};
 }
 
 bool has_fixed_key(const MemberList& members) {
   const cluster::Setting* const setting = members.setting(kClusterKeySetting);
-  return setting != nullptr && is_fixed_key(*setting);
+  return setting != nullptr && setting->version >= kFixedKeyVersion;
 }
 
-cluster::Setting founded_key_setting(uint64_t key, const object::NodeId& writer) {
-  cluster::Setting founded = cluster_key_setting(key, writer);
-  founded.version = kFoundedKeyVersion;
-  return founded;
-}
-
-bool is_founded_key(const cluster::Setting& setting) {
-  return setting.name == kClusterKeySetting && setting.version >= kFoundedKeyVersion;
-}
-
-bool is_founded(const MemberList& members) {
+std::optional<uint64_t> cluster_key_of(const MemberList& members) {
+  if (const auto chosen = cluster::Configuration::chosen(members)) return chosen->cluster_key;
   const cluster::Setting* const setting = members.setting(kClusterKeySetting);
-  return setting != nullptr && is_founded_key(*setting);
-}
-
-std::optional<uint64_t> cluster_key_of(const cluster::Setting& setting) {
-  const std::string& text = setting.value;
+  if (setting == nullptr) return std::nullopt;
+  const std::string& text = setting->value;
   uint64_t key = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), key, kKeyBase);
   if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
   return key;
+}
+
+Member configured_record(const ClusterControlSettings& settings, const MemberList& members) {
+  const Member& before = *members.find(settings.node);
+  Member own = record_of(settings, before);
+  if (members.setting(cluster::kConfigurationSetting) == nullptr && before.has_tokens()) {
+    own.weight = before.weight;
+    own.zone = before.zone;
+    own.host = before.host;
+  } else if (!before.wants_to_leave()) {
+    own.status = std::min(own.status, MemberStatus::normal);
+    own.wants_new_tokens = settings.reduces_tokens;
+  }
+  if (own != before) ++own.version;
+  return own;
 }
 
 MemberList list_alone(const ClusterControlSettings& settings, const MemberList* list_before) {
@@ -118,6 +125,7 @@ MemberList list_alone(const ClusterControlSettings& settings, const MemberList* 
   if (before != nullptr) ++own.version;
   own.status = MemberStatus::normal;
   own.admitted = {};
+  own.wants_new_tokens = false;
   own.tokens = cluster::choose_tokens({}, own.on_ring(), settings.quorum.replicas);
   MemberList list;
   list.merge(own);
@@ -133,9 +141,7 @@ MemberList list_alone(const ClusterControlSettings& settings, const MemberList* 
     const bool was_alone = before != nullptr && before->belongs() && list_before->size() == 1;
     if (was_alone) {
       cluster::copy_region_state(*list_before, list);
-      if (is_founded(*list_before) && !has_fixed_key(*list_before)) {
-        list.merge(*list_before->setting(kClusterKeySetting));
-      }
+      keep_configuration(settings, *list_before, list);
     } else {
       cluster::detach_from_region(*list_before, list);
     }
@@ -171,39 +177,37 @@ MemberList list_at_start(const ClusterControlSettings& settings, std::optional<M
     }
     return list;
   }
-  Member own = record_of(settings, *before);
-  const auto owners = std::ranges::count_if(
-      file->members(), [](const auto& entry) { return entry.second.has_tokens(); });
-  if (std::cmp_greater(owners, quorum_of(*file).replicas)) {
-    own.weight = before->weight;
-    own.zone = before->zone;
-    own.host = before->host;
-    const bool is_upgraded = data_format_of(*file, settings.node) < cluster::kLastReleaseFormat;
-    if (is_upgraded) file->merge(cluster::no_automatic_rules_setting());
-  } else if (own.has_tokens() &&
-             (own.weight != before->weight || needs_ring_move(settings, *file, own))) {
-    own.tokens = cluster::choose_tokens(file->on_ring(), own.on_ring(), quorum_of(*file).replicas);
-  }
-  if (own != *before) {
-    ++own.version;
-    file->merge(own);
-  }
+  const cluster::Placement active = cluster::Configuration::of(*file).active;
+  const bool is_upgraded = data_format_of(*file, settings.node) < cluster::kLastReleaseFormat;
+  if (is_upgraded && active.members.size() > active.quorum.replicas)
+    file->merge(cluster::no_automatic_rules_setting());
+  file->merge(configured_record(settings, *file));
   announce(settings, *file);
   return *std::move(file);
 }
 
-bool needs_ring_move(const ClusterControlSettings& settings, const MemberList& members,
-                     const Member& own) {
-  return own.weight != settings.weight || own.zone != settings.zone ||
-         (settings.reduces_tokens && cluster::has_surplus_tokens(members.on_ring(), own.on_ring()));
+MemberList list_to_join(const MemberList& alone, const object::NodeId& self) {
+  Member own = *alone.find(self);
+  own.status = MemberStatus::joining;
+  own.tokens.clear();
+  ++own.version;
+  MemberList list;
+  list.merge(own);
+  const std::vector<cluster::Setting> quorum = cluster::quorum_settings({}, self);
+  for (const auto& [name, setting] : alone.settings()) {
+    const bool is_of_ring = name == cluster::kConfigurationSetting || name == kClusterKeySetting ||
+                            std::ranges::contains(quorum, name, &cluster::Setting::name);
+    if (!is_of_ring) list.merge(setting);
+  }
+  return list;
 }
 
-Member rejoining_record(const ClusterControlSettings& settings, const Member& own) {
-  Member elsewhere = joining_record(own);
-  elsewhere.weight = settings.weight;
-  elsewhere.zone = settings.zone;
-  elsewhere.host = settings.machine;
-  return elsewhere;
+Member left_record(Member member, uint64_t version) {
+  member.version = version;
+  member.status = MemberStatus::left;
+  member.tokens.clear();
+  member.admitted = {};
+  return member;
 }
 
 bool has_data_settings(const MemberList& members) {
@@ -212,12 +216,6 @@ bool has_data_settings(const MemberList& members) {
          knows_texts(members, cluster::TextKind::colocation) ||
          members.setting(cluster::kDatabasesSetting) != nullptr ||
          members.setting(cluster::kReplicaOfSetting) != nullptr || cluster::LoadState::of(members);
-}
-
-bool has_lowest_id(const MemberList& members, const object::NodeId& self) {
-  const auto first = std::ranges::find_if(members.members(),
-                                          [](const auto& entry) { return entry.second.belongs(); });
-  return first->first == self;
 }
 
 std::vector<cluster::Setting> lasting_settings(const MemberList& members,
@@ -229,28 +227,6 @@ std::vector<cluster::Setting> lasting_settings(const MemberList& members,
     ++lasting.back().version;
   }
   return lasting;
-}
-
-std::vector<cluster::Setting> lasting_quorum(const MemberList& members,
-                                             const object::NodeId& self) {
-  const cluster::Setting* const key = members.setting(kClusterKeySetting);
-  const uint64_t version = std::max<uint64_t>(key == nullptr ? 1 : key->version,
-                                              members.size() > 1 ? kSharedVersion : 1);
-  std::vector<cluster::Setting> settings = quorum_settings(quorum_of(members), self);
-  const cluster::Setting* const known = members.setting(settings.front().name);
-  if (version <= (known == nullptr ? 1 : known->version)) return {};
-  for (cluster::Setting& setting : settings) setting.version = version;
-  return settings;
-}
-
-std::optional<Member> record_among_others(const MemberList& members, const object::NodeId& self) {
-  Member own = *members.find(self);
-  const bool both_alone = members.size() == 2;
-  if (own.status != MemberStatus::normal || (both_alone && has_lowest_id(members, self))) return {};
-  ++own.version;
-  own.tokens =
-      cluster::choose_tokens(members.on_ring(), own.on_ring(), quorum_of(members).replicas);
-  return own;
 }
 
 void warn_of_differences(const ClusterControlSettings& settings, const MemberList& members) {

@@ -1,5 +1,5 @@
 // These functions compute what a node publishes about itself in the member list and in its hello:
-// at startup, when it moves on the ring, and when it becomes a lone node again.
+// at startup, when it joins a cluster, and when it becomes a lone node again.
 //
 // Thread: functions and plain values without shared state.
 #pragma once
@@ -16,25 +16,17 @@
 
 namespace quorate::server {
 
-inline constexpr std::string_view kClusterKeySetting = "cluster-key";
-cluster::Setting cluster_key_setting(uint64_t key, const object::NodeId& writer);
-// Returns the cluster key setting of a node that has data. It supersedes every key that empty nodes
-// agree on.
+// Returns the setting by which a node announces that its cluster has data under this key.
 cluster::Setting fixed_key_setting(uint64_t key, const object::NodeId& writer);
-bool is_fixed_key(const cluster::Setting& setting);
 bool has_fixed_key(const cluster::MemberList& members);
-// Returns the cluster key setting of an empty node that has stopped waiting for its seeds. It
-// supersedes the keys of nodes that still wait, and is superseded by a fixed one.
-cluster::Setting founded_key_setting(uint64_t key, const object::NodeId& writer);
-// Whether some member has served clients.
-bool is_founded_key(const cluster::Setting& setting);
-bool is_founded(const cluster::MemberList& members);
-// Returns nullopt if the setting is malformed.
-std::optional<uint64_t> cluster_key_of(const cluster::Setting& setting);
+// Returns the key of the chosen configuration, or else the one that a member has announced.
+std::optional<uint64_t> cluster_key_of(const cluster::MemberList& members);
 
-// Returns the member list for a new incarnation, based on the saved one. This node's record is
-// updated from the configuration, and gets a higher version if that changes it. With more than N
-// members, its weight, zone and machine stay as they were, because slots have to move first.
+// Returns this node's record as its options want it, with a higher version if that changes it. In
+// configuration 0 the record decides about the ring, so the weight, zone and host of a member stay.
+cluster::Member configured_record(const ClusterControlSettings& settings,
+                                  const cluster::MemberList& members);
+// Returns the member list for a new incarnation, based on the saved one.
 cluster::MemberList list_at_start(const ClusterControlSettings& settings,
                                   std::optional<cluster::MemberList> file);
 // Returns the member list of a cluster of one. `before` is the previous list, or null. This node's
@@ -43,32 +35,19 @@ cluster::MemberList list_at_start(const ClusterControlSettings& settings,
 cluster::MemberList list_alone(const ClusterControlSettings& settings,
                                const cluster::MemberList* before);
 
-// Whether the configured weight or zone differs from the record, or tokens are to be reduced. If
-// so, the node leaves in stages and rejoins with the record from rejoining_record(). A different
-// machine does not justify moving slots.
-bool needs_ring_move(const ClusterControlSettings& settings, const cluster::MemberList& members,
-                     const cluster::Member& own);
-cluster::Member rejoining_record(const ClusterControlSettings& settings,
-                                 const cluster::Member& own);
+// Returns the list of a lone node without its ring, its quorums and its cluster key.
+cluster::MemberList list_to_join(const cluster::MemberList& alone, const object::NodeId& self);
+// Returns the tombstone of a member.
+cluster::Member left_record(cluster::Member member, uint64_t version);
 
 // Whether the list has settings that count as data: function libraries, swapped databases, a
 // replicated master or an unfinished load.
 bool has_data_settings(const cluster::MemberList& members);
 
-// Whether this node has the lowest id of all members.
-bool has_lowest_id(const cluster::MemberList& members, const object::NodeId& self);
-// Returns the settings of N, R and W with the version of the cluster key, unless they have it. They
-// then win over those of any node that joins, even if they are the defaults.
-std::vector<cluster::Setting> lasting_quorum(const cluster::MemberList& members,
-                                             const object::NodeId& self);
-// These two apply when a lone node has met others. lasting_settings() returns its initial settings
-// with a higher version, so that they win over those of nodes that join later.
-// record_among_others() returns its record with new tokens that balance the ring, if it needs any.
-// Of two lone nodes, only the one with the higher id chooses new tokens.
+// Returns the initial settings of a lone node that has met others with a higher version, so that
+// they win over those of nodes that join later.
 std::vector<cluster::Setting> lasting_settings(const cluster::MemberList& members,
                                                const object::NodeId& self);
-std::optional<cluster::Member> record_among_others(const cluster::MemberList& members,
-                                                   const object::NodeId& self);
 
 // Returns a node's name for logs: its id, and its address if known.
 std::string name_in(const cluster::MemberList& members, const object::NodeId& node);

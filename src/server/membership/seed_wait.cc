@@ -7,8 +7,7 @@
 
 #include "quorate/runtime/log.h"
 
-#include "server/membership/joining.h"
-#include "server/membership/member_removal.h"
+#include "server/membership/moves.h"
 #include "server/membership/own_record.h"
 
 namespace quorate::server {
@@ -22,27 +21,46 @@ constexpr uint64_t kFirstLogUs = 5'000'000, kLogEveryUs = 60'000'000;
 
 }  // namespace
 
-bool SeedWait::may_serve(const cluster::Gossip& gossip) {
-  if (is_over(gossip)) return true;
+bool SeedWait::may_serve(const cluster::Gossip& gossip,
+                         const cluster::Configuration& configuration) {
+  if (is_over(gossip, configuration)) return true;
   log_wait();
   return false;
 }
 
-bool SeedWait::is_over(const cluster::Gossip& gossip) {
+bool SeedWait::is_over(const cluster::Gossip& gossip,
+                       const cluster::Configuration& configuration) const {
   const cluster::MemberList& members = gossip.members();
-  const bool may_found_now = may_found(gossip);
-  const bool is_alone = members.size() == 1;
-  if (all_are_joining(members)) return false;
-  if (!is_alone && members.setting(kClusterKeySetting) == nullptr) return false;
+  if (configuration.active.members.empty()) return false;
+  if (members.size() > 1 && !cluster_key_of(members)) return false;
   if (is_waived_) return true;
-  if (!is_founded(members)) return may_found_now && !(is_alone && meetings_.has_pending_seed());
   if (meetings_.is_trying_a_seed()) return false;
   return is_persistent_ || awaited_seeds().empty() || has_most_seeds(gossip);
 }
 
+// A seed that has lost its identity since it was met has the same address or name as before.
+bool SeedWait::has_all_seeds(const cluster::Gossip& gossip) const {
+  const cluster::MemberList& members = gossip.members();
+  const auto is_present = [&](const object::NodeId& node) {
+    const cluster::Member* const seed = members.find(node);
+    if (seed == nullptr || !seed->belongs()) return true;
+    return std::ranges::any_of(members.members(), [&](const auto& entry) {
+      const cluster::Member& member = entry.second;
+      return member.belongs() && gossip.liveness(member.id) < cluster::Liveness::suspected &&
+             member.address.peer_port == seed->address.peer_port &&
+             (member.address.ip == seed->address.ip || member.host == seed->host);
+    });
+  };
+  return awaited_seeds().empty() && std::ranges::all_of(meetings_.seed_nodes(), is_present);
+}
+
+// A single seed may be a name that resolves to all nodes, of which each contact reaches only one.
 bool SeedWait::may_found(const cluster::Gossip& gossip) {
-  if (has_been_member_ && !is_waived_) return false;
-  if (awaited_seeds().empty()) return true;
+  if (is_waived_) return true;
+  const size_t seeds = meetings_.seed_states().size();
+  if (has_been_member_ || seeds == 0) return false;
+  if (has_all_seeds(gossip))
+    return (seeds > 1 && gossip.members().size() > 1) || !meetings_.is_contacting_a_seed();
   if (is_persistent_ || !has_most_seeds(gossip)) {
     majority_since_us_.reset();
     return false;

@@ -1,10 +1,10 @@
-// SeedWait decides when an empty node may begin to serve clients, whose first write fixes its
-// cluster key (docs/internals/membership.md, "Founding").
+// SeedWait decides when an empty node may found a cluster, and when it may begin to serve clients
+// (docs/internals/membership.md, "Founding").
 //
-// A node that has joined a cluster which was founded earlier only tries each seed once. Otherwise
-// any seed that it has not met may have the cluster's data, so the node founds a cluster only when
-// it has met all of them, or on the operator's command. Without persistence a majority of the seeds
-// is enough, because the other nodes stop serving when they are no majority (vacancies.h).
+// Any seed that it has not met may have the cluster's data, so the node founds a cluster only
+// together with all of them, or on the operator's command. Without persistence a majority of the
+// seeds is enough, because the other nodes stop serving when they are no majority (vacancies.h). A
+// node that has joined a cluster tries each seed once before it serves.
 //
 // Thread: the control thread.
 #pragma once
@@ -14,6 +14,7 @@
 #include <optional>
 #include <vector>
 
+#include "quorate/cluster/configuration.h"
 #include "quorate/cluster/gossip.h"
 #include "quorate/cluster/membership_notes.h"
 #include "quorate/runtime/loop.h"
@@ -32,8 +33,8 @@ class SeedWait {
         has_been_member_(has_been_member) {}
 
   // Call it in each turn until it returns true. It logs what the node waits for.
-  bool may_serve(const cluster::Gossip& gossip);
-  // Whether no seed can belong to another cluster that serves.
+  bool may_serve(const cluster::Gossip& gossip, const cluster::Configuration& configuration);
+  // Whether the members that respond may found a cluster, because no other nodes can do so.
   bool may_found(const cluster::Gossip& gossip);
   // Whether so many members respond that no other nodes with the same seeds can form a cluster.
   bool has_most_seeds(const cluster::Gossip& gossip) const;
@@ -43,7 +44,8 @@ class SeedWait {
 
  private:
   uint64_t now_us() const { return loop_.clock().monotonic_us(); }
-  bool is_over(const cluster::Gossip& gossip);
+  bool is_over(const cluster::Gossip& gossip, const cluster::Configuration& configuration) const;
+  bool has_all_seeds(const cluster::Gossip& gossip) const;
   void log_wait();
 
   runtime::Loop& loop_;

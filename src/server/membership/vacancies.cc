@@ -8,7 +8,6 @@
 #include "quorate/cluster/superseded_member.h"
 #include "quorate/runtime/log.h"
 
-#include "server/membership/joining.h"
 #include "server/membership/own_record.h"
 
 namespace quorate::server {
@@ -25,87 +24,79 @@ bool has_failed(const cluster::Gossip& gossip, const object::NodeId& member) {
   return gossip.liveness(member) >= cluster::Liveness::suspected;
 }
 
-bool is_owner(const Member& member) {
-  return member.has_tokens() && member.status != cluster::MemberStatus::joining;
-}
-
-bool has_live_driver(const cluster::Gossip& gossip, const Member& removed) {
-  const Member* const driver = gossip.members().find(removed.admitted);
-  return driver != nullptr && driver->belongs() && !has_failed(gossip, driver->id);
-}
-
 }  // namespace
 
-std::optional<Vacancy> Vacancies::check(cluster::Gossip& gossip, const cluster::ClusterView& view) {
+std::vector<object::NodeId> Vacancies::check(cluster::Gossip& gossip,
+                                             const cluster::ClusterView& view) {
   if (is_superseded(gossip.members(), self_)) {
     start_over("This node has missed removals whose tombstones are purged");
-    return std::nullopt;
+    return {};
   }
   const uint64_t now_us = loop_.clock().monotonic_us();
   note_failures(gossip, now_us);
   if (failed_since_us_.empty()) {
     minority_since_us_.reset();
-    return std::nullopt;
+    return {};
   }
   const MemberList& members = gossip.members();
   const Census census = take_census(members);
   const bool is_remover = census.remover->id == self_;
-  if (is_persistent_) return is_remover ? replaced_member(gossip, view) : std::nullopt;
+  if (is_persistent_) {
+    return is_remover ? due_members(gossip, view, now_us) : std::vector<object::NodeId>();
+  }
 
   const bool has_most_seeds = seeds_.has_most_seeds(gossip);
   const bool is_minority = !census.has_majority() || (!has_most_seeds && !view.yet_to_join());
-  const bool serves_alone = is_pair(members, view);
-  watch_majority(is_minority && !serves_alone && is_owner(*members.find(self_)), now_us);
+  const bool serves_alone = is_pair(view);
+  watch_majority(is_minority && !serves_alone && configuration_.is_on_a_ring(self_), now_us);
   if (serves_alone && host_.has_too_many_tombstones()) supersede_failed_members(gossip, now_us);
-  if (!is_remover) return std::nullopt;
+  if (!is_remover) return {};
   // A round of ordinary probes takes many seconds, during which a node that is cut off would still
   // count a majority.
   for (const auto& [id, member] : members.members()) gossip.doubt(id);
-  const bool may_decide = census.has_majority() && has_most_seeds;
-  return may_decide ? overdue_member(gossip, view, census, now_us) : std::nullopt;
+  const bool may_decide = census.has_majority() && has_most_seeds &&
+                          (is_owner(self_) || are_owners_lost(members, now_us));
+  return may_decide ? due_members(gossip, view, now_us) : std::vector<object::NodeId>();
 }
 
-// A removal whose driver has failed needs a new one, even if an operator has begun it.
-std::optional<Vacancy> Vacancies::replaced_member(const cluster::Gossip& gossip,
-                                                  const cluster::ClusterView& view) const {
-  const MemberList& members = gossip.members();
+std::vector<object::NodeId> Vacancies::due_members(const cluster::Gossip& gossip,
+                                                   const cluster::ClusterView& view,
+                                                   uint64_t now_us) const {
+  std::vector<object::NodeId> due;
   for (const auto& [id, since_us] : failed_since_us_) {
-    const Member& member = *members.find(id);
-    if (gossip.liveness(id) != cluster::Liveness::dead) continue;
-    if (!is_being_removed(member)) {
-      if (has_successor(members, member) && keeps_majorities(view, id)) return Vacancy{id};
-    } else if (!has_live_driver(gossip, member)) {
-      return Vacancy{id};
-    }
+    if (!configuration_.has_given_up(id) && is_due(gossip, view, id, now_us)) due.push_back(id);
   }
-  return std::nullopt;
+  return due;
 }
 
 // The others need time to notice that they are cut off, so haste gives up no group's majority.
-std::optional<Vacancy> Vacancies::overdue_member(const cluster::Gossip& gossip,
-                                                 const cluster::ClusterView& view,
-                                                 const Census& census, uint64_t now_us) const {
-  const MemberList& members = gossip.members();
-  const bool is_urgent = host_.is_short_of_memory();
-  const bool skips_stages =
-      census.remover->status != cluster::MemberStatus::normal && are_owners_lost(members, now_us);
-  for (const auto& [id, since_us] : failed_since_us_) {
-    const Member& member = *members.find(id);
-    if (is_being_removed(member) && has_live_driver(gossip, member)) continue;
-    const uint64_t failed_us = now_us - since_us;
-    if (failed_us >= kTimeoutUs || is_being_removed(member) || has_successor(members, member))
-      return Vacancy{id, skips_stages};
-    if (is_urgent && failed_us >= kUrgentTimeoutUs && keeps_majorities(view, id))
-      return Vacancy{id};
+bool Vacancies::is_due(const cluster::Gossip& gossip, const cluster::ClusterView& view,
+                       const object::NodeId& failed, uint64_t now_us) const {
+  const bool is_replaced = has_successor(gossip.members(), *gossip.members().find(failed));
+  if (is_persistent_) {
+    return is_replaced && gossip.liveness(failed) == cluster::Liveness::dead &&
+           keeps_majorities(view, failed);
   }
-  return std::nullopt;
+  const uint64_t failed_us = now_us - failed_since_us_.at(failed);
+  return is_replaced || failed_us >= kTimeoutUs ||
+         (host_.is_short_of_memory() && failed_us >= kUrgentTimeoutUs &&
+          keeps_majorities(view, failed));
+}
+
+bool Vacancies::awaits_removal(const MemberList& members, const object::NodeId& node) const {
+  const Member* const member = members.find(node);
+  return member != nullptr && std::ranges::any_of(failed_since_us_, [&](const auto& failure) {
+           const Member* const failed = members.find(failure.first);
+           return failed != nullptr && is_owner(failed->id) && is_successor(*member, *failed) &&
+                  has_successor(members, *failed);
+         });
 }
 
 // Whether no failed owner can return with its data.
 bool Vacancies::are_owners_lost(const MemberList& members, uint64_t now_us) const {
   return std::ranges::all_of(failed_since_us_, [&](const auto& failure) {
     const Member& member = *members.find(failure.first);
-    return !is_owner(member) || now_us - failure.second >= kTimeoutUs ||
+    return !is_owner(member.id) || now_us - failure.second >= kTimeoutUs ||
            has_successor(members, member);
   });
 }
@@ -147,18 +138,18 @@ Vacancies::Census Vacancies::take_census(const MemberList& members) const {
   for (const auto& [id, member] : members.members()) {
     if (!member.belongs()) continue;
     if (failed_since_us_.contains(id)) {
-      if (is_owner(member) && !has_successor(members, member)) ++census.failed;
+      const bool counts = is_owner(id) && !configuration_.has_given_up(id);
+      if (counts && !has_successor(members, member)) ++census.failed;
       continue;
     }
     const auto is_predecessor = [this, &member](const auto& of) {
       return is_successor(member, of.second);
     };
-    if (is_owner(member) || std::ranges::any_of(members.members(), is_predecessor)) {
+    if (is_owner(id) || std::ranges::any_of(members.members(), is_predecessor)) {
       ++census.responding;
     }
     const bool is_better =
-        census.remover == nullptr || (census.remover->status != cluster::MemberStatus::normal &&
-                                      member.status == cluster::MemberStatus::normal);
+        census.remover == nullptr || (!is_owner(census.remover->id) && is_owner(id));
     if (is_better) census.remover = &member;
   }
   return census;
@@ -170,12 +161,11 @@ Vacancies::Census Vacancies::take_census(const MemberList& members) const {
 bool Vacancies::is_successor(const Member& member, const Member& of) const {
   const bool is_gone = !of.belongs() || failed_since_us_.contains(of.id);
   if (!is_gone || !member.belongs() || failed_since_us_.contains(member.id)) return false;
-  // A late takeover of a removal revives the member's record, which at first counts as alive.
-  if (is_being_removed(member)) return false;
+  if (configuration_.departure_of(member.id) != nullptr) return false;
   if (member.address.peer_port != of.address.peer_port) return false;
   const bool has_name = member.host == of.host;
   if (member.address.ip == of.address.ip) return has_name || !is_persistent_;
-  return has_name && !is_owner(member);
+  return has_name && !is_owner(member.id);
 }
 
 // A name that several running members have, such as "localhost", identifies none of them.
@@ -193,12 +183,11 @@ bool Vacancies::has_successor(const MemberList& members, const Member& failed) c
 }
 
 // With a third seed, two other nodes could found a second cluster beside the survivor.
-bool Vacancies::is_pair(const MemberList& members, const cluster::ClusterView& view) const {
+bool Vacancies::is_pair(const cluster::ClusterView& view) const {
   const cluster::Quorum& quorum = view.configured();
-  const auto owners =
-      std::ranges::count_if(members.members(), [](const auto& of) { return is_owner(of.second); });
-  return quorum.replicas > 1 && quorum.read == 1 && quorum.write == 1 && owners <= 2 &&
-         seed_count_ <= 2 && members.find(self_)->status == cluster::MemberStatus::normal &&
+  return quorum.replicas > 1 && quorum.read == 1 && quorum.write == 1 &&
+         configuration_.active.members.size() <= 2 && seed_count_ <= 2 &&
+         view.member(view.self()).status == cluster::MemberStatus::normal &&
          view.data_format() >= cluster::kSharedCacheFormat;
 }
 

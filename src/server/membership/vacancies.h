@@ -24,12 +24,12 @@
 #include <memory>
 #include <optional>
 #include <string_view>
+#include <vector>
 
 #include "quorate/cluster/gossip.h"
 #include "quorate/runtime/loop.h"
 #include "quorate/server/membership/cluster_control.h"
 
-#include "server/membership/member_removal.h"
 #include "server/membership/seed_wait.h"
 
 namespace quorate::server {
@@ -40,17 +40,21 @@ class Vacancies {
 
   // REQUIRES: the references outlive it.
   Vacancies(runtime::Loop& loop, ClusterHost& host, const SeedWait& seeds,
-            const ClusterControlSettings& settings)
+            const cluster::Configuration& configuration, const ClusterControlSettings& settings)
       : loop_(loop),
         host_(host),
         seeds_(seeds),
+        configuration_(configuration),
         self_(settings.node),
         is_persistent_(settings.is_persistent),
         seed_count_(settings.seeds.size()) {}
 
-  // Returns a member that this node should remove now, and tells the host if it must start over.
-  // Call it in each turn; a timer makes sure that there are turns while a timeout runs.
-  std::optional<Vacancy> check(cluster::Gossip& gossip, const cluster::ClusterView& view);
+  // Returns the members that this node should give up now, and tells the host if it must start
+  // over. Call it in each turn; a timer makes sure that there are turns while a timeout runs.
+  std::vector<object::NodeId> check(cluster::Gossip& gossip, const cluster::ClusterView& view);
+  // Whether the node is the successor of a member that is still on the ring. It joins after that
+  // one is removed, so that the slots move only once.
+  bool awaits_removal(const cluster::MemberList& members, const object::NodeId& node) const;
   // Whether other nodes may replace this one and the members that it reaches. It must then
   // acknowledge no write, even in a group of which these members are a majority.
   bool is_cut_off() const { return minority_since_us_.has_value(); }
@@ -59,7 +63,7 @@ class Vacancies {
   // A successor counts in the place of its predecessor, and other joining members do not count.
   struct Census {
     size_t responding = 0, failed = 0;
-    // The responding member with the lowest id, among the normal ones if there are any.
+    // The responding member with the lowest id, among those on the ring if there are any.
     const cluster::Member* remover = nullptr;
 
     bool has_majority() const { return responding > failed; }
@@ -71,12 +75,12 @@ class Vacancies {
   bool has_successor(const cluster::MemberList& members, const cluster::Member& failed) const;
   bool are_owners_lost(const cluster::MemberList& members, uint64_t now_us) const;
   bool keeps_majorities(const cluster::ClusterView& view, const object::NodeId& failed) const;
-  std::optional<Vacancy> replaced_member(const cluster::Gossip& gossip,
-                                         const cluster::ClusterView& view) const;
-  std::optional<Vacancy> overdue_member(const cluster::Gossip& gossip,
-                                        const cluster::ClusterView& view, const Census& census,
-                                        uint64_t now_us) const;
-  bool is_pair(const cluster::MemberList& members, const cluster::ClusterView& view) const;
+  bool is_owner(const object::NodeId& node) const { return configuration_.active.has(node); }
+  bool is_due(const cluster::Gossip& gossip, const cluster::ClusterView& view,
+              const object::NodeId& failed, uint64_t now_us) const;
+  std::vector<object::NodeId> due_members(const cluster::Gossip& gossip,
+                                          const cluster::ClusterView& view, uint64_t now_us) const;
+  bool is_pair(const cluster::ClusterView& view) const;
   void supersede_failed_members(cluster::Gossip& gossip, uint64_t now_us) const;
   void watch_majority(bool is_minority, uint64_t now_us);
   void start_over(std::string_view reason);
@@ -84,6 +88,7 @@ class Vacancies {
   runtime::Loop& loop_;
   ClusterHost& host_;
   const SeedWait& seeds_;
+  const cluster::Configuration& configuration_;
   const object::NodeId self_;
   const bool is_persistent_;
   const size_t seed_count_;

@@ -27,7 +27,8 @@ bool DamagedFiles::give_up(const runtime::Error& failure, const Config& config) 
   size_t replicas = std::min<size_t>(config.cluster_seeds.size(), config.replicas);
   if (const auto members = cluster::load_members(files_, path("members"))) {
     if (!*members) return false;
-    replicas = std::min<size_t>(seeds_of(**members).size(), cluster::quorum_of(**members).replicas);
+    replicas = std::min<size_t>(seeds_of(**members).size(),
+                                cluster::Configuration::of(**members).active.quorum.replicas);
   }
   if (replicas < kReplicasWithSpare || !files_.make_directory(path(kUnfinishedFolder)))
     return false;

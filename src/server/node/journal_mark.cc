@@ -25,7 +25,7 @@ JournalMark::JournalMark(const std::string& directory) {
       object::key_hash(runtime::boot_id() + std::filesystem::absolute(directory).string(), 0);
   auto memory = runtime::SharedMemory::open(fmt::format("quorate-{:016x}", name), sizeof(Layout));
   if (!memory) {
-    spdlog::warn("A restart will not notice writes that the volume has lost: {}",
+    spdlog::warn("After a crash this node cannot prove that its volume has lost nothing: {}",
                  memory.error().message);
     return;
   }
@@ -35,13 +35,18 @@ JournalMark::JournalMark(const std::string& directory) {
 
 // A journal that no longer exists was replaced by a checkpoint of a later start, which has run
 // elsewhere or with an earlier release.
-bool JournalMark::is_beyond(const cluster::NodeIdentity& identity,
-                            const storage::JournalEnds& ends) const {
-  if (layout_ == nullptr || layout_->node != identity.node) return false;
-  return std::ranges::any_of(ends, [this](const storage::JournalEnd& end) {
+JournalMark::Proof JournalMark::check(const cluster::NodeIdentity& identity,
+                                      const storage::JournalEnds& ends) const {
+  if (layout_ == nullptr || layout_->node != identity.node) return Proof::none;
+  const auto is_short = [this](const storage::JournalEnd& end) {
     return end.generation == layout_->generation && end.shard < Layout::kShardsMax &&
            end.position < layout_->positions[end.shard];
-  });
+  };
+  const auto is_later = [this](const storage::JournalEnd& end) {
+    return end.generation > layout_->generation && end.position != 0;
+  };
+  if (std::ranges::any_of(ends, is_short)) return Proof::lost_writes;
+  return std::ranges::any_of(ends, is_later) ? Proof::none : Proof::intact;
 }
 
 void JournalMark::follow(const cluster::NodeIdentity& identity,

@@ -24,9 +24,13 @@ class JournalMark {
   // effect.
   explicit JournalMark(const std::string& directory);
 
-  // Whether an earlier start of this node has written more than recovery has found.
-  bool is_beyond(const cluster::NodeIdentity& identity, const storage::JournalEnds& ends) const;
-  // Has the shards' journals keep the mark from now on. REQUIRES: the result of is_beyond() is
+  enum class Proof : uint8_t {
+    none,  // There is no mark of the last start, as in a new container.
+    intact,
+    lost_writes,  // An earlier start has written more than recovery has found.
+  };
+  Proof check(const cluster::NodeIdentity& identity, const storage::JournalEnds& ends) const;
+  // Has the shards' journals keep the mark from now on. REQUIRES: the result of check() is
   // durable, and this object outlives the journals' last write.
   void follow(const cluster::NodeIdentity& identity, std::span<storage::ShardStore* const> shards);
   // Call it after a clean stop, which needs no mark.

@@ -28,6 +28,7 @@ void note_losses(const cluster::NodeIdentity& identity, bool has_stopped_cleanly
     if (has_damage) history.note_loss(identity.starts, storage::Memory::damaged);
     if (is_last_journal_torn) history.note_loss(identity.starts, storage::Memory::recovering);
     history.note_loss(identity.power_loss_start, storage::Memory::recovering);
+    history.note_loss(identity.unproven_start, storage::Memory::unproven);
     // Recovery has replayed changes without their damaged rows, so those keys may be incomplete.
     object::SlotSet incomplete;
     for (const auto& [slot, is_lost] : shard->damage().all()) incomplete.add(slot);

@@ -156,6 +156,8 @@ runtime::Status NodeImpl::open_cluster() {
   settings.incarnation = data_.identity().starts;
   settings.cluster_key = data_.identity().cluster_key;
   settings.file = data_.path("members");
+  settings.promise_file = data_.path("promises");
+  settings.epochs = data_.identity().epochs();
   settings.has_been_member = data_.damaged_files().awaits_rejoin();
   settings.machine = runtime::host_name();
   settings.shards = static_cast<uint16_t>(shards_.size());
@@ -321,8 +323,13 @@ runtime::Status NodeImpl::recover() {
 // On a full disk the loss is noted only in memory and in the journal.
 void NodeImpl::renew_mark(std::span<storage::ShardStore* const> stores) {
   cluster::NodeIdentity& identity = data_.identity();
-  if (mark_.emplace(data_.path()).is_beyond(identity, recovery_.ends)) {
-    identity.power_loss_start = identity.starts;
+  const JournalMark::Proof proof = mark_.emplace(data_.path()).check(identity, recovery_.ends);
+  const bool needs_proof = !data_.has_stopped_cleanly() && !identity.syncs_always &&
+                           cluster_->view()->data_format() >= cluster::kConfigurationFormat;
+  const bool is_unproven = needs_proof && proof == JournalMark::Proof::none;
+  if (is_unproven) identity.unproven_start = identity.starts;
+  if (proof == JournalMark::Proof::lost_writes) identity.power_loss_start = identity.starts;
+  if (is_unproven || proof == JournalMark::Proof::lost_writes) {
     if (auto saved = actors_->save_now(); !saved) spdlog::error("{}", saved.error().message);
   }
   mark_->follow(identity, stores);
@@ -434,6 +441,18 @@ void NodeImpl::shard_checked(uint64_t id, bool written) {
   runtime::Task done = std::move(at->second.done);
   data_checks_.erase(at);
   done();
+}
+
+void NodeImpl::note_restore(runtime::Task synced) {
+  const auto missing = std::make_shared<size_t>(shards_.size());
+  const auto count = [missing, all = std::make_shared<runtime::Task>(std::move(synced))] {
+    if (--*missing == 0) (*all)();
+  };
+  for (auto& shard : shards_) {
+    shard->loop().post([this, count, &engine = shard->engine()] {
+      engine.shard_cluster()->note_restore([this, count] { loop_->post(count); });
+    });
+  }
 }
 
 // Writes between the check for data and this call are merged like writes during a partition.

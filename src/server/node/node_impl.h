@@ -116,6 +116,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   void check_for_data(runtime::Task done) override;
   bool holds_data() override { return holds_data_; }
   bool adopt_cluster_key(uint64_t key, bool force) override;
+  void note_restore(runtime::Task synced) override;
   void view_changed(std::shared_ptr<const cluster::ClusterView> view) override;
   void history_received(const object::NodeId& from, std::string_view message) override {
     history_->receive(from, message);

@@ -12,8 +12,8 @@ runtime::Status move_own_files(runtime::FileSystem& files, const std::string& di
   const auto names = files.list(directory);
   if (!names) return std::unexpected(names.error());
   for (const std::string& name : *names) {
-    const bool is_own =
-        name == "rows" || name == "node.identity" || name == "members" || name.ends_with(".qj");
+    const bool is_own = name == "rows" || name == "node.identity" || name == "members" ||
+                        name == "promises" || name.ends_with(".qj");
     if (!status || !is_own) continue;
     status =
         files.rename(fmt::format("{}/{}", directory, name), fmt::format("{}/{}", folder, name));

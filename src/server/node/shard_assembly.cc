@@ -157,9 +157,8 @@ void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> clu
   apply_users(&view, was_alone && !view.alone());
   if (was_alone && !view.alone() && before != nullptr) advise_on_cluster_mode();
   // This node may gain slots, and tombstones are kept from now on until it has them.
-  constexpr auto kNobody = cluster::ClusterView::kNobody;
-  if (before != nullptr &&
-      (was_alone || (before->view().mover() == kNobody && view.mover() != kNobody))) {
+  if (before != nullptr && (was_alone || (!before->view().is_moving() &&
+                                          before->view().ring_digest() != view.ring_digest()))) {
     engine_.store().core().absent_keys().note_unknown_removals(engine_.store().now_ms());
   }
   if (outgoing_ != nullptr) outgoing_->cluster_changed();

@@ -18,6 +18,7 @@ enum class TurnHistory::Code : uint16_t {
   reset,
   memory,
   loss,
+  unlisted,
 };
 
 void Rollback::add(const Rollback& other) {
@@ -123,15 +124,20 @@ void TurnHistory::reset_marks(const SlotSet& slots) {
 
 Memory TurnHistory::memory_of(const SlotSet& slots) const {
   if (is_intact_ || !forgetful_.overlaps(slots)) return Memory::intact;
-  return damaged_.overlaps(slots) ? Memory::damaged : Memory::recovering;
+  if (damaged_.overlaps(slots)) return Memory::damaged;
+  SlotSet recovering = forgetful_;
+  recovering.remove(unproven_);
+  return recovering.overlaps(slots) ? Memory::recovering : Memory::unproven;
 }
 
 void TurnHistory::set_memory(const SlotSet& slots, Memory memory) {
   if (memory == Memory::intact && !forgetful_.overlaps(slots)) return;
   forgetful_.remove(slots);
   damaged_.remove(slots);
+  unproven_.remove(slots);
   if (memory != Memory::intact) forgetful_.add(slots);
   if (memory == Memory::damaged) damaged_.add(slots);
+  if (memory == Memory::unproven) unproven_.add(slots);
   is_intact_ = forgetful_.empty();
   begin(Code::memory).byte(std::to_underlying(memory));
   slots.encode(updates_);
@@ -142,8 +148,14 @@ void TurnHistory::note_loss(uint64_t start, Memory memory) {
   last_loss_ = start;
   begin(Code::loss).varint(start);
   SlotSet slots = SlotSet::all();
-  slots.remove(damaged_);
+  slots.remove(memory == Memory::unproven ? forgetful_ : damaged_);
   set_memory(slots, memory);
+}
+
+void TurnHistory::set_unlisted(std::vector<object::NodeId> members) {
+  unlisted_ = std::move(members);
+  object::ByteWriter out = begin(Code::unlisted);
+  encode_nodes(unlisted_, out);
 }
 
 // ---- the journal and checkpoints
@@ -172,6 +184,8 @@ std::string TurnHistory::encoded() const {
   if (last_loss_ != 0) copy.begin(Code::loss).varint(last_loss_);
   if (!forgetful_.empty()) copy.set_memory(forgetful_, Memory::recovering);
   if (!damaged_.empty()) copy.set_memory(damaged_, Memory::damaged);
+  if (!unproven_.empty()) copy.set_memory(unproven_, Memory::unproven);
+  if (!unlisted_.empty()) copy.set_unlisted(unlisted_);
   return std::move(copy.updates_);
 }
 
@@ -220,12 +234,14 @@ void TurnHistory::replay_one(Code code, object::ByteReader& in) {
       return reset_marks(read_slots());
     case Code::memory: {
       const auto memory = static_cast<Memory>(in.byte());
-      if (memory > Memory::damaged) in.reject();
+      if (memory > Memory::unproven) in.reject();
       return set_memory(read_slots(), memory);
     }
     case Code::loss:
       last_loss_ = in.varint();
       return;
+    case Code::unlisted:
+      return set_unlisted(decode_nodes(in));
     case Code::turn:
       break;
   }

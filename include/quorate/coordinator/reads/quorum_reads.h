@@ -123,7 +123,7 @@ class QuorumReads {
   void one_agrees(const CheckRef& check);
   void agreed(const CheckRef& check);
   void agreed_and_ready(const CheckRef& check);
-  unsigned any_of_both(uint16_t slot, unsigned quorum) const;
+  unsigned any_of_both(uint16_t slot, unsigned quorum, bool has_differed) const;
   void fail(const CheckRef& check);
   static void finish(const CheckRef& check, const runtime::Status& status);
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);

@@ -44,7 +44,7 @@ inline constexpr uint64_t kReadLeaseUs = 400'000;
 inline bool allows_read_leases(const cluster::ClusterView& view) {
   const cluster::Quorum& quorum = view.quorum();
   return view.configured().replicas <= 3 && quorum.write == 2 && quorum.read >= 2 &&
-         view.mover() == cluster::ClusterView::kNobody;
+         !view.is_moving();
 }
 
 // The objects that both sides of the protocol use. REQUIRES: they outlive both.

@@ -25,6 +25,7 @@
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
+#include "quorate/coordinator/election/in_sync_list.h"
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/rebalancing/linked_regions.h"
 #include "quorate/coordinator/replication/cluster_stats.h"
@@ -122,6 +123,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   bool has_too_few_copies(uint16_t slot) const { return turn_of_slot_[slot] == kTooFewCopies; }
   uint64_t changes_made() const { return statistics_.changes_sent; }
 
+  InSyncList& in_sync() { return in_sync_; }
   // REQUIRES: they outlive all messages.
   void set_elections(Elections& elections) { elections_ = &elections; }
   // It applies to the changes from now on. REQUIRES: a turn with strict ones is sent with
@@ -327,6 +329,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   std::function<void()> on_send_window_open_;
   mutable bool send_window_was_full_ = false;  // send_window_open() returned false
   std::unique_ptr<runtime::Timer> deadline_;
+  InSyncList in_sync_{parts_.coordinator};
   Statistics statistics_;
   CommitLatency latency_;
 };

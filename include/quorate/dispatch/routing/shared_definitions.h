@@ -36,9 +36,7 @@ std::string error_reply_of(const runtime::Error& failure);
 // Whether enough members respond to change or to fetch the definitions.
 bool has_definition_quorum(const cluster::ClusterView& view);
 // Stores the newest definitions that a majority has. Returns false if no majority responds.
-enum class Majority : uint8_t { if_writes_need_one, always };
-runtime::Async<bool> fetch_definitions(ShardEngine& engine,
-                                       Majority majority = Majority::if_writes_need_one);
+runtime::Async<bool> fetch_definitions(ShardEngine& engine);
 
 // Commits the current values of the named directives, and replies. Local directives are ignored.
 void share_directives(ShardEngine& engine, std::vector<std::string> names, Finish finish);

@@ -2,34 +2,22 @@
 // drives joins and leaves, and publishes the result as a ClusterView. It owns the member list and
 // its file, gossip, and the links of the gossip lane.
 //
-// Forming a cluster. A node begins as a cluster of one. Two clusters merge when a node of one meets
-// a node of the other, through CLUSTER MEET or a seed (seeds are retried until they are met). The
-// member lists merge, and a node that was alone chooses new tokens that fit those of the others.
-// Gossip is accepted only from members and from nodes that were met. A node that learns that it was
-// removed (CLUSTER FORGET) becomes a cluster of one again, and serves no clients until it is met or
-// restarted.
+// The member list says which nodes belong to the cluster and where they are. Gossip merges it, and
+// is accepted only from members and from nodes that were met (introductions.h). The configuration
+// says which of them store slots, and changes only by consensus (reconfiguration.h).
 //
-// Seeds. An empty node with seeds serves no data (ClusterView::yet_to_join()) until it has joined
-// their cluster, or knows that they have none (seed_wait.h). SeedConflict reports a seed that
-// appears with data after a cluster was founded without it.
+// An empty node with seeds serves no data (ClusterView::yet_to_join()) until it has joined their
+// cluster or founded one with them (seed_wait.h). A node that learns that it was removed becomes a
+// cluster of one again, and serves no clients until it is met or restarted.
 //
-// Joining and leaving. The first N nodes that found a cluster together are `normal` at once. Any
-// other node must be empty, and joins in stages (joining.h). It begins
-// without tokens, and takes them when no other node is joining. Members that own slots admit one
-// node at a time, and that node proceeds once all have admitted it. If two begin at once, the one
-// with the higher id backs off. Each shard reports the end of its work in a stage to transferred();
-// then the next stage begins. A member leaves in stages, too, and shuts down once others own its
-// slots.
-//
-// Settings. Whatever all nodes must agree on is a setting in the member list: N, R and W, function
-// libraries, users, the database map and the cluster key, a random number that distinguishes one
-// cluster's data from another's. A node that has never had data adopts the key of the cluster that
-// it joins. Two nodes that have data under different keys refuse each other.
+// Settings. Whatever else all nodes must know is a setting in the member list, such as function
+// libraries, users and the database map. The cluster key is a random number that distinguishes one
+// cluster from another. A node that has never had data adopts the key of the cluster that it joins.
 //
 // Publishing. A view is published at the end of a turn in which members or liveness changed, at
 // most once per turn. The member list is saved in the background, so a view may be ahead of the
-// file. Two cases save first: change_settings(), and a change to the list while the current view is
-// that of a lone node.
+// file. Three cases save first: a new configuration, change_settings(), and a change to the list
+// while the current view is that of a lone node.
 //
 // Errors: make() reports problems with the file; later ones are logged. Thread: the thread of the
 // loop. See docs/internals/membership.md.
@@ -37,6 +25,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -68,6 +57,8 @@ class ClusterHost {
   // another cluster. With `force`, the key is adopted anyway, and the data belongs to it from now
   // on.
   virtual bool adopt_cluster_key(uint64_t key, bool force) = 0;
+  // Marks all shards as damaged, because the node has started from an older copy of its directory.
+  virtual void note_restore(runtime::Task synced) = 0;
   virtual void view_changed(std::shared_ptr<const cluster::ClusterView> view) = 0;
   // Receives what a member has passed to ClusterControl::send_history().
   virtual void history_received(const object::NodeId& /*from*/, std::string_view /*message*/) {}
@@ -100,9 +91,11 @@ class ClusterHost {
 struct ClusterControlSettings {
   object::NodeId node{};
   uint32_t epoch = 1;
-  uint64_t incarnation = 1;  // increases with each start
+  std::set<uint32_t> epochs;  // of all incarnations, including this one
+  uint64_t incarnation = 1;   // increases with each start
   uint64_t cluster_key = 0;
-  std::string file;  // the path of the member list
+  std::string file;          // the path of the member list
+  std::string promise_file;  // the path of this node's votes on configurations
   // The address at which other nodes reach this one. If the ip is empty, it is learned from the
   // first connection.
   cluster::NodeAddress address;
@@ -150,7 +143,7 @@ class ClusterControl : public redis::ClusterAdmin {
   // Call this at the end of each turn of the loop.
   virtual void end_turn() = 0;
 
-  // Reports that a shard has finished its work for the current stage of a join or leave, under the
+  // Reports that a shard has finished its work for the current stage of a move, under the
   // ring with that digest (coordinator/rebalancing/slot_transfer.h).
   virtual void transferred(unsigned shard, uint64_t ring_digest) = 0;
   // Reports that the node does not respond to a shard; see Gossip::doubt().

@@ -52,6 +52,7 @@ enum class Memory : uint8_t {
   intact,
   recovering,  // It may lack what was not synced.
   damaged,     // It may lack anything, also its promises and its tail.
+  unproven,    // It cannot prove that it is intact, but nothing shows a loss either.
 };
 
 struct GroupHistory {
@@ -101,6 +102,7 @@ class TurnHistory {
   // ---- what may be forgotten
   Memory memory_of(uint16_t slot) const {
     if (is_intact_ || !forgetful_.contains(slot)) return Memory::intact;
+    if (unproven_.contains(slot)) return Memory::unproven;
     return damaged_.contains(slot) ? Memory::damaged : Memory::recovering;
   }
   // Returns the worst memory of these slots.
@@ -111,6 +113,10 @@ class TurnHistory {
   // Makes all slots at least as forgetful as `memory`, unless it has done so for this start of the
   // node or a later one.
   void note_loss(uint64_t start, Memory memory);
+
+  // ---- the members that are off the in-sync list, in ascending order
+  const std::vector<object::NodeId>& unlisted() const { return unlisted_; }
+  void set_unlisted(std::vector<object::NodeId> members);
 
   // ---- for ElectionStore
   // Whether there are updates besides those of advance().
@@ -136,7 +142,8 @@ class TurnHistory {
   std::unordered_map<uint64_t, GroupHistory> groups_;
   std::vector<uint64_t> advanced_;  // the groups whose turns the journal lacks
   std::vector<uint64_t> marks_;     // by slot; empty until the first mark
-  object::SlotSet repaired_, forgetful_, damaged_;
+  object::SlotSet repaired_, forgetful_, damaged_, unproven_;
+  std::vector<object::NodeId> unlisted_;
   bool is_intact_ = true;      // It caches forgetful_.empty().
   uint64_t last_loss_ = 0;     // the `start` of the last note_loss()
   uint64_t marking_turn_ = 0;  // the last `turn` code in updates_, or 0

@@ -1,0 +1,208 @@
+#include "quorate/cluster/configuration.h"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <functional>
+#include <utility>
+
+#include "quorate/cluster/node_id.h"
+#include "quorate/object/key.h"
+
+namespace quorate::cluster {
+namespace {
+
+using object::NodeId;
+using Stage = Configuration::Stage;
+
+constexpr std::array<std::pair<std::string_view, unsigned Quorum::*>, 3> kQuorumFields{
+    {{"replicas", &Quorum::replicas},
+     {"read-quorum", &Quorum::read},
+     {"write-quorum", &Quorum::write}}};
+constexpr uint64_t kDigestFactor = 0x9e3779b97f4a7c15U, kDigestSeed = 1;
+
+bool is_copy_count(uint64_t value) { return value >= 1 && value <= Ring::kReplicasMax; }
+
+// A missing or invalid value gets its default.
+Quorum quorum_of(const MemberList& members) {
+  Quorum quorum;
+  for (const auto& [name, field] : kQuorumFields) {
+    if (const Setting* const setting = members.setting(name)) {
+      const std::string& text = setting->value;
+      unsigned value = 0;
+      const auto parsed = std::from_chars(text.data(), text.data() + text.size(), value);
+      if (parsed.ptr == text.data() + text.size() && is_copy_count(value)) quorum.*field = value;
+    }
+    quorum.*field = std::min(quorum.*field, quorum.replicas);
+  }
+  return quorum;
+}
+
+// A node of 0.14.0 may have been stopped in the middle of a join or a removal.
+Configuration implied_by(const MemberList& members) {
+  Configuration implied{.active = {members.on_ring(), quorum_of(members)}};
+  implied.wanted = implied.active.quorum;
+  for (const auto& [id, member] : members.members()) {
+    if (!member.has_tokens()) continue;
+    const bool is_removed = member.status > MemberStatus::normal && member.admitted != id;
+    if (is_removed)
+      implied.departures.push_back({id, Departure::Cause::given_up, member.version + 1});
+    const bool is_handing_over =
+        member.status == MemberStatus::handover || member.status == MemberStatus::parting;
+    if (!is_handing_over || implied.stage != Stage::stable) continue;
+    implied.stage = Stage::handover;
+    implied.other = implied.active;
+    if (std::erase(implied.other.members, member.on_ring()) == 0)
+      implied.other.put(member.on_ring());
+  }
+  return implied;
+}
+
+void write_quorum(object::ByteWriter& out, const Quorum& quorum) {
+  for (const auto& [name, field] : kQuorumFields) out.varint(quorum.*field);
+}
+
+Quorum read_quorum(object::ByteReader& in) {
+  Quorum quorum;
+  for (const auto& [name, field] : kQuorumFields) {
+    const uint64_t value = in.varint();
+    quorum.*field = static_cast<unsigned>(value);
+    if (!is_copy_count(value) || value > quorum.replicas) in.reject();
+  }
+  return quorum;
+}
+
+void write_member(object::ByteWriter& out, const RingMember& member) {
+  const Member record{.id = member.id,
+                      .status = MemberStatus::normal,
+                      .address = {},
+                      .weight = member.weight,
+                      .zone = member.zone,
+                      .host = member.host,
+                      .tokens = member.tokens};
+  record.encode(out);
+}
+
+void write_placement(object::ByteWriter& out, const Placement& placement) {
+  write_quorum(out, placement.quorum);
+  out.varint(placement.members.size());
+  for (const RingMember& member : placement.members) write_member(out, member);
+}
+
+Placement read_placement(object::ByteReader& in) {
+  Placement placement{{}, read_quorum(in)};
+  std::vector<RingMember>& members = placement.members;
+  for (uint64_t left = in.count(sizeof(NodeId)); left > 0 && in.ok(); --left) {
+    members.push_back(Member::decode(in).on_ring());
+    if (members.back().tokens.empty()) in.reject();
+  }
+  const auto disorder = std::ranges::adjacent_find(members, std::greater_equal(), &RingMember::id);
+  if (members.size() > Ring::kMembersMax || disorder != members.end()) in.reject();
+  return placement;
+}
+
+}  // namespace
+
+std::vector<Setting> quorum_settings(const Quorum& quorum, const NodeId& writer) {
+  std::vector<Setting> settings;
+  settings.reserve(kQuorumFields.size());
+  for (const auto& [name, field] : kQuorumFields) {
+    settings.push_back({std::string(name), 1, writer, std::to_string(quorum.*field)});
+  }
+  return settings;
+}
+
+// ---- Placement
+
+const RingMember* Placement::find(const NodeId& node) const {
+  const auto at = std::ranges::lower_bound(members, node, {}, &RingMember::id);
+  return at == members.end() || at->id != node ? nullptr : &*at;
+}
+
+void Placement::put(RingMember member) {
+  std::erase_if(members, [&](const RingMember& of) { return of.id == member.id; });
+  const auto at = std::ranges::lower_bound(members, member.id, {}, &RingMember::id);
+  members.insert(at, std::move(member));
+}
+
+uint64_t Placement::digest() const {
+  uint64_t sum = quorum.replicas * kDigestFactor;
+  for (const RingMember& member : members) {
+    std::string bytes;
+    object::ByteWriter out(bytes);
+    write_member(out, member);
+    sum += object::key_hash(bytes, kDigestSeed);
+  }
+  return sum;
+}
+
+// ---- Configuration
+
+std::optional<Configuration> Configuration::chosen(const MemberList& members) {
+  const Setting* const setting = members.setting(kConfigurationSetting);
+  return setting == nullptr ? std::nullopt : decode(setting->value);
+}
+
+Configuration Configuration::of(const MemberList& members) {
+  auto newest = chosen(members);
+  return newest ? *std::move(newest) : implied_by(members);
+}
+
+const Departure* Configuration::departure_of(const NodeId& node) const {
+  const auto at = std::ranges::find(departures, node, &Departure::node);
+  return at == departures.end() ? nullptr : &*at;
+}
+
+bool Configuration::has_given_up(const NodeId& node) const {
+  const Departure* const departure = departure_of(node);
+  return departure != nullptr && departure->cause == Departure::Cause::given_up;
+}
+
+MemberStatus Configuration::status_of(const Member& member) const {
+  const bool was_on_ring = stage == Stage::handover && other.has(member.id);
+  if (!active.has(member.id)) return was_on_ring ? MemberStatus::parting : MemberStatus::joining;
+  if (member.wants_to_leave() || departure_of(member.id) != nullptr) return MemberStatus::leaving;
+  return stage == Stage::handover && !was_on_ring ? MemberStatus::handover : MemberStatus::normal;
+}
+
+Setting Configuration::setting() const {
+  return {std::string(kConfigurationSetting), version(), {}, encode()};
+}
+
+std::string Configuration::encode() const {
+  std::string bytes;
+  object::ByteWriter out(bytes);
+  out.varint(number);
+  out.varint(forces);
+  out.fixed64(cluster_key);
+  out.byte(std::to_underlying(stage));
+  write_placement(out, active);
+  write_placement(out, other);
+  write_quorum(out, wanted);
+  out.varint(departures.size());
+  for (const Departure& departure : departures) {
+    write_node_id(out, departure.node);
+    out.byte(std::to_underlying(departure.cause));
+    out.varint(departure.tombstone_version);
+  }
+  return bytes;
+}
+
+// A later release may append fields.
+std::optional<Configuration> Configuration::decode(std::string_view bytes) {
+  object::ByteReader in(bytes);
+  Configuration decoded{in.varint(),        in.varint(),        in.fixed64(),   Stage{in.byte()},
+                        read_placement(in), read_placement(in), read_quorum(in)};
+  for (uint64_t left = in.count(sizeof(NodeId)); left > 0 && in.ok(); --left) {
+    decoded.departures.push_back({read_node_id(in), Departure::Cause{in.byte()}, in.varint()});
+    if (decoded.departures.back().cause > Departure::Cause::given_up) in.reject();
+  }
+  const bool has_other = !decoded.other.members.empty();
+  const bool is_valid = in.ok() && decoded.is_chosen() && decoded.number <= UINT32_MAX &&
+                        decoded.forces <= INT32_MAX && decoded.stage <= Stage::handover &&
+                        !decoded.active.members.empty() &&
+                        has_other == (decoded.stage != Stage::stable);
+  return is_valid ? std::optional(std::move(decoded)) : std::nullopt;
+}
+
+}  // namespace quorate::cluster

@@ -1,0 +1,34 @@
+#include "quorate/coordinator/election/in_sync_list.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "quorate/storage/store/election_store.h"
+
+namespace quorate::coordinator {
+
+// No sync is needed, because recovery keeps a prefix of the journal.
+void InSyncList::remove(const object::NodeId& member) {
+  storage::TurnHistory& history = coordinator_.store().elections().history();
+  std::vector<object::NodeId> unlisted = history.unlisted();
+  if (std::ranges::contains(unlisted, member)) return;
+  unlisted.insert(std::ranges::lower_bound(unlisted, member), member);
+  history.set_unlisted(std::move(unlisted));
+}
+
+bool InSyncList::admit(const object::NodeId& member) {
+  storage::TurnHistory& history = coordinator_.store().elections().history();
+  if (!std::ranges::contains(history.unlisted(), member)) [[likely]]
+    return syncing_.empty() || !syncing_.contains(member);
+  std::vector<object::NodeId> unlisted = history.unlisted();
+  std::erase(unlisted, member);
+  history.set_unlisted(std::move(unlisted));
+  ++syncing_[member];
+  coordinator_.when_synced([this, member] {
+    if (--syncing_[member] == 0) syncing_.erase(member);
+  });
+  return false;
+}
+
+}  // namespace quorate::coordinator

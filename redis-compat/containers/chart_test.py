@@ -342,7 +342,7 @@ class BackupPod(unittest.TestCase):
 class Hook(unittest.TestCase):
     """Runs the hook's script where every connection fails. `getent` and `redis-cli` print what the real ones do."""
 
-    def run_hook(self, dns_works, reason):
+    def run_hook(self, dns_works, reason, **variables):
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
         programs = {
             "getent": f'[ "$2" = kubernetes.default.svc.cluster.local ] && {str(dns_works).lower()}',
@@ -353,8 +353,14 @@ class Hook(unittest.TestCase):
             (folder / name).write_text(f"#!/bin/sh\n{text}\n")
             (folder / name).chmod(0o755)
         command = ["sh", helm.CHART / "files/shrink", "3", "shop", "shop-nodes.svc.svc.cluster.local"]
-        done = subprocess.run(command, env={"PATH": f"{folder}:/usr/bin:/bin"}, capture_output=True, text=True)
+        environment = {"PATH": f"{folder}:/usr/bin:/bin", **variables}
+        done = subprocess.run(command, env=environment, capture_output=True, text=True)
         return done.returncode, done.stdout
+
+    def test_refuses_the_rolling_upgrade_of_a_cache_of_0_14(self):
+        for has_storage in ("false", "true"):
+            output = self.run_hook(True, "\nquorate_version:0.14.0", PODS="3", HAS_STORAGE=has_storage)[1]
+            self.assertEqual("cannot be upgraded pod by pod" in output, has_storage == "false", output)
 
     def test_passes_before_the_first_installation_as_argo_cd_runs_it(self):
         self.assertEqual(self.run_hook(True, "Name or service not known"), (0, ""))

@@ -54,6 +54,7 @@ spec:
           env:
             - {name: PODS, valueFrom: {configMapKeyRef: {name: {{ $name }}-pods, key: replicas, optional: true}}}
             - {name: MAY_BE_DOWN, value: {{ $mayBeDown }}}
+            - {name: HAS_STORAGE, value: {{ quote .Values.storage.enabled }}}
             {{- if .Values.password.secret }}
             - {name: REDISCLI_AUTH, valueFrom: {secretKeyRef: {{ include "quorate.password" . }}}}
             {{- end }}

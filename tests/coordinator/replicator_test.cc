@@ -13,6 +13,7 @@
 
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/replication/catch_up.h"
+#include "quorate/coordinator/replication/change_intake.h"
 #include "quorate/coordinator/replication/copy_waits.h"
 
 #include "coordinator/replication/change_message.h"
@@ -416,6 +417,32 @@ TEST_F(ReplicatorOfColdKeys, TakesElements) {
     EXPECT_EQ(entry->collection()->size(), 2U);
     EXPECT_TRUE(entry->collection()->find("hafter"));
   }
+}
+
+TEST_F(ReplicatorOfColdKeys, KeepsOnlyTheKeysOfAWaitingTurnInMemory) {
+  constexpr int kKeys = 20;
+  add(name_of(0), "hbefore");
+  take();
+  leave_memory();
+  for (int i = 1; i < kKeys; ++i) add(name_of(i), "hbefore");
+  take();
+  add(name_of(0), "hafter");
+  add(name_of(1), "hafter");
+  std::string turn;
+  writer_.finish(turn);
+  rig_.cold_pool->stand_still_until(rig_.world.now_us() + 10 * kSecond);
+  ChangeIntake intake(*rig_.shards[0].coordinator, directory_, [](auto&&...) {});
+  std::optional<Applied> applied;
+  rig_.shards[0].loop->post([&] {
+    intake.apply_whole(
+        {id_of(kOther)}, turn, [] { return true; }, [&](Applied of) { applied = of; });
+  });
+  leave_memory();
+  EXPECT_FALSE(applied);
+  EXPECT_EQ(store_->cold_rows(), kKeys - 1U);
+  EXPECT_NE(store_->find(rig_.key(name_of(1))), nullptr);
+  rig_.run_until([&] { return applied.has_value(); });
+  EXPECT_EQ(applied, Applied::yes);
 }
 
 // One that does not cover all that is here loads the keys a part at a time.

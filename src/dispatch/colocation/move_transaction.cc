@@ -17,6 +17,7 @@ using runtime::Status;
 
 // Requests for other moving keys wait for a transaction, so it is short.
 constexpr size_t kMovedKeysMax = 256, kMovedBytesMax = size_t{256} << 10;
+constexpr uint64_t kIntentPollUs = 50'000, kIntentTimeoutUs = 5'000'000;
 
 }  // namespace
 
@@ -236,11 +237,21 @@ Async<Status> move_keys(ShardEngine& engine, KeyMover::Names names, KeyMover::Ca
   co_return Status();
 }
 
+// The copies are refused until the intents that a crashed mover has left on them are resolved.
 Async<Status> complete_interrupted_move(ShardEngine& engine, KeyMover::Caller caller) {
-  if (engine.placement().phase() != KeyPlacement::Phase::moving) co_return Status();
-  MoveTransaction transaction(engine, {}, caller);
-  Async<Status> running = transaction.run();
-  co_return co_await running;
+  const uint64_t until_us = engine.loop().clock().monotonic_us() + kIntentTimeoutUs;
+  while (engine.placement().phase() == KeyPlacement::Phase::moving) {
+    MoveTransaction transaction(engine, {}, caller);
+    Async<Status> running = transaction.run();
+    const Status status = co_await running;
+    if (status || status.error().code != ErrorCode::try_again ||
+        engine.loop().clock().monotonic_us() > until_us) {
+      co_return status;
+    }
+    Async<void> pause = runtime::delay(engine.loop(), kIntentPollUs);
+    co_await pause;
+  }
+  co_return Status();
 }
 
 }  // namespace quorate::redis

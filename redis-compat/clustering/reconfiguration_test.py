@@ -18,6 +18,7 @@ from harness.waiting import wait_until
 
 VALUES = {f"key:{number}": b"%d" % number for number in range(2000)}
 KEYS_PER_CLIENT = 64
+WATERMARK_EVERY_S = 5
 
 
 class Counters(LoadGenerator):
@@ -42,6 +43,15 @@ class Counters(LoadGenerator):
         if reply != expected:
             self.wrong.append(f"INCR {key} returns {reply} instead of {expected}")
         self.values[key] = b"%d" % reply
+
+
+@contextlib.contextmanager
+def paused(node):
+    node.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        node.process.send_signal(signal.SIGCONT)
 
 
 def copies(node):
@@ -159,16 +169,34 @@ class ForgottenWrites(ReconfigurationCase):
         behind.start()
         self.assert_waits_for(keeper, keeper_id, cluster)
 
-    def in_containers(self):
+    def test_a_member_that_starts_from_a_copy_of_its_running_self_does_not_vote(self):
+        """Under `always` a node trusts its journal after any crash, so only the members can tell."""
+        cluster = self.in_containers(appendfsync="always")
+        keeper, restored, behind = cluster.nodes
+        keeper_id, copy = node_id(keeper), self.folder() / "copy"
+        with paused(restored):
+            shutil.copytree(restored.directory, copy)
+        time.sleep(3 * WATERMARK_EVERY_S)
+        with paused(behind):
+            self.store(keeper, VALUES)
+            keeper.kill()
+            restored.wipe()
+        shutil.copytree(copy, restored.directory, dirs_exist_ok=True)
+        restored.start()
+        self.assert_waits_for(keeper, keeper_id, cluster)
+
+    def in_containers(self, **arguments):
         """Returns a cluster whose nodes get an empty /dev/shm at each start."""
         if not namespaces.unshare():
             self.skipTest(namespaces.NOT_PERMITTED)
         script = 'mount -t tmpfs none /dev/shm && exec "$@"'
-        return self.filled(wrapper=[*namespaces.unshare(), "sh", "-c", script, "sh"])
+        cluster = self.found(self.planned(wrapper=[*namespaces.unshare(), "sh", "-c", script, "sh"], **arguments))
+        self.wait_until_healthy(cluster)
+        return cluster
 
     def test_two_crashed_containers_wait_for_the_third(self):
         cluster = self.in_containers()
-        self.wait_until_healthy(cluster)
+        self.store(cluster.nodes[0], VALUES)
         absent_id = node_id(cluster.nodes[0])
         cluster.kill()
         for node in cluster.nodes[1:]:
@@ -182,12 +210,12 @@ class ForgottenWrites(ReconfigurationCase):
         dead.kill()
         for node in others:
             wait_until("a dead member", lambda: members(node)[dead_id]["liveness"] == "dead", WITHIN_S, 0.1)
-        self.store(others[0], {"later": b"write"})
+        self.store(others[0], VALUES)
         for node in others:
             node.kill()
         for node in others:
             node.start()
-        self.assert_values(others, VALUES | {"later": b"write"})
+        self.assert_values(others, VALUES)
 
 
 class FaultsDuringMoves(ReconfigurationCase):
@@ -209,9 +237,8 @@ class FaultsDuringMoves(ReconfigurationCase):
             if not pathlib.Path(node.directory, "left").exists():
                 node.start()
         else:
-            node.process.send_signal(signal.SIGSTOP)
-            time.sleep(choices.uniform(0.5, 2))
-            node.process.send_signal(signal.SIGCONT)
+            with paused(node):
+                time.sleep(choices.uniform(0.5, 2))
 
     def test_no_result_is_wrong_and_errors_are_rare(self):
         seed = random.randrange(2**32)

@@ -56,7 +56,7 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   view->seed_conflict_ = source.seed_conflict;
   view->clock_ = source.clock;
   view->notes_ = source.notes;
-  view->epochs_ = source.epochs;
+  view->watermarks_ = source.watermarks;
   view->configuration_ = std::make_shared<const Configuration>(
       source.configuration != nullptr ? *source.configuration : Configuration::of(source.members));
   view->configured_ = view->configuration_->active.quorum;

@@ -90,7 +90,7 @@ void PeerHello::encode(object::ByteWriter& out) const {
   out.fixed64(known_key_digest);
   out.byte(is_supported ? 1 : 0);
   out.varint(databases);
-  out.varint(last_seen_epoch);
+  out.varint(last_seen_watermark);
 }
 
 runtime::Result<PeerHello> PeerHello::decode(std::string_view body) {
@@ -114,7 +114,7 @@ runtime::Result<PeerHello> PeerHello::decode(std::string_view body) {
   if (in.remaining() != 0) hello.known_key_digest = in.fixed64();
   hello.is_supported = in.remaining() != 0 && in.byte() == 1;
   if (in.remaining() != 0) hello.databases = in.varint();
-  if (in.remaining() != 0) hello.last_seen_epoch = static_cast<uint32_t>(in.varint());
+  if (in.remaining() != 0) hello.last_seen_watermark = in.varint();
   if (!in.ok()) return runtime::fail("a hello that is truncated or has a number out of range");
   if (hello.version_min > hello.version_max || epoch > UINT32_MAX ||
       lane > static_cast<uint8_t>(PeerLane::bulk) ||

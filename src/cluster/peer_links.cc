@@ -28,7 +28,7 @@ PeerLink* PeerLinks::make_link(Role role, std::unique_ptr<runtime::Stream> strea
                                LinkEntry entry) {
   PeerHello hello = settings_.hello;
   parts_.random.fill(hello.nonce);
-  if (entry.routed) hello.last_seen_epoch = parts_.owner.last_seen_epoch(entry.expected);
+  if (entry.routed) hello.last_seen_watermark = parts_.owner.last_seen_watermark(entry.expected);
   const PeerLinkSettings settings{.proof = settings_.proof,
                                   .handshake_timeout_us = settings_.handshake_timeout_us,
                                   .queued_bytes_max = settings_.queued_bytes_max,

@@ -266,7 +266,10 @@ void ShardCluster::apply_health_changes(const ClusterView& before) {
     }
     if (now == ClusterView::kNobody || view_->member(now).healthy() == node.healthy()) continue;
     constexpr uint64_t kReunionUs = 10'000'000;
-    if (!node.healthy()) reunion_ends_us_ = now_us + kReunionUs;
+    if (!node.healthy()) {
+      reunion_ends_us_ = now_us + kReunionUs;
+      replicator_.in_sync().admit(node.id);  // so that its first acknowledgement counts
+    }
     for (cluster::PeerCalls* const calls : {&calls_, &bulk_}) {
       if (node.healthy()) {
         // A node that shuts down cleanly still responds to the remaining calls.
@@ -440,8 +443,9 @@ runtime::Status ShardCluster::judge(const cluster::PeerHello& peer) {
   if (view_ == nullptr || view_->find(peer.node) == ClusterView::kNobody) {
     return runtime::fail("it is not a member of this cluster");
   }
-  if (view_->epochs() != nullptr && view_->epochs()->has_forgotten(peer.last_seen_epoch)) {
-    return runtime::fail("it knows a start of this node that the data directory lacks");
+  if (view_->watermarks() != nullptr &&
+      view_->watermarks()->has_forgotten(peer.last_seen_watermark)) {
+    return runtime::fail("it has seen a later state of this node than the data directory has");
   }
   // A removed member may know only rings that are no longer in use.
   if (view_->member(view_->find(peer.node)).is_given_up) {
@@ -460,8 +464,8 @@ runtime::Status ShardCluster::judge(const cluster::PeerHello& peer) {
   return {};
 }
 
-uint32_t ShardCluster::last_seen_epoch(const NodeId& node) {
-  return view_->epochs() == nullptr ? 0 : view_->epochs()->last_seen_of(node);
+uint64_t ShardCluster::last_seen_watermark(const NodeId& node) {
+  return view_->watermarks() == nullptr ? 0 : view_->watermarks()->last_seen_of(node);
 }
 
 ClusterStats ShardCluster::stats() const {

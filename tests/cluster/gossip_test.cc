@@ -281,9 +281,8 @@ TEST(Gossip, WhoMissedARefutationHearsItFromTheMemberItself) {
   EXPECT_EQ(cluster.seen_as(4, Liveness::alive), 4U);
 }
 
-// The node may have started from an older copy of its directory, and the data lies where the newer
-// record has put it.
-TEST(Gossip, ARecordFromAnEarlierLifeGivesThePlaceButNotTheAddressOrEpoch) {
+// The node may have started from an older copy of its directory.
+TEST(Gossip, ANodeSupersedesItsRecordFromAnEarlierLife) {
   GossipCluster cluster(3, true, 9);
   cluster.start_all();
   cluster.world().run_for(5 * kSecond);
@@ -297,7 +296,7 @@ TEST(Gossip, ARecordFromAnEarlierLifeGivesThePlaceButNotTheAddressOrEpoch) {
   cluster.world().run_for(5 * kSecond);
   EXPECT_TRUE(cluster.lists_equal());
   const Member& agreed = *cluster.gossip(2).members().find(GossipCluster::id(1));
-  EXPECT_EQ(agreed.weight, 9U);
+  EXPECT_EQ(agreed.weight, own.weight);
   EXPECT_EQ(agreed.epoch, own.epoch);
   EXPECT_EQ(agreed.address.port, own.address.port);
 }

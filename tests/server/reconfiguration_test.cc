@@ -30,6 +30,9 @@ class ReconfigurationTest : public ClusterControlTest {
       };
     }
   }
+  std::string promises_of(unsigned node) {
+    return cluster_.node(node).files->contents("/data/promises").value_or("");
+  }
   void restore(unsigned node, const std::string& promises) {
     cluster_.stop(node);
     ControlCluster::Node& restored = cluster_.node(node);
@@ -130,7 +133,7 @@ TEST_P(ReconfigurationTest, RivalProposersChooseOneConfigurationPerNumber) {
 
 TEST_P(ReconfigurationTest, ARestoredMemberCountsInNoMajorityUntilAllHaveVoted) {
   join(3);
-  const std::string copy = cluster_.node(2).files->contents("/data/promises").value_or("");
+  const std::string copy = promises_of(2);
   cluster_.stop(2);
   cluster_.node(2).settings.epoch = 2;
   start({2});
@@ -145,6 +148,18 @@ TEST_P(ReconfigurationTest, ARestoredMemberCountsInNoMajorityUntilAllHaveVoted) 
   run_for_s(15);
   cluster_.stop(1);
   EXPECT_TRUE(change_quorum(3, {3, 1, 3})) << cluster_.log();
+}
+
+TEST_P(ReconfigurationTest, ACopyOfARunningMemberIsNoticedButACrashIsNot) {
+  join(3);
+  run_for_s(12);
+  const std::string copy = promises_of(1);
+  restore(2, promises_of(2));
+  run_for_s(12);
+  EXPECT_EQ(cluster_.node(2).host.restores, 0U);
+  restore(1, copy);
+  run_for_s(5);
+  EXPECT_GE(cluster_.node(1).host.restores, 1U);
 }
 
 TEST_P(ReconfigurationTest, AClusterThatHoldsItsFormatAdmitsNoNode) {

@@ -11,8 +11,10 @@
 namespace quorate::sim {
 namespace {
 
-class CatchUpCost : public testing::Test {
- protected:
+class CatchUpRig {
+ public:
+  explicit CatchUpRig(uint64_t seed = 1) : cluster_(seed, 3) {}
+
   static constexpr unsigned kAway = 2;
   static constexpr size_t kValueBytes = 300;
   using Statistics = repair::SlotSource::Statistics;
@@ -87,9 +89,9 @@ class CatchUpCost : public testing::Test {
     cost.states_sent -= before.states_sent;
     cost.requests -= before.requests;
     cost.fetch_bytes -= before.fetch_bytes;
-    RecordProperty("states", std::to_string(cost.states_sent));
-    RecordProperty("requests", std::to_string(cost.requests));
-    RecordProperty("bytes", std::to_string(cost.fetch_bytes));
+    testing::Test::RecordProperty("states", std::to_string(cost.states_sent));
+    testing::Test::RecordProperty("requests", std::to_string(cost.requests));
+    testing::Test::RecordProperty("bytes", std::to_string(cost.fetch_bytes));
     return cost;
   }
   // Every `step`-th key has the letter b, the others a.
@@ -106,8 +108,10 @@ class CatchUpCost : public testing::Test {
     }
   }
 
-  SimCluster cluster_{1, 3};
+  SimCluster cluster_;
 };
+
+class CatchUpCost : public testing::Test, public CatchUpRig {};
 
 TEST_F(CatchUpCost, FewChangesOfManyColdKeysCostThoseAndEightBytesForEachKey) {
   constexpr size_t kKeys = 1500, kStep = 50, kChanged = kKeys / kStep;
@@ -127,19 +131,25 @@ TEST_F(CatchUpCost, FewChangesOfManyColdKeysCostThoseAndEightBytesForEachKey) {
   expect_caught_up(keys, kStep);
 }
 
+// The number of messages depends on how the elections and the pulls happen to overlap.
 TEST_F(CatchUpCost, ChangesOfManySlotsComeOnceAndInFewMessages) {
-  constexpr size_t kKeys = 1200;
-  ASSERT_NO_FATAL_FAILURE(start());
+  constexpr size_t kKeys = 1200, kSeeds = 6;
   std::vector<std::string> keys(kKeys);
   for (size_t i = 0; i < kKeys; ++i) keys[i] = key_of(static_cast<int>(i));
-  ASSERT_NO_FATAL_FAILURE(set(keys, 2, 'a'));
-  ASSERT_NO_FATAL_FAILURE(stop_away());
-  ASSERT_NO_FATAL_FAILURE(set(keys, 1, 'b'));
-  ASSERT_NO_FATAL_FAILURE(make_cold(0));
-  const Statistics cost = bring_back();
-  EXPECT_LE(cost.states_sent, kKeys + 5);
-  EXPECT_LE(cost.requests, 250U);
-  expect_caught_up(keys, 1);
+  uint64_t requests = 0;
+  for (uint64_t seed = 1; seed <= kSeeds; ++seed) {
+    CatchUpRig rig(seed);
+    ASSERT_NO_FATAL_FAILURE(rig.start());
+    ASSERT_NO_FATAL_FAILURE(rig.set(keys, 2, 'a'));
+    ASSERT_NO_FATAL_FAILURE(rig.stop_away());
+    ASSERT_NO_FATAL_FAILURE(rig.set(keys, 1, 'b'));
+    ASSERT_NO_FATAL_FAILURE(rig.make_cold(0));
+    const Statistics cost = rig.bring_back();
+    EXPECT_LE(cost.states_sent, kKeys + 5);
+    requests += cost.requests;
+    rig.expect_caught_up(keys, 1);
+  }
+  EXPECT_LE(requests / kSeeds, 225U);
 }
 
 TEST_F(CatchUpCost, EqualSlotsAreComparedInSixteenMessages) {

@@ -184,6 +184,14 @@ TEST_F(DiskFaultHistories, LoseNothingWhileDisksFailAndNodesJoinAndLeave) {
                                8);
 }
 
+TEST_F(DiskFaultHistories, LoseNothingWhileDisksFailAndReconfigurationsOverlap) {
+  expect_strictly_serializable({.nodes = 4,
+                                .duration_us = 25 * kSecond,
+                                .operation = Operation::reconfigure,
+                                .disks = failing_in_a_minority},
+                               4);
+}
+
 TEST_F(DiskFaultHistories, LoseNothingInBlackoutsUnderAlways) {
   constexpr auto kAlways = storage::SyncPolicy::always;
   expect_strictly_serializable({.duration_us = 30 * kSecond, .disks = blackouts, .policy = kAlways},

@@ -31,7 +31,6 @@
 #include "quorate/cluster/database_map.h"
 #include "quorate/cluster/followed_master.h"
 #include "quorate/cluster/gossip.h"
-#include "quorate/cluster/known_epochs.h"
 #include "quorate/cluster/left_out.h"
 #include "quorate/cluster/load_state.h"
 #include "quorate/cluster/member_list.h"
@@ -40,6 +39,7 @@
 #include "quorate/cluster/ring.h"
 #include "quorate/cluster/shared_texts.h"
 #include "quorate/cluster/slot_groups.h"
+#include "quorate/cluster/watermarks.h"
 #include "quorate/object/key.h"
 #include "quorate/object/slot_set.h"
 #include "quorate/runtime/clock_check.h"
@@ -89,7 +89,7 @@ class ClusterView {
     runtime::ClockCheck clock = {};
     MembershipNotes notes = {};
     const Configuration* configuration = nullptr;  // By default it is the newest in the list.
-    std::shared_ptr<const KnownEpochs> epochs = nullptr;
+    std::shared_ptr<const Watermarks> watermarks = nullptr;
   };
 
   // Builds a view. `previous` is the preceding view, or null.
@@ -130,7 +130,7 @@ class ClusterView {
   bool trusts(const runtime::Clock& clock) const { return clock_.holds_for(clock); }
 
   // Returns null if restored directories are not detected.
-  const KnownEpochs* epochs() const { return epochs_.get(); }
+  const Watermarks* watermarks() const { return watermarks_.get(); }
 
   const Configuration& configuration() const { return *configuration_; }
   // The active ring, which decides where reads go and who coordinates a slot.
@@ -290,7 +290,7 @@ class ClusterView {
   MembershipNotes notes_;
   std::vector<Node> members_;
   size_t healthy_ = 0;
-  std::shared_ptr<const KnownEpochs> epochs_;
+  std::shared_ptr<const Watermarks> watermarks_;
   std::shared_ptr<const Configuration> configuration_;
   std::shared_ptr<const Ring> ring_;
   std::shared_ptr<const OtherRing> other_;  // null except during a move

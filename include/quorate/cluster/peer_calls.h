@@ -46,7 +46,7 @@ class PeerDirectory {
   virtual ~PeerDirectory() = default;
   virtual std::optional<NodeAddress> address_of(const object::NodeId& node) = 0;
   virtual runtime::Status judge(const PeerHello& peer) = 0;
-  virtual uint32_t last_seen_epoch(const object::NodeId& /*node*/) { return 0; }
+  virtual uint64_t last_seen_watermark(const object::NodeId& /*node*/) { return 0; }
   virtual void on_up(const object::NodeId& /*node*/) {}
   virtual void on_down(const object::NodeId& /*node*/, const std::string& /*reason*/) {}
   // Requests to the node are open, and nothing has arrived from it for PeerCalls::kSilenceUs. This
@@ -214,8 +214,8 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
     return directory_.address_of(node);
   }
   runtime::Status judge(const PeerHello& peer) override { return directory_.judge(peer); }
-  uint32_t last_seen_epoch(const object::NodeId& node) override {
-    return directory_.last_seen_epoch(node);
+  uint64_t last_seen_watermark(const object::NodeId& node) override {
+    return directory_.last_seen_watermark(node);
   }
   void on_message(const object::NodeId& from, uint8_t type, std::string_view body) override;
   void on_up(const object::NodeId& node) override;

@@ -81,8 +81,8 @@ struct PeerHello {
   bool is_supported = true;
   // The sender's number of databases. The hello of 0.14.0 ends before this field, which is then 0.
   uint64_t databases = 0;
-  // The epoch in which the connecting side has last seen the other one, or 0 (known_epochs.h).
-  uint32_t last_seen_epoch = 0;
+  // The last one that the connecting side has seen of the other one, or 0 (watermarks.h).
+  uint64_t last_seen_watermark = 0;
 
   friend bool operator==(const PeerHello&, const PeerHello&) = default;
 

@@ -39,8 +39,8 @@ class PeerLinksOwner {
   virtual std::optional<NodeAddress> address_of(const object::NodeId& node) = 0;
   // Decides whether to accept the peer. An error refuses it with that reason.
   virtual runtime::Status judge(const PeerHello& peer) = 0;
-  // Returns PeerHello::last_seen_epoch for a connection to the node.
-  virtual uint32_t last_seen_epoch(const object::NodeId& /*node*/) { return 0; }
+  // Returns PeerHello::last_seen_watermark for a connection to the node.
+  virtual uint64_t last_seen_watermark(const object::NodeId& /*node*/) { return 0; }
   virtual void on_message(const object::NodeId& from, uint8_t type, std::string_view body) = 0;
   // Called when the outgoing connection to the node has become ready, or has failed or closed. The
   // error has the code of the Refusal, if there was one, or that of the connector.

@@ -179,8 +179,8 @@ class ShardCluster final : private cluster::PeerDirectory {
       return of_.address_of(node);
     }
     runtime::Status judge(const cluster::PeerHello& peer) override { return of_.judge(peer); }
-    uint32_t last_seen_epoch(const object::NodeId& node) override {
-      return of_.last_seen_epoch(node);
+    uint64_t last_seen_watermark(const object::NodeId& node) override {
+      return of_.last_seen_watermark(node);
     }
     std::vector<object::NodeId> relays_for(const object::NodeId& node) override {
       return of_.relays_for(node);
@@ -193,7 +193,7 @@ class ShardCluster final : private cluster::PeerDirectory {
   // cluster::PeerDirectory
   std::optional<cluster::NodeAddress> address_of(const object::NodeId& node) override;
   runtime::Status judge(const cluster::PeerHello& peer) override;
-  uint32_t last_seen_epoch(const object::NodeId& node) override;
+  uint64_t last_seen_watermark(const object::NodeId& node) override;
   std::vector<object::NodeId> relays_for(const object::NodeId& node) override {
     return view_ == nullptr ? std::vector<object::NodeId>() : view_->relays_for(node);
   }

@@ -8,11 +8,12 @@
 
 namespace quorate::coordinator {
 
-// No sync is needed, because recovery keeps a prefix of the journal.
+// No sync is needed, because recovery keeps a prefix of the journal. A shard that is not intact may
+// already have lost turns that the member has acknowledged.
 void InSyncList::remove(const object::NodeId& member) {
   storage::TurnHistory& history = coordinator_.store().elections().history();
   std::vector<object::NodeId> unlisted = history.unlisted();
-  if (std::ranges::contains(unlisted, member)) return;
+  if (!history.forgetful().empty() || std::ranges::contains(unlisted, member)) return;
   unlisted.insert(std::ranges::lower_bound(unlisted, member), member);
   history.set_unlisted(std::move(unlisted));
 }

@@ -10,6 +10,7 @@
 #include "quorate/runtime/log.h"
 
 #include "server/membership/clock_watch.h"
+#include "server/membership/departures.h"
 #include "server/membership/gossip_lane.h"
 #include "server/membership/incumbency.h"
 #include "server/membership/introductions.h"
@@ -29,7 +30,6 @@
 namespace quorate::server {
 namespace {
 
-using cluster::Departure;
 using cluster::Liveness;
 using cluster::Member;
 using cluster::MemberList;
@@ -68,7 +68,9 @@ class ClusterControlImpl final : public ClusterControl,
   void start() override;
   void accept(std::unique_ptr<runtime::Stream> stream) override;
   void end_turn() override;
-  void transferred(unsigned shard, uint64_t ring_digest) override;
+  void transferred(unsigned shard, uint64_t ring_digest) override {
+    reconfiguration_.note_transferred(*view_, shard, ring_digest);
+  }
   // During recovery no member can be reached. A node that started with all of them suspected would
   // have none to catch up with.
   void doubt(const NodeId& node) override {
@@ -97,7 +99,9 @@ class ClusterControlImpl final : public ClusterControl,
     return {};
   }
   void forget(const std::vector<std::string>& nodes, bool is_forced,
-              redis::SettingsChanged done) override;
+              redis::SettingsChanged done) override {
+    departures_.forget(*view_, nodes, is_forced, std::move(done));
+  }
   void change_quorum(const cluster::Quorum& quorum, redis::SettingsChanged done) override {
     if (yet_to_join_) return done(runtime::fail(kYetToJoin));
     reconfiguration_.change_quorum(quorum, std::move(done));
@@ -123,10 +127,12 @@ class ClusterControlImpl final : public ClusterControl,
     introductions_.on_connected(node);
     if (belongs(node) && !has_met(node)) gossip_->exchange_with(node);
     clocks_.on_connected(node);
-    restores_.on_connected(node);
+    restores_.compare_with(node);
   }
   void on_down(const NodeId& node, const runtime::Error& why) override {
     gossip_->doubt(node);
+    // The shards must present the last watermark if the member returns.
+    if (started_ && view_->watermarks() != restores_.watermarks().get()) list_changed_ = true;
     refusals_.link_ended(node, name_of(node), why);
   }
   void on_incompatible(const NodeId* node, const std::string& peer_address,
@@ -206,9 +212,6 @@ class ClusterControlImpl final : public ClusterControl,
   void give_up_slots();
   void expect_data();
   void note_restore(std::function<void()> done);
-  void remove_members(const std::vector<NodeId>& nodes, Departure::Cause cause, bool is_forced,
-                      redis::SettingsChanged done);
-  void bury_departed();
   void abandon_cluster(const std::string& reason);
   // Gives this node a new random cluster key. Its data may include keys that the cluster deletes
   // later, so it must not be able to rejoin with that data.
@@ -226,29 +229,25 @@ class ClusterControlImpl final : public ClusterControl,
   uint64_t key_;
   cluster::PeerLinks links_;
   Meetings meetings_;
+  const std::function<cluster::Gossip&()> present_gossip_ = [this]() -> auto& { return *gossip_; };
   ClockWatch clocks_{parts_.loop, links_, settings_.node};
   StallWatch stalls_{parts_.loop, settings_.disk_waits};
   Incumbency incumbency_{parts_.loop, settings_.node};
   SeedWait seed_wait_{parts_.loop, meetings_, settings_.is_persistent, settings_.has_been_member};
   Reconfiguration reconfiguration_{
-      {parts_.loop, parts_.random, links_, file_, promise_file_, settings_, key_,
-       [this]() -> cluster::Gossip& { return *gossip_; },
+      {parts_.loop, parts_.random, links_, file_, promise_file_, settings_, key_, present_gossip_,
        [this] { return seed_wait_.may_found(*gossip_); },
        [this](const NodeId& node) { return !vacancies_.awaits_removal(members(), node); }}};
+  Departures departures_{{settings_.node, reconfiguration_, present_gossip_}};
   Vacancies vacancies_{parts_.loop, parts_.host, seed_wait_, configuration(), settings_};
-  RestoreWatch restores_{links_, settings_,
-                         std::bind_front(&ClusterControlImpl::note_restore, this),
-                         [this] { list_changed_ = true; }};
+  RestoreWatch restores_{{parts_.loop, links_, promise_file_, settings_,
+                          std::bind_front(&ClusterControlImpl::note_restore, this),
+                          [this] { list_changed_ = true; }}};
   PeerCredentials credentials_{settings_, parts_.host};
   RefusalLog refusals_{parts_.loop};
   SeedConflict conflict_;
-  Introductions introductions_{{settings_.node, links_, meetings_, refusals_,
-                                [this]() -> cluster::Gossip& { return *gossip_; },
-                                [this] { fix_key(); },
-                                [this] {
-                                  give_up_slots();
-                                  gossip_->start();
-                                }}};
+  Introductions introductions_{{settings_.node, links_, meetings_, refusals_, present_gossip_,
+                                [this] { fix_key(); }, [this] { give_up_slots(); }}};
   std::unique_ptr<cluster::Gossip> gossip_;
   uint64_t restarts_ = 0;  // how often gossip_ was created
   OwnAddress address_;
@@ -267,9 +266,7 @@ class ClusterControlImpl final : public ClusterControl,
   // These tasks run once a view of the current member list has been published.
   std::vector<runtime::Task> when_published_;
   std::shared_ptr<const cluster::ClusterView> view_;
-  uint64_t transferred_ring_ = 0;
-  std::set<unsigned> transferred_;  // the shards that are done under transferred_ring_
-  std::vector<Liveness> own_;       // this node's liveness, per shard
+  std::vector<Liveness> own_;  // this node's liveness, per shard
 };
 
 // ---- starting
@@ -285,6 +282,7 @@ runtime::Status ClusterControlImpl::open() {
   if (!loaded) return std::unexpected(loaded.error());
   if (const auto promises = promise_file_.load(); !promises)
     return std::unexpected(promises.error());
+  restores_.open();
   const Member* const own = *loaded ? (*loaded)->find(settings_.node) : nullptr;
   const bool removed = own != nullptr && !own->belongs();
   if (removed) replace_cluster_key();
@@ -409,16 +407,6 @@ void ClusterControlImpl::note_restore(std::function<void()> done) {
 
 // ---- joining
 
-void ClusterControlImpl::transferred(unsigned shard, uint64_t ring_digest) {
-  QUORATE_ASSERT(shard < settings_.shards);
-  if (ring_digest != transferred_ring_) transferred_.clear();
-  transferred_ring_ = ring_digest;
-  transferred_.insert(shard);
-  const bool is_current =
-      view_->ring_digest() == ring_digest && view_->configuration() == configuration();
-  if (is_current && transferred_.size() == settings_.shards) reconfiguration_.note_ready();
-}
-
 runtime::Status ClusterControlImpl::bootstrap() {
   if (!yet_to_join_ && !configuration().active.members.empty())
     return runtime::fail("This node waits for no seeds");
@@ -434,65 +422,8 @@ runtime::Status ClusterControlImpl::leave() {
   if (members().size() == 1) return runtime::fail("This node is in no cluster");
   if (!configuration().is_chosen())
     return runtime::fail(yet_to_join_ ? kYetToJoin : kUpgradeUnfinished);
-  if (std::exchange(leave_requested_, true)) return {};
-  Member changed = own();
-  ++changed.version;
-  changed.status = MemberStatus::leaving;
-  changed.admitted = changed.id;
-  changed.wants_new_tokens = false;
-  gossip_->announce(changed);
+  if (!std::exchange(leave_requested_, true)) departures_.leave();
   return {};
-}
-
-// With loose quorums a member that is down may have the only copy of a write, so it is given up.
-void ClusterControlImpl::forget(const std::vector<std::string>& nodes, bool is_forced,
-                                redis::SettingsChanged done) {
-  const cluster::Placement& active = configuration().active;
-  std::vector<NodeId> ids;
-  Departure::Cause cause = is_forced ? Departure::Cause::given_up : Departure::Cause::forgotten;
-  for (const std::string& name : nodes) {
-    const auto id = object::parse_node_id(name);
-    if (!id || members().find(*id) == nullptr) return done(runtime::fail("Unknown node " + name));
-    if (*id == settings_.node)
-      return done(runtime::fail("I tried hard but I can't forget myself..."));
-    if (!belongs(*id)) continue;
-    const bool is_up = gossip_->liveness(*id) <= Liveness::impaired;
-    if (is_up && active.has(*id) && active.members.size() > active.quorum.replicas) {
-      return done(runtime::fail(
-          "The node holds slots, and there are more members than copies of a key: it has to hand "
-          "them to others first, by DYN.LEAVE"));
-    }
-    if (!is_up && !view_->has_strict_writes()) cause = Departure::Cause::given_up;
-    ids.push_back(*id);
-  }
-  remove_members(ids, cause, is_forced, std::move(done));
-}
-
-// Before a cluster is founded, there is nothing to agree on.
-void ClusterControlImpl::remove_members(const std::vector<NodeId>& nodes, Departure::Cause cause,
-                                        bool is_forced, redis::SettingsChanged done) {
-  if (!configuration().active.members.empty())
-    return reconfiguration_.remove(nodes, cause, is_forced, std::move(done));
-  cluster::Configuration none;
-  for (const NodeId& node : nodes) add_departure(none, *members().find(node), cause);
-  for (const Departure& departure : none.departures)
-    gossip_->announce(left_record(*members().find(departure.node), departure.tombstone_version));
-  if (done) done({});
-}
-
-// Every member writes the same tombstones, so none has to be in charge of that.
-void ClusterControlImpl::bury_departed() {
-  for (const Departure& departure : configuration().departures) {
-    const Member* const member = members().find(departure.node);
-    if (!configuration().is_chosen() || configuration().is_on_a_ring(departure.node) ||
-        member == nullptr || !member->belongs() || member->version >= departure.tombstone_version) {
-      continue;
-    }
-    spdlog::info("Node {} has left the cluster", name_of(departure.node));
-    introductions_.forget(departure.node);
-    gossip_->announce(left_record(*member, departure.tombstone_version));
-    if (departure.node == settings_.node) return removed();
-  }
 }
 
 void ClusterControlImpl::removed() {
@@ -643,7 +574,7 @@ void ClusterControlImpl::watch_members() {
   if (!list_changed_) {
     const std::vector<NodeId> lost = vacancies_.check(*gossip_, *view_);
     if (!lost.empty())
-      remove_members(lost, Departure::Cause::given_up, !settings_.is_persistent, {});
+      departures_.remove(lost, cluster::Departure::Cause::given_up, !settings_.is_persistent, {});
   }
   if (vacancies_.is_cut_off() != was_cut_off) liveness_changed_ = true;
 }
@@ -655,7 +586,10 @@ void ClusterControlImpl::end_turn() {
     if (list_changed_ && view_->alone() && (members().size() > 1 || !expelled_))
       file_.keep(members(), true);
     if (reconfiguration_.follow_member_list()) list_changed_ = true;
-    bury_departed();
+    for (const NodeId& node : departures_.bury()) {
+      introductions_.forget(node);
+      if (node == settings_.node) removed();
+    }
   }
   if (started_ && !leaving_ && belongs(settings_.node)) watch_members();
   watch_seeds();
@@ -679,7 +613,7 @@ void ClusterControlImpl::end_turn() {
     update_link_credentials();
     view_ = cluster::ClusterView::make(
         {members(), settings_.node, liveness_for_shards(), yet_to_join_, conflict_.active(),
-         clocks_.check(), std::move(notes), &configuration(), restores_.epochs()},
+         clocks_.check(), std::move(notes), &configuration(), restores_.watermarks()},
         view_.get());
     parts_.host.view_changed(view_);
   } else if (started_ && std::exchange(liveness_changed_, false)) {

@@ -80,23 +80,18 @@ bool ConfigurationPaxos::receive(const NodeId& from, uint8_t type, std::string_v
 
 // A node that was removed or has joined another cluster has a new key, and votes afresh.
 ConfigurationPaxos::Message ConfigurationPaxos::load() const {
-  const cluster::Setting* const saved = parts_.file.saved().setting(kAcceptorSetting);
-  if (saved == nullptr) return {};
-  object::ByteReader in(saved->value);
-  if (in.fixed64() != parts_.cluster_key) return {};
+  object::ByteReader in(parts_.file.value_of(kAcceptorSetting));
+  if (in.fixed64() != parts_.cluster_key || !in.ok()) return {};
   return Message::decode(in.raw(in.remaining())).value_or(Message());
 }
 
 void ConfigurationPaxos::store(const Message& state, std::function<void(bool)> done) {
   if (state == load()) return done(true);
-  cluster::Setting setting{std::string(kAcceptorSetting), 1, parts_.self, {}};
-  object::ByteWriter(setting.value).fixed64(parts_.cluster_key);
-  setting.value += state.encode();
-  cluster::MemberList list;
-  list.merge(setting);
-  parts_.file.save(std::move(list), [done = std::move(done)](const runtime::Status& saved) {
-    done(saved.has_value());
-  });
+  std::string value;
+  object::ByteWriter(value).fixed64(parts_.cluster_key);
+  parts_.file.save_value(
+      kAcceptorSetting, value + state.encode(),
+      [done = std::move(done)](const runtime::Status& saved) { done(saved.has_value()); });
 }
 
 void ConfigurationPaxos::set_may_have_forgotten(bool value, std::function<void(bool)> done) {

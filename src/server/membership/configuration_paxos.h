@@ -44,7 +44,7 @@ class ConfigurationPaxos {
     runtime::Loop& loop;
     runtime::Random& random;
     cluster::PeerLinks& links;
-    MemberFile& file;  // It has only the acceptor's state.
+    MemberFile& file;  // for the acceptor's state
     object::NodeId self;
     const cluster::Configuration& current;
     const uint64_t& cluster_key;

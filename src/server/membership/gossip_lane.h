@@ -17,7 +17,7 @@ inline constexpr uint8_t kHistoryMessage = 7;                    // server/histo
 inline constexpr uint8_t kPaxosRequest = 8, kPaxosResponse = 9;  // configuration_paxos.h
 // The sender has done its part in a stage of a move. The body is the configuration's version.
 inline constexpr uint8_t kStageDone = 10;
-inline constexpr uint8_t kLastSeenEpoch = 11, kPresentEpoch = 12;  // restore_watch.h
+inline constexpr uint8_t kLastSeenWatermark = 11, kOwnWatermark = 12;  // restore_watch.h
 inline constexpr size_t kRefusalBytesMax = 512;
 
 }  // namespace quorate::server

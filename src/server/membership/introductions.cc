@@ -136,6 +136,7 @@ void Introductions::receive(const NodeId& from, uint8_t type, std::string_view b
     parts_.gossip().receive(from, body);
     if (!std::exchange(must_join_, false)) return;
     parts_.give_up_slots();
+    parts_.gossip().start();
     parts_.gossip().receive(from, body);
     if (belongs(from)) introduce(from);
   }

@@ -33,7 +33,7 @@ class Introductions {
     std::function<cluster::Gossip&()> gossip;
     // Announces the cluster key as fixed if this node has data.
     std::function<void()> fix_key;
-    // Replaces the gossip by one in whose list this node has no slots.
+    // Replaces the gossip by one that has not started, and in whose list this node has no slots.
     std::function<void()> give_up_slots;
   };
 

@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "quorate/cluster/member_list.h"
@@ -49,6 +50,10 @@ class MemberFile {
   // are announced only if they could be saved.
   void when_idle(runtime::Task task) { jobs_.when_idle(std::move(task)); }
   void save(cluster::MemberList members, Saved done);
+
+  // These two are for a file that has only settings of this node. A missing one is empty.
+  std::string_view value_of(std::string_view name) const;
+  void save_value(std::string_view name, std::string value, Saved done);
 
  private:
   runtime::Loop& loop_;

@@ -197,6 +197,15 @@ void Reconfiguration::end_commands() {
 
 // ---- moves
 
+void Reconfiguration::note_transferred(const cluster::ClusterView& view, unsigned shard,
+                                       uint64_t ring_digest) {
+  if (std::exchange(transferred_ring_, ring_digest) != ring_digest) transferred_.clear();
+  transferred_.insert(shard);
+  const bool is_current = view.ring_digest() == ring_digest && view.configuration() == current_;
+  if (is_current && transferred_.size() == parts_.settings.shards)
+    ready_[self()] = current_.version();
+}
+
 void Reconfiguration::report_readiness() {
   const std::optional<NodeId> to = planner();
   const uint64_t version = current_.version();

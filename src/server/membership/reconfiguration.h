@@ -12,6 +12,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string_view>
 #include <vector>
 
@@ -64,8 +65,8 @@ class Reconfiguration {
   // Whether this node has chosen the first configuration of an empty cluster.
   bool has_founded() const { return has_founded_; }
 
-  // All shards have done their part in the present stage of a move.
-  void note_ready() { ready_[self()] = current_.version(); }
+  // The shard has done its part in the stage of a move that has this ring digest.
+  void note_transferred(const cluster::ClusterView& view, unsigned shard, uint64_t ring_digest);
   // With `is_forced`, the other members are enough to choose this, even if they are a minority.
   // `done` waits until the members that respond have handed over their slots. It may be null.
   void remove(const std::vector<object::NodeId>& nodes, cluster::Departure::Cause cause,
@@ -106,6 +107,8 @@ class Reconfiguration {
   ConfigurationPaxos paxos_;
   std::list<Command> commands_;
   std::map<object::NodeId, uint64_t> ready_;  // the last version in whose stage each node is done
+  uint64_t transferred_ring_ = 0;
+  std::set<unsigned> transferred_;  // the shards that are done under transferred_ring_
   uint64_t reported_version_ = 0, next_report_us_ = 0;
   unsigned failures_ = 0;  // of consecutive attempts
   bool has_founded_ = false;

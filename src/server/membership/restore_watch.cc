@@ -3,65 +3,98 @@
 #include <algorithm>
 #include <string>
 
+#include "quorate/cluster/configuration.h"
 #include "quorate/runtime/events.h"
 
 #include "server/membership/gossip_lane.h"
 
 namespace quorate::server {
+namespace {
 
-using cluster::KnownEpochs;
+using cluster::Watermarks;
 
-RestoreWatch::RestoreWatch(cluster::PeerLinks& links, const ClusterControlSettings& settings,
-                           std::function<void(std::function<void()>)> on_restore,
-                           std::function<void()> on_change)
-    : links_(links),
-      own_epoch_(settings.epoch),
-      on_restore_(std::move(on_restore)),
-      on_change_(std::move(on_change)),
-      epochs_(std::make_shared<const KnownEpochs>(KnownEpochs{settings.epochs, {}})) {}
+constexpr std::string_view kWatermarksSetting = "watermarks";
+// A copy that is less than twice as old as this when its node stops may go unnoticed.
+constexpr uint64_t kRaiseEveryUs = 5'000'000;
 
-void RestoreWatch::change(const std::function<void(KnownEpochs&)>& how) {
-  auto changed = std::make_shared<KnownEpochs>(*epochs_);
-  how(*changed);
-  epochs_ = std::move(changed);
-  on_change_();
-}
+}  // namespace
 
-void RestoreWatch::follow(const cluster::MemberList& members) {
-  const auto is_new = [this](const auto& entry) {
-    return !epochs_->last_seen.contains(entry.first);
-  };
-  if (std::ranges::none_of(members.members(), is_new)) return;
-  change([&members](KnownEpochs& epochs) {
-    for (const auto& [id, member] : members.members()) epochs.last_seen.emplace(id, member.epoch);
+// No watermark of the present epoch can be forgotten, so the shards need not learn of each one.
+void RestoreWatch::open() {
+  change([this](Watermarks& marks) {
+    for (const uint32_t epoch : parts_.settings.epochs) marks.own[epoch] = 0;
+    for (object::ByteReader in(parts_.file.value_of(kWatermarksSetting)); in.remaining() >= 8;) {
+      const uint64_t saved = in.fixed64();
+      marks.own[Watermarks::epoch_of(saved)] = static_cast<uint32_t>(saved);
+    }
+    counter_ = std::exchange(marks.own[parts_.settings.epoch], UINT32_MAX);
   });
 }
 
-void RestoreWatch::send(const object::NodeId& to, uint8_t type, uint32_t epoch) {
-  std::string body;
-  object::ByteWriter(body).varint(epoch);
-  links_.send(to, type, body);
+void RestoreWatch::change(const std::function<void(Watermarks&)>& how) {
+  auto changed = std::make_shared<Watermarks>(*watermarks_);
+  how(*changed);
+  watermarks_ = std::move(changed);
 }
 
-void RestoreWatch::on_connected(const object::NodeId& node) {
-  send(node, kLastSeenEpoch, epochs_->last_seen_of(node));
+void RestoreWatch::follow(const cluster::MemberList& members) {
+  if (members.size() == 1 || members.setting(cluster::kConfigurationSetting) == nullptr) {
+    timer_.reset();
+  } else if (timer_ == nullptr && parts_.settings.is_persistent) {
+    timer_ = parts_.loop.start_timer(kRaiseEveryUs, kRaiseEveryUs, [this] {
+      parts_.file.when_idle(std::bind_front(&RestoreWatch::raise, this));
+      for (const object::NodeId& member : others_) compare_with(member);
+    });
+  }
+  others_.clear();
+  for (const auto& [id, member] : members.members()) {
+    if (member.belongs() && id != parts_.settings.node) others_.push_back(id);
+    if (watermarks_->last_seen.contains(id)) continue;
+    change([&](Watermarks& marks) { marks.last_seen[id] = Watermarks::of(member.epoch, 0); });
+  }
+}
+
+void RestoreWatch::raise() {
+  const uint32_t next = counter_ + 1;
+  std::string value;
+  for (const auto& [epoch, highest] : watermarks_->own) {
+    const uint32_t counter = epoch == parts_.settings.epoch ? next : highest;
+    if (counter != 0) object::ByteWriter(value).fixed64(Watermarks::of(epoch, counter));
+  }
+  parts_.file.save_value(kWatermarksSetting, std::move(value), [this, next](const auto& saved) {
+    if (saved) counter_ = next;
+  });
+}
+
+void RestoreWatch::send(const object::NodeId& to, uint8_t type, uint64_t watermark) {
+  std::string body;
+  object::ByteWriter(body).varint(watermark);
+  parts_.links.send(to, type, body);
+}
+
+void RestoreWatch::confirm(const object::NodeId& member) {
+  send(member, kOwnWatermark, Watermarks::of(parts_.settings.epoch, counter_));
+}
+
+void RestoreWatch::compare_with(const object::NodeId& node) {
+  send(node, kLastSeenWatermark, watermarks_->last_seen_of(node));
 }
 
 bool RestoreWatch::receive(const object::NodeId& from, uint8_t type, std::string_view body) {
-  if (type != kLastSeenEpoch && type != kPresentEpoch) return false;
-  const auto epoch = static_cast<uint32_t>(object::ByteReader(body).varint());
-  if (type == kPresentEpoch) {
-    if (epochs_->last_seen_of(from) != epoch)
-      change([&](KnownEpochs& epochs) { epochs.last_seen[from] = epoch; });
-  } else if (!epochs_->has_forgotten(epoch)) {
-    send(from, kPresentEpoch, own_epoch_);
+  if (type != kLastSeenWatermark && type != kOwnWatermark) return false;
+  const uint64_t watermark = object::ByteReader(body).varint();
+  if (type == kOwnWatermark) {
+    change([&](Watermarks& marks) { marks.last_seen[from] = watermark; });
+  } else if (!watermarks_->has_forgotten(watermark)) {
+    confirm(from);
   } else {
     runtime::log_event(runtime::EventKind::damage, runtime::Severity::warning,
                        "This node has started from an older copy of its directory, and counts in "
                        "no majority until it has fetched what it has forgotten");
-    on_restore_([this, from, epoch] {
-      change([epoch](KnownEpochs& epochs) { epochs.own.insert(epoch); });
-      send(from, kPresentEpoch, own_epoch_);
+    parts_.on_restore([this, from, epoch = Watermarks::epoch_of(watermark)] {
+      change([epoch](Watermarks& marks) { marks.own[epoch] = UINT32_MAX; });
+      parts_.on_change();
+      confirm(from);
     });
   }
   return true;

@@ -160,8 +160,10 @@ bool Configuration::has_given_up(const NodeId& node) const {
 
 MemberStatus Configuration::status_of(const Member& member) const {
   const bool was_on_ring = stage == Stage::handover && other.has(member.id);
-  if (!active.has(member.id)) return was_on_ring ? MemberStatus::parting : MemberStatus::joining;
-  if (member.wants_to_leave() || departure_of(member.id) != nullptr) return MemberStatus::leaving;
+  const bool departs = departure_of(member.id) != nullptr;
+  if (!active.has(member.id))
+    return was_on_ring || departs ? MemberStatus::parting : MemberStatus::joining;
+  if (member.wants_to_leave() || departs) return MemberStatus::leaving;
   return stage == Stage::handover && !was_on_ring ? MemberStatus::handover : MemberStatus::normal;
 }
 

@@ -238,7 +238,7 @@ class ClusterControlImpl final : public ClusterControl,
       {parts_.loop, parts_.random, links_, file_, promise_file_, settings_, key_, present_gossip_,
        [this] { return seed_wait_.may_found(*gossip_); },
        [this](const NodeId& node) { return !vacancies_.awaits_removal(members(), node); }}};
-  Departures departures_{{settings_.node, reconfiguration_, present_gossip_}};
+  Departures departures_{{parts_.loop, settings_.node, reconfiguration_, present_gossip_}};
   Vacancies vacancies_{parts_.loop, parts_.host, seed_wait_, configuration(), settings_};
   RestoreWatch restores_{{parts_.loop, links_, promise_file_, settings_,
                           std::bind_front(&ClusterControlImpl::note_restore, this),
@@ -423,6 +423,7 @@ runtime::Status ClusterControlImpl::leave() {
   if (!configuration().is_chosen())
     return runtime::fail(yet_to_join_ ? kYetToJoin : kUpgradeUnfinished);
   if (!std::exchange(leave_requested_, true)) departures_.leave();
+  file_.keep(members(), true);  // A node that restarted without this record would stay.
   return {};
 }
 

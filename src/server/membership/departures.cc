@@ -57,13 +57,32 @@ void Departures::remove(const std::vector<NodeId>& nodes, Departure::Cause cause
   if (done) done({});
 }
 
+// A member that has just lost its slots may still run requests that others have forwarded to it.
+// Their outcome would be uncertain if the connections were closed now.
+bool Departures::may_be_serving(const Departure& departure) {
+  constexpr uint64_t kGraceUs = 1'000'000;
+  const uint64_t now_us = parts_.loop.clock().monotonic_us();
+  const uint64_t until_us =
+      off_ring_since_us_.try_emplace(departure.node, now_us).first->second + kGraceUs;
+  if (departure.cause == Departure::Cause::given_up || now_us >= until_us ||
+      parts_.gossip().liveness(departure.node) > cluster::Liveness::impaired) {
+    return false;
+  }
+  parts_.loop.start_once(wake_, until_us - now_us, [] {});
+  return true;
+}
+
 // Every member writes the same tombstones, so none has to be in charge of that.
 std::vector<NodeId> Departures::bury() {
   std::vector<NodeId> buried;
+  std::erase_if(off_ring_since_us_, [this](const auto& of) {
+    return configuration().departure_of(of.first) == nullptr;
+  });
   for (const Departure& departure : configuration().departures) {
     const Member* const member = members().find(departure.node);
     if (!configuration().is_chosen() || configuration().is_on_a_ring(departure.node) ||
-        member == nullptr || !member->belongs() || member->version >= departure.tombstone_version) {
+        member == nullptr || !member->belongs() || member->version >= departure.tombstone_version ||
+        may_be_serving(departure)) {
       continue;
     }
     spdlog::info("Node {} has left the cluster", name_in(members(), departure.node));

@@ -3,7 +3,10 @@
 // "Moves"). Thread: the control thread.
 #pragma once
 
+#include <cstdint>
 #include <functional>
+#include <map>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -18,6 +21,7 @@ namespace quorate::server {
 class Departures {
  public:
   struct Parts {  // all must outlive it
+    runtime::Loop& loop;
     object::NodeId self;
     Reconfiguration& reconfiguration;
     std::function<cluster::Gossip&()> gossip;
@@ -41,7 +45,11 @@ class Departures {
   const cluster::MemberList& members() const { return parts_.gossip().members(); }
   const cluster::Configuration& configuration() const { return parts_.reconfiguration.current(); }
 
+  bool may_be_serving(const cluster::Departure& departure);
+
   Parts parts_;
+  std::map<object::NodeId, uint64_t> off_ring_since_us_;
+  std::unique_ptr<runtime::Timer> wake_;
 };
 
 }  // namespace quorate::server

@@ -148,6 +148,7 @@ class Replacement(OperatingCase):
 class Refusals(OperatingCase):
     def setUp(self):
         self.members = self.found(self.planned(options=[("cluster-secret", "the right secret")]))
+        self.wait_until_healthy(self.members)
 
     def test_status_says_that_a_member_with_a_wrong_secret_runs_but_is_refused(self):
         observer, _, member = self.members.nodes

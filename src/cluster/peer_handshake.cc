@@ -266,10 +266,12 @@ void PeerHandshake::handle_hello(std::string_view body) {
   if (role_ == Role::accepts) {
     own_.lane = peer_.lane;
     own_.lane_index = peer_.lane_index;
-    send_hello();
-  } else if (!judge_objects()) {
-    send_proofs();
+    return send_hello();
   }
+  // The digests of one cluster key differ under different secrets, so those are compared first.
+  const runtime::Status welcome = judge_(peer_);
+  const bool may_go_on = welcome || welcome.error().code == runtime::ErrorCode::foreign_cluster;
+  if (may_go_on || !judge_objects()) send_proofs();
 }
 
 bool PeerHandshake::objects_to_hello() {
@@ -307,10 +309,10 @@ void PeerHandshake::handle_proof(std::string_view body) {
   };
   const auto common = std::ranges::find_if(secrets_, is_proved);
   if (common == secrets_.end()) return refuse(Objection::secret, kOtherSecret);
-  if (role_ == Role::accepts) {
-    if (judge_objects()) return;
-    send(Packet::proof, proof_of(role_, *common));
-  }
+  const bool is_judged =
+      role_ == Role::connects && peer_.cluster_key_digest == own_.cluster_key_digest;
+  if (!is_judged && judge_objects()) return;
+  if (role_ == Role::accepts) send(Packet::proof, proof_of(role_, *common));
   state_ = State::done;
 }
 

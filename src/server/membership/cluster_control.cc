@@ -612,6 +612,7 @@ void ClusterControlImpl::end_turn() {
   if (started_ && list_changed_ && !removed) {
     list_changed_ = liveness_changed_ = false;
     update_link_credentials();
+    restores_.keep_raising(members());
     view_ = cluster::ClusterView::make(
         {members(), settings_.node, liveness_for_shards(), yet_to_join_, conflict_.active(),
          clocks_.check(), std::move(notes), &configuration(), restores_.watermarks()},

@@ -37,7 +37,7 @@ void RestoreWatch::change(const std::function<void(Watermarks&)>& how) {
   watermarks_ = std::move(changed);
 }
 
-void RestoreWatch::follow(const cluster::MemberList& members) {
+void RestoreWatch::keep_raising(const cluster::MemberList& members) {
   if (members.size() == 1 || members.setting(cluster::kConfigurationSetting) == nullptr) {
     timer_.reset();
   } else if (timer_ == nullptr && parts_.settings.is_persistent) {
@@ -46,6 +46,9 @@ void RestoreWatch::follow(const cluster::MemberList& members) {
       for (const object::NodeId& member : others_) compare_with(member);
     });
   }
+}
+
+void RestoreWatch::follow(const cluster::MemberList& members) {
   others_.clear();
   for (const auto& [id, member] : members.members()) {
     if (member.belongs() && id != parts_.settings.node) others_.push_back(id);

@@ -43,6 +43,9 @@ class RestoreWatch {
   const std::shared_ptr<const cluster::Watermarks>& watermarks() const { return watermarks_; }
   // A member that this node has not seen before begins with the epoch of its record.
   void follow(const cluster::MemberList& members);
+  // Raises the watermark periodically while the cluster has a configuration. REQUIRES: the links
+  // may be used.
+  void keep_raising(const cluster::MemberList& members);
   // Call it for each new connection.
   void compare_with(const object::NodeId& node);
   // Returns false for a message of another type.

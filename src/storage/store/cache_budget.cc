@@ -14,7 +14,7 @@ namespace {
 constexpr uint64_t kDisplacedDivisor = 4;
 // A catch-up needs this fraction of the limit for its pages, the changes that wait for cold keys,
 // and the gaps that it leaves. Keys move to disk to make that room, but none is evicted for it.
-constexpr uint64_t kCatchUpDivisor = 3;
+constexpr double kCatchUpFraction = 1.0 / 3;
 // An empty cache takes some memory, too, so `maxmemory 1` refuses writes as it does in Redis.
 constexpr uint64_t kEmptyTableBytes = 1024;
 // Evicting a smaller key frees little more than its own tombstone takes.
@@ -54,9 +54,11 @@ CacheBudget::CacheBudget(const ShardStore& store, const KeyPool& pool)
       all_ - tombstones >= kDisplacedKeyBytesMin * store.core().counters().all_keys()) {
     charged_ += std::min(displaced, limit_ / kDisplacedDivisor);
   }
-  if (pools.is_returning() && store.shape().is_persistent) {
-    keys_ += limit_ / kCatchUpDivisor;
-    all_ += limit_ / kCatchUpDivisor;
+  if (pools.catch_up_reserve() != 0 && store.shape().is_persistent) {
+    const auto reserve = static_cast<uint64_t>(static_cast<double>(limit_) * kCatchUpFraction *
+                                               pools.catch_up_reserve());
+    keys_ += reserve;
+    all_ += reserve;
   }
 }
 

@@ -182,7 +182,20 @@ uint64_t KeyPools::usage_bytes() const {
   return bytes;
 }
 
+void KeyPools::set_returning(bool is_returning) {
+  constexpr uint64_t kRefillUsMax = 300'000'000;
+  if (std::exchange(is_returning_, is_returning) == is_returning) return;
+  const uint64_t now_us = store_.core().loop().clock().monotonic_us();
+  catch_up_us_ = std::clamp<uint64_t>(now_us - std::exchange(changed_us_, now_us), 1, kRefillUsMax);
+  catch_up_reserve_ = 1;
+}
+
 void KeyPools::update() {
+  if (catch_up_reserve_ != 0 && !is_returning_) [[unlikely]] {
+    const uint64_t since_us = store_.core().loop().clock().monotonic_us() - changed_us_;
+    catch_up_reserve_ = static_cast<double>(excess_over(catch_up_us_, since_us)) /
+                        static_cast<double>(catch_up_us_);
+  }
   if (limits_ != store_.settings().database_limits) apply_limits();
   for (const auto& pool : all_) {
     if (PoolShares* const shares = pool->shares())

@@ -100,9 +100,11 @@ class KeyPools {
   // The memory of the policies' statistics.
   uint64_t usage_bytes() const;
 
-  // Whether the node has restarted and is catching up. Its caches then keep fewer keys in memory.
-  bool is_returning() const { return is_returning_; }
-  void set_returning(bool is_returning) { is_returning_ = is_returning; }
+  // While a node catches up after a restart, its caches keep a part of their memory free. They take
+  // it back over as long a time again, because tombstones and gaps remain for a while.
+  void set_returning(bool is_returning);
+  // How much of that part is still kept free, from 0 to 1.
+  double catch_up_reserve() const { return catch_up_reserve_; }
 
   // Follows StoreSettings::database_limits, and publishes the memory of the pools.
   void update();
@@ -144,6 +146,9 @@ class KeyPools {
   boost::unordered_flat_set<uint64_t> requested_keys_;  // by Key::id()
   ReachedLimit reached_limit_ = ReachedLimit::none;
   bool is_returning_ = false;
+  uint64_t changed_us_ = 0,
+           catch_up_us_ = 0;  // when is_returning_ last changed, and after how long
+  double catch_up_reserve_ = 0;
 };
 
 inline bool KeyPool::contains(uint16_t db) const { return &pools_.of(db) == this; }

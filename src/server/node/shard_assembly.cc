@@ -141,6 +141,9 @@ void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> clu
   has_view_ = true;
   const cluster::ClusterView& view = engine_.cluster().view();
   if (before != nullptr) redis::publish_master_switch(engine_, before->view());
+  const bool was_alone = before == nullptr || before->view().alone();
+  // The waiting requests of a node that was removed would run on what is left of its keys.
+  if (!was_alone && view.alone() && view.yet_to_join()) sessions_->close_all();
   engine_.availability().read_view();
   tombstones_->follow(view);
   storage::StoreCompression(engine_.store())
@@ -153,7 +156,6 @@ void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> clu
   engine_.availability().update();
   functions_->take(view.function_libraries());
   search_->take(view.search_indexes());
-  const bool was_alone = before == nullptr || before->view().alone();
   apply_users(&view, was_alone && !view.alone());
   if (was_alone && !view.alone() && before != nullptr) advise_on_cluster_mode();
   // This node may gain slots, and tombstones are kept from now on until it has them.

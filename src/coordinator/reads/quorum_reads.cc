@@ -323,8 +323,10 @@ void QuorumReads::no_response(const CheckRef& check) {
   }
 }
 
+// The replicas of an earlier ring may have missed the writes of the present one.
 void QuorumReads::one_agrees(const CheckRef& check) {
   if (!check->waits()) return;
+  if (check->view->ring_digest() != view_->ring_digest()) return restart(check);
   --check->open;
   if (--check->missing == 0) agreed(check);
 }

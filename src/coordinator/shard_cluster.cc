@@ -37,6 +37,13 @@ cluster::PeerLinksSettings with_lane(cluster::PeerLinksSettings settings, cluste
   return settings;
 }
 
+// A previous replica with an undecided tail refuses the turns of its old group until the handover
+// has ended. Strict writes do not need it, because they have committed without it or not at all.
+uint64_t delivery_timeout_us(const ClusterView& view) {
+  constexpr uint64_t kStrictTimeoutUs = 3'000'000;
+  return view.may_discard_writes() ? kStrictTimeoutUs : UINT64_MAX;
+}
+
 // Replicas that are given up are not waited for.
 bool has_healthy_majority(const ClusterView& view, std::span<const ClusterView::Place> replicas) {
   return view.count_healthy(replicas) >=
@@ -86,7 +93,8 @@ ShardCluster::ShardCluster(Parts parts, Settings settings)
                   puller_, *elections_, removals_, settles_, settings.heartbeat}),
       transfer_(SlotTransfer::Parts{parts.loop, puller_,
                                     [this] {
-                                      return replicator_.has_delivered(turn_of_ring_) &&
+                                      return replicator_.has_delivered(
+                                                 turn_of_ring_, delivery_timeout_us(*view_)) &&
                                              !replica_reads_.grants().fenced();
                                     },
                                     std::move(settings.on_transferred),

@@ -118,6 +118,16 @@ TEST_F(FailoverHistories, AreStrictlySerializableWhileReconfigurationsOverlap) {
       {.nodes = 4, .duration_us = 25 * kSecond, .operation = Operation::reconfigure}, 8);
 }
 
+// In the first history a node is forgotten while requests of its clients wait for other nodes. In
+// the second a node misses a whole move during a quorum read. In the third a previous replica
+// refuses a committed turn until the handover has ended.
+TEST_F(FailoverHistories, AreStrictlySerializableWhenRequestsOutlastAMove) {
+  const FailoverOptions options{
+      .nodes = 4, .duration_us = 25 * kSecond, .operation = Operation::reconfigure};
+  for (const uint64_t seed : {1036, 3134, 1026})
+    EXPECT_EQ(FailoverHistory(seed, options).run(), "") << seed;
+}
+
 TEST_F(FailoverHistories, AreStrictlySerializableInALinkedRegion) {
   expect_strictly_serializable({.operation = Operation::linked_region}, 8);
 }

@@ -22,6 +22,8 @@ constexpr uint64_t kVoteTimeoutUs = 5'000'000;
 constexpr uint64_t kProbeTimeoutUs = 1'000'000;
 // Once a majority has voted, the others get at least this long.
 constexpr uint64_t kLateVoteUs = 100'000;
+// A drain that takes longer may need a voter that has retired.
+constexpr uint64_t kDrainWithoutVoterUs = 5'000'000;
 
 // Whether the candidate has missed a term whose winner has not voted. A candidate that was cut off
 // may suspect that node wrongly, and only that node has the receipts of the term before.
@@ -53,7 +55,11 @@ Async<Attempt> Candidate::stand(uint64_t since_us) {
   const Ballot no_ballot;
   Async<Poll> probing = poll(no_ballot, timeout_us);
   const Poll probe = co_await probing;
-  if (probe.is_retired) parts_.shard.groups.retire_later(parts_.id());
+  // Retiring leaves this replica's tail undecided, so the group is drained as long as it can be.
+  const bool can_be_drained =
+      parts_.count_remaining(parts_.voters()) >= parts_.majority() + probe.retired &&
+      waited_us < kDrainWithoutVoterUs;
+  if (probe.retired != 0 && !can_be_drained) parts_.shard.groups.retire_later(parts_.id());
   if (probe.granted.size() < parts_.majority()) {
     majority_since_us_.reset();
   } else if (majority_since_us_.value_or(0) < since_us) {
@@ -177,7 +183,7 @@ void Candidate::request_votes(const VoteRequest& request, const std::set<NodeId>
                   on_all = has_all.setter()](cluster::PeerCalls::Response response) {
       if (auto vote = response ? decode_vote(node, *response) : std::nullopt) {
         poll->highest_round = std::max(poll->highest_round, vote->standing.promised.round);
-        poll->is_retired = poll->is_retired || vote->is_retired;
+        if (vote->is_retired) ++poll->retired;
         const bool is_voter = std::ranges::binary_search(parts_.voters(), node);
         if (vote->is_granted)
           (is_voter ? poll->granted : poll->released).push_back(*std::move(vote));

@@ -49,7 +49,7 @@ class Candidate {
     std::vector<Vote> released;
     uint64_t highest_round = 0;
     bool is_unanimous = false;  // All healthy replicas have granted their votes.
-    bool is_retired = false;    // by some voter
+    size_t retired = 0;         // the voters that take no part in the group any more
   };
   using Nodes = std::vector<object::NodeId>;
 

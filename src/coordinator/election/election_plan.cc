@@ -353,13 +353,14 @@ class Planner {
     return plan;
   }
 
-  // The first winner of a handover serves at once, while reads query the previous replicas.
+  // The first winner of a handover serves at once, while reads query the previous replicas. With
+  // more than three voters it fetches first: their tails would soon hide those replicas' keys.
   void limit_fetch(ElectionPlan& plan, const Vote& best) const {
     if (electorate_.predecessors == Predecessors::none) {
       plan.is_complete = plan.base.has_value();
     } else {
-      plan.fetches_all =
-          !is_first() || plan.compares_with || count_with(all_, Memory::intact) != all_.size();
+      plan.fetches_all = !is_first() || electorate_.voters + electorate_.removed > 3 ||
+                         plan.compares_with || count_with(all_, Memory::intact) != all_.size();
       plan.is_complete = plan.fetches_all && (electorate_.predecessors == Predecessors::decided ||
                                               best.standing.complete > floor_);
     }

@@ -93,10 +93,12 @@ void SlotTransfer::start_slots() {
       pulled(slot, {});  // This node has all that is left of the slot.
       continue;
     }
-    // A previous replica sends nothing of a slot in which its tail was not adopted.
-    const bool has_spare_source = sources.size() > needed;
-    if (retries_ != 0 && has_spare_source && view_->handing_over() && view_->has_elections()) {
-      sources.erase(sources.begin() + static_cast<ptrdiff_t>(retries_ % sources.size()));
+    // A previous replica sends nothing of a slot in which its tail was not adopted. So the retries
+    // go through all the ways to leave spare sources out.
+    const bool omits_sources = retries_ != 0 && view_->handing_over() && view_->has_elections();
+    for (size_t choice = retries_; omits_sources && sources.size() > std::max<size_t>(needed, 1);) {
+      sources.erase(sources.begin() + static_cast<ptrdiff_t>(choice % sources.size()));
+      choice /= sources.size() + 1;
     }
     parts_.puller.pull(slot, std::move(sources),
                        [this, slot, attempt = attempt_](const runtime::Status& status) {

@@ -108,6 +108,7 @@ class CatchUpRig {
     }
   }
 
+ protected:
   SimCluster cluster_;
 };
 

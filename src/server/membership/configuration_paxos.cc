@@ -70,9 +70,12 @@ void ConfigurationPaxos::send(const NodeId& to, uint8_t type, const Message& mes
 bool ConfigurationPaxos::receive(const NodeId& from, uint8_t type, std::string_view body) {
   if (type != kPaxosRequest && type != kPaxosResponse) return false;
   auto message = Message::decode(body);
-  if (message && type == kPaxosResponse) count(from, *std::move(message));
-  if (message && type == kPaxosRequest)
-    parts_.file.when_idle([this, from, request = *message] { vote(from, request); });
+  if (!message) return true;
+  if (type == kPaxosResponse) {
+    count(from, *std::move(message));
+  } else {
+    parts_.file.when_idle([this, from, request = *std::move(message)] { vote(from, request); });
+  }
   return true;
 }
 

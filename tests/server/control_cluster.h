@@ -138,7 +138,10 @@ class ControlCluster {
     });
     of.loop->set_turn_end([&control] { control.end_turn(); });
     if (recovery_us != 0) {
-      for (const auto& [id, member] : control.members().members()) control.doubt(id);
+      for (const auto& [id, member] : control.members().members()) {
+        control.doubt(id);
+        if (id != of.settings.node) control.send_history(id, "an event of the recovery");
+      }
       world.run_for(recovery_us);
     }
     of.loop->post([&control] { control.start(); });

@@ -84,7 +84,7 @@ class ClusterControlImpl final : public ClusterControl,
   void elected(uint64_t round) override { incumbency_.on_elected(*gossip_, *view_, round); }
   void step_down() override { set_liveness(0, Liveness::impaired); }
   void send_history(const NodeId& to, std::string_view message) override {
-    links_.send(to, kHistoryMessage, message);
+    if (started_) links_.send(to, kHistoryMessage, message);
   }
   const MemberList& members() const override { return gossip_->members(); }
   const std::shared_ptr<const cluster::ClusterView>& view() const override { return view_; }
@@ -130,7 +130,7 @@ class ClusterControlImpl final : public ClusterControl,
     restores_.compare_with(node);
   }
   void on_down(const NodeId& node, const runtime::Error& why) override {
-    gossip_->doubt(node);
+    doubt(node);
     // The shards must present the last watermark if the member returns.
     if (started_ && view_->watermarks() != restores_.watermarks().get()) list_changed_ = true;
     refusals_.link_ended(node, name_of(node), why);

@@ -223,6 +223,21 @@ TEST_F(ReplicatorTest, WhoFellBehindAcknowledgesOnlyWhatItWasSent) {
   EXPECT_EQ(replicator_->write_quorum().copies(slot, dropped), 1U);
 }
 
+TEST_F(ReplicatorTest, SendsNoFurtherQueueToAReplicaThatStillHoldsTheDroppedOne) {
+  answer_with(std::nullopt);
+  other_calls_->serve(cluster::PeerService::catch_up,
+                      [](const NodeId&, std::string_view, PeerCalls::Reply reply) {
+                        reply.with_byte(CatchUp::Response::working);
+                      });
+  rig_.world.run_for(3 * kSecond);
+  for (int i = 0; i < 100; ++i) {
+    set("key" + std::to_string(i), std::string(1000, 'v'));
+    rig_.world.run_for(kSecond / 10);
+  }
+  EXPECT_FALSE(received_.empty());
+  EXPECT_LE(received_.size(), 5U);
+}
+
 TEST_F(ReplicatorTest, HasNoRoomWhileHalfOfWhatMayWaitDoes) {
   answer_with(Verdict::applied);
   set("a", "connects");

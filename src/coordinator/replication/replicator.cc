@@ -252,6 +252,7 @@ void Replicator::send_message(PeerIndex index, Message& message) {
   QUORATE_ASSERT(message.state == Message::State::queued);
   if (message.turn > journaled_turn_) return;
   message.state = Message::State::in_flight;
+  ++peers_[index]->open_calls;
   message.terms.update(message.body);
   const auto service = message.terms.empty() ? PeerService::replicate : PeerService::replicate_turn;
   parts_.calls.call_in_parts(
@@ -264,6 +265,7 @@ void Replicator::send_message(PeerIndex index, Message& message) {
 void Replicator::on_response(PeerIndex index, uint64_t turn,
                              cluster::PeerCalls::Response response) {
   Peer& peer = *peers_[index];
+  --peer.open_calls;
   const auto at = std::ranges::lower_bound(peer.queue, turn, {}, &Message::turn);
   if (at == peer.queue.end() || at->turn != turn) return;
   QUORATE_ASSERT(at->state == Message::State::in_flight);
@@ -549,7 +551,8 @@ void Replicator::on_catch_up_response(PeerIndex index, uint64_t round,
   Peer& peer = *peers_[index];
   if (round != peer.round) return;
   const auto result = response ? CatchUp::decode_response(*response) : std::nullopt;
-  if (result && peer.is_probing()) {
+  // A replica that still holds the messages of a dropped queue has no memory for another one.
+  if (result && peer.is_probing() && peer.open_calls == 0) {
     resume_sending(index);
     peer.requests = 0;
     return request_catch_up(index);

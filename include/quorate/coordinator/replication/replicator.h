@@ -254,6 +254,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
     // Ordered by turn. The first message is unacknowledged, and progress knows its turn.
     std::deque<Message> queue;
     size_t queued_bytes = 0, queued_weight = 0;
+    size_t open_calls = 0;         // also those of messages that are no longer queued
     uint64_t acknowledged_us = 0;  // the time of its last acknowledgement
     ReplicaLag lag;
     // Catch-up rounds run in every state. Responses that belong to another round are ignored.

@@ -6,8 +6,15 @@ if(QUORATE_CCACHE AND NOT QUORATE_PROFILE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
   # The base directory lets clones in different places share the cache. Without the sloppiness, ccache does not cache
   # what uses a precompiled header. The depend mode saves a run of the preprocessor on every miss, and the external
   # checksum is explained at quorate_precompiled_header().
+  #
+  # ccache guesses the kind of compiler from its name, which says nothing if `c++` is a wrapper script. For an unknown
+  # compiler it compares the timestamps of a precompiled header's sources, so every object would miss in a new clone.
   set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_DEPEND=1
-    CCACHE_PCH_EXTSUM=1 CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime ${QUORATE_CCACHE})
+    CCACHE_PCH_EXTSUM=1 CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime)
+  if(CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+    list(APPEND CMAKE_CXX_COMPILER_LAUNCHER CCACHE_COMPILERTYPE=gcc)
+  endif()
+  list(APPEND CMAKE_CXX_COMPILER_LAUNCHER ${QUORATE_CCACHE})
 endif()
 
 find_program(QUORATE_MOLD mold)

@@ -9,31 +9,40 @@ import re
 import unittest
 
 from scenarios import SCRIPTS, Scenario
+from succession import Succession
 from world import World
 
 USUAL_SEEDS, FULL_SEEDS = 600, 10_000
-RARE_BRANCHES = {"damage", "divergence", "read", "recovery", "rollback", "successor"}
+RARE_BRANCHES = {"damage", "divergence", "read", "recovery", "rollback"}
 # For each rule without a script, a history that fails without it.
 SEEDS_OF_MUTANTS = {
-    "awaits_term": 966,
-    "diverged_is_replaced": 3,
-    "gap_ends_whole": 99,
-    "minority_never_loses": 75,
-    "old_tail_is_discarded": 0,
-    "only_whole": 3,
+    "awaits_term": 394,
+    "diverged_is_replaced": 147,
+    "gap_ends_whole": 307,
+    "minority_never_loses": 45,
+    "old_tail_is_discarded": 52,
+    "only_whole": 103,
     "power_loss_is_noticed": 1,
-    "predecessors_vote": 24,
-    "quarantine": 567,
-    "quarantined_is_no_source": 51,
-    "recovering_is_no_witness": 51,
-    "recovering_is_not_read": 965,
-    "restart_awaits_lease": 27,
-    "sent_after_sync": 0,
-    "tail_is_withheld": 21,
-    "uncommitted_gap_is_refused": 156,
-    "vote_awaits_lease": 27,
-    "winner_fetches_all": 0,
+    "quarantine": 502,
+    "quarantined_is_no_source": 103,
+    "recovering_is_no_witness": 91,
+    "recovering_is_not_read": 1177,
+    "sent_after_sync": 472,
+    "tail_is_withheld": 94,
+    "uncommitted_gap_is_refused": 81,
+    "winner_fetches_all": 1,
     "winner_syncs": 2,
+}
+RARE_BRANCHES_OF_MOVES = {"closed tail", "merge", "move", "split"}
+SEEDS_OF_MUTANTS_OF_MOVES = {
+    "closed_tail_is_discarded": 205,
+    "closing_needs_majority": 1560,
+    "closing_voter_elects_no_server": 18,
+    "handover_awaits_successors": 0,
+    "predecessor_is_closed": 6,
+    "slots_outlast_handover": 3,
+    "source_is_final": 114,
+    "voter_catches_up": 16,
 }
 
 
@@ -45,22 +54,30 @@ def seeds():
 
 
 class Model(unittest.TestCase):
-    def test_no_history_breaks_an_invariant(self):
+    def check_histories(self, model, rare_branches):
         reached = set()
         for seed in seeds():
-            world = World(seed)
+            world = model(seed)
             self.assertIsNone(world.run(), f"QUORATE_SEED={seed}")
             reached |= world.reached
         if len(seeds()) > 1:
-            self.assertEqual(reached, RARE_BRANCHES)
+            self.assertEqual(reached, rare_branches)
+
+    def test_no_history_breaks_an_invariant(self):
+        self.check_histories(World, RARE_BRANCHES)
+
+    def test_no_move_breaks_an_invariant(self):
+        self.check_histories(Succession, RARE_BRANCHES_OF_MOVES)
 
     def test_each_rule_is_needed(self):
         sources = "".join(path.read_text() for path in pathlib.Path(__file__).parent.glob("*.py"))
-        self.assertEqual(set(re.findall(r'obeys\("(\w+)"\)', sources)), {*SEEDS_OF_MUTANTS, *SCRIPTS})
-        for rule, seed in SEEDS_OF_MUTANTS.items():
-            with self.subTest(rule):
-                self.assertIsNone(World(seed).run())
-                self.assertIsNotNone(World(seed, broken_rule=rule).run())
+        self.assertEqual(set(re.findall(r'obeys\("(\w+)"\)', sources)),
+                         {*SEEDS_OF_MUTANTS, *SEEDS_OF_MUTANTS_OF_MOVES, *SCRIPTS})
+        for model, mutants in ((World, SEEDS_OF_MUTANTS), (Succession, SEEDS_OF_MUTANTS_OF_MOVES)):
+            for rule, seed in mutants.items():
+                with self.subTest(rule):
+                    self.assertIsNone(model(seed).run())
+                    self.assertIsNotNone(model(seed, broken_rule=rule).run())
         for rule, script in SCRIPTS.items():
             with self.subTest(rule):
                 self.assertIsNone(Scenario().play(script))

@@ -10,16 +10,14 @@ KEYS = range(3)
 INTACT, RECOVERING, DAMAGED = "intact", "recovering", "damaged"
 REPAIRED = float("inf")  # the mark of a slot that repair has changed, in a turn that is not known
 
-# The ballots of a group's successor are higher than all of its own.
-Ballot = namedtuple("Ballot", "group round node")
-NO_BALLOT = Ballot(0, 0, -1)
+Ballot = namedtuple("Ballot", "round node")
+NO_BALLOT = Ballot(0, -1)
 Rollback = namedtuple("Rollback", "ballot end quarantined", defaults=(NO_BALLOT, None, frozenset()))
-# What a replica keeps in its journal. The tail maps keys to their last uncommitted turns. The replica has everything
-# from before the term `complete`, and what is older than the term `base` may be on less than a majority.
+# What a replica keeps in its journal. The tail maps keys to their last uncommitted turns.
 State = namedtuple(
     "State",
-    "promised term base complete turn keys tail marks is_whole memory rollback",
-    defaults=(*[NO_BALLOT] * 4, 0, (frozenset(),) * len(KEYS), {}, (0,) * len(KEYS), True, INTACT, Rollback()),
+    "promised term turn keys tail marks is_whole memory rollback",
+    defaults=(*[NO_BALLOT] * 2, 0, (frozenset(),) * len(KEYS), {}, (0,) * len(KEYS), True, INTACT, Rollback()),
 )
 Plan = namedtuple("Plan", "sources rollback")
 
@@ -48,12 +46,7 @@ def plan_election(votes, voters, obeys):
         usable = [vote for node, vote in counted.items()
                   if (vote.term == last.term or not vote.tail or not obeys("old_tail_is_discarded"))
                   and (node not in rollback.quarantined or not obeys("quarantined_is_no_source"))]
-        complete = max(vote.complete for vote in usable)
-        overlaps = sum(vote.memory == INTACT for vote in usable) >= half
-        has_base = complete >= last.base or not obeys("base_is_awaited")
-        if complete == last.term or overlaps and has_base or not obeys("waits_without_source"):
-            return Plan(usable, rollback)
-        return None
+        return Plan(usable, rollback)
     if len(votes) < len(voters) and len(counted) - len(intact) < majority_of(voters) and obeys("minority_never_loses"):
         return None
     return plan_rollback(counted, voters, last, winner, rollback, obeys)
@@ -82,7 +75,7 @@ class Replica:
     def start(self):
         self.is_up = True
         self.lease_granted_until = self.world.now + self.world.lease if self.obeys("restart_awaits_lease") else 0
-        self.unpolled = set(self.world.members()) - {self.id} if self.state.memory == DAMAGED else set()
+        self.unpolled = set(self.world.voters) - {self.id} if self.state.memory == DAMAGED else set()
         self.awaits_term = self.state.memory != INTACT
         self.known = self.gaps = self.repairs = 0  # `known`: it has the turns up to this one, or they are committed
         self.has_gap = not self.state.is_whole
@@ -119,14 +112,14 @@ class Replica:
 
     # ---- elections
 
-    def stand(self, group, round_):
-        self.ballot = Ballot(group, round_, self.id)
+    def stand(self, round_):
+        self.ballot = Ballot(round_, self.id)
         if not self.may_promise(self.ballot):
             return
         self.promise(self.ballot)
         self.sync()
         self.votes = {self.id: self.state}
-        for node in self.world.members() - {self.id}:
+        for node in self.world.voters - {self.id}:
             self.send(node, Replica.on_ballot, self.ballot)
 
     def may_promise(self, ballot):
@@ -143,20 +136,10 @@ class Replica:
         if self.votes and state.promised == self.ballot:
             self.votes[voter] = state
 
-    def plan(self):
-        """The first term of a successor begins from the votes of the group before it."""
-        group = self.ballot.group
-        voters = self.world.groups[group]
-        votes = {node: vote for node, vote in self.votes.items() if node in voters}
-        if len(counted_votes(votes, self.obeys)) < majority_of(voters):
-            return None
-        if group and all(vote.term.group < group for vote in self.votes.values()) and self.obeys("predecessors_vote"):
-            voters = self.world.groups[group - 1]
-            votes = {node: vote for node, vote in self.votes.items() if node in voters}
-        return plan_election(votes, voters, self.obeys)
-
     def decide(self):
-        plan = self.plan() if self.votes and self.state.memory != DAMAGED else None
+        if not self.votes or self.state.memory == DAMAGED:
+            return
+        plan = plan_election(self.votes, self.world.voters, self.obeys)
         if plan is None:
             return
         self.votes = None
@@ -174,9 +157,7 @@ class Replica:
         if not self.obeys("winner_fetches_all"):
             keys = tuple(keys[key] if key in tail or key in self.state.tail else self.state.keys[key] for key in KEYS)
         quarantined = rollback.quarantined - {self.id}
-        last = max(plan.sources, key=lambda source: source.term)
-        base = self.ballot if rollback.ballot == self.ballot or last.term.group < self.ballot.group else last.base
-        self.write(term=self.ballot, base=base, complete=self.ballot, turn=0, keys=keys, tail=tail,
+        self.write(term=self.ballot, turn=0, keys=keys, tail=tail,
                    marks=(0,) * len(KEYS), is_whole=True, rollback=rollback._replace(quarantined=quarantined))
         self.sync(self.obeys("winner_syncs"))
         self.awaits_term, self.acknowledged, self.turns = False, {}, []
@@ -192,7 +173,7 @@ class Replica:
         if diverged:
             self.world.reach("divergence")
             self.write(keys=tuple(frozenset() if key in diverged else state.keys[key] for key in KEYS),
-                       memory=RECOVERING, complete=NO_BALLOT, is_whole=False)
+                       memory=RECOVERING, is_whole=False)
             self.has_gap = True
 
     # ---- the coordinator
@@ -215,12 +196,12 @@ class Replica:
     def replicate(self):
         if self.acknowledged is not None:
             self.sync(self.world.syncs_always and self.obeys("sent_after_sync"))
-            for node in self.world.groups[self.ballot.group] - {self.id}:
+            for node in self.world.voters - {self.id}:
                 self.send(node, Replica.on_install, self.state, self.committed)
             self.send_turns()
 
     def send_turns(self):
-        for node in self.world.groups[self.ballot.group] - {self.id}:
+        for node in self.world.voters - {self.id}:
             for turn in range(max(self.committed, 1), len(self.turns) + 1):
                 self.send(node, Replica.on_turn, self.ballot, self.committed, turn, self.turns[turn - 1])
 
@@ -231,7 +212,7 @@ class Replica:
         self.acknowledged[follower] = max(turn, self.acknowledged.get(follower, 0))
         if follower in self.state.rollback.quarantined:
             self.write(rollback=self.state.rollback._replace(quarantined=self.state.rollback.quarantined - {follower}))
-        needed = majority_of(self.world.groups[ballot.group]) - 1
+        needed = majority_of(self.world.voters) - 1
         turns = sorted(self.acknowledged.values(), reverse=True)
         if len(turns) < needed or turns[needed - 1] <= self.committed:
             return
@@ -258,7 +239,7 @@ class Replica:
 
     def read_under_lease(self, key):
         leases = sum(until > self.world.now for until in self.leases.values())
-        if self.serves() and key not in self.state.tail and leases >= majority_of(self.world.groups[0]) - 1:
+        if self.serves() and key not in self.state.tail and leases >= majority_of(self.world.voters) - 1:
             self.world.check_read(key, self.state.keys[key])
 
     # ---- a follower
@@ -273,6 +254,8 @@ class Replica:
         elif source.rollback.quarantined < self.state.rollback.quarantined:
             self.write(rollback=source.rollback)
         self.awaits_term = False
+        if not self.obeys("recovers_by_catch_up"):
+            self.write(memory=INTACT)
         if committed >= 0:
             self.note_committed(committed)
             if self.has_gap or not self.state.is_whole or self.state.memory != INTACT:
@@ -286,22 +269,19 @@ class Replica:
         if self.id in source.rollback.quarantined or self.state.memory == DAMAGED:
             self.drop_diverged(source.rollback, source.keys)
         state = self.state
-        is_complete = not is_established and not self.world.is_far_behind()
         keys = tuple(source.keys[key] if key in state.tail or key in source.tail else
-                     state.keys[key] | source.keys[key] if is_complete else state.keys[key] for key in KEYS)
-        memory = state.memory if self.obeys("recovers_by_catch_up") else INTACT
+                     state.keys[key] if is_established else state.keys[key] | source.keys[key] for key in KEYS)
         self.write(term=source.term, turn=source.turn, keys=keys, tail=source.tail if self.has_tails() else {},
                    marks=tuple(REPAIRED if mark == REPAIRED or keys[key] != state.keys[key] else 0
                                for key, mark in enumerate(state.marks)),
-                   base=source.base, complete=source.term if is_complete else state.complete, is_whole=False,
-                   memory=RECOVERING if memory == DAMAGED else memory,
+                   is_whole=False, memory=RECOVERING if state.memory == DAMAGED else state.memory,
                    rollback=source.rollback._replace(quarantined=source.rollback.quarantined - {self.id}))
         self.sync(self.obeys("follower_syncs_term"))
         self.has_gap, self.gaps = True, self.gaps + 1
         return True
 
     def has_tails(self):
-        return len(self.world.groups[0]) > 3
+        return len(self.world.voters) > 3
 
     def note_committed(self, turn):
         self.known = max(self.known, turn)
@@ -337,7 +317,7 @@ class Replica:
                 return
         self.has_gap = self.has_gap and gaps != self.gaps
         self.world.reach("recovery", self.state.memory != INTACT)
-        self.write(complete=source.term, memory=INTACT)
+        self.write(memory=INTACT)
         self.send(coordinator, Replica.on_barrier_request, self.repairs)
 
     def on_barrier(self, coordinator, ballot, barrier, repairs):

@@ -13,10 +13,6 @@ class Scenario(World):
         super().__init__(1, broken_rule)
         self.syncs_always = self.has_damage = self.only_minority_forgets = False
         self.lease = self.loss = self.delay = self.haste = 0
-        self.followers_lag = False
-
-    def is_far_behind(self):
-        return self.followers_lag
 
     def crash(self, node=None):
         node.is_up, node.incarnation = False, node.incarnation + 1
@@ -26,13 +22,10 @@ class Scenario(World):
     def without(self, *numbers):
         self.isolated = set(numbers)
 
-    def win(self, number, followers_lag=False):
-        """Followers that lag install the term, but do not catch up."""
-        node, self.followers_lag = self.nodes[number], followers_lag
+    def win(self, number):
+        node = self.nodes[number]
         round_ = 1 + max(other.state.promised.round for other in self.nodes)
-        self.perform(lambda: node.stand(len(self.groups) - 1, round_), node.decide,
-                     *[node.replicate] * (1 if followers_lag else 3))
-        self.followers_lag = False
+        self.perform(lambda: node.stand(round_), node.decide, *[node.replicate] * 3)
 
     def write_at(self, number, *keys):
         node = self.nodes[number]
@@ -102,26 +95,29 @@ def forget_a_tail(world):
     world.damage_journal(A, 0, world.nodes[A].state.keys)
 
 
-def lose_the_only_complete_successor(world):
-    world.win(A)
-    world.without(B)
-    world.write_at(A, 0)
-    world.groups.append(frozenset({A, B, 3}))
-    world.without()
-    world.win(A, followers_lag=True)
-    world.without(A, C)
-    world.win(B)
-
-
 def install_without_catching_up(world):
+    """A is cut off just after B has heard from it."""
     world.win(A)
     world.pass_second()
     world.without(C)
     world.write_at(A, 0)
     world.lose_power(B)
-    world.win(A, followers_lag=True)
     world.without(A)
+    world.nodes[B].on_install(A, world.nodes[A].state, world.nodes[A].committed)
     world.win(C)
+
+
+def elect_during_a_lease(restarted):
+    def script(world):
+        world.now, world.lease = 10, 3
+        world.win(A)
+        world.without(A)
+        for number in restarted:
+            world.crash(world.nodes[number])
+        world.win(B)
+        world.write_at(B, 0)
+        world.nodes[A].read_under_lease(0)
+    return script
 
 
 def roll_back_behind_a_voter_with_a_gap(world):
@@ -163,7 +159,6 @@ def share_half_a_turn_before_its_sync(world):
 
 # For each rule, a script that fails without it.
 SCRIPTS = {
-    "base_is_awaited": lose_the_only_complete_successor,
     "damaged_has_no_vote": forget_a_term_and_vote,
     "damaged_is_replaced": forget_a_tail,
     "damaged_relearns_promise": forget_a_term_and_follow_the_old_one,
@@ -172,6 +167,7 @@ SCRIPTS = {
     "recovers_by_catch_up": install_without_catching_up,
     "repair_ends_whole": roll_back_after_half_a_repair(C),
     "repair_marks_slot": roll_back_after_half_a_repair(A),
+    "restart_awaits_lease": elect_during_a_lease(restarted=(B, C)),
     "shared_after_sync": share_half_a_turn_before_its_sync,
-    "waits_without_source": lose_the_only_complete_successor,
+    "vote_awaits_lease": elect_during_a_lease(restarted=()),
 }

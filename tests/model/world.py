@@ -10,7 +10,7 @@ from protocol import DAMAGED, INTACT, KEYS, RECOVERING, Replica, majority_of
 
 STEPS = 70
 RATES = dict(write=12, elect=3, deliver_late=3, repair=3, read=3, sync=1, pass_second=1, cut=3, start=3, crash=1,
-             cut_power=2, damage=1, change_group=0.2)
+             cut_power=2, damage=1)
 
 
 class Violation(Exception):
@@ -24,7 +24,7 @@ class World:
         voters = (3, 3, 5)[seed % 3]
         self.syncs_always, self.has_damage = seed % 4 == 0, seed % 5 == 0
         self.only_minority_forgets = seed % 4 == 1 or self.has_damage
-        self.groups, self.now, self.lease = [frozenset(range(voters))], 0, rng.choice((0, 0, 3))
+        self.voters, self.now, self.lease = frozenset(range(voters)), 0, rng.choice((0, 0, 3))
         self.loss, self.delay, self.haste = (rng.choice((0, 0, 0.1, 0.3)) for _ in range(3))
         self.rates = [rate * rng.choice((0, 0.5, 1, 1, 3)) + (name in ("write", "elect"))
                       for name, rate in RATES.items()]
@@ -32,11 +32,7 @@ class World:
         self.past, self.turns, self.discarded = {}, {}, {}
         # `stable` turns were acknowledged and then synced wherever they were. `excused` ones may be rolled back.
         self.acknowledged, self.unsynced, self.stable, self.excused = set(), set(), set(), set()
-        self.nodes = []
-        self.nodes = [Replica(self, number) for number in range(voters + 1)]
-
-    def members(self):
-        return frozenset().union(*self.groups)
+        self.nodes = [Replica(self, number) for number in range(voters)]
 
     def reach(self, branch, is_reached=True):
         if is_reached:
@@ -44,10 +40,6 @@ class World:
 
     def is_interrupted(self):
         return self.random.random() < self.haste
-
-    def is_far_behind(self):
-        """A term need not wait for such a follower. Damage to the winner's disk then needs an operator."""
-        return not self.has_damage and self.random.random() < 0.7
 
     # ---- the network
 
@@ -116,7 +108,7 @@ class World:
     # ---- steps
 
     def any_member(self):
-        return self.nodes[self.random.choice(sorted(self.members()))]
+        return self.random.choice(self.nodes)
 
     def coordinators(self):
         return [node for node in self.nodes if node.is_up and node.acknowledged is not None]
@@ -130,12 +122,12 @@ class World:
         self.perform(node.replicate)
 
     def elect(self, node=None):
-        node, group = node or self.nodes[self.random.choice(sorted(self.groups[-1]))], len(self.groups) - 1
+        node = node or self.any_member()
         if not node.is_up:
             return
         self.now += self.random.choice((0, self.lease, self.lease))
         rounds = [other.state.promised.round for other in self.nodes if self.are_linked(node.id, other.id)]
-        steps = [lambda: node.stand(group, max(rounds) + 1), node.decide, *[node.replicate] * 3]
+        steps = [lambda: node.stand(max(rounds) + 1), node.decide, *[node.replicate] * 3]
         self.perform(*steps[:self.random.choice((1, 2, 3)) if self.is_interrupted() else None])
 
     def deliver_late(self):
@@ -145,17 +137,16 @@ class World:
 
     def repair(self):
         for node in self.nodes:
-            if node.is_up and node.id in self.members():
-                other = self.random.choice(sorted(self.members() - {node.id}))
+            if node.is_up:
+                other = self.random.choice(sorted(self.voters - {node.id}))
                 self.perform(node.poll, lambda: node.offer(other, self.random.choice(KEYS)))
 
     def read(self):
         key = self.random.choice(KEYS)
         for node in self.coordinators():
             node.read_under_lease(key)
-        reader, *others = quorum = [self.nodes[number] for number in
-                                    self.random.sample(sorted(self.groups[0]), majority_of(self.groups[0]))]
-        if len(self.groups) == 1 and all(self.are_linked(reader.id, node.id) for node in quorum) and \
+        reader, *others = quorum = self.random.sample(self.nodes, majority_of(self.voters))
+        if all(self.are_linked(reader.id, node.id) for node in quorum) and \
                 all(node.vouches(reader.id, key) and reader.vouches(node.id, key) for node in others) and \
                 all(node.state.keys[key] == reader.state.keys[key] for node in others):
             for node in quorum:
@@ -171,8 +162,8 @@ class World:
         self.stable |= self.unsynced & self.acknowledged
 
     def cut(self):
-        count = self.random.randrange(majority_of(self.groups[0]))
-        self.isolated = set(self.random.sample(sorted(self.members()), count))
+        count = self.random.randrange(majority_of(self.voters))
+        self.isolated = set(self.random.sample(sorted(self.voters), count))
 
     def start(self):
         for node in self.nodes:
@@ -187,15 +178,15 @@ class World:
             node.start()
 
     def forgetful(self, besides):
-        return sum(node.state.memory != INTACT or node is besides for node in self.nodes if node.id in self.members())
+        return sum(node.state.memory != INTACT or node is besides for node in self.nodes)
 
     def cut_power(self):
-        count = self.random.choice((1, 1, majority_of(self.groups[0]), len(self.members())))
-        for number in self.random.sample(sorted(self.members()), count):
+        count = self.random.choice((1, 1, majority_of(self.voters), len(self.voters)))
+        for number in self.random.sample(sorted(self.voters), count):
             node = self.nodes[number]
             if self.syncs_always:
                 self.rewind(node, self.random.randrange(node.synced, len(node.journal)), node.state.memory)
-            elif self.forgetful(node) < majority_of(self.groups[0]) or not self.only_minority_forgets:
+            elif self.forgetful(node) < majority_of(self.voters) or not self.only_minority_forgets:
                 kept = self.random.choice((node.synced, self.random.randrange(node.synced, len(node.journal))))
                 self.rewind(node, kept, RECOVERING if self.obeys("power_loss_is_noticed") else INTACT)
         self.unsynced = set()
@@ -217,18 +208,13 @@ class World:
         node.sync()
         self.crash(node)
 
-    def change_group(self):
-        if len(self.groups) == 1 and any(node.serves() for node in self.coordinators()):
-            self.reach("successor")
-            self.groups.append(self.groups[0] - {self.any_member().id} | {len(self.groups[0])})
-
     def step(self, name):
         quarantines = [node.state.rollback for node in self.nodes]
         getattr(self, name)()
         for node, before in zip(self.nodes, quarantines):
             if node.state.rollback != before:
                 self.end_transfers_with(node.id)
-        if not self.only_minority_forgets and self.forgetful(None) >= majority_of(self.groups[0]):
+        if not self.only_minority_forgets and self.forgetful(None) >= majority_of(self.voters):
             self.excused |= self.turns.keys() - self.stable
 
     def finish(self):
@@ -240,15 +226,14 @@ class World:
                 node.start()
         self.perform(*(node.poll for node in self.nodes))
         self.now += self.lease
-        voters = [self.nodes[number] for number in sorted(self.groups[-1])]
-        winner = self.random.choice([node for node in voters if node.state.memory != DAMAGED])
+        winner = self.random.choice([node for node in self.nodes if node.state.memory != DAMAGED])
         self.elect(winner)
         if not winner.serves():
             raise Violation("no election succeeds although all nodes are back")
         winner.run_turn(set(KEYS), KEYS)
         self.perform(*[winner.replicate] * 3)
         self.check_established(winner.state)
-        if any(node.state.keys != winner.state.keys or node.state.memory != INTACT for node in voters):
+        if any(node.state.keys != winner.state.keys or node.state.memory != INTACT for node in self.nodes):
             raise Violation("a replica has not caught up")
 
     def run(self):

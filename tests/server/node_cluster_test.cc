@@ -36,7 +36,8 @@ std::string ask(uint16_t port, const std::string& command, const std::string& en
 bool eventually(const std::function<bool()>& holds) {
   constexpr uint64_t kPatienceUs = 20'000'000;
   const auto loop = runtime::UvLoop::make();
-  return run_loop_until(*loop, holds, kPatienceUs);
+  bool has_held = false;  // The next stage of a move may end it again.
+  return run_loop_until(*loop, [&] { return has_held = has_held || holds(); }, kPatienceUs);
 }
 
 class RunningNode {

@@ -22,7 +22,8 @@ using cluster::Setting;
 using cluster::TextKind;
 using Records = std::vector<Setting>;
 
-// A node's promise is the highest version of this setting that it knows.
+// A node's promise is the highest version of this setting that it knows. Its value is the version
+// of the proposer's configuration.
 constexpr const char* kBallotSetting = "definitions-ballot";
 // A version consists of a round, the proposer's place among the members, and a count of changes.
 constexpr uint64_t kVersionsPerBallot = 1 << 12, kVersionsPerRound = kVersionsPerBallot << 12;
@@ -77,6 +78,12 @@ bool has_promised_beyond(const MemberList& members, const Setting& ballot) {
   return promise != nullptr && promise->version > ballot.version;
 }
 
+// A majority of an earlier configuration's members need not overlap with one of the present.
+bool is_of_earlier_configuration(const MemberList& members, const Setting& ballot) {
+  const Setting* const newest = members.setting(cluster::kConfigurationSetting);
+  return newest != nullptr && object::ByteReader(ballot.value).varint() < newest->version;
+}
+
 // The methods that take a MemberList run on the control thread, while the shard waits for them.
 class Proposal : public std::enable_shared_from_this<Proposal> {
  public:
@@ -89,6 +96,7 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
       return fail_without_majority(responding_acceptors(view));
     attempt_began_us_ = engine_.loop().clock().monotonic_us();
     self_ = view.self_id();
+    configuration_ = view.configuration().version();
     place_ = view.self() % (kVersionsPerRound / kVersionsPerBallot);
     step(ProposalPhase::prepare, &Proposal::choose_ballot);
   }
@@ -126,6 +134,7 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
     const uint64_t next = (highest / kVersionsPerRound + 1) * kVersionsPerRound;
     ballot_ = {kBallotSetting, is_own ? promise->version : next + place_ * kVersionsPerBallot,
                self_, ""};
+    if (configuration_ != 0) object::ByteWriter(ballot_.value).varint(configuration_);
     digest_ = digest_of_texts(members, kind_);
     return {ballot_};
   }
@@ -222,7 +231,7 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
   uint64_t attempt_began_us_ = 0;
   uint64_t backoff_us_ = 0;
   object::NodeId self_{};
-  uint64_t place_ = 0;
+  uint64_t place_ = 0, configuration_ = 0;
   Setting ballot_;
   uint64_t digest_ = 0;        // of this node's texts, so that an equal acceptor sends none
   Records learned_;            // from the acceptors, until this node has stored them
@@ -264,11 +273,12 @@ void serve_proposal(ShardEngine& engine, std::string_view body, cluster::PeerCal
   if (!in.ok() || records.empty() || records.front().name != kBallotSetting) return;
   const auto response = std::make_shared<std::string>();
   auto vote = [=, records = std::move(records)](const MemberList& members) {
-    const bool is_granted = !has_promised_beyond(members, records.front());
+    const bool is_granted = !has_promised_beyond(members, records.front()) &&
+                            !is_of_earlier_configuration(members, records.front());
     object::ByteWriter out(*response);
     out.byte(is_granted ? 1 : 0);
     if (!is_granted) {
-      members.setting(kBallotSetting)->encode(out);
+      if (const Setting* const promise = members.setting(kBallotSetting)) promise->encode(out);
       return Records();
     }
     if (phase == ProposalPhase::prepare && digest != digest_of_texts(members, kind)) {

@@ -137,7 +137,7 @@ class Replacement(OperatingCase):
             self.assertIn(f"CLUSTER FORGET {former_id}", output)
         self.assertIn("add FORCE", call(survivor, "CLUSTER", "FORGET", *former_ids))
         reply = call(survivor, "CLUSTER", "FORGET", *former_ids, "FORCE")
-        self.assertRegex(reply, b"^OK, [0-9]+ slots may have lost writes$")
+        self.assertRegex(reply, b"^OK, these slots may have lost writes:( [0-9]+-[0-9]+)+$")
         self.assert_replaced(cluster, former_ids)
 
     def test_two_of_five_without_disks_need_no_operator(self):

@@ -211,7 +211,8 @@ class Restarts(ClusterCase):
         other.kill()
         self.assertGreater(int(last.info("memory")["used_memory"]), 40 * MIB)
         self.assertRegex(call(last, "CLUSTER", "FORGET", other_id), "^NOQUORUM .* FORCE")
-        self.assertEqual(call(last, "CLUSTER", "FORGET", other_id, "FORCE"), b"OK, 16384 slots may have lost writes")
+        reply = call(last, "CLUSTER", "FORGET", other_id, "FORCE")
+        self.assertEqual(reply, b"OK, these slots may have lost writes: 0-16383")
         wait_until("memory is freed", lambda: int(last.info("memory")["used_memory"]) < 30 * MIB,
                    details=lambda: last.info("memory"))
 

@@ -4,6 +4,7 @@
 #include <functional>
 #include <numeric>
 #include <set>
+#include <tuple>
 #include <utility>
 
 #include "quorate/cluster/data_format.h"
@@ -77,7 +78,7 @@ std::shared_ptr<const ClusterView> ClusterView::make(const Source& source,
   view->left_out_ = LeftOut::of(source.members);
   view->load_ = LoadState::of(source.members);
   view->regions_ = RegionState::of(source.members);
-  view->coordinators_setting_ = coordinators_of(source.members);
+  view->incumbent_ = incumbent_of(source.members);
   view->make_rings(source, previous);
   view->quorum_ = capped(view->configured_, *view->ring_);
   view->has_elections_ = !view->alone() && !view->on_ring().empty();
@@ -103,23 +104,47 @@ void ClusterView::make_rings(const Source& source, const ClusterView* previous) 
   const Configuration& now = *configuration_;
   const bool has_other = now.stage != Configuration::Stage::stable;
   handing_over_ = now.stage == Configuration::Stage::handover;
-  ring_digest_ = now.active.digest() + (has_other ? now.other.digest() + now.version() : 0);
+  ring_digest_ = now.active.digest() + (now.generation << 32) +
+                 (has_other ? now.other.digest() + now.version() : 0);
   ring_ = ring_of(now.active, previous);
   set_members(source);
-  set_common_list(incumbent_of(source.members));
-  const bool has_same_ring = previous != nullptr && previous->ring_ == ring_;
-  groups_ = has_same_ring && previous->has_one_coordinator() == has_one_coordinator()
-                ? previous->groups_
-                : std::make_shared<const SlotGroups>(*ring_, has_one_coordinator());
-  if (has_same_ring && previous->ring_digest_ == ring_digest_ &&
+  set_common_list();
+  if (previous != nullptr && previous->ring_ == ring_ && previous->ring_digest_ == ring_digest_ &&
       previous->common_list_ == common_list_ &&
       std::ranges::equal(previous->members_, members_, {}, &Node::id, &Node::id)) {
     other_ = previous->other_;
     layout_ = previous->layout_;
+  } else {
+    if (has_other) set_other_ring(ring_of(now.other, previous));
+    set_layout();
+  }
+  set_groups(previous);
+}
+
+// A handover that 0.14.0 has begun has no generation, and closes no groups.
+void ClusterView::set_groups(const ClusterView* previous) {
+  const Configuration& now = *configuration_;
+  if (previous != nullptr && previous->ring_ == ring_ && previous->ring_digest_ == ring_digest_ &&
+      previous->has_one_coordinator() == has_one_coordinator()) {
+    groups_ = previous->groups_;
+    closing_groups_ = previous->closing_groups_;
     return;
   }
-  if (has_other) set_other_ring(ring_of(now.other, previous));
-  set_layout();
+  groups_ = std::make_shared<const SlotGroups>(*ring_, has_one_coordinator(), now.generation);
+  if (!handing_over_ || now.generation == 0) return;
+  closing_groups_ = std::make_shared<const SlotGroups>(
+      *other_->ring, now.other.has_one_coordinator(), now.generation - 1);
+}
+
+Place ClusterView::closer(uint16_t first_slot) const {
+  const bool has_one_group = configuration_->other.has_one_coordinator();
+  const auto rank_of = [&](Place of) {
+    const Node& node = members_[of];
+    return std::tuple(node.is_given_up, node.liveness,
+                      has_one_group ? node.id != incumbent_ : node.is_on_probation);
+  };
+  const Place best = std::ranges::min(other_list(first_slot), {}, rank_of);
+  return members_[best].is_given_up ? kNobody : best;
 }
 
 // The control thread answers no probe while it builds a ring. All stages of a move need only one.
@@ -202,17 +227,12 @@ void ClusterView::set_members(const Source& source) {
 }
 
 // The ring's members are sorted by id, which therefore breaks ties.
-void ClusterView::set_common_list(const NodeId& incumbent) {
-  const auto is_candidate = [](const Node& node) { return node.candidacy.has_value(); };
-  const bool all_hold_all_slots = on_ring().size() == ring_->replicas();
-  if (coordinators_setting_ != Coordinators::single || !all_hold_all_slots ||
-      !std::ranges::all_of(on_ring(), is_candidate)) {
-    return;
-  }
+void ClusterView::set_common_list() {
+  if (!configuration_->active.has_one_coordinator()) return;
   common_list_.resize(on_ring().size());
   std::iota(common_list_.begin(), common_list_.end(), Place{0});
   std::ranges::stable_sort(common_list_, std::greater(), [&](Place of) {
-    return std::pair(members_[of].id == incumbent, members_[of].priority());
+    return std::pair(members_[of].id == incumbent_, members_[of].priority());
   });
 }
 
@@ -222,18 +242,19 @@ void ClusterView::set_liveness(const std::function<Liveness(const NodeId&)>& liv
   }
   healthy_ = static_cast<size_t>(std::ranges::count_if(members_, &Node::healthy));
   const bool has_probation = has_elections_ && !has_one_coordinator();
-  const auto rank_of = [&](Place of) {
-    return std::pair(members_[of].liveness, has_probation && members_[of].is_on_probation);
-  };
   coordinated_.assign(on_ring().size(), {});
   for (const Range range : ranges()) {
     const uint16_t own = range.front();
-    const auto list = preference_list(has_elections_ ? groups_->of(own).first_slot : own);
-    unsigned healthy = count_healthy(list);
-    const auto before = other_list(own);
-    if (count_healthy(before) < std::min(source_quorum().read, count_remaining(before)))
-      healthy = std::min(healthy, count_healthy(before));
-    std::fill_n(&healthy_replicas_[own], range.size(), static_cast<uint8_t>(healthy));
+    const uint16_t first_slot = has_elections_ ? groups_->of(own).first_slot : own;
+    const auto list = preference_list(first_slot);
+    // Clients would wait while a learner fetches what it has missed, so it comes last in a
+    // handover.
+    const auto rank_of = [&](Place of) {
+      const Node& node = members_[of];
+      return std::tuple(node.liveness, !std::ranges::contains(other_list(first_slot), of),
+                        has_probation && node.is_on_probation);
+    };
+    std::fill_n(&healthy_replicas_[own], range.size(), static_cast<uint8_t>(count_healthy(list)));
     const auto best = std::ranges::min_element(list, {}, rank_of);
     std::fill_n(&coordinators_[own], range.size(), best == list.end() ? kNobody : *best);
     if (best == list.end()) continue;

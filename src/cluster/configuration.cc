@@ -42,6 +42,11 @@ Quorum quorum_of(const MemberList& members) {
 Configuration implied_by(const MemberList& members) {
   Configuration implied{.active = {members.on_ring(), quorum_of(members)}};
   implied.wanted = implied.active.quorum;
+  const auto is_candidate = [&](const RingMember& member) {
+    return candidacy_of(members, member.id).has_value();
+  };
+  if (std::ranges::all_of(implied.active.members, is_candidate))
+    implied.active.coordinators = coordinators_of(members);
   for (const auto& [id, member] : members.members()) {
     if (!member.has_tokens()) continue;
     const bool is_removed = member.status > MemberStatus::normal && member.admitted != id;
@@ -85,12 +90,14 @@ void write_member(object::ByteWriter& out, const RingMember& member) {
 
 void write_placement(object::ByteWriter& out, const Placement& placement) {
   write_quorum(out, placement.quorum);
+  out.byte(std::to_underlying(placement.coordinators));
   out.varint(placement.members.size());
   for (const RingMember& member : placement.members) write_member(out, member);
 }
 
 Placement read_placement(object::ByteReader& in) {
-  Placement placement{{}, read_quorum(in)};
+  Placement placement{{}, read_quorum(in), Coordinators{in.byte()}};
+  if (placement.coordinators > Coordinators::single) in.reject();
   std::vector<RingMember>& members = placement.members;
   for (uint64_t left = in.count(sizeof(NodeId)); left > 0 && in.ok(); --left) {
     members.push_back(Member::decode(in).on_ring());
@@ -187,6 +194,7 @@ std::string Configuration::encode() const {
     out.byte(std::to_underlying(departure.cause));
     out.varint(departure.tombstone_version);
   }
+  out.varint(generation);
   return bytes;
 }
 
@@ -199,6 +207,7 @@ std::optional<Configuration> Configuration::decode(std::string_view bytes) {
     decoded.departures.push_back({read_node_id(in), Departure::Cause{in.byte()}, in.varint()});
     if (decoded.departures.back().cause > Departure::Cause::given_up) in.reject();
   }
+  decoded.generation = in.varint();
   const bool has_other = !decoded.other.members.empty();
   const bool is_valid = in.ok() && decoded.is_chosen() && decoded.number <= UINT32_MAX &&
                         decoded.forces <= INT32_MAX && decoded.stage <= Stage::handover &&

@@ -4,6 +4,8 @@
 #include <boost/container/static_vector.hpp>
 #include <map>
 
+#include "quorate/runtime/mutants.h"
+
 namespace quorate::cluster {
 namespace {
 
@@ -16,7 +18,8 @@ void mix_into(GroupId& id, uint64_t value) {
 
 }  // namespace
 
-SlotGroups::SlotGroups(const Ring& ring, bool has_one_coordinator) {
+SlotGroups::SlotGroups(const Ring& ring, bool has_one_coordinator, uint64_t generation) {
+  if (runtime::mutant(runtime::Mutant::generation_ignored)) generation = 0;
   using Replicas = boost::container::static_vector<Ring::Place, Ring::kReplicasMax>;
   std::map<Replicas, uint16_t> indexes;
   index_of_slot_.reserve(object::kSlots);
@@ -30,7 +33,7 @@ SlotGroups::SlotGroups(const Ring& ring, bool has_one_coordinator) {
     std::sort(replicas.begin() + (has_one_coordinator || list.empty() ? 0 : 1), replicas.end());
     const auto [at, is_new] = indexes.try_emplace(replicas, static_cast<uint16_t>(groups_.size()));
     if (is_new) {
-      Group& group = groups_.emplace_back(Group{0, slot});
+      Group& group = groups_.emplace_back(Group{generation, slot});
       std::ranges::sort(replicas);
       for (const Ring::Place place : replicas) {
         for (const uint8_t byte : ring.members()[place].id) mix_into(group.id, byte);

@@ -131,7 +131,7 @@ bool Admission::is_current(const object::Key& key, Certainty wanted) const {
   if (!has_lease(slot) || !lease_counts(key)) return false;
   const Replicator& replicator = parts_.replicator;
   const bool keeps_copies =
-      parts_.reads.two_copies_are_quorum(slot) && replicator.has_delivered_earlier_incarnations();
+      parts_.reads.two_copies_are_quorum() && replicator.has_delivered_earlier_incarnations();
   if (keeps_copies && !replicator.has_pending_changes(slot)) return true;
   if (wanted == Certainty::to_reply || replicator.has_too_few_copies(slot)) return false;
   // A collection that keeps changing may be the same on no two replicas.
@@ -518,12 +518,12 @@ bool Admission::has_orphan_in(const object::SlotSet& slots) const {
 }
 
 // Whether the command would read a change that may be discarded, or miss one that this replica has
-// forgotten. That is allowed with quorums that need not overlap.
+// forgotten or not inherited yet. That is allowed with quorums that need not overlap.
 bool Admission::is_stale(const Ticket& ticket, const Progress& at) const {
   const cluster::Quorum quorum = ticket.own.in(view_->quorum());
   const bool overlaps =
       (ticket.changes() ? quorum.write : quorum.read) + quorum.write > quorum.replicas;
-  const bool may_miss = overlaps && parts_.elections.may_have_forgotten(at.key);
+  const bool may_miss = overlaps && parts_.elections.may_lack_changes(at.key);
   if (!may_miss && !parts_.elections.is_stale(at.key)) return false;
   const unsigned read = read_quorum(ticket, at);
   if (read == 1) return read + quorum.write > quorum.replicas;

@@ -12,13 +12,6 @@
 
 namespace quorate::coordinator {
 
-inline bool is_empty(const storage::ShardStore& store) {
-  for (unsigned db = 0; db < store.shape().databases; ++db) {
-    if (store.keys(static_cast<uint16_t>(db)) != 0) return false;
-  }
-  return true;
-}
-
 class ShardCluster::ElectionEvents final : public ElectionHost {
  public:
   ElectionEvents(ShardCluster& of, std::function<void(uint64_t)> on_elected)
@@ -43,13 +36,6 @@ class ShardCluster::ElectionEvents final : public ElectionHost {
                    ChangeIntake::Done done, ChangeIntake::Finish finish) override {
     of_.replicator_.intake().apply_whole({from, true}, batch, std::move(accept), std::move(done),
                                          std::move(finish));
-  }
-  bool has_keys() const override { return !is_empty(of_.coordinator_.store()); }
-  bool has_caught_up() const override { return of_.caught_up_; }
-  bool is_settled(const object::SlotSet& slots) const override {
-    object::SlotSet unsettled = slots;
-    unsettled.remove(of_.settled_.all());
-    return unsettled.empty();
   }
   uint64_t last_turn() const override { return of_.replicator_.turn_of_last_change(); }
   uint64_t first_pending_turn(uint16_t slot) const override {

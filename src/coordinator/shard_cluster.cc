@@ -44,10 +44,11 @@ uint64_t delivery_timeout_us(const ClusterView& view) {
   return view.may_discard_writes() ? kStrictTimeoutUs : UINT64_MAX;
 }
 
-// Replicas that are given up are not waited for.
-bool has_healthy_majority(const ClusterView& view, std::span<const ClusterView::Place> replicas) {
-  return view.count_healthy(replicas) >=
-         std::min<size_t>(replicas.size() / 2 + 1, view.count_remaining(replicas));
+bool is_empty(const storage::ShardStore& store) {
+  for (unsigned db = 0; db < store.shape().databases; ++db) {
+    if (store.keys(static_cast<uint16_t>(db)) != 0) return false;
+  }
+  return true;
 }
 
 }  // namespace
@@ -398,15 +399,14 @@ std::vector<NodeId> ShardCluster::healthy_among(std::span<const ClusterView::Pla
 // all writes are loose, it takes no majority and no term.
 void ShardCluster::settle(uint16_t slot, repair::SlotPuller::Done done) {
   if (!settles_) return;
-  // A joining node knows less than this one.
-  std::vector<NodeId> others =
-      healthy_among(view_->handing_over() ? view_->replicas(slot) : view_->preference_list(slot));
+  const auto replicas = view_->preference_list(slot);
+  std::vector<NodeId> others = healthy_among(replicas);
   if (others.size() + 1 < view_->quorum().read) {
     return done(runtime::fail("too few other replicas can be reached"));
   }
-  const bool has_majority = elections_->term_of(slot) &&
-                            has_healthy_majority(*view_, view_->preference_list(slot)) &&
-                            has_healthy_majority(*view_, view_->other_list(slot));
+  // Replicas that are given up are not waited for.
+  const unsigned needed = std::min(view_->quorum().majority(), view_->count_remaining(replicas));
+  const bool has_majority = elections_->term_of(slot) && view_->count_healthy(replicas) >= needed;
   if (view_->has_strict_writes() && !has_majority) {
     return done(runtime::fail("this node has no majority"));
   }

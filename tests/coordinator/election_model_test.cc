@@ -137,10 +137,9 @@ class ElectionModel {
     history_ += fmt::format("{} {:<12}", at.id[0], what);
     for (const Replica& of : replicas_) {
       const storage::Standing& standing = of.standing;
-      history_ +=
-          fmt::format(" | installed {} complete {} tail {:3} of {}{}",
-                      standing.installed.ballot.round, standing.complete.round, text_of(tail(of)),
-                      standing.tail_term.round, standing.torn ? '!' : ' ');
+      history_ += fmt::format(" | installed {} complete {} tail {:3} of {}{}",
+                              standing.installed.round, standing.complete.round, text_of(tail(of)),
+                              standing.tail_term.round, standing.torn ? '!' : ' ');
     }
     history_ += '\n';
   }
@@ -157,8 +156,8 @@ class ElectionModel {
   std::vector<Vote> votes_of(const Replicas& voters) const {
     std::vector<Vote> votes;
     for (const Replica* const of : voters) {
-      votes.push_back({of->id, true, of->standing, tail(*of).any(), text_of(tail(*of)),
-                       of->receipts, true, true});
+      votes.push_back(
+          {of->id, true, of->standing, tail(*of).any(), text_of(tail(*of)), of->receipts});
     }
     return votes;
   }
@@ -188,7 +187,7 @@ class ElectionModel {
     if (repair(at, adopted, sources, replacement) &&
         (!plan->fetches_all || pull(at, sources, ~Keys()))) {
       resolve(at, ballot, plan->is_discard_final ? Keys() : tail(at));
-      at.standing.installed = {ballot, {}};
+      at.standing.installed = ballot;
       at.standing.complete = ballot;
       at.role = Role::proposed;
       at.installers = plan->installers;
@@ -230,7 +229,7 @@ class ElectionModel {
     at.has_discards =
         replacement != nullptr || has_discards(&at) || std::ranges::any_of(sources, has_discards);
     at.adopted |= adopted | own;
-    at.standing.tail_term = std::max(at.standing.tail_term, at.standing.installed.ballot);
+    at.standing.tail_term = std::max(at.standing.tail_term, at.standing.installed);
     if (at.has_discards) at.standing.torn = true;
     for (const Replica* const source : sources) {
       if ((adopted & tail(*source)).none()) continue;
@@ -254,16 +253,16 @@ class ElectionModel {
   }
 
   void install(Replica& leader, Replica& at) {
-    const Ballot ballot = leader.standing.installed.ballot;
+    const Ballot ballot = leader.standing.installed;
     const bool is_proposed = leader.role == Role::proposed;
     if (is_proposed && std::ranges::count(leader.installers, at.id) == 0) return;
     promise(at, ballot);
     if (at.standing.promised != ballot) return;
-    if (at.standing.installed.ballot != ballot || has_foreign_tail(at)) {
+    if (at.standing.installed != ballot || has_foreign_tail(at)) {
       const bool discards = has_foreign_tail(at) && (at.standing.torn || !at.is_source);
       const Keys copied = is_proposed ? tail(leader) : Keys();
       if (discards && !is_proposed && (tail(at) & tail(leader)).any()) return;
-      const bool catches_up = is_proposed && !is_interrupted();
+      const bool catches_up = is_proposed;
       if (!repair(at, copied, {&leader}, discards ? &leader : nullptr) ||
           (catches_up && !pull(at, {&leader}, ~Keys()))) {
         return note(at, "fails");
@@ -276,7 +275,7 @@ class ElectionModel {
       at.standing.complete = ballot;
     }
     const auto installed = std::ranges::count_if(
-        replicas_, [&](const Replica& of) { return of.standing.installed.ballot == ballot; });
+        replicas_, [&](const Replica& of) { return of.standing.installed == ballot; });
     if (is_proposed && std::cmp_greater_equal(installed, majority()) && !is_interrupted()) {
       leader.role = Role::established;
       for (size_t key = 0; key < kKeys; ++key) {
@@ -299,7 +298,7 @@ class ElectionModel {
     for (Replica& at : replicas_) {
       if (&at == &leader || one_in(2)) continue;
       promise(at, ballot);
-      if (at.standing.promised != ballot || at.standing.installed.ballot != ballot) continue;
+      if (at.standing.promised != ballot || at.standing.installed != ballot) continue;
       at.adopted.reset();
       at.uncommitted &= leader.uncommitted;
       for (size_t turn = 0; turn <= number; ++turn) {

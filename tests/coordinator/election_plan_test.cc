@@ -6,6 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "simulator/mutated_run.h"
+
 namespace quorate::coordinator {
 namespace {
 
@@ -16,7 +18,7 @@ class ElectionPlanTest : public testing::Test {
  protected:
   // The vote of a replica that has installed the term and has caught up in it.
   Vote vote_of(const object::NodeId& voter, const Ballot& term, const std::string& tail = {}) {
-    return {voter, true, {term, {term, first_}, term, term, false}, !tail.empty(), tail};
+    return {voter, true, {term, term, term, term, false}, !tail.empty(), tail};
   }
   ElectionPlan plan(const std::vector<Vote>& votes) {
     return plan_election(votes, electorate_).value();
@@ -135,29 +137,10 @@ TEST_F(ElectionPlanTest, MergesNoOldTailAfterTheOnlyCompleteVoterWasGivenUp) {
   EXPECT_THAT(plan(votes).installers, ElementsAre(a_));
 }
 
-TEST_F(ElectionPlanTest, FetchesEverythingExceptInTheFirstTermOfAHandover) {
-  electorate_.predecessors = Electorate::Predecessors::decided;
-  const ElectionPlan first = plan({{a_, true, {}, false, {}}, {b_, true, {}, false, {}}});
-  EXPECT_FALSE(first.fetches_all || first.is_complete);
-  const ElectionPlan later = plan({vote_of(b_, first_), vote_of(c_, first_)});
-  EXPECT_TRUE(later.fetches_all && later.is_complete);
-}
-
 TEST_F(ElectionPlanTest, ProposesTheTermOnlyToTheVotersThatMakeItsMajority) {
   const Vote own = vote_of(b_, second_), old = vote_of(a_, first_, "old");
   EXPECT_THAT(plan({own, old, vote_of(c_, second_, "new")}).installers, ElementsAre(c_));
   EXPECT_THAT(plan({own, old}).installers, ElementsAre(a_));
-}
-
-TEST_F(ElectionPlanTest, DependsOnTheFirstWinnerOnlyIfOthersMayLackItsKeys) {
-  const auto first_vote = [](const object::NodeId& voter, bool has_keys, bool has_caught_up) {
-    return Vote{voter, true, {}, false, {}, {}, has_keys, has_caught_up};
-  };
-  const Vote lone = first_vote(a_, true, true), joiner = first_vote(c_, false, false);
-  EXPECT_EQ(plan({lone, first_vote(b_, false, false), joiner}).base, std::nullopt);
-  EXPECT_EQ(plan({lone, first_vote(b_, true, true), joiner}).base, Ballot());
-  EXPECT_EQ(plan({first_vote(a_, false, false), first_vote(b_, false, false), joiner}).base,
-            Ballot());
 }
 
 TEST_F(ElectionPlanTest, TakesTheReceiptsOfTheTurnsThatAreKept) {
@@ -214,58 +197,24 @@ TEST_F(ElectionPlanTest, NeverAdoptsATornTail) {
   EXPECT_TRUE(planned.sources.empty());
 }
 
-TEST_F(ElectionPlanTest, NeverAdoptsTheTailOfAnEarlierGroup) {
-  Vote successor{c_, true, {}, false, {}};
-  successor.standing.floor = first_;
-  const Vote sleeper = vote_of(a_, first_, "keys");
-  EXPECT_THAT(refusal({successor, sleeper}), HasSubstr("last committed changes"));
-  const ElectionPlan planned = plan({sleeper, successor, {b_, true, {}, false, {}}});
-  EXPECT_EQ(copied_by(planned), "");
-  EXPECT_TRUE(planned.discards_from.has_value());
-  EXPECT_TRUE(planned.fetches_all);
-}
-
-TEST_F(ElectionPlanTest, DiscardsTheTailsOfEarlierGroupsThatAMajorityHas) {
-  const auto heir = [](const object::NodeId& voter, const Ballot& floor, const std::string& tail) {
-    return Vote{voter, true, {floor, {}, {}, floor, true, floor}, !tail.empty(), tail};
-  };
-  std::vector<Vote> votes{heir(b_, second_, "new"), heir(a_, first_, "old"), heir(c_, second_, "")};
-  const ElectionPlan planned = plan(votes);
-  EXPECT_FALSE(planned.is_unverified);
+TEST_F(ElectionPlanTest, ReplacesTheTailOfAClosedGroupOnlyFromACompleteVoter) {
+  const Vote sleeper{a_, true, {first_, {}, {}, {}, true}, true, "keys"};
+  Vote successor = vote_of(c_, second_);
+  const ElectionPlan planned = plan({sleeper, successor});
   EXPECT_EQ(copied_by(planned), "");
   EXPECT_EQ(planned.discards_from, c_);
-  EXPECT_THAT(planned.partial_sources, ElementsAre(testing::Field(&PartialSource::voter, a_)));
-  // A key that both tails hide may exist nowhere else while the third voter is behind.
-  electorate_.have_tails_a_common_slot = true;
-  EXPECT_EQ(plan(votes).discards_from, std::nullopt);
-  votes.back().standing.complete = second_;
-  EXPECT_EQ(plan(votes).discards_from, c_);
-  electorate_.is_handing_over = true;
-  EXPECT_EQ(plan(votes).discards_from, std::nullopt);
-  // These two may have committed a turn without the third voter.
-  electorate_.is_handing_over = false;
-  votes[1] = heir(a_, second_, "new");
-  EXPECT_EQ(plan(votes).discards_from, std::nullopt);
+  successor.standing.complete = {};
+  EXPECT_THAT(refusal({sleeper, successor}), HasSubstr("last committed changes"));
 }
 
-TEST_F(ElectionPlanTest, WaitsForThePreviousReplicasOnlyBeforeTheFirstTerm) {
-  electorate_.predecessors = Electorate::Predecessors::missing;
-  EXPECT_THAT(refusal({{a_, true, {}, false, {}}, {b_, true, {}, false, {}}}),
-              HasSubstr("previous replicas"));
-  EXPECT_EQ(refusal({vote_of(a_, first_), vote_of(b_, first_)}), "");
-}
-
-TEST_F(ElectionPlanTest, DiscardsTheTailOfAnEarlierGroupOnlyWithThePreviousReplicas) {
-  const Vote heir{a_, true, {first_, {}, {}, first_, true, first_}, true, "keys"};
-  std::vector<Vote> votes{heir, vote_of(b_, second_), vote_of(c_, second_)};
-  for (Vote& vote : votes) vote.standing.complete = vote.standing.installed.base = {};
-  electorate_.predecessors = Electorate::Predecessors::missing;
-  EXPECT_THAT(refusal(votes), HasSubstr("last committed changes"));
-  electorate_.predecessors = Electorate::Predecessors::undecided;
-  EXPECT_TRUE(plan(votes).is_unverified);
-  electorate_.predecessors = Electorate::Predecessors::decided;
-  EXPECT_FALSE(plan(votes).is_unverified);
-  EXPECT_TRUE(plan(votes).discards_from.has_value());
+// Only the voter with the tail has what the closed groups have committed.
+TEST_F(ElectionPlanTest, NeedsAVoterOfAFirstTermThatWasOnlyProposed) {
+  const Vote own{b_, true, {}, false, {}}, learner{c_, true, {}, false, {}};
+  Vote installer = vote_of(a_, first_, "keys");
+  EXPECT_THAT(plan({own, learner, installer}).sources, ElementsAre(a_, c_));
+  installer.standing.torn = true;
+  electorate_ = {.majority = 2, .voters = 4};
+  EXPECT_THAT(refusal({own, learner, installer}), HasSubstr("has all keys"));
 }
 
 TEST_F(ElectionPlanTest, KeepsAnOutcomeOnlyWithItsTail) {
@@ -280,6 +229,15 @@ TEST_F(ElectionPlanTest, NeedsNoCatchUpIfTheLastCoordinatorWinsAgain) {
   EXPECT_FALSE(plan({vote_of(a_, first_, "keys"), vote_of(b_, first_)}).fetches_all);
   EXPECT_TRUE(plan({vote_of(b_, first_), vote_of(a_, first_)}).fetches_all);
 }
+
+#ifdef QUORATE_MUTANTS
+TEST(RollbackMutants, ACountedUnprovenVoterIsCaught) {
+  sim::expect_failure_with(runtime::Mutant::unproven_voter_counted, "ElectionPlanAfterPowerLoss.*");
+}
+TEST(RollbackMutants, AnIgnoredListedVoterIsCaught) {
+  sim::expect_failure_with(runtime::Mutant::listed_voter_ignored, "ElectionPlanAfterPowerLoss.*");
+}
+#endif
 
 }  // namespace
 }  // namespace quorate::coordinator

@@ -1,10 +1,12 @@
 // The members agree on each configuration, and need only a majority for that.
+#include <cerrno>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <map>
 #include <string>
 
 #include "server/control_cluster.h"
+#include "simulator/mutated_run.h"
 
 namespace quorate::server {
 namespace {
@@ -66,6 +68,7 @@ TEST_P(ReconfigurationTest, AMinorityChangesNothingWithoutForce) {
   cluster_.network.part({1, 4}, {2, 3});
   cluster_.meet(4, 1);
   EXPECT_EQ(cluster_.forget(1, std::vector{2U}).error().code, ErrorCode::no_quorum);
+  ASSERT_FALSE(cluster_.forget(1, {2, 3}));
   EXPECT_EQ(change_quorum(1, {1, 1, 1}).error().code, ErrorCode::no_quorum);
   EXPECT_EQ(cluster_.forget(1, {2}, true).error().code, ErrorCode::no_quorum) << "node 3 is away";
   run_for_s(30);
@@ -99,6 +102,38 @@ TEST_P(ReconfigurationTest, TheQuorumChangesInAMove) {
   run_for_s(5);
   EXPECT_TRUE(cluster_.agree(5)) << cluster_.log();
   EXPECT_EQ(cluster_.view(2).quorum(), (cluster::Quorum{5, 3, 3}));
+}
+
+// Node 2 stores a user just before its shard has done its part. Node 1 is the planner.
+TEST_P(ReconfigurationTest, AStageEndsOnlyWhenTheMembersHaveTheSameDefinitions) {
+  join(3);
+  cluster_.transfers = false;
+  EXPECT_TRUE(change_quorum(1, {3, 1, 3}));
+  run_for_s(2);
+  const auto define = [](const cluster::MemberList& members) {
+    return text_settings(members, cluster::TextKind::user, {{"ann", "on"}});
+  };
+  cluster_.node(1).host.on_view = [this] {
+    if (cluster_.view(1).handing_over()) EXPECT_TRUE(cluster_.view(1).users()->contains("ann"));
+  };
+  EXPECT_TRUE(cluster_.run(2, [&](ClusterControl& control, redis::SettingsChanged done) {
+    control.change_settings(define, std::move(done));
+  }));
+  cluster_.transfers = true;
+  run_for_s(5);
+  EXPECT_EQ(cluster_.view(1).quorum(), (cluster::Quorum{3, 1, 3}));
+}
+
+TEST_P(ReconfigurationTest, ANodeUsesOnlyAConfigurationThatItHasSaved) {
+  join(3);
+  const Configuration before = cluster_.view(3).configuration();
+  cluster_.node(3).files->fail_next(sim::FileOperation::write, ENOSPC, UINT32_MAX, 0, "members");
+  EXPECT_TRUE(change_quorum(1, {3, 1, 3}));
+  run_for_s(5);
+  EXPECT_EQ(cluster_.view(3).configuration(), before);
+  cluster_.node(3).files->heal();
+  run_for_s(15);
+  EXPECT_EQ(cluster_.view(3).quorum(), (cluster::Quorum{3, 1, 3})) << cluster_.log();
 }
 
 TEST_P(ReconfigurationTest, RivalProposersChooseOneConfigurationPerNumber) {
@@ -173,6 +208,30 @@ TEST_P(ReconfigurationTest, AClusterThatHoldsItsFormatAdmitsNoNode) {
   EXPECT_FALSE(change_quorum(1, {5, 3, 3}));
   EXPECT_FALSE(cluster_.view(1).configuration().is_chosen());
 }
+
+#ifdef QUORATE_MUTANTS
+using runtime::Mutant;
+using sim::expect_failure_with;
+
+TEST(ConfigurationMutants, AnUnsavedConfigurationIsCaught) {
+  expect_failure_with(Mutant::configuration_unsynced, "*.ANodeUsesOnlyAConfigurationThat*");
+}
+TEST(ConfigurationMutants, AChoiceWithoutAMajorityIsCaught) {
+  expect_failure_with(Mutant::configuration_without_majority, "*.RivalProposersChooseOne*");
+}
+TEST(ConfigurationMutants, AMoveWithoutAMajorityIsCaught) {
+  expect_failure_with(Mutant::move_without_majority, "*.AMoveWaitsUntilEachOfItsGroups*");
+}
+TEST(ConfigurationMutants, AnImpliedForceIsCaught) {
+  expect_failure_with(Mutant::force_implied, "*.AMinorityChangesNothingWithoutForce*");
+}
+TEST(ConfigurationMutants, AFoundingWithoutTheSeedsIsCaught) {
+  expect_failure_with(Mutant::founded_without_seeds, "*.AWipedNodeWaitsForItsSeeds*");
+}
+TEST(ConfigurationMutants, AnUnnoticedRestoreIsCaught) {
+  expect_failure_with(Mutant::restore_unnoticed, "*.ARestoredMemberCountsInNoMajority*");
+}
+#endif
 
 }  // namespace
 }  // namespace quorate::server

@@ -243,8 +243,7 @@ TEST(ForwardedWrite, GetsItsReplyIfTheCandidateCrashes) {
   const uint16_t slot = cluster.slot_of("count");
   const auto is_electing = [slot](const auto& group) {
     const storage::Standing& standing = group.second.standing();
-    return group.second.group().slots.contains(slot) &&
-           standing.promised != standing.installed.ballot;
+    return group.second.group().slots.contains(slot) && standing.promised != standing.installed;
   };
   const auto& groups = cluster.node(voter).store_of(slot).elections().groups();
   ASSERT_TRUE(world.run_until([&] { return std::ranges::any_of(groups, is_electing); },

@@ -219,7 +219,7 @@ std::vector<FaultSchedule> FailoverHistory::schedule_faults() {
     first.allow_disk_faults((options_.quorum.replicas - 1) / 2);
   }
   if (options_.disks == FailoverOptions::Disks::full) first.allow_full_disks();
-  if (options_.operation == OperatorTask::restore_disks) {
+  if (options_.restores_disks) {
     first.allow_restores();
   } else if (below(2) == 0) {
     schedules.emplace_back(cluster_, *random_, tags_.front());

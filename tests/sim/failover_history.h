@@ -41,7 +41,6 @@ struct FailoverOptions {
     switch_coordinators,  // `coordinators` changes every few seconds.
     join_and_leave,       // A node joins, and then another one leaves.
     replace_disk,         // A node fails for good, and an empty one replaces it.
-    restore_disks,        // Nodes restart from old copies of their disks.
     change_replicas,      // `replicas` goes from three to five and back.
     reconfigure,          // Joins, leaves, removals and changes of `replicas` overlap.
     linked_region,        // A client of another region writes, too.
@@ -54,6 +53,7 @@ struct FailoverOptions {
   std::optional<storage::SyncPolicy> policy = {};  // By default the seed decides.
   bool is_mixed = false;                           // with a MixedWorkload
   bool changes_rules = false;                      // with a RuleChurn
+  bool restores_disks = false;                     // Nodes restart from old copies of their disks.
 };
 
 class FailoverHistory {

@@ -104,7 +104,14 @@ TEST_F(FailoverHistories, AreStrictlySerializableWhileALostDiskIsReplaced) {
 }
 
 TEST_F(FailoverHistories, AreStrictlySerializableWhileDisksAreRestored) {
-  expect_strictly_serializable({.duration_us = 30 * kSecond, .operation = Operation::restore_disks},
+  expect_strictly_serializable({.duration_us = 30 * kSecond, .restores_disks = true}, 4);
+}
+
+TEST_F(FailoverHistories, AreStrictlySerializableWhileRestoresAndReconfigurationsOverlap) {
+  expect_strictly_serializable({.nodes = 4,
+                                .duration_us = 30 * kSecond,
+                                .operation = Operation::reconfigure,
+                                .restores_disks = true},
                                4);
 }
 
@@ -120,11 +127,12 @@ TEST_F(FailoverHistories, AreStrictlySerializableWhileReconfigurationsOverlap) {
 
 // In the first history a node is forgotten while requests of its clients wait for other nodes. In
 // the second a node misses a whole move during a quorum read. In the third a previous replica
-// refuses a committed turn until the handover has ended.
+// refuses a committed turn until the handover has ended. In the fourth a late acknowledgement
+// reaches a closed group whose tail has been divided.
 TEST_F(FailoverHistories, AreStrictlySerializableWhenRequestsOutlastAMove) {
   const FailoverOptions options{
       .nodes = 4, .duration_us = 25 * kSecond, .operation = Operation::reconfigure};
-  for (const uint64_t seed : {1036, 3134, 1026})
+  for (const uint64_t seed : {1036, 3134, 1026, 10'004})
     EXPECT_EQ(FailoverHistory(seed, options).run(), "") << seed;
 }
 

@@ -73,7 +73,7 @@ class LostMajorities : public testing::Test {
     request.append_range(lost_);
     request.emplace_back("FORCE");
     ASSERT_THAT(cluster_.run(0, request),
-                testing::MatchesRegex("\\+OK, [0-9]+ slots may have lost writes.*"));
+                testing::MatchesRegex("\\+OK, these slots may have lost writes: [0-9]+-[0-9]+.*"));
   }
   void expect_recovery() {
     const uint64_t deadline_us = cluster_.world().now_us() + 60 * kSecond;

@@ -136,8 +136,8 @@ class ClusterView {
   // The active ring, which decides where reads go and who coordinates a slot.
   const Ring& ring() const { return *ring_; }
   bool is_moving() const { return other_ != nullptr; }
-  // Whether a move is in its second stage: the active ring is already the final one, and reads need
-  // a quorum in both rings.
+  // Whether a move is in its second stage: the active ring is already the final one, and its groups
+  // take over from those of the previous ring.
   bool handing_over() const { return handing_over_; }
   // A hash of everything that decides placement, including N and the stage of a move. Views with
   // the same placement have the same digest.
@@ -147,7 +147,9 @@ class ClusterView {
   const Quorum& quorum() const { return quorum_; }
   // The effective quorums of the ring that a move begins with, and of the one that it ends with.
   const Quorum& source_quorum() const { return handing_over_ ? other_->quorum : quorum_; }
-  const Quorum& target_quorum() const { return is_copying() ? other_->quorum : quorum_; }
+  const Quorum& target_quorum() const {
+    return is_moving() && !handing_over_ ? other_->quorum : quorum_;
+  }
   const ConflictPolicies& conflict_policies() const { return *conflict_policies_; }
   // The newest data format that all members can read (data_format.h).
   uint64_t data_format() const { return data_format_; }
@@ -169,8 +171,8 @@ class ClusterView {
   // Whether there is an unfinished load that has failed or whose node is unhealthy.
   bool load_interrupted() const;
 
-  // The value of the directive `coordinators`.
-  Coordinators coordinators() const { return coordinators_setting_; }
+  // The value of the directive `coordinators` that the active placement has.
+  Coordinators coordinators() const { return configuration_->active.coordinators; }
   // Whether `coordinators single` is in effect, so that all slots have the same preference list.
   bool has_one_coordinator() const { return !common_list_.empty(); }
 
@@ -183,6 +185,11 @@ class ClusterView {
   bool may_discard_writes() const { return has_strict_writes() && quorum_.replicas > 1; }
   // The groups of the active ring. They matter only while there are elections.
   const SlotGroups& groups() const { return *groups_; }
+  // The groups of the previous ring during a handover, and otherwise null.
+  const SlotGroups* closing_groups() const { return closing_groups_.get(); }
+  // Returns the replica that closes the group of the previous ring that begins with this slot. That
+  // is the one that would coordinate it, or kNobody if all are given up.
+  Place closer(uint16_t first_slot) const;
   // Returns the ID of the slot's group, or 0 unless may_discard_writes().
   GroupId group_of(uint16_t slot) const { return may_discard_writes() ? groups_->of(slot).id : 0; }
   // Whether no election can adopt a change of one of the keys and discard that of another.
@@ -201,7 +208,7 @@ class ClusterView {
     return handing_over_ ? other_->list(slot) : preference_list(slot);
   }
   std::span<const Place> target_list(uint16_t slot) const {
-    return is_copying() ? other_->list(slot) : preference_list(slot);
+    return is_moving() && !handing_over_ ? other_->list(slot) : preference_list(slot);
   }
   // Counts the members of the list that are not given up.
   unsigned count_remaining(std::span<const Place> list) const;
@@ -219,12 +226,11 @@ class ClusterView {
   // far fewer of these ranges than slots.
   using Range = std::ranges::iota_view<uint16_t, uint16_t>;
   std::span<const Range> ranges() const { return layout_->ranges; }
-  // The number of the slot's healthy replicas. If the previous ring of a handover lacks a read
-  // quorum, only as many count as that ring has.
+  // The number of healthy members in the slot's preference list.
   unsigned healthy_replicas(uint16_t slot) const { return healthy_replicas_[slot]; }
   // The slot's coordinator: the first member of the preference list that has the best liveness in
-  // that list. With elections, that is the list of the group's first slot, and members on probation
-  // come last. Returns kNobody if no member owns slots.
+  // that list. With elections, that is the list of the group's first slot, and the learners of a
+  // handover and members on probation come last. Returns kNobody if no member owns slots.
   Place coordinator(uint16_t slot) const { return coordinators_[slot]; }
   bool self_coordinates(uint16_t slot) const { return coordinators_[slot] == self_; }
   bool self_coordinates(const object::SlotSet& slots) const;
@@ -268,15 +274,15 @@ class ClusterView {
   };
 
   ClusterView() = default;
-  bool is_copying() const { return is_moving() && !handing_over_; }
-  // These two reuse what has not changed since `previous`.
+  // These reuse what has not changed since `previous`.
   void make_rings(const Source& source, const ClusterView* previous);
+  void set_groups(const ClusterView* previous);
   static std::shared_ptr<const Ring> ring_of(const Placement& placement,
                                              const ClusterView* previous);
   void set_layout();
   void set_other_ring(std::shared_ptr<const Ring> ring);
   void set_members(const Source& source);
-  void set_common_list(const object::NodeId& incumbent);
+  void set_common_list();
   void set_liveness(const std::function<Liveness(const object::NodeId&)>& liveness);
   void choose_stand_ins();
   std::span<const Node> on_ring() const { return members().first(ring_->members().size()); }
@@ -294,9 +300,9 @@ class ClusterView {
   std::shared_ptr<const Configuration> configuration_;
   std::shared_ptr<const Ring> ring_;
   std::shared_ptr<const OtherRing> other_;  // null except during a move
-  Coordinators coordinators_setting_ = kDefaultCoordinators;
+  object::NodeId incumbent_{};
   std::vector<Place> common_list_;  // empty unless has_one_coordinator()
-  std::shared_ptr<const SlotGroups> groups_;
+  std::shared_ptr<const SlotGroups> groups_, closing_groups_;
   std::shared_ptr<const Layout> layout_;
   bool has_elections_ = false;
   bool handing_over_ = false;

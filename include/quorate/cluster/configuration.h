@@ -17,6 +17,7 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/cluster/coordinator_choice.h"
 #include "quorate/cluster/member_list.h"
 #include "quorate/cluster/ring.h"
 
@@ -38,11 +39,16 @@ struct Quorum {
 // Returns the settings from which the quorum of configuration 0 is read.
 std::vector<Setting> quorum_settings(const Quorum& quorum, const object::NodeId& writer);
 
-// Everything from which a ring and its quorums follow.
+// Everything from which a ring, its quorums and its groups follow.
 struct Placement {
   std::vector<RingMember> members;  // sorted by ID
   Quorum quorum;
+  Coordinators coordinators = Coordinators::spread;
 
+  // Whether `coordinators single` is in effect, which needs every member to hold all slots.
+  bool has_one_coordinator() const {
+    return coordinators == Coordinators::single && members.size() <= quorum.replicas;
+  }
   // Returns null if the node is not on this ring.
   const RingMember* find(const object::NodeId& node) const;
   bool has(const object::NodeId& node) const { return find(node) != nullptr; }
@@ -72,7 +78,7 @@ struct Configuration {
   enum class Stage : uint8_t {
     stable,
     copying,   // `other` is the next placement. Its new replicas copy their slots without a vote.
-    handover,  // `other` is the previous placement, whose groups pass their slots on.
+    handover,  // `other` is the previous placement, whose groups close.
   };
 
   uint64_t number = 0;
@@ -85,6 +91,8 @@ struct Configuration {
   Placement other = {};  // the default while the stage is stable
   Quorum wanted = {};    // A move follows if the active placement has another quorum.
   std::vector<Departure> departures = {};
+  // The number of moves that have replaced the groups. It is a part of their IDs.
+  uint64_t generation = 0;
 
   // Returns the newest configuration in the list, unless none was chosen or it is malformed.
   static std::optional<Configuration> chosen(const MemberList& members);

@@ -1,8 +1,6 @@
 // These functions read and write the cluster settings that decide which replica coordinates a slot
 // (docs/internals/cluster.md, "Groups and their coordinators").
 //
-// The cluster has one coordinator only once all members have announced their Candidacy.
-//
 // Thread: pure functions.
 #pragma once
 
@@ -25,7 +23,8 @@ inline constexpr Coordinators kDefaultCoordinators = Coordinators::single;
 inline constexpr std::string_view kCoordinatorsDirective = "coordinators";
 inline constexpr std::array<std::string_view, 2> kCoordinatorsNames{"spread", "single"};
 
-// The value is stored as a shared directive, which CONFIG SET changes (shared_texts.h).
+// The value is stored as a shared directive, which CONFIG SET changes (shared_texts.h). A move
+// then brings it into effect.
 Coordinators coordinators_of(const MemberList& members);
 // Returns the setting for the value in a node's configuration. Any CONFIG SET supersedes it.
 Setting configured_coordinators(Coordinators value, const object::NodeId& writer);

@@ -68,13 +68,27 @@ enum class Mutant : uint8_t {
   receipt_not_recorded,       // a write that has taken effect is sent again after a failover
   receipt_term_ignored,  // a batch runs in another term than the one that its sender asks about
   // These break the rules for power loss and disks, or decide without a term.
-  sent_before_sync,       // under `appendfsync always` a coordinator sends a turn before its sync
-  power_loss_unnoticed,   // a replica that has lost power takes itself for intact
-  divergence_kept,        // a replica keeps the turns that a rollback has given up
-  stall_ignored,          // a coordinator whose disk hangs stays healthy
-  eviction_without_term,  // a node that is cut off evicts keys
-  old_definitions_used,   // a node that was away serves before it has the newest users
-  kinds_mixed,            // a loose write does not wait for the strict changes of its key
+  sent_before_sync,        // under `appendfsync always` a coordinator sends a turn before its sync
+  power_loss_unnoticed,    // a replica that has lost power takes itself for intact
+  divergence_kept,         // a replica keeps the turns that a rollback has given up
+  stall_ignored,           // a coordinator whose disk hangs stays healthy
+  eviction_without_term,   // a node that is cut off evicts keys
+  old_definitions_used,    // a node that was away serves before it has the newest users
+  kinds_mixed,             // a loose write does not wait for the strict changes of its key
+  unproven_voter_counted,  // a voter without a mark counts towards a rollback
+  listed_voter_ignored,    // a rollback does not wait for a follower on the in-sync list
+  restore_unnoticed,       // a node ignores that a member has seen a later watermark of it
+  // These break the rules of configurations and moves.
+  configuration_unsynced,          // a node uses a configuration before it has saved it
+  configuration_without_majority,  // one acceptor chooses a configuration
+  force_implied,                   // CLUSTER FORGET gives a member up without FORCE
+  founded_without_seeds,           // a node founds a cluster before it has met its seeds
+  move_without_majority,           // a stage ends before a majority of each group has done its part
+  generation_ignored,              // a group's ID does not depend on the move that has created it
+  group_not_closed,                // a replica takes itself for final without an election
+  nothing_inherited,               // a group's first winner does not fetch from a final replica
+  closed_tail_kept,                // that winner keeps its tail of a closed group
+  slots_dropped_in_handover,       // a replica drops its old slots once their group is closed
   // These break the rules of distributed transactions.
   intent_not_replicated,  // a participant is prepared although only it knows its changes
   intent_ignored,         // a command uses a key that an undecided transaction will change

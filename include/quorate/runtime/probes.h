@@ -14,7 +14,8 @@ enum class Probe : uint8_t {
   tail_adopted,               // A winner copies the uncommitted keys of another voter.
   tail_staged,                // A replica applies the staged keys of an adopted tail.
   tail_discarded,             // A replica replaces its uncommitted keys.
-  group_drained,              // A group that the view no longer has elects a coordinator.
+  group_closed,               // An election closes a group that a move replaces.
+  closed_tail_discarded,      // A group's first winner discards its tail of a closed group.
   absent_voter_awaited,       // Only an absent voter may have some committed turns.
   rollback_of_all,            // All voters have lost power, and take part in the rollback.
   rollback_without_a_voter,   // A majority rolls back after it has waited for the others.

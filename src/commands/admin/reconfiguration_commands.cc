@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <functional>
 #include <optional>
+#include <ranges>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -43,10 +44,10 @@ void reconfigure(CommandContext& context, std::string success,
       });
 }
 
-// Counts the slots that lose half of their replicas or more, on the active or the previous ring. A
+// Returns the slots that lose half of their replicas or more, on the active or the previous ring. A
 // member that responds passes its writes on to the others, unless it is given up.
-size_t count_endangered_slots(const cluster::ClusterView& view, const NodeNames& names,
-                              bool is_forced) {
+std::vector<cluster::ClusterView::Range> endangered_slots(const cluster::ClusterView& view,
+                                                          const NodeNames& names, bool is_forced) {
   const auto is_lost_now = [&](cluster::ClusterView::Place place) {
     const auto is_member = [&](const std::string& name) {
       return object::parse_node_id(name) == view.member(place).id;
@@ -62,11 +63,13 @@ size_t count_endangered_slots(const cluster::ClusterView& view, const NodeNames&
     return std::ranges::any_of(replicas, is_lost_now) &&
            2 * std::ranges::count_if(replicas, is_lost) >= std::ssize(replicas);
   };
-  size_t slots = 0;
+  std::vector<cluster::ClusterView::Range> slots;
   for (const cluster::ClusterView::Range range : view.ranges()) {
     const uint16_t slot = range.front();
-    if (is_endangered(view.preference_list(slot)) || is_endangered(view.other_list(slot)))
-      slots += range.size();
+    if (!is_endangered(view.preference_list(slot)) && !is_endangered(view.other_list(slot)))
+      continue;
+    if (slots.empty() || slots.back().back() + 1 != slot) slots.push_back(range);
+    slots.back() = std::views::iota(slots.back().front(), static_cast<uint16_t>(range.back() + 1));
   }
   return slots;
 }
@@ -74,6 +77,7 @@ size_t count_endangered_slots(const cluster::ClusterView& view, const NodeNames&
 // The values of a CONFIG SET. A quorum of 0 stands for a majority.
 struct QuorumChanges {
   std::optional<unsigned> replicas, read, write;
+  std::string_view coordinators;
   bool has_other_directive = false;
 
   // A quorum that is not named stays a majority if it was one.
@@ -96,6 +100,7 @@ runtime::Result<QuorumChanges> parse_quorum_changes(std::span<const std::string>
     if (same_name(words[i], "replicas")) field = &changes.replicas;
     if (same_name(words[i], "read-quorum")) field = &changes.read;
     if (same_name(words[i], "write-quorum")) field = &changes.write;
+    if (same_name(words[i], cluster::kCoordinatorsDirective)) changes.coordinators = words[i + 1];
     const int64_t value = object::parse_integer(words[i + 1]).value_or(0);
     if (field == nullptr) {
       changes.has_other_directive = true;
@@ -116,9 +121,11 @@ runtime::Result<QuorumChanges> parse_quorum_changes(std::span<const std::string>
 void cluster_forget_command(CommandContext& context) {
   const bool is_forced = context.args.size() > 3 && same_name(context.args.back(), "FORCE");
   NodeNames names(context.args.begin() + 2, context.args.end() - (is_forced ? 1 : 0));
-  const size_t slots = count_endangered_slots(context.engine.cluster().view(), names, is_forced);
-  if (slots != 0 && !is_forced) return context.reply.error(kWouldLoseMajority);
-  reconfigure(context, slots == 0 ? "OK" : fmt::format("OK, {} slots may have lost writes", slots),
+  const auto slots = endangered_slots(context.engine.cluster().view(), names, is_forced);
+  if (!slots.empty() && !is_forced) return context.reply.error(kWouldLoseMajority);
+  std::string success = slots.empty() ? "OK" : "OK, these slots may have lost writes:";
+  for (const auto& range : slots) success += fmt::format(" {}-{}", range.front(), range.back());
+  reconfigure(context, std::move(success),
               [names = std::move(names), is_forced](ClusterAdmin& admin, SettingsChanged done) {
                 admin.forget(names, is_forced, std::move(done));
               });
@@ -131,7 +138,13 @@ bool changes_quorum(CommandContext& context, std::span<const std::string> change
   };
   const auto parsed = parse_quorum_changes(changes);
   if (!parsed) return refuse(parsed.error().message);
-  const cluster::Quorum& before = context.engine.cluster().view().configuration().wanted;
+  const cluster::ClusterView& view = context.engine.cluster().view();
+  const auto coordinators = cluster::kCoordinatorsNames.at(std::to_underlying(view.coordinators()));
+  if (!view.alone() && !view.configuration().is_chosen() && !parsed->coordinators.empty() &&
+      !same_name(parsed->coordinators, coordinators)) {
+    return refuse("coordinators cannot change until all nodes run 0.15.0 without hold-data-format");
+  }
+  const cluster::Quorum& before = view.configuration().wanted;
   const cluster::Quorum after = parsed->applied_to(before);
   if (!parsed->replicas && !parsed->read && !parsed->write) return false;
   if (parsed->has_other_directive) {

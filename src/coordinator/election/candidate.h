@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
-#include <set>
 #include <vector>
 
 #include "quorate/runtime/async.h"
@@ -13,6 +12,7 @@
 #include "coordinator/election/election_messages.h"
 #include "coordinator/election/election_parts.h"
 #include "coordinator/election/election_plan.h"
+#include "coordinator/election/inheritance.h"
 #include "coordinator/election/tail_repair.h"
 #include "coordinator/election/voter.h"
 
@@ -34,7 +34,8 @@ class Candidate {
         voter_(voter),
         repair_(repair),
         recovery_(recovery),
-        divergence_(divergence) {}
+        divergence_(divergence),
+        inheritance_(parts, repair, recovery, divergence) {}
 
   // Makes one attempt, and returns the plan that it has carried out. The first began at `since_us`.
   runtime::Async<runtime::Result<ElectionPlan>> stand(uint64_t since_us);
@@ -45,27 +46,21 @@ class Candidate {
  private:
   struct Poll {
     std::vector<Vote> granted;  // The first is this node's own.
-    // During a handover, these are the granted votes of the previous replicas that are no voters.
-    std::vector<Vote> released;
     uint64_t highest_round = 0;
     bool is_unanimous = false;  // All healthy replicas have granted their votes.
-    size_t retired = 0;         // the voters that take no part in the group any more
   };
-  using Nodes = std::vector<object::NodeId>;
 
-  // Returns the distinct sets of replicas that the group's slots had before a handover.
-  std::set<Nodes> previous_replicas() const;
-  Electorate electorate(const Poll& poll) const;
+  Electorate electorate() const;
+  runtime::Async<runtime::Result<ElectionPlan>> elect(
+      Ballot ballot, std::optional<Inheritance::Predecessors> predecessors);
   runtime::Async<Poll> poll(Ballot ballot, uint64_t timeout_us);
-  void request_votes(const VoteRequest& request, const std::set<object::NodeId>& nodes,
+  void request_votes(const VoteRequest& request, const std::vector<object::NodeId>& nodes,
                      const std::shared_ptr<Poll>& poll, const runtime::Future<bool>& has_majority,
                      const runtime::Future<bool>& has_all);
-  runtime::Async<runtime::Result<ElectionPlan>> adopt(Ballot ballot, ElectionPlan plan,
-                                                      std::vector<Vote> released);
+  runtime::Async<runtime::Result<ElectionPlan>> adopt(Ballot ballot, ElectionPlan plan);
   runtime::Async<runtime::Status> transfer(const ElectionPlan& plan, TailRepair::Task task);
   void install(const Ballot& ballot, ElectionPlan& plan);
 
-  std::set<Nodes> previous_replicas_;          // as of the last poll
   std::optional<uint64_t> majority_since_us_;  // Each poll since then has had a majority.
   bool awaits_absent_voter_ = false;
   uint64_t rollbacks_ = 0;
@@ -74,6 +69,7 @@ class Candidate {
   TailRepair& repair_;
   ReplicaRecovery& recovery_;
   Divergence& divergence_;
+  Inheritance inheritance_;
 };
 
 }  // namespace quorate::coordinator

@@ -23,7 +23,7 @@ using runtime::Status;
 // Marks are turns of the installed term. A later term than that of `end` may have begun with any
 // turns, and so may a group that has installed none.
 SlotSet Divergence::suspects(const storage::Position& end) const {
-  const Ballot& term = parts_.standing().installed.ballot;
+  const Ballot& term = parts_.standing().installed;
   if (term == Ballot() || term > end.term) return parts_.slots();
   SlotSet suspects = parts_.shard.history().repaired();
   suspects.keep(parts_.slots());
@@ -34,13 +34,13 @@ SlotSet Divergence::suspects(const storage::Position& end) const {
   return suspects;
 }
 
-Async<Status> Divergence::drop(object::NodeId source, storage::Position end) {
+Async<Status> Divergence::drop(SlotSet slots, object::NodeId source, storage::Position end) {
   QUORATE_ASSERT(!recovery_.accepts_turns());
   SlotSet damaged;
   const SlotSet suspected =
       runtime::mutant(runtime::Mutant::divergence_kept) ? SlotSet() : suspects(end);
   std::vector<std::vector<uint16_t>> parts(1);
-  parts_.slots().for_each([&](uint16_t slot) {
+  slots.for_each([&](uint16_t slot) {
     if (parts_.shard.history().memory_of(slot) == storage::Memory::damaged)
       return damaged.add(slot);
     if (parts.back().size() == repair::kComparedSlotsMax) parts.emplace_back();
@@ -49,17 +49,17 @@ Async<Status> Divergence::drop(object::NodeId source, storage::Position end) {
   const bool is_damaged = !damaged.empty();
   SlotSet diverged = damaged;
   std::vector<Async<Status>> comparisons;
-  for (std::vector<uint16_t>& slots : parts) {
-    if (!slots.empty()) comparisons.push_back(compare(source, std::move(slots), diverged));
+  for (std::vector<uint16_t>& part : parts) {
+    if (!part.empty()) comparisons.push_back(compare(source, std::move(part), diverged));
   }
   Async<Status> comparing = runtime::when_all(std::move(comparisons));
   Status status = co_await comparing;
   if (!status) co_return status;
-  parts_.shard.groups.erase_records(parts_.slots());
+  parts_.shard.groups.erase_records(slots);
   if (diverged.empty()) co_return status;
 
-  recovery_.note_incomplete();
-  parts_.shard.history().set_memory(parts_.slots(), storage::Memory::recovering);
+  recovery_.note_incomplete(diverged);
+  parts_.shard.history().set_memory(slots, storage::Memory::recovering);
   diverged.for_each([this](uint16_t slot) {
     parts_.shard.repair.store.flusher().drop_slot(slot);
     parts_.host().on_replaced(slot);

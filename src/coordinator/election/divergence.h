@@ -19,11 +19,12 @@ class Divergence {
   Divergence(const ElectionParts& parts, ReplicaRecovery& recovery)
       : parts_(parts), recovery_(recovery) {}
 
-  // Drops each slot that may have a turn after `end`, and has a change that the source lacks. It
-  // also drops the damaged slots and their part of the tail. It always erases the group's intents
-  // and outcomes, which the new term brings again. REQUIRES: the source has every change that is
-  // kept, and a ReplicaRecovery::Transfer keeps other changes away.
-  runtime::Async<runtime::Status> drop(object::NodeId source, storage::Position end);
+  // Drops each of the slots that may have a turn after `end`, and has a change that the source
+  // lacks. It also drops the damaged slots and their part of the tail. It always erases their
+  // intents and outcomes, which the new term brings again. REQUIRES: the source has every change
+  // that is kept, and a ReplicaRecovery::Transfer keeps other changes away.
+  runtime::Async<runtime::Status> drop(object::SlotSet slots, object::NodeId source,
+                                       storage::Position end);
   // The number of slots that were dropped since the process started.
   uint64_t dropped() const { return dropped_; }
 

@@ -5,13 +5,16 @@
 namespace quorate::coordinator {
 namespace {
 
+// These parts of a vote are unused, but 0.14.0 expects them.
+constexpr std::string_view kUnusedFlags("\1\1", 2), kUnusedFields("\0\0\0", 3);
+
 // These are in the order of ElectionRequest::fields.
-enum class ElectionKind : uint8_t { vote, share, install, receipt, term, barrier };
+enum class ElectionKind : uint8_t { vote, share, install, receipt, term, barrier, closure };
 
 void encode_fields(const VoteRequest& request, std::string& body) {
   object::ByteWriter out(body);
   request.ballot.encode(out);
-  out.byte(request.is_draining ? 1 : 0);
+  out.byte(request.is_closing ? 1 : 0);
 }
 
 void encode_fields(const ShareRequest& request, std::string& body) {
@@ -23,13 +26,13 @@ void encode_fields(const ShareRequest& request, std::string& body) {
 
 void encode_fields(const InstallRequest& request, std::string& body) {
   object::ByteWriter out(body);
-  request.term.encode(out);
+  storage::encode_term(request.term, out);
   out.byte(static_cast<uint8_t>(request.stage));
   out.varint(request.committed);
   out.sized(request.tail);
   out.varint(request.last_turn);
   out.sized(request.records);
-  out.byte(request.is_complete ? 1 : 0);
+  out.byte(1);  // This tells 0.14.0 that the winner has every committed change.
   if (request.rollback != storage::Rollback()) request.rollback.encode(out);
 }
 
@@ -48,22 +51,32 @@ void encode_fields(const BarrierRequest& request, std::string& body) {
   request.term.encode(out);
 }
 
+void encode_fields(const ClosureRequest& request, std::string& body) {
+  object::ByteWriter out(body);
+  request.closed.encode(out);
+  request.slots.encode(body);
+}
+
+object::SlotSet decode_slots(object::ByteReader& in) {
+  const auto slots = object::SlotSet::decode(in);
+  if (!slots) in.reject();
+  return slots.value_or(object::SlotSet());
+}
+
 ShareRequest decode_share(object::ByteReader& in) {
   const Ballot ballot = Ballot::decode(in);
   std::vector<object::NodeId> sources = storage::decode_nodes(in);
-  const auto slots = object::SlotSet::decode(in);
-  if (!slots) in.reject();
-  return {ballot, slots.value_or(object::SlotSet()), std::move(sources)};
+  return {ballot, decode_slots(in), std::move(sources)};
 }
 
 InstallRequest decode_install(object::ByteReader& in) {
-  InstallRequest request{storage::Term::decode(in),
+  InstallRequest request{storage::decode_term(in),
                          static_cast<InstallRequest::Stage>(in.byte()),
                          in.varint(),
                          std::string(in.sized()),
                          in.varint(),
-                         std::string(in.sized()),
-                         in.byte() != 0};
+                         std::string(in.sized())};
+  in.byte();
   if (in.remaining() != 0) request.rollback = storage::Rollback::decode(in);
   if (request.stage > InstallRequest::Stage::established) in.reject();
   return request;
@@ -92,6 +105,8 @@ std::optional<ElectionRequest> decode_election_request(std::string_view body) {
     request.fields = ReceiptRequest{Ballot::decode(in), in.fixed64(), in.varint(), in.varint()};
   } else if (kind == ElectionKind::barrier) {
     request.fields = BarrierRequest{Ballot::decode(in)};
+  } else if (kind == ElectionKind::closure) {
+    request.fields = ClosureRequest{Ballot::decode(in), decode_slots(in)};
   } else if (kind != ElectionKind::term) {
     in.reject();
   }
@@ -122,13 +137,10 @@ std::string encode_vote(const Vote& vote) {
   out.byte(vote.has_tail ? 1 : 0);
   out.sized(vote.tail);
   vote.receipts.encode(out);
-  out.byte(vote.has_keys ? 1 : 0);
-  out.byte(vote.has_caught_up ? 1 : 0);
+  out.raw(kUnusedFlags);
   out.sized(vote.tail_records);
   out.sized(vote.records);
-  out.byte(vote.is_retired ? 1 : 0);
-  out.varint(0);  // These two fields are unused, but 0.14.0 expects them.
-  out.varint(0);
+  out.raw(kUnusedFields);
   if (vote.memory == storage::Memory::intact && vote.history == storage::GroupHistory() &&
       vote.unlisted.empty()) {
     return body;
@@ -141,19 +153,12 @@ std::string encode_vote(const Vote& vote) {
 
 std::optional<Vote> decode_vote(const object::NodeId& voter, std::string_view body) {
   object::ByteReader in(body);
-  Vote vote{voter,
-            in.byte() != 0,
-            storage::Standing::decode(in),
-            in.byte() != 0,
-            std::string(in.sized()),
-            ReceiptLog::decode(in),
-            in.byte() != 0,
-            in.byte() != 0,
-            std::string(in.sized()),
-            std::string(in.sized()),
-            in.byte() != 0};
-  in.varint();
-  in.varint();
+  Vote vote{voter,          in.byte() != 0,          storage::Standing::decode(in),
+            in.byte() != 0, std::string(in.sized()), ReceiptLog::decode(in)};
+  in.raw(kUnusedFlags.size());
+  vote.tail_records = in.sized();
+  vote.records = in.sized();
+  in.raw(kUnusedFields.size());
   if (in.remaining() != 0) {
     vote.memory = static_cast<storage::Memory>(in.byte());
     vote.history = storage::GroupHistory::decode(in);

@@ -24,8 +24,8 @@ using storage::Ballot;
 // A candidate requests a promise. Without a ballot it only checks whether it would get one.
 struct VoteRequest {
   Ballot ballot;
-  // The group has been replaced by others, and the election only has to decide about its tails.
-  bool is_draining = false;
+  // A move replaces the group, so the term will accept no turns.
+  bool is_closing = false;
 };
 struct Vote {
   object::NodeId voter{};  // not sent
@@ -34,19 +34,16 @@ struct Vote {
   bool has_tail = false;
   std::string tail;          // only with a promise
   ReceiptLog receipts = {};  // likewise
-  bool has_keys = true;
-  bool has_caught_up = false;  // with the other members, since it started or joined
   // These come only with a promise. They are the updates of IntentTable for the group's slots: the
   // outcomes that the tail names, and all other records.
   std::string tail_records = {}, records = {};
-  bool is_retired = false;  // The voter takes part in no further election that drains the group.
   // These are of format 12.
   storage::Memory memory = storage::Memory::intact;
   storage::GroupHistory history = {};
   // The voters that are off this one's in-sync list. There are none before format 13.
   std::vector<object::NodeId> unlisted = {};
 
-  storage::Position position() const { return {standing.installed.ballot, history.turn}; }
+  storage::Position position() const { return {standing.installed, history.turn}; }
 };
 
 // A node that has recorded the receiver's tail requests access to those keys. The response is one
@@ -64,13 +61,12 @@ struct InstallRequest {
     proposed,     // No majority is known to have installed it yet.
     established,  // The coordinator serves.
   };
-  storage::Term term;
+  Ballot term;
   Stage stage = Stage::proposed;
   uint64_t committed = 0;    // the last committed turn, unless the term is only proposed
   std::string tail;          // the adopted tail, while the term is only proposed
   uint64_t last_turn = 0;    // the last turn of the term so far, or 0
   std::string records = {};  // the updates of IntentTable, until the voter has installed the term
-  bool is_complete = false;  // The winner has every committed change, so the voter can catch up.
   storage::Rollback rollback = {};  // of format 12
 };
 // The response is one byte.
@@ -105,10 +101,18 @@ struct BarrierRequest {
   Ballot term;
 };
 
+// A node exchanges what it knows about the end of a group with one of its voters, from format 13
+// on. The response is a Vote, which is granted if that replica is final, and then has the records
+// of `slots`.
+struct ClosureRequest {
+  Ballot closed;  // as in Standing
+  object::SlotSet slots = {};
+};
+
 struct ElectionRequest {
   uint64_t group = 0;
   std::variant<VoteRequest, ShareRequest, InstallRequest, ReceiptRequest, TermRequest,
-               BarrierRequest>
+               BarrierRequest, ClosureRequest>
       fields;
 };
 

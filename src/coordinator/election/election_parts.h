@@ -42,11 +42,6 @@ class ElectionHost {
                            std::move_only_function<bool()> accept,
                            std::move_only_function<void(repair::ReplicaAccess::Applied)> done,
                            std::move_only_function<runtime::Status()> finish) = 0;
-  virtual bool has_keys() const = 0;
-  // Whether this node has fetched what the other members had when it started or joined.
-  virtual bool has_caught_up() const = 0;
-  // Whether this node has caught up with all healthy replicas in all these slots.
-  virtual bool is_settled(const object::SlotSet& slots) const = 0;
   // The number of the last turn that was sent to the replicas, or is about to be.
   virtual uint64_t last_turn() const = 0;
   // Replies about the slot wait for the turns from this one on.
@@ -76,16 +71,34 @@ struct ShardElectionParts {
   uint64_t now_us() const { return loop().clock().monotonic_us(); }
   storage::ElectionStore& store() const { return repair.store.elections(); }
   storage::TurnHistory& history() const { return store().history(); }
-  bool may_discard_writes() const { return view != nullptr && view->may_discard_writes(); }
+  // As in ClusterView, but also if that holds only for the groups that are closing.
+  bool may_discard_writes() const {
+    if (view == nullptr) return false;
+    const cluster::Quorum& before = view->source_quorum();
+    return view->may_discard_writes() || (view->closing_groups() != nullptr &&
+                                          before.replicas > 1 && before.write >= before.majority());
+  }
+  // Returns the voters of a current or closing group, in ascending order, and otherwise none.
+  std::vector<object::NodeId> voters_of(uint64_t group) const;
+  // Sends a request, perhaps to this node. `timeout_us` counts while the node is healthy.
+  void call(const object::NodeId& node, const ElectionRequest& request, uint64_t timeout_us,
+            std::move_only_function<void(cluster::PeerCalls::Response)> done) const;
+};
+
+enum class Phase : uint8_t {
+  current,  // The view has the group, and elections. Only such a group serves commands.
+  closing,  // It is of the previous ring of a handover, and its elections establish its last term.
+  closed,
 };
 
 struct ElectionParts {
   ShardElectionParts& shard;
   storage::ElectionState& state;
   Tail& tail;
-  // Whether the view has this group and elections. Otherwise the group serves no command.
-  bool is_current = false;
+  const uint16_t first_slot = state.group().slots.first();
+  Phase phase = Phase::closed;
 
+  bool is_current() const { return phase == Phase::current; }
   ElectionHost& host() const { return shard.host; }
   const cluster::ClusterView& view() const { return *shard.view; }
   runtime::Loop& loop() const { return shard.loop(); }
@@ -104,6 +117,9 @@ struct ElectionParts {
     const cluster::ClusterView::Place place = view().find(node);
     return place != cluster::ClusterView::kNobody && !view().member(place).is_given_up;
   }
+  bool responds(const object::NodeId& node) const {
+    return remains(node) && view().member(view().find(node)).responds();
+  }
   size_t count_remaining(const std::vector<object::NodeId>& nodes) const {
     return static_cast<size_t>(
         std::ranges::count_if(nodes, [this](const object::NodeId& node) { return remains(node); }));
@@ -113,19 +129,28 @@ struct ElectionParts {
   spdlog::level::level_enum log_level() const {
     return view().has_one_coordinator() ? spdlog::level::info : spdlog::level::debug;
   }
-  // Sends a request of this group. `timeout_us` counts while the node is healthy.
+  // Sends a request of this group.
   void call(const object::NodeId& node, decltype(ElectionRequest::fields) fields,
             uint64_t timeout_us,
             std::move_only_function<void(cluster::PeerCalls::Response)> done) const {
-    calls().call(node, cluster::PeerService::election,
-                 encode_election_request({id(), std::move(fields)}),
-                 cluster::CallTimeout::while_healthy(timeout_us), std::move(done));
+    shard.call(node, {id(), std::move(fields)}, timeout_us, std::move(done));
   }
   // A group does not wait for voters that are given up. If they are most of its voters, the
   // others decide with what they have, so that their slots can move to new replicas.
   size_t majority() const { return std::min(voters().size() / 2 + 1, count_remaining(voters())); }
-  // Whether this replica may promise ballots, install terms and accept turns.
-  bool takes_part() const { return is_current || (standing().is_active && view().has_elections()); }
+  // Whether this replica may promise ballots, install terms and accept turns. In a current group it
+  // first waits until it knows that its groups before that one are closed.
+  bool takes_part() const;
+  // The node that the view names as the candidate, or null.
+  const object::NodeId* chosen_node() const;
+  bool is_chosen(const object::NodeId& node) const {
+    const object::NodeId* const chosen = chosen_node();
+    return chosen != nullptr && *chosen == node;
+  }
 };
+
+// Reports that the slots go on without some replicas that may have had their last writes. Only the
+// loss of a majority causes that.
+void report_possible_loss(uint16_t first_slot);
 
 }  // namespace quorate::coordinator

@@ -10,7 +10,6 @@ namespace quorate::coordinator {
 namespace {
 
 using runtime::Mutant;
-using Predecessors = Electorate::Predecessors;
 using Votes = std::vector<const Vote*>;
 using storage::Memory;
 
@@ -26,13 +25,11 @@ class Planner {
  public:
   Planner(std::span<const Vote> votes, const Electorate& electorate, bool is_unverified = false)
       : own_(votes.front()), electorate_(electorate), is_unverified_(is_unverified) {
-    for (const Vote& vote : votes) floor_ = std::max(floor_, vote.standing.floor);
     for (const Vote& vote : votes) {
       all_.push_back(&vote);
       const storage::Standing& of = vote.standing;
-      if (of.installed.ballot > std::max(last_.ballot, floor_)) last_ = of.installed;
-      if (vote.has_tail && !of.torn && of.tail_term > floor_)
-        latest_ = std::max(latest_, of.tail_term);
+      last_ = std::max(last_, of.installed);
+      if (vote.has_tail && !of.torn) latest_ = std::max(latest_, of.tail_term);
     }
     for (const Vote& vote : votes) {
       if (is_first() || is_of_last_term(vote)) rollback_.add(vote.history.rollback);
@@ -41,7 +38,7 @@ class Planner {
       if (vote.history.rollback.ballot == rollback_.ballot)
         std::erase(rollback_.quarantined, vote.voter);
     }
-    latest_ = std::max(latest_, last_.ballot);
+    latest_ = std::max(latest_, last_);
     Votes others = usable_among(all_);
     std::erase_if(others, [this](const Vote* vote) { return has_forgotten_tail(*vote); });
     // The candidate keeps its tail while others may have one, because only it may be able to
@@ -52,9 +49,6 @@ class Planner {
   }
 
   runtime::Result<ElectionPlan> plan() {
-    if (is_first() && electorate_.predecessors == Predecessors::missing) {
-      return runtime::fail("the previous replicas of its slots have not handed them over");
-    }
     // A tail that is not needed for the majority cannot have been committed without the others.
     Votes without_tails{&own_};
     std::ranges::copy_if(all_, std::back_inserter(without_tails),
@@ -62,9 +56,7 @@ class Planner {
     if (check(without_tails)) return plan_with(without_tails);
     const runtime::Status enough = check(all_);
     if (enough) return plan_with(all_);
-    if (all_.size() < electorate_.voters || needs_predecessors(all_, Predecessors::missing))
-      return std::unexpected(enough.error());
-    if (may_discard_all_tails()) return plan_with_partial_sources();
+    if (all_.size() < electorate_.voters) return std::unexpected(enough.error());
     // No voter is left to wait for. If all have something to discard, the latest state stands.
     is_unverified_ = true;
     if (usable_among(all_).empty()) {
@@ -79,13 +71,14 @@ class Planner {
 
   // Whether the last winner votes, and so does everyone whose acknowledgements it has counted.
   bool has_all_in_sync() const {
-    const auto winner = std::ranges::find(all_, last_.ballot.node, &Vote::voter);
+    const auto winner = std::ranges::find(all_, last_.node, &Vote::voter);
     if (is_first() || winner == all_.end() || !is_of_last_term(**winner)) return false;
     const auto is_absent = [this](const object::NodeId& node) {
       return !std::ranges::contains(all_, node, &Vote::voter);
     };
     const auto absent = std::ranges::count_if((*winner)->unlisted, is_absent);
-    return all_.size() + static_cast<size_t>(absent) == electorate_.voters + electorate_.removed;
+    return all_.size() + static_cast<size_t>(absent) == electorate_.voters + electorate_.removed ||
+           runtime::mutant(Mutant::listed_voter_ignored);
   }
 
   // Adopts the longest whole state of the last term. That has every committed turn that the winner
@@ -97,7 +90,7 @@ class Planner {
     for (const Vote* const vote : all_) {
       if (is_first() || !is_of_last_term(*vote) || !vote->history.is_whole) continue;
       if (vote->has_tail && vote->standing.torn) continue;
-      has_winner = has_winner || vote->voter == last_.ballot.node;
+      has_winner = has_winner || vote->voter == last_.node;
       if (best == nullptr || vote->history.turn > best->history.turn) best = vote;
     }
     const auto is_not_beyond = [&](const Vote* vote) {
@@ -108,7 +101,7 @@ class Planner {
       return std::nullopt;
     }
     ElectionPlan plan;
-    plan.last_winner = last_.ballot.node;
+    plan.last_winner = last_.node;
     plan.rollback = rollback_;
     plan.rolls_back_to = best->position();
     plan.records = best->records + best->tail_records;
@@ -128,22 +121,20 @@ class Planner {
     return runtime::mutant(Mutant::no_majority) ? 1 : electorate_.majority;
   }
 
-  bool is_first() const { return last_.ballot == Ballot(); }
+  bool is_first() const { return last_ == Ballot(); }
 
   // So many voters overlap with every majority.
   size_t half() const {
     return std::min((electorate_.voters + electorate_.removed + 1) / 2, majority());
   }
 
-  bool is_of_last_term(const Vote& vote) const {
-    return vote.standing.installed.ballot == last_.ballot;
-  }
+  bool is_of_last_term(const Vote& vote) const { return vote.standing.installed == last_; }
 
   // Whether these voters have forgotten no committed change.
   bool has_witness(const Votes& votes) const {
     const auto is_intact_winner = [this](const Vote* vote) {
-      return vote->memory == Memory::intact && vote->voter == last_.ballot.node &&
-             vote->standing.complete == last_.ballot;
+      return vote->memory == Memory::intact && vote->voter == last_.node &&
+             vote->standing.complete == last_;
     };
     return votes.size() - count_with(votes, Memory::damaged) >= majority() &&
            (count_with(votes, Memory::intact) >= half() ||
@@ -167,11 +158,11 @@ class Planner {
     if (may_have_diverged(vote)) return true;
     if (!vote.has_tail || runtime::mutant(Mutant::old_tail_adopted)) return false;
     const Ballot& term = vote.standing.tail_term;
-    // No later term has changed the keys of these tails, and nothing can replace them.
-    if (is_unverified_ && is_first() && term == floor_) return false;
+    // These are the tails of closed groups whose final replicas are lost, so nothing replaces them.
+    if (is_unverified_ && is_first()) return false;
     const bool is_needless = discards_forgotten_tails_ || (&vote != &own_ && has_everything());
-    return vote.standing.torn || term < latest_ || term <= floor_ ||
-           (is_needless && has_forgotten_tail(vote)) || runtime::mutant(Mutant::tail_never_adopted);
+    return vote.standing.torn || term < latest_ || (is_needless && has_forgotten_tail(vote)) ||
+           runtime::mutant(Mutant::tail_never_adopted);
   }
 
   bool has_only_tail() const {
@@ -212,76 +203,23 @@ class Planner {
     return !usable.empty() && can_replace(*most_complete(usable), vote);
   }
 
-  // Whether a voter has the tail of an earlier group while the previous replicas are in this state.
-  // Those that have gained the slots may lack the committed changes that the tail hides.
-  bool needs_predecessors(const Votes& votes, Predecessors state) const {
-    return electorate_.predecessors == state &&
-           std::ranges::any_of(votes, [this](const Vote* vote) {
-             return vote->has_tail && is_polluted(*vote) && vote->standing.tail_term <= floor_;
-           });
-  }
-
   runtime::Status check(const Votes& votes) const {
     if (votes.size() < majority()) {
       return runtime::fail("no majority of the replicas votes for this node");
     }
     if (!has_witness(votes)) return runtime::fail("too many voters may have forgotten changes");
     const Votes usable = usable_among(votes);
-    const bool has_all_voters = usable.size() >= electorate_.voters + electorate_.removed;
-    if (usable.empty() ||
-        (!has_all_voters && most_complete(usable)->standing.complete < last_.base)) {
+    // Until a group has established a term, only those who have installed one have its inheritance.
+    const auto has_term = [](const Vote* vote) { return vote->standing.installed != Ballot(); };
+    if (usable.empty() || (!is_first() && std::ranges::none_of(usable, has_term))) {
       return await_absent_voter("no replica that has all keys can be reached");
     }
     const auto covered = [&](const Vote* vote) { return is_covered(*vote, votes); };
     const bool are_all_intact = count_with(votes, Memory::intact) == votes.size();
     const bool has_majority =
-        count_with(usable, Memory::intact) >= (are_all_intact ? majority() : half()) &&
-        !needs_predecessors(votes, Predecessors::missing) &&
-        !needs_predecessors(votes, Predecessors::undecided);
+        count_with(usable, Memory::intact) >= (are_all_intact ? majority() : half());
     if (has_majority || std::ranges::all_of(votes, covered)) return {};
-    if (is_first() && electorate_.predecessors == Predecessors::decided) return {};
     return await_absent_voter("an absent replica may have the last committed changes");
-  }
-
-  // Another successor may have discarded a part of an earlier group's tail, so none is adopted if
-  // every committed change can be found. That is at a majority, and one tail hides only one copy.
-  // REQUIRES: all voters have responded.
-  bool may_discard_all_tails() const {
-    const auto is_sound = [](const Vote* vote) {
-      return vote->memory == Memory::intact && vote->history.rollback.quarantined.empty();
-    };
-    return is_first() && !is_unverified_ && electorate_.removed == 0 &&
-           !electorate_.is_handing_over && std::ranges::all_of(all_, is_sound) &&
-           !usable_among(all_).empty() &&
-           (!electorate_.have_tails_a_common_slot || have_usable_voters_everything());
-  }
-
-  // One of them is complete in the last term of the earlier groups, and the other voters that have
-  // taken part in that term are too few to commit a turn.
-  bool have_usable_voters_everything() const {
-    const auto hides_last_term = [this](const Vote* vote) {
-      return is_polluted(*vote) && vote->standing.tail_term >= floor_;
-    };
-    return most_complete(usable_among(all_))->standing.complete == floor_ &&
-           std::cmp_less(std::ranges::count_if(all_, hides_last_term), majority());
-  }
-
-  ElectionPlan plan_with_partial_sources() const {
-    ElectionPlan plan = plan_with(all_);
-    for (const Vote* const vote : all_) {
-      if (vote != &own_ && is_polluted(*vote))
-        plan.partial_sources.push_back({vote->voter, vote->tail});
-    }
-    return plan;
-  }
-
-  // Whether a majority has whatever a node had when it was alone. During a handover, reads query
-  // the previous replicas for that.
-  bool majority_has_earlier_data() const {
-    if (electorate_.predecessors != Predecessors::none) return true;
-    if (all_.size() >= electorate_.voters && std::ranges::none_of(all_, &Vote::has_keys))
-      return true;
-    return std::cmp_greater_equal(std::ranges::count_if(all_, &Vote::has_caught_up), majority());
   }
 
   // A turn is kept if one of these voters has it. Each log ends with the voter's last turn, unless
@@ -315,10 +253,9 @@ class Planner {
 
   ElectionPlan plan_with(const Votes& votes) const {
     ElectionPlan plan;
-    plan.last_winner = last_.ballot.node;
+    plan.last_winner = last_.node;
     plan.receipts = receipts_among(votes);
     plan.is_unverified = is_unverified_;
-    if (!is_first() || majority_has_earlier_data()) plan.base = last_.base;
     const Votes usable = usable_among(votes);
     for (const Vote* const vote : votes) {
       const bool is_needed = !is_polluted(*vote) || usable.size() < majority();
@@ -327,7 +264,7 @@ class Planner {
     for (const Vote* const vote : all_) {
       if (!may_have_diverged(*vote)) plan.records += vote->records;
       const ReceiptLog& log = vote->receipts;
-      if (vote->voter == latest_.node && vote->standing.installed.ballot == latest_ &&
+      if (vote->voter == latest_.node && vote->standing.installed == latest_ &&
           log.term() < latest_ && log.forgotten_until() <= log.to() && plan.receipts) {
         plan.inherited_receipts = log;
       }
@@ -348,30 +285,14 @@ class Planner {
       plan.is_discard_final = has_only_tail();
     }
     plan.fetches_all = !has_everything();
-    // A voter that is needed for the majority can replace its tail only from a complete winner.
-    if (plan.fetches_all && usable.size() >= majority() && !is_unverified_) limit_fetch(plan, best);
     return plan;
-  }
-
-  // The first winner of a handover serves at once, while reads query the previous replicas. With
-  // more than three voters it fetches first: their tails would soon hide those replicas' keys.
-  void limit_fetch(ElectionPlan& plan, const Vote& best) const {
-    if (electorate_.predecessors == Predecessors::none) {
-      plan.is_complete = plan.base.has_value();
-    } else {
-      plan.fetches_all = !is_first() || electorate_.voters + electorate_.removed > 3 ||
-                         plan.compares_with || count_with(all_, Memory::intact) != all_.size();
-      plan.is_complete = plan.fetches_all && (electorate_.predecessors == Predecessors::decided ||
-                                              best.standing.complete > floor_);
-    }
   }
 
   const Vote& own_;
   const Electorate electorate_;
   Votes all_;
-  Ballot floor_;        // The terms up to this one are those of earlier groups.
-  storage::Term last_;  // the latest term that a voter has installed
-  Ballot latest_;       // the latest term that a voter has installed or has a tail of
+  Ballot last_;    // the latest term that a voter has installed
+  Ballot latest_;  // the latest term that a voter has installed or has a tail of
   storage::Rollback rollback_;
   bool is_unverified_;
   const Vote* trusted_ = nullptr;
@@ -411,7 +332,9 @@ runtime::Result<ElectionPlan> plan_election(std::span<const Vote> votes,
   }
   Planner planner(counted, remaining);
   if (planner.has_witness()) return planner.plan();
-  const bool has_waited = electorate.has_waited && count(Memory::recovering) >= electorate.majority;
+  size_t without_power = count(Memory::recovering);
+  if (runtime::mutant(Mutant::unproven_voter_counted)) without_power += count(Memory::unproven);
+  const bool has_waited = electorate.has_waited && without_power >= electorate.majority;
   const bool awaits_nobody = is_everyone || has_waited || planner.has_all_in_sync();
   if (electorate.may_roll_back && has_majority && awaits_nobody) {
     if (auto plan = planner.roll_back()) return *std::move(plan);

@@ -20,20 +20,12 @@ struct AdoptedTail {
   std::string records;  // the updates of IntentTable that belong to its turns
 };
 
-// A voter whose tail is discarded, and whose other slots may have changes that all sources lack.
-struct PartialSource {
-  object::NodeId voter{};
-  std::string tail;
-};
-
 struct ElectionPlan {
-  std::optional<Ballot> base;  // the new term's Term::base, if that is an earlier term
   // The coordinator of the latest term that the responding replicas know. It is all zeros if they
   // know no term.
   object::NodeId last_winner{};
   // The other voters whose data is committed or adopted, in ascending order.
   std::vector<object::NodeId> sources;
-  std::vector<PartialSource> partial_sources;
   std::vector<AdoptedTail> adopted;
   // The other voters that make the majority. Only they are asked to install the proposed term.
   std::vector<object::NodeId> installers;
@@ -41,8 +33,7 @@ struct ElectionPlan {
   std::optional<object::NodeId> discards_from;
   bool is_discard_final = false;  // No other voter has a tail with the discarded turns.
   bool fetches_all = true;        // The candidate pulls all slots from the sources.
-  bool is_complete = true;        // After that it has every committed change.
-  // The replicas that could prove this plan right are lost, so committed changes may be lost too.
+  // A majority is given up or damaged, so committed changes may be lost.
   bool is_unverified = false;
   // The receipts of exactly those turns of the last term that are kept, if the voters know them.
   std::optional<ReceiptLog> receipts;
@@ -60,21 +51,11 @@ struct ElectionPlan {
 };
 
 struct Electorate {
-  // During a handover, this says what the previous replicas of the group's slots have responded.
-  enum class Predecessors : uint8_t {
-    none,       // There is no handover.
-    missing,    // Too few have stopped to accept the turns of their groups.
-    undecided,  // All have stopped, but too many of them have tails.
-    decided,    // Those that have stopped and have no tail have every committed change.
-  };
   size_t majority = 0;
   size_t voters = 0;  // without those that are given up
   size_t removed = 0;
-  Predecessors predecessors = Predecessors::none;
   bool may_roll_back = false;
-  bool has_waited = false;                // for absent voters, as long as a rollback has to
-  bool is_handing_over = false;           // A replaced group has no predecessors even then.
-  bool have_tails_a_common_slot = false;  // Two tails or more have keys in one slot.
+  bool has_waited = false;  // for absent voters, as long as a rollback has to
 };
 
 // `votes` are granted and begin with the candidate's own. The error says which voter is missing.

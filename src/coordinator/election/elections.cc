@@ -89,17 +89,16 @@ bool Elections::follows(const NodeId& node, uint16_t slot) const {
 
 // Only the coordinator of the installed term has every intent that matters.
 bool Elections::may_vouch(const NodeId& reader, const object::Key& key) const {
-  if (may_have_forgotten(key) || !admits(reader, key.slot)) return false;
+  if (may_lack_changes(key) || !admits(reader, key.slot)) return false;
   if (!parts_.store().intents().names(key)) return true;
   const Group* const group = groups_.current(key.slot);
   return group != nullptr && group->standing().promised.node == reader &&
-         group->standing().installed.ballot == group->standing().promised;
+         group->standing().installed == group->standing().promised;
 }
 
 bool Elections::has_handed_over() const {
   return std::ranges::all_of(groups_.live(), [](const Group* group) {
-    if (!group->is_current()) return !group->standing().is_active || group->tail().empty();
-    return group->standing().installed.ballot != Ballot();
+    return !group->is_current() || group->standing().complete != Ballot();
   });
 }
 
@@ -115,9 +114,8 @@ bool Elections::is_complete_voter() const {
            view.member(place).liveness == cluster::Liveness::dead;
   };
   return std::ranges::all_of(groups_.live(), [&](const Group* group) {
-    const storage::Standing& own = group->standing();
     return !group->is_current() || std::ranges::any_of(group->parts().voters(), is_dead) ||
-           (own.installed.ballot != Ballot() && own.complete >= own.installed.base);
+           group->standing().installed != Ballot();
   });
 }
 
@@ -138,9 +136,12 @@ object::SlotSet Elections::leased_slots(uint64_t now_us) const {
 // ---- power loss and damage
 
 // No quorum of a sloppy key promises anything.
-bool Elections::may_have_forgotten(const object::Key& key) const {
-  return parts_.history().memory_of(key.slot) != storage::Memory::intact && has_strict_writes() &&
-         !parts_.view->conflict_policies().sloppy(key.name);
+bool Elections::may_lack_changes(const object::Key& key) const {
+  const Group* const group = groups_.current(key.slot);
+  const bool awaits_first_term = group != nullptr && group->standing().installed == Ballot() &&
+                                 parts_.view->closing_groups() != nullptr;
+  return (awaits_first_term || parts_.history().memory_of(key.slot) != storage::Memory::intact) &&
+         has_strict_writes() && !parts_.view->conflict_policies().sloppy(key.name);
 }
 
 bool Elections::is_about_to_recover() const {
@@ -176,7 +177,7 @@ void Elections::note_dropped(uint16_t slot) {
   object::SlotSet slots;
   slots.add(slot);
   if (group->tail().is_frozen()) group->tail().remove(slots);
-  group->recovery().note_incomplete();
+  group->recovery().note_incomplete(slots);
 }
 
 void Elections::note_restore() {
@@ -327,7 +328,7 @@ Voter::Acceptance Elections::accept(std::span<const TurnHeader> headers) {
     Group* const group = groups_.find(header.group);
     if (group == nullptr) continue;
     group->voter().accept(header);
-    if (header.ballot == group->standing().installed.ballot) applying_.push_back(group);
+    if (header.ballot == group->standing().installed) applying_.push_back(group);
     applying_turn_ = header.turn;
     is_applying_latest_ = is_applying_latest_ && group->parts().history().turn == header.turn;
   }
@@ -347,14 +348,17 @@ void Elections::doubt_terms() {
 void Elections::serve(const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
   auto request = decode_election_request(body);
   if (!request || parts_.view == nullptr) return;
+  Group* const group = groups_.find(request->group);
+  if (group == nullptr) return reply({});
   if (const auto* const asked = std::get_if<VoteRequest>(&request->fields)) {
-    const Vote given = vote(request->group, from, *asked);
+    const Vote given = group->voter().vote(from, *asked);
     if (!given.is_granted || asked->ballot == Ballot()) return reply(encode_vote(given));
     return parts_.coordinator.when_synced(
         [reply, response = encode_vote(given)] { reply(response); });
   }
-  Group* const group = groups_.find(request->group);
-  if (group == nullptr) return reply({});
+  if (const auto* const closure = std::get_if<ClosureRequest>(&request->fields)) {
+    return reply(encode_vote(group->exchange_closure(*closure)));
+  }
   if (auto* const install = std::get_if<InstallRequest>(&request->fields)) {
     return group->voter().install(from, std::move(*install), reply);
   }
@@ -373,26 +377,7 @@ void Elections::serve(const NodeId& from, std::string_view body, cluster::PeerCa
   }
   const TermLog* const log = group->served();
   reply(encode_term_response(log == nullptr ? TermResponse()
-                                            : TermResponse{log->term().ballot, log->committed()}));
-}
-
-// A previous replica that is no voter of the group only stops to accept the turns of its slots.
-Vote Elections::vote(uint64_t id, const NodeId& candidate, const VoteRequest& request) {
-  Group* const group = groups_.find(id);
-  if (group != nullptr) return group->voter().vote(candidate, request);
-  const storage::StoreShape& shape = parts_.repair.store.shape();
-  const object::SlotSet slots = parts_.view->groups().slots(id, shape.shard, shape.shards);
-  if (!is_enabled() || slots.empty() || request.is_draining) {
-    Vote refusal;
-    refusal.is_retired = is_enabled() && request.is_draining;
-    return refusal;
-  }
-  Vote vote = groups_.vote_for(slots, id, candidate, request);
-  vote.is_granted = vote.is_granted && parts_.host.may_hand_over(slots);
-  if (!vote.is_granted || request.ballot == Ballot()) return vote;
-  groups_.retire(slots);
-  groups_.add_records(slots, vote);
-  return vote;
+                                            : TermResponse{log->term(), log->committed()}));
 }
 
 }  // namespace quorate::coordinator

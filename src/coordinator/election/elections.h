@@ -45,7 +45,7 @@ class Elections final : public Terms {
   bool follows(const object::NodeId& node, uint16_t slot) const;
   // Whether this replica's state of the key may count in the node's quorum read.
   bool may_vouch(const object::NodeId& reader, const object::Key& key) const;
-  // Whether the groups of the view have taken over, so that those before them commit nothing more.
+  // Whether this replica is complete in a term of each of its current groups.
   bool has_handed_over() const;
   // Whether this node has its places in the ring, and an election could use its copy of each of its
   // groups. A group with a dead voter does not count, because it may never install a term.
@@ -74,7 +74,9 @@ class Elections final : public Terms {
   void give_up_leases() { leases_.give_up(); }
 
   // ---- power loss and damage
-  bool may_have_forgotten(const object::Key& key) const;
+  // Whether this replica may have forgotten changes of the key, or its group has yet to inherit
+  // them.
+  bool may_lack_changes(const object::Key& key) const;
   // Whether this replica has yet to recover in a group that has enough healthy voters for that.
   bool is_about_to_recover() const;
   // As in repair::ReplicaAccess.
@@ -163,7 +165,6 @@ class Elections final : public Terms {
   void tick();
   void notify_change() const;
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
-  Vote vote(uint64_t id, const object::NodeId& candidate, const VoteRequest& request);
 
   ShardElectionParts parts_;
   GroupTable groups_;

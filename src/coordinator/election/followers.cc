@@ -18,7 +18,7 @@ Followers::Followers(const ElectionParts& parts, std::shared_ptr<const TermLog> 
                      const std::vector<object::NodeId>& installers, std::function<void()> on_change)
     : parts_(parts), log_(std::move(log)), on_change_(std::move(on_change)) {
   for (const object::NodeId& voter : parts_.voters()) {
-    if (voter == log_->term().ballot.node) continue;
+    if (voter == log_->term().node) continue;
     followers_.push_back({voter, std::ranges::contains(installers, voter)});
   }
 }
@@ -52,8 +52,7 @@ bool Followers::is_due(const Follower& follower) const {
                             !log_->has_uncommitted() && follower.committed != log_->committed() &&
                             follower.state != Installation::failed;
   if (lacks_commit) return parts_.is_healthy(follower.id);
-  const bool has_work = follower.state == Installation::failed || follower.is_in_doubt ||
-                        (is_complete_ && follower.state != Installation::complete);
+  const bool has_work = follower.state != Installation::complete || follower.is_in_doubt;
   return has_work && parts_.loop().clock().monotonic_us() >= follower.retry_at_us &&
          parts_.is_healthy(follower.id);
 }
@@ -70,7 +69,6 @@ void Followers::send(size_t index) {
   follower.has_request = true;
   follower.is_in_doubt = false;
   InstallRequest request{log_->term(), stage_, log_->committed(), {}, log_->last()};
-  request.is_complete = is_complete_;
   request.rollback = parts_.history().rollback;
   std::optional<uint64_t> committed;
   if (stage_ == Stage::proposed) {
@@ -105,7 +103,7 @@ void Followers::on_response(size_t index, std::optional<uint64_t> committed, Ins
     return on_change_();
   }
   const bool is_installed = result != Installation::failed;
-  const bool is_catching_up = result == Installation::installed && is_complete_;
+  const bool is_catching_up = result == Installation::installed;
   const uint64_t delay_us = is_catching_up ? kCatchUpPollUs : kInstallRetryUs;
   follower.state = result;
   follower.retry_at_us = parts_.loop().clock().monotonic_us() + delay_us;

@@ -1,6 +1,5 @@
 // Followers has the other voters install the term that this node has won, and keeps doing so for
-// voters that return. It also tells them when they can catch up with this node, and which turns are
-// committed if no further turn does that.
+// voters that return. It also tells them which turns are committed, if no further turn does that.
 //
 // Ownership: a shared_ptr owns it, and responses are ignored once it is destroyed. Thread: the
 // shard's.
@@ -34,9 +33,6 @@ class Followers : public std::enable_shared_from_this<Followers> {
   bool is_superseded() const { return is_superseded_; }
   bool is_complete(const object::NodeId& voter) const;
   void establish() { stage_ = InstallRequest::Stage::established; }
-  // This node has every committed change, so the voters can catch up with it.
-  void announce_completeness() { is_complete_ = true; }
-  bool has_announced_completeness() const { return is_complete_; }
   // The voter has refused a turn or has reconnected, so it may have lost track of the term.
   void doubt(const object::NodeId& voter);
   // Sends the requests that are due.
@@ -62,7 +58,6 @@ class Followers : public std::enable_shared_from_this<Followers> {
   const std::function<void()> on_change_;
   std::vector<Follower> followers_;
   InstallRequest::Stage stage_ = InstallRequest::Stage::proposed;
-  bool is_complete_ = false;
   bool is_superseded_ = false;
   std::unique_ptr<runtime::Timer> retry_;
 };

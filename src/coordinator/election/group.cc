@@ -20,16 +20,10 @@ using runtime::Status;
 constexpr uint64_t kCampaignRetryUsMin = 10'000, kCampaignRetryUsMax = 200'000;
 // A term ends if a turn with only loose changes has not committed after this long.
 constexpr uint64_t kLooseTurnTimeoutUs = 2'000'000;
-// After elections were switched off, the last term has this long to commit its tail.
-// The voters of a replaced group stand one after the other, in the order of their IDs. The delay
-// doubles with each attempt, so that a slow election is not interrupted for ever.
-constexpr uint64_t kDrainDelayUs = 200'000;
-constexpr unsigned kDrainDoublingsMax = 4;
-constexpr uint64_t kDrainTimeoutUs = 5'000'000;
 constexpr uint64_t kComplainAfterUs = 3'000'000;
 // An erased record travels with the next turn. If none follows, it gets its own after this long.
 constexpr uint64_t kErasureDelayUs = 5'000;
-constexpr uint64_t kBarrierTimeoutUs = 3'000'000;
+constexpr uint64_t kBarrierTimeoutUs = 3'000'000, kClosureSpreadUs = 1'000'000;
 constexpr size_t kLooseKeysMax = 1'000'000;
 constexpr std::string_view kInstallersFailed = "the voters that it needs have failed";
 constexpr std::string_view kSuperseded = "a voter has promised a higher ballot";
@@ -49,67 +43,46 @@ bool are_other_voters_superseded(const ElectionParts& parts) {
 Group::Group(ShardElectionParts& shard, storage::ElectionState& state)
     : tail_(state, shard.repair.store.shape()),
       parts_{shard, state, tail_},
-      first_slot_(state.group().slots.first()),
       receipts_(parts_),
       repair_(parts_, receipts_),
       recovery_(parts_, repair_, std::bind_front(&Group::request_barrier, this)),
       divergence_(parts_, recovery_),
       voter_(parts_, repair_, recovery_, divergence_, receipts_, [this] { on_promise(); }),
-      candidate_(parts_, voter_, repair_, recovery_, divergence_),
-      role_since_us_(shard.now_us()) {}
+      candidate_(parts_, voter_, repair_, recovery_, divergence_) {}
 
 // ---- roles
 
-void Group::follow_view(bool is_current) {
-  if (is_current != parts_.is_current) {
+void Group::follow_view(Phase phase) {
+  if (phase == Phase::closing && standing().closed != Ballot()) phase = Phase::closed;
+  if (phase != parts_.phase) {
     step_down("the groups have changed");
     voter_.stop();
-    parts_.is_current = is_current;
-    drain_attempts_ = 0;
-    role_since_us_ = parts_.shard.now_us();
+    parts_.phase = phase;
   }
+  if (phase == Phase::closing && runtime::mutant(runtime::Mutant::group_not_closed))
+    close(standing().complete);
   if (is_stuck()) step_down(kInstallersFailed);
-  if (!is_chosen()) candidature_.reset();
-  if (!parts_.takes_part() || (is_current && !is_chosen()))
-    step_down("the view names another node");
+  if (is_chosen()) return;
+  candidature_.reset();
+  step_down("the view names another node");
 }
 
 // The proposed term waits for voters that are gone now, so others must be asked.
 bool Group::is_stuck() const { return role_ == Role::proposed && !followers_->can_get_majority(); }
 
-bool Group::must_drain() const {
-  if (is_current() || tail_.empty() || !parts_.takes_part() || voter_.is_installing()) return false;
-  const auto rank = static_cast<uint64_t>(
-      std::ranges::find(parts_.voters(), parts_.view().self_id()) - parts_.voters().begin());
-  const uint64_t delay_us = kDrainDelayUs << std::min(drain_attempts_, kDrainDoublingsMax);
-  return parts_.shard.now_us() > role_since_us_ + (1 + rank) * delay_us;
-}
-
-// On a lone node nothing can decide about a tail. Nor can the tail of an earlier group be
-// replaced once all other previous replicas are removed.
+// Nothing can decide about the tail of a lone node, or of one that is no member.
 bool Group::must_keep_tail() const {
-  const ClusterView& view = parts_.view();
-  if (tail_.empty()) return false;
-  if (view.alone() || view.self() == ClusterView::kNobody) return true;
-  if (!view.handing_over() || standing().tail_term > standing().floor) return false;
-  bool lacks_sources = false;
-  tail_.keys().slots.for_each([&](uint16_t slot) {
-    const auto is_source = [&](ClusterView::Place place) {
-      return place != view.self() && !view.member(place).is_given_up;
-    };
-    lacks_sources = lacks_sources || std::ranges::none_of(view.other_list(slot), is_source);
-  });
-  return lacks_sources;
+  return !tail_.empty() && (parts_.view().alone() || parts_.view().self() == ClusterView::kNobody);
 }
 
 bool Group::has_work() const {
-  return is_chosen() || (!is_current() && standing().is_active) || unopened_ ||
-         !commit_waiters_.empty() || (log_ != nullptr && !tail_.is_frozen() && !tail_.empty());
+  return is_chosen() || parts_.phase == Phase::closing || unopened_ || !commit_waiters_.empty() ||
+         (log_ != nullptr && !tail_.is_frozen() && !tail_.empty());
 }
 
 bool Group::may_order_writes() const {
   if (served() != nullptr && doubts_ == 0) return true;
-  if (size_t{2} * parts_.view().healthy_replicas(first_slot_) <= parts_.voters().size())
+  if (size_t{2} * parts_.view().healthy_replicas(parts_.first_slot) <= parts_.voters().size())
     return true;
   return role_ != Role::follower && role_ != Role::established &&
          parts_.shard.now_us() > role_since_us_ + 2 * Candidate::kAllVotesTimeoutUs;
@@ -119,7 +92,7 @@ bool Group::may_order_writes() const {
 void Group::doubt_term() {
   if (served() == nullptr) return;
   ++doubts_;
-  parts_.loop().post([this, term = log_->term().ballot] {
+  parts_.loop().post([this, term = log_->term()] {
     commit_barrier(term, [this](std::optional<uint64_t>) {
       if (--doubts_ == 0) parts_.host().on_doubt_resolved();
     });
@@ -131,12 +104,12 @@ void Group::step_down(std::string_view reason) {
   const bool has_served = served() != nullptr;
   if (role_ > Role::candidate) {
     spdlog::log(parts_.log_level(), "Term {} of the group of slot {} ends here: {}",
-                log_->term().ballot.round, first_slot_, reason);
+                log_->term().round, parts_.first_slot, reason);
     recovery_.stop();
     parts_.shard.observer->on_ended();
   } else if (role_ == Role::candidate) {
     spdlog::log(parts_.log_level(), "This node no longer stands in the group of slot {}: {}",
-                first_slot_, reason);
+                parts_.first_slot, reason);
   }
   campaign_ = {};
   followers_ = nullptr;
@@ -146,24 +119,64 @@ void Group::step_down(std::string_view reason) {
 }
 
 void Group::on_promise() {
-  if (!is_current()) ++drain_attempts_;
   if (role_ == Role::candidate && standing().promised.node == parts_.view().self_id()) return;
   step_down(kSuperseded);
-  if (!is_current()) role_since_us_ = parts_.shard.now_us();
 }
 
 void Group::retire() {
-  QUORATE_ASSERT(standing().is_active);
-  step_down("its successor has begun");
+  step_down("it is closed");
   voter_.stop();
   tail_.freeze();
-  storage::Standing next;
-  next.promised = standing().promised;
-  next.complete = standing().complete;
-  next.tail_term = standing().tail_term;
-  next.torn = true;
-  next.floor = std::max({standing().floor, standing().installed.ballot, standing().tail_term});
+  storage::Standing next = standing();
+  next.is_active = false;
+  next.torn =
+      true;  // A successor may take a part of it, so a late acknowledgement commits nothing.
   parts_.state.save(next);
+}
+
+// A replica that is complete in the closing term, or in a later one, has the same state as its
+// winner. So its tail is committed, unless it was replacing those keys.
+void Group::close(const Ballot& term) {
+  QUORATE_ASSERT(parts_.phase == Phase::closing);
+  const bool was_replacing_keys = standing().torn && !tail_.empty();
+  retire();
+  parts_.phase = Phase::closed;
+  storage::Standing next = standing();
+  next.closed = term;
+  if (was_replacing_keys) next.complete = {};
+  parts_.state.save(next);
+  if (is_final()) tail_.resolve(term, {});
+  if (runtime::mutant(runtime::Mutant::slots_dropped_in_handover)) {
+    parts_.slots().for_each([this](uint16_t slot) {
+      if (parts_.shard.groups.current(slot) == nullptr)
+        parts_.shard.repair.store.flusher().drop_slot(slot);
+    });
+  }
+}
+
+bool Group::is_final() const {
+  return standing().closed != Ballot() && standing().complete >= standing().closed &&
+         parts_.memory() != storage::Memory::damaged;
+}
+
+Vote Group::exchange_closure(const ClosureRequest& request) {
+  if (parts_.phase == Phase::closing && request.closed != Ballot()) close(request.closed);
+  Vote vote{.is_granted = is_final(), .standing = standing(), .tail = {}};
+  vote.history = parts_.history();
+  if (vote.is_granted) parts_.shard.groups.add_records(request.slots, vote);
+  return vote;
+}
+
+// Tells the other voters that the group is closed, or learns it from them.
+void Group::spread_closure() {
+  for (const NodeId& voter : parts_.voters()) {
+    if (voter == parts_.view().self_id() || !parts_.responds(voter)) continue;
+    parts_.call(voter, ClosureRequest{standing().closed}, kClosureSpreadUs,
+                [this, voter](cluster::PeerCalls::Response response) {
+                  const auto vote = response ? decode_vote(voter, *response) : std::nullopt;
+                  if (vote) exchange_closure({vote->standing.closed});
+                });
+  }
 }
 
 void Group::note_damage() {
@@ -174,21 +187,19 @@ void Group::note_damage() {
 }
 
 void Group::end_turn() {
-  if (role_ == Role::follower && (is_chosen() || must_drain())) {
-    spdlog::log(
-        parts_.log_level(), "This node stands for election in the group of slot {}, {}",
-        first_slot_,
-        is_current() ? "because its view names it" : "to decide about the tail that is left");
+  if (role_ == Role::follower && is_chosen()) {
+    spdlog::log(parts_.log_level(), "This node stands for election in the group of slot {}, {}",
+                parts_.first_slot, is_current() ? "because its view names it" : "to close it");
     role_ = Role::candidate;
     role_since_us_ = parts_.shard.now_us();
     if (!candidature_) {
-      candidature_ = candidature_of(parts_.view(), standing().installed.ballot.node,
-                                    voter_.last_turn_us(), role_since_us_);
+      candidature_ = candidature_of(parts_.view(), standing().installed.node, voter_.last_turn_us(),
+                                    role_since_us_);
     }
     campaign_ = campaign();
     campaign_.start();
   }
-  // The other voters of a group that is being drained may all have been removed.
+  // The winner is a majority by itself if there are no other voters, or they are given up.
   if (role_ == Role::proposed && followers_->has_majority()) on_followers_changed();
   if (followers_ != nullptr) followers_->update();
   receipts_.end_turn(served());
@@ -210,7 +221,7 @@ Async<Status> Group::campaign() {
       if (candidature_) correct_predecessor(*candidature_, parts_.view(), victory->last_winner);
       // If this node has only proposed the previous term, its decisions are adopted with it.
       std::optional<ReceiptLog>& receipts = victory->receipts;
-      if (!receipts || log_ == nullptr || receipts->term() != log_->term().ballot)
+      if (!receipts || log_ == nullptr || receipts->term() != log_->term())
         adopted_receipts_.clear();
       if (adopted_receipts_.empty() && victory->inherited_receipts)
         adopted_receipts_.push_back(*victory->inherited_receipts);
@@ -220,20 +231,19 @@ Async<Status> Group::campaign() {
     const uint64_t waited_us = parts_.shard.now_us() - role_since_us_;
     delay_us = std::clamp(waited_us / 16, kCampaignRetryUsMin, kCampaignRetryUsMax);
     if (waited_us > kComplainAfterUs && !std::exchange(has_complained, true)) {
-      spdlog::warn("This node cannot be elected for the group of slot {} yet: {}", first_slot_,
-                   victory.error().message);
+      spdlog::warn("This node cannot be elected for the group of slot {} yet: {}",
+                   parts_.first_slot, victory.error().message);
     }
   }
-  QUORATE_ASSERT(role_ == Role::candidate && standing().installed.ballot == standing().promised);
+  QUORATE_ASSERT(role_ == Role::candidate && standing().installed == standing().promised);
   spdlog::debug("This node has won term {} of the group of slot {}", standing().promised.round,
-                first_slot_);
+                parts_.first_slot);
   role_ = Role::proposed;
   unsent_records_.clear();
   log_ = std::make_shared<TermLog>(parts_.state.group(), parts_.majority(), standing().installed,
                                    parts_.host().last_turn());
   followers_ =
       std::make_shared<Followers>(parts_, log_, installers, [this] { on_followers_changed(); });
-  if (standing().complete == standing().installed.ballot) followers_->announce_completeness();
   co_return Status();
 }
 
@@ -246,20 +256,23 @@ void Group::on_followers_changed() {
   if (role_ != Role::proposed || !followers_->has_majority()) return;
   role_ = Role::established;
   const auto committed = [log = log_] { return log->committed(); };
-  parts_.shard.observer->on_established({parts_.id(), log_->term().ballot, committed},
-                                        adopted_receipts_);
+  parts_.shard.observer->on_established({parts_.id(), log_->term(), committed}, adopted_receipts_);
   for (ReceiptLog& log : std::exchange(adopted_receipts_, {}))
     receipts_.keep_decided(std::move(log));
   followers_->establish();
-  tail_.follow(log_->term().ballot);
-  tail_.commit(log_->term().ballot, log_->committed());
-  if (!is_current()) return reach(runtime::Probe::group_drained);
+  tail_.follow(log_->term());
+  tail_.commit(log_->term(), log_->committed());
+  if (!is_current()) {
+    reach(runtime::Probe::group_closed);
+    close(log_->term());
+    return spread_closure();
+  }
   ++won_;
   if (const auto candidature = std::exchange(candidature_, std::nullopt))
     report_election(parts_.view(), *candidature, parts_.slots().size(), parts_.shard.now_us());
   spdlog::log(parts_.log_level(), "Shard {} coordinates the group of slot {} in term {}",
-              parts_.shape().shard, first_slot_, log_->term().ballot.round);
-  if (followers_->has_announced_completeness()) recovery_.follow(log_->term().ballot);
+              parts_.shape().shard, parts_.first_slot, log_->term().round);
+  recovery_.follow(log_->term());
   parts_.host().on_role_changed(parts_.slots());
 }
 
@@ -269,7 +282,7 @@ void Group::tick() {
   receipts_.end_turn(served());
   const bool is_delivered =
       !loose_keys_.empty() &&
-      2 * (1 + parts_.host().copies(first_slot_, last_loose_turn_)) > parts_.voters().size();
+      2 * (1 + parts_.host().copies(parts_.first_slot, last_loose_turn_)) > parts_.voters().size();
   if (is_delivered || (!loose_keys_.empty() && are_other_voters_superseded(parts_)))
     loose_keys_ = {};
   if (mixed_.is_tracking())
@@ -283,22 +296,7 @@ void Group::tick() {
   if (is_stuck()) step_down(kInstallersFailed);
   voter_.relearn_promises();
   recovery_.resume();
-  if (is_current()) return note_completeness();
-  const uint64_t waited_us = parts_.shard.now_us() - role_since_us_;
-  const bool is_needless = role_ == Role::candidate && tail_.empty();
-  if (is_needless || (role_ == Role::proposed && waited_us > kDrainTimeoutUs)) {
-    step_down("the group is drained, or cannot be");
-  }
-}
-
-void Group::note_completeness() {
-  if (served() == nullptr || standing().complete == standing().installed.ballot) return;
-  if (!parts_.host().is_settled(parts_.slots())) return;
-  storage::Standing next = standing();
-  next.complete = next.installed.ballot;
-  parts_.state.save(next);
-  followers_->announce_completeness();
-  recovery_.follow(next.complete);
+  if (parts_.phase == Phase::closing) spread_closure();
 }
 
 void Group::add_statistics(ElectionStats& stats) const {
@@ -306,12 +304,11 @@ void Group::add_statistics(ElectionStats& stats) const {
   stats.discarded_keys += repair_.discarded();
   stats.replaced_slots += divergence_.dropped();
   stats.rollbacks += candidate_.rollbacks();
-  if (!is_current()) return;
-  stats.term = std::max(stats.term, standing().installed.ballot.round);
-  if (parts_.memory() != storage::Memory::intact) stats.recovering_slots += parts_.slots().size();
-  if (role_ == Role::candidate && candidate_.awaits_absent_voter()) {
+  if (role_ == Role::candidate && candidate_.awaits_absent_voter())
     stats.waiting_slots += parts_.slots().size();
-  }
+  if (!is_current()) return;
+  stats.term = std::max(stats.term, standing().installed.round);
+  if (parts_.memory() != storage::Memory::intact) stats.recovering_slots += parts_.slots().size();
 }
 
 // ---- writes of both kinds
@@ -375,7 +372,7 @@ void Group::add(uint64_t turn, const object::Change& change, uint64_t key_hash,
 
 void Group::confirm(size_t record_bytes) {
   QUORATE_ASSERT(served() != nullptr);
-  parts_.host().send_turn(first_slot_, 1 + record_bytes);
+  parts_.host().send_turn(parts_.first_slot, 1 + record_bytes);
   extend_turn(Durability::strict);
 }
 
@@ -399,7 +396,7 @@ void Group::replicate_erasure(const storage::RecordId& id) {
 // Nothing waits for the majority of a turn whose writes have lowered W, so another one follows it.
 void Group::when_committed(Terms::Committed done) {
   QUORATE_ASSERT(served() != nullptr);
-  const uint64_t first_pending_turn = parts_.host().first_pending_turn(first_slot_);
+  const uint64_t first_pending_turn = parts_.host().first_pending_turn(parts_.first_slot);
   if (unopened_ || log_->has_uncommitted_loose_turn()) confirm();
   const uint64_t turn = unopened_ ? parts_.host().last_turn() : log_->last();
   if (turn < first_pending_turn) return done(log_->committed() >= turn);
@@ -420,7 +417,7 @@ OpenedTurn Group::open(uint64_t turn) {
 void Group::acknowledge(TermLog& log, const NodeId& voter, uint64_t turn) {
   QUORATE_ASSERT(turn <= log.last());
   log.acknowledge(voter, turn);
-  tail_.commit(log.term().ballot, log.committed());
+  tail_.commit(log.term(), log.committed());
 }
 
 void Group::on_refused(const TermLog& log, const NodeId& voter, bool is_superseded) {
@@ -431,7 +428,7 @@ void Group::on_refused(const TermLog& log, const NodeId& voter, bool is_supersed
 
 void Group::on_turns_resolved() {
   if (commit_waiters_.empty() && (log_ == nullptr || !log_->has_uncommitted())) return;
-  const uint64_t first_pending_turn = parts_.host().first_pending_turn(first_slot_);
+  const uint64_t first_pending_turn = parts_.host().first_pending_turn(parts_.first_slot);
   std::erase_if(commit_waiters_, [&](CommitWaiter& waiter) {
     if (waiter.turn >= first_pending_turn) return false;
     parts_.loop().post([done = std::move(waiter.done),
@@ -440,7 +437,7 @@ void Group::on_turns_resolved() {
     });
     return true;
   });
-  if (log_ == nullptr || standing().promised != log_->term().ballot || tail_.is_frozen()) return;
+  if (log_ == nullptr || standing().promised != log_->term() || tail_.is_frozen()) return;
   const uint64_t now_us = parts_.shard.now_us();
   if (!log_->has_failed(first_pending_turn, now_us - std::min(now_us, kLooseTurnTimeoutUs))) return;
   tail_.freeze();
@@ -459,7 +456,7 @@ void Group::confirm_term_with(const NodeId& node) {
 }
 
 void Group::commit_barrier(const Ballot& term, ReplicaRecovery::BarrierDone done) {
-  if (served() == nullptr || log_->term().ballot != term) return done(std::nullopt);
+  if (served() == nullptr || log_->term() != term) return done(std::nullopt);
   confirm();
   when_committed(
       [turn = parts_.host().last_turn(), done = std::move(done)](bool has_committed) mutable {
@@ -484,16 +481,6 @@ bool Group::shares_with(const NodeId& node, uint16_t slot) const {
          (voter_.is_source() && standing().promised.node == node);
 }
 
-// The first winner of a handover has fetched nothing. It stands again, and then fetches everything.
-bool Group::can_replace_tails() {
-  const storage::Term& term = standing().installed;
-  if (standing().complete == term.ballot || term.base == term.ballot) return true;
-  if (parts_.shard.now_us() > role_since_us_ + Candidate::kAllVotesTimeoutUs) {
-    step_down("a voter needs keys that this node has not fetched");
-  }
-  return false;
-}
-
 // The requester is a follower of this node, or a candidate that has this node's promise.
 void Group::share(const NodeId& with, ShareRequest request, cluster::PeerCalls::Reply reply) {
   const auto respond = [reply](bool is_granted) { reply(is_granted ? "\1" : ""); };
@@ -508,7 +495,7 @@ void Group::share(const NodeId& with, ShareRequest request, cluster::PeerCalls::
   if (request.ballot.node != with) {
     if (followers_ == nullptr) return respond(false);
     if (role_ == Role::proposed) tail_.share_with(with);
-    return respond(request.slots.empty() || can_replace_tails());
+    return respond(true);
   }
   if (request.sources == std::vector{with}) {
     tail_.allow_repairs(request.sources);  // The candidate has yet to name the tail's keys.

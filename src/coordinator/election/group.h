@@ -8,8 +8,8 @@
 //   follower ──> candidate ──> proposed ──> established
 //       ^────────────┴─────────────┴─────────────┘
 //
-// A group that the view no longer has serves nothing. A replica with a tail still stands for
-// election, in order to *drain* the group. Thread: the shard's.
+// A move replaces the group. Its last election then establishes a term without turns, which closes
+// it (Phase). Thread: the shard's.
 #pragma once
 
 #include <boost/unordered/unordered_flat_set.hpp>
@@ -53,13 +53,15 @@ class Group {
   Group& operator=(const Group&) = delete;
 
   // REQUIRES: the parts have the new view.
-  void follow_view(bool is_current);
+  void follow_view(Phase phase);
   // Call it after the turn's changes were sent. It may be omitted unless has_work().
   void end_turn();
   void tick();
   bool has_work() const;
   // Ends this replica's part in the group. What is left of its tail can only be discarded.
   void retire();
+  // Learns from the request whether the group is closed, and returns the response.
+  Vote exchange_closure(const ClosureRequest& request);
   // REQUIRES: the group's slots have just been marked as damaged.
   void note_damage();
 
@@ -71,18 +73,14 @@ class Group {
   const Voter& voter() const { return voter_; }
   ReplicaRecovery& recovery() { return recovery_; }
   Receipts& receipts() { return receipts_; }
-  bool is_current() const { return parts_.is_current; }
+  bool is_current() const { return parts_.is_current(); }
   // Returns the log of the term that this node serves, or null.
   const TermLog* served() const {
     return role_ == Role::established && is_current() ? log_.get() : nullptr;
   }
   std::optional<TermId> served_term() const {
     if (served() == nullptr) return std::nullopt;
-    return TermId{parts_.id(), log_->term().ballot.round};
-  }
-  // The node that the view names as the coordinator. REQUIRES: is_current().
-  const object::NodeId& chosen_node() const {
-    return parts_.view().member(parts_.view().coordinator(first_slot_)).id;
+    return TermId{parts_.id(), log_->term().round};
   }
   // REQUIRES: served().
   const Followers& followers() const { return *followers_; }
@@ -145,21 +143,20 @@ class Group {
   // The turns of a single voter commit at once, so it has no tail.
   bool has_followers() const { return parts_.voters().size() > 1; }
   bool is_stuck() const;
-  bool is_chosen() const { return is_current() && parts_.view().self_coordinates(first_slot_); }
-  bool must_drain() const;
+  bool is_chosen() const { return parts_.is_chosen(parts_.view().self_id()); }
+  bool is_final() const;
   bool must_keep_tail() const;
   void step_down(std::string_view reason);
   void request_barrier(const Ballot& term, ReplicaRecovery::BarrierDone done);
   runtime::Async<runtime::Status> campaign();
   void on_promise();
   void on_followers_changed();
-  void note_completeness();
-  bool can_replace_tails();
+  void close(const Ballot& term);
+  void spread_closure();
   void extend_turn(Durability durability);
 
   Tail tail_;
   ElectionParts parts_;
-  const uint16_t first_slot_;
   Receipts receipts_;
   TailRepair repair_;
   ReplicaRecovery recovery_;
@@ -167,10 +164,7 @@ class Group {
   Voter voter_;
   Candidate candidate_;
   Role role_ = Role::follower;
-  // When this node has last become a candidate or promised a ballot, or the group has entered or
-  // left the view.
-  uint64_t role_since_us_ = 0;
-  unsigned drain_attempts_ = 0;  // the ballots that it has promised since it left the view
+  uint64_t role_since_us_ = 0;  // when this node has last become a candidate
   runtime::Async<runtime::Status> campaign_;
   std::optional<Candidature> candidature_;  // It lasts while the view names this node.
   // These describe the last term that this node has won. Its turns may commit after it has ended.

@@ -50,12 +50,19 @@ bool GroupTable::has_frozen_tail(const object::SlotSet& slots) const {
 void GroupTable::follow_view(const ClusterView* before) {
   const ClusterView& view = *parts_.view;
   if (before == nullptr || before->has_elections() != view.has_elections() ||
-      before->groups().digest() != view.groups().digest()) {
+      before->groups().digest() != view.groups().digest() ||
+      before->closing_groups() != view.closing_groups()) {
     for (auto& [id, state] : parts_.store().groups()) open(state);
-    open_current_groups();
+    std::ranges::fill(current_, nullptr);
+    for (Group* const group : open_all(view.groups()))
+      group->parts().slots().for_each([&](uint16_t slot) { current_[slot] = group; });
+    previous_.clear();
+    if (view.closing_groups() != nullptr) previous_ = open_all(*view.closing_groups());
   }
   for (const auto& [id, group] : groups_) {
-    group->follow_view(current_[group->parts().slots().first()] == group.get());
+    Phase phase = std::ranges::contains(previous_, group.get()) ? Phase::closing : Phase::closed;
+    if (current_[group->parts().first_slot] == group.get()) phase = Phase::current;
+    group->follow_view(phase);
   }
   index();
   forget_needless_losses();
@@ -74,30 +81,25 @@ void GroupTable::forget_needless_losses() {
   parts_.history().set_memory(needless, storage::Memory::intact);
 }
 
-void GroupTable::open_current_groups() {
-  const ClusterView& view = *parts_.view;
+std::vector<Group*> GroupTable::open_all(const cluster::SlotGroups& groups) {
+  if (!parts_.view->has_elections()) return {};
   const storage::StoreShape& shape = parts_.repair.store.shape();
-  std::ranges::fill(current_, nullptr);
-  if (!view.has_elections()) return;
-  for (const cluster::SlotGroups::Group& of_view : view.groups().all()) {
-    const auto replicas = view.preference_list(of_view.first_slot);
-    if (!std::ranges::contains(replicas, view.self())) continue;
-    storage::GroupDefinition definition{
-        of_view.id, view.groups().slots(of_view.id, shape.shard, shape.shards), {}};
-    if (definition.slots.empty()) continue;
-    for (const ClusterView::Place place : replicas) {
-      definition.voters.push_back(view.member(place).id);
-    }
-    std::ranges::sort(definition.voters);
-    Group& group = open(parts_.store().open(std::move(definition)));
-    group.parts().slots().for_each([&](uint16_t slot) { current_[slot] = &group; });
+  std::vector<Group*> opened;
+  for (const cluster::SlotGroups::Group& group : groups.all()) {
+    std::vector<object::NodeId> voters = parts_.voters_of(group.id);
+    if (!std::ranges::contains(voters, parts_.view->self_id())) continue;
+    const object::SlotSet slots = groups.slots(group.id, shape.shard, shape.shards);
+    if (!slots.empty())
+      opened.push_back(&open(parts_.store().open({group.id, slots, std::move(voters)})));
   }
+  return opened;
 }
 
 void GroupTable::index() {
   live_.clear();
   for (const auto& [id, group] : groups_) {
-    if (group->is_current() || group->parts().state.is_stored()) live_.push_back(group.get());
+    if (group->parts().phase != Phase::closed || group->parts().state.is_stored())
+      live_.push_back(group.get());
   }
   working_.clear();
   std::ranges::copy_if(live_, std::back_inserter(working_), &Group::has_work);
@@ -145,6 +147,7 @@ void GroupTable::sweep(Group& group) {
   foreign.keep(group.tail().keys().slots);
   foreign.remove(group.tail().keys().loose_slots);
   foreign.for_each([this](uint16_t slot) { parts_.repair.store.flusher().drop_slot(slot); });
+  erase_records(group.tail().keys().outcomes);
   group.tail().remove(object::SlotSet::all());
   group.parts().state.forget();
   parts_.history().forget(group.parts().id());
@@ -168,12 +171,23 @@ void GroupTable::erase_records(const object::SlotSet& slots) {
   parts_.store().update_intents(erased);
 }
 
+void GroupTable::erase_records(const std::set<storage::RecordId>& ids) {
+  std::string erased;
+  for (const storage::RecordId& id : ids) storage::IntentTable::add_update(id, {}, erased);
+  parts_.store().update_intents(erased);
+}
+
 // ---- succession
+
+bool GroupTable::is_closing(const object::SlotSet& slots) const {
+  return std::ranges::any_of(previous_, [&](const Group* group) {
+    return group->parts().phase == Phase::closing && group->parts().slots().overlaps(slots);
+  });
+}
 
 Vote GroupTable::vote_for(const object::SlotSet& slots, uint64_t id,
                           const object::NodeId& candidate, const VoteRequest& request) const {
   Vote vote;
-  bool has_undrained_group = false;
   if (const Group* const own = find(id); own != nullptr && own->standing().is_active) {
     vote.standing = own->standing();
     vote.has_tail = !own->tail().empty();
@@ -183,11 +197,10 @@ Vote GroupTable::vote_for(const object::SlotSet& slots, uint64_t id,
                                     std::back_inserter(vote.unlisted));
     }
   } else {
-    vote.standing = inherited_standing(slots);
+    vote.standing.promised = promised_in(slots);
+    vote.standing.torn = true;
     vote.history.rollback = inherited_rollback(slots);
     for (const Group* const group : sharing(slots)) {
-      has_undrained_group =
-          has_undrained_group || (group->standing().is_active && !group->tail().empty());
       vote.has_tail = vote.has_tail || !group->tail().encoded(slots).empty();
     }
   }
@@ -199,11 +212,9 @@ Vote GroupTable::vote_for(const object::SlotSet& slots, uint64_t id,
   const bool may_have_leased = (promised != Ballot() && parts_.now_us() < parts_.leases_end_us) ||
                                std::ranges::any_of(groups_, binds_replica);
   const bool is_higher = request.ballot > promised && request.ballot.node == candidate;
-  vote.is_granted = (request.ballot == Ballot() || is_higher) && !has_undrained_group &&
+  vote.is_granted = (request.ballot == Ballot() || is_higher) &&
                     parts_.repair.store.write_refusal().empty() && !may_have_leased;
   vote.memory = parts_.history().memory_of(slots);
-  vote.has_keys = parts_.host.has_keys();
-  vote.has_caught_up = parts_.host.has_caught_up();
   return vote;
 }
 
@@ -219,22 +230,11 @@ void GroupTable::add_records(const object::SlotSet& slots, Vote& vote) const {
       [&](const storage::RecordId& id) { return slots.contains(id.slot) && is_in_tail(id); });
 }
 
-storage::Standing GroupTable::inherited_standing(const object::SlotSet& slots) const {
-  storage::Standing inherited;
-  for (const Group* const group : sharing(slots)) {
-    const storage::Standing& of = group->standing();
-    inherited.promised = std::max(inherited.promised, of.promised);
-    inherited.floor = std::max({inherited.floor, of.floor, of.installed.ballot, of.tail_term});
-  }
-  // In a handover this replica may have dropped a slot since it was complete.
-  object::SlotSet incomplete = slots;
-  for (const Group* const group : sharing(slots)) {
-    if (group->standing().complete == inherited.floor) incomplete.remove(group->parts().slots());
-  }
-  if (incomplete.empty() && !parts_.view->handing_over()) inherited.complete = inherited.floor;
-  inherited.tail_term = inherited.floor;
-  inherited.torn = true;
-  return inherited;
+Ballot GroupTable::promised_in(const object::SlotSet& slots) const {
+  Ballot highest;
+  for (const Group* const group : sharing(slots))
+    highest = std::max(highest, group->standing().promised);
+  return highest;
 }
 
 storage::Rollback GroupTable::inherited_rollback(const object::SlotSet& slots) const {
@@ -247,7 +247,9 @@ void GroupTable::activate(uint64_t id) {
   Group& heir = *groups_.at(id);
   QUORATE_ASSERT(!heir.standing().is_active);
   const object::SlotSet& slots = heir.parts().slots();
-  storage::Standing standing = inherited_standing(slots);
+  storage::Standing standing;
+  standing.promised = promised_in(slots);
+  standing.torn = true;  // No election adopts the tail of a closed group.
   standing.is_active = true;
   parts_.history().save(id, {.rollback = inherited_rollback(slots)});
   std::string tail;
@@ -261,25 +263,12 @@ void GroupTable::activate(uint64_t id) {
   index();
 }
 
-void GroupTable::retire(const object::SlotSet& slots) {
-  for (Group* const group : sharing(slots)) {
-    if (group->standing().is_active) group->retire();
-  }
-  index();
-}
-
 void GroupTable::note_incomplete(const object::SlotSet& slots) const {
   for (const Group* const group : sharing(slots)) {
     storage::Standing next = group->standing();
     next.complete = {};
     group->parts().state.save(next);
   }
-}
-
-void GroupTable::retire_later(uint64_t id) {
-  parts_.loop().post([this, &group = *groups_.at(id)] {
-    if (group.standing().is_active && !group.is_current()) retire(group.parts().slots());
-  });
 }
 
 }  // namespace quorate::coordinator

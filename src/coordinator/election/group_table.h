@@ -2,8 +2,8 @@
 // to their successors (docs/internals/elections.md, "Groups").
 //
 // Invariant: of the groups that share a slot, at most one is *active*, and only that one promises
-// ballots and accepts uncommitted turns. A group becomes active with its first promise, which
-// retires its predecessors. It inherits their ballots, and what is left of their tails.
+// ballots and accepts uncommitted turns. A group becomes active with its first promise, for which
+// its predecessors must be closed. It takes over their ballots, and what is left of their tails.
 //
 // A Group is never destroyed before the table, so that callbacks may refer to it. Thread: the
 // shard's.
@@ -13,6 +13,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <set>
 #include <vector>
 
 #include "coordinator/election/election_messages.h"
@@ -41,7 +42,7 @@ class GroupTable {
   Group* current(uint16_t slot) const { return current_[slot]; }
   // The group whose tail may name keys of the slot.
   Group* owner(uint16_t slot) const { return owner_[slot]; }
-  // The groups that the view has, or that have state on disk.
+  // The groups that are current or closing, or that have state on disk.
   const std::vector<Group*>& live() const { return live_; }
   // Those of them that Group::has_work() for, or had at the last tick.
   const std::vector<Group*>& working() const { return working_; }
@@ -56,22 +57,21 @@ class GroupTable {
   std::vector<Group*>& unopened() { return unopened_; }
 
   // ---- succession
-  // Returns this replica's vote in the group with these slots and this ID, of which it need not be
-  // a voter. The caller still has to check its view, and to promise.
+  // Whether this replica is a voter of a group with some of the slots that is not closed yet.
+  bool is_closing(const object::SlotSet& slots) const;
+  // Returns this replica's vote in the group with these slots and this ID. The caller still has to
+  // check its view, and to promise.
   Vote vote_for(const object::SlotSet& slots, uint64_t id, const object::NodeId& candidate,
                 const VoteRequest& request) const;
   // Adds the slots' records to the vote.
   void add_records(const object::SlotSet& slots, Vote& vote) const;
   void erase_records(const object::SlotSet& slots);
-  // Returns the standing with which a group of these slots would become active.
-  storage::Standing inherited_standing(const object::SlotSet& slots) const;
+  void erase_records(const std::set<storage::RecordId>& ids);
+  // Returns the highest ballot that this replica has promised in any group with some of the slots.
+  Ballot promised_in(const object::SlotSet& slots) const;
   // REQUIRES: the group is not active.
   void activate(uint64_t id);
-  // Retires the active groups that have some of the slots.
-  void retire(const object::SlotSet& slots);
-  // Retires the group in a task of its own, unless the view has it.
-  void retire_later(uint64_t id);
-  // No group with one of these slots is complete any more, so no successor inherits that either.
+  // No group with one of these slots is complete or final any more.
   void note_incomplete(const object::SlotSet& slots) const;
 
  private:
@@ -79,7 +79,8 @@ class GroupTable {
   storage::Rollback inherited_rollback(const object::SlotSet& slots) const;
   Group& open(storage::ElectionState& state);
   void forget_needless_losses();
-  void open_current_groups();
+  // Opens the groups in which this node is a voter.
+  std::vector<Group*> open_all(const cluster::SlotGroups& groups);
   void index();
   void sweep(Group& group);
   void erase_foreign_records();
@@ -88,6 +89,7 @@ class GroupTable {
   std::map<uint64_t, std::unique_ptr<Group>> groups_;
   boost::unordered_flat_map<uint64_t, Group*> by_id_;  // the same, for requests
   std::vector<Group*> live_, working_, unopened_;
+  std::vector<Group*> previous_;         // those of ClusterView::closing_groups()
   std::vector<Group*> current_, owner_;  // by slot
 };
 

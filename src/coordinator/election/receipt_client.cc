@@ -1,5 +1,6 @@
 #include "quorate/coordinator/election/receipt_client.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "coordinator/election/election_messages.h"
@@ -30,6 +31,8 @@ std::optional<ReceiptClient::Claim> ReceiptClient::open(uint64_t group,
   Sender& sender = senders_[group];
   if (!update_term(group, coordinator, sender)) return std::nullopt;
   while (sender.id == 0) sender.id = parts_.repair.random.next();
+  if (sender.voters.empty()) [[unlikely]]
+    sender.voters = parts_.voters_of(group);
   const ReceiptId id{sender.id, sender.first_open + sender.open.size() * kNumbersPerClaim,
                      sender.first_open, sender.term.round, group};
   sender.open.push_back(1);
@@ -92,9 +95,7 @@ void ReceiptClient::ask_for_term(uint64_t group, const object::NodeId& coordinat
     }
     done();
   };
-  parts_.repair.calls.call(coordinator, cluster::PeerService::election,
-                           encode_election_request({group, TermRequest()}),
-                           cluster::CallTimeout::while_healthy(kReceiptCallUs), std::move(learn));
+  parts_.call(coordinator, {group, TermRequest()}, kReceiptCallUs, std::move(learn));
 }
 
 bool ReceiptClient::has_majority(uint64_t group) const {
@@ -129,17 +130,18 @@ runtime::Async<void> ReceiptClient::run_recovery(Claim claim, Recovered done) {
   using State = ReceiptResponse::State;
   const uint64_t deadline_us = parts_.now_us() + kRecoveryTimeoutUs;
   ReceiptResponse response;
+  std::vector<object::NodeId> voters;
   for (uint64_t delay_us = 0; response.state == State::undecided; delay_us = kReceiptRetryUs) {
     runtime::Async<void> pause = runtime::delay(parts_.loop(), delay_us);
     co_await pause;
-    if (parts_.now_us() > deadline_us || !has_majority(claim.id.group)) break;
-    runtime::Async<ReceiptResponse> asking = ask_for_receipt(claim, coordinator_of(claim.id.group));
+    voters = voters_to_ask(claim.id.group);
+    if (parts_.now_us() > deadline_us || voters.empty()) break;
+    runtime::Async<ReceiptResponse> asking = ask_for_receipt(claim, voters.front());
     response = co_await asking;
   }
   if (response.state == State::unknown) {
     // One of the other voters may have coordinated since the batch's term.
-    const std::vector<object::NodeId> voters = healthy_followers(claim.id.group);
-    for (size_t i = 0; i < voters.size() && response.state != State::known; ++i) {
+    for (size_t i = 1; i < voters.size() && response.state != State::known; ++i) {
       runtime::Async<ReceiptResponse> asking = ask_for_receipt(claim, voters[i]);
       response = co_await asking;
     }
@@ -150,37 +152,25 @@ runtime::Async<void> ReceiptClient::run_recovery(Claim claim, Recovered done) {
   std::exchange(done, nullptr)(std::move(replies));
 }
 
-object::NodeId ReceiptClient::coordinator_of(uint64_t group) const {
+std::vector<object::NodeId> ReceiptClient::voters_to_ask(uint64_t group) const {
   const cluster::ClusterView& view = *parts_.view;
-  return view.member(view.coordinator(view.groups().find(group)->first_slot)).id;
-}
-
-std::vector<object::NodeId> ReceiptClient::healthy_followers(uint64_t group) const {
+  std::vector<object::NodeId> voters = senders_.at(group).voters;
+  std::erase_if(voters, [&](const object::NodeId& voter) { return !view.is_healthy(voter); });
+  const cluster::SlotGroups::Group* const current = view.groups().find(group);
+  if (current == nullptr) return voters;
   if (!has_majority(group)) return {};
-  const cluster::ClusterView& view = *parts_.view;
-  const uint16_t slot = view.groups().find(group)->first_slot;
-  std::vector<object::NodeId> followers;
-  for (const cluster::ClusterView::Place place : view.preference_list(slot)) {
-    const cluster::ClusterView::Node& node = view.member(place);
-    if (place != view.coordinator(slot) && node.healthy()) followers.push_back(node.id);
-  }
-  return followers;
+  const object::NodeId& coordinator = view.member(view.coordinator(current->first_slot)).id;
+  std::ranges::stable_partition(voters, [&](const auto& voter) { return voter == coordinator; });
+  return voters;
 }
 
 runtime::Async<ReceiptResponse> ReceiptClient::ask_for_receipt(Claim claim, object::NodeId voter) {
-  using cluster::PeerService;
-  const std::string body = encode_election_request(
-      {claim.id.group, ReceiptRequest{claim.term, claim.id.sender, claim.id.number, claim.since}});
+  const ReceiptRequest request{claim.term, claim.id.sender, claim.id.number, claim.since};
   runtime::Future<ReceiptResponse> response(parts_.loop());
   auto done = [set = response.setter()](cluster::PeerCalls::Response bytes) {
     set((bytes ? decode_receipt_response(*bytes) : std::nullopt).value_or(ReceiptResponse()));
   };
-  if (voter == parts_.view->self_id()) {
-    parts_.repair.calls.call_locally(PeerService::election, body, kReceiptCallUs, std::move(done));
-  } else {
-    parts_.repair.calls.call(voter, PeerService::election, body,
-                             cluster::CallTimeout::while_healthy(kReceiptCallUs), std::move(done));
-  }
+  parts_.call(voter, {claim.id.group, request}, kReceiptCallUs, std::move(done));
   co_return co_await response;
 }
 

@@ -39,7 +39,7 @@ bool Receipts::is_of_term(const ReceiptId& id) const {
   const Ballot& promised = parts_.state.standing().promised;
   const bool has_round =
       promised.round == id.round || runtime::mutant(runtime::Mutant::receipt_term_ignored);
-  return has_round && parts_.is_current && parts_.standing().is_active &&
+  return has_round && parts_.is_current() && parts_.standing().is_active &&
          promised.node == parts_.view().self_id();
 }
 
@@ -131,6 +131,7 @@ void Receipts::serve(const object::NodeId& from, const ReceiptRequest& request,
   }
   pending_requests_.push_back(
       {from, request, reply, parts_.loop().clock().monotonic_us() + kPendingRequestTimeoutUs});
+  if (parts_.phase == Phase::closed) end_turn(nullptr);
 }
 
 void Receipts::end_turn(const TermLog* served) {
@@ -171,8 +172,9 @@ std::optional<ReceiptResponse> Receipts::response_to(const PendingRequest& pendi
       parts_.shard.observer->first_undelivered_turn(parts_.id(), pending.from);
   if (undelivered == 0) return std::nullopt;
   if (auto decided = decided_response_to(request)) return decided;
-  if (served == nullptr || request.term > served->term().ballot) return std::nullopt;
-  const Ballot& term = served->term().ballot;
+  if (parts_.phase == Phase::closed) return ReceiptResponse{State::unknown};
+  if (served == nullptr || request.term > served->term()) return std::nullopt;
+  const Ballot& term = served->term();
   if (request.term < term) return ReceiptResponse{State::unknown};
   ReceiptResponse response{State::known};
   // A holder of a read lease may still lack a turn that a majority has.

@@ -45,17 +45,17 @@ void ReplicaRecovery::begin_following(uint64_t last_turn, const storage::Rollbac
   has_installed_ = true;
   ++gaps_;
   const storage::Standing& standing = parts_.standing();
-  if (is_new_term && standing.complete == standing.installed.ballot) closed_gaps_ = gaps_;
+  if (is_new_term && standing.complete == standing.installed) closed_gaps_ = gaps_;
 }
 
 // The winner's state is what the term begins with.
 void ReplicaRecovery::begin_leading(const storage::Rollback& rollback) {
   const storage::Standing& standing = parts_.standing();
-  QUORATE_ASSERT(standing.installed.ballot.node == parts_.view().self_id());
+  QUORATE_ASSERT(standing.installed.node == parts_.view().self_id());
   parts_.shard.history().resolve_repairs(parts_.slots(), 0);
   begin_following(0, rollback, true);
   closed_gaps_ = gaps_;
-  save(standing.complete == standing.installed.ballot);
+  save(true);
 }
 
 void ReplicaRecovery::lift_quarantines(const storage::Rollback& rollback) {
@@ -79,20 +79,20 @@ void ReplicaRecovery::note_turn(uint64_t turn, uint64_t previous) {
 void ReplicaRecovery::note_repair(uint16_t slot) {
   ++repairs_;
   parts_.shard.history().mark_repaired(slot);
-  const Ballot& term = parts_.standing().installed.ballot;
+  const Ballot& term = parts_.standing().installed;
   if (term.node != parts_.view().self_id() || term != parts_.standing().promised) save(false);
 }
 
-void ReplicaRecovery::note_incomplete() {
-  if (parts_.standing().installed.ballot.node != parts_.view().self_id()) ++gaps_;
+void ReplicaRecovery::note_incomplete(const object::SlotSet& slots) {
+  if (parts_.standing().installed.node != parts_.view().self_id()) ++gaps_;
   save(false);
-  parts_.shard.groups.note_incomplete(parts_.slots());
+  parts_.shard.groups.note_incomplete(slots);
 }
 
 // ---- catching up
 
 void ReplicaRecovery::follow(const Ballot& term) {
-  QUORATE_ASSERT(term == parts_.standing().installed.ballot);
+  QUORATE_ASSERT(term == parts_.standing().installed);
   followed_ = term;
   resume();
 }
@@ -106,15 +106,15 @@ void ReplicaRecovery::stop() {
 
 bool ReplicaRecovery::must_pull() const {
   const storage::Standing& standing = parts_.standing();
-  if (standing.installed.ballot.node == parts_.view().self_id()) return false;
-  return standing.complete != standing.installed.ballot ||
+  if (standing.installed.node == parts_.view().self_id()) return false;
+  return standing.complete != standing.installed ||
          (parts_.shard.may_discard_writes() && closed_gaps_ != gaps_);
 }
 
 void ReplicaRecovery::resume() {
   if (!followed_ || catch_up_.is_running()) return;
   pass_barrier();
-  const bool lacks_barrier = parts_.shard.may_discard_writes() && parts_.is_current &&
+  const bool lacks_barrier = parts_.shard.may_discard_writes() && parts_.is_current() &&
                              (!parts_.history().is_whole || parts_.memory() != Memory::intact);
   if (!must_pull() && !lacks_barrier) return;
   catch_up_ = catch_up(*followed_);
@@ -124,7 +124,7 @@ void ReplicaRecovery::resume() {
 // A page of a slot is sent only when the coordinator's tail in that slot has committed. So the pull
 // also brings the turns that this replica has acknowledged and forgotten.
 Async<Status> ReplicaRecovery::catch_up(Ballot term) {
-  QUORATE_ASSERT(parts_.standing().installed.ballot == term && parts_.standing().promised == term);
+  QUORATE_ASSERT(parts_.standing().installed == term && parts_.standing().promised == term);
   if (must_pull()) {
     const uint64_t gaps = gaps_;
     std::vector<object::NodeId> coordinator{term.node};
@@ -136,7 +136,7 @@ Async<Status> ReplicaRecovery::catch_up(Ballot term) {
     parts_.state.save(next);
     closed_gaps_ = gaps;
   }
-  if (!parts_.shard.may_discard_writes() || !parts_.is_current) co_return Status();
+  if (!parts_.shard.may_discard_writes() || !parts_.is_current()) co_return Status();
 
   const uint64_t repairs = repairs_;
   runtime::Future<std::optional<uint64_t>> committed(parts_.loop());

@@ -66,13 +66,13 @@ class ReplicaRecovery {
   // REQUIRES: the turn is of the installed term.
   void note_turn(uint64_t turn, uint64_t previous);
   void note_repair(uint16_t slot);
-  // Some slots were dropped, so the replica lacks committed changes.
-  void note_incomplete();
+  // These slots were dropped, so the replica lacks committed changes.
+  void note_incomplete(const object::SlotSet& slots);
   // The replica has turned out to be damaged while it runs, so it needs a term again.
   void note_damage() { has_installed_ = false; }
 
   // ---- catching up
-  // The winner of the installed term has every committed change, so catching up can begin.
+  // Begins to catch up with the winner of the installed term.
   void follow(const Ballot& term);
   // Starts whatever step is missing. Call it from time to time, because a step may fail.
   void resume();

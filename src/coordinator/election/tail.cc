@@ -201,7 +201,7 @@ void Tail::freeze() {
 void Tail::extend(std::string_view keys) {
   QUORATE_ASSERT(!is_live_);
   const storage::Standing& standing = state_.standing();
-  label(std::max(standing.tail_term, standing.installed.ballot), standing.torn);
+  label(std::max(standing.tail_term, standing.installed), standing.torn);
   repaired_by_.clear();
   has_copies_ = true;
   TailKeys added;

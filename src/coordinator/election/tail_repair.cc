@@ -5,6 +5,8 @@
 #include "quorate/repair/key_replacement.h"
 #include "quorate/runtime/mutants.h"
 
+#include "coordinator/election/group_table.h"
+
 namespace quorate::coordinator {
 namespace {
 
@@ -137,13 +139,16 @@ Async<Status> TailRepair::discard(Task task, TailKeys own) {
   Async<Status> access = request_access(source, std::move(request));
   Status status = co_await access;
   if (!status && (has_one_source || task.adopted.empty())) co_return status;
+  if (!status) own.flushed = own.slots;
+  Async<Status> replacing = replace(std::move(own), source, task.is_established);
+  co_return co_await replacing;
+}
 
+Async<Status> TailRepair::replace(TailKeys own, NodeId source, bool is_final) {
   // The source's keys may have turns that a rollback will undo.
   own.slots.for_each([this](uint16_t slot) { parts_.shard.history().mark_repaired(slot); });
-  std::string erased;
-  for (const storage::RecordId& id : own.outcomes) storage::IntentTable::add_update(id, {}, erased);
-  parts_.shard.store().update_intents(erased);
-  object::SlotSet dropped = status ? own.flushed : own.slots;
+  parts_.shard.groups.erase_records(own.outcomes);
+  object::SlotSet dropped = own.flushed;
   dropped.remove(parts_.tail.keys().loose_slots);
   dropped.for_each([this](uint16_t slot) {
     parts_.shard.repair.store.flusher().drop_slot(slot);
@@ -152,10 +157,10 @@ Async<Status> TailRepair::discard(Task task, TailKeys own) {
   const uint64_t discarded_before = std::exchange(discarded_, discarded_ + dropped.size());
   std::vector<repair::KeyName> keys;
   for (const TailKeys::Name& key : own.strict) {
-    if (status && !own.flushed.contains(key.slot)) keys.push_back(key);
+    if (!own.flushed.contains(key.slot)) keys.push_back(key);
   }
-  Async<Status> replacing = replace(std::move(keys), source, task.is_established);
-  status = co_await replacing;
+  Async<Status> replacing = replace_keys(std::move(keys), source, is_final);
+  Status status = co_await replacing;
   if (discarded_ != discarded_before) {
     spdlog::info("Shard {} has replaced {} keys that had uncommitted changes", parts_.shape().shard,
                  discarded_ - discarded_before);
@@ -165,7 +170,8 @@ Async<Status> TailRepair::discard(Task task, TailKeys own) {
 
 // A key may bring loose changes along. If it were replaced again after an interruption, their dots
 // would make them look removed. So it leaves the tail as soon as its replacement is final.
-Async<Status> TailRepair::replace(std::vector<repair::KeyName> keys, NodeId source, bool is_final) {
+Async<Status> TailRepair::replace_keys(std::vector<repair::KeyName> keys, NodeId source,
+                                       bool is_final) {
   const uint64_t delay_us = keys.size() * kRemovalDelayUsPerKey;
   repair::KeyReplacement replacement;
   replacement.keys = std::move(keys);
@@ -192,20 +198,8 @@ void TailRepair::remove_replaced() {
   if (!replaced_.empty()) parts_.tail.remove(std::exchange(replaced_, {}));
 }
 
-Async<Status> TailRepair::collect(Task task, PartialSource source) {
-  TailKeys hidden;
-  if (!hidden.add(source.tail, parts_.shape())) co_return runtime::fail("invalid keys of a tail");
-  ShareRequest request{task.ballot, parts_.slots(), std::vector(1, source.voter)};
-  request.slots.remove(hidden.slots);
-  Async<Status> pulling = task.discards_from ? request_access(*task.discards_from, request)
-                                             : pull(request.slots, request.sources);
-  co_return co_await pulling;
-}
-
-Async<Status> TailRepair::pull(object::SlotSet slots, std::vector<NodeId> sources,
-                               std::optional<uint64_t> timeout_us) {
+Async<Status> TailRepair::pull(object::SlotSet slots, std::vector<NodeId> sources) {
   runtime::Future<Status> pulled(parts_.loop());
-  if (timeout_us) pulled.set_after(*timeout_us, runtime::fail("the catch-up has timed out"));
   parts_.shard.puller.pull_urgently(slots, sources, pulled.setter());
   co_return co_await pulled;
 }

@@ -40,12 +40,11 @@ class TailRepair {
 
   // REQUIRES: the tail is frozen, and no other run() is under way.
   runtime::Async<runtime::Status> run(Task task);
-  // Brings the slots that are outside the source's tail to the replica that will replace this one's
-  // keys, or to this one if it discards nothing.
-  runtime::Async<runtime::Status> collect(Task task, PartialSource source);
-  // Pulls each of the slots from all sources. After a timeout it fails, but the pulls go on.
-  runtime::Async<runtime::Status> pull(object::SlotSet slots, std::vector<object::NodeId> sources,
-                                       std::optional<uint64_t> timeout_us = std::nullopt);
+  // Replaces these keys of the tail by those of the source, and drops the flushed slots. With
+  // `is_final`, no election can adopt them any more.
+  runtime::Async<runtime::Status> replace(TailKeys own, object::NodeId source, bool is_final);
+  // Pulls each of the slots from all sources.
+  runtime::Async<runtime::Status> pull(object::SlotSet slots, std::vector<object::NodeId> sources);
   // Takes the keys whose replacement is final out of the tail. Call it after cancelling run().
   void remove_replaced();
   // The number of keys and flushed slots whose changes were discarded since the process started.
@@ -57,8 +56,8 @@ class TailRepair {
   runtime::Async<void> apply_staged(AdoptedTail tail, repair::StagedKeys keys,
                                     uint64_t tail_version);
   runtime::Async<runtime::Status> discard(Task task, TailKeys own);
-  runtime::Async<runtime::Status> replace(std::vector<repair::KeyName> keys, object::NodeId source,
-                                          bool is_final);
+  runtime::Async<runtime::Status> replace_keys(std::vector<repair::KeyName> keys,
+                                               object::NodeId source, bool is_final);
 
   const ElectionParts& parts_;
   Receipts& receipts_;

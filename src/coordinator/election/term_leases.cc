@@ -131,7 +131,7 @@ void TermLeases::update(Group& group) const {
 bool TermLeases::grant(Group& group, const object::NodeId& to) const {
   const storage::Standing& standing = group.standing();
   if (!group.is_current() || !standing.is_active || standing.promised.node != to ||
-      group.chosen_node() != to || group.voter().may_have_forgotten_promises()) {
+      !group.parts().is_chosen(to) || group.voter().may_have_forgotten_promises()) {
     return false;
   }
   group.lease().granted_to = standing.promised;

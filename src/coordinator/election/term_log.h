@@ -23,7 +23,7 @@ inline bool followers_have_tails(const storage::GroupDefinition& group) {
 class TermLog {
  public:
   // `last_turn` is the shard's last turn before the term. REQUIRES: the group outlives it.
-  TermLog(const storage::GroupDefinition& group, size_t majority, const storage::Term& term,
+  TermLog(const storage::GroupDefinition& group, size_t majority, const Ballot& term,
           uint64_t last_turn)
       : group_(group),
         majority_(majority),
@@ -33,7 +33,7 @@ class TermLog {
 
   const storage::GroupDefinition& group() const { return group_; }
   size_t majority() const { return majority_; }
-  const storage::Term& term() const { return term_; }
+  const Ballot& term() const { return term_; }
   uint64_t committed() const { return committed_; }
   // The term's last turn, or 0 if it has none yet.
   uint64_t last() const { return last_; }
@@ -47,9 +47,9 @@ class TermLog {
   TurnHeader open(uint64_t turn, bool is_strict, uint64_t now_us) {
     uncommitted_.emplace_back(turn, now_us);
     if (is_strict) strict_.push_back(turn);
-    TurnHeader header{committed_, term_.ballot, turn, std::exchange(last_, turn), {}};
+    TurnHeader header{committed_, term_, turn, std::exchange(last_, turn), {}};
     header.group = group_.id;
-    acknowledge(term_.ballot.node, turn);
+    acknowledge(term_.node, turn);
     return header;
   }
   // The voter has accepted the turn, and so has all uncommitted turns before it.
@@ -76,7 +76,7 @@ class TermLog {
  private:
   const storage::GroupDefinition& group_;
   const size_t majority_;
-  const storage::Term term_;
+  const Ballot term_;
   uint64_t committed_, last_ = 0;
   std::vector<uint64_t> acknowledged_;                     // by voter
   std::deque<std::pair<uint64_t, uint64_t>> uncommitted_;  // turns, and when they were opened

@@ -19,9 +19,6 @@ using runtime::Status;
 using storage::Memory;
 
 constexpr uint64_t kPollTimeoutUs = 1'000'000;
-// A replica that needs longer is far behind. It installs the term, and catches up while that
-// serves.
-constexpr uint64_t kCatchUpUs = 1'000'000;
 
 }  // namespace
 
@@ -37,17 +34,10 @@ Voter::Voter(const ElectionParts& parts, TailRepair& repair, ReplicaRecovery& re
 // ---- promises
 
 Vote Voter::vote(const object::NodeId& candidate, const VoteRequest& request) {
-  const cluster::ClusterView& view = parts_.view();
   Vote vote = parts_.shard.groups.vote_for(parts_.slots(), parts_.id(), candidate, request);
-  if (request.is_draining) {
-    vote.is_retired = !parts_.is_current && !standing().is_active;
-    vote.is_granted = vote.is_granted && !parts_.is_current && parts_.takes_part();
-  } else {
-    vote.is_granted = vote.is_granted && parts_.is_current &&
-                      view.member(view.coordinator(parts_.slots().first())).id == candidate;
-  }
-  vote.is_granted = vote.is_granted && !may_have_forgotten_promises() &&
-                    parts_.host().may_hand_over(parts_.slots());
+  vote.is_granted = vote.is_granted && request.is_closing == !parts_.is_current() &&
+                    parts_.takes_part() && parts_.is_chosen(candidate) &&
+                    !may_have_forgotten_promises() && parts_.host().may_hand_over(parts_.slots());
   if (vote.is_granted && request.ballot != Ballot()) {
     promise(request.ballot);
     vote.standing = standing();
@@ -61,7 +51,7 @@ Vote Voter::vote(const object::NodeId& candidate, const VoteRequest& request) {
 // A group that is not active continues the ballots of those that had its slots.
 Ballot Voter::promised() const {
   if (standing().is_active) return standing().promised;
-  return parts_.shard.groups.inherited_standing(parts_.slots()).promised;
+  return parts_.shard.groups.promised_in(parts_.slots());
 }
 
 void Voter::promise(const Ballot& ballot) {
@@ -72,7 +62,7 @@ void Voter::promise(const Ballot& ballot) {
   storage::Standing next = standing();
   next.promised = ballot;
   parts_.state.save(next);
-  position_ = catch_up_until_us_ = 0;
+  position_ = 0;
   is_source_ = false;
   committed_.reset();
   parts_.tail.freeze();
@@ -124,6 +114,7 @@ bool Voter::has_foreign_tail() const {
 void Voter::note_committed(uint64_t turn) {
   committed_ = std::max(committed_.value_or(0), turn);
   position_ = std::max(position_, turn);
+  if (end_catch_up_) std::exchange(end_catch_up_, nullptr)({});
   if (has_foreign_tail()) return;
   parts_.tail.follow(standing().promised);
   parts_.tail.commit(standing().promised, turn);
@@ -135,7 +126,7 @@ Voter::Acceptance Voter::check(const TurnHeader& header) {
   const bool is_promised = standing().is_active && header.ballot == standing().promised;
   if (is_promised) note_committed(header.committed);
   if (header.ballot < parts_.history().rollback.ballot) return Acceptance::superseded;
-  const bool follows = standing().installed.ballot == header.ballot && !installation_.is_running();
+  const bool follows = standing().installed == header.ballot && !installation_.is_running();
   if (!recovery_.accepts_turns() ||
       (is_promised && parts_.shard.may_discard_writes() && !follows)) {
     return Acceptance::not_yet;
@@ -162,15 +153,14 @@ void Voter::accept(const TurnHeader& header) {
     position_ = header.turn;
     last_turn_us_ = parts_.shard.now_us();
   }
-  if (header.ballot == standing().installed.ballot)
-    recovery_.note_turn(header.turn, header.previous);
+  if (header.ballot == standing().installed) recovery_.note_turn(header.turn, header.previous);
   receipts_.accept(header);
 }
 
 // The winner may replace this replica's keys, so it must have fetched all their loose changes.
 bool Voter::accepts_loose_change(const object::Change& change, const object::NodeId& from) const {
   const Ballot& ballot = standing().promised;
-  const bool is_electing = ballot != standing().installed.ballot && ballot.node != from &&
+  const bool is_electing = ballot != standing().installed && ballot.node != from &&
                            ballot.node != parts_.view().self_id() && parts_.is_healthy(ballot.node);
   return !is_electing && !parts_.tail.has_strict_change({change.key, 0, change.slot, change.db});
 }
@@ -179,7 +169,7 @@ bool Voter::accepts_loose_change(const object::Change& change, const object::Nod
 
 void Voter::install(const object::NodeId& from, InstallRequest request,
                     cluster::PeerCalls::Reply reply) {
-  const Ballot ballot = request.term.ballot;
+  const Ballot ballot = request.term;
   if (!parts_.takes_part() || ballot.node != from || may_have_forgotten_promises() ||
       (recovery_.awaits_term() && !std::exchange(has_requested_records_, true))) {
     return reply.with_byte(Installation::failed);
@@ -191,17 +181,14 @@ void Voter::install(const object::NodeId& from, InstallRequest request,
   receipts_.note_last_turn(ballot, request.last_turn);
   if (request.stage != InstallRequest::Stage::proposed) note_committed(request.committed);
   if (committed_) request.tail.clear();  // It has committed, and arrives like any other change.
-  if (standing().installed.ballot != ballot || has_foreign_tail() || recovery_.awaits_term()) {
-    if (must_drop_slots(request) && !request.is_complete) {
-      return reply.with_byte(Installation::failed);
-    }
+  if (standing().installed != ballot || has_foreign_tail() || recovery_.awaits_term()) {
     waiting_.push_back(reply);
     if (installation_.is_running()) return;
     installation_ = run_installation(std::move(request));
     return installation_.start();
   }
   recovery_.lift_quarantines(request.rollback);
-  if (request.is_complete) recovery_.follow(ballot);
+  recovery_.follow(ballot);
   const bool is_complete = standing().complete == ballot;
   parts_.shard.coordinator.after_journal([reply, is_complete] {
     reply.with_byte(is_complete ? Installation::complete : Installation::installed);
@@ -217,11 +204,8 @@ bool Voter::must_drop_slots(const InstallRequest& request) const {
 // Only a complete replica can replace the tail of an absent voter. So the majority that establishes
 // a term catches up first, in case the winner loses its disk.
 Async<Status> Voter::run_installation(InstallRequest request) {
-  const Ballot ballot = request.term.ballot;
-  if (catch_up_until_us_ == 0) catch_up_until_us_ = parts_.shard.now_us() + kCatchUpUs;
-  const bool catches_up = request.is_complete && !committed_ && parts_.is_current &&
-                          standing().installed.ballot != ballot &&
-                          parts_.shard.now_us() < catch_up_until_us_;
+  const Ballot ballot = request.term;
+  const bool catches_up = !committed_ && standing().installed != ballot;
   Async<Status> transferring = transfer(request, catches_up);
   Status status = co_await transferring;
   if (!status) {
@@ -229,7 +213,7 @@ Async<Status> Voter::run_installation(InstallRequest request) {
     respond_to_installation(Installation::failed);
     co_return status;
   }
-  finish_installation(request, catches_up);
+  finish_installation(request, catches_up && !committed_);
   runtime::Future<bool> is_synced(parts_.loop());
   parts_.shard.coordinator.when_synced([set = is_synced.setter()] { set(true); });
   co_await is_synced;
@@ -239,7 +223,7 @@ Async<Status> Voter::run_installation(InstallRequest request) {
 
 // Makes this replica's state the one that the term begins with.
 Async<Status> Voter::transfer(const InstallRequest& request, bool catches_up) {
-  const Ballot ballot = request.term.ballot;
+  const Ballot ballot = request.term;
   const bool drops_slots = must_drop_slots(request);
   const bool has_old_tail =
       !parts_.tail.empty() && (standing().torn || standing().tail_term != ballot);
@@ -254,7 +238,7 @@ Async<Status> Voter::transfer(const InstallRequest& request, bool catches_up) {
   parts_.tail.freeze();
   Status status;
   if (drops_slots) {
-    Async<Status> dropping = divergence_.drop(ballot.node, request.rollback.end);
+    Async<Status> dropping = divergence_.drop(parts_.slots(), ballot.node, request.rollback.end);
     status = co_await dropping;
     if (!status) co_return status;
   }
@@ -263,8 +247,8 @@ Async<Status> Voter::transfer(const InstallRequest& request, bool catches_up) {
   if (!request.tail.empty()) task.adopted.push_back({ballot.node, request.tail, request.records});
   Async<Status> repairing = repair_.run(task);
   status = co_await repairing;
-  if (status && catches_up) {
-    Async<Status> pulling = repair_.pull(parts_.slots(), task.sources, kCatchUpUs);
+  if (status && catches_up && !committed_) {
+    Async<Status> pulling = catch_up(ballot.node);
     status = co_await pulling;
   }
   if (!status) co_return status;
@@ -275,20 +259,28 @@ Async<Status> Voter::transfer(const InstallRequest& request, bool catches_up) {
   co_return status;
 }
 
+// If other voters establish the term, this one installs it at once, and goes on pulling meanwhile.
+Async<Status> Voter::catch_up(object::NodeId winner) {
+  runtime::Future<Status> pulled(parts_.loop());
+  end_catch_up_ = pulled.setter();
+  parts_.shard.puller.pull_urgently(parts_.slots(), {winner}, pulled.setter());
+  co_return co_await pulled;
+}
+
 void Voter::finish_installation(const InstallRequest& request, bool is_complete) {
-  const Ballot& term = request.term.ballot;
+  const Ballot& term = request.term;
   QUORATE_ASSERT(standing().is_active && standing().promised == term);
-  QUORATE_ASSERT(standing().installed.ballot <= term);
+  QUORATE_ASSERT(standing().installed <= term);
   spdlog::log(parts_.log_level(), "This node follows node {} in term {} of the group of slot {}",
               object::node_id_text(term.node).substr(0, 12), term.round, parts_.slots().first());
   parts_.shard.store().update_intents(request.records);
   storage::Standing next = standing();
-  const bool is_new_term = std::exchange(next.installed, request.term).ballot != term;
+  const bool is_new_term = std::exchange(next.installed, term) != term;
   if (is_complete) next.complete = term;
   parts_.state.save(next);
   parts_.tail.follow(term);
   recovery_.begin_following(request.last_turn, request.rollback, is_new_term);
-  if (request.is_complete) recovery_.follow(term);
+  recovery_.follow(term);
 }
 
 void Voter::respond_to_installation(Installation result) {
@@ -301,7 +293,7 @@ void Voter::respond_to_installation(Installation result) {
 Async<std::optional<Vote>> ask_for_standing(const ElectionParts& parts, object::NodeId voter,
                                             uint64_t timeout_us) {
   runtime::Future<std::optional<Vote>> vote(parts.loop());
-  parts.call(voter, VoteRequest{{}, !parts.is_current}, timeout_us,
+  parts.call(voter, VoteRequest{{}, !parts.is_current()}, timeout_us,
              [voter, set = vote.setter()](cluster::PeerCalls::Response response) {
                set(response ? decode_vote(voter, *response) : std::nullopt);
              });

@@ -73,6 +73,7 @@ class Voter {
   bool must_drop_slots(const InstallRequest& request) const;
   runtime::Async<runtime::Status> run_installation(InstallRequest request);
   runtime::Async<runtime::Status> transfer(const InstallRequest& request, bool catches_up);
+  runtime::Async<runtime::Status> catch_up(object::NodeId winner);
   runtime::Async<runtime::Status> poll_voters();
   void finish_installation(const InstallRequest& request, bool is_complete);
   void respond_to_installation(Installation result);
@@ -86,7 +87,7 @@ class Voter {
   uint64_t position_ = 0, last_turn_us_ = 0;
   std::optional<uint64_t> committed_;  // the last turn of that term that is known to be committed
   runtime::Async<runtime::Status> installation_, poll_;
-  uint64_t catch_up_until_us_ = 0;  // It is 0 until the promised term is proposed.
+  std::function<void(runtime::Status)> end_catch_up_;  // It ends the wait of catch_up().
   bool is_source_ = false, has_polled_ = false;
   // A replica that may have forgotten intents has refused an installation, so the next one has
   // them.

@@ -78,7 +78,7 @@ void QuorumReads::set_view(std::shared_ptr<const ClusterView> view) {
 void QuorumReads::check(const object::Key& key, unsigned read_quorum, ShardCoordinator::Run done) {
   ++statistics_.checks;
   if (view_ == nullptr || view_->alone()) return done({});
-  if (read_quorum <= 1 && !is_behind(key.slot) && !view_->handing_over()) return done({});
+  if (read_quorum <= 1 && !is_behind(key.slot)) return done({});
   auto check = std::make_shared<Check>(key);
   check->quorum = read_quorum;
   check->done = std::move(done);
@@ -103,20 +103,16 @@ void QuorumReads::begin(const CheckRef& check) {
   // A value on which replicas disagreed must reach a write quorum before it is returned.
   const uint16_t slot = check->key.slot;
   const auto stand_ins = view_->stand_ins(check->key);
-  const bool both = stand_ins.empty() && view_->handing_over();
-  const auto replicas = both ? view_->replicas(slot) : view_->preference_list(slot);
-  const auto list = stand_ins.empty() ? replicas : stand_ins;
+  const auto list = stand_ins.empty() ? view_->preference_list(slot) : stand_ins;
   const auto all = static_cast<unsigned>(list.size());
   unsigned quorum = check->quorum;
   if (check->differed) quorum = std::max(quorum, view_->quorum().write);
-  if (both) quorum = any_of_both(slot, quorum, check->differed);
   check->missing = std::min(quorum, all) - 1;
   check->candidates.clear();
   check->next = 0;
   const ClusterView::Place first = stand_ins.empty() ? view_->coordinator(slot) : stand_ins[0];
   if (first != view_->self() && first != ClusterView::kNobody) check->candidates.push_back(first);
   for (const bool healthy : {true, false}) {
-    if (both && !healthy) break;
     for (const ClusterView::Place place : list) {
       if (place == view_->self() || place == first) continue;
       if (view_->member(place).healthy() == healthy) check->candidates.push_back(place);
@@ -136,26 +132,9 @@ void QuorumReads::begin(const CheckRef& check) {
   }
 }
 
-// Returns how many of the slot's healthy replicas, chosen arbitrarily, contain a quorum of both
-// rings. This node counts as healthy, because its own copy is always read.
-unsigned QuorumReads::any_of_both(uint16_t slot, unsigned quorum, bool has_differed) const {
-  const auto count_usable = [this](std::span<const ClusterView::Place> list) {
-    return static_cast<unsigned>(std::ranges::count_if(list, [this](ClusterView::Place place) {
-      return place == view_->self() || view_->member(place).healthy();
-    }));
-  };
-  const auto needed_for = [&](std::span<const ClusterView::Place> list, unsigned copies) {
-    return count_usable(view_->replicas(slot)) - count_usable(list) +
-           std::min(copies, view_->count_remaining(list));
-  };
-  const cluster::Quorum& before = view_->source_quorum();
-  const unsigned copies_before = std::max(before.read, has_differed ? before.write : 1);
-  return std::max({needed_for(view_->preference_list(slot), quorum),
-                   needed_for(view_->other_list(slot), copies_before), 1U});
-}
-
-bool QuorumReads::two_copies_are_quorum(uint16_t slot) const {
-  return view_->quorum().write <= 2 && view_->other_list(slot).empty();
+// The replicas of a closed group, this one included, may have missed the writes of its successor.
+bool QuorumReads::has_outlasted_groups(const Check& check) const {
+  return check.view->groups().digest() != view_->groups().digest();
 }
 
 bool QuorumReads::request_next(const CheckRef& check) {
@@ -323,10 +302,9 @@ void QuorumReads::no_response(const CheckRef& check) {
   }
 }
 
-// The replicas of an earlier ring may have missed the writes of the present one.
 void QuorumReads::one_agrees(const CheckRef& check) {
   if (!check->waits()) return;
-  if (check->view->ring_digest() != view_->ring_digest()) return restart(check);
+  if (has_outlasted_groups(*check)) return restart(check);
   --check->open;
   if (--check->missing == 0) agreed(check);
 }
@@ -408,8 +386,7 @@ void QuorumReads::after_repair(const CheckRef& check, uint64_t digest) {
   if (!check->done) return;
   parts_.coordinator.when_ready(check->key, [this, check, digest](const runtime::Status& status) {
     if (!status) return fail(check);
-    const bool enough =
-        check->missing == 1 && check->quorum <= 2 && two_copies_are_quorum(check->key.slot);
+    const bool enough = check->missing == 1 && check->quorum <= 2 && two_copies_are_quorum();
     if (!enough) return restart(check);
     check->digest = digest;
     one_agrees(check);
@@ -418,6 +395,10 @@ void QuorumReads::after_repair(const CheckRef& check, uint64_t digest) {
 
 void QuorumReads::restart(const CheckRef& check) {
   if (!check->done) return;
+  if (has_outlasted_groups(*check)) {
+    return finish(check, runtime::fail(runtime::ErrorCode::try_again,
+                                       "the replicas of the key have changed during the read"));
+  }
   if (++check->attempts > kAttemptsMax) return fail(check);
   // Responses in flight refer to the old digest. A new Check keeps them from counting.
   auto again = std::make_shared<Check>(check->key);
@@ -452,7 +433,7 @@ void QuorumReads::agreed(const CheckRef& check) {
 // commit. A change from another node is on two replicas, which may be enough.
 void QuorumReads::agreed_and_ready(const CheckRef& check) {
   if (digest_of(check->key) == check->digest) return finish(check, {});
-  if (!two_copies_are_quorum(check->key.slot)) {
+  if (!two_copies_are_quorum()) {
     check->differed = true;
     return restart(check);
   }

@@ -11,6 +11,7 @@ namespace {
 
 // An election or a delivery takes a few round trips, and clients have no leases meanwhile.
 constexpr uint64_t kPollUs = 20'000;
+constexpr uint64_t kRoundPauseUs = 100'000;
 
 }  // namespace
 
@@ -27,15 +28,13 @@ void SlotTransfer::set_view(std::shared_ptr<const ClusterView> view) {
   progress_ = {.failed = progress_.failed};
   pulling_.end();
   retry_.reset();
-  if (!view_->is_moving()) return;
-  retries_ = pulls_in_flight_ = 0;
+  next_round_.reset();
+  delivery_poll_.reset();
+  pulls_in_flight_ = 0;
+  last_round_us_ = UINT64_MAX;
   waiting_.clear();
   failed_.clear();
-  for (const uint16_t slot : object::slots_of_shard(shard_, shards_)) {
-    if (lacks(slot)) waiting_.push_back(slot);
-  }
-  progress_.slots = waiting_.size();
-  pull_slots();
+  if (view_->is_moving()) begin_round();
 }
 
 // A replica that stays pulls too, so that any majority of the new replicas can end the move.
@@ -46,13 +45,30 @@ bool SlotTransfer::lacks(uint16_t slot) const {
   return view_->source_quorum() != view_->quorum() || !std::ranges::is_permutation(source, target);
 }
 
-void SlotTransfer::pull_slots() {
-  progress_.stage = Stage::electing;
-  if (view_->handing_over() && !parts_.has_handed_over())
-    return parts_.loop.start_once(retry_, kPollUs, [this] { pull_slots(); });
-  progress_.stage = Stage::pulling;
-  if (!waiting_.empty()) pulling_.expect(waiting_.size());
+void SlotTransfer::begin_round() {
+  if (view_->handing_over() && !parts_.has_handed_over()) {
+    progress_.stage = Stage::electing;
+    return parts_.loop.start_once(next_round_, kPollUs, [this] { begin_round(); });
+  }
+  for (const uint16_t slot : object::slots_of_shard(shard_, shards_)) {
+    if (lacks(slot)) waiting_.push_back(slot);
+  }
+  if (progress_.stage < Stage::pulling) {
+    progress_.stage = Stage::pulling;
+    progress_.slots = waiting_.size();
+    if (!waiting_.empty()) pulling_.expect(waiting_.size());
+  }
+  round_began_us_ = parts_.loop.clock().monotonic_us();
   start_slots();
+}
+
+void SlotTransfer::end_round() {
+  const uint64_t took_us = parts_.loop.clock().monotonic_us() - *std::exchange(round_began_us_, {});
+  const bool is_converging = took_us < std::exchange(last_round_us_, took_us) / 4 * 3;
+  const bool repeats = !view_->handing_over() && progress_.slots != 0;
+  if (repeats) parts_.loop.start_once(next_round_, kRoundPauseUs, [this] { begin_round(); });
+  const bool is_behind = repeats && took_us > kCaughtUpUs && is_converging;
+  if (progress_.stage == Stage::pulling && !is_behind) finish();
 }
 
 // An impaired node can still send slots. Each slot starts with a different source, to spread the
@@ -93,13 +109,6 @@ void SlotTransfer::start_slots() {
       pulled(slot, {});  // This node has all that is left of the slot.
       continue;
     }
-    // A previous replica sends nothing of a slot in which its tail was not adopted. So the retries
-    // go through all the ways to leave spare sources out.
-    const bool omits_sources = retries_ != 0 && view_->handing_over() && view_->has_elections();
-    for (size_t choice = retries_; omits_sources && sources.size() > std::max<size_t>(needed, 1);) {
-      sources.erase(sources.begin() + static_cast<ptrdiff_t>(choice % sources.size()));
-      choice /= sources.size() + 1;
-    }
     parts_.puller.pull(slot, std::move(sources),
                        [this, slot, attempt = attempt_](const runtime::Status& status) {
                          if (is_current(attempt)) pulled(slot, status);
@@ -107,14 +116,19 @@ void SlotTransfer::start_slots() {
   }
   starting_ = false;
   const bool all = pulls_in_flight_ == 0 && waiting_.empty() && failed_.empty();
-  if (all && progress_.stage == Stage::pulling) finish();
+  if (all && round_began_us_) end_round();
 }
 
+// A previous replica sends nothing of a slot in which its tail was discarded. No write with a
+// majority depends on that replica.
 void SlotTransfer::pulled(uint16_t slot, const runtime::Status& status) {
   --pulls_in_flight_;
-  if (status) {
-    ++progress_.pulled;
-    pulling_.advance(1);
+  const cluster::Quorum& before = view_->source_quorum();
+  if (status || (view_->handing_over() && before.write >= before.majority())) {
+    if (progress_.pulled < progress_.slots) {
+      ++progress_.pulled;
+      pulling_.advance(1);
+    }
   } else {
     if (progress_.failed++ == 0) {
       spdlog::warn("Slot {} cannot be taken over yet: {}", slot, status.error().message);
@@ -128,14 +142,13 @@ void SlotTransfer::pulled(uint16_t slot, const runtime::Status& status) {
 void SlotTransfer::finish() {
   progress_.stage = Stage::delivering;
   if (!parts_.changes_delivered())
-    return parts_.loop.start_once(retry_, kPollUs, [this] { finish(); });
+    return parts_.loop.start_once(delivery_poll_, kPollUs, [this] { finish(); });
   progress_.stage = Stage::done;
   if (parts_.done) parts_.done(view_->ring_digest());
 }
 
 void SlotTransfer::retry_later() {
   parts_.loop.start_once(retry_, kRetryUs, [this] {
-    ++retries_;
     for (const uint16_t slot : std::exchange(failed_, {})) waiting_.push_back(slot);
     start_slots();
   });

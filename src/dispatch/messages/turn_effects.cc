@@ -173,7 +173,7 @@ void TurnEffects::on_established(Established term,
   const uint64_t group = term.group;
   const auto own = std::make_shared<Term>(Term{std::move(term), engine_.shard()});
   terms_[group] = own;
-  may_have_ended_terms_ = true;  // The winner in a group that is being drained serves nothing.
+  may_have_ended_terms_ = true;  // The winner of a closing term serves nothing.
   if (!engine_.cluster().view().may_discard_writes()) return;
   for (const coordinator::ReceiptLog& log : adopted) send_adopted(group, log);
   engine_.outbox().add(own->record(0, 0));

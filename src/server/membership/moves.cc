@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/cluster/token_choice.h"
+#include "quorate/runtime/mutants.h"
 
 namespace quorate::server {
 namespace {
@@ -46,7 +47,8 @@ bool is_stage_complete(const ClusterView& view, const NodePredicate& is_ready) {
     const unsigned needed =
         std::min(std::max(quorum.majority(), quorum.write), view.count_remaining(replicas));
     return std::ranges::none_of(view.replicas(range.front()), is_awaited) &&
-           std::cmp_greater_equal(std::ranges::count_if(replicas, has_reported), needed);
+           (std::cmp_greater_equal(std::ranges::count_if(replicas, has_reported), needed) ||
+            runtime::mutant(runtime::Mutant::move_without_majority));
   });
 }
 
@@ -101,6 +103,7 @@ class MovePlanner {
     } else if (is_stage_complete(view_, is_ready)) {
       next_.stage = Stage::handover;
       std::swap(next_.active, next_.other);
+      ++next_.generation;
     }
   }
 
@@ -108,6 +111,7 @@ class MovePlanner {
     if (auto smaller = without_departures()) return *std::move(smaller);
     if (next_.stage == Stage::copying && is_still_wanted(next_.other)) return next_.other;
     Placement target = next_.active;
+    target.coordinators = cluster::coordinators_of(members_);
     if (const Member* const newcomer = find_member(&MovePlanner::is_newcomer)) {
       update_hosts(target);
       place(*newcomer, target);
@@ -192,8 +196,9 @@ class MovePlanner {
 
 bool was_removed(const Member& member) { return member.version >= kRemovalVersionStep; }
 
-Configuration founded_by(std::span<const Member* const> founders, const cluster::Quorum& quorum) {
-  Configuration first{.active = {{}, quorum}, .wanted = quorum};
+Configuration founded_by(std::span<const Member* const> founders, const cluster::Quorum& quorum,
+                         cluster::Coordinators coordinators) {
+  Configuration first{.active = {{}, quorum, coordinators}, .wanted = quorum};
   for (const Member* const founder : founders) place(*founder, first.active);
   return first;
 }
@@ -212,13 +217,14 @@ void add_departure(Configuration& configuration, const Member& member, Cause cau
 void replace_lost_ring(Configuration& configuration, const Member& proposer) {
   const auto is_lost = [&](const RingMember& of) { return configuration.has_given_up(of.id); };
   if (!std::ranges::all_of(configuration.active.members, is_lost)) return;
-  Placement rest{{}, configuration.active.quorum};
+  Placement rest{{}, configuration.active.quorum, configuration.active.coordinators};
   if (configuration.stage == Stage::handover) rest.members = configuration.other.members;
   std::erase_if(rest.members, is_lost);
   if (rest.members.empty()) place(proposer, rest);
   configuration.stage = Stage::stable;
   configuration.active = std::move(rest);
   configuration.other = {};
+  ++configuration.generation;
 }
 
 Configuration next_step(const ClusterView& view, const MemberList& members,

@@ -2,7 +2,8 @@
 // (docs/internals/membership.md, "Moves"). None of them changes the number.
 //
 // One move runs at a time. It removes members, adds one, changes the quorum, or gives one member
-// new tokens, in that order of preference. Thread: pure functions.
+// new tokens, in that order of preference. It also brings a new value of `coordinators` into
+// effect. Thread: pure functions.
 #pragma once
 
 #include <functional>
@@ -21,7 +22,8 @@ bool was_removed(const cluster::Member& member);
 
 // Returns a configuration whose only ring has these members.
 cluster::Configuration founded_by(std::span<const cluster::Member* const> founders,
-                                  const cluster::Quorum& quorum);
+                                  const cluster::Quorum& quorum,
+                                  cluster::Coordinators coordinators);
 // Adds the member's departure, unless it has one with that cause or a stronger one.
 void add_departure(cluster::Configuration& configuration, const cluster::Member& member,
                    cluster::Departure::Cause cause);

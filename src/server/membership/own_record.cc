@@ -73,11 +73,13 @@ void keep_configuration(const ClusterControlSettings& settings, const MemberList
                         MemberList& alone) {
   const auto chosen = cluster::Configuration::chosen(before);
   if (!chosen) return;
-  cluster::Configuration next{.number = chosen->number,
-                              .forces = chosen->forces,
-                              .cluster_key = chosen->cluster_key,
-                              .active = {alone.on_ring(), settings.quorum},
-                              .wanted = settings.quorum};
+  cluster::Configuration next{
+      .number = chosen->number,
+      .forces = chosen->forces,
+      .cluster_key = chosen->cluster_key,
+      .active = {alone.on_ring(), settings.quorum, chosen->active.coordinators},
+      .wanted = settings.quorum,
+      .generation = chosen->generation};
   if (next != *chosen) ++next.number;
   alone.merge(next.setting());
 }

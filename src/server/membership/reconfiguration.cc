@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "quorate/runtime/log.h"
+#include "quorate/runtime/mutants.h"
 
 #include "server/membership/gossip_lane.h"
 
@@ -41,7 +42,9 @@ bool Reconfiguration::follow_member_list() {
   const cluster::Setting* const newest = members().setting(cluster::kConfigurationSetting);
   if (newest != nullptr) {
     const cluster::Setting* const saved = parts_.member_file.saved().setting(newest->name);
-    if (adopted_ == *newest || saved == nullptr || *saved != *newest) return false;
+    const bool is_saved = (saved != nullptr && *saved == *newest) ||
+                          runtime::mutant(runtime::Mutant::configuration_unsynced);
+    if (adopted_ == *newest || !is_saved) return false;
     adopted_ = *newest;
   }
   const Configuration before = std::exchange(current_, Configuration::of(members()));
@@ -111,6 +114,7 @@ Acceptors Reconfiguration::acceptors_for(const Configuration& next, bool is_forc
     if (!is_forced || !next.has_given_up(member.id)) acceptors.required.push_back(member.id);
   }
   if (current_.is_chosen()) acceptors.majority = acceptors.all.size() / 2 + 1;
+  if (runtime::mutant(runtime::Mutant::configuration_without_majority)) acceptors.majority = 1;
   if (!acceptors.required.empty()) return acceptors;
   acceptors = {};
   for (const Member* const member : responding_members()) {
@@ -130,6 +134,10 @@ bool Reconfiguration::can_reach(const Acceptors& acceptors) const {
 void Reconfiguration::remove(const std::vector<NodeId>& nodes, cluster::Departure::Cause cause,
                              bool is_forced, Done done) {
   if (!done && !commands_.empty()) return;
+  if (runtime::mutant(runtime::Mutant::force_implied)) {
+    cause = cluster::Departure::Cause::given_up;
+    is_forced = true;
+  }
   std::vector<NodeId> awaited;
   for (const NodeId& node : nodes) {
     if (done && responds(node)) awaited.push_back(node);
@@ -203,29 +211,36 @@ void Reconfiguration::note_transferred(const cluster::ClusterView& view, unsigne
   transferred_.insert(shard);
   const bool is_current = view.ring_digest() == ring_digest && view.configuration() == current_;
   if (is_current && transferred_.size() == parts_.settings.shards)
-    ready_[self()] = current_.version();
+    ready_[self()].version = current_.version();
 }
 
-void Reconfiguration::report_readiness() {
+void Reconfiguration::report_readiness(const cluster::ClusterView& view) {
   const std::optional<NodeId> to = planner();
-  const uint64_t version = current_.version();
-  if (ready_[self()] != version || !to || to == self()) return;
-  if (std::exchange(reported_version_, version) == version && now_us() < next_report_us_) return;
+  Report& own = ready_[self()];
+  own.definitions = view.definitions().digest();
+  if (own.version != current_.version() || !to || to == self()) return;
+  if (std::exchange(reported_, own) == own && now_us() < next_report_us_) return;
   next_report_us_ = now_us() + kReportEveryUs;
   std::string report;
-  object::ByteWriter(report).varint(version);
+  object::ByteWriter out(report);
+  out.varint(own.version);
+  out.fixed64(own.definitions);
   parts_.links.send(*to, kStageDone, report);
 }
 
 bool Reconfiguration::receive(const NodeId& from, uint8_t type, std::string_view body) {
   if (type != kStageDone) return paxos_.receive(from, type, body);
-  ready_[from] = object::ByteReader(body).varint();
+  object::ByteReader in(body);
+  const Report report{in.varint(), in.fixed64()};
+  const bool is_repeated = std::exchange(ready_[from], report) == report;
+  if (is_repeated && report.definitions != ready_[self()].definitions)
+    parts_.gossip().exchange_with(from);
   return true;
 }
 
 void Reconfiguration::update(const cluster::ClusterView& view) {
   end_commands();
-  if (view.is_moving()) report_readiness();
+  if (view.is_moving()) report_readiness(view);
   if (view.is_moving() || !commands_.empty()) parts_.loop.start_once(wake_, kReportEveryUs, [] {});
   const cluster::Setting* const newest = members().setting(cluster::kConfigurationSetting);
   const bool is_outdated = newest != nullptr && newest->version != current_.version();
@@ -234,9 +249,10 @@ void Reconfiguration::update(const cluster::ClusterView& view) {
 
 void Reconfiguration::propose_next(const cluster::ClusterView& view) {
   if (current_.active.members.empty()) {
-    if (!parts_.may_found()) return;
-    return propose(founded_by(responding_members(), parts_.settings.quorum),
-                   acceptors_for({}, false));
+    if (!parts_.may_found() && !runtime::mutant(runtime::Mutant::founded_without_seeds)) return;
+    return propose(
+        founded_by(responding_members(), parts_.settings.quorum, coordinators_of(members())),
+        acceptors_for({}, false));
   }
   for (const Command& command : commands_) {
     Configuration next = amended_by(command);
@@ -254,7 +270,9 @@ void Reconfiguration::propose_next(const cluster::ClusterView& view) {
     if (may_choose_first(current_)) propose(current_, std::move(acceptors));
     return;
   }
-  const auto is_ready = [this](const NodeId& node) { return ready_[node] == current_.version(); };
+  // The members that end a stage have the same definitions, so the next majorities have them too.
+  const Report wanted{current_.version(), view.definitions().digest()};
+  const auto is_ready = [&](const NodeId& node) { return ready_[node] == wanted; };
   Configuration next = next_step(view, members(), parts_.may_join, is_ready);
   if (next != current_) propose(std::move(next), std::move(acceptors));
 }

@@ -83,6 +83,14 @@ class Reconfiguration {
     bool is_uncertain = false;  // An acceptor may have its value.
   };
 
+  // A member has done its part in the stage of this configuration.
+  struct Report {
+    uint64_t version = 0;
+    uint64_t definitions = 0;  // the digest of the shared definitions that it has
+
+    friend bool operator==(const Report&, const Report&) = default;
+  };
+
   const object::NodeId& self() const { return parts_.settings.node; }
   const cluster::MemberList& members() const { return parts_.gossip().members(); }
   uint64_t now_us() const { return parts_.loop.clock().monotonic_us(); }
@@ -96,7 +104,7 @@ class Reconfiguration {
   void submit(Command command);
   std::optional<runtime::Status> outcome_of(const Command& command) const;
   void end_commands();
-  void report_readiness();
+  void report_readiness(const cluster::ClusterView& view);
   void propose_next(const cluster::ClusterView& view);
   void propose(cluster::Configuration next, Acceptors acceptors);
   runtime::Async<void> attempt(cluster::Configuration next, Acceptors acceptors);
@@ -106,10 +114,11 @@ class Reconfiguration {
   std::optional<cluster::Setting> adopted_;  // the setting that current_ was read from
   ConfigurationPaxos paxos_;
   std::list<Command> commands_;
-  std::map<object::NodeId, uint64_t> ready_;  // the last version in whose stage each node is done
+  std::map<object::NodeId, Report> ready_;  // the last report of each node
   uint64_t transferred_ring_ = 0;
   std::set<unsigned> transferred_;  // the shards that are done under transferred_ring_
-  uint64_t reported_version_ = 0, next_report_us_ = 0;
+  Report reported_;
+  uint64_t next_report_us_ = 0;
   unsigned failures_ = 0;  // of consecutive attempts
   bool has_founded_ = false;
   std::unique_ptr<runtime::Timer> wake_;

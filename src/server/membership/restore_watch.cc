@@ -5,6 +5,7 @@
 
 #include "quorate/cluster/configuration.h"
 #include "quorate/runtime/events.h"
+#include "quorate/runtime/mutants.h"
 
 #include "server/membership/gossip_lane.h"
 
@@ -88,7 +89,8 @@ bool RestoreWatch::receive(const object::NodeId& from, uint8_t type, std::string
   const uint64_t watermark = object::ByteReader(body).varint();
   if (type == kOwnWatermark) {
     change([&](Watermarks& marks) { marks.last_seen[from] = watermark; });
-  } else if (!watermarks_->has_forgotten(watermark)) {
+  } else if (!watermarks_->has_forgotten(watermark) ||
+             runtime::mutant(runtime::Mutant::restore_unnoticed)) {
     confirm(from);
   } else {
     runtime::log_event(runtime::EventKind::damage, runtime::Severity::warning,

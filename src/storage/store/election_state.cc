@@ -10,6 +10,8 @@
 namespace quorate::storage {
 namespace {
 
+constexpr uint8_t kActiveFlag = 1, kClosedFlag = 2;
+
 void write_node(object::ByteWriter& out, const object::NodeId& node) {
   out.raw({reinterpret_cast<const char*>(node.data()), node.size()});
 }
@@ -45,26 +47,35 @@ std::vector<object::NodeId> decode_nodes(object::ByteReader& in) {
   return nodes;
 }
 
-void Term::encode(object::ByteWriter& out) const {
-  ballot.encode(out);
-  base.encode(out);
+void encode_term(const Ballot& term, object::ByteWriter& out) {
+  term.encode(out);
+  Ballot().encode(out);
 }
 
-Term Term::decode(object::ByteReader& in) { return {Ballot::decode(in), Ballot::decode(in)}; }
+Ballot decode_term(object::ByteReader& in) {
+  const Ballot term = Ballot::decode(in);
+  Ballot::decode(in);
+  return term;
+}
 
 void Standing::encode(object::ByteWriter& out) const {
   promised.encode(out);
-  installed.encode(out);
+  encode_term(installed, out);
   complete.encode(out);
   tail_term.encode(out);
   out.byte(torn ? 1 : 0);
-  floor.encode(out);
-  out.byte(is_active ? 1 : 0);
+  closed.encode(out);
+  out.byte((is_active ? kActiveFlag : 0) | (closed != Ballot() ? kClosedFlag : 0));
 }
 
+// Before format 13, the place of `closed` had another ballot, and there was no flag for it.
 Standing Standing::decode(object::ByteReader& in) {
-  return {Ballot::decode(in), Term::decode(in),   Ballot::decode(in), Ballot::decode(in),
-          in.byte() != 0,     Ballot::decode(in), in.byte() != 0};
+  Standing standing{Ballot::decode(in), decode_term(in), Ballot::decode(in),
+                    Ballot::decode(in), in.byte() != 0,  Ballot::decode(in)};
+  const uint8_t flags = in.byte();
+  standing.is_active = (flags & kActiveFlag) != 0;
+  if ((flags & kClosedFlag) == 0) standing.closed = {};
+  return standing;
 }
 
 // ---- updates

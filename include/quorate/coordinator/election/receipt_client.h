@@ -71,15 +71,15 @@ class ReceiptClient {
     uint64_t position = 0;  // All turns of the term up to this one have been opened.
     uint64_t asked_us = 0;  // when this node has last asked for the term
     std::optional<uint64_t> unknown_since_us = {};  // since when batches have lacked the term
+    std::vector<object::NodeId> voters = {};        // They keep its receipts when the group closes.
   };
 
   // Returns whether the sender has a term of the coordinator.
   bool update_term(uint64_t group, const object::NodeId& coordinator, Sender& sender);
   bool has_majority(uint64_t group) const;
   runtime::Async<void> run_recovery(Claim claim, Recovered done);
-  // REQUIRES: has_majority(group).
-  object::NodeId coordinator_of(uint64_t group) const;
-  std::vector<object::NodeId> healthy_followers(uint64_t group) const;
+  // Returns the healthy voters, beginning with the coordinator, or none if they cannot elect one.
+  std::vector<object::NodeId> voters_to_ask(uint64_t group) const;
   runtime::Async<ReceiptResponse> ask_for_receipt(Claim claim, object::NodeId voter);
 
   const ShardElectionParts& parts_;

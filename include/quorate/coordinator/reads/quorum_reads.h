@@ -72,9 +72,9 @@ class QuorumReads {
   void check(const object::Key& key, unsigned read_quorum, ShardCoordinator::Run done);
   // Sends the turn's requests, one batch per replica.
   void end_turn();
-  // Whether two copies make a write quorum of the slot, so that a value on this node and one other
+  // Whether two copies make a write quorum, so that a value on this node and one other
   // needs no further write-back.
-  bool two_copies_are_quorum(uint16_t slot) const;
+  bool two_copies_are_quorum() const { return view_->quorum().write <= 2; }
 
   const Statistics& statistics() const { return statistics_; }
   // The time from a request to its response, recorded once per key.
@@ -123,7 +123,7 @@ class QuorumReads {
   void one_agrees(const CheckRef& check);
   void agreed(const CheckRef& check);
   void agreed_and_ready(const CheckRef& check);
-  unsigned any_of_both(uint16_t slot, unsigned quorum, bool has_differed) const;
+  bool has_outlasted_groups(const Check& check) const;
   void fail(const CheckRef& check);
   static void finish(const CheckRef& check, const runtime::Status& status);
   void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);

@@ -1,11 +1,13 @@
 // SlotTransfer does a shard's part in each stage of a move, and reports when that is done
 // (docs/internals/membership.md, "Moves").
 //
-// While the stage is `copying`, the shard pulls the slots that it will gain, so that little is left
-// for later. In the handover it waits until the groups of the new ring have taken over. It then
-// pulls each of its slots whose replicas or quorums have changed, from all their previous replicas
-// that respond and from at least N - W + 1 of them. So it misses no write that had W copies. If
-// fewer remain because the others are given up, those are enough.
+// While the stage is `copying`, the shard pulls the slots that it will gain. It repeats that in
+// rounds, because clients wait in the handover for whatever the last round has missed.
+//
+// In the handover it waits until it is complete in the groups of the new ring, which gives it all
+// strict changes. For the loose ones it then pulls each slot whose replicas or quorums have changed
+// from the previous replicas. If W was no majority, at least N - W + 1 of them must respond, or all
+// that are not given up.
 //
 // Thread: the shard's. Units: microseconds.
 #pragma once
@@ -14,6 +16,7 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "quorate/cluster/cluster_view.h"
@@ -26,6 +29,9 @@ namespace quorate::coordinator {
 class SlotTransfer {
  public:
   static constexpr uint64_t kRetryUs = 200'000;
+  // A learner has caught up when a round takes no longer than this, or is hardly shorter than the
+  // round before.
+  static constexpr uint64_t kCaughtUpUs = 200'000;
   static constexpr size_t kAtATimeMax = 256;  // slots that are pulled concurrently
 
   enum class Stage : uint8_t { none, electing, pulling, delivering, done };
@@ -41,7 +47,7 @@ class SlotTransfer {
     std::function<bool()> changes_delivered;
     // Called when the shard has done its part in the stage. It may be null.
     std::function<void(uint64_t ring_digest)> done;
-    // Whether the groups of earlier rings can commit nothing more in this node's slots.
+    // Whether this replica has everything that the groups of earlier rings have committed.
     std::function<bool()> has_handed_over = [] { return true; };
   };
 
@@ -59,7 +65,8 @@ class SlotTransfer {
  private:
   bool is_current(uint64_t attempt) const { return attempt == attempt_; }
   bool lacks(uint16_t slot) const;
-  void pull_slots();
+  void begin_round();
+  void end_round();
   void start_slots();
   void pulled(uint16_t slot, const runtime::Status& status);
   std::vector<object::NodeId> sources_of(uint16_t slot) const;
@@ -75,10 +82,11 @@ class SlotTransfer {
   uint64_t attempt_ = 0;          // callbacks of earlier attempts are ignored
   std::deque<uint16_t> waiting_;  // slots that are still to be pulled
   std::vector<uint16_t> failed_;
-  size_t retries_ = 0;  // how often the failed slots were queued again
+  std::optional<uint64_t> round_began_us_;  // It is empty between rounds.
+  uint64_t last_round_us_ = UINT64_MAX;     // the duration of the previous round, if any
   size_t pulls_in_flight_ = 0;
   bool starting_ = false;  // start_slots() is running
-  std::unique_ptr<runtime::Timer> retry_;
+  std::unique_ptr<runtime::Timer> retry_, next_round_, delivery_poll_;
 };
 
 }  // namespace quorate::coordinator

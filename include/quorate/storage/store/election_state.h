@@ -32,26 +32,19 @@ struct Ballot {
   friend auto operator<=>(const Ballot&, const Ballot&) = default;
 };
 
-// The period in which the winner of one election coordinates.
-struct Term {
-  Ballot ballot;
-  // Data from before the term of this ballot may be on less than a majority of the voters.
-  Ballot base;
-
-  void encode(object::ByteWriter& out) const;
-  static Term decode(object::ByteReader& in);
-  friend bool operator==(const Term&, const Term&) = default;
-};
+// A term is named by the ballot of its winner. Its encoding has a second ballot, which is unused.
+void encode_term(const Ballot& term, object::ByteWriter& out);
+Ballot decode_term(object::ByteReader& in);
 
 // A replica's position in the protocol.
 struct Standing {
   Ballot promised;    // It accepts nothing under a lower ballot.
-  Term installed;     // the latest term that it has installed
+  Ballot installed;   // the latest term that it has installed
   Ballot complete;    // It has all changes that were committed before the term of this ballot.
   Ballot tail_term;   // the term to which the tail belongs
   bool torn = false;  // The keys of the tail are being replaced or copied.
-  // The terms up to this ballot belong to the groups that had the slots before.
-  Ballot floor = {};
+  // An established term that has closed the group, if the replica knows one.
+  Ballot closed = {};
   // Of the groups that share a slot, a replica participates only in the active one.
   bool is_active = false;
 

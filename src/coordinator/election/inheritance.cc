@@ -1,0 +1,178 @@
+#include "coordinator/election/inheritance.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "quorate/runtime/mutants.h"
+
+namespace quorate::coordinator {
+namespace {
+
+using object::NodeId;
+using runtime::Async;
+using runtime::Status;
+using storage::Memory;
+
+constexpr uint64_t kClosureTimeoutUs = 1'000'000;
+
+// Returns the first response of a final replica, or else all responses.
+Async<std::vector<Vote>> ask_for_closure(const ShardElectionParts& shard, uint64_t group,
+                                         ClosureRequest request, std::vector<NodeId> voters) {
+  if (voters.empty()) co_return std::vector<Vote>();
+  runtime::Future<std::vector<Vote>> responded(shard.loop());
+  const auto votes = std::make_shared<std::vector<Vote>>();
+  const auto open = std::make_shared<size_t>(voters.size());
+  for (const NodeId& voter : voters) {
+    shard.call(voter, {group, request}, kClosureTimeoutUs,
+               [=, set = responded.setter()](cluster::PeerCalls::Response response) {
+                 const auto vote = response ? decode_vote(voter, *response) : std::nullopt;
+                 if (vote && vote->is_granted) set({*vote});
+                 if (vote) votes->push_back(*vote);
+                 if (--*open == 0) set(*votes);
+               });
+  }
+  co_return co_await responded;
+}
+
+}  // namespace
+
+// A damaged voter may have forgotten that it has installed a term, so it proves nothing.
+bool Inheritance::is_due(const std::vector<Vote>& votes) const {
+  if (!parts_.is_current() || parts_.view().closing_groups() == nullptr) return false;
+  size_t witnesses = 0;
+  for (const Vote& vote : votes) {
+    if (vote.memory == Memory::damaged) continue;
+    if (vote.standing.installed != Ballot()) return false;
+    ++witnesses;
+  }
+  return witnesses >= parts_.majority() || votes.size() >= parts_.count_remaining(parts_.voters());
+}
+
+Async<runtime::Result<Inheritance::Predecessors>> Inheritance::find() {
+  const cluster::SlotGroups& groups = *parts_.view().closing_groups();
+  Predecessors predecessors;
+  parts_.slots().for_each([&](uint16_t slot) {
+    const uint64_t group = groups.of(slot).id;
+    auto at = std::ranges::find(predecessors, group, &Predecessor::group);
+    if (at == predecessors.end())
+      at = predecessors.insert(at, {group, {}, parts_.shard.voters_of(group)});
+    at->slots.add(slot);
+  });
+  std::vector<Async<Status>> searches;
+  for (Predecessor& predecessor : predecessors) searches.push_back(find_source(predecessor));
+  Async<Status> searching = runtime::when_all(std::move(searches));
+  const Status status = co_await searching;
+  if (!status) co_return std::unexpected(status.error());
+  co_return predecessors;
+}
+
+// A replica may be final without knowing it, until a later request tells it the closing term.
+Async<Status> Inheritance::find_source(Predecessor& predecessor) {
+  std::vector<NodeId> voters = predecessor.voters;
+  std::erase_if(voters, [this](const NodeId& voter) { return !parts_.responds(voter); });
+  const ClosureRequest request{closed_[predecessor.group], predecessor.slots};
+  auto asking = ask_for_closure(parts_.shard, predecessor.group, request, std::move(voters));
+  std::vector<Vote> votes = co_await asking;
+  size_t closed = 0;
+  for (Vote& vote : votes) {
+    if (vote.standing.closed == Ballot()) continue;
+    ++closed;
+    closed_[predecessor.group] = vote.standing.closed;
+    if (vote.is_granted) predecessor.source = std::move(vote);
+  }
+  if (predecessor.source || closed == parts_.count_remaining(predecessor.voters))
+    co_return Status();
+  co_return runtime::fail(runtime::ErrorCode::awaits_absent_voter,
+                          "no replica of a previous group is known to have its final state");
+}
+
+// The tail goes first, because its keys refuse repairs.
+Async<Status> Inheritance::take(Predecessors predecessors) {
+  std::vector<NodeId> sources;
+  storage::Rollback rollback = parts_.history().rollback;
+  for (const Predecessor& of : predecessors) {
+    sources.append_range(of.source ? std::vector{of.source->voter} : of.voters);
+    if (of.source) rollback.add(of.source->history.rollback);
+  }
+  std::optional<ReplicaRecovery::Transfer> exclusive;
+  if (recovery_.awaits_term() || !rollback.quarantined.empty())
+    exclusive.emplace(recovery_, std::move(sources));
+  for (const Predecessor& predecessor : predecessors) {
+    Async<Status> discarding = discard(predecessor);
+    Status status = co_await discarding;
+    if (!status) co_return status;
+  }
+  parts_.tail.resolve({}, {});
+  std::vector<Async<Status>> fetches;
+  for (const Predecessor& predecessor : predecessors) fetches.push_back(fetch(predecessor));
+  Async<Status> fetching = runtime::when_all(std::move(fetches));
+  co_return co_await fetching;
+}
+
+Async<Status> Inheritance::discard(const Predecessor& predecessor) {
+  const NodeId& self = parts_.view().self_id();
+  if (!predecessor.source || predecessor.source->voter == self) co_return Status();
+  const Vote& source = *predecessor.source;
+  const storage::Rollback& rollback = source.history.rollback;
+  if (rollback.quarantines(self) ||
+      parts_.shard.history().memory_of(predecessor.slots) == Memory::damaged) {
+    Async<Status> dropping = divergence_.drop(predecessor.slots, source.voter, rollback.end);
+    Status status = co_await dropping;
+    if (!status) co_return status;
+  }
+  TailKeys own;
+  const bool has_tail = own.add(parts_.tail.encoded(predecessor.slots), parts_.shape()) &&
+                        !(own.slots.empty() && own.outcomes.empty());
+  if (!has_tail || runtime::mutant(runtime::Mutant::closed_tail_kept)) co_return Status();
+  reach(runtime::Probe::closed_tail_discarded);
+  Async<Status> replacing = repair_.replace(std::move(own), source.voter, true);
+  co_return co_await replacing;
+}
+
+Async<Status> Inheritance::fetch(const Predecessor& predecessor) {
+  const NodeId self = parts_.view().self_id();
+  if (runtime::mutant(runtime::Mutant::nothing_inherited)) co_return Status();
+  if (!predecessor.source) {
+    report_possible_loss(predecessor.slots.first());
+    for (const NodeId& voter : predecessor.voters) {
+      if (voter == self || !parts_.responds(voter)) continue;
+      Async<Status> pulling = repair_.pull(predecessor.slots, std::vector(1, voter));
+      (void)co_await pulling;  // A slot in the voter's tail fails.
+    }
+    co_return Status();
+  }
+  const std::vector source(1, predecessor.source->voter);
+  if (source.front() == self) co_return Status();
+  Async<Status> pulling = repair_.pull(predecessor.slots, source);
+  Status status = co_await pulling;
+  if (!status) co_return status;
+  // The source may have dropped a damaged slot in the meantime.
+  const ClosureRequest request{{}, predecessor.slots};
+  auto asking = ask_for_closure(parts_.shard, predecessor.group, request, source);
+  const std::vector<Vote> votes = co_await asking;
+  if (votes.empty() || !votes.front().is_granted)
+    co_return runtime::fail("the source of a previous group is no longer final");
+  parts_.shard.store().update_intents(votes.front().records);
+  co_return Status();
+}
+
+// No voter has acknowledged a turn of this group, so a power cut has made none forget one.
+void Inheritance::amend(std::vector<Vote>& votes, const Predecessors& predecessors) const {
+  for (Vote& vote : votes) {
+    if (vote.memory != Memory::damaged) vote.memory = Memory::intact;
+  }
+  Vote& own = votes.front();
+  own.memory = Memory::intact;
+  own.has_tail = false;
+  own.tail = own.tail_records = {};
+  own.records = parts_.shard.store().intents().encoded(
+      [this](const storage::RecordId& id) { return parts_.slots().contains(id.slot); });
+  // Any ballot lets this replica replace the tails of closed groups, which have none.
+  own.standing.complete = {1, own.voter};
+  for (const Predecessor& of : predecessors) {
+    if (of.source) own.history.rollback.add(of.source->history.rollback);
+  }
+}
+
+}  // namespace quorate::coordinator

@@ -1,0 +1,62 @@
+// Inheritance gives the first winner of a group the state with which its predecessors have closed
+// (docs/internals/consensus.md, "Groups that close").
+//
+// A replica of a closed group is *final* if it has every change that the group has committed, and
+// none that it has discarded. One final replica of each predecessor is therefore enough.
+//
+// Thread: the shard's.
+#pragma once
+
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <optional>
+#include <vector>
+
+#include "quorate/runtime/async.h"
+
+#include "coordinator/election/divergence.h"
+#include "coordinator/election/election_messages.h"
+#include "coordinator/election/election_parts.h"
+#include "coordinator/election/replica_recovery.h"
+#include "coordinator/election/tail_repair.h"
+
+namespace quorate::coordinator {
+
+class Inheritance {
+ public:
+  struct Predecessor {
+    uint64_t group = 0;
+    object::SlotSet slots;  // those that this group takes over from it
+    std::vector<object::NodeId> voters;
+    // The response of a final replica. There is none if all of those are given up or damaged.
+    std::optional<Vote> source = {};
+  };
+  using Predecessors = std::vector<Predecessor>;
+
+  // REQUIRES: all arguments outlive it.
+  Inheritance(const ElectionParts& parts, TailRepair& repair, ReplicaRecovery& recovery,
+              Divergence& divergence)
+      : parts_(parts), repair_(repair), recovery_(recovery), divergence_(divergence) {}
+
+  // Whether these votes are for the first term of a group that has predecessors.
+  bool is_due(const std::vector<Vote>& votes) const;
+  // Fails while a predecessor is not closed, or only an absent replica may be final.
+  runtime::Async<runtime::Result<Predecessors>> find();
+  // Makes this replica final in all slots. REQUIRES: is_due() for a majority of promises.
+  runtime::Async<runtime::Status> take(Predecessors predecessors);
+  // Changes the votes, which begin with this replica's own, to what they mean after take().
+  void amend(std::vector<Vote>& votes, const Predecessors& predecessors) const;
+
+ private:
+  runtime::Async<runtime::Status> find_source(Predecessor& predecessor);
+  runtime::Async<runtime::Status> discard(const Predecessor& predecessor);
+  runtime::Async<runtime::Status> fetch(const Predecessor& predecessor);
+
+  const ElectionParts& parts_;
+  TailRepair& repair_;
+  ReplicaRecovery& recovery_;
+  Divergence& divergence_;
+  // The closing terms that find() has learned of, by group.
+  boost::unordered_flat_map<uint64_t, Ballot> closed_;
+};
+
+}  // namespace quorate::coordinator

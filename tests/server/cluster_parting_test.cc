@@ -1,4 +1,5 @@
 // Nodes that are removed from their cluster, or never came in.
+#include <cerrno>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -71,6 +72,45 @@ TEST_P(ClusterPartingTest, WhoWasForgottenServesNobodyWhileItHasSeeds) {
   run_for_s(60);
   EXPECT_TRUE(cluster_.view(3).alone());
   EXPECT_FALSE(cluster_.view(3).yet_to_join());
+}
+
+// The node has saved its new cluster key, but not the record of its removal.
+TEST_P(ClusterPartingTest, ANodeThatCrashesAsItLearnsOfItsRemovalServesNobody) {
+  cluster_.node(3).settings.seeds = {{"10.0.0.1", kPeerPort}};
+  join(3);
+  for (unsigned node = 1; node <= 3; ++node) cluster_.node(node).host.data = true;
+  run_for_s(1);
+  cluster_.node(3).files->fail_next(sim::FileOperation::write, ENOSPC, UINT32_MAX, 0, "members");
+  cluster_.stop(3);
+  cluster_.forget(1, 3);
+  run_for_s(15);
+  start({3});
+  run_for_s(15);
+  ASSERT_TRUE(cluster_.view(3).alone()) << cluster_.log();
+  cluster_.stop(3);
+  cluster_.node(3).files->heal();
+  start({3});
+  run_for_s(15);
+  EXPECT_TRUE(cluster_.view(3).yet_to_join()) << cluster_.log();
+}
+
+// The two would serve outdated keys beside the cluster.
+TEST_P(ClusterPartingTest, ANewNodeDoesNotJoinAForgottenOneAmongItsSeeds) {
+  join(3);
+  for (unsigned node = 1; node <= 3; ++node) cluster_.node(node).host.data = true;
+  run_for_s(1);
+  cluster_.forget(1, 3);
+  run_for_s(15);
+  cluster_.node(4).settings.seeds = {{"10.0.0.3", kPeerPort}, {"10.0.0.1", kPeerPort}};
+  cluster_.network.part({4}, {1, 2});
+  start({4});
+  run_for_s(10);
+  EXPECT_TRUE(cluster_.view(3).yet_to_join());
+  EXPECT_TRUE(cluster_.view(4).yet_to_join());
+  cluster_.network.heal();
+  run_for_s(20);
+  EXPECT_EQ(status(4, 4), cluster::MemberStatus::normal);
+  EXPECT_EQ(cluster_.view(4).members().size(), 3U) << cluster_.log();
 }
 
 // Clients that still know it must notice.

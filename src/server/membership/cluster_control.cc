@@ -179,9 +179,6 @@ class ClusterControlImpl final : public ClusterControl,
   }
   const cluster::Configuration& configuration() const { return reconfiguration_.current(); }
   std::string name_of(const NodeId& node) const { return name_in(members(), node); }
-  std::function<Liveness(const NodeId&)> liveness() const {
-    return [this](const NodeId& node) { return gossip_->liveness(node); };
-  }
   // A node that is cut off uses no other member (Vacancies::is_cut_off()).
   std::function<Liveness(const NodeId&)> liveness_for_shards() const {
     const Liveness best = vacancies_.is_cut_off() ? Liveness::suspected : Liveness::alive;
@@ -212,7 +209,7 @@ class ClusterControlImpl final : public ClusterControl,
   void give_up_slots();
   void expect_data();
   void note_restore(std::function<void()> done);
-  void abandon_cluster(const std::string& reason);
+  void abandon_cluster();
   // Gives this node a new random cluster key. Its data may include keys that the cluster deletes
   // later, so it must not be able to rejoin with that data.
   void replace_cluster_key() {
@@ -297,7 +294,7 @@ runtime::Status ClusterControlImpl::open() {
     return saved;
   own_.assign(settings_.shards, list.size() > 1 ? Liveness::returning : Liveness::alive);
   make_gossip(std::move(list));
-  view_ = cluster::ClusterView::make({members(), settings_.node, liveness()}, nullptr);
+  view_ = cluster::ClusterView::make({members(), settings_.node, liveness_for_shards()}, nullptr);
   return {};
 }
 
@@ -342,7 +339,7 @@ void ClusterControlImpl::fix_key() {
 void ClusterControlImpl::adopt_key() {
   if (const std::optional<uint64_t> key = cluster_key_of(members())) {
     if (*key != key_ && !parts_.host.adopt_cluster_key(*key, is_new_member()))
-      return abandon_cluster("it holds data of another cluster");
+      return abandon_cluster();
     key_ = *key;
     is_joining_ = false;
   }
@@ -363,6 +360,9 @@ runtime::Status ClusterControlImpl::judge(const PeerHello& peer) {
   const bool is_last_release = peer.databases == 0;
   if (is_last_release && members().find(peer.node) == nullptr)
     return runtime::fail(kUpgradeUnfinished);
+  // An empty node would join this one, and the two would serve beside the cluster.
+  if (expelled_ && peer.cluster_key_digest == 0 && (holds_data() || !settings_.seeds.empty()))
+    return runtime::fail("this node was removed from its cluster, and no node may join it");
   return check_compatible(peer, hello(), proof());
 }
 
@@ -442,9 +442,10 @@ void ClusterControlImpl::removed() {
   parts_.loop.post([this] { become_lone_node(); });
 }
 
-void ClusterControlImpl::abandon_cluster(const std::string& reason) {
+void ClusterControlImpl::abandon_cluster() {
   if (std::exchange(leaving_, true)) return;
-  spdlog::error("This node leaves its cluster: {}", reason);
+  spdlog::error("This node leaves its cluster: it holds data of another cluster");
+  expelled_ = !settings_.seeds.empty();
   gossip_->announce(left_record(own(), own().version + 1));
   drain_ = parts_.loop.start_timer(kDrainUs, 0,
                                    [this] { parts_.loop.post([this] { become_lone_node(); }); });
@@ -457,8 +458,7 @@ void ClusterControlImpl::become_lone_node() {
   // Keep the users, because clients are still logged in as them.
   copy_texts(before, alone, cluster::TextKind::user);
   make_gossip(std::move(alone));
-  introductions_.forget_all();
-  for (const auto& [id, member] : before.members()) links_.drop(id, "this node is alone now");
+  introductions_.forget_all(before);
   leaving_ = leave_requested_ = false;
   yet_to_join_ = expelled_;
   list_changed_ = true;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <ranges>
 
 #include "quorate/cluster/configuration.h"
 #include "quorate/cluster/data_format.h"
@@ -58,8 +59,10 @@ std::optional<cluster::NodeAddress> Introductions::address_of(const NodeId& stra
   return stranger_.second;
 }
 
-void Introductions::forget_all() {
-  met_.clear();
+void Introductions::forget_all(const MemberList& former_members) {
+  met_.insert_range(std::views::keys(former_members.members()));
+  for (const NodeId& node : std::exchange(met_, {}))
+    parts_.links.drop(node, "this node is alone now");
   mutual_.clear();
 }
 

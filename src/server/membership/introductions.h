@@ -55,7 +55,8 @@ class Introductions {
   std::optional<cluster::NodeAddress> address_of(const object::NodeId& stranger) const;
 
   void forget(const object::NodeId& node) { met_.erase(node); }
-  void forget_all();
+  // Also closes the links to all nodes, so that each has to pass a new handshake.
+  void forget_all(const cluster::MemberList& former_members);
 
  private:
   const cluster::MemberList& members() const { return parts_.gossip().members(); }

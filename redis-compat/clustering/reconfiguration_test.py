@@ -123,6 +123,22 @@ class Replicas(ReconfigurationCase):
         self.wait_until_healthy(cluster)
         self.assertEqual(copies(survivor), {3})
 
+    def test_status_shows_a_change_that_waits_for_the_new_replicas(self):
+        cluster = self.filled(5)
+        self.change_replicas(cluster, 2)
+        node, absent = cluster.nodes[0], cluster.nodes[-1]
+        absent.kill()
+        self.assertEqual(call(node, "CONFIG", "SET", "replicas", 5, "write-quorum", 5), b"OK")
+        self.wait_for_screen(node, "The cluster changes to replicas 5, read-quorum 3 and write-quorum 5.")
+        absent.start()
+        self.wait_until_healthy(cluster)
+        self.assertEqual(copies(node), {5})
+
+    def test_a_cluster_that_holds_its_format_refuses_every_move(self):
+        cluster = self.filled(options=[("hold-data-format", "yes")])
+        for words in (["CONFIG", "SET", "replicas", 2], ["CONFIG", "SET", "coordinators", "spread"], ["DYN.LEAVE"]):
+            self.assertRegex(str(call(cluster.nodes[0], *words)), "cannot change until all nodes run 0.15.0")
+
 
 class Members(ReconfigurationCase):
     def test_a_dead_member_blocks_neither_a_join_nor_its_replacement(self):

@@ -99,6 +99,26 @@ TEST_F(ClosingGroups, DiscardTheTailOfAVoterThatMissesTheirEnd) {
               testing::Each(redis::bulk("old")));
 }
 
+// The client's node is paused from before the move until after the groups have closed.
+TEST_F(ClosingGroups, GiveTheReceiptOfARequestWhoseResponseWasLost) {
+  SimCluster cluster(1, 3);
+  start(cluster);
+  const unsigned coordinator = cluster.coordinator_of(0, "a"), node = (coordinator + 1) % 3;
+  SimClient client(cluster, node);
+  ASSERT_EQ(client.run({"INCR", "a"}), redis::integer(1));
+  cluster.block(coordinator, node);
+  client.send({{"INCR", "a"}});
+  cluster.world().run_for(50 * kMs);
+  cluster.pause(node, 4 * kSecond);
+  cluster.cut(coordinator, node);
+  cluster.heal();
+  cluster.change_coordinators(coordinator, cluster::Coordinators::spread);
+  cluster.world().run_for(4 * kSecond - 100 * kMs);
+  ASSERT_EQ(cluster.node(coordinator).view()->coordinators(), cluster::Coordinators::spread);
+  EXPECT_THAT(client.replies(), testing::ElementsAre(redis::integer(2)));
+  EXPECT_EQ(client.run({"GET", "a"}), redis::bulk("2"));
+}
+
 #ifdef QUORATE_MUTANTS
 using runtime::Mutant;
 

@@ -64,6 +64,20 @@ TEST_F(SharedDefinitions, AreRefusedInAMinority) {
   }
 }
 
+// Nodes 0 and 1 are a majority of the three members that node 0 knows, but not of all five.
+TEST_F(SharedDefinitions, AreRefusedInAMinorityThatHasMissedTheJoins) {
+  SimCluster cluster(1, 3, {}, {}, 2);
+  start_gossiping(cluster);
+  SimClient client(cluster, 0);
+  cluster.pause(0, 21 * kSecond);
+  for (const unsigned node : {3U, 4U}) cluster.join(node);
+  cluster.world().run_for(20 * kSecond);
+  ASSERT_TRUE(cluster.joined(3) && cluster.joined(4));
+  cluster.part({0, 1}, {2, 3, 4});
+  for (unsigned node = 1; node < cluster.size(); ++node) cluster.cut(0, node);
+  EXPECT_THAT(client.run({"ACL", "SETUSER", "ann", "on"}), StartsWith("-NOQUORUM"));
+}
+
 TEST_F(SharedDefinitions, AreFetchedBeforeANodeThatWasAwayServes) {
   for (uint64_t seed = 1; seed <= 3; ++seed) EXPECT_EQ(revoke_while_away(seed), "") << seed;
 }

@@ -115,6 +115,8 @@ def time_series_cases(n):
     ruled = [*map(words, ("TS.CREATE k LABELS a b", "TS.CREATE sums", "TS.CREATERULE k sums AGGREGATION sum 20"))]
     yield ruled, samples
     yield [ruled[0]], words("TS.MADD", *(word for time in range(n, 0, -1) for word in ("k", time, 1)))
+    one_bucket = [*ruled[:2], words(f"TS.CREATERULE k sums AGGREGATION avg {10 * n}"), words(f"TS.ADD k {10 * n} 1")]
+    yield one_bucket, samples
     yield [], words("TS.CREATE k LABELS", *(word for label in range(n // 100) for word in (label, "x")))
     for line in ("ADD k 5 1", "INCRBY k 1", "DECRBY k 1", f"DEL k 5 {5 * n}", "GET k", "INFO k", "ALTER k RETENTION 9",
                  "RANGE k - +", "REVRANGE k - + AGGREGATION twa,std.p 5 EMPTY", "DELETERULE k sums",

@@ -86,6 +86,21 @@ class SeriesCase(ModuleCase):
         self.check(server, models)
         return models
 
+    def check_late_samples(self, server):
+        """One TS.MADD alternates between two series, and between late, refused and new samples."""
+        models = [Model("late:one", 500), Model("late:other", 500)]
+        self.write(server, [line for model in models for line in (*model.create(), model.add(5000, 1))])
+        choose, words, expected = random.Random(1), [], []
+        for number in range(3000):
+            model = choose.choice(models)
+            time = 5000 + 9 * number if number % 10 == 0 else choose.randrange(max(model.samples))
+            words += model.add(time, number).split()[1:]
+            expected.append(time)
+        *replies, refusal, last = call(server, "TS.MADD", *words, "absent", 1, 1, *models[0].add(7, 7).split()[1:])
+        self.assertEqual((replies, type(refusal), last), (expected, wire.ReplyError, 7))
+        for model in models:
+            self.assertEqual(self.contents(server, model), model.expected())
+
     def check(self, server, models):
         for model in models:
             self.assertEqual(self.contents(server, model), model.expected())
@@ -186,6 +201,38 @@ class LoneNode(SeriesCase):
         for server in (follower, restored):
             self.write(server, changes)
             self.check(server, models)
+
+    def test_a_follower_gets_each_sample_once(self):
+        """Redis would compute the open bucket again, from the samples that the retention has left."""
+        node, follower = self.node(), self.node()
+        self.write(node, ["TS.CREATE k RETENTION 200", "TS.CREATE sums", "TS.CREATERULE k sums AGGREGATION sum 9999",
+                          *(f"TS.ADD k {time} 1" for time in range(200))])  # A smaller series is sent whole.
+        call(follower, "REPLICAOF", "127.0.0.1", node.port)
+        wait_until("the full copy has arrived", lambda: regions.differences(node, follower) == "")
+        offsets = []
+        for time in range(200, 600):
+            self.write(node, [f"TS.ADD k {time} 1"])
+            wait_until("the sample has arrived", lambda: call(follower, "TS.GET", "k") == [time, b"1"], 10, 0.001)
+            offsets.append(int(node.info("replication")["master_repl_offset"]))
+        self.assertLess(max(after - before for before, after in itertools.pairwise(offsets)), 200, "one TS.ADD each")
+
+    def test_late_samples_change_their_buckets(self):
+        for threads in (1, 3):
+            self.check_late_samples(self.node(threads=threads))
+
+    def test_late_samples_count_before_their_bucket_leaves_the_retention(self):
+        node = self.node()
+        later = [word for time in range(20, 3000) for word in ("k", time, 0)]
+        self.write(node, ["TS.CREATE k RETENTION 100", "TS.CREATE sums", "TS.CREATERULE k sums AGGREGATION sum 10",
+                          "TS.MADD k 1 1 k 11 0", ("TS.MADD", "k", 2, 2, *later)])
+        self.assertEqual(call(node, "TS.RANGE", "sums", 0, 0), [[0, b"3"]])
+
+    def test_groups_have_the_same_first_and_last_in_both_directions(self):
+        node = self.node()
+        self.write(node, ["TS.CREATE k LABELS zone a", "TS.MADD k 1 10 k 2 20 k 3 30 k 11 40 k 12 50 k 21 60 k 22 70"])
+        for aggregator, values in (("first", [60, 40]), ("last", [70, 50])):
+            query = f"TS.MREVRANGE - + COUNT 2 AGGREGATION {aggregator} 10 FILTER zone=a GROUPBY zone REDUCE max"
+            self.assertEqual(samples_of(call(node, *query.split())[0][2]), list(zip([20, 10], values)))
 
     def test_a_follower_gets_rules_that_are_created_and_deleted_after_its_full_copy(self):
         node, follower = self.node(threads=3), self.node()
@@ -290,6 +337,9 @@ class Cluster(SeriesCase):
         cluster.nodes[0].kill()
         self.write(cluster.nodes[1], [model.change() for model in models * 30])
         self.check(cluster.nodes[2], models)
+
+    def test_late_samples_change_their_buckets(self):
+        self.check_late_samples(self.cluster(3, options=[("coordinators", "spread")]).nodes[0])
 
     def test_a_query_sees_no_part_of_a_transaction(self):
         cluster = self.cluster(options=[("coordinators", "spread")])

@@ -305,11 +305,13 @@ bool require_destinations(SeriesRef& source, uint64_t time, Links& links) {
          links.require(source.root().links());
 }
 
-// A bucket is closed before the write, which may drop its samples for their age.
-void put_and_compact(SeriesRef& source, Sample sample, std::optional<Sample> newest, Links& links) {
+// A bucket is closed or computed again before the write, which may drop its samples for their age.
+void put_and_compact(SeriesRef& source, Sample sample, std::optional<Sample> newest,
+                     StaleBuckets& stale, Links& links) {
   const std::vector<Rule>& rules = source.root().rules;
   if (rules.empty() || !newest) [[likely]]
     return source.put(sample);
+  recompute_stale(source, stale, links, source.retained_from(sample.time));
   forget_inherited(source, {sample.time, sample.time});
   for (const Rule& rule : rules) {
     const Bucket open = rule.buckets.at(newest->time);
@@ -320,9 +322,17 @@ void put_and_compact(SeriesRef& source, Sample sample, std::optional<Sample> new
     then_store(source, rule, Notice::event, kNoTimes, encode_sample(closed), links);
   }
   source.put(sample);
-  for (const Rule& rule : rules) {
-    if (sample.time < rule.buckets.at(newest->time).begin)
-      recompute(source, rule, rule.buckets.at(sample.time), links);
+  for (size_t rule = 0; rule < rules.size(); ++rule) {
+    const auto& buckets = rules[rule].buckets;
+    if (sample.time < buckets.at(newest->time).begin)
+      stale.emplace(buckets.at(sample.time).begin, rule);
+  }
+}
+
+void recompute_stale(SeriesRef& source, StaleBuckets& stale, Links& links, uint64_t until) {
+  for (; !stale.empty() && stale.begin()->first < until; stale.erase(stale.begin())) {
+    const Rule& rule = source.root().rules[stale.begin()->second];
+    recompute(source, rule, rule.buckets.at(stale.begin()->first), links);
   }
 }
 

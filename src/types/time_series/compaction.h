@@ -6,8 +6,10 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "types/time_series/links.h"
 #include "types/time_series/series_ref.h"
@@ -25,9 +27,18 @@ std::optional<Sample> decode_sample(std::string_view bytes);
 
 // Calls Links::require() if a sample at `time` may change a destination.
 bool require_destinations(SeriesRef& source, uint64_t time, Links& links);
-// Writes a sample, and adds the steps that update the destinations.
-void put_and_compact(SeriesRef& source, Sample sample, std::optional<Sample> newest, Links& links);
-// The same for a deletion. REQUIRES: Links::require() has accepted all destinations.
+// The closed buckets of one series that have got late samples, each as its beginning and
+// the index of its rule. A command collects them, so that it computes each only once.
+using StaleBuckets = std::set<std::pair<uint64_t, size_t>>;
+// Writes a sample, and adds the steps that update the destinations, except for what it adds to
+// `stale`. The command must end with recompute_stale().
+void put_and_compact(SeriesRef& source, Sample sample, std::optional<Sample> newest,
+                     StaleBuckets& stale, Links& links);
+// Removes the buckets that begin before `until`, and adds the steps that update their destinations.
+void recompute_stale(SeriesRef& source, StaleBuckets& stale, Links& links,
+                     uint64_t until = UINT64_MAX);
+// Erases the range, and updates the destinations. REQUIRES: Links::require() has accepted all
+// destinations.
 void erase_and_compact(SeriesRef& source, TimeRange range, Links& links);
 
 // Removes from the series' root, in memory, the links that do not count. Returns false if it has

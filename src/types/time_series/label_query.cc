@@ -232,6 +232,22 @@ bool LabelQuery::matches(const Labels& labels) const {
   });
 }
 
+// Redis reads the series of a group forwards, and reverses only the reduced rows. The direction
+// matters to `first` and `last`, which follow the order of reading.
+Parsed<Rows> LabelQuery::read(SeriesRef& series, std::optional<Sample> open) const {
+  const auto follows_order = [](Aggregator aggregator) {
+    return aggregator == Aggregator::first || aggregator == Aggregator::last;
+  };
+  if (!group_label || range.direction == Direction::forward ||
+      std::ranges::none_of(range.aggregators, follows_order)) {
+    return range.run(series, open);
+  }
+  RangeQuery forward = range;
+  forward.direction = Direction::forward;
+  forward.count = RangeQuery().count;
+  return forward.run(series, open);
+}
+
 void LabelQuery::write(ReplyWriter& reply, std::vector<Match> matches) const {
   if (group_label) return write_groups(reply, *this, matches);
   if (kind == Kind::names) {

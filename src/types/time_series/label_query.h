@@ -48,6 +48,8 @@ struct LabelQuery {
   // Every matching series has one of these labels.
   Labels required_labels() const;
   bool matches(const Labels& labels) const;
+  // Returns the rows of one matching series. `open` is as for RangeQuery::run().
+  Parsed<Rows> read(SeriesRef& series, std::optional<Sample> open) const;
   // REQUIRES: the matches are sorted by name.
   void write(ReplyWriter& reply, std::vector<Match> matches) const;
 };

@@ -55,7 +55,7 @@ runtime::Result<std::string> examine(ShardEngine& engine, const ShardTask& task,
   const auto open =
       std::ranges::lower_bound(task.pairs, match.name, {}, &Labels::value_type::first);
   const bool has_open = open != task.pairs.end() && open->first == match.name;
-  Parsed<Rows> rows = task.query.range.run(series, decode_sample(has_open ? open->second : ""));
+  Parsed<Rows> rows = task.query.read(series, decode_sample(has_open ? open->second : ""));
   if (!rows) return runtime::fail(std::string(rows.error().text));
   values += rows->values.size();
   if (values > kResultValuesMax) return runtime::fail(std::string(kResultTooLarge));

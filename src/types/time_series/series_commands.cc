@@ -2,8 +2,11 @@
 #include <algorithm>
 #include <cmath>
 #include <fmt/format.h>
+#include <map>
+#include <ranges>
 #include <utility>
 
+#include "quorate/engine/arguments.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -107,7 +110,7 @@ Parsed<Sample> parse_sample(const CommandContext& context, std::string_view time
 
 // Returns the timestamp of the reply. REQUIRES: require_destinations() has returned true.
 Parsed<uint64_t> add_sample(CommandContext& context, SeriesRef& series, Sample sample,
-                            DuplicatePolicy policy, Links& links) {
+                            DuplicatePolicy policy, StaleBuckets& stale, Links& links) {
   const Root& root = series.root();
   if (policy == DuplicatePolicy::unset) policy = root.policy;
   if (policy == DuplicatePolicy::unset) policy = default_root(context.engine.settings()).policy;
@@ -131,18 +134,26 @@ Parsed<uint64_t> add_sample(CommandContext& context, SeriesRef& series, Sample s
     }
     sample.value = *value;
   }
-  put_and_compact(series, sample, newest, links);
+  put_and_compact(series, sample, newest, stale, links);
   return sample.time;
 }
 
 // As in Redis, a sample that is ignored or refused has its keyspace event too.
 void add_and_reply(CommandContext& context, SeriesRef& series, Sample sample,
-                   DuplicatePolicy policy, std::string_view event, Links& links) {
-  const Parsed<uint64_t> time = add_sample(context, series, sample, policy, links);
+                   DuplicatePolicy policy, std::string_view event, StaleBuckets& stale,
+                   Links& links) {
+  const Parsed<uint64_t> time = add_sample(context, series, sample, policy, stale, links);
   context.space.notify(series.key());
   name_event(context, event);
   if (!time) return context.reply.error(time.error().text);
   context.reply.integer(static_cast<int64_t>(*time));
+}
+
+void add_one_and_reply(CommandContext& context, SeriesRef& series, Sample sample,
+                       DuplicatePolicy policy, std::string_view event, Links& links) {
+  StaleBuckets stale;
+  add_and_reply(context, series, sample, policy, event, stale, links);
+  recompute_stale(series, stale, links);
 }
 
 void ts_add_step(CommandContext& context, Links& links) {
@@ -156,29 +167,42 @@ void ts_add_step(CommandContext& context, Links& links) {
   SeriesRef series(context.space, key);
   if (!key.exists && !create_for_write(context, series, options, links)) return;
   if (require_destinations(series, sample->time, links))
-    add_and_reply(context, series, *sample, *policy, "ts.add", links);
+    add_one_and_reply(context, series, *sample, *policy, "ts.add", links);
 }
 
+// The command has a key for each sample, whereas a step has one key for all of them.
 void ts_madd_step(CommandContext& context, Links& links) {
   constexpr size_t kWordsPerSample = 3;
   const Args args = context.args;
-  const size_t count = context.keys.size();
+  const size_t count = (args.size() - 1) / kWordsPerSample;
   if (args.size() != 1 + kWordsPerSample * count) return reply_failure(context, kWrongArity);
+  const auto key_of = [&](size_t sample) { return std::min(sample, context.keys.size() - 1); };
+  const auto series_of = [&](size_t key) { return series_at(context.space, context.open(key)); };
   std::vector<Parsed<Sample>> samples;
   for (size_t i = 0; i < count; ++i) {
     const Args words = args.subspan(1 + kWordsPerSample * i);
+    if (words[0] != context.keys[key_of(i)].name) return context.reply.error(kSyntaxError);
     const auto& sample = samples.emplace_back(parse_sample(context, words[1], words[2]));
-    std::optional<SeriesRef> series = series_at(context.space, context.open(i));
+    std::optional<SeriesRef> series = series_of(key_of(i));
     if (sample && series && !require_destinations(*series, sample->time, links)) return;
   }
   context.reply.array(count);
+  std::map<std::string_view, std::pair<size_t, StaleBuckets>> stale;  // with an index of the key
+  StaleBuckets none;
   for (size_t i = 0; i < count; ++i) {
-    std::optional<SeriesRef> series = series_at(context.space, context.open(i));
-    if (samples[i] && series) {
-      add_and_reply(context, *series, *samples[i], DuplicatePolicy::unset, "ts.add", links);
-    } else {
+    std::optional<SeriesRef> series = series_of(key_of(i));
+    if (!samples[i] || !series) {
       context.reply.error(samples[i] ? kNotASeries : samples[i].error().text);
+      continue;
     }
+    StaleBuckets& buckets =
+        series->root().rules.empty()
+            ? none
+            : stale.try_emplace(context.keys[key_of(i)].name, key_of(i), none).first->second.second;
+    add_and_reply(context, *series, *samples[i], DuplicatePolicy::unset, "ts.add", buckets, links);
+  }
+  for (auto& [key, buckets] : std::views::values(stale)) {
+    if (std::optional<SeriesRef> series = series_of(key)) recompute_stale(*series, buckets, links);
   }
 }
 
@@ -205,8 +229,8 @@ void ts_incrby_step(CommandContext& context, Links& links) {
   if (std::isnan(newest.value))
     return context.reply.error("ERR TSDB: cannot increment/decrement NaN value");
   if (!require_destinations(series, *time, links)) return;
-  add_and_reply(context, series, {*time, newest.value + Sign * amount}, DuplicatePolicy::last,
-                Sign > 0 ? "ts.incrby" : "ts.decrby", links);
+  add_one_and_reply(context, series, {*time, newest.value + Sign * amount}, DuplicatePolicy::last,
+                    Sign > 0 ? "ts.incrby" : "ts.decrby", links);
 }
 
 void ts_del_step(CommandContext& context, Links& links) {

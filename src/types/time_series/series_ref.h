@@ -96,6 +96,7 @@ class SeriesRef {
   }
   // Returns the first sample that visit() would meet. Calls for nearby ranges share their work.
   std::optional<Sample> first_in(TimeRange range, Direction direction);
+  std::vector<Sample> loose_in(TimeRange range);
   // A chunk or a loose sample.
   struct Extent {
     TimeRange span;
@@ -129,7 +130,6 @@ class SeriesRef {
   void scan(std::string_view from, std::string_view until, Direction direction,
             const VisitPart& visit);
   std::vector<Chunk> chunks_in(TimeRange& range, Direction direction, size_t enough);
-  std::vector<Sample> loose_in(TimeRange range);
   double value_of(const storage::ElementView& loose);
   Window read(TimeRange range, Direction direction, size_t chunks);
   Window read_around(uint64_t time);

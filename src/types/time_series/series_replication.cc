@@ -4,7 +4,9 @@
 // the rules sends the whole series, because the other series may not have reached the replica yet.
 #include <algorithm>
 #include <any>
+#include <bit>
 #include <cmath>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -35,15 +37,27 @@ std::string fixed_part(const Root& root) {
 struct SentSeries {
   std::string fixed_part;
   uint64_t deletions = 0;
+  std::map<uint64_t, double> loose_samples;
+
+  bool has(Sample sample) const {
+    const auto at = loose_samples.find(sample.time);
+    return at != loose_samples.end() &&
+           std::bit_cast<uint64_t>(at->second) == std::bit_cast<uint64_t>(sample.value);
+  }
 };
 
 void save_sent_series(KeyChanges& changes, coordinator::KeySpace& space,
                       const coordinator::KeyRef& key, std::string_view id) {
-  if (id.size() != 1 && id != SeriesRef::kDeletionId) return;
+  const std::optional<Chunk> chunk = id.empty() ? std::nullopt : Chunk::named(id.substr(1));
+  const bool is_old_sample = chunk && chunk->is_loose() && space.element(key, id).has_value();
+  if (id.size() != 1 && id != SeriesRef::kDeletionId && !is_old_sample) return;
   if (!changes.replica_state.has_value()) changes.replica_state = SentSeries();
   auto& sent = std::any_cast<SentSeries&>(changes.replica_state);
   SeriesRef series(space, key);
-  if (id.size() == 1) {
+  if (is_old_sample) {
+    for (const Sample sample : series.loose_in(chunk->span))
+      sent.loose_samples.emplace(sample.time, sample.value);
+  } else if (id.size() == 1) {
     sent.fixed_part = fixed_part(series.root());
   } else {
     sent.deletions = series.last_deletion().number;
@@ -128,10 +142,16 @@ bool write_series_changes(const ReplicaCopy& copy, const KeyChanges& changes,
   };
   const bool knows_deletion = has_deletion && has_one_deletion(changes, series);
   if (knows_deletion) erase(series.last_deletion().range);
+  // A sample that has only moved into a chunk is not sent again. Redis would compute its bucket
+  // anew, without the samples that the retention has dropped.
+  const auto* const sent = has_deletion || changes.overlaps_copy
+                               ? nullptr
+                               : std::any_cast<SentSeries>(&changes.replica_state);
   for (const TimeRange range : changed_times(changes, has_deletion && !knows_deletion)) {
     if (has_deletion && !knows_deletion) erase(range);
     series.visit({std::max(range.from, retained_from), range.to}, Direction::forward,
                  [&](Sample sample) {
+                   if (sent != nullptr && sent->has(sample)) return true;
                    commands.add({"TS.ADD", copy.name, std::to_string(sample.time),
                                  text_of_value(sample.value), "ON_DUPLICATE", "LAST"});
                    is_finite = is_finite && !std::isinf(sample.value);

@@ -8,6 +8,7 @@
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/transactions/keyspace_read.h"
 #include "quorate/dispatch/transactions/locked_commands.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
@@ -120,6 +121,7 @@ Async<runtime::Status> ScriptRun::lock_in_cluster() {
   has_script_lock_ = needs_script_lock();
   const auto transaction =
       std::make_shared<TransactionCoordinator>(engine_, request_.keys, has_script_lock_);
+  transaction->require_copies_for(request_);
   Async<runtime::Status> locking = transaction->lock();
   runtime::Status status = co_await locking;
   if (!status) co_return status;
@@ -174,7 +176,9 @@ Async<std::string> ScriptRun::call_elsewhere() {
   }
   call_.follow_rules(engine_.placement());
   if (engine_.clustered() && is_gathered(*call.spec)) {
-    Async<std::string> calling = call_all_nodes();
+    Async<std::string> calling = can_read_keyspace(engine_, *call.spec)
+                                     ? read_keyspace(engine_, *transaction_, call)
+                                     : call_all_nodes();
     co_return co_await calling;
   }
   if (call.spec->may_write()) note(Effects::irrevocable);
@@ -183,7 +187,7 @@ Async<std::string> ScriptRun::call_elsewhere() {
   co_return co_await calling;
 }
 
-// Every node replies from its own data, so the script's changes so far are committed first. A query
+// A flush or a search sees only committed data, so the script's changes commit first. A query
 // that locks its matches commits them itself, once it has those locks.
 Async<std::string> ScriptRun::call_all_nodes() {
   const Request& call = call_.request(0);

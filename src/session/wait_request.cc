@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "quorate/coordinator/replication/copy_waits.h"
+#include "quorate/dispatch/routing/copy_count.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/session/session_table.h"
 
@@ -134,20 +135,7 @@ void WaitRequest::send_request(const Part& part, Counts::Sender respond) {
     request.wanted = part.copies + 1;
     request.timeout_us = std::min(CopyWaits::kRequestTimeoutUs, deadline_us_ - now_us);
   }
-  const auto post_back = [&origin = engine_.loop(),
-                          respond = std::move(respond)](std::optional<unsigned> copies) {
-    origin.post(std::bind_front(respond, copies));
-  };
-  const auto work = [request, node = part.node, post_back](ShardEngine& engine) {
-    CopyWaits& waits = engine.shard_cluster()->copy_waits();
-    if (node) {
-      waits.count_at(*node, request, post_back);
-    } else {
-      waits.count(request, post_back);
-    }
-  };
-  if (part.shard == engine_.shard()) return work(engine_);
-  engine_.engine(part.shard).post(work);
+  count_copies_at(engine_, {part.node, part.shard}, request, std::move(respond));
 }
 
 // If nothing was written, WAIT waits until enough replicas are healthy.

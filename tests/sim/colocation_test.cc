@@ -1,8 +1,11 @@
 // Colocation rules move keys while the cluster serves, and no client can tell.
 #include <algorithm>
+#include <boost/algorithm/string/replace.hpp>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <ranges>
 #include <set>
 #include <string>
 #include <vector>
@@ -154,6 +157,50 @@ TEST_P(MovingKeys, AreSeenOnceByCommandsOverAllKeys) {
   EXPECT_EQ(run({"FLUSHDB"}), kOk);
   EXPECT_THAT(admin.replies(), ElementsAre(kOk));
   EXPECT_EQ(run({"DBSIZE"}), integer(0));
+}
+
+// Each case has keys of its own, whose names begin with what replaces the '@'. It runs first on
+// keys that stay, and then on keys that have not moved yet.
+TEST_P(MovingKeys, AreFoundByCommandsThatDoNotNameThem) {
+  const std::vector<Words> setup{{"TS.CREATE", "@raw"},
+                                 {"TS.CREATE", "@sum", "LABELS", "of", "@"},
+                                 {"TS.CREATE", "@max"},
+                                 {"TS.CREATERULE", "@raw", "@sum", "AGGREGATION", "sum", "10"},
+                                 {"TS.MADD", "@raw", "1", "1", "@raw", "11", "2"},
+                                 {"RPUSH", "@list", "a", "b"},
+                                 {"MSET", "@weight:a", "2", "@weight:b", "1"}};
+  const std::vector<std::vector<Words>> cases{
+      {{"TS.ADD", "@raw", "21", "4"}},
+      {{"TS.MADD", "@raw", "2", "4", "@raw", "21", "4"}},
+      {{"TS.INCRBY", "@raw", "4", "TIMESTAMP", "21"}},
+      {{"TS.DEL", "@raw", "0", "5"}},
+      {{"TS.GET", "@sum", "LATEST"}},
+      {{"TS.RANGE", "@sum", "-", "+", "LATEST"}},
+      {{"TS.MGET", "LATEST", "FILTER", "of=@"}},
+      {{"TS.DELETERULE", "@raw", "@sum"}},
+      {{"TS.CREATERULE", "@raw", "@max", "AGGREGATION", "max", "10"}},
+      {{"RENAME", "@sum", "@other"}, {"RENAME", "@other", "@sum"}},
+      {{"MULTI"}, {"TS.MGET", "FILTER", "of=@"}, {"TS.ADD", "@raw", "21", "4"}, {"EXEC"}},
+      {{"EVAL", "return redis.call('TS.ADD', KEYS[1], 21, 4)", "1", "@raw"}},
+      {{"SORT", "@list", "BY", "@weight:*", "GET", "@weight:*"}}};
+  const std::vector<Words> check{{"TS.ADD", "@raw", "31", "8"}, {"TS.RANGE", "@sum", "-", "+"}};
+  const auto run_at = [this](const std::string& prefix, std::vector<Words> requests) {
+    for (std::string& word : requests | std::views::join) boost::replace_all(word, "@", prefix);
+    std::string replies = fmt::to_string(fmt::join(connect().pipeline(requests), ""));
+    boost::replace_all(replies, prefix, "@");
+    return replies;
+  };
+  const auto moving = [](size_t i) { return fmt::format("app:q:{:02}:", i); };
+  add_jobs(1000);
+  for (size_t i = 0; i < cases.size(); ++i) {
+    const std::string staying = fmt::format("app:x:{:02}:", i);
+    ASSERT_EQ(run_at(moving(i), setup), run_at(staying, setup));
+    const std::string expected = run_at(staying, cases[i]);
+    SimClient admin = begin_change(i % 2 == 0 ? "ADD" : "REMOVE");
+    EXPECT_EQ(run_at(moving(i), cases[i]), expected) << "case " << i;
+    ASSERT_THAT(admin.replies(), ElementsAre(kOk));
+    EXPECT_EQ(run_at(moving(i), check), run_at(staying, check)) << "case " << i;
+  }
 }
 
 TEST_P(MovingKeys, ArriveAfterACrashOfAllNodes) {

@@ -64,6 +64,7 @@ constexpr const char* kTransferScript = R"(
   local balance = amount > 0 and redis.call('get', KEYS[1]) or redis.call('hget', KEYS[2], ARGV[1])
   if tonumber(balance) < math.abs(amount) then return 0 end
   redis.call('decrby', KEYS[1], amount)
+  if ARGV[3] then redis.call('keys', ARGV[3]) end
   return redis.call('hincrby', KEYS[2], ARGV[1], amount))";
 constexpr const char* kJobScript = R"(
   local job = redis.call('hkeys', KEYS[4])[1]
@@ -395,9 +396,15 @@ void FailoverHistory::begin(Client& client) {
   if (kind < 13) return move_job(client, tag);
   if (kind < 15) {
     const int amount = (below(2) == 0 ? 1 : -1) * static_cast<int>(1 + below(kBalance));
-    return connection.send(
-        {{"EVAL", kTransferScript, "2", tag + "account" + std::to_string(below(kAccounts)),
-          tag + "bank", std::to_string(below(kAccounts)), std::to_string(amount)}});
+    Words transfer{"EVAL",
+                   kTransferScript,
+                   "2",
+                   tag + "account" + std::to_string(below(kAccounts)),
+                   tag + "bank",
+                   std::to_string(below(kAccounts)),
+                   std::to_string(amount)};
+    if (options_.reads_keyspace) transfer.emplace_back("*bank");
+    return connection.send({transfer});
   }
   connection.send({audit_of(tag)});
   client.ended = [this](Outcome outcome, const std::string& reply) {

@@ -54,6 +54,7 @@ struct FailoverOptions {
   bool is_mixed = false;                           // with a MixedWorkload
   bool changes_rules = false;                      // with a RuleChurn
   bool restores_disks = false;                     // Nodes restart from old copies of their disks.
+  bool reads_keyspace = false;                     // Transfers call KEYS between their two writes.
 };
 
 class FailoverHistory {

@@ -73,6 +73,11 @@ TEST_F(FailoverHistories, AreStrictlySerializableWhileRulesAndMembersChange) {
                                4);
 }
 
+TEST_F(FailoverHistories, AreStrictlySerializableWithScriptsThatListKeys) {
+  expect_strictly_serializable(
+      {.coordinators = cluster::Coordinators::spread, .reads_keyspace = true}, 8);
+}
+
 TEST_F(FailoverHistories, AreStrictlySerializableWithFullDisks) {
   expect_strictly_serializable({.coordinators = cluster::Coordinators::spread, .disks = full}, 8);
 }

@@ -19,6 +19,8 @@ inline constexpr uint64_t kLastReleaseFormat = 12;
 inline constexpr uint64_t kSharedCacheFormat = 13;
 // The same format added configurations, the in-sync list and unproven replicas.
 inline constexpr uint64_t kConfigurationFormat = 13;
+// It also added PeerService::transaction_keys, and steps of TS.MADD with several samples.
+inline constexpr uint64_t kTransactionFormat = 13;
 inline constexpr uint64_t kNewestDataFormat = kSharedCacheFormat;
 
 // Returns the setting with which a node announces its format.

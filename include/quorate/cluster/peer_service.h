@@ -123,6 +123,9 @@ enum class PeerService : uint8_t {
   interest_revocation = 72,
   // A full replica asks a coordinator to evict keys. EvictionRequests handles it.
   eviction_request = 73,
+  // A transaction coordinator asks which keys a branch has changed. TransactionParticipant handles
+  // it.
+  transaction_keys = 74,
 
   // PeerCalls itself sends and handles the remaining ones, to route around a broken link.
 

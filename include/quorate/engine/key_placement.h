@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <span>
 #include <string_view>
 #include <utility>
 
@@ -61,11 +62,20 @@ class KeyPlacement {
     return state_.change != 0 && names_obsolete_key(request);
   }
 
-  // A command over all keys calls complete_move() first, because an interrupted move leaves two
-  // copies of some keys. REQUIRES: the caller holds the script lock.
-  using MoveCompletion = std::function<runtime::Async<runtime::Status>()>;
-  void set_move_completion(MoveCompletion completion) { move_completion_ = std::move(completion); }
-  runtime::Async<runtime::Status> complete_move() const { return move_completion_(); }
+  // KeyMover provides these two. REQUIRES: their caller holds the script lock.
+  struct Mover {
+    std::function<runtime::Async<runtime::Status>()> complete_move;
+    std::function<runtime::Async<runtime::Status>(std::span<const object::Key>)> move_first;
+  };
+  void set_mover(Mover mover) { mover_ = std::move(mover); }
+  // A command over all keys calls this first, because an interrupted move leaves two copies of some
+  // keys.
+  runtime::Async<runtime::Status> complete_move() const { return mover_.complete_move(); }
+  // A command calls this before it uses or locks keys that its request does not name. It must then
+  // compute their slots again.
+  runtime::Async<runtime::Status> move_first(std::span<const object::Key> keys) const {
+    return mover_.move_first(keys);
+  }
 
  private:
   bool names_obsolete_key(const Request& request) const;
@@ -74,7 +84,7 @@ class KeyPlacement {
   bool has_rules_ = false;  // before or after the present change
   Phase phase_ = Phase::stable;
   cluster::Colocation state_;
-  MoveCompletion move_completion_;
+  Mover mover_;
 };
 
 }  // namespace quorate::redis

@@ -46,8 +46,9 @@ Async<runtime::Result<uint64_t>> list_unmoved(ShardEngine& engine, uint64_t curs
 }  // namespace
 
 KeyMover::KeyMover(ShardEngine& engine) : engine_(engine) {
-  engine.placement().set_move_completion(
-      [&engine] { return complete_interrupted_move(engine, Caller::script); });
+  engine.placement().set_mover(
+      {[&engine] { return complete_interrupted_move(engine, Caller::script); },
+       [this](std::span<const object::Key> keys) { return prepare(keys, Caller::script); }});
 }
 
 // ---- what is known

@@ -54,11 +54,14 @@ bool SplitRequest::divides(const Request& request) {
 bool SplitRequest::must_run_per_key(ShardEngine& engine, const Request& request) {
   const cluster::ClusterView& view = *engine.shard_cluster()->view();
   const cluster::Quorum& quorum = view.quorum();
-  const bool may_be_stale =
-      !request.spec->may_write() && quorum.read + quorum.write <= quorum.replicas;
+  const cluster::Quorum own = request.quorums.in(quorum);
+  if (own.read < quorum.read || own.write < quorum.write) return true;
+  // An atomic read asks only one replica of each key.
+  const bool needs_quorum_reads =
+      !request.spec->may_write() &&
+      (own.read > quorum.read || quorum.read + quorum.write <= quorum.replicas);
   const auto has_stand_ins = [&](const object::Key& key) { return !view.stand_ins(key).empty(); };
-  return request.quorums.in(quorum) != quorum || may_be_stale ||
-         std::ranges::any_of(request.keys, has_stand_ins);
+  return needs_quorum_reads || std::ranges::any_of(request.keys, has_stand_ins);
 }
 
 bool SplitRequest::may_retry(ShardEngine& engine, const Request& request, ErrorCode code) {

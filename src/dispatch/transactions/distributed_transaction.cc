@@ -78,7 +78,9 @@ Async<void> DistributedTransaction::run() {
     attempt = co_await trying;
     if (attempt == Attempt::again) follow_swapdb();
   }
-  if (attempt == Attempt::again && is_divisible() && request().spec->may_write() && !has_links) {
+  const bool may_take_one_step =
+      is_divisible() && request().spec->may_write() && !has_links && request().quorums.empty();
+  if (attempt == Attempt::again && may_take_one_step) {
     Async<Attempt> trying = try_in_one_step();
     attempt = co_await trying;
   }
@@ -192,6 +194,7 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() 
 
 std::shared_ptr<TransactionCoordinator> DistributedTransaction::make_coordinator() {
   auto transaction = std::make_shared<TransactionCoordinator>(origin_, request().keys, any_keys_);
+  transaction->require_copies_for(request());
   if (is_divisible()) {
     transaction->stop_locking_if([this](ErrorCode refusal) {
       return !SplitRequest::may_retry(origin_, request(), refusal) ||

@@ -1,11 +1,13 @@
 #include "quorate/dispatch/transactions/locked_commands.h"
 
 #include <algorithm>
+#include <boost/unordered/unordered_flat_map.hpp>
 #include <functional>
 #include <map>
 #include <span>
 #include <string_view>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/command_runner.h"
@@ -13,6 +15,7 @@
 #include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/single_key_pop.h"
 #include "quorate/dispatch/routing/split_request.h"
+#include "quorate/dispatch/transactions/keyspace_read.h"
 #include "quorate/engine/reply_limit.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
@@ -20,10 +23,9 @@
 
 namespace quorate::redis {
 
-// A step of a command that follows links (linked_keys.h), and the part of the command that it
-// serves.
+// A step of a command that follows links (linked_keys.h), and the chain of steps that it is in.
 struct LinkStep {
-  size_t part = 0;
+  size_t chain = 0;
   RemoteKeys::Words words;
 };
 
@@ -61,20 +63,46 @@ Request derived_request(const ShardEngine& engine, const Request& parent, Args a
   return request;
 }
 
-std::vector<LinkStep> first_steps(const Request& command) {
+// Returns the first steps of a command, and for each of its parts the step that has it. With
+// `groups_by_key`, all parts with the same key are in one step.
+std::pair<std::vector<LinkStep>, std::vector<size_t>> first_steps(const Request& command,
+                                                                  bool groups_by_key) {
   const size_t parts = SplitRequest::divides(command) ? command.keys.size() : 1;
   const size_t words = (command.args.size() - 1) / parts;
   std::vector<LinkStep> steps;
+  std::vector<size_t> step_of_part;
+  boost::unordered_flat_map<std::string_view, size_t> step_of_key;
   for (size_t part = 0; part < parts; ++part) {
     const Args own = command.args.subspan(1 + part * words, words);
-    steps.push_back({part, {std::string(command.spec->name)}});
-    steps.back().words.insert(steps.back().words.end(), own.begin(), own.end());
+    size_t step = steps.size();
+    if (groups_by_key) step = step_of_key.try_emplace(own[0], step).first->second;
+    if (step == steps.size()) steps.push_back({step, {std::string(command.spec->name)}});
+    steps[step].words.insert(steps[step].words.end(), own.begin(), own.end());
+    step_of_part.push_back(step);
   }
-  return steps;
+  return {std::move(steps), std::move(step_of_part)};
+}
+
+// Each chain of steps has replied with an error, or with an array that has an element for each of
+// its parts.
+std::string merge_chains(const std::vector<std::string>& replies,
+                         const std::vector<size_t>& chain_of_part) {
+  if (const auto error = std::ranges::find_if(replies, is_error); error != replies.end())
+    return *error;
+  std::vector<std::string_view> rests;
+  rests.reserve(replies.size());
+  for (const std::string_view reply : replies) rests.push_back(reply.substr(reply.find('\n') + 1));
+  std::string merged = "*" + std::to_string(chain_of_part.size()) + "\r\n";
+  for (const size_t chain : chain_of_part) {
+    const size_t size = reply_bytes(rests[chain]);
+    merged += rests[chain].substr(0, size);
+    rests[chain].remove_prefix(size);
+  }
+  return merged;
 }
 
 // Appends to `text` and `next` what a step has replied. Returns false if it has failed.
-bool read_step(std::string_view reply, size_t part, std::string& text,
+bool read_step(std::string_view reply, size_t chain, std::string& text,
                std::vector<LinkStep>& next) {
   ReplyReader in(reply);
   in.number('*');
@@ -83,7 +111,7 @@ bool read_step(std::string_view reply, size_t part, std::string& text,
     RemoteKeys::Words words;
     for (uint64_t left = in.number('*'); left > 0 && in.ok(); --left) words.emplace_back(in.bulk());
     if (words.size() < 2) return false;
-    next.push_back({part, std::move(words)});
+    next.push_back({chain, std::move(words)});
   }
   return in.ok();
 }
@@ -177,9 +205,12 @@ Async<void> LockedCommands::run_in_order(PendingReplies& replies) {
 // Runs a command about all keys, or a script, which contacts the other shards and nodes itself.
 LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
   command.transaction = &transaction_;
-  // Every node replies from its committed data, so the prepared changes must commit first. A query
-  // that locks its matches commits them itself, so that a failure to lock leaves nothing half done.
-  const bool needs_commit = is_gathered(*command.spec) && !command.spec->locks_matches;
+  const bool reads_keyspace = transaction_ != nullptr && can_read_keyspace(origin_, *command.spec);
+  // A flush or a search sees only committed data, so the prepared changes must commit first. A
+  // query that locks its matches commits them itself, so that a failure to lock leaves nothing half
+  // done.
+  const bool needs_commit =
+      is_gathered(*command.spec) && !reads_keyspace && !command.spec->locks_matches;
   if (transaction_ != nullptr && transaction_->must_commit_first() && needs_commit) {
     Async<bool> committing = transaction_->commit_so_far();
     const bool has_committed = co_await committing;
@@ -192,7 +223,10 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
   }
   const cluster::DatabaseMap databases = origin_.databases();
   OutputBuffer reply;
-  if (origin_.clustered() && is_gathered(*command.spec)) {
+  if (reads_keyspace) {
+    Reply reading = read_keyspace(origin_, *transaction_, command);
+    reply.append(co_await reading);
+  } else if (origin_.clustered() && is_gathered(*command.spec)) {
     if (transaction_ != nullptr && command.spec->may_write()) transaction_->note_change();
     const runtime::Signal replied;
     reply_from_cluster(origin_, command, command.client,
@@ -321,16 +355,20 @@ Async<void> LockedCommands::transfer_with_links(size_t index, PendingReplies& re
 // Runs a command that follows links. The steps that one round returns are sent together as the
 // next.
 LockedCommands::Reply LockedCommands::run_steps(const Request& command) {
-  if (origin_.placement().is_changing()) {
-    Async<runtime::Status> completing = origin_.placement().complete_move();
-    const runtime::Status status = co_await completing;
-    if (!status) co_return error_reply(status.error());
-  }
   const bool writes = command.spec->may_write();
-  std::vector<LinkStep> steps = first_steps(command);
-  std::vector<std::string> parts(steps.size());
+  const bool groups_by_key =
+      !origin_.clustered() || origin_.cluster().view().data_format() >= cluster::kTransactionFormat;
+  auto [steps, chain_of_part] = first_steps(command, groups_by_key);
+  std::vector<std::string> replies(steps.size());
   for (bool is_first = true; !steps.empty(); is_first = false) {
     const std::vector<LinkStep> sent = std::exchange(steps, {});
+    const bool may_fail = is_first || !writes;  // Nothing has changed yet.
+    if (origin_.placement().is_changing()) {
+      Async<runtime::Status> moving = move_keys_of(sent, command.db);
+      const runtime::Status status = co_await moving;
+      if (!status && (may_fail || transaction_ != nullptr)) co_return error_reply(status.error());
+      if (!status) co_return std::string(kUncertainTransaction);
+    }
     PendingReplies results(sent.size());
     for (size_t i = 0; i < sent.size(); ++i) {
       std::vector<std::string_view> args(1, writes ? "dyn.step" : "dyn.step_ro");
@@ -344,15 +382,25 @@ LockedCommands::Reply LockedCommands::run_steps(const Request& command) {
     co_await receiving;
     for (size_t i = 0; i < sent.size(); ++i) {
       const std::string& result = results.all()[i];
-      if (read_step(result, sent[i].part, parts[sent[i].part], steps)) continue;
-      const bool is_harmless = is_error(result) && (is_first || !writes);
-      parts[sent[i].part] = is_harmless ? std::string_view(result) : kUncertainTransaction;
+      std::string& reply = replies[sent[i].chain];
+      if (read_step(result, sent[i].chain, reply, steps)) continue;
+      reply = is_error(result) && may_fail ? std::string_view(result) : kUncertainTransaction;
     }
   }
-  if (parts.size() == 1) co_return parts[0];
-  CombinedReply combined(command.spec->combine, parts.size());
-  for (const std::string& part : parts) combined.add(part);
-  co_return std::move(combined).finish();
+  if (replies.size() == 1) co_return replies[0];
+  co_return merge_chains(replies, chain_of_part);
+}
+
+// A step would not find a key that a colocation rule has yet to move, and would take it as deleted.
+Async<runtime::Status> LockedCommands::move_keys_of(const std::vector<LinkStep>& steps,
+                                                    uint16_t db) {
+  std::vector<object::Key> keys;
+  keys.reserve(steps.size());
+  for (const LinkStep& step : steps) keys.push_back(origin_.placement().key(step.words[1], db));
+  Async<runtime::Status> moving = origin_.placement().move_first(keys);
+  runtime::Status status = co_await moving;
+  if (!status && transaction_ != nullptr) transaction_->refuse_commit();
+  co_return status;
 }
 
 // Each position of a repeated key gets a copy of its own, so without a limit a short command could

@@ -7,8 +7,10 @@
 #include <tuple>
 #include <utility>
 
+#include "quorate/coordinator/replication/enough_replicas.h"
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/messages/turn_effects.h"
+#include "quorate/dispatch/routing/copy_count.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
@@ -32,6 +34,7 @@ constexpr uint64_t kShortLockWaitsUs = 1'000'000;
 constexpr uint64_t kLockRetryUs = 5'000;  // the pause is random, up to four times as long
 constexpr uint64_t kTryLockTimeoutUs = 200'000;
 constexpr uint64_t kLockRenewalUs = 1'000'000;
+constexpr uint64_t kCopiesTimeoutUs = 2'000'000;  // as for a single write
 
 runtime::Error refusal_of_lock(const StepResponse& response) {
   runtime::Error refusal = error_in_text(response.body);
@@ -117,6 +120,13 @@ Async<TransactionCoordinator::Ran> TransactionCoordinator::run_in_one_step(const
 
 // ---- locking
 
+void TransactionCoordinator::require_copies_for(const Request& request) {
+  if (request.quorums.write == 0 || access_of(request) != coordinator::Access::change) return;
+  const cluster::Quorum& quorum = origin_.shard_cluster()->view()->quorum();
+  const unsigned write = request.quorums.in(quorum).write;
+  if (write > quorum.write) copies_ = write;
+}
+
 Async<runtime::Status> TransactionCoordinator::lock() {
   QUORATE_ASSERT(state_ == State::idle);
   state_ = State::locking;
@@ -158,6 +168,12 @@ Async<runtime::Status> TransactionCoordinator::lock_all() {
   const runtime::Clock& clock = origin_.loop().clock();
   const uint64_t began_us = clock.monotonic_us();
   uint64_t deadline_us = began_us + kLockTimeoutUs;
+  for (size_t i = 0; copies_ != 0 && i < keys_.size(); ++i) {
+    const cluster::ClusterView& view = *origin_.shard_cluster()->view();
+    const runtime::Status enough =
+        coordinator::enough_replicas(view, keys_[i].slot, copies_, "a key");
+    if (!enough) co_return enough;
+  }
   begin_attempt();
   if (!script_lock_ && participants_.size() > 1) {
     Async<bool> locking = lock_in_parallel();
@@ -353,6 +369,20 @@ void TransactionCoordinator::end_prepare() {
   std::ranges::move(changes, std::back_inserter(here->changes));
 }
 
+Async<PreparedKeys*> TransactionCoordinator::prepared_keys() {
+  QUORATE_ASSERT(state_ == State::running);
+  for (Participant& participant : participants_) {
+    const size_t slots = participant.changes.size();
+    if (refused_ || std::exchange(participant.listed_slots, slots) == slots) continue;
+    auto fetching =
+        prepared_keys_.fetch(origin_, participant.at, id_.transaction, participant.listed_changes);
+    const std::optional<uint64_t> listed = co_await fetching;
+    if (!listed) refused_ = true;
+    participant.listed_changes = listed.value_or(0);
+  }
+  co_return refused_ ? nullptr : &prepared_keys_;
+}
+
 // ---- commit and abort
 
 bool TransactionCoordinator::has_changes() const {
@@ -361,6 +391,9 @@ bool TransactionCoordinator::has_changes() const {
 
 Async<bool> TransactionCoordinator::commit_so_far() {
   QUORATE_ASSERT(state_ == State::running);
+  prepared_keys_ = {};
+  for (Participant& participant : participants_)
+    participant.listed_changes = participant.listed_slots = 0;
   Async<Outcome> committing = commit(Locks::keep);
   co_await committing;
   co_return !refused_;
@@ -394,6 +427,8 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(L
   Outcome outcome = Outcome::refused;
   if (!refused_) {
     const bool may_abort = locks == Locks::release && effects_ == Effects::none;
+    std::vector<Parcel> counted;
+    if (copies_ != 0) counted = plan.branches;
     Async<Outcome> committing;
     if (is_loose_) {
       committing = commit_loosely(origin_, std::move(plan), may_abort);
@@ -401,6 +436,11 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(L
       committing = commit_with_intents(origin_, std::move(plan));
     }
     outcome = co_await committing;
+    if (outcome == Outcome::done && copies_ != 0) {
+      Async<bool> copying = await_copies(std::move(counted));
+      const bool has_copies = co_await copying;
+      if (!has_copies) note(Effects::unknown);
+    }
   }
   // The delivery of an uncertain loose commit goes on and needs the locks.
   const bool is_over = outcome == Outcome::refused || (outcome == Outcome::uncertain && !is_loose_);
@@ -414,6 +454,22 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(L
   Async<void> delivering = origin_.effects().await_delivery();
   co_await delivering;
   co_return outcome;
+}
+
+Async<bool> TransactionCoordinator::await_copies(std::vector<Parcel> branches) {
+  std::erase_if(branches, [](const Parcel& branch) { return branch.changes.empty(); });
+  const runtime::Channel<std::optional<unsigned>> counts;
+  for (const Parcel& branch : branches) {
+    coordinator::CopyWaits::CountRequest request{{}, copies_ - 1, kCopiesTimeoutUs, !is_loose_};
+    for (const coordinator::SlotChanges& of : branch.changes) request.slots.add(of.slot);
+    count_copies_at(origin_, branch.to, request, counts.sender());
+  }
+  bool has_all = true;
+  for (size_t pending = branches.size(); pending > 0; --pending) {
+    const std::optional<unsigned> others = co_await counts;
+    has_all = has_all && others >= copies_ - 1;
+  }
+  co_return has_all;
 }
 
 std::string_view TransactionCoordinator::reply_after(Outcome outcome, std::string_view reply) {

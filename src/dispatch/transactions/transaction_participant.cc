@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "quorate/dispatch/routing/batch_run.h"
+#include "quorate/dispatch/transactions/prepared_keys.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/log.h"
 
@@ -47,8 +48,8 @@ uint64_t TransactionParticipant::next_transaction_id() {
 
 void TransactionParticipant::serve(cluster::PeerCalls& calls) {
   using enum cluster::PeerService;
-  for (const auto service :
-       {transaction_step, transaction_step_in_term, transaction_try_lock, transaction_commit}) {
+  for (const auto service : {transaction_step, transaction_step_in_term, transaction_try_lock,
+                             transaction_commit, transaction_keys}) {
     calls.serve(service, std::bind_front(&TransactionParticipant::handle, this, service));
   }
   engine_.shard_cluster()->terms().on_change([this] { check_branches(); });
@@ -111,6 +112,8 @@ void TransactionParticipant::handle(cluster::PeerService service, const object::
     if (!decoded) return done({});
     return engine_.coroutines().start(intents_->serve(from, *std::move(decoded), std::move(done)));
   }
+  if (service == cluster::PeerService::transaction_keys)
+    return done(list_prepared_keys(engine_, request));
   handle_step(*this, from, service, request, std::move(done));
 }
 

@@ -112,6 +112,11 @@ class ScatteredQuery {
       Async<ScanResult> scanning = scatter(Round::versions, {});
       versions = co_await scanning;
       if (!versions) co_return fail(versions.error());
+      Names names;
+      versions->add_names_to(names);
+      Async<runtime::Status> moving = move_first(names);
+      const runtime::Status moved = co_await moving;
+      if (!moved) co_return fail(moved.error());
     }
     Async<ScanResult> reading = read_rows(versions->pairs);
     ScanResult rows = co_await reading;
@@ -203,9 +208,21 @@ class ScatteredQuery {
     std::erase_if(names, [this](const std::string& name) { return !locked_.insert(name).second; });
     if (names.empty()) co_return runtime::Status();
     if (transaction_ == nullptr) co_return matches_have_changed();
+    Async<runtime::Status> moving = move_first(names);
+    const runtime::Status moved = co_await moving;
+    if (!moved) co_return moved;
     const std::vector<object::Key> keys = keys_named(names);
     Async<runtime::Status> locking = transaction_->lock_more(keys);
     co_return co_await locking;
+  }
+
+  // A series that a colocation rule has yet to move would be locked and sought in its new slot.
+  Async<runtime::Status> move_first(const Names& names) {
+    if (!engine_.placement().is_changing() || request().transaction == nullptr)
+      co_return runtime::Status();
+    const std::vector<object::Key> keys = keys_named(names);
+    Async<runtime::Status> moving = engine_.placement().move_first(keys);
+    co_return co_await moving;
   }
 
   std::vector<object::Key> keys_named(const Names& names) const {

@@ -7,9 +7,10 @@
 //
 //   DYN.STEP verb key argument…
 //
-// or DYN.STEP_RO for a read. The first step has the words of the command. A step replies with an
-// array: its part of the client's reply as a bulk string, and then the words of each further step.
-// Thread: any.
+// or DYN.STEP_RO for a read. The first step has the words of the command. If that has a part for
+// each of several keys, as TS.MADD has, each key begins a chain with its parts. A step replies with
+// an array: its part of the client's reply as a bulk string, and then the words of each further
+// step. Thread: any.
 #pragma once
 
 #include <string_view>

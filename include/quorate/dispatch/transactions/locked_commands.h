@@ -29,6 +29,8 @@
 
 namespace quorate::redis {
 
+struct LinkStep;
+
 class LockedCommands {
  public:
   struct HeldLocks {
@@ -73,6 +75,7 @@ class LockedCommands {
   runtime::Async<void> run_with_remote_keys(size_t index, PendingReplies& replies);
   runtime::Async<void> transfer_with_links(size_t index, PendingReplies& replies);
   Reply run_steps(const Request& command);
+  runtime::Async<runtime::Status> move_keys_of(const std::vector<LinkStep>& steps, uint16_t db);
   runtime::Async<void> fetch(const Request& command, RemoteKeys& remote_keys);
   Reply run_follow_ups(const Request& command, const RemoteKeys& remote_keys, std::string reply);
   void set_prepares(bool on);

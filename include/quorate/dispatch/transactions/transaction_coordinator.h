@@ -36,6 +36,7 @@
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/destination.h"
 #include "quorate/dispatch/transactions/commit_plan.h"
+#include "quorate/dispatch/transactions/prepared_keys.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
 #include "quorate/engine/remote_keys.h"
 #include "quorate/engine/shard_engine.h"
@@ -77,6 +78,9 @@ class TransactionCoordinator {
   // REQUIRES: locking has not begun.
   using IsFinal = std::move_only_function<bool(runtime::ErrorCode refusal)>;
   void stop_locking_if(IsFinal is_final) { is_final_ = std::move(is_final); }
+  // Makes the transaction need the request's W, if that is higher than the cluster's.
+  // REQUIRES: locking has not begun.
+  void require_copies_for(const Request& request);
   // Locks the keys. On failure nothing is locked, and the error is the text of the client's reply.
   // REQUIRES: the keys and their names stay valid until it ends.
   runtime::Async<runtime::Status> lock();
@@ -102,10 +106,13 @@ class TransactionCoordinator {
   // The next commit publishes these messages, and records this receipt in the group of the first
   // key.
   DecisionEffects& decision() { return decision_; }
+  // Returns the keys with prepared changes, or null if the transaction cannot commit any more.
+  // REQUIRES: no run() is in flight.
+  runtime::Async<PreparedKeys*> prepared_keys();
   // Whether commit_so_far() must precede a command that an abort cannot undo.
   bool must_commit_first() const { return has_changes() || decision_.receipt; }
-  // Commits the changes prepared so far, and keeps the locks. This precedes a command that is about
-  // all keys, or whose changes are too large to be prepared. Returns false if it aborts instead.
+  // Commits the changes prepared so far, and keeps the locks. This precedes a flush, a query,
+  // and a command whose changes are too large to be prepared. Returns false if it aborts instead.
   // REQUIRES: no run() is in flight.
   runtime::Async<bool> commit_so_far();
   // While this is off, run() skips the prepare phase, and changes take effect at once. That is for
@@ -145,6 +152,10 @@ class TransactionCoordinator {
     bool contacted = false;
     std::vector<object::Key> keys = {};  // the keys that the lock phase locks there
     TransactionChanges changes = {};     // prepared there and not yet committed
+    // How many of `changes`, and of the participant's own list of them, prepared_keys_ covers.
+    size_t listed_slots = 0;
+    uint64_t listed_changes = 0;
+
     bool has_changes() const { return !changes.empty(); }
   };
 
@@ -162,6 +173,7 @@ class TransactionCoordinator {
   StepRequest step(size_t participant, uint8_t flags, std::span<const object::Key> keys = {});
   runtime::Async<Outcome> commit(Locks locks);
   runtime::Async<Outcome> commit_branches(Locks locks);
+  runtime::Async<bool> await_copies(std::vector<Parcel> branches);
   void release_branches();
 
   ShardEngine& origin_;
@@ -174,6 +186,8 @@ class TransactionCoordinator {
   bool is_loose_ = false;  // as decided when the attempt began
   IsFinal is_final_;       // null without stop_locking_if()
   std::vector<Participant> participants_;
+  PreparedKeys prepared_keys_;
+  unsigned copies_ = 0;  // the connection's W if it is higher than the cluster's, and otherwise 0
   boost::unordered_flat_map<uint16_t, size_t> participant_of_slot_;
   std::unique_ptr<runtime::Timer> renewal_;
   bool prepares_ = true;

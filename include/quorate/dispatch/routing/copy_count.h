@@ -1,0 +1,19 @@
+// count_copies_at() asks the coordinator of some slots how many other replicas have its changes.
+// Thread: the origin's.
+#pragma once
+
+#include <functional>
+#include <optional>
+
+#include "quorate/coordinator/replication/copy_waits.h"
+#include "quorate/dispatch/routing/destination.h"
+#include "quorate/engine/shard_engine.h"
+
+namespace quorate::redis {
+
+// `done` runs in a task of its own, and gets nothing if that node does not respond.
+void count_copies_at(ShardEngine& origin, const Destination& at,
+                     const coordinator::CopyWaits::CountRequest& request,
+                     std::function<void(std::optional<unsigned> copies)> done);
+
+}  // namespace quorate::redis

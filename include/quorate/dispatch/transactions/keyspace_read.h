@@ -1,0 +1,23 @@
+// These functions run KEYS, SCAN, DBSIZE and RANDOMKEY inside a transaction of a cluster. The nodes
+// reply from their committed keys, and the origin amends that reply with the keys that the
+// transaction has changed (prepared_keys.h). So nothing has to commit first.
+//
+// Thread: the origin, which is the shard where the transaction began.
+#pragma once
+
+#include <string>
+
+#include "quorate/dispatch/transactions/transaction_coordinator.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/runtime/async.h"
+
+namespace quorate::redis {
+
+// Whether the command is one of those, and all members can list the keys of a transaction.
+bool can_read_keyspace(const ShardEngine& origin, const CommandSpec& spec);
+// Returns the client's reply. REQUIRES: can_read_keyspace(), and no command of the transaction is
+// in flight.
+runtime::Async<std::string> read_keyspace(ShardEngine& origin, TransactionCoordinator& transaction,
+                                          const Request& request);
+
+}  // namespace quorate::redis

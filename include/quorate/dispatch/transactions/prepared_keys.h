@@ -1,0 +1,52 @@
+// PreparedKeys tells a transaction coordinator which keys its transaction has created, removed or
+// replaced so far (keyspace_read.h). It asks each participant with PeerService::transaction_keys:
+//
+//   request  = transaction id fixed64, the number of changes that earlier responses cover varint
+//   response = outcome u8, that number varint, whether more changes follow u8, key …
+//   key      = db varint, name sized, committed version, prepared version
+//   version  = 0 if there is no such key, or else 1 + type u8, expiry varint
+//
+// Thread: the origin's. list_prepared_keys() runs on the participant's.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "quorate/dispatch/routing/destination.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/runtime/async.h"
+
+namespace quorate::redis {
+
+struct PreparedKey {
+  struct Version {
+    storage::ElementType type{};
+    uint64_t expiry_ms = 0;  // 0 means never.
+  };
+
+  std::optional<Version> committed;  // what other clients see
+  std::optional<Version> prepared;   // what the transaction sees
+};
+
+class PreparedKeys {
+ public:
+  using ByName = std::map<std::string, PreparedKey, std::less<>>;
+
+  // Adds the participant's changes from number `listed` on, and returns the next such number. It
+  // returns nothing if the participant has lost the transaction, or does not respond.
+  runtime::Async<std::optional<uint64_t>> fetch(ShardEngine& origin, Destination participant,
+                                                uint64_t transaction_id, uint64_t listed);
+  const ByName& of(uint16_t db) { return by_database_[db]; }
+
+ private:
+  std::map<uint16_t, ByName> by_database_;
+};
+
+// Returns a participant's response to the request.
+std::string list_prepared_keys(ShardEngine& engine, std::string_view request);
+
+}  // namespace quorate::redis

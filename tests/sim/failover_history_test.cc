@@ -215,6 +215,16 @@ TEST_F(DiskFaultHistories, LoseNothingWhileDisksFailAndReconfigurationsOverlap) 
                                4);
 }
 
+// In both histories a replica finds a damaged row while its group closes.
+TEST_F(DiskFaultHistories, RepairADamagedRowDuringAMove) {
+  const FailoverOptions options{.nodes = 4,
+                                .duration_us = 25 * kSecond,
+                                .operation = Operation::reconfigure,
+                                .disks = failing_in_a_minority};
+  for (const uint64_t seed : {20'602, 20'605})
+    EXPECT_EQ(FailoverHistory(seed, options).run(), "") << seed;
+}
+
 TEST_F(DiskFaultHistories, LoseNothingInBlackoutsUnderAlways) {
   constexpr auto kAlways = storage::SyncPolicy::always;
   expect_strictly_serializable({.duration_us = 30 * kSecond, .disks = blackouts, .policy = kAlways},

@@ -59,6 +59,7 @@ void Elections::end_turn() {
 }
 
 void Elections::tick() {
+  if (!parts_.repair.store.damage().all().empty()) check_damaged_rows();
   groups_.tick();
   leases_.renew_soon();
   may_be_recovering_ = !parts_.history().forgetful().empty();
@@ -181,10 +182,36 @@ void Elections::note_dropped(uint16_t slot) {
 }
 
 void Elections::note_restore() {
-  if (!parts_.may_discard_writes()) return;
-  parts_.history().set_memory(object::SlotSet::all(), storage::Memory::damaged);
+  if (parts_.may_discard_writes()) note_damage(object::SlotSet::all());
+}
+
+void Elections::note_damage(const object::SlotSet& slots) {
+  parts_.history().set_memory(slots, storage::Memory::damaged);
   may_be_recovering_ = true;
-  for (Group* const group : groups_.live()) group->note_damage();
+  for (Group* const group : groups_.live()) {
+    if (group->parts().slots().overlaps(slots)) group->note_damage();
+  }
+}
+
+// SlotSweep repairs no damaged row during a move, and the move cannot end while the row fails its
+// pulls. So this replica counts as damaged in that slot, and fetches it again with the next term
+// that it installs. That needs all other voters.
+void Elections::check_damaged_rows() {
+  const cluster::ClusterView& view = *parts_.view;
+  if (!view.is_moving() || !parts_.may_discard_writes()) return;
+  const auto is_healthy = [&view](auto place) { return view.member(place).healthy(); };
+  object::SlotSet slots;
+  for (const auto& [slot, is_lost] : parts_.repair.store.damage().all()) {
+    const bool is_known = is_lost || parts_.history().memory_of(slot) == storage::Memory::damaged;
+    const auto voters = view.preference_list(slot), sources = view.source_list(slot);
+    const bool is_voter =
+        std::ranges::contains(voters, view.self()) || std::ranges::contains(sources, view.self());
+    if (!is_known && is_voter && voters.size() > 1 && sources.size() > 1 &&
+        std::ranges::all_of(voters, is_healthy) && std::ranges::all_of(sources, is_healthy)) {
+      slots.add(slot);
+    }
+  }
+  if (!slots.empty()) note_damage(slots);
 }
 
 // ---- Terms

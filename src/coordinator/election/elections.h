@@ -145,6 +145,8 @@ class Elections final : public Terms {
   void doubt_terms();
 
  private:
+  void note_damage(const object::SlotSet& slots);
+  void check_damaged_rows();
   bool has_strict_writes() const {
     return parts_.view != nullptr && parts_.view->has_strict_writes();
   }

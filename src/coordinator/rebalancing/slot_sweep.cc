@@ -61,10 +61,20 @@ bool SlotSweep::may_drop_slots() const {
 }
 
 void SlotSweep::tick() {
-  // Retry the slots that were dropped because of damage and have not been pulled yet.
+  // Retry the slots that were dropped because of damage and have not been pulled yet. A learner has
+  // promised nothing, so it drops a damaged slot at once, and SlotTransfer pulls it again.
   for (const auto& [slot, lost] :
        std::vector(store_.damage().all().begin(), store_.damage().all().end())) {
-    if (lost && view_ != nullptr && is_replica_of(slot)) renew_(slot);
+    if (view_ == nullptr) break;
+    const bool is_learner = view_->is_moving() && !view_->handing_over() &&
+                            std::ranges::contains(view_->target_list(slot), view_->self()) &&
+                            !std::ranges::contains(view_->source_list(slot), view_->self());
+    if (is_learner && !store_.pins().in_use(slot)) {
+      store_.flusher().drop_slot(slot);
+      store_.damage().note_repaired(slot);
+    } else if (lost && is_replica_of(slot)) {
+      renew_(slot);
+    }
   }
   apply_settings();
   if (!all_healthy() || !regular_.round.expired()) return regular_.noted.clear();

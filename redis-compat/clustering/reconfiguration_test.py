@@ -134,11 +134,6 @@ class Replicas(ReconfigurationCase):
         self.wait_until_healthy(cluster)
         self.assertEqual(copies(node), {5})
 
-    def test_a_cluster_that_holds_its_format_refuses_every_move(self):
-        cluster = self.filled(options=[("hold-data-format", "yes")])
-        for words in (["CONFIG", "SET", "replicas", 2], ["CONFIG", "SET", "coordinators", "spread"], ["DYN.LEAVE"]):
-            self.assertRegex(str(call(cluster.nodes[0], *words)), "cannot change until all nodes run 0.15.0")
-
 
 class Members(ReconfigurationCase):
     def test_a_dead_member_blocks_neither_a_join_nor_its_replacement(self):

@@ -234,6 +234,9 @@ def take_back(nodes, binary, options, clients, seconds):
     before = [(node.binary, list(node.options)) for node in nodes.nodes]
     upgrade(nodes, binary, [*options, ("hold-data-format", "yes")], clients, seconds)
     assert 0 not in terms(nodes)
+    with nodes.connect() as connection:
+        for move in ("CONFIG SET replicas 2", "CONFIG SET coordinators spread", "DYN.LEAVE"):
+            assert "cannot change until all nodes run 0.15.0" in str(connection.call(*move.split())), move
     for node, (released, its_options) in zip(nodes.nodes, before):
         node.stop()
         node.binary, node.options = released, its_options

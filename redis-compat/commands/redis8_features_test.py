@@ -139,6 +139,17 @@ class Features(compat_case.ServerCase):
             self.call(line)
             self.assertEqual([self.second.read()[3].decode() for _ in events.split()], events.split(), line)
 
+    def test_a_write_whose_reply_would_be_too_large_changes_nothing(self):
+        value = "v" * (1 << 20)
+        self.first.pipeline([("HSET", "h", "f", value), ("XADD", "s", 1, "f", value)])
+        self.deliver(0)
+        for line in ("HGETEX h EX 100 FIELDS 600" + " f" * 600, "XCLAIM s g new 0" + " 1" * 600):
+            self.assertIn("the reply would be larger", self.call(line))
+        self.assertEqual(self.call("HTTL h FIELDS 1 f"), [-1])
+        self.assertEqual(self.call("XPENDING s g")[3], [[b"old", b"1"]])
+        self.assertEqual(len(self.call("HGETEX h EX 100 FIELDS 2 f f")), 2)
+        self.assertEqual(len(self.call("XCLAIM s g new 0" + " 1" * 600 + " JUSTID")), 600)
+
     def test_overwritten_keys_are_announced(self):
         self.assert_events("KAoc", "__keyspace@0__:k", {
             "SADD k m": "sadd", "SET k 1": "overwritten type_changed set", "INCR k": "incrby",

@@ -1,7 +1,6 @@
 #include "dispatch/routing/bounded_reply.h"
 
 #include <boost/container/small_vector.hpp>
-#include <fmt/format.h>
 
 namespace quorate::redis {
 
@@ -23,12 +22,6 @@ size_t reply_bytes_with_keys(const CommandContext& context) {
   }
   return std::max(reply_bytes_without_keys(context.engine),
                   kReplyBytesPerStoredByte * stored_bytes);
-}
-
-void refuse_unbounded_reply(CommandContext& context, size_t begin) {
-  if (!context.spec.has(command_flag::kWrite)) return refuse_large_reply(context, begin);
-  context.reply.buffer().truncate(begin);
-  context.reply.error(fmt::format("{}; the command has taken effect", kReplyTooLarge));
 }
 
 }  // namespace quorate::redis

@@ -409,11 +409,23 @@ void hgetdel_command(CommandContext& context) {
   });
 }
 
+bool exceeds_reply_limit(const CommandContext& context, HashRef& hash, Args fields) {
+  if (fields.size() == 1) return false;
+  std::string scratch;
+  size_t bytes = 0;
+  return std::ranges::any_of(fields, [&](std::string_view field) {
+    bytes += hash.get(field, scratch).value_or("").size();
+    return bytes > reply_bytes_max(context.engine);
+  });
+}
+
 void hgetex_command(CommandContext& context) {
   auto hash = read_as<HashRef>(context);
   if (!hash) return;
   const auto options = field_options(context, FieldCommand::get);
   if (!options) return;
+  if (exceeds_reply_limit(context, *hash, options->fields))
+    return context.reply.error(kReplyTooLarge);
   reply_each(context, options->fields, [&](std::string_view field) {
     reply_field(context, *hash, field);
     const auto before = hash->expiry_ms(field);

@@ -11,6 +11,7 @@
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
+#include "quorate/engine/reply_limit.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -196,6 +197,18 @@ void wake_claimers(CommandContext& context) {
   if (waits.waiters() != 0) waits.wake_after(context.keys[0], 0);
 }
 
+// An entry takes at most a few times its stored size in the reply.
+bool exceeds_reply_limit(const CommandContext& context, StreamRef& stream,
+                         const std::vector<StreamId>& ids) {
+  if (ids.size() == 1) return false;
+  std::string scratch;
+  size_t bytes = 0;
+  return std::ranges::any_of(ids, [&](StreamId id) {
+    bytes += stream.fields(id, scratch).value_or("").size();
+    return bytes > reply_bytes_max(context.engine);
+  });
+}
+
 void xclaim_command(CommandContext& context) {
   const Args args = context.args;
   auto stream = existing_group(context);
@@ -212,6 +225,8 @@ void xclaim_command(CommandContext& context) {
   Claim wanted = claim_of(context, *idle);
   StreamId last_id;
   if (!claim_options(context, at, wanted, last_id)) return;
+  if (!wanted.only_ids && exceeds_reply_limit(context, *stream, ids))
+    return context.reply.error(kReplyTooLarge);
   if (StreamGroupState state = *stream->group(args[2]); last_id > state.last_delivered) {
     state.last_delivered = last_id;
     stream->set_group(args[2], state);

@@ -344,6 +344,50 @@ class Aggregations(SearchCase):
             rows += more
         self.assertEqual((numbers(rows), pairs(rows[-1])["m"]), ([0, 1, 2, 3, 4, 6, 7, 8], "9"))
 
+    def test_a_cursor_leaves_out_keys_that_no_longer_match(self):
+        self.run_all("FT.CREATE j PREFIX 1 p SCHEMA n NUMERIC SORTABLE owner TAG",
+                     *(("HSET", f"p{n}", "n", n, "owner", "ann") for n in range(4)))
+        _, cursor = self.call("FT.AGGREGATE j @owner:{$who} LOAD 1 owner SORTBY 1 @n MAX 2000 WITHCURSOR COUNT 2 "
+                              "PARAMS 2 who ann DIALECT 2")
+        self.run_all("HSET p2 owner bob")
+        (_, *rows), _ = self.call(f"FT.CURSOR READ j {cursor}")
+        self.assertEqual([pairs(row) for row in rows], [{"owner": "ann", "n": "3"}])
+
+    def test_rows_match_the_query_while_their_keys_change(self):
+        """Every key matches one of the two owners at all times, and the queries last for several turns."""
+        keys = 2000
+        self.run_all("FT.CREATE j PREFIX 1 p SCHEMA owner TAG",
+                     *(("HSET", f"p{n}", "owner", "ann") for n in range(keys)))
+
+        def search():
+            for _ in range(5):
+                _, *groups = self.call("FT.AGGREGATE j @owner:{ann} GROUPBY 1 @owner")
+                self.assertEqual(groups, [["owner", "ann"]])
+                total, *rows = self.call(f"FT.SEARCH j @owner:{{ann}} LIMIT 0 {keys}")
+                self.assertEqual(rows[1::2], [["owner", "ann"]] * total)
+                total, *rows = self.call(f"FT.SEARCH j @owner:{{ann|bob}} SORTBY owner LIMIT 0 {keys}")
+                self.assertEqual((total, len(rows), len(set(rows[::2]))), (keys, 2 * keys, keys))
+
+        with concurrent.futures.ThreadPoolExecutor() as pool, self.server.connect() as writer:
+            searches = pool.submit(search)
+            while not searches.done():
+                owner = random.choice(["ann", "bob"])
+                writer.pipeline([("HSET", f"p{n}", "owner", owner) for n in range(0, keys, 100)])
+        searches.result()
+
+    def test_the_matches_of_one_shard_have_no_part_of_a_transaction(self):
+        if hasattr(self.server, "nodes") or self.server.threads > 1:
+            self.skipTest(skips.by_design("Each shard is searched at another moment."))
+        keys, text = 200, " ".join(f"w{n}" for n in range(100))
+        self.run_all("FT.CREATE j PREFIX 1 p SCHEMA side TAG text TEXT",
+                     *(("HSET", f"p{n}", "side", n % 2, "text", text) for n in range(keys)))
+        swap = "for n = 0, ARGV[1] - 1 do redis.call('hset', 'p' .. n, 'side', (n + ARGV[2]) % 2) end"
+        with concurrent.futures.ThreadPoolExecutor() as pool, self.server.connect() as writer:
+            counts = pool.submit(lambda: {self.call("FT.SEARCH j @side:{0} LIMIT 0 0")[0] for _ in range(30)})
+            for round_ in itertools.takewhile(lambda _: not counts.done(), itertools.count()):
+                writer.call("EVAL", swap, 0, keys, round_)
+        self.assertEqual(counts.result(), {keys // 2})
+
     def test_the_cursors_of_one_index_do_not_block_another(self):
         self.run_all("FT.CREATE j SCHEMA n NUMERIC")
         with self.server.connect() as connection:

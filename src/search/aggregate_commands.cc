@@ -2,7 +2,8 @@
 //
 // The shards return only what the pipeline needs. If its first step keeps a few rows, each shard
 // selects these. Otherwise the values that no step reads are loaded by a second request, and only
-// for the rows of the reply.
+// for the rows of the reply. That request repeats the query, so that it finds no key which has
+// stopped matching.
 #include <algorithm>
 #include <utility>
 
@@ -77,12 +78,13 @@ bool should_defer_load(const Aggregation& aggregation) {
          (aggregation.cursor || aggregation.pipeline.rows_max() <= kDeferredRowsMax);
 }
 
+// `query` has the text of the query, and then its options.
 std::shared_ptr<const DeferredLoad> deferred_load(const Definition& definition,
                                                   const Request& request, const RowOptions& rows,
-                                                  const Selection& selection) {
+                                                  Args query) {
   DeferredLoad load{rows.load_arguments(), request.restricted_as, request.quorums};
-  load.args.insert(load.args.begin(), {"ft.aggregate", definition.name, "*", "DIALECT",
-                                       selection.json_arrays ? "3" : "2"});
+  load.args.insert(load.args.begin(), query.begin(), query.end());
+  load.args.insert(load.args.begin(), {"ft.aggregate", definition.name});
   return std::make_shared<const DeferredLoad>(std::move(load));
 }
 
@@ -93,8 +95,13 @@ void parse_aggregation(ShardEngine& engine, const Definition& definition, const 
   RowOptions rows(aggregation.pipeline);
   const bool is_part = request.slots != nullptr;
   bool is_inputs_only = false;
+  std::vector<std::string_view> query{request.args[2]};
   for (ArgumentReader in(request.args.subspan(3)); !in.at_end();) {
-    if (shared.parse(in) || rows.parse(in)) continue;
+    if (const Args option = in.rest(); shared.parse(in)) {
+      query.append_range(option.first(option.size() - in.rest().size()));
+      continue;
+    }
+    if (rows.parse(in)) continue;
     if (in.skip("WITHCURSOR")) {
       aggregation.cursor = parse_cursor_options(in);
     } else if (in.skip("ADDSCORES")) {
@@ -117,7 +124,10 @@ void parse_aggregation(ShardEngine& engine, const Definition& definition, const 
     rows.remove_unneeded_columns(selection);
   } else if (!is_part && should_defer_load(aggregation) &&
              rows.remove_unneeded_columns(selection)) {
-    aggregation.load = deferred_load(definition, request, rows, selection);
+    // The default dialect may change while a cursor is open.
+    const char* const dialect = shared.query.dialect == Dialect::first ? "1" : "2";
+    query.insert(query.end(), {"DIALECT", selection.json_arrays ? "3" : dialect});
+    aggregation.load = deferred_load(definition, request, rows, query);
   }
 }
 
@@ -158,7 +168,7 @@ Page take_page(Cursor& cursor) {
   return page;
 }
 
-// The values that the steps have seen stay. A row whose key is gone is left out.
+// The values that the steps have seen stay. A row whose key no longer matches is left out.
 void add_loaded_values(Page& page, std::span<const std::string> parts, Pace& pace) {
   std::map<std::string, Row> loaded;
   merge_parts({}, parts, pace, [&](Hit hit) { loaded.emplace(hit.key, std::move(hit.row)); });
@@ -230,6 +240,9 @@ Page open_cursor(ShardEngine& engine, Cursor cursor, Page all, Pace& pace) {
   for (const Row& row : cursor.rows) {
     cursor.bytes += memory_bytes(row);
     pace.step();
+  }
+  if (cursor.load) {
+    for (const std::string& arg : cursor.load->args) cursor.bytes += arg.size();
   }
   if (!cursor.rows.empty()) first.cursor = engine.search().cursors().open(std::move(cursor));
   return first;

@@ -158,6 +158,20 @@ void LiveIndex::refresh() {
     pace_.step(4);
   }
   index_dirty_keys();
+  report_read_error();
+}
+
+void LiveIndex::refresh(const WordSet& keys) {
+  if (has_dirty_slots_) mark_keys_of_dirty_slots();
+  for (const std::string& key : keys) {
+    if (is_dropped_ || dirty_.erase(key) == 0) continue;
+    key_bytes_ -= bytes_in_set(key);
+    index_keys({&key, 1});
+  }
+  report_read_error();
+}
+
+void LiveIndex::report_read_error() {
   if (read_error_.empty()) return;
   worker_.wake();
   throw Refusal(std::exchange(read_error_, {}));
@@ -186,7 +200,7 @@ void LiveIndex::build_some() {
 bool LiveIndex::work() {
   constexpr size_t kLinksPerRound = 4;
   if (is_building()) build_some();
-  if (!dirty_.empty() || has_dirty_slots_) index_dirty_keys();
+  if (has_dirty_keys()) index_dirty_keys();
   if (!is_built()) return read_error_.empty();
   for (size_t i = 0; i < kLinksPerRound; ++i) {
     FieldVectors* const vectors = index_.vectors_with_backlog();

@@ -38,6 +38,7 @@ class LiveIndex {
   void mark_dirty(std::string_view key);
   // Marks all keys of the slot.
   void mark_dirty(uint16_t slot);
+  bool has_dirty_keys() const { return !dirty_.empty() || has_dirty_slots_; }
   bool is_dirty(const object::Key& key) const {
     return dirty_.contains(key.name) || dirty_slots_.contains(key.slot);
   }
@@ -49,6 +50,8 @@ class LiveIndex {
   // Indexes all keys that are dirty or have expired by now. If a read has failed since the last
   // call, it throws a Refusal, and the build starts again.
   void refresh();
+  // The same for some keys, so that its time does not depend on the other writes.
+  void refresh(const WordSet& keys);
   // Does a bounded amount of background work. Returns whether there is more.
   bool work();
 
@@ -68,6 +71,7 @@ class LiveIndex {
   };
 
   void index_dirty_keys();
+  void report_read_error();
   void mark_keys_of_dirty_slots();
   void build_some();
   std::vector<object::Key> copies_of(std::span<const std::string> names) const;

@@ -11,32 +11,42 @@ namespace {
 
 constexpr size_t kKeysPerRead = 64;
 
+// What the runs of one selection have found.
+struct Findings {
+  std::string part = {};
+  uint64_t matches = 0;
+  double best_score = 0;
+  WordSet changed_keys = {};  // They are neither in the part nor counted.
+  bool has_met_change = false;
+};
+
 class SelectionRun {
  public:
-  SelectionRun(const Selection& selection, const ShardScope& scope)
+  // The run covers only `keys`, if they are given, and adds to `found`.
+  SelectionRun(const Selection& selection, const std::optional<WordSet>& keys,
+               const ShardScope& scope, Findings& found)
       : selection_(selection),
+        keys_(keys),
         scope_(scope),
         index_(scope.live.index()),
-        matcher_(index_, selection.query, scope.pace) {}
+        matcher_(index_, selection.query, scope.pace),
+        found_(found) {}
 
-  std::string run() {
+  void run() {
     const DocumentFilter is_visible = [this](DocumentId id) {
       const Document& document = index_.document(id);
-      return scope_.sees(document.slot, document.key) &&
-             (!selection_.keys || selection_.keys->contains(document.key));
+      return scope_.sees(document.slot, document.key) && (!keys_ || keys_->contains(document.key));
     };
-    if (selection_.keys) matcher_.restrict_to(documents_of(*selection_.keys));
+    if (keys_) matcher_.restrict_to(documents_of(*keys_));
     matcher_.visit(is_visible, [this](DocumentId id, double score) { add_match(id, score); });
     rank_unsorted();
     for (size_t i = 0; i < kept_.size(); i += kKeysPerRead) {
       write_hits(std::span(kept_).subspan(i, std::min(kKeysPerRead, kept_.size() - i)));
     }
-    end_part(part_, selection_, matches_, matcher_.best_score());
-    if (scope_.profile != nullptr) *scope_.profile = matcher_.profile();
-    return std::move(part_);
+    found_.best_score = std::max(found_.best_score, matcher_.best_score());
   }
 
-  bool has_met_change() const { return has_met_change_; }
+  std::vector<ClauseProfile> profile() const { return matcher_.profile(); }
 
  private:
   struct Match {
@@ -64,7 +74,7 @@ class SelectionRun {
   }
 
   void add_match(DocumentId id, double score) {
-    ++matches_;
+    ++found_.matches;
     if (selection_.wanted == 0) return;
     Match match{id, score};
     const std::optional<Order>& order = selection_.order;
@@ -93,6 +103,7 @@ class SelectionRun {
   }
 
   void rank_unsorted() {
+    found_.matches -= unsorted_.size();
     read_keys(unsorted_, [&](size_t i, KeyReader& reader) {
       const Field& field = index_.definition().fields[*selection_.order->field];
       Value& sort_key = unsorted_[i].sort_key;
@@ -100,8 +111,10 @@ class SelectionRun {
       if (const auto number = sort_key.to_number(); number && field.type == FieldType::numeric) {
         sort_key = {*number};
       }
+      keep(std::move(unsorted_[i]));
+      ++found_.matches;
     });
-    for (Match& match : std::exchange(unsorted_, {})) keep(std::move(match));
+    unsorted_.clear();
   }
 
   // `kept_` is a heap with the last result on top.
@@ -126,7 +139,7 @@ class SelectionRun {
     std::ranges::push_heap(kept_, precedes);
   }
 
-  // Calls read(i, reader) for the matches whose keys still exist.
+  // Calls read(i, reader) for the matches whose keys are still as they were indexed.
   void read_keys(std::span<const Match> matches,
                  const std::function<void(size_t, KeyReader&)>& read) {
     std::vector<object::Key> keys;
@@ -134,8 +147,10 @@ class SelectionRun {
       keys.push_back(scope_.live.key_of(index_.document(match.id)));
     scope_.worker.visit_keys(keys, scope_.pace, [&](size_t i) {
       KeyReader reader(scope_.worker.engine().coordinator().keys(), keys[i], index_.definition());
-      has_met_change_ = has_met_change_ || !reader.exists() || scope_.live.is_dirty(keys[i]);
-      if (reader.exists()) read(i, reader);
+      const bool has_changed = scope_.live.is_dirty(keys[i]);
+      if (!has_changed && reader.exists()) return read(i, reader);
+      found_.has_met_change = true;
+      if (has_changed) found_.changed_keys.emplace(keys[i].name);
     });
   }
 
@@ -172,49 +187,72 @@ class SelectionRun {
 
   void write_hit(Hit hit) {
     std::erase_if(hit.row, [](const auto& named) { return named.second.is_null(); });
-    append_hit(part_, hit);
-    if (part_.size() > kPartResultBytesMax) throw Refusal(kResultTooLarge);
+    append_hit(found_.part, hit);
+    if (found_.part.size() > kPartResultBytesMax) throw Refusal(kResultTooLarge);
   }
 
   void write_hits(std::span<Match> matches) {
     std::vector<Hit> hits;
     for (Match& match : matches) hits.push_back(hit_of(match));
-    const size_t before = part_.size();
+    const size_t before = found_.part.size();
     if (selection_.all_values ||
         std::ranges::any_of(selection_.columns, &Column::is_read_from_key)) {
-      matches_ -= matches.size();
+      found_.matches -= matches.size();
       read_keys(matches, [&](size_t i, KeyReader& reader) {
         load_values(hits[i].row, reader);
         write_hit(std::move(hits[i]));
-        ++matches_;
+        ++found_.matches;
       });
     } else {
       for (Hit& hit : hits) write_hit(std::move(hit));
     }
-    scope_.pace.step_bytes(4 * (part_.size() - before));
+    scope_.pace.step_bytes(4 * (found_.part.size() - before));
   }
 
   const Selection& selection_;
+  const std::optional<WordSet>& keys_;
   const ShardScope& scope_;
   Index& index_;
   Matcher matcher_;
-  uint64_t matches_ = 0;
+  Findings& found_;
   std::vector<Match> kept_;
   std::vector<Match> unsorted_;  // Their sort keys have yet to be read from their keys.
-  std::string part_;
-  bool has_met_change_ = false;
 };
+
+// Makes the index equal to the keys of one moment, so that it has no part of a transaction.
+void catch_up(const ShardScope& scope) {
+  scope.worker.repeat_in_longer_slices(scope.pace, [&] {
+    if (scope.live.has_dirty_keys()) scope.live.refresh();
+    return !scope.live.has_dirty_keys();
+  });
+}
+
+void add_changed_keys(const Selection& selection, const ShardScope& scope, Findings& found) {
+  scope.worker.repeat_in_longer_slices(scope.pace, [&] {
+    if (found.changed_keys.empty() || scope.live.is_dropped()) return true;
+    const std::optional<WordSet> keys = std::exchange(found.changed_keys, {});
+    scope.live.refresh(*keys);
+    SelectionRun(selection, keys, scope, found).run();
+    return found.changed_keys.empty();
+  });
+}
 
 }  // namespace
 
 std::string run_selection(const Selection& selection, const ShardScope& scope) {
   constexpr unsigned kAttemptsMax = 3;
+  Findings found;
   for (unsigned attempt = 1;; ++attempt) {
-    SelectionRun run(selection, scope);
-    std::string part = run.run();
-    if (!run.has_met_change() || !selection.wanted || attempt == kAttemptsMax) return part;
-    scope.live.refresh();
+    catch_up(scope);
+    SelectionRun run(selection, selection.keys, scope, found);
+    run.run();
+    if (scope.profile != nullptr) *scope.profile = run.profile();
+    if (!found.has_met_change || !selection.wanted || attempt == kAttemptsMax) break;
+    found = {};
   }
+  add_changed_keys(selection, scope, found);
+  end_part(found.part, selection, found.matches, found.best_score);
+  return std::move(found.part);
 }
 
 }  // namespace quorate::redis::search

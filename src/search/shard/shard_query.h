@@ -1,8 +1,9 @@
 // run_selection() computes the part (query/hits.h) of one shard for FT.SEARCH or FT.AGGREGATE.
 //
-// The matches are those of the index when it begins. It reads their values afterwards, and leaves
-// out a key that is gone by then. If a key has changed meanwhile, a selection of the first results
-// starts again, twice at most. Errors: Refusal. Thread: the shard's, within the Worker's fiber.
+// The matches are those of one moment, and it reads their values afterwards. If a key
+// has changed meanwhile, a selection of the first results starts again, twice at most. The keys
+// that have changed during the last run are matched and read again, so the values of each hit match
+// the query. Errors: Refusal. Thread: the shard's, within the Worker's fiber.
 #pragma once
 
 #include <string>

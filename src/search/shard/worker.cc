@@ -1,5 +1,6 @@
 #include "search/shard/worker.h"
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <utility>
@@ -45,8 +46,7 @@ void Worker::submit(Job job) {
 }
 
 void Worker::run_slice() {
-  constexpr uint64_t kSliceUs = 1000;
-  slice_end_us_ = engine_.loop().turn_us() + kSliceUs;
+  slice_end_us_ = engine_.loop().turn_us() + slice_us_;
   const auto resume = [this] {
     const ExpiredKeysHidden hidden(engine_.store());
     return fiber_.resume();
@@ -67,6 +67,7 @@ void Worker::run() {
     Job job = std::move(jobs_.front());
     jobs_.pop_front();
     if (!job()) submit(std::move(job));
+    slice_us_ = kSliceUs;  // The job may have timed out in repeat_in_longer_slices().
     if (is_slice_over()) fiber_.leave();
   }
   if (background_()) is_woken_ = true;
@@ -78,6 +79,16 @@ Pace Worker::pace(uint64_t deadline_us) {
     fiber_.leave();
     if (now_us() > deadline_us) throw Refusal("Timeout limit was reached");
   });
+}
+
+void Worker::repeat_in_longer_slices(Pace& pace, const std::function<bool()>& attempt) {
+  while (!attempt()) {
+    slice_us_ = std::min(2 * slice_us_, kSliceUsMax);
+    slice_end_us_ = 0;
+    pace.check();
+  }
+  slice_us_ = kSliceUs;
+  slice_end_us_ = std::min(slice_end_us_, engine_.loop().turn_us() + kSliceUs);
 }
 
 void Worker::wait(const std::function<void(const std::function<void()>& done)>& start) {

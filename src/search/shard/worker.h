@@ -44,6 +44,9 @@ class Worker {
 
   // Returns a pace that throws a Refusal after the deadline.
   Pace pace(uint64_t deadline_us = UINT64_MAX);
+  // Calls `attempt` until it returns true, for work that fails if clients write while the fiber is
+  // suspended. Each further attempt runs in longer slices. `pace` ends it at the deadline.
+  void repeat_in_longer_slices(Pace& pace, const std::function<bool()>& attempt);
   // Runs the task in this turn, outside of the fiber.
   void run_outside(runtime::Task task) { outside_.push_back(std::move(task)); }
   // Calls `start`, and returns when the function that it is given has been called.
@@ -55,6 +58,8 @@ class Worker {
                   const std::function<void(size_t)>& visit);
 
  private:
+  static constexpr uint64_t kSliceUs = 1000, kSliceUsMax = 64'000;
+
   void run();
   bool is_slice_over() const { return engine_.loop().turn_us() >= slice_end_us_; }
 
@@ -64,7 +69,7 @@ class Worker {
   std::deque<Job> jobs_;
   std::vector<runtime::Task> outside_;
   bool is_woken_ = false, is_waiting_ = false;
-  uint64_t slice_end_us_ = 0;
+  uint64_t slice_us_ = kSliceUs, slice_end_us_ = 0;
   runtime::Fiber fiber_;
 };
 

@@ -215,6 +215,8 @@ class Cluster(IndexCase):
                 self.assertEqual(replies.count(b"OK"), 1, replies)
                 winner = nodes[replies.index(b"OK")]
                 self.assertIn(str(winner.port), str(pairs(run(nodes[0], f"FT.INFO {n}"))["attributes"]))
+                calls = [pool.submit(call, node, "FT.CREATE", f"same{n}", "SCHEMA", "t", "TAG") for node in nodes]
+                self.assertCountEqual([each.result() for each in calls], [b"OK", "Index already exists"])
 
 
 if __name__ == "__main__":

@@ -48,14 +48,18 @@ TextChanges with_dropped_synonyms(const TextChanges& changes, const cluster::Sha
   return all;
 }
 
-void commit_everywhere(ShardEngine& engine, TextChange change, Finish finish) {
-  commit_texts(engine, cluster::TextKind::search_index, std::move(change),
-               [finish = std::move(finish)](const runtime::Result<TextChanges>& made) mutable {
-                 finish([&](ReplyWriter& reply) {
-                   if (!made) return reply.error(error_reply_of(made.error()));
-                   reply.ok();
-                 });
-               });
+// An empty result of `change` means that the name is taken, and the reply is then `taken_error`.
+void commit_everywhere(ShardEngine& engine, TextChange change, Finish finish,
+                       const char* taken_error = nullptr) {
+  auto changed = [taken_error,
+                  finish = std::move(finish)](const runtime::Result<TextChanges>& made) mutable {
+    finish([&](ReplyWriter& reply) {
+      if (!made) return reply.error(error_reply_of(made.error()));
+      if (taken_error != nullptr && made->empty()) return reply.error(taken_error);
+      reply.ok();
+    });
+  };
+  commit_texts(engine, cluster::TextKind::search_index, std::move(change), std::move(changed));
 }
 
 void change_everywhere(ShardEngine& engine, TextChanges changes, Finish finish) {
@@ -88,12 +92,12 @@ void define(CommandContext& context, std::string_view prefix, Args command) {
   auto change = [name, text, replaces_any, checked = text_in(known, name)](
                     const cluster::SharedTexts& texts) -> runtime::Result<TextChanges> {
     const std::string current = text_in(texts, name);
-    if (replaces_any || current == checked || current == text) return TextChanges{{name, text}};
+    if (replaces_any || current == checked) return TextChanges{{name, text}};
     if (!checked.empty()) return runtime::fail("another client has changed the index meanwhile");
-    return runtime::fail(name.starts_with(kAliasTextPrefix) ? "Alias already exists"
-                                                            : "Index already exists");
+    return TextChanges();
   };
-  commit_everywhere(engine, std::move(change), context.defer());
+  commit_everywhere(engine, std::move(change), context.defer(),
+                    prefix == kAliasTextPrefix ? "Alias already exists" : "Index already exists");
 }
 
 // As in Redis, only a user who may read all keys of an index may change it or its aliases.

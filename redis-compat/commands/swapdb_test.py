@@ -13,6 +13,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import cluster as cluster_module
 from harness import compat_case
 from harness import server as server_module
+from harness import waiting
 
 KEYS = [f"key{i}" for i in range(20)]  # on all threads
 CLIENTS, SWAPS = 4, 300
@@ -91,6 +92,25 @@ class SwapDb(unittest.TestCase):
             self.assertGreaterEqual(count, client.met[name])
             lost += count - client.met[name]
         self.assertLessEqual(lost, 1)
+
+    def test_a_kill_undoes_it_with_its_script(self):
+        script = "redis.call('SET', KEYS[1], 'C') redis.call('SWAPDB', 0, 1) while true do end"
+        for threads in (1, 2):
+            with self.subTest(threads=threads):
+                options = [("busy-reply-threshold", "200")]
+                server = self.enterContext(server_module.Server(compat_case.binary(), threads=threads, options=options))
+                with server.connect() as connection, server.connect() as other:
+                    self.fill(connection)
+                    connection.send("EVAL", script, 1, KEYS[0])
+                    waiting.wait_until("busy", lambda other=other: "BUSY" in str(other.call("PING")))
+                    time.sleep(0.2)
+                    server.kill()
+                for swaps in (0, 1):
+                    server.start()
+                    with server.connect() as connection:
+                        self.assertEqual(self.databases(connection), {b"A": swaps, b"B": 1 - swaps})
+                        self.assertEqual(connection.call("SWAPDB", 0, 1), b"OK")
+                    server.kill()
 
     def test_a_save_has_both_whole(self):
         server = self.enterContext(server_module.Server(compat_case.binary(), threads=2))

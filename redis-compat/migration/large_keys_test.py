@@ -25,6 +25,7 @@ for i = 1, tonumber(ARGV[1]) do
   redis.call('XADD', 'stream', i .. '-1', 'field', text)
 end
 """
+SIZES = "return {redis.call('SCARD', KEYS[1]), redis.call('SCARD', KEYS[2])}"
 RENAME_AND_BACK = "redis.call('RENAME', KEYS[1], KEYS[2]) redis.call('RENAME', KEYS[2], KEYS[1])"
 
 
@@ -65,6 +66,33 @@ class LargeKeys(ReplicationCase):
         self.follow(replica, nodes[2])
         self.assert_has_all(replica)
         self.assertEqual(nodes[2].info("stats")["sync_full"], "1")
+
+    def assert_a_replica_gets_whole_values(self, master):
+        """At any moment the replica could be promoted, so it must have the old or the new value."""
+        members = 40_000
+        replica = self.start("redis-server")
+        with master.connect() as connection, replica.connect() as reader:
+            connection.call("EVAL", "for i = 1, ARGV[1] do redis.call('SADD', KEYS[1], ('x'):rep(250) .. i) end", 1, "next", members)
+            connection.call("SADD", "live", "old")
+            self.follow(replica, master)
+            connection.send("RENAME", "next", "live")
+            seen = set()
+
+            def has_renamed():
+                sizes = tuple(reader.call("EVAL", SIZES, 2, "next", "live"))
+                seen.add(sizes)
+                return sizes == (0, members)
+
+            wait_until("renamed", has_renamed)
+            self.assertEqual(connection.read(), b"OK")
+            self.assertLessEqual(seen, {(members, 1), (members, members), (0, members)})
+            self.assertEqual(reader.call("KEYS", "*"), [b"live"])
+
+    def test_a_replica_of_a_node_gets_whole_values(self):
+        self.assert_a_replica_gets_whole_values(self.node(threads=1))
+
+    def test_a_replica_of_a_cluster_gets_whole_values(self):
+        self.assert_a_replica_gets_whole_values(self.cluster(threads=1).nodes[2])
 
     def assert_busy_queues_reach_a_replica(self, master):
         """The replica refuses any argument above 1 MB, and each queue has 3 MB."""

@@ -508,7 +508,10 @@ class Indexes(SearchCase):
         self.assertEqual(self.run_all("MULTI", "FT.CREATE i SCHEMA n NUMERIC", "HSET a n 1", "HSET b n 2",
                                       "FT.SEARCH i * NOCONTENT", "EXEC")[-1], [2, "a", "b"])
         script = "redis.call('del', KEYS[1]) return redis.call('ft.search', 'i', '*', 'nocontent')"
-        self.assertEqual(self.call("EVAL", script, 1, "a"), [1, "b"])
+        if hasattr(self.server, "nodes"):
+            self.assertIn("a script cannot search keys that it has changed", self.call("EVAL", script, 1, "a"))
+        else:
+            self.assertEqual(self.call("EVAL", script, 1, "a"), [1, "b"])
         self.assertIn("transaction", self.run_all("MULTI", "FT.DROPINDEX i DD", "EXEC")[0])
 
     def test_no_write_comes_between_the_searches_of_a_transaction_or_script(self):

@@ -10,6 +10,7 @@
 #include "quorate/coordinator/replication/enough_replicas.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/mutants.h"
+#include "quorate/storage/store/intent_kinds.h"
 
 #include "coordinator/election/elections.h"
 
@@ -151,7 +152,9 @@ object::SlotSet Admission::leased_slots(uint64_t now_us) const {
 }
 
 bool Admission::has_intent(const object::Key& key) const {
-  return intents_.names(key) && !runtime::mutant(runtime::Mutant::intent_ignored);
+  const uint64_t seed = parts_.coordinator.store().shape().hash_seed;
+  return storage::is_locked_by_intent(intents_, key, seed) &&
+         !runtime::mutant(runtime::Mutant::intent_ignored);
 }
 
 uint64_t Admission::now_us() const {
@@ -504,13 +507,15 @@ bool Admission::waits_for_intent(const Ticket& ticket, const object::Key& key) c
   return (ticket.changes() ? quorum.write : quorum.read) + quorum.write > quorum.replicas;
 }
 
-// The keys of an intent are locked for as long as its transaction has a branch here.
+// The keys of an intent are locked for as long as its transaction has a branch here. A flush must
+// not remove a spill key either, whose value may have been applied in part.
 bool Admission::has_orphan_in(const object::SlotSet& slots) const {
   const uint64_t seed = parts_.coordinator.store().shape().hash_seed;
   return std::ranges::any_of(intents_.all(), [&](const auto& record) {
     const uint16_t slot = record.first.slot;
     const auto intent =
         slots.contains(slot) ? storage::Intent::decode(record.second) : std::nullopt;
+    if (intent && storage::role_of(record.first) == storage::RecordRole::spill_intent) return true;
     if (!intent || intent->keys.empty() || intent->batch.empty()) return false;
     const auto& [db, name] = intent->keys.front();
     return !parts_.coordinator.lock_table().kept(object::Key::in_slot(slot, name, db, seed));

@@ -1,21 +1,35 @@
 #include "quorate/engine/key_counts.h"
 
 #include "quorate/engine/own_key.h"
+#include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/intent_kinds.h"
 #include "quorate/storage/value/stored_object.h"
 
 namespace quorate::redis {
 namespace {
 
-bool counts_own_key(const storage::ShardStore& store, uint16_t db, const object::SlotSet* slots) {
-  const object::Key own = object::Key::of(kReplicaOffsetKey, db, store.shape().hash_seed);
-  const bool here = store.shape().owns(own.slot) && (slots == nullptr || slots->contains(own.slot));
-  return here && storage::is_visible(store.find(own));
+uint64_t count_own_keys(const storage::ShardStore& store, uint16_t db,
+                        const object::SlotSet* slots) {
+  const auto counts = [&](const object::Key& own) {
+    return own.db == db && store.shape().owns(own.slot) &&
+           (slots == nullptr || slots->contains(own.slot)) && storage::is_visible(store.find(own));
+  };
+  const uint64_t seed = store.shape().hash_seed;
+  uint64_t own = counts(object::Key::of(kReplicaOffsetKey, db, seed)) ? 1 : 0;
+  for (const auto& [id, record] : store.elections().intents().all()) {
+    if (storage::role_of(id) != storage::RecordRole::spill_owner) continue;
+    const auto owner = storage::Intent::decode(record);
+    if (!owner || owner->keys.empty()) continue;
+    const auto& [its_db, name] = owner->keys.front();
+    if (counts(object::Key::in_slot(id.slot, name, its_db, seed))) ++own;
+  }
+  return own;
 }
 
 }  // namespace
 
 KeyCounts count_keys(const storage::ShardStore& store, uint16_t db, const object::SlotSet* slots) {
-  const uint64_t own = counts_own_key(store, db, slots) ? 1 : 0;
+  const uint64_t own = count_own_keys(store, db, slots);
   if (slots == nullptr) return {store.keys(db) - own, store.core().counters().volatile_keys(db)};
   KeyCounts counts;
   if (store.keys(db) == 0) return counts;

@@ -109,7 +109,7 @@ void KeyWalk::walk_resident(uint16_t slot, size_t& budget) {
 }
 
 void KeyWalk::visit_key(Position position, std::string_view name, storage::ElementType type) {
-  if (name == kReplicaOffsetKey) [[unlikely]]
+  if (is_own_key(name)) [[unlikely]]
     return;
   ++visited_;
   visit_(position, name, type);

@@ -12,8 +12,7 @@ namespace {
 
 // The dots in the copy of a remote key are never used.
 constexpr object::Dot kAnyDot{object::ActorId{0}, 1};
-// A part has this fraction of StoreSettings::large_collection_bytes: adding it takes milliseconds.
-constexpr size_t kPartsOfLarge = 64;
+constexpr uint8_t kLastUse = 128;
 
 // Calls visit(id, expiry_ms, value) for each element that list_elements() wrote.
 template <class Visit>
@@ -28,6 +27,11 @@ void visit_elements(std::string_view listed, Visit&& visit) {
 }
 
 }  // namespace
+
+size_t part_bytes(storage::ShardStore& store) {
+  constexpr size_t kPartsOfLarge = 64;
+  return store.settings().large_collection_bytes / kPartsOfLarge;
+}
 
 RemoteKeys::RemoteKeys(const Request& request,
                        const std::function<size_t(const object::Key&)>& place_of, std::string from)
@@ -76,8 +80,7 @@ std::string RemoteKeys::copy_of(coordinator::KeySpace& space, const object::Key&
   const bool one_by_one = elements != nullptr && content.what != What::type &&
                           (content.what == What::part || space.store().replicated());
   std::string scratch, next, listed;
-  const size_t large = space.store().settings().large_collection_bytes;
-  const size_t bytes_max = content.what == What::part ? large / kPartsOfLarge : SIZE_MAX;
+  const size_t bytes_max = content.what == What::part ? part_bytes(space.store()) : SIZE_MAX;
   if (one_by_one) next = list_elements(space, *elements, content.from, bytes_max, listed);
   if (elements == nullptr) {
     state.form = storage::Form::raw;
@@ -184,7 +187,7 @@ void RemoteKeys::give_part(const coordinator::KeyRef& from, coordinator::KeyRef&
 void RemoteKeys::encode(object::ByteWriter& out) const {
   out.varint(keys_.size());
   for (const RemoteKey& remote : keys_) {
-    out.byte(static_cast<uint8_t>(remote.away));
+    out.byte(static_cast<uint8_t>(remote.away) | (is_last_use_ ? kLastUse : 0));
     if (remote.away == Away::no) continue;
     out.sized(remote.next);
     out.sized(remote.copy);
@@ -195,7 +198,9 @@ std::unique_ptr<RemoteKeys> RemoteKeys::decode(object::ByteReader& in) {
   std::unique_ptr<RemoteKeys> keys(new RemoteKeys);
   for (uint64_t left = in.count(1); left > 0 && in.ok(); --left) {
     RemoteKey& remote = keys->keys_.emplace_back();
-    remote.away = static_cast<Away>(std::min<uint8_t>(in.byte(), 3));
+    const uint8_t away = in.byte();
+    keys->is_last_use_ = (away & kLastUse) != 0;
+    remote.away = static_cast<Away>(std::min(away & ~kLastUse, 3));
     if (remote.away == Away::no) continue;
     remote.next = in.sized();
     remote.copy = in.sized();

@@ -9,6 +9,7 @@
 #include "quorate/acl/acl_users.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/slot_requests.h"
+#include "quorate/dispatch/transactions/transaction_coordinator.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/search/shard_search.h"
@@ -180,6 +181,26 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
     share_ = std::make_shared<const NodeShare>(std::move(share));
   }
 
+  // An index has only committed keys, so the result would lack the transaction's changes.
+  void check_changes_of(TransactionCoordinator& transaction) const {
+    if (!transaction.commits_once() || !share_->plan.is_query) return;
+    const Definition& index =
+        *engine_.search().catalog().find_by_id(share_->index_id)->definition();
+    const auto type = index.on_json ? storage::ElementType::json : storage::ElementType::hash;
+    const auto is_document = [&](const auto& version) { return version && version->type == type; };
+    const auto is_indexed = [&](const auto& of) {
+      return index.covers(of.first) &&
+             (is_document(of.second.committed) || is_document(of.second.prepared));
+    };
+    const uint16_t db = engine_.databases().stored(0);
+    PreparedKeys& keys = transaction.listed_keys();
+    if (keys.has_flushed(db) || std::ranges::any_of(keys.of(db), is_indexed)) {
+      throw Refusal(
+          "ERR in a cluster, a script cannot search keys that it has changed, and a "
+          "transaction can only after its last write");
+    }
+  }
+
   void start(Finish finish) {
     finish_ = std::move(finish);
     scatter();
@@ -289,6 +310,8 @@ void run_on_index(CommandContext& context, Planner planner, MissingIndexError mi
   const auto request = std::make_shared<IndexRequest>(context.engine, context.request(),
                                                       std::move(planner), missing);
   request->prepare();
+  if (context.transaction != nullptr && *context.transaction != nullptr)
+    request->check_changes_of(**context.transaction);
   request->start(context.defer());
 }
 

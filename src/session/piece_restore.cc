@@ -47,6 +47,12 @@ KeyLock::Reply PieceRestore::release(std::string reply) {
 // If the lock was lost, the key is removed by whichever node coordinates it now.
 KeyLock::Reply PieceRestore::abort(std::string reply) {
   QUORATE_ASSERT(!has_ended());
+  if (lock_.is_prepared()) {
+    state_ = State::ended;
+    runtime::Async<void> aborting = lock_.abort();
+    co_await aborting;
+    co_return reply;
+  }
   const std::array<std::string_view, 2> removal{"del", lock_.key().name};
   bool is_removed = state_ == State::no_piece;
   if (!is_removed) {

@@ -88,8 +88,11 @@ bool ScriptRun::start(const Request& request, bool read_only) {
     }
     if (needs_speculation()) return speculate();
   }
+  const uint64_t mark = engine_.store().log().mark();
   begin();
-  return run();
+  const bool has_ended = run();
+  if (!has_ended && !has_locks()) unlocked_since_ = mark;
+  return has_ended;
 }
 
 bool ScriptRun::must_lock_first() const {

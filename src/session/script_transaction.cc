@@ -88,7 +88,7 @@ Async<std::string> ScriptRun::run_and_commit() {
 Async<runtime::Status> ScriptRun::run_to_end() {
   std::string reply;  // The script resumes with a view of it.
   while (state_ != State::ended) {
-    if (state_ != State::awaits_reply && !has_locks()) {
+    if ((state_ != State::awaits_reply || !engine_.clustered()) && !has_locks()) {
       Async<runtime::Status> locking = engine_.clustered() ? lock_in_cluster() : lock_all_slots();
       runtime::Status locked = co_await locking;
       if (!locked) co_return locked;
@@ -148,6 +148,9 @@ Async<runtime::Status> ScriptRun::lock_all_slots() {
   const auto lock = std::make_shared<coordinator::SlotLock>(engine_.coordinator());
   runtime::Future<bool> locked(engine_.loop());
   lock->take(false, [set = locked.setter()](const auto&, const auto&) { set(true); });
+  // Without a speculation nothing else held a lock, so this is still the script's first turn.
+  const std::optional<uint64_t> mark = std::exchange(unlocked_since_, std::nullopt);
+  if (mark && locked.is_set()) lock->adopt_changes_since(*mark);
   co_await locked;
   db_ = engine_.databases().shown(stored_db);  // SWAPDB may have come first.
   slot_lock_ = lock;
@@ -175,36 +178,13 @@ Async<std::string> ScriptRun::call_elsewhere() {
     if (!prepared) co_return error_reply(prepared.error());
   }
   call_.follow_rules(engine_.placement());
-  if (engine_.clustered() && is_gathered(*call.spec)) {
-    Async<std::string> calling = can_read_keyspace(engine_, *call.spec)
-                                     ? read_keyspace(engine_, *transaction_, call)
-                                     : call_all_nodes();
-    co_return co_await calling;
-  }
-  if (call.spec->may_write()) note(Effects::irrevocable);
+  const bool may_commit_round =
+      engine_.clustered() && is_gathered(*call.spec) && !transaction_->commits_once() &&
+      !can_read_keyspace(engine_, *call.spec) && transaction_->has_uncommitted_effects();
+  if (call.spec->may_write() || may_commit_round) note(Effects::irrevocable);
   LockedCommands commands(engine_, {.transaction = transaction_, .any_keys = true}, nullptr);
   Async<std::string> calling = commands.run(call);
   co_return co_await calling;
-}
-
-// A flush or a search sees only committed data, so the script's changes commit first. A query
-// that locks its matches commits them itself, once it has those locks.
-Async<std::string> ScriptRun::call_all_nodes() {
-  const Request& call = call_.request(0);
-  const bool must_commit = transaction_->must_commit_first();
-  if (must_commit) note(Effects::irrevocable);  // A restart would repeat them.
-  if (must_commit && !call.spec->locks_matches) {
-    Async<bool> committing = transaction_->commit_so_far();
-    const bool has_committed = co_await committing;
-    if (!has_committed) co_return std::string(kNothingDone);
-  }
-  if (call.spec->may_write()) {
-    note(Effects::irrevocable);
-    transaction_->note_change();
-  }
-  reply_from_cluster(engine_, call, nullptr, defer());
-  Async<std::string> replying = deferred_reply();
-  co_return co_await replying;
 }
 
 Async<std::string> ScriptRun::deferred_reply() {

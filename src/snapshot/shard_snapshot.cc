@@ -125,7 +125,7 @@ void ShardSnapshot::will_flush(uint16_t db, uint16_t slot) {
 // Adds the key's current value to the snapshot, unless the key was captured before. REQUIRES: the
 // key is in memory or does not exist.
 void ShardSnapshot::capture(const object::Key& key) {
-  if (place_of(key) < passed_ || key.name == kReplicaOffsetKey) return;
+  if (place_of(key) < passed_ || is_own_key(key.name)) return;
   const auto [id, is_new] = captured_.emplace(place_of(key), key.name);
   coordinator::KeySpace& space = engine_.coordinator().keys();
   coordinator::KeyRef ref{key, store_.find(key), true};

@@ -142,7 +142,7 @@ SnapshotResponse SnapshotParticipant::check_ready(const Part& part) {
   if (engine_.availability().loading()) return {Kind::unavailable, "a node is loading its keys"};
   if (!engine_.availability().killer().empty()) return {Kind::busy, "a script is running"};
   if (engine_.coordinator().lock_table().has_extended_transactions() ||
-      (engine_.clustered() && engine_.participant().has_unprepared_changes())) {
+      (engine_.clustered() && engine_.participant().is_writing_large_value())) {
     return {Kind::busy, "a large key is being moved or restored"};
   }
   if (stream_lag(part) == StreamLag::large) {

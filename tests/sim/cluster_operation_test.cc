@@ -359,7 +359,7 @@ TEST_F(ClusterOperations, ALargeValueOnItsWayStopsOnlyWhoWantsIt) {
   cluster_.crash(0);
   cluster_.world().run_for(5'000'000);
   expect(1, {"LLEN", to}, integer(kElements));
-  expect(1, {"DEL", from, to}, integer(2));  // a part of it has come
+  expect(1, {"EXISTS", from}, integer(0));
 }
 
 }  // namespace

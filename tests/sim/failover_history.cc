@@ -14,6 +14,7 @@
 #include "history/linearizability.h"
 #include "redis/reply_text.h"
 #include "sim/cluster_history.h"
+#include "sim/failover_scripts.h"
 
 namespace quorate::sim {
 namespace {
@@ -38,70 +39,14 @@ constexpr std::array<LogType, 6> kLogTypes{{{'t', "STRLEN", "GET"},
                                             {'z', "ZCARD", "ZRANGE 0 -1"},
                                             {'x', "XLEN", "XRANGE - +"}}};
 
-// Each element records its transaction and what that has read, so the reads of an uncertain
-// transaction are known if it has taken effect.
-constexpr const char* kAppendScript = R"(
-  local lengths = {t = 'strlen', l = 'llen', h = 'hlen', s = 'scard', z = 'zcard', x = 'xlen'}
-  local function length(key)
-    local type = key:sub(-2, -2)
-    return redis.call(lengths[type], key) / (type == 't' and 24 or 1)
-  end
-  local read = {length(KEYS[1]), length(KEYS[2])}
-  local element = string.format('<%10d %5d %5d>', ARGV[1], read[1], read[2])
-  for i = 1, tonumber(ARGV[2]) do
-    local key, type = KEYS[i], KEYS[i]:sub(-2, -2)
-    if type == 't' then redis.call('append', key, element)
-    elseif type == 'l' then redis.call('rpush', key, element)
-    elseif type == 'h' then redis.call('hset', key, read[i], element)
-    elseif type == 's' then redis.call('sadd', key, element)
-    elseif type == 'z' then redis.call('zadd', key, read[i], element)
-    else redis.call('xadd', key, '*', 'element', element) end
-  end
-  return read)";
-// An account is a counter, or a field of the hash `bank`.
-constexpr const char* kTransferScript = R"(
-  local amount = tonumber(ARGV[2])
-  local balance = amount > 0 and redis.call('get', KEYS[1]) or redis.call('hget', KEYS[2], ARGV[1])
-  if tonumber(balance) < math.abs(amount) then return 0 end
-  redis.call('decrby', KEYS[1], amount)
-  if ARGV[3] then redis.call('keys', ARGV[3]) end
-  return redis.call('hincrby', KEYS[2], ARGV[1], amount))";
-constexpr const char* kJobScript = R"(
-  local job = redis.call('hkeys', KEYS[4])[1]
-  if job then redis.call('hdel', KEYS[4], job) redis.call('lpush', KEYS[1], job) end
-  job = redis.call('zpopmin', KEYS[3])[1]
-  if job then redis.call('hset', KEYS[4], job, 'done') end
-  job = redis.call('spop', KEYS[2])
-  if job then redis.call('zadd', KEYS[3], ARGV[1], job) end
-  job = redis.call('rpop', KEYS[1])
-  if job then redis.call('sadd', KEYS[2], job) end)";
-// Returns the sum of the accounts, whether one is overdrawn, and the number of jobs and of places.
-constexpr const char* kAuditScript = R"(
-  local tag, sum, overdrawn, jobs, places, seen = ARGV[1], 0, 0, 0, 0, {}
-  local balances = redis.call('hvals', KEYS[1])
-  for i = 0, tonumber(ARGV[2]) - 1 do table.insert(balances, redis.call('get', tag .. 'account' .. i)) end
-  for _, balance in ipairs(balances) do
-    sum = sum + balance
-    if tonumber(balance) < 0 then overdrawn = 1 end
-  end
-  for _, place in ipairs({redis.call('lrange', tag .. 'waiting', 0, -1),
-      redis.call('lrange', tag .. 'active', 0, -1), redis.call('smembers', tag .. 'checked'),
-      redis.call('zrange', tag .. 'delayed', 0, -1), redis.call('hkeys', tag .. 'results')}) do
-    for _, job in ipairs(place) do
-      places = places + 1
-      if not seen[job] then jobs = jobs + 1 end
-      seen[job] = true
-    end
-  end
-  return {sum, overdrawn, jobs, places})";
-
 bool needs_spare_node(OperatorTask task) {
   return task == OperatorTask::join_and_leave || task == OperatorTask::replace_disk ||
          task == OperatorTask::reconfigure;
 }
 
 Words audit_of(const std::string& tag) {
-  return {"EVAL", kAuditScript, "1", tag + "bank", tag, std::to_string(kAccounts)};
+  return {"EVAL", failover_scripts::kAuditScript, "1", tag + "bank",
+          tag,    std::to_string(kAccounts)};
 }
 
 std::string log_key(const std::string& tag, size_t number) {
@@ -148,7 +93,7 @@ FailoverHistory::FailoverHistory(uint64_t seed, FailoverOptions options)
   }
   node.compress_in_some(seed);
   node.io_threads = options.io_threads;
-  if (below(2) == 0) node.store.large_collection_bytes = 2048;
+  if (below(2) == 0 || options.has_large_values) node.store.large_collection_bytes = 2048;
   if (below(2) == 0) node.store.checkpoint_bytes_min = 16 << 10;
   // One turn of a move is larger than this queue.
   if (below(3) == 0 && !options_.changes_rules) node.replicator.unacknowledged_bytes_max = 32 << 10;
@@ -324,6 +269,11 @@ void FailoverHistory::fill(const std::string& tag) {
     requests.push_back({"SET", tag + "account" + std::to_string(i), std::to_string(kBalance)});
     requests.push_back({"HSET", tag + "bank", std::to_string(i), std::to_string(kBalance)});
   }
+  // The audit notices if a part of these is missing, because they take the place of one balance.
+  if (options_.has_large_values) requests.push_back({"HSET", tag + "bank", "0", "0"});
+  for (int i = 0; options_.has_large_values && i < kBalance; ++i) {
+    requests.push_back({"HSET", tag + "bank", fmt::format("frozen{:0120}", i), "1"});
+  }
   for (unsigned i = 0; i < kJobs; ++i) {
     requests.push_back({"LPUSH", tag + "waiting", "job" + std::to_string(i)});
   }
@@ -397,13 +347,14 @@ void FailoverHistory::begin(Client& client) {
   if (kind < 15) {
     const int amount = (below(2) == 0 ? 1 : -1) * static_cast<int>(1 + below(kBalance));
     Words transfer{"EVAL",
-                   kTransferScript,
+                   failover_scripts::kTransferScript,
                    "2",
                    tag + "account" + std::to_string(below(kAccounts)),
                    tag + "bank",
                    std::to_string(below(kAccounts)),
                    std::to_string(amount)};
-    if (options_.reads_keyspace) transfer.emplace_back("*bank");
+    if (options_.reads_keyspace) transfer.emplace_back("keys");
+    if (options_.has_large_values && below(2) == 0) transfer.emplace_back("rename");
     return connection.send({transfer});
   }
   connection.send({audit_of(tag)});
@@ -422,8 +373,9 @@ void FailoverHistory::append(Client& client, const std::string& tag) {
   transaction.reads = {{one}, {other}};
   transaction.appends = {one, other};
   transaction.appends.resize(1 + below(2));
-  client.connection.value().send({{"EVAL", kAppendScript, "2", one, other, std::to_string(id),
-                                   std::to_string(transaction.appends.size())}});
+  client.connection.value().send(
+      {{"EVAL", failover_scripts::kAppendScript, "2", one, other, std::to_string(id),
+        std::to_string(transaction.appends.size())}});
   client.ended = [this, id](Outcome outcome, const std::string&) {
     transactions_[id].outcome = outcome;
     transactions_[id].returned = now_us();
@@ -483,8 +435,8 @@ void FailoverHistory::move_job(Client& client, const std::string& tag) {
   const std::array<Words, 3> moves{
       Words{"LMOVE", tag + "waiting", tag + "active", "RIGHT", "LEFT"},
       Words{"RPOPLPUSH", tag + "active", tag + "waiting"},
-      Words{"EVAL", kJobScript, "4", tag + "waiting", tag + "checked", tag + "delayed",
-            tag + "results", std::to_string(++values_)}};
+      Words{"EVAL", failover_scripts::kJobScript, "4", tag + "waiting", tag + "checked",
+            tag + "delayed", tag + "results", std::to_string(++values_)}};
   client.connection.value().send({moves.at(below(moves.size()))});
 }
 
@@ -522,6 +474,9 @@ void FailoverHistory::excuse_unsynced_writes() {
 }
 
 void FailoverHistory::check_suffixes(const history::Logs& logs) {
+  // Each group loses its own suffix. The other checks find a transaction that is lost in part.
+  if (!options_.has_tags && cluster_.node(0).view()->groups().all().size() * options_.shards > 1)
+    return;
   const auto is_kept = [&](size_t id) {
     const auto log = logs.find(transactions_[id].appends.front());
     return log != logs.end() && std::ranges::find(log->second, id) != log->second.end();

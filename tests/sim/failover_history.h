@@ -55,6 +55,7 @@ struct FailoverOptions {
   bool changes_rules = false;                      // with a RuleChurn
   bool restores_disks = false;                     // Nodes restart from old copies of their disks.
   bool reads_keyspace = false;                     // Transfers call KEYS between their two writes.
+  bool has_large_values = false;  // Some rename the large hash `bank` and back instead.
 };
 
 class FailoverHistory {

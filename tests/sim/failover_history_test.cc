@@ -78,6 +78,20 @@ TEST_F(FailoverHistories, AreStrictlySerializableWithScriptsThatListKeys) {
       {.coordinators = cluster::Coordinators::spread, .reads_keyspace = true}, 8);
 }
 
+TEST_F(FailoverHistories, AreStrictlySerializableWithLargeValues) {
+  expect_strictly_serializable({.has_large_values = true}, 4);
+  expect_strictly_serializable(
+      {.shards = 2, .coordinators = cluster::Coordinators::spread, .has_large_values = true}, 4);
+}
+
+TEST_F(FailoverHistories, AreStrictlySerializableWithLargeValuesWhileMembersChange) {
+  expect_strictly_serializable({.nodes = 4,
+                                .duration_us = 30 * kSecond,
+                                .operation = Operation::join_and_leave,
+                                .has_large_values = true},
+                               2);
+}
+
 TEST_F(FailoverHistories, AreStrictlySerializableWithFullDisks) {
   expect_strictly_serializable({.coordinators = cluster::Coordinators::spread, .disks = full}, 8);
 }
@@ -262,6 +276,14 @@ TEST_F(DiskFaultHistories, LoseOnlyASuffixOfEachGroupInBlackoutsOfFiveNodes) {
                                 .disks = blackouts,
                                 .policy = kEverysec},
                                16);
+}
+
+TEST_F(DiskFaultHistories, HalveNoTransactionOverSeveralGroupsInBlackouts) {
+  constexpr auto kEverysec = storage::SyncPolicy::everysec;
+  expect_strictly_serializable(
+      {.shards = 2, .duration_us = 30 * kSecond, .disks = blackouts, .policy = kEverysec}, 6);
+  expect_strictly_serializable(
+      {.nodes = 5, .duration_us = 30 * kSecond, .disks = blackouts, .policy = kEverysec}, 4);
 }
 
 class RareBranches : public FailoverHistories {};

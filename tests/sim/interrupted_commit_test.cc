@@ -64,7 +64,6 @@ TEST_F(InterruptedCommits, SurviveAParticipantWhoseSuccessorIsAnotherOne) {
   EXPECT_EQ(cluster.run(0, count), redis::integer(std::ssize(count) - 1));
 }
 
-// The large value cannot be prepared, so the commands before it commit first.
 // The client gets its reply from the receipt, while the other participant still holds its locks.
 TEST_F(InterruptedCommits, AreCompleteForCommandsOverAllKeysOnceAcknowledged) {
   for (const redis::Words& count :

@@ -129,7 +129,9 @@ TEST_F(MultiKey, NeedsFewMessages) {
   start({}, {100, 100});
   // Two nodes lock, run, prepare and apply. Each sends two replicas its intent, its changes and the
   // erasure of the intent. The deciding node sends its changes and the erasure of the outcome.
-  EXPECT_LE(requests_for({"MSET", a_, "1", b_, "1", c_, "1"}), 2 * 4 + 2 * 3 * 2 + 2 * 2U);
+  // Two other replicas of each of the three groups sync its record, and later its changes.
+  EXPECT_LE(requests_for({"MSET", a_, "1", b_, "1", c_, "1"}),
+            2 * 4 + 2 * 3 * 2 + 2 * 2 + 2 * 3 * 2U);
   // Two nodes read and validate.
   EXPECT_LE(requests_for({"MGET", a_, b_, c_}), 2 * 2U);
   const std::string beside = "{" + b_ + "}beside";

@@ -379,9 +379,14 @@ void PowerLossHistory::note_end(End end) {
   ended_ = Ended{};
   Ended& ended = *ended_;
   ended.how = end;
-  ended.operations_whole = node_.running() && end != End::power_loss;
+  ended.operations_whole = node_.running();
   ended.policy = options_.policy;
   JournalObserver& observer = node_.observer();
+  uint64_t first_unsynced = UINT64_MAX;
+  for (unsigned shard = 0; node_.running() && shard < observer.shards(); ++shard) {
+    const uint64_t synced = node_.shards()[shard].store->journal().synced_position();
+    first_unsynced = std::min(first_unsynced, observer.first_batch_after(shard, synced));
+  }
   for (unsigned shard = 0; shard < observer.shards(); ++shard) {
     ended.written.push_back(std::move(observer.changes(shard)));
     ended.tentative.push_back(observer.tentative(shard));
@@ -392,6 +397,9 @@ void PowerLossHistory::note_end(End end) {
                                 !journal.accepts_writes());
     ended.operations_whole = ended.operations_whole && journal.accepts_writes();
     for (const Done& done : observer.done(shard)) {
+      // An operation that follows an unsynced batch of any shard may be lost, with all after it.
+      if (done.batch > first_unsynced && options_.policy != storage::SyncPolicy::always)
+        ended.synced.back() = std::min(ended.synced.back(), done.end_position - 1);
       const bool survives = end != End::power_loss || done.end_position <= ended.synced.back();
       if (survives) ended.done.insert(done.operation);
     }

@@ -25,6 +25,7 @@ std::vector<Change> decode_batch(std::string_view batch, std::vector<Done>& done
   while (!payload.empty()) {
     const auto record = storage::decode_record(payload);
     if (!record) break;
+    if (record->type == storage::RecordType::commit) continue;
     if (record->type == storage::RecordType::part) {
       operation = record->state.hlc;
       continue;
@@ -95,6 +96,11 @@ runtime::Result<std::unique_ptr<runtime::File>> JournalObserver::open(const std:
   return std::make_unique<ObservedSegment>(*this, *std::move(file), *name);
 }
 
+uint64_t JournalObserver::first_batch_after(unsigned shard, uint64_t position) const {
+  const auto at = logs_[shard].batches.upper_bound(position);
+  return at == logs_[shard].batches.end() ? UINT64_MAX : at->second;
+}
+
 void JournalObserver::wrote(uint64_t generation, unsigned shard, std::string_view batch,
                             bool stored) {
   if (generation != generation_ || shard >= logs_.size()) return;  // recovery secures old ones
@@ -106,6 +112,8 @@ void JournalObserver::wrote(uint64_t generation, unsigned shard, std::string_vie
     return;
   }
   log.tentative.clear();
+  log.batches[storage::parse_batch_header(batch)->end()] = ++batches_;
+  for (Done& marker : done) marker.batch = batches_;
   log.done.insert(log.done.end(), done.begin(), done.end());
   for (Change& change : changes) {
     log.written.push_back(std::move(change));

@@ -8,6 +8,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -37,6 +38,7 @@ struct Change {
 struct Done {
   uint64_t operation = 0;
   uint64_t end_position = 0;
+  uint64_t batch = 0;  // Batches are numbered over all shards, in the order of their writes.
 };
 
 class JournalObserver final : public runtime::FileSystem {
@@ -52,6 +54,8 @@ class JournalObserver final : public runtime::FileSystem {
   std::vector<Change>& changes(unsigned shard) { return logs_[shard].written; }
   const std::vector<Change>& tentative(unsigned shard) const { return logs_[shard].tentative; }
   const std::vector<Done>& done(unsigned shard) const { return logs_[shard].done; }
+  // Returns the number of the shard's first batch that ends after the position, or UINT64_MAX.
+  uint64_t first_batch_after(unsigned shard, uint64_t position) const;
 
   runtime::Result<std::unique_ptr<runtime::File>> open(const std::string& path,
                                                        runtime::OpenMode mode) override;
@@ -82,11 +86,12 @@ class JournalObserver final : public runtime::FileSystem {
   struct Log {
     std::vector<Change> written, tentative;
     std::vector<Done> done;
+    std::map<uint64_t, uint64_t> batches;  // their numbers, by their end positions
   };
   void wrote(uint64_t generation, unsigned shard, std::string_view batch, bool stored);
 
   runtime::FileSystem& files_;
-  uint64_t generation_ = 0;
+  uint64_t generation_ = 0, batches_ = 0;
   std::vector<Log> logs_;
   OnChange on_change_;
 };

@@ -13,7 +13,8 @@
 // Thread: one at a time; the transaction hands the object from shard to shard. Between nodes:
 //
 //   keys     = count varint, key …
-//   key      = Away u8; unless that is 0: where the next part begins, sized; the copy, sized
+//   key      = Away u8, plus 128 for is_last_use(); unless Away is 0: where the next part begins,
+//              sized; the copy, sized
 //   requests = whether the next part is wanted u8, request …
 //   request  = count varint, argument sized …
 #pragma once
@@ -33,6 +34,8 @@
 
 namespace quorate::redis {
 
+// The size of the parts in which a large value is copied. Adding one takes milliseconds.
+size_t part_bytes(storage::ShardStore& store);
 // Appends about `bytes_max` of the elements to `listed`, beginning at the id `from`, or at the
 // first one. Returns where the next part begins. A block that has grown meanwhile may be listed
 // twice.
@@ -71,6 +74,12 @@ class RemoteKeys {
   bool away(size_t i) const { return keys_[i].away != Away::no; }
   // Whether this is a later part of the first key, so that the command has run before.
   bool is_continuation() const { return keys_[0].away == Away::later_part; }
+  // Whether the first key has expired or was flushed since its previous part.
+  bool has_lost_source() const { return is_continuation() && keys_[0].copy.empty(); }
+  // Whether no later command of the transaction uses the key that gets the parts. Only nodes with
+  // cluster::kTransactionFormat can decode this.
+  bool is_last_use() const { return is_last_use_; }
+  void set_last_use() { is_last_use_ = true; }
   // Returns where the next part begins, or an empty string after the last part.
   const std::string& next_part() const { return keys_[0].next; }
   // The fetched part as list_elements() has written it. REQUIRES: open(0) has been called.
@@ -115,6 +124,7 @@ class RemoteKeys {
   std::string error_reply_;
   std::vector<Words> requests_;
   bool wants_more_ = false;
+  bool is_last_use_ = false;
 };
 
 }  // namespace quorate::redis

@@ -129,7 +129,6 @@ class ScriptRun final : public ScriptServer {
   runtime::Async<runtime::Status> lock_all_slots();
   runtime::Async<void> start_over();
   runtime::Async<std::string> call_elsewhere();
-  runtime::Async<std::string> call_all_nodes();
   runtime::Async<std::string> deferred_reply();
   runtime::Async<void> await_slice();
 
@@ -160,6 +159,8 @@ class ScriptRun final : public ScriptServer {
   std::unique_ptr<LuaState::Thread> thread_;
   int keys_ = LUA_NOREF, arguments_ = LUA_NOREF;      // KEYS and ARGV while the script waits
   std::shared_ptr<coordinator::SlotLock> slot_lock_;  // on a lone node
+  // The ChangeLog::mark() at which it began, if it has written before it needed its locks.
+  std::optional<uint64_t> unlocked_since_;
   std::shared_ptr<TransactionCoordinator> transaction_;
   ScriptKeys used_keys_;
   bool has_script_lock_ = false;

@@ -72,7 +72,7 @@ class LargestSearch : public std::enable_shared_from_this<LargestSearch> {
     const uint64_t bytes = sizeof(storage::Cell) + entry.memory_bytes();
     if (found_.size() == count_ && bytes <= found_.back().bytes) return true;
     const bool there = storage::is_visible(&entry) && entry.live_at(engine_.store().due_ms());
-    if (!there || entry.key() == kReplicaOffsetKey) return true;
+    if (!there || is_own_key(entry.key())) return true;
     keep_largest(found_, {bytes, db_, storage::type_of(entry.state()), std::string(entry.key())},
                  count_);
     return true;

@@ -88,7 +88,7 @@ void PrefixSampler::tally(uint16_t db, const storage::Entry& entry) {
   visited_.bytes += size;
   const std::string_view key = entry.key();
   if (!key.starts_with(query_.base) || !entry.live_at(engine_.store().due_ms())) return;
-  if (key == kReplicaOffsetKey || !may_read(db, key)) return;
+  if (is_own_key(key) || !may_read(db, key)) return;
   ++sample_.sampled_keys;
   counted_bytes_ += size;
   counted_squares_ += size * size;

@@ -11,10 +11,12 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/dispatch/routing/client_events.h"
 #include "quorate/dispatch/routing/request_checks.h"
+#include "quorate/dispatch/transactions/transaction_coordinator.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/key_counts.h"
@@ -26,6 +28,7 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/storage/store/commit_records.h"
 
 namespace quorate::redis {
 namespace {
@@ -156,8 +159,7 @@ void pick_key(ShardEngine& engine, const Scope& scope, ShardEngine::Continuation
   for (unsigned i = 0; i < kTries; ++i) {
     object::Key key;
     const storage::Entry* entry = store.table().sample(scope.db, engine.random().next(), &key);
-    if (entry == nullptr || !entry->live_at(store.now_ms()) || entry->key() == kReplicaOffsetKey)
-      continue;
+    if (entry == nullptr || !entry->live_at(store.now_ms()) || is_own_key(entry->key())) continue;
     return finish({keys, std::string(entry->key()), {}});
   }
   pick_by_walk(engine, scope, 0, 1, std::move(finish));
@@ -250,9 +252,21 @@ void flush_every_shard(ShardEngine& engine, Databases databases, const object::S
       });
 }
 
+runtime::Async<void> flush_in_transaction(std::shared_ptr<TransactionCoordinator> transaction,
+                                          Databases databases, Finish finish) {
+  runtime::Async<std::string> flushing = transaction->flush(std::move(databases));
+  const std::string error = co_await flushing;
+  finish([&](ReplyWriter& to) { to.raw(error.empty() ? reply::kOk : error); });
+}
+
 // Flushes all shards or none. They are all checked first, because a flush cannot be undone.
 void flush(CommandContext& context, Databases databases) {
   if (context.slots == nullptr) log_flush(context.engine, context.spec, context.db, context.client);
+  const auto transaction = context.transaction != nullptr ? *context.transaction : nullptr;
+  if (context.slots == nullptr && transaction != nullptr && transaction->commits_once()) {
+    return context.engine.coroutines().start(
+        flush_in_transaction(transaction, std::move(databases), context.defer()));
+  }
   context.engine.on_every_shard<std::string>(
       [slots = context.slots](ShardEngine& engine) { return flush_refusal(engine, slots); },
       [&engine = context.engine, databases = std::move(databases), slots = context.slots,
@@ -306,6 +320,21 @@ void flushdb_command(CommandContext& context) {
   if (parse_flush(context)) flush(context, {context.db});
 }
 
+// The map is saved at once, but its transaction commits later. So the journal first gets the old
+// map, which a start restores unless the transaction is done. What came before must not be lost
+// either, because the swap publishes it.
+void when_swap_can_be_undone(ShardEngine& engine, std::function<void()> then) {
+  storage::ChangeLog& log = engine.store().log();
+  if (!log.in_part() || !log.may_write(cluster::kTransactionFormat)) return then();
+  engine.store().commit_records().append(storage::CommitState::swap,
+                                         engine.databases().setting({}).value);
+  engine.on_every_shard_async<bool>(
+      [](ShardEngine& each, ShardEngine::Continuation<bool> done) {
+        each.coordinator().when_synced([done = std::move(done)]() mutable { done(true); });
+      },
+      [then = std::move(then)](const auto&) { then(); });
+}
+
 void swapdb_command(CommandContext& context) {
   // A cluster still accepts SWAPDB from a load or from its master, which need not be a cluster.
   if (!context.engine.availability().loading() && !context.engine.role().is_replica()) {
@@ -333,8 +362,11 @@ void swapdb_command(CommandContext& context) {
     map.swap(shown[0], shown[1]);
     return std::vector{map.setting(members)};
   };
-  change_settings(context.engine, swap, [finish = context.defer()](const auto& status) mutable {
-    finish([&](ReplyWriter& reply) { reply_status(reply, status); });
+  when_swap_can_be_undone(context.engine, [&engine = context.engine, swap,
+                                           finish = std::make_shared<Finish>(context.defer())] {
+    change_settings(engine, swap, [finish](const auto& status) {
+      (*finish)([&](ReplyWriter& reply) { reply_status(reply, status); });
+    });
   });
 }
 

@@ -18,6 +18,7 @@
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/scripts/script_library.h"
 #include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/intent_kinds.h"
 #include "quorate/types/hash/hash_ref.h"
 #include "quorate/types/list/list_ref.h"
 #include "quorate/types/zset/sorted_set_ref.h"
@@ -92,9 +93,10 @@ class Patterns {
     const coordinator::SlotLockTable& lock_table = context_.engine.coordinator().lock_table();
     // Access to the sorted key covers its whole slot, except for keys that are locked individually.
     const bool closed = key.slot == sorted_.slot ? lock_table.kept(key) : lock_table.closed(key);
-    const bool here = store.shape().owns(key.slot) && !closed &&
-                      !store.elections().intents().names(key) &&
-                      store.load_blocking(key).has_value();
+    const bool here =
+        store.shape().owns(key.slot) && !closed &&
+        !storage::is_locked_by_intent(store.elections().intents(), key, store.shape().hash_seed) &&
+        store.load_blocking(key).has_value();
     if (!here) {
       complete_ = false;
       return std::nullopt;

@@ -4,6 +4,8 @@
 #include <utility>
 #include <variant>
 
+#include "quorate/storage/store/intent_kinds.h"
+
 namespace quorate::coordinator {
 namespace {
 
@@ -91,7 +93,8 @@ bool Elections::follows(const NodeId& node, uint16_t slot) const {
 // Only the coordinator of the installed term has every intent that matters.
 bool Elections::may_vouch(const NodeId& reader, const object::Key& key) const {
   if (may_lack_changes(key) || !admits(reader, key.slot)) return false;
-  if (!parts_.store().intents().names(key)) return true;
+  const uint64_t seed = parts_.repair.store.shape().hash_seed;
+  if (!storage::is_locked_by_intent(parts_.store().intents(), key, seed)) return true;
   const Group* const group = groups_.current(key.slot);
   return group != nullptr && group->standing().promised.node == reader &&
          group->standing().installed == group->standing().promised;

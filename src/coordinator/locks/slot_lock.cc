@@ -1,7 +1,10 @@
 #include "quorate/coordinator/locks/slot_lock.h"
 
 #include <algorithm>
+#include <boost/container/small_vector.hpp>
 #include <cerrno>
+#include <string>
+#include <string_view>
 #include <utility>
 
 #include "quorate/storage/store/commit_records.h"
@@ -92,6 +95,19 @@ void SlotLock::load_all(Visit& visit) {
   one_loaded();
 }
 
+// The records are appended again, after the marker that begins the part.
+void SlotLock::adopt_changes_since(uint64_t mark) {
+  storage::ChangeLog& log = origin_.store().log();
+  const size_t size = log.mark() - mark;
+  if (transaction_id_ == 0 || size == 0) return;
+  const std::string records(log.journal().reserve(0) - size, size);
+  log.end_part();
+  log.take_back(mark);
+  log.begin_part(transaction_id_);
+  for (std::string_view rest = records; !rest.empty();)
+    log.append_announced(storage::decode_record(rest).value());
+}
+
 void SlotLock::keep_keys() {
   for (Visit& visit : visits_) {
     const auto keep = [self = shared_from_this(), &visit] {
@@ -113,25 +129,49 @@ bool SlotLock::end(bool changed) {
   if (transaction_id_ != 0 && (changed || all_slots_)) {
     unsynced_ = std::make_shared<std::atomic<size_t>>(visits_.size());
   }
-  bool on_connection_shard = false;
-  for (Visit& visit : visits_) {
-    if (visit.shard == &origin_) {
-      on_connection_shard = true;
-      release(visit, changed);
-    } else {
-      visit.shard->loop().post(
-          [self = shared_from_this(), &visit, changed] { self->release(visit, changed); });
-    }
-  }
   // The reply is sent once one journal records the end of the transaction, and that is the
   // origin's.
-  if (changed && transaction_id_ != 0 && !on_connection_shard) mark_done(origin_);
+  const auto own = std::ranges::find(visits_, &origin_, &Visit::shard);
+  if (own != visits_.end()) {
+    release(*own, changed);
+  } else if (changed && transaction_id_ != 0) {
+    mark_done(origin_);
+  }
+  // A script has changed the origin's keys in this very turn. No marker may precede that part.
+  if (all_slots_ && changed && transaction_id_ != 0 && visits_.size() > 1) {
+    origin_.after_journal([self = shared_from_this()] { self->release_elsewhere(true); });
+  } else {
+    release_elsewhere(changed);
+  }
   return changed;
 }
 
+void SlotLock::release_elsewhere(bool changed) {
+  for (Visit& visit : visits_) {
+    if (visit.shard == &origin_) continue;
+    visit.shard->loop().post(
+        [self = shared_from_this(), &visit, changed] { self->release(visit, changed); });
+  }
+}
+
+// Under appendfsync always, all parts are synced by now.
 void SlotLock::mark_done(ShardCoordinator& shard) {
+  storage::CommitRecords& records = shard.store().commit_records();
+  boost::container::small_vector<unsigned, 8> others;
+  for (const Visit& visit : visits_) {
+    if (visit.shard != &shard && (all_slots_ || visit.changed))
+      others.push_back(visit.shard->store().shape().shard);
+  }
+  if (!others.empty() && !shard.syncs_always()) {
+    if (!records.dependencies().is_connected()) {
+      std::vector<storage::ShardStore*> stores;
+      for (ShardCoordinator* const each : shard.shards()) stores.push_back(&each->store());
+      records.dependencies().connect(std::move(stores));
+    }
+    records.dependencies().add({others.data(), others.size()});
+  }
   shard.store().log().end_transaction(transaction_id_);
-  shard.store().commit_records().keep_marker(transaction_id_, unsynced_);
+  records.keep_marker(transaction_id_, unsynced_);
 }
 
 void SlotLock::release(Visit& visit, bool changed) {

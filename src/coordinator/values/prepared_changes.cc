@@ -3,11 +3,21 @@
 #include <algorithm>
 #include <numeric>
 #include <optional>
+#include <ranges>
 #include <utility>
 
 #include "quorate/runtime/assert.h"
+#include "quorate/storage/value/stored_object.h"
 
 namespace quorate::coordinator {
+namespace {
+
+storage::OwnedEntry absent_entry(std::string_view name) {
+  return storage::OwnedEntry(
+      storage::Entry::make(name, storage::EntryState{storage::Form::tombstone}));
+}
+
+}  // namespace
 
 void encode_changes(std::span<const SlotChanges> changes, object::ByteWriter& out) {
   out.varint(changes.size());
@@ -27,7 +37,13 @@ std::vector<SlotChanges> decode_changes(object::ByteReader& in) {
   return changes;
 }
 
+uint64_t PreparedChanges::id_of(const object::Change& change) const {
+  return object::Key::in_slot(change.slot, change.key, change.db, store_.shape().hash_seed).id();
+}
+
 void PreparedChanges::used(const object::Key& key) {
+  if (has_flushed(key.db) && !keys_.contains(key.id())) [[unlikely]]
+    keys_[key.id()].kept = absent_entry(key.name);
   const auto at = keys_.find(key.id());
   if (at == keys_.end() || std::exchange(at->second.step, steps_) == steps_) return;
   KeyState& of = at->second;
@@ -55,10 +71,15 @@ void PreparedChanges::lend_kept(const object::Key& key, storage::OwnedEntry entr
 }
 
 void PreparedChanges::changed(const object::Change& change) {
-  const uint64_t seed = store_.shape().hash_seed;
-  KeyState& key = keys_[object::Key::in_slot(change.slot, change.key, change.db, seed).id()];
-  key.changes.push_back(changes_.size());
+  constexpr size_t kBytesOfAnyChange = 16;
+  KeyState& key = keys_[id_of(change)];
   key.step = steps_;
+  if (key.is_spilled) [[unlikely]] {
+    if (!std::ranges::contains(spilled_slots_, change.slot)) spilled_slots_.push_back(change.slot);
+    return;
+  }
+  key.changes.push_back(changes_.size());
+  key.bytes += kBytesOfAnyChange + change.element.size() + change.payload.size();
   changes_.emplace_back(change);
 }
 
@@ -96,6 +117,91 @@ void PreparedChanges::end() {
   });
   newly_kept_.clear();
 }
+
+// ---- large values
+
+// Nobody will see the dots of unrecorded changes. They are issued again, because each piece could
+// otherwise leave a gap in the slot clock.
+bool PreparedChanges::prepare_piece(const object::Key& key, const std::function<void()>& command) {
+  const storage::SlotClocks::Mark before = store_.clocks().mark(key.slot);
+  const size_t recorded = changes_.size();
+  begin();
+  command();
+  end();
+  const auto at = keys_.find(key.id());
+  if (at == keys_.end()) return false;
+  KeyState& of = at->second;
+  if (of.is_spilled && changes_.size() == recorded) store_.core().clocks().rewind(key.slot, before);
+  // The transaction's own flush would remove a spill key.
+  const bool is_large = of.bytes >= store_.settings().large_collection_bytes / 4;
+  of.is_spilled = of.is_spilled || (is_large && of.kept != nullptr && !has_flushed(key.db));
+  return of.is_spilled;
+}
+
+bool PreparedChanges::is_divisible(const object::Key& key) const {
+  const auto at = keys_.find(key.id());
+  if (at == keys_.end() || !at->second.is_spilled) return false;
+  const storage::Entry* const entry = at->second.kept.get();
+  return storage::is_visible(entry) && !storage::is_composite(storage::type_of(entry->state()));
+}
+
+void PreparedChanges::empty_spilled(const object::Key& key) {
+  const auto at = keys_.find(key.id());
+  if (at == keys_.end() || at->second.kept == nullptr) return;
+  store_.core().table().discard(std::exchange(at->second.kept, absent_entry(key.name)));
+}
+
+// ---- flushes
+
+void PreparedChanges::flush(uint16_t db) {
+  if (!has_flushed(db)) flushed_.push_back(db);
+  std::deque<object::OwnedChange> remaining;
+  std::vector<size_t> new_indexes;
+  for (const object::OwnedChange& of : changes_) {
+    new_indexes.push_back(remaining.size());
+    if (of.change.db == db) {
+      keys_.erase(id_of(of.change));
+    } else {
+      remaining.emplace_back(of.change);
+    }
+  }
+  for (auto& [id, key] : keys_) {
+    for (size_t& index : key.changes) index = new_indexes[index];
+  }
+  taken_ = taken_ < new_indexes.size() ? new_indexes[taken_] : remaining.size();
+  changes_.swap(remaining);
+}
+
+// The context does not cover the dots of prepared changes, so those outlast the flush.
+void PreparedChanges::add_flushes(std::span<const uint16_t> slots) {
+  storage::StoreCore& core = store_.core();
+  std::deque<object::OwnedChange> flushes;
+  for (const uint16_t slot : slots) {
+    const storage::SlotClocks::Mark before = core.clocks().mark(slot);
+    for (const uint16_t db : flushed_) {
+      if (!core.table().has_database(db) || core.table().counts(db, slot).live == 0) continue;
+      const storage::EntryState state =
+          core.next_state({{}, 0, slot, db}, nullptr, storage::kNoValue);
+      std::string context;
+      store_.contexts().clock_for(slot, db).have().encode(context);
+      flushes.emplace_back(object::Change{.kind = object::ChangeKind::flush,
+                                          .slot = slot,
+                                          .db = db,
+                                          .dot = state.dot,
+                                          .hlc = state.hlc,
+                                          .payload = context});
+    }
+    core.clocks().roll_back(slot, before);
+  }
+  for (const object::OwnedChange& of : std::views::reverse(flushes))
+    changes_.emplace_front(of.change);
+  for (auto& [id, key] : keys_) {
+    for (size_t& index : key.changes) index += flushes.size();
+  }
+  taken_ += flushes.size();
+}
+
+// ---- encoding
 
 // Another node may have to commit an encoded change, so a new expiry gets its value unless its base
 // is an earlier change of the transaction. The key is locked, so the store still has any other
@@ -135,6 +241,7 @@ std::vector<SlotChanges> PreparedChanges::take_new() {
 
 std::vector<SlotChanges> PreparedChanges::take_new_slots() {
   std::vector<SlotChanges> slots;
+  for (const uint16_t slot : std::exchange(spilled_slots_, {})) slots.push_back({slot, {}});
   for (; taken_ < changes_.size(); ++taken_) {
     const uint16_t slot = changes_[taken_].change.slot;
     if (slots.empty() || slots.back().slot != slot) slots.push_back({slot, {}});
@@ -155,6 +262,8 @@ void PreparedChanges::clear() {
   changes_.clear();
   keys_.clear();
   slots_.clear();
+  flushed_.clear();
+  spilled_slots_.clear();
   taken_ = 0;
 }
 

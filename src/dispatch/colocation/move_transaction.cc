@@ -173,7 +173,7 @@ class MoveTransaction {
     Async<Status> running = run_steps(moves, copy);
     Status status = co_await running;
     if (!status || locks_.transaction == nullptr) co_return status;
-    Async<bool> committing = locks_.transaction->commit_so_far();
+    Async<bool> committing = locks_.transaction->commit_round();
     const bool has_committed = co_await committing;
     if (!has_committed) status = keys_are_moving();
     co_return status;

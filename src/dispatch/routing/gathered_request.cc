@@ -1,6 +1,7 @@
 #include "quorate/dispatch/routing/gathered_request.h"
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <memory>
 #include <utility>
@@ -190,24 +191,35 @@ void GatheredRequest::refused(const Part& part, const runtime::Error& why) {
     deadline_us_ = now_us() + timeout_us();
 }
 
-namespace {
-
-// A node drops its search indexes when it gets its part of a flush. So a node that coordinates no
-// slot gets an empty part. If that fails, gossip tells the node later.
-runtime::Async<void> finish_flush(ShardEngine& engine, std::shared_ptr<RequestCopies> flush,
-                                  Finish finish) {
+// A node drops its search indexes when it gets its part of a flush, so each gets an empty part. If
+// that fails, gossip tells the node later.
+runtime::Async<void> drop_search_indexes(ShardEngine& engine, IndexDrop where) {
   constexpr uint64_t kEmptyPartTimeoutUs = 2'000'000;
   const auto view = engine.shard_cluster()->view();
+  const std::array<std::string_view, 1> args{"flushdb"};
+  const Request flush{.spec = engine.commands().find(args),
+                      .args = args,
+                      .keys = {},
+                      .db = engine.databases().stored(uint16_t{0}),
+                      .by_internal_client = true};
   const runtime::Channel<cluster::PeerCalls::Response> responses;
   size_t pending = 0;
   for (size_t place = 0; place < view->coordinated_slots().size(); ++place) {
     const ClusterView::Node& member = view->members()[place];
-    if (!member.healthy() || !view->coordinated_slots()[place].empty()) continue;
+    const bool has_slots = !view->coordinated_slots()[place].empty();
+    if (!member.healthy() || (has_slots && where == IndexDrop::members_without_slots)) continue;
     ++pending;
     const auto node = place == view->self() ? std::nullopt : std::optional(member.id);
-    request_for_slots(engine, node, flush->request(0), {}, kEmptyPartTimeoutUs, responses.sender());
+    request_for_slots(engine, node, flush, {}, kEmptyPartTimeoutUs, responses.sender());
   }
   for (; pending > 0; --pending) (void)co_await responses;
+}
+
+namespace {
+
+runtime::Async<void> finish_flush(ShardEngine& engine, Finish finish) {
+  runtime::Async<void> dropping = drop_search_indexes(engine, IndexDrop::members_without_slots);
+  co_await dropping;
   finish([](ReplyWriter& to) { to.ok(); });
 }
 
@@ -227,20 +239,17 @@ void reply_from_cluster(ShardEngine& engine, const Request& request, const Clien
     const auto number = static_cast<uint16_t>(slot);
     if (!view.self_coordinates(number)) slots.remove(number);
   }
-  std::shared_ptr<RequestCopies> flush;  // only if there are indexes to drop
-  if (request.spec->has(command_flag::kWrite) && !view.search_indexes()->empty()) {
-    flush = std::make_shared<RequestCopies>();
-    flush->add(request);
-    flush->seal();
-  }
+  const bool flushes = request.spec->has(command_flag::kWrite);
+  const bool drops_indexes = flushes && !view.search_indexes()->empty() &&
+                             (request.spec->has(command_flag::kUsesAllDatabases) ||
+                              request.db == engine.databases().stored(0));
   GatheredRequest::start(
       engine, request, GatheredRequest::Missing::fail,
-      [&engine, flush, flushes = request.spec->has(command_flag::kWrite),
-       finish = std::move(finish)](const runtime::Status& status,
-                                   const GatheredReply& reply) mutable {
+      [&engine, flushes, drops_indexes, finish = std::move(finish)](
+          const runtime::Status& status, const GatheredReply& reply) mutable {
         if (flushes) engine.tracking_feed().flushed();
-        if (status && flush != nullptr) {
-          return engine.coroutines().start(finish_flush(engine, flush, std::move(finish)));
+        if (status && drops_indexes) {
+          return engine.coroutines().start(finish_flush(engine, std::move(finish)));
         }
         finish([&](ReplyWriter& to) {
           if (status) return reply.write(to);

@@ -2,12 +2,14 @@
 
 #include <algorithm>
 #include <boost/unordered/unordered_flat_set.hpp>
+#include <optional>
 #include <utility>
 
 #include "quorate/coordinator/shard_cluster.h"
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/storage/store/portion_load.h"
 
 namespace quorate::redis {
 namespace {
@@ -59,14 +61,36 @@ runtime::Status ChangeApplier::decode_batches(std::span<const object::ActorId> h
       if (!more) return std::unexpected(more.error());
       if (!*more) break;
       if (change.slot != of.slot || !shape.owns(change.slot) || change.db >= shape.databases ||
-          object::is_flush(change.kind)) {
+          change.kind == object::ChangeKind::flushes) {
         return runtime::fail("a change does not belong to its target slot");
       }
       const object::Key key = key_of(changes_.emplace_back(change).change, shape);
-      if (known.insert(key).second) keys_.push_back(key);
+      if (!object::is_flush(change.kind) && known.insert(key).second) keys_.push_back(key);
     }
   }
   return {};
+}
+
+runtime::Async<runtime::Status> ChangeApplier::load_flushed_keys() {
+  storage::ShardStore& store = engine_.store();
+  std::vector<uint16_t> retained;
+  runtime::Status status;
+  for (const object::OwnedChange& of : changes_) {
+    if (!object::is_flush(of.change.kind) || !store.flusher().needs_keys(of.change)) continue;
+    store.pins().retain(retained.emplace_back(of.change.slot));
+    for (std::optional<uint64_t> from = 0; from && status;) {
+      const runtime::Future<runtime::Result<storage::Portion>> loaded(engine_.loop());
+      storage::load_portion(store, of.change.slot, of.change.db, *from, loaded.setter());
+      const runtime::Result<storage::Portion> portion = co_await loaded;
+      if (portion) {
+        from = portion->end;
+      } else {
+        status = std::unexpected(portion.error());
+      }
+    }
+  }
+  for (const uint16_t slot : retained) store.pins().release(slot);
+  co_return status;
 }
 
 std::vector<uint16_t> ChangeApplier::slots() const {
@@ -99,17 +123,22 @@ runtime::Status commit_changes(ShardEngine& engine, const std::deque<object::Own
   storage::ShardStore& store = engine.store();
   std::vector<object::Key> keys;
   runtime::Status status;
+  bool has_flushed = false;
   engine.shard_cluster()->replicator().set_treatment(treatment);
   for (const object::OwnedChange& of : changes) {
     if (!is_selected(of.change.slot)) continue;
     status = store.preparer().commit(of.change);
     if (!status) break;
-    if (keys.empty() || keys.back().name != of.change.key || keys.back().db != of.change.db) {
+    if (object::is_flush(of.change.kind)) {
+      has_flushed = true;
+    } else if (keys.empty() || keys.back().name != of.change.key ||
+               keys.back().db != of.change.db) {
       keys.push_back(key_of(of.change, store.shape()));
     }
   }
   engine.shard_cluster()->replicator().set_treatment(Treatment::by_quorum);
   if (!status) return status;
+  if (has_flushed) engine.key_waits().wake_all();
   for (const object::Key& key : keys) {
     engine.key_waits().wake(key);
     engine.tracking_feed().note(key, origin);

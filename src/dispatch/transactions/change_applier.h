@@ -36,6 +36,8 @@ class ChangeApplier {
 
   // Interns the actors that the changes name, and decodes the changes.
   runtime::Async<runtime::Status> decode();
+  // Loads the cold keys of a slot whose flush does not cover all changes that this replica has.
+  runtime::Async<runtime::Status> load_flushed_keys();
   // The keys that are changed, without duplicates.
   std::span<const object::Key> keys() const { return keys_; }
   std::vector<uint16_t> slots() const;

@@ -141,7 +141,7 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_on_lone_node(
            "\r\n";
   }
 
-  const bool has_changed = locks.slots->end(any_keys_ && spec.code != CommandCode::swapdb);
+  const bool has_changed = locks.slots->end(any_keys_);
   if (lacks_links(request(), text) && !std::exchange(any_keys_, true)) co_return Attempt::again;
   if (has_changed) {
     Async<void> committing = origin_.await_commit();

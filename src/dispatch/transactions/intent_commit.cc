@@ -8,6 +8,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 
+#include "dispatch/transactions/replica_sync.h"
 #include "dispatch/transactions/step_requests.h"
 
 namespace quorate::redis {
@@ -20,20 +21,9 @@ using CommitOutcome = TransactionParticipant::Outcome;
 // After this long the client gets -UNCERTAIN, and the participants complete the transaction.
 constexpr uint64_t kCommitTimeoutUs = 5'000'000;
 constexpr uint64_t kCommitRetryUs = 20'000;
-constexpr uint8_t kHasEffects = 128;
+constexpr uint8_t kHasEffects = 128, kSyncs = 64;
 
 uint64_t commit_clock_us(ShardEngine& origin) { return origin.loop().clock().latest_us(); }
-
-StepRequest request_to(const Destination& to, const CommitRequest& request) {
-  return {to, request.encode(), cluster::PeerService::transaction_commit};
-}
-
-CommitVerdict verdict_in(const StepResponse& response) {
-  if (response.outcome != CommitOutcome::done || response.body.size() != 1) {
-    return CommitVerdict::unknown;
-  }
-  return std::min(static_cast<CommitVerdict>(response.body[0]), CommitVerdict::unknown);
-}
 
 std::vector<uint16_t> changed_slots(const CommitPlan& plan, const Parcel* except) {
   std::vector<uint16_t> slots;
@@ -57,15 +47,33 @@ const Parcel* choose_decider(const CommitPlan& plan, unsigned shard) {
   return decider;
 }
 
-Async<bool> prepare_branches(ShardEngine& origin, const CommitPlan& plan, const Parcel* decider,
-                             CommitRequest request) {
-  std::vector<StepRequest> requests;
+Async<bool> call_branches(ShardEngine& origin, const CommitPlan& plan, const Parcel* except,
+                          const CommitRequest& request) {
+  CommitRequests requests;
   for (const Parcel& branch : plan.branches) {
-    if (&branch != decider) requests.push_back(request_to(branch.to, request));
+    if (&branch != except) requests.emplace_back(branch.to, request);
   }
-  auto preparing = send_steps(origin, std::move(requests));
-  const std::vector<StepResponse> responses = co_await preparing;
-  co_return std::ranges::count(responses, CommitVerdict::done, verdict_in) == std::ssize(responses);
+  return call_participants(origin, std::move(requests));
+}
+
+// A participant reports its progress at least once a second, so a large value needs no longer
+// timeout.
+Async<std::vector<CommitVerdict>> verdicts_of(ShardEngine& origin, const CommitRequests& requests) {
+  std::vector<CommitVerdict> verdicts(requests.size(), CommitVerdict::advancing);
+  while (std::ranges::contains(verdicts, CommitVerdict::advancing)) {
+    std::vector<StepRequest> steps;
+    for (size_t i = 0; i < requests.size(); ++i) {
+      if (verdicts[i] == CommitVerdict::advancing)
+        steps.push_back(request_to(requests[i].first, requests[i].second));
+    }
+    auto calling = send_steps(origin, std::move(steps));
+    const std::vector<StepResponse> responses = co_await calling;
+    auto response = responses.begin();
+    for (CommitVerdict& verdict : verdicts) {
+      if (verdict == CommitVerdict::advancing) verdict = verdict_in(*response++);
+    }
+  }
+  co_return verdicts;
 }
 
 // If the deciding participant fails, its successor says whether the decision was adopted.
@@ -99,18 +107,41 @@ void release_readers(ShardEngine& origin, const CommitPlan& plan, CommitRequest 
 }
 
 Async<bool> apply_until_timeout(ShardEngine& origin, CommitRequest request) {
-  const uint64_t deadline_us = commit_clock_us(origin) + kCommitTimeoutUs;
-  for (;;) {
+  for (uint64_t deadline_us = 0;;) {
     auto applying = apply_intents(origin, request);
     request.slots = co_await applying;
     if (request.slots.empty()) co_return true;
+    if (deadline_us == 0) deadline_us = commit_clock_us(origin) + kCommitTimeoutUs;
     if (commit_clock_us(origin) > deadline_us) co_return false;
     Async<void> pause = runtime::delay(origin.loop(), kCommitRetryUs);
     co_await pause;
   }
 }
 
+void forget_outcome(ShardEngine& origin, const CommitRequest& request) {
+  send_step(origin, request_to(coordinator_of_slot(origin, request.deciding_slot), request));
+}
+
+// A group that rolls back gets its intents again, and must still find the outcome.
+Async<void> forget_when_synced(ShardEngine& origin, CommitRequest request,
+                               std::vector<uint16_t> groups) {
+  auto syncing = sync_replicas(origin, request.commit, std::move(groups), SyncedBy::all_replicas);
+  co_await syncing;
+  forget_outcome(origin, request);
+}
+
 }  // namespace
+
+StepRequest request_to(const Destination& to, const CommitRequest& request) {
+  return {to, request.encode(), cluster::PeerService::transaction_commit};
+}
+
+CommitVerdict verdict_in(const StepResponse& response) {
+  if (response.outcome != CommitOutcome::done || response.body.size() != 1) {
+    return CommitVerdict::unknown;
+  }
+  return std::min(static_cast<CommitVerdict>(response.body[0]), CommitVerdict::advancing);
+}
 
 std::string CommitRequest::encode() const {
   std::string bytes;
@@ -118,8 +149,10 @@ std::string CommitRequest::encode() const {
   out.byte(std::to_underlying(kind));
   commit.encode(out);
   out.varint(deciding_slot);
-  out.byte(std::to_underlying(locks) | (effects.empty() ? 0 : kHasEffects));
+  out.byte(std::to_underlying(locks) | (effects.empty() ? 0 : kHasEffects) | (syncs ? kSyncs : 0));
   if (!effects.empty()) out.sized(effects);
+  if (kind == Kind::flush) out.varint(databases.size());
+  for (const uint16_t db : databases) out.varint(db);
   for (const uint16_t slot : slots) out.varint(slot);
   return bytes;
 }
@@ -133,26 +166,44 @@ std::optional<CommitRequest> CommitRequest::decode(std::string_view bytes) {
   };
   CommitRequest request{static_cast<Kind>(in.byte()), storage::CommitId::decode(in), read_slot()};
   const uint8_t flags = in.byte();
-  request.locks = static_cast<Locks>(flags & ~kHasEffects);
+  request.locks = static_cast<Locks>(flags & ~(kHasEffects | kSyncs));
+  request.syncs = (flags & kSyncs) != 0;
   if ((flags & kHasEffects) != 0) request.effects = in.sized();
+  for (uint64_t left = request.kind == Kind::flush ? in.count(1) : 0; left > 0; --left)
+    request.databases.push_back(static_cast<uint16_t>(in.varint()));
   while (in.ok() && in.remaining() != 0) request.slots.push_back(read_slot());
-  if (!in.ok() || request.kind > Kind::forget || request.locks > Locks::keep) return std::nullopt;
+  if (request.commit.round > UINT32_MAX) in.reject();  // See storage/store/intent_kinds.h.
+  if (!in.ok() || request.kind > Kind::sync || request.locks > Locks::keep) return std::nullopt;
   return request;
 }
 
+Async<bool> call_participants(ShardEngine& origin, CommitRequests requests) {
+  auto calling = verdicts_of(origin, requests);
+  const std::vector<CommitVerdict> verdicts = co_await calling;
+  co_return std::ranges::count(verdicts, CommitVerdict::done) == std::ssize(verdicts);
+}
+
 Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
+  if (plan.has_large_values) {
+    Async<bool> spilling = call_branches(origin, plan, nullptr, {CommitKind::spill, plan.commit});
+    const bool has_spilled = co_await spilling;
+    if (!has_spilled) co_return CommitOutcome::refused;
+  }
   const Parcel* const decider = choose_decider(plan, origin.shard());
   uint16_t deciding_slot = plan.receipt_slot.value_or(0);
   if (decider != nullptr && !plan.receipt_slot) deciding_slot = decider->changes.front().slot;
   const CommitKind first = decider == nullptr ? CommitKind::validate : CommitKind::prepare;
   CommitRequest request{first, plan.commit, deciding_slot, plan.locks};
-  Async<bool> preparing = prepare_branches(origin, plan, decider, request);
+  std::vector<uint16_t> changed = changed_slots(plan, nullptr), groups;
+  if (changed.size() > 1 && may_need_syncs(origin)) groups = one_slot_per_group(origin, changed);
+  request.syncs = groups.size() > 1;
+  Async<bool> preparing = call_branches(origin, plan, decider, request);
   const bool is_prepared = co_await preparing;
   if (!is_prepared) co_return CommitOutcome::refused;
   if (decider == nullptr) co_return CommitOutcome::done;
 
   request.kind = CommitKind::decide;
-  request.slots = changed_slots(plan, nullptr);
+  request.slots = std::move(changed);
   request.effects = std::move(plan.effects);
   Async<CommitVerdict> deciding = decide(origin, decider->to, request);
   request.effects.clear();
@@ -169,7 +220,11 @@ Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
 
   request.kind = CommitKind::forget;
   request.slots.clear();
-  send_step(origin, request_to(coordinator_of_slot(origin, deciding_slot), request));
+  if (request.syncs) {
+    origin.coroutines().start(forget_when_synced(origin, std::move(request), std::move(groups)));
+  } else {
+    forget_outcome(origin, request);
+  }
   co_return CommitOutcome::done;
 }
 
@@ -182,25 +237,18 @@ Async<CommitVerdict> inquire_outcome(ShardEngine& origin, storage::CommitId comm
 }
 
 Async<std::vector<uint16_t>> apply_intents(ShardEngine& origin, CommitRequest request) {
-  using Part = std::pair<Destination, std::vector<uint16_t>>;
-  std::vector<Part> parts;
-  for (const uint16_t slot : request.slots) {
+  CommitRequests parts;
+  for (const uint16_t slot : std::exchange(request.slots, {})) {
     const Destination to = coordinator_of_slot(origin, slot);
-    auto part = std::ranges::find(parts, to, &Part::first);
-    if (part == parts.end()) part = parts.insert(part, {to, {}});
-    part->second.push_back(slot);
+    auto part = std::ranges::find(parts, to, &CommitRequests::value_type::first);
+    if (part == parts.end()) part = parts.emplace(part, to, request);
+    part->second.slots.push_back(slot);
   }
-  std::vector<StepRequest> requests;
-  for (const auto& [to, slots] : parts) {
-    request.slots = slots;
-    requests.push_back(request_to(to, request));
-  }
-  auto applying = send_steps(origin, std::move(requests));
-  const std::vector<StepResponse> responses = co_await applying;
+  auto applying = verdicts_of(origin, parts);
+  const std::vector<CommitVerdict> verdicts = co_await applying;
   std::vector<uint16_t> failed;
-  for (size_t i = 0; i < responses.size(); ++i) {
-    if (verdict_in(responses[i]) == CommitVerdict::done) continue;
-    std::ranges::copy(parts[i].second, std::back_inserter(failed));
+  for (size_t i = 0; i < verdicts.size(); ++i) {
+    if (verdicts[i] != CommitVerdict::done) failed.append_range(parts[i].second.slots);
   }
   co_return failed;
 }

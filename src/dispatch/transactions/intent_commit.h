@@ -1,8 +1,10 @@
 // These functions commit a distributed transaction with intents
 // (docs/internals/distributed-transactions.md, "Commit"). intent_participant.h is the other side.
 //
-//   request  = kind u8, transaction fixed64, round, deciding slot, locks u8, effects, slot …
-//   effects  = nothing, or sized if `locks` has the flag 128
+//   request  = kind u8, transaction fixed64, round, deciding slot, locks u8, effects, flushed,
+//              slot …
+//   effects  = nothing, or sized if `locks` has the flag 128; its flag 64 is `syncs`
+//   flushed  = nothing, or with the kind `flush`: count, database …
 //   response = 0 u8, verdict u8
 //
 // Thread: the shard of the sender.
@@ -12,11 +14,14 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/dispatch/transactions/commit_plan.h"
 #include "quorate/dispatch/transactions/transaction_participant.h"
 #include "quorate/runtime/async.h"
+
+#include "dispatch/transactions/step_requests.h"
 
 namespace quorate::redis {
 
@@ -32,14 +37,20 @@ struct CommitRequest {
     apply,     // The transaction has committed, so apply the intents of the slots.
     inquire,   // Report the outcome. A transaction that has not committed is aborted.
     forget,    // All intents are applied, so erase the outcome.
+    // The others need cluster::kTransactionFormat. These two come before `prepare`.
+    spill,  // Write some more pieces of the branch's large values to their spill keys.
+    flush,  // Add a flush of the databases in the slots to the branch.
+    sync,   // This goes to every replica of the deciding slot (replica_sync.h).
   };
   Kind kind = Kind::prepare;
   storage::CommitId commit;
   uint16_t deciding_slot = 0;
   Locks locks = Locks::release;
-  // With `decide` these are all slots with changes, and with `apply` those of the receiver.
+  // With `decide` these are all slots with changes, and otherwise those of the receiver.
   std::vector<uint16_t> slots = {};
   std::string effects = {};  // DecisionEffects, with `decide`
+  std::vector<uint16_t> databases = {};
+  bool syncs = false;  // Several groups have changes, so each phase must be durable.
 
   std::string encode() const;
   static std::optional<CommitRequest> decode(std::string_view bytes);
@@ -50,11 +61,19 @@ enum class CommitVerdict : uint8_t {
   committed,  // The transaction has committed, but its intents may not be applied yet.
   aborted,    // It has not committed, and never will.
   unknown,
+  advancing,  // Pieces of a large value remain, so the request must be repeated.
 };
+
+StepRequest request_to(const Destination& to, const CommitRequest& request);
+CommitVerdict verdict_in(const StepResponse& response);
 
 // Unless the outcome is `done`, branches may be left for the caller to end.
 runtime::Async<TransactionParticipant::Outcome> commit_with_intents(ShardEngine& origin,
                                                                     CommitPlan plan);
+// Sends the participants their requests in parallel, repeats those that are advancing, and returns
+// whether all are done.
+using CommitRequests = std::vector<std::pair<Destination, CommitRequest>>;
+runtime::Async<bool> call_participants(ShardEngine& origin, CommitRequests requests);
 // Asks the present coordinator of the deciding slot once.
 runtime::Async<CommitVerdict> inquire_outcome(ShardEngine& origin, storage::CommitId commit,
                                               uint16_t deciding_slot);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <deque>
+#include <iterator>
 #include <map>
 #include <string>
 #include <utility>
@@ -13,8 +14,10 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/mutants.h"
 #include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/intent_kinds.h"
 
 #include "dispatch/transactions/change_applier.h"
+#include "dispatch/transactions/replica_sync.h"
 
 namespace quorate::redis {
 
@@ -30,23 +33,26 @@ bool IntentParticipant::has_intent(uint16_t slot, const storage::CommitId& commi
 
 bool IntentParticipant::is_valid(const CommitRequest& request) const {
   const auto is_here = [this](uint16_t slot) { return engine_.store().shape().owns(slot); };
-  if (request.kind == CommitRequest::Kind::apply)
-    return std::ranges::all_of(request.slots, is_here);
-  return request.kind <= CommitRequest::Kind::prepare || is_here(request.deciding_slot);
+  const auto exists = [this](uint16_t db) { return db < engine_.store().shape().databases; };
+  using Kind = CommitRequest::Kind;
+  if (request.kind == Kind::apply || request.kind == Kind::flush) {
+    return std::ranges::all_of(request.slots, is_here) &&
+           std::ranges::all_of(request.databases, exists);
+  }
+  return request.kind <= Kind::prepare || request.kind == Kind::spill ||
+         is_here(request.deciding_slot);
 }
 
 Async<void> IntentParticipant::serve(object::NodeId from, CommitRequest request,
                                      TransactionParticipant::Done done) {
   using Kind = CommitRequest::Kind;
   CommitVerdict verdict = CommitVerdict::unknown;
-  if (is_valid(request) && request.kind == Kind::forget) {
-    terms().erase({request.deciding_slot, request.commit});
-    verdict = CommitVerdict::done;
-  } else if (is_valid(request)) {
+  if (is_valid(request)) {
     // These are in the order of the kinds.
-    constexpr std::array kHandlers{&IntentParticipant::validate, &IntentParticipant::prepare,
-                                   &IntentParticipant::decide, &IntentParticipant::apply,
-                                   &IntentParticipant::inquire};
+    constexpr std::array kHandlers{
+        &IntentParticipant::validate, &IntentParticipant::prepare, &IntentParticipant::decide,
+        &IntentParticipant::apply,    &IntentParticipant::inquire, &IntentParticipant::forget,
+        &IntentParticipant::spill,    &IntentParticipant::flush,   &IntentParticipant::sync};
     const auto handler = kHandlers.at(std::to_underlying(request.kind));
     const bool may_follow_messages = request.kind == Kind::inquire || !request.effects.empty();
     Async<CommitVerdict> handling = (this->*handler)(std::move(request));
@@ -74,6 +80,8 @@ void IntentParticipant::end_commit(const CommitRequest& request, const BranchRef
     const auto intent = storage::Intent::decode(intents().find({slot, request.commit}));
     if (intent && intent->batch.empty()) terms().erase({slot, request.commit});
   }
+  branch->spills.clear();
+  branch->flushed_slots.clear();
   branch->prepared.clear();
   branch->committing_round.reset();
   branch->next_round = request.commit.round + 1;
@@ -103,6 +111,76 @@ Async<IntentParticipant::Copies> IntentParticipant::commit_turns(std::vector<Ter
   const bool may_lack_copies = quorum.write > quorum.replicas / 2 + 1 &&
                                replicator.write_quorum().turns_timed_out() != timed_out;
   co_return may_lack_copies ? Copies::majority : Copies::write_quorum;
+}
+
+// Commits the turns, while the replicas sync the request's records in these slots.
+Async<IntentParticipant::Copies> IntentParticipant::commit_records(const CommitRequest& request,
+                                                                   std::vector<TermId> of,
+                                                                   std::vector<uint16_t> slots) {
+  Async<void> syncing = sync_replicas(engine_, request.commit, one_slot_per_group(engine_, slots),
+                                      SyncedBy::majority_with_record);
+  syncing.start();
+  Async<Copies> committing = commit_turns(std::move(of));
+  const Copies copies = co_await committing;
+  if (copies != Copies::too_few) co_await syncing;
+  co_return copies;
+}
+
+Async<CommitVerdict> IntentParticipant::sync(CommitRequest request) {
+  return sync_own_journal(engine_, std::move(request));
+}
+
+// ---- large values and flushes
+
+Async<CommitVerdict> IntentParticipant::spill(CommitRequest request) {
+  constexpr unsigned kPiecesPerRequest = 8;
+  const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
+  if (!holds_locks(branch) || !join_terms(*branch)) co_return CommitVerdict::aborted;
+  const auto open = std::ranges::find(branch->spills, false, &ValueSpill::is_complete);
+  if (open == branch->spills.end()) co_return CommitVerdict::done;
+  for (unsigned i = 0; i < kPiecesPerRequest && !open->is_complete(); ++i) {
+    if (!open->write_piece(branch->prepared)) co_return CommitVerdict::aborted;
+  }
+  Async<Copies> committing = commit_turns(branch->terms);
+  const Copies copies = co_await committing;
+  co_return copies == Copies::too_few ? CommitVerdict::aborted : CommitVerdict::advancing;
+}
+
+Async<CommitVerdict> IntentParticipant::flush(CommitRequest request) {
+  const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
+  if (!holds_locks(branch) || branch->committing_round) co_return CommitVerdict::aborted;
+  object::SlotSet slots;
+  for (const uint16_t slot : request.slots) slots.add(slot);
+  if (!engine_.shard_cluster()->admission().may_change(slots)) co_return CommitVerdict::aborted;
+  branch->flushed_slots.clear();
+  slots.for_each([&](uint16_t slot) {
+    branch->flushed_slots.push_back(slot);
+    if (!branch->slot_set.insert(slot).second) return;
+    engine_.store().pins().retain(slot);
+    branch->slots.push_back(slot);
+  });
+  for (const uint16_t db : request.databases) branch->prepared.flush(db);
+  std::erase_if(branch->spills,
+                [&](const ValueSpill& of) { return branch->prepared.has_flushed(of.key().db); });
+  co_return join_terms(*branch) ? CommitVerdict::done : CommitVerdict::aborted;
+}
+
+// A flush must not remove the spill key of another transaction that may have committed.
+bool IntentParticipant::prepare_flushes(const CommitRequest& request, TransactionBranch& branch,
+                                        const std::function<bool(uint16_t slot)>& is_selected) {
+  if (!branch.prepared.has_flushed()) return true;
+  const auto is_foreign_spill = [&](const auto& record) {
+    return storage::role_of(record.first) == storage::RecordRole::spill_intent &&
+           storage::commit_of(record.first) != request.commit;
+  };
+  if (std::ranges::any_of(intents().all(), is_foreign_spill)) return false;
+  std::vector<uint16_t> slots;
+  std::ranges::copy_if(branch.flushed_slots, std::back_inserter(slots), is_selected);
+  branch.prepared.add_flushes(slots);
+  return std::ranges::none_of(branch.prepared.all(), [&](const object::OwnedChange& of) {
+    return object::is_flush(of.change.kind) && is_selected(of.change.slot) &&
+           engine_.store().flusher().needs_keys(of.change);
+  });
 }
 
 // ---- prepare
@@ -146,13 +224,20 @@ Async<bool> IntentParticipant::prepare_groups(CommitRequest request, BranchRef b
   // The deciding slot has changed its coordinator, and an intent would pass for its outcome.
   if (!deciding && std::ranges::count(branch->slots, request.deciding_slot) != 0) co_return false;
   branch->committing_round = request.commit.round;
-  write_intents(request, *branch, deciding);
+  if (!write_intents(request, *branch, deciding)) co_return false;
   std::vector<TermId> others = branch->terms;
   // An election could not discard the decision if its keys had uncommitted loose changes.
-  if (deciding && engine_.shard_cluster()->view()->has_strict_writes()) {
+  if (deciding && branch->spills.empty() && engine_.shard_cluster()->view()->has_strict_writes()) {
     std::erase(others, *deciding);
   }
-  Async<Copies> committing = commit_turns(std::move(others));
+  std::vector<uint16_t> synced;
+  if (request.syncs && !branch->prepared.empty()) {
+    std::ranges::copy_if(branch->intent_slots, std::back_inserter(synced),
+                         [&](uint16_t slot) { return has_intent(slot, request.commit); });
+  }
+  Async<Copies> committing = synced.empty()
+                                 ? commit_turns(std::move(others))
+                                 : commit_records(request, std::move(others), std::move(synced));
   const Copies copies = co_await committing;
   co_return suffices(copies, *branch);
 }
@@ -166,10 +251,15 @@ bool IntentParticipant::join_terms(TransactionBranch& branch) {
 
 // The keys that were only read are named, too. If a failover released one of them, a client could
 // overwrite it, and then still read the old value of a key in the deciding group at a replica.
-void IntentParticipant::write_intents(const CommitRequest& request, TransactionBranch& branch,
+bool IntentParticipant::write_intents(const CommitRequest& request, TransactionBranch& branch,
                                       const std::optional<TermId>& deciding) {
   const auto needs_intent = [&](uint16_t slot) { return terms().term_of(slot) != deciding; };
+  if (!prepare_flushes(request, branch, needs_intent)) return false;
   std::map<uint16_t, storage::Intent> by_slot;
+  for (const object::OwnedChange& of : branch.prepared.all()) {
+    if (!object::is_flush(of.change.kind)) break;
+    by_slot[of.change.slot].keys = {storage::kFlushLock};
+  }
   for (const object::Key& key : branch.named_keys) {
     if (needs_intent(key.slot)) by_slot[key.slot].keys.emplace_back(key.db, key.name);
   }
@@ -186,6 +276,13 @@ void IntentParticipant::write_intents(const CommitRequest& request, TransactionB
       terms().write({slot, request.commit}, intent.encode());
     }
   }
+  for (ValueSpill& spill : branch.spills) {
+    const uint16_t slot = spill.key().slot;
+    const auto at = std::ranges::lower_bound(branch.intent_slots, slot);
+    if (at == branch.intent_slots.end() || *at != slot) branch.intent_slots.insert(at, slot);
+    if (!spill.write_intent(request.deciding_slot)) return false;
+  }
+  return true;
 }
 
 // ---- decide
@@ -199,8 +296,9 @@ Async<CommitVerdict> IntentParticipant::decide(CommitRequest request) {
     Async<bool> preparing = prepare_groups(request, branch, term);
     is_prepared = co_await preparing;
   }
+  const auto decides = [&](uint16_t slot) { return terms().term_of(slot) == term; };
   if (!is_prepared || !holds_locks(branch) || !terms().serves(*term) ||
-      !engine_.store().write_refusal().empty() ||
+      !engine_.store().write_refusal().empty() || !prepare_flushes(request, *branch, decides) ||
       !DecisionEffects::attach(engine_, request.deciding_slot, request.effects)) {
     engine_.participant().end(request.commit.transaction);
     co_return CommitVerdict::aborted;
@@ -208,7 +306,9 @@ Async<CommitVerdict> IntentParticipant::decide(CommitRequest request) {
 
   const runtime::Status status = commit_decision(request, *branch);
   std::vector<TermId> deciding(1, *term);
-  Async<Copies> committing = commit_turns(std::move(deciding));
+  Async<Copies> committing = request.syncs ? commit_records(request, std::move(deciding),
+                                                            std::vector(1, request.deciding_slot))
+                                           : commit_turns(std::move(deciding));
   const Copies copies = co_await committing;
   if (!status || copies == Copies::too_few) {
     engine_.participant().end(request.commit.transaction);
@@ -256,7 +356,13 @@ std::optional<std::vector<coordinator::TermId>> IntentParticipant::terms_of(
 // again, and would keep an election from discarding their next changes.
 Async<CommitVerdict> IntentParticipant::apply(CommitRequest request) {
   const storage::CommitId commit = request.commit;
-  if (!applying_.insert(commit).second) co_return CommitVerdict::unknown;
+  if (!applying_.insert(commit).second) {
+    if (spills_.intents_of(commit, request.slots).empty()) co_return CommitVerdict::unknown;
+    constexpr uint64_t kPollUs = 20'000;
+    Async<void> pause = runtime::delay(engine_.loop(), kPollUs);
+    co_await pause;
+    co_return CommitVerdict::advancing;
+  }
   Async<CommitVerdict> applying = apply_once(std::move(request));
   const CommitVerdict verdict = co_await applying;
   applying_.erase(commit);
@@ -270,7 +376,8 @@ Async<CommitVerdict> IntentParticipant::apply_once(CommitRequest request) {
   if (!holds_locks(branch) || branch->committing_round != request.commit.round) branch = nullptr;
   runtime::Status status;
   // This node may also have taken over the intents of another participant.
-  if (branch != nullptr && std::ranges::includes(branch->intent_slots, request.slots)) {
+  if (branch != nullptr && !branch->prepared.has_flushed() &&
+      std::ranges::includes(branch->intent_slots, request.slots)) {
     status = apply_prepared(request, *branch);
   } else {
     Async<runtime::Status> applying = apply_orphans(request);
@@ -285,6 +392,11 @@ Async<CommitVerdict> IntentParticipant::apply_once(CommitRequest request) {
   if (copies == Copies::too_few) co_return CommitVerdict::unknown;
   for (const uint16_t slot : request.slots) {
     if (has_intent(slot, request.commit)) terms().erase({slot, request.commit});
+  }
+  for (const storage::RecordId& spilled : spills_.intents_of(request.commit, request.slots)) {
+    Async<CommitVerdict> adding = spills_.apply(spilled);
+    const CommitVerdict verdict = co_await adding;
+    if (verdict != CommitVerdict::done) co_return verdict;
   }
   if (branch != nullptr && branch->committing_round == request.commit.round) {
     end_commit(request, branch);
@@ -315,12 +427,21 @@ Async<runtime::Status> IntentParticipant::apply_orphans(CommitRequest request) {
   ChangeApplier applier(engine_, std::move(changes));
   Async<runtime::Status> decoding = applier.decode();
   runtime::Status status = co_await decoding;
+  if (status) {
+    Async<runtime::Status> loading = applier.load_flushed_keys();
+    status = co_await loading;
+  }
   for (const object::Key& key : applier.keys()) {
     if (status) status = engine_.store().load_blocking(key);
   }
   if (!status) co_return status;
   if (!terms_of(request.slots)) co_return runtime::fail("the term has ended");
   co_return applier.commit(0, Treatment::loose);
+}
+
+Async<CommitVerdict> IntentParticipant::forget(CommitRequest request) {
+  terms().erase({request.deciding_slot, request.commit});
+  co_return CommitVerdict::done;
 }
 
 // ---- inquire
@@ -336,7 +457,9 @@ Async<CommitVerdict> IntentParticipant::inquire(CommitRequest request) {
     engine_.participant().end(request.commit.transaction);
   }
   if (!served->empty() && terms().serves(served->front())) terms().confirm(request.deciding_slot);
-  Async<Copies> committing = commit_turns(*served);
+  Async<Copies> committing = has_committed && may_need_syncs(engine_)
+                                 ? commit_records(request, *served, slots)
+                                 : commit_turns(*served);
   const Copies copies = co_await committing;
   if (copies == Copies::too_few) co_return CommitVerdict::unknown;
   co_return has_committed ? CommitVerdict::committed : CommitVerdict::aborted;

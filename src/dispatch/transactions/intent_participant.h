@@ -13,6 +13,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -22,6 +23,7 @@
 #include "quorate/runtime/async.h"
 
 #include "dispatch/transactions/intent_commit.h"
+#include "dispatch/transactions/spill_applier.h"
 #include "dispatch/transactions/transaction_branch.h"
 
 namespace quorate::redis {
@@ -29,12 +31,13 @@ namespace quorate::redis {
 class IntentParticipant {
  public:
   // REQUIRES: the engine has a cluster, and outlives this object.
-  explicit IntentParticipant(ShardEngine& engine) : engine_(engine) {}
+  explicit IntentParticipant(ShardEngine& engine) : engine_(engine), spills_(engine) {}
 
   runtime::Async<void> serve(object::NodeId from, CommitRequest request,
                              TransactionParticipant::Done done);
   // REQUIRES: the transaction has committed, and the request's slots are of this shard.
   runtime::Async<CommitVerdict> apply(CommitRequest request);
+  SpillApplier& spills() { return spills_; }
 
  private:
   using TermId = coordinator::TermId;
@@ -50,12 +53,20 @@ class IntentParticipant {
   static bool suffices(Copies copies, const TransactionBranch& branch);
   void end_commit(const CommitRequest& request, const BranchRef& branch);
 
+  runtime::Async<CommitVerdict> spill(CommitRequest request);
+  runtime::Async<CommitVerdict> flush(CommitRequest request);
+  bool prepare_flushes(const CommitRequest& request, TransactionBranch& branch,
+                       const std::function<bool(uint16_t slot)>& is_selected);
+  runtime::Async<CommitVerdict> sync(CommitRequest request);
+  runtime::Async<Copies> commit_records(const CommitRequest& request, std::vector<TermId> of,
+                                        std::vector<uint16_t> slots);
+  runtime::Async<CommitVerdict> forget(CommitRequest request);
   runtime::Async<CommitVerdict> validate(CommitRequest request);
   runtime::Async<CommitVerdict> prepare(CommitRequest request);
   runtime::Async<bool> prepare_groups(CommitRequest request, BranchRef branch,
                                       std::optional<TermId> deciding);
   bool join_terms(TransactionBranch& branch);
-  void write_intents(const CommitRequest& request, TransactionBranch& branch,
+  bool write_intents(const CommitRequest& request, TransactionBranch& branch,
                      const std::optional<TermId>& deciding);
   runtime::Async<CommitVerdict> decide(CommitRequest request);
   runtime::Status commit_decision(const CommitRequest& request, const TransactionBranch& branch);
@@ -70,6 +81,7 @@ class IntentParticipant {
   runtime::Async<CommitVerdict> apply_once(CommitRequest request);
 
   ShardEngine& engine_;
+  SpillApplier spills_;
   std::set<storage::CommitId> applying_;
 };
 

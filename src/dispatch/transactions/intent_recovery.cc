@@ -5,6 +5,9 @@
 
 #include "quorate/engine/shard_engine.h"
 #include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/intent_kinds.h"
+
+#include "dispatch/transactions/replica_sync.h"
 
 namespace quorate::redis {
 namespace {
@@ -30,39 +33,63 @@ bool IntentRecovery::has_branch(const storage::CommitId& commit) const {
 bool IntentRecovery::has_orphans() const {
   return std::ranges::any_of(intents().all(), [this](const auto& of) {
     const storage::RecordId& id = of.first;
-    return coordinates(id.slot) && !has_branch(id.commit) && storage::Intent::decode(of.second);
+    return coordinates(id.slot) && !has_branch(storage::commit_of(id)) &&
+           storage::role_of(id) != storage::RecordRole::spill_owner &&
+           storage::Intent::decode(of.second);
   });
 }
 
-std::vector<uint16_t> IntentRecovery::slots_of(const storage::CommitId& commit) const {
-  std::vector<uint16_t> slots;
+std::vector<storage::RecordId> IntentRecovery::records_of(const storage::CommitId& commit) const {
+  std::vector<storage::RecordId> ids;
   for (const auto& [id, record] : intents().all()) {
-    if (id.commit == commit) slots.push_back(id.slot);
+    const bool is_owner = storage::role_of(id) == storage::RecordRole::spill_owner;
+    if (storage::commit_of(id) == commit && !is_owner) ids.push_back(id);
   }
-  return slots;
+  return ids;
+}
+
+bool IntentRecovery::is_abandoned(const storage::RecordId& owner) const {
+  const auto branch = engine_.participant().find_branch(owner.commit.transaction);
+  return branch == nullptr && !abandoning_.contains(owner) &&
+         intents().find(storage::with_role(owner, storage::RecordRole::spill_intent)).empty();
+}
+
+runtime::Async<void> IntentRecovery::abandon(storage::RecordId owner) {
+  abandoning_.insert(owner);
+  runtime::Async<void> abandoning = participant_.spills().abandon(owner);
+  co_await abandoning;
+  abandoning_.erase(owner);
 }
 
 void IntentRecovery::check() {
   const uint64_t now_us = engine_.loop().clock().monotonic_us();
   std::map<storage::CommitId, Commit> commits;
   std::vector<std::pair<storage::CommitId, uint16_t>> due;
+  std::vector<storage::RecordId> abandoned;
   for (const auto& [id, record] : intents().all()) {
-    const auto known = commits_.find(id.commit);
+    const bool is_owner = storage::role_of(id) == storage::RecordRole::spill_owner;
+    const storage::CommitId of = is_owner ? id.commit : storage::commit_of(id);
+    const auto known = commits_.find(of);
     Commit& commit =
-        commits.try_emplace(id.commit, known == commits_.end() ? Commit{now_us} : known->second)
+        commits.try_emplace(of, known == commits_.end() ? Commit{now_us} : known->second)
             .first->second;
-    if (commit.is_resolving || has_branch(id.commit)) continue;
+    if (commit.is_resolving || has_branch(of)) continue;
     const auto intent = storage::Intent::decode(record);
     uint64_t delay_us = kOutcomeKeptUs;
     if (intent) delay_us = coordinates(id.slot) ? 0 : kForgottenIntentUs;
     if (now_us < commit.since_us + delay_us) continue;
+    if (is_owner) {
+      if (is_abandoned(id)) abandoned.push_back(id);
+      continue;
+    }
     commit.is_resolving = true;
-    due.emplace_back(id.commit, intent ? intent->deciding_slot : id.slot);
+    due.emplace_back(of, intent ? intent->deciding_slot : id.slot);
   }
   commits_ = std::move(commits);
   for (const auto& [commit, deciding_slot] : due) {
     engine_.coroutines().start(resolve(commit, deciding_slot));
   }
+  for (const storage::RecordId& owner : abandoned) engine_.coroutines().start(abandon(owner));
 }
 
 // An outcome is erased only after all intents were applied. So `aborted` makes a record needless
@@ -71,9 +98,8 @@ runtime::Async<void> IntentRecovery::resolve(storage::CommitId commit, uint16_t 
   auto inquiry = inquire_outcome(engine_, commit, deciding_slot);
   const CommitVerdict verdict = co_await inquiry;
   if (verdict == CommitVerdict::aborted) {
-    for (const uint16_t slot : slots_of(commit)) {
-      engine_.shard_cluster()->terms().erase({slot, commit});
-    }
+    for (const storage::RecordId& id : records_of(commit))
+      engine_.shard_cluster()->terms().erase(id);
   } else if (verdict == CommitVerdict::committed) {
     runtime::Async<void> completing = complete(commit, deciding_slot);
     co_await completing;
@@ -85,16 +111,18 @@ runtime::Async<void> IntentRecovery::resolve(storage::CommitId commit, uint16_t 
 runtime::Async<void> IntentRecovery::complete(storage::CommitId commit, uint16_t deciding_slot) {
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   CommitRequest request{CommitRequest::Kind::apply, commit, deciding_slot};
-  for (const uint16_t slot : slots_of(commit)) {
-    const bool may_apply = coordinates(slot) || !cluster.view()->has_elections();
-    if (slot != deciding_slot && may_apply) request.slots.push_back(slot);
+  const storage::RecordId id{deciding_slot, commit};
+  for (const storage::RecordId& record : records_of(commit)) {
+    const bool may_apply = coordinates(record.slot) || !cluster.view()->has_elections();
+    const bool is_new = request.slots.empty() || request.slots.back() != record.slot;
+    if (record != id && may_apply && is_new) request.slots.push_back(record.slot);
   }
-  if (!request.slots.empty()) {
+  for (bool is_advancing = !request.slots.empty(); is_advancing;) {
     runtime::Async<CommitVerdict> applying = participant_.apply(request);
-    co_await applying;
+    const CommitVerdict verdict = co_await applying;
+    is_advancing = verdict == CommitVerdict::advancing;
   }
 
-  const storage::RecordId id{deciding_slot, commit};
   const auto outcome = storage::TransactionOutcome::decode(intents().find(id));
   const auto known = commits_.find(commit);
   if (!outcome || !cluster.view()->self_coordinates(deciding_slot) || known == commits_.end() ||
@@ -102,9 +130,15 @@ runtime::Async<void> IntentRecovery::complete(storage::CommitId commit, uint16_t
     co_return;
   }
   request.slots = outcome->slots;
+  std::vector<uint16_t> groups = one_slot_per_group(engine_, request.slots);
   auto applying = apply_intents(engine_, std::move(request));
   const std::vector<uint16_t> failed = co_await applying;
-  if (failed.empty()) cluster.terms().erase(id);
+  if (!failed.empty()) co_return;
+  if (groups.size() > 1 && may_need_syncs(engine_)) {
+    auto syncing = sync_replicas(engine_, commit, std::move(groups), SyncedBy::all_replicas);
+    co_await syncing;
+  }
+  cluster.terms().erase(id);
 }
 
 }  // namespace quorate::redis

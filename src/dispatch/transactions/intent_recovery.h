@@ -5,11 +5,15 @@
 // for the outcome at once, and then applies or erases it. No timeout ends an intent. Other replicas
 // ask much later, and only in order to erase the records that they still have by accident.
 //
+// A spill key without a branch and without an intent is removed. That needs no inquiry, which would
+// abort a transaction that is still writing the key.
+//
 // Thread: the shard's.
 #pragma once
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <vector>
 
 #include "quorate/runtime/async.h"
@@ -39,14 +43,17 @@ class IntentRecovery {
   const storage::IntentTable& intents() const;
   bool coordinates(uint16_t slot) const;
   bool has_branch(const storage::CommitId& commit) const;
-  // Returns the slots that have a record of the commit.
-  std::vector<uint16_t> slots_of(const storage::CommitId& commit) const;
+  // Returns the intents and the outcome of the commit.
+  std::vector<storage::RecordId> records_of(const storage::CommitId& commit) const;
+  bool is_abandoned(const storage::RecordId& owner) const;
+  runtime::Async<void> abandon(storage::RecordId owner);
   runtime::Async<void> resolve(storage::CommitId commit, uint16_t deciding_slot);
   runtime::Async<void> complete(storage::CommitId commit, uint16_t deciding_slot);
 
   ShardEngine& engine_;
   IntentParticipant& participant_;
   std::map<storage::CommitId, Commit> commits_;
+  std::set<storage::RecordId> abandoning_;
 };
 
 }  // namespace quorate::redis

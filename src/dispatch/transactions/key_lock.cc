@@ -42,7 +42,8 @@ KeyLock::Reply KeyLock::take_in_cluster() {
   const runtime::Status status = co_await locking;
   if (!status) co_return error_reply(status.error());
   transaction_ = transaction;
-  transaction_->set_prepares(false);
+  is_prepared_ = crash_ == Crash::all_or_nothing && transaction_->commits_once();
+  transaction_->set_prepares(is_prepared_);
   co_return std::string();
 }
 
@@ -107,7 +108,15 @@ KeyLock::Reply KeyLock::release() {
   const auto transaction = std::exchange(transaction_, nullptr);
   runtime::Async<Outcome> ending = transaction->end();
   const Outcome outcome = co_await ending;
+  if (outcome == Outcome::refused && is_prepared_) co_return std::string(kNothingDone);
   co_return std::string(outcome == Outcome::uncertain ? kUncertainTransaction : "");
+}
+
+runtime::Async<void> KeyLock::abort() {
+  QUORATE_ASSERT(is_held() && is_prepared_);
+  const auto transaction = std::exchange(transaction_, nullptr);
+  runtime::Async<TransactionCoordinator::Outcome> aborting = transaction->abort();
+  co_await aborting;
 }
 
 void KeyLock::release_on_lone_node() {

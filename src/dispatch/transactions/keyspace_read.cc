@@ -41,8 +41,11 @@ struct KeyFilter {
 
 class KeyspaceRead {
  public:
-  KeyspaceRead(ShardEngine& origin, const Request& request, const PreparedKeys::ByName& changed)
-      : origin_(origin), request_(request), changed_(changed) {}
+  KeyspaceRead(ShardEngine& origin, const Request& request, PreparedKeys& keys)
+      : origin_(origin),
+        request_(request),
+        changed_(keys.of(request.db)),
+        is_flushed_(keys.has_flushed(request.db)) {}
 
   Async<std::string> run() {
     Async<std::string> gathering = gather(request_);
@@ -71,7 +74,21 @@ class KeyspaceRead {
     reply_from_cluster(origin_, request, request.client,
                        finish_into(reply, request.protocol, replied.sender()));
     co_await replied;
-    co_return std::string(reply.view());
+    if (!is_flushed_ || is_error(reply.view())) co_return std::string(reply.view());
+    co_return std::string(reply_without_keys(request));
+  }
+
+  static std::string_view reply_without_keys(const Request& request) {
+    switch (request.spec->gather) {
+      case Gather::sum:
+        return ":0\r\n";
+      case Gather::elements:
+        return "*0\r\n";
+      case Gather::pages:
+        return "*2\r\n$1\r\n0\r\n*0\r\n";
+      default:
+        return request.protocol == 3 ? "_\r\n" : "$-1\r\n";
+    }
   }
 
   bool matches(const KeyFilter& filter, std::string_view name,
@@ -163,6 +180,7 @@ class KeyspaceRead {
   ShardEngine& origin_;
   const Request& request_;
   const PreparedKeys::ByName& changed_;
+  const bool is_flushed_;
   OutputBuffer bytes_;
   ReplyWriter reply_{bytes_, request_.protocol};
 };
@@ -180,7 +198,7 @@ Async<std::string> read_keyspace(ShardEngine& origin, TransactionCoordinator& tr
   Async<PreparedKeys*> listing = transaction.prepared_keys();
   PreparedKeys* const changed = co_await listing;
   if (changed == nullptr) co_return std::string(kNothingDone);
-  KeyspaceRead read(origin, request, changed->of(request.db));
+  KeyspaceRead read(origin, request, *changed);
   Async<std::string> reading = read.run();
   co_return co_await reading;
 }

@@ -206,15 +206,11 @@ Async<void> LockedCommands::run_in_order(PendingReplies& replies) {
 LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
   command.transaction = &transaction_;
   const bool reads_keyspace = transaction_ != nullptr && can_read_keyspace(origin_, *command.spec);
-  // A flush or a search sees only committed data, so the prepared changes must commit first. A
-  // query that locks its matches commits them itself, so that a failure to lock leaves nothing half
-  // done.
-  const bool needs_commit =
-      is_gathered(*command.spec) && !reads_keyspace && !command.spec->locks_matches;
-  if (transaction_ != nullptr && transaction_->must_commit_first() && needs_commit) {
-    Async<bool> committing = transaction_->commit_so_far();
-    const bool has_committed = co_await committing;
-    if (!has_committed) co_return std::string(kNothingDone);
+  const bool commits_once = transaction_ != nullptr && transaction_->commits_once();
+  if (transaction_ != nullptr && is_gathered(*command.spec) && !reads_keyspace) {
+    Async<bool> showing = show_changes_to(command);
+    const bool may_commit = co_await showing;
+    if (!may_commit) co_return std::string(kNothingDone);
   }
   if (any_keys_ && origin_.placement().is_changing() && is_gathered(*command.spec)) {
     Async<runtime::Status> completing = origin_.placement().complete_move();
@@ -226,7 +222,8 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
   if (reads_keyspace) {
     Reply reading = read_keyspace(origin_, *transaction_, command);
     reply.append(co_await reading);
-  } else if (origin_.clustered() && is_gathered(*command.spec)) {
+  } else if (origin_.clustered() && is_gathered(*command.spec) &&
+             !(commits_once && command.spec->gather == Gather::ok)) {
     if (transaction_ != nullptr && command.spec->may_write()) transaction_->note_change();
     const runtime::Signal replied;
     reply_from_cluster(origin_, command, command.client,
@@ -236,6 +233,11 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
     Async<void> running = origin_.runner().run_to_end(command, reply, command.client);
     co_await running;
   }
+  // The error would end a script between two of its writes, so it starts again instead.
+  if (commits_once && !is_exec_ && transaction_->has_uncommitted_effects() &&
+      is_gathered(*command.spec) && is_cluster_error(code_in_reply(reply.view()))) {
+    transaction_->refuse_commit();
+  }
   // The next command must not begin within the handler of this one.
   Async<void> handler_returns = runtime::yield(origin_.loop());
   co_await handler_returns;
@@ -244,6 +246,36 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
   }
   if (is_exec_ && command.client != nullptr) apply_client_options(command);
   co_return std::string(reply.view());
+}
+
+// Prepares for a flush, a search or a query, and returns false if the transaction has aborted.
+// A flush joins the commit, and a query by labels reads the prepared changes. A search index has
+// only committed keys. So the transaction commits now if it will write nothing more, and otherwise
+// the search checks that its keys are unchanged.
+Async<bool> LockedCommands::show_changes_to(const Request& command) {
+  const CommandSpec& spec = *command.spec;
+  if (spec.locks_matches) co_return true;  // If it must commit, it first locks its matches.
+  const auto may_write = [](const Request& later) {
+    return later.spec->may_write() || runs_script(*later.spec) ||
+           later.spec->has(command_flag::kPubsub);
+  };
+  const bool has_all_writes = is_exec_ && std::ranges::none_of(commands_after(command), may_write);
+  const bool is_flush = spec.gather == Gather::ok;
+  if (!transaction_->commits_once() || (has_all_writes && !is_flush)) {
+    if (!transaction_->has_uncommitted_effects()) co_return true;
+    Async<bool> committing = transaction_->commit_round();
+    co_return co_await committing;
+  }
+  if (is_flush) co_return true;
+  Async<void> dropping = transaction_->drop_flushed_indexes();
+  co_await dropping;
+  Async<PreparedKeys*> listing = transaction_->prepared_keys();
+  const PreparedKeys* const keys = co_await listing;
+  co_return keys != nullptr;
+}
+
+std::span<const Request> LockedCommands::commands_after(const Request& command) const {
+  return std::span(commands_).subspan(static_cast<size_t>(&command - commands_.data()) + 1);
 }
 
 // HELLO, CLIENT TRACKING and CLIENT CACHING apply to the later commands of their transaction.
@@ -287,9 +319,15 @@ LockedCommands::Reply LockedCommands::pop_from_first_key(const Request& command)
   co_return found.empty() ? reply : found;
 }
 
+bool LockedCommands::is_last_use_of_target(const Request& command) const {
+  return !any_keys_ && std::ranges::none_of(commands_after(command), [&](const Request& later) {
+    return std::ranges::contains(later.keys, command.keys.back());
+  });
+}
+
 // Runs a command on one shard, with copies of the keys that are elsewhere. A large value takes one
-// pass of the loop for each piece. It has no prepare phase and cannot be undone, so the earlier
-// commands commit before it.
+// pass of the loop for each piece. Unless the transaction commits once, the pieces have no prepare
+// phase and cannot be undone, so the earlier commands commit before them.
 Async<void> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& replies) {
   Request command = commands_[index];
   std::string& reply = replies.all()[index];
@@ -299,22 +337,28 @@ Async<void> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& r
     Async<void> fetching = fetch(commands_[index], remote_keys);
     co_await fetching;
     reply = remote_keys.error_reply();
+    const bool is_whole = !remote_keys.is_continuation() && remote_keys.next_part().empty();
+    const bool prepares = is_whole || transaction_ == nullptr || transaction_->commits_once();
+    // The parts so far must not commit without the rest.
+    const bool may_abort = transaction_ != nullptr && prepares && remote_keys.is_continuation();
+    if (may_abort && remote_keys.has_lost_source() && reply.empty()) reply = kNothingDone;
+    if (may_abort && !reply.empty()) transaction_->refuse_commit();
     if (!reply.empty()) co_return;
 
-    const bool is_whole = !remote_keys.is_continuation() && remote_keys.next_part().empty();
-    if (!is_whole && transaction_ != nullptr) {
+    if (may_abort && is_last_use_of_target(commands_[index])) remote_keys.set_last_use();
+    if (!prepares) {
       Async<void> earlier = replies.receive();
       co_await earlier;
     }
-    if (!is_whole && transaction_ != nullptr && transaction_->must_commit_first()) {
-      Async<bool> committing = transaction_->commit_so_far();
+    if (!prepares && transaction_->has_uncommitted_effects()) {
+      Async<bool> committing = transaction_->commit_round();
       const bool has_committed = co_await committing;
       if (!has_committed) {
         reply = kNothingDone;
         co_return;
       }
     }
-    set_prepares(is_whole);
+    set_prepares(prepares);
     if (is_whole && has_one_target(command)) {
       add(commands_[index], replies.sink(index));
       co_return;
@@ -322,9 +366,11 @@ Async<void> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& r
 
     PendingReplies ran(1);
     command.remote_keys = &remote_keys;
+    command.may_exceed_memory = command.may_exceed_memory || remote_keys.is_continuation();
     add_to(remote_keys.host(), command, ran.sink(0));
     Async<void> receiving = send_and_receive(ran);
     co_await receiving;
+    if (may_abort && is_error(ran.all()[0])) transaction_->refuse_commit();
     if (!remote_keys.wants_more() || remote_keys.next_part().empty()) {
       Reply following = run_follow_ups(commands_[index], remote_keys, std::move(ran.all()[0]));
       reply = co_await following;

@@ -50,13 +50,35 @@ runtime::Async<std::optional<uint64_t>> PreparedKeys::fetch(ShardEngine& origin,
     const uint64_t before = std::exchange(listed, in.varint());
     has_more = in.byte() != 0;
     while (in.ok() && !in.finished()) {
-      ByName& keys = by_database_[static_cast<uint16_t>(in.varint())];
-      PreparedKey& key = keys[std::string(in.sized())];
+      const auto db = static_cast<uint16_t>(in.varint());
+      PreparedKey& key = by_database_[db][std::string(in.sized())];
       key = {decode_version(in), decode_version(in)};
+      if (has_flushed(db)) key.committed.reset();
     }
     if (!in.ok() || (has_more && listed <= before)) co_return std::nullopt;
   }
   co_return listed;
+}
+
+PreparedView::PreparedView(ShardEngine& engine, uint64_t transaction_id, uint16_t db)
+    : branch_(transaction_id == 0 ? nullptr : engine.participant().find_branch(transaction_id)),
+      db_(db) {
+  if (branch_ == nullptr) return;
+  for (const object::OwnedChange& of : branch_->prepared.all()) {
+    if (of.change.db == db) changed_.emplace(of.change.slot, of.key);
+  }
+}
+
+// An aborted branch has released its keys. The transaction discards whatever it reads then.
+void PreparedView::read(const SlotAndName& key, const std::function<void()>& read) const {
+  if (branch_ == nullptr || branch_->ended) return read();
+  if (!changed_.contains(key)) {
+    if (!branch_->prepared.has_flushed(db_)) read();
+    return;
+  }
+  branch_->prepared.begin();
+  read();
+  branch_->prepared.end();
 }
 
 std::string list_prepared_keys(ShardEngine& engine, std::string_view request) {
@@ -70,11 +92,15 @@ std::string list_prepared_keys(ShardEngine& engine, std::string_view request) {
   const size_t end = std::min(changes, begin + kListedChangesMax);
   std::vector<std::pair<object::Key, PreparedKey>> keys;
   boost::unordered_flat_set<uint64_t> known;
+  const auto list = [&](const object::Key& key) {
+    if (known.insert(key.id()).second) keys.push_back({key, {version_in(store, key), {}}});
+  };
   for (size_t i = begin; i < end; ++i) {
     const object::Change& change = branch->prepared.all()[i].change;
-    const auto key = object::Key::in_slot(change.slot, change.key, change.db, engine.hash_seed());
-    if (known.insert(key.id()).second) keys.push_back({key, {version_in(store, key), {}}});
+    list(object::Key::in_slot(change.slot, change.key, change.db, engine.hash_seed()));
   }
+  for (const ValueSpill& spill : branch->spills)
+    list(spill.key());  // Its changes are not recorded.
   branch->prepared.begin();
   for (auto& [key, versions] : keys) {
     store.preparer().use(key);

@@ -16,6 +16,8 @@
 #include "quorate/coordinator/values/prepared_changes.h"
 #include "quorate/engine/shard_engine.h"
 
+#include "dispatch/transactions/value_spill.h"
+
 namespace quorate::redis {
 
 struct TransactionBranch {
@@ -67,10 +69,13 @@ struct TransactionBranch {
   uint64_t lost_us = 0;  // since when the transaction coordinator has seemed gone, or 0
   uint64_t origin = 0;   // Request::origin of the prepared commands
   coordinator::PreparedChanges prepared;
+  std::vector<ValueSpill> spills;  // one for each spilled key of `prepared`
+  uint32_t spills_begun = 0;
+  std::vector<uint16_t> flushed_slots;       // where the flushes of `prepared` apply
   std::optional<uint64_t> committing_round;  // The prepared changes are being committed in it.
   uint64_t next_round = 0;                   // The commits of all earlier rounds are complete here.
   std::vector<uint16_t> intent_slots;  // It has written intents for these, in ascending order.
-  // A key that has received some pieces of DYN.RESTORE, but not the last.
+  // A key that has got some pieces of DYN.RESTORE without a prepare phase, but not the last.
   std::optional<repair::KeyName> partial;
 };
 

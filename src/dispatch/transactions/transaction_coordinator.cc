@@ -7,10 +7,13 @@
 #include <tuple>
 #include <utility>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/coordinator/replication/enough_replicas.h"
+#include "quorate/dispatch/listeners/tracking_feed.h"
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/copy_count.h"
+#include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
@@ -224,6 +227,8 @@ void TransactionCoordinator::begin_attempt() {
   }
   id_.transaction = origin_.participant().next_transaction_id();
   is_loose_ = must_be_loose();
+  commits_once_ =
+      !is_loose_ && origin_.shard_cluster()->view()->data_format() >= cluster::kTransactionFormat;
   find_participants();
   renewal_ = origin_.loop().start_timer(kLockRenewalUs, kLockRenewalUs, [this] { renew_locks(); });
 }
@@ -271,7 +276,7 @@ Async<runtime::Status> TransactionCoordinator::lock_in_order(bool is_contended) 
 }
 
 // These locks do not follow the lock order. The holder of the script lock is never the victim of a
-// deadlock, so it keeps waiting: it may have committed some of its commands already.
+// deadlock, so it keeps waiting: it may have committed a round already.
 Async<runtime::Status> TransactionCoordinator::lock_more(std::span<const object::Key> keys) {
   using Flags = TransactionParticipant;
   QUORATE_ASSERT(state_ == State::running);
@@ -334,6 +339,11 @@ Async<void> TransactionCoordinator::run(size_t participant, std::shared_ptr<Batc
   bool writes = false;
   for (size_t i = 0; i < run->size(); ++i) writes = writes || run->request(i).spec->may_write();
 
+  const bool is_piece = remote_keys != nullptr
+                            ? remote_keys->is_continuation()
+                            : run->request(0).spec->code == CommandCode::dyn_restore;
+  has_large_values_ = has_large_values_ || (is_piece && prepares && commits_once_);
+
   Async<Response> running = call_step(origin_, std::move(request));
   const Response response = co_await running;
   if (response.outcome != Outcome::done) {
@@ -383,17 +393,61 @@ Async<PreparedKeys*> TransactionCoordinator::prepared_keys() {
   co_return refused_ ? nullptr : &prepared_keys_;
 }
 
+void TransactionCoordinator::forget_listed_keys() {
+  prepared_keys_.forget();
+  for (Participant& participant : participants_)
+    participant.listed_changes = participant.listed_slots = 0;
+}
+
+// ---- flushes
+
+// Every shard that coordinates a slot becomes a participant.
+Async<std::string> TransactionCoordinator::flush(std::vector<uint16_t> databases) {
+  QUORATE_ASSERT(state_ == State::running && commits_once_);
+  const cluster::ClusterView& view = *origin_.shard_cluster()->view();
+  if (auto enough = coordinator::enough_replicas(view, object::SlotSet::all()); !enough)
+    co_return error_reply(enough.error());
+  std::map<size_t, std::vector<uint16_t>> slots_at;
+  for (uint16_t slot = 0; slot < object::kSlots; ++slot)
+    slots_at[participant_of(slot)].push_back(slot);
+  std::vector<StepRequest> openings;
+  CommitRequests flushes;
+  for (auto& [participant, slots] : slots_at) {
+    Participant& of = participants_[participant];
+    for (const uint16_t slot : slots) of.changes.push_back({slot, {}});
+    openings.push_back(step(participant, TransactionParticipant::kPrepare));
+    flushes.emplace_back(of.at, CommitRequest{.kind = CommitRequest::Kind::flush,
+                                              .commit = id_,
+                                              .slots = std::move(slots),
+                                              .databases = databases});
+  }
+  auto opening = send_steps(origin_, std::move(openings));
+  std::ignore = co_await opening;  // A participant without a branch refuses the flush.
+  Async<bool> flushing = call_participants(origin_, std::move(flushes));
+  const bool has_flushed = co_await flushing;
+  refused_ = refused_ || !has_flushed;
+  forget_listed_keys();
+  prepared_keys_.note_flushed(databases);
+  drops_indexes_ =
+      drops_indexes_ || std::ranges::contains(databases, origin_.databases().stored(0));
+  co_return std::string(has_flushed ? "" : kNothingDone);
+}
+
+Async<void> TransactionCoordinator::drop_flushed_indexes() {
+  if (!std::exchange(drops_indexes_, false) || origin_.cluster().view().search_indexes()->empty())
+    co_return;
+  Async<void> dropping = drop_search_indexes(origin_, IndexDrop::all_members);
+  co_await dropping;
+}
+
 // ---- commit and abort
 
 bool TransactionCoordinator::has_changes() const {
   return std::ranges::any_of(participants_, &Participant::has_changes);
 }
 
-Async<bool> TransactionCoordinator::commit_so_far() {
+Async<bool> TransactionCoordinator::commit_round() {
   QUORATE_ASSERT(state_ == State::running);
-  prepared_keys_ = {};
-  for (Participant& participant : participants_)
-    participant.listed_changes = participant.listed_slots = 0;
   Async<Outcome> committing = commit(Locks::keep);
   co_await committing;
   co_return !refused_;
@@ -404,6 +458,17 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit(Locks lock
   state_ = State::committing;
   Async<Outcome> committing = commit_branches(locks);
   Outcome outcome = co_await committing;
+  if (prepared_keys_.has_flushed() && outcome != Outcome::refused) {
+    origin_.tracking_feed().flushed();
+    if (outcome == Outcome::done) {
+      Async<void> dropping = drop_flushed_indexes();
+      co_await dropping;
+    }
+  }
+  if (locks == Locks::keep) {
+    forget_listed_keys();
+    prepared_keys_ = {};
+  }
   if (outcome == Outcome::uncertain) note(Effects::unknown);
   if (locks == Locks::keep && outcome == Outcome::done) note(Effects::irrevocable);
   const bool is_partial = outcome == Outcome::refused && effects_ != Effects::none;
@@ -414,6 +479,7 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit(Locks lock
 
 Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(Locks locks) {
   CommitPlan plan{{id_.transaction, id_.round++}, locks, {}};
+  plan.has_large_values = std::exchange(has_large_values_, false);
   DecisionEffects effects = std::exchange(decision_, {});
   const bool has_effect = has_changes() || !effects.messages.empty() || locks == Locks::keep;
   if (effects.receipt && has_effect) plan.receipt_slot = keys_[0].slot;

@@ -96,9 +96,10 @@ void TransactionParticipant::lock(Branch& branch, std::span<const object::Key> k
   branch.slots.push_back(slot);
 }
 
-bool TransactionParticipant::has_unprepared_changes() const {
-  return std::ranges::any_of(branches_,
-                             [](const auto& of) { return of.second->has_unprepared_changes; });
+bool TransactionParticipant::is_writing_large_value() const {
+  return std::ranges::any_of(branches_, [](const auto& of) {
+    return of.second->has_unprepared_changes || !of.second->spills.empty();
+  });
 }
 
 bool TransactionParticipant::is_recovering() const {
@@ -129,6 +130,7 @@ void TransactionParticipant::end(uint64_t transaction_id) {
   const std::shared_ptr<Branch> branch = at->second;
   branches_.erase(at);
   branch->ended = true;
+  for (const ValueSpill& spill : branch->spills) branch->prepared.empty_spilled(spill.key());
   if (!branch->intent_slots.empty()) engine_.run_after(0, [this] { recovery_->check(); });
   if (branch->locking) {
     unlock_keys(*branch);

@@ -376,22 +376,45 @@ class TransactionStep {
     }
     if (has(Participant::kPrepare) && run_->size() != 0) {
       branch_->origin = run_->request(0).origin;
-      branch_->prepared.begin();
       if (engine_.clustered()) engine_.effects().capture(&messages_);
-      run_->run_locked();
+      const bool is_prepared = prepare_commands();
       engine_.effects().capture(nullptr);
-      branch_->prepared.end();
-    } else {
-      const uint64_t changes = cluster.replicator().changes_made();
-      run_->run_locked();
-      branch_->has_unprepared_changes =
-          branch_->has_unprepared_changes || cluster.replicator().changes_made() != changes;
+      if (is_prepared) return {};
+      participant_.end(transaction_id_);
+      return runtime::fail(misconf_text(engine_.store().write_refusal()));
     }
+    const uint64_t changes = cluster.replicator().changes_made();
+    run_->run_locked();
+    branch_->has_unprepared_changes =
+        branch_->has_unprepared_changes || cluster.replicator().changes_made() != changes;
     if (restores_piece() && run_->reply(0) == reply::kOk) {
       branch_->partial = repair::KeyName::of(keys_[0]);
       if (same_name(run_->request(0).args[4], "LAST")) branch_->partial.reset();
     }
     return {};
+  }
+
+  // Returns false if the disk has no room for a piece.
+  bool prepare_commands() {
+    coordinator::PreparedChanges& prepared = branch_->prepared;
+    const bool adds_part = remote_keys_ != nullptr && remote_keys_->is_continuation();
+    if (branch_->protocol == Branch::Protocol::loose || (!adds_part && !restores_piece())) {
+      prepared.begin();
+      run_->run_locked();
+      prepared.end();
+      return true;
+    }
+    const object::Key& key = keys_.back();
+    if (!prepared.prepare_piece(key, [this] { run_->run_locked(); })) return true;
+    auto spill = std::ranges::find(branch_->spills, key, &ValueSpill::key);
+    if (spill == branch_->spills.end()) {
+      const storage::CommitId commit{transaction_id_, branch_->next_round};
+      spill = branch_->spills.emplace(
+          spill, engine_, key, storage::spill_owner_id(key.slot, commit, branch_->spills_begun++));
+    }
+    // A list that is larger than memory must not collect here.
+    const bool may_drain = adds_part && remote_keys_->wants_more() && remote_keys_->is_last_use();
+    return !may_drain || !prepared.is_divisible(key) || spill->drain(prepared);
   }
 
   bool join_terms() {
@@ -401,16 +424,18 @@ class TransactionStep {
   }
 
   // Only one piece of a large value is in flight to the replicas at a time, because the writes of
-  // other clients queue behind it.
+  // other clients queue behind it. Replicas merely store the pieces of a spill key, which is quick.
   Async<void> await_journal_or_replicas() {
+    const bool is_piece =
+        restores_piece() || (remote_keys_ != nullptr && remote_keys_->wants_more());
     const runtime::Signal done;
-    if (restores_piece() || (remote_keys_ != nullptr && remote_keys_->wants_more())) {
+    if (is_piece && !has(Participant::kPrepare)) {
       engine_.coordinator().after_turn(engine_.loop(), done.sender());
     } else {
       engine_.coordinator().after_journal(done.sender());
     }
     co_await done;
-    if (restores_piece()) {
+    if (is_piece) {
       // The next piece also waits for the replicas that are not needed for the write quorum.
       admission().send_window().when_open(coordinator::SendWindowQueue::Slots(1, keys_[0].slot),
                                           done.sender());

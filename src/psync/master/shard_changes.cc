@@ -5,9 +5,12 @@
 
 #include "quorate/dispatch/transactions/key_lock.h"
 #include "quorate/engine/own_key.h"
+#include "quorate/engine/remote_keys.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/psync/master/change_feeds.h"
 #include "quorate/psync/master/replica_ops.h"
+#include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/intent_kinds.h"
 #include "quorate/storage/value/stored_object.h"
 
 namespace quorate::redis {
@@ -30,6 +33,7 @@ constexpr size_t kSmallBytesMax = size_t{64} << 10;
 constexpr size_t kSmallLagKeysMax = 16'384;
 // The delay before a shard whose changes await an election is checked again.
 constexpr uint64_t kUndecidedDelayUs = 100'000;
+constexpr uint64_t kHeldKeyDelayUs = 10'000;
 
 void write_id(const object::Key& key, std::string& id) {
   id.clear();
@@ -84,7 +88,7 @@ void ShardChanges::on_write(RecordType type, const object::Key& key, std::string
     lost_ = true;
     return schedule_send();
   }
-  if (!storage::writes_key(type) || key.name == kReplicaOffsetKey) return;
+  if (!storage::writes_key(type) || is_own_key(key.name)) return;
   try {
     note(key, element);
   } catch (const storage::UnreadableSegment&) {
@@ -98,6 +102,8 @@ void ShardChanges::note(const object::Key& key, std::string_view element) {
   if (change.whole) return;
   if (copying_) change.overlaps_copy = true;
   Entry* const entry = engine_.store().find(key);
+  const Collection* const elements = entry == nullptr ? nullptr : entry->collection();
+  change.was_large = elements != nullptr && engine_.store().core().is_large(*elements);
   const bool ordered =
       storage::is_visible(entry) && type_ops_in(engine_, storage::type_of(entry->state())).ordered;
   // The write may revive a key that has expired here, and that the replica therefore lacks.
@@ -139,7 +145,7 @@ void ShardChanges::note_details(const object::Key& key) {
 }
 
 void ShardChanges::note_whole(const object::Key& key) {
-  if (slots_.contains(key.slot) && key.name != kReplicaOffsetKey) change_of(key).make_whole();
+  if (slots_.contains(key.slot) && !is_own_key(key.name)) change_of(key).make_whole();
 }
 
 bool ShardChanges::note_all(uint16_t db) {
@@ -153,7 +159,7 @@ bool ShardChanges::note_all(uint16_t db) {
     all = all && counts.cold == 0;
     if (counts.live == 0) continue;
     store.table().visit_slot(db, slot, 0, [&](uint64_t hash, const Entry* entry) {
-      if (storage::is_visible(entry) && entry->key() != kReplicaOffsetKey) {
+      if (storage::is_visible(entry) && !is_own_key(entry->key())) {
         change_of({entry->key(), hash, slot, db}).make_whole();
       }
       return true;
@@ -209,7 +215,9 @@ void ShardChanges::acknowledge_batch() {
 }
 
 StreamLag ShardChanges::flush() {
-  const auto has_large_key = [this] { return transfer_ || !postponed_.empty(); };
+  const auto has_large_key = [this] {
+    return transfer_ || !postponed_.empty() || !incomplete_.empty();
+  };
   if (has_large_key() || order_.size() > kSmallLagKeysMax || awaits_decision(engine_))
     return StreamLag::large;
   send();
@@ -269,11 +277,12 @@ void ShardChanges::withdraw() {
 void ShardChanges::write(Batch& batch, const std::string& id) {
   const object::Key key = key_of(id, engine_.hash_seed());
   const auto at = changes_.find(id);
-  if (at->second.loading) return;
+  if (at->second.is_waiting) return;
   if (engine_.store().find(key) == nullptr && engine_.store().needs_load(key)) {
-    at->second.loading = true;
+    at->second.is_waiting = true;
     return load(key, id);
   }
+  if (holds_back(key, id, at->second)) return;
   KeyChanges changes = std::move(at->second);
   changes_.erase(at);  // This comes first, because opening an expired key records a new change.
   coordinator::KeySpace& space = engine_.coordinator().keys();
@@ -297,6 +306,40 @@ void ShardChanges::write(Batch& batch, const std::string& id) {
     const size_t repeated = std::exchange(commands.repeated_bytes, 0);
     if (repeated >= kPacedValueBytesMin) repeated_bytes_ += repeated;
   });
+}
+
+// On a lone node the pieces take effect under a lock. A value of less than one piece is whole.
+bool ShardChanges::is_incomplete(const object::Key& key) const {
+  storage::ShardStore& store = engine_.store();
+  if (engine_.clustered()) return storage::is_being_replaced(store.elections().intents(), key);
+  const Entry* const entry = store.find(key);
+  return engine_.coordinator().lock_table().closed(key) && storage::is_visible(entry) &&
+         entry->collection() != nullptr && entry->memory_bytes() >= part_bytes(store) / 2;
+}
+
+bool ShardChanges::holds_back(const object::Key& key, const std::string& id, Change& change) {
+  if (change.whole && is_incomplete(key)) {
+    incomplete_.insert(id);
+  } else {
+    incomplete_.erase(id);
+    const bool is_transferred = postponed_.contains(id) || (transfer_ && transfer_->id == id);
+    const bool has_pending_keys = transfer_ || !postponed_.empty() || !incomplete_.empty();
+    if (!change.was_large || is_transferred || !has_pending_keys ||
+        storage::is_visible(engine_.store().find(key))) {
+      return false;
+    }
+  }
+  change.is_waiting = true;
+  engine_.run_after(kHeldKeyDelayUs, [this, id, alive = std::weak_ptr(alive_)] {
+    if (!alive.expired()) end_wait(id);
+  });
+  return true;
+}
+
+void ShardChanges::end_wait(const std::string& id) {
+  changes_.at(id).is_waiting = false;
+  order_.push_back(id);
+  schedule_send();
 }
 
 bool ShardChanges::has_piece_to_send() const {
@@ -340,12 +383,11 @@ void ShardChanges::load(const object::Key& key, const std::string& id) {
     if (!status) {  // The key is unreadable.
       changes_.erase(id);
       postponed_.erase(id);
+      incomplete_.erase(id);
       if (transfer_ && transfer_->id == id) lost_ = true;
       return schedule_send();
     }
-    changes_.at(id).loading = false;
-    order_.push_back(id);
-    schedule_send();
+    end_wait(id);
   });
 }
 

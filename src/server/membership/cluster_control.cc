@@ -110,6 +110,9 @@ class ClusterControlImpl final : public ClusterControl,
   void note_password(std::string_view password) override { credentials_.note_password(password); }
   runtime::Status leave() override;
   void change_settings(const redis::SettingsChange& change, redis::SettingsChanged done) override;
+  void announce_all(const std::vector<cluster::Setting>& settings) override {
+    for (const cluster::Setting& setting : settings) gossip_->announce(setting);
+  }
   std::vector<redis::ClusterLinkStats> links() const override {
     return stats_of(links_, parts_.loop.clock());
   }
@@ -173,9 +176,6 @@ class ClusterControlImpl final : public ClusterControl,
   // data.
   bool has_met(const NodeId& node) {
     return belongs(node) && (key_is_fixed() || !peers_with_data_.contains(node));
-  }
-  void announce_all(const std::vector<cluster::Setting>& settings) {
-    for (const cluster::Setting& setting : settings) gossip_->announce(setting);
   }
   const cluster::Configuration& configuration() const { return reconfiguration_.current(); }
   std::string name_of(const NodeId& node) const { return name_in(members(), node); }

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "quorate/acl/acl_text.h"
+#include "quorate/cluster/database_map.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/allocator.h"
@@ -308,6 +309,11 @@ runtime::Status NodeImpl::recover() {
   auto report = storage::recover(task);
   if (!report) return std::unexpected(std::move(report.error()));
   recovery_ = std::move(*report);
+  if (recovery_.undone_swap) {
+    cluster::Setting databases = cluster::DatabaseMap().setting(cluster_->members());
+    databases.value = *recovery_.undone_swap;
+    cluster_->announce_all({databases});
+  }
   if (start_.config.persistence) renew_mark(stores);
   note_losses(data_.identity(), data_.has_stopped_cleanly(), recovery_, task);
   if (sync_policy(start_.config) == storage::SyncPolicy::always) record_syncs_always(true);

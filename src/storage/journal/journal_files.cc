@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <array>
 #include <map>
+#include <ranges>
 
 #include "quorate/storage/journal/journal.h"
 
@@ -71,6 +72,28 @@ runtime::Status trim_journals(runtime::FileSystem& files, const std::string& dir
     if (!end) return std::unexpected(end.error());
     return file.truncate(*end);
   });
+}
+
+// Later segments go first, because their headers would make the cut look like damage.
+runtime::Status cut_journal(runtime::FileSystem& files, const std::string& directory,
+                            const SegmentName& end) {
+  const auto names = list_segments(files, directory);
+  if (!names) return std::unexpected(names.error());
+  for (const SegmentName& name : std::views::reverse(*names)) {
+    if (name.generation != end.generation || name.shard != end.shard) continue;
+    const std::string path = directory + "/" + format_segment_name(name);
+    if (name.start > end.start) {
+      if (auto done = files.remove(path); !done) return done;
+      if (auto done = files.sync_directory(directory); !done) return done;
+      continue;
+    }
+    const auto file = files.open(path, runtime::OpenMode::read_write);
+    if (!file) return std::unexpected(file.error());
+    if (auto done = (*file)->truncate(kSegmentHeaderBytes + end.start - name.start); !done)
+      return done;
+    return (*file)->sync_data();
+  }
+  return {};
 }
 
 runtime::Status remove_journals(runtime::FileSystem& files, const std::string& directory,

@@ -45,6 +45,9 @@ std::optional<SegmentName> parse_segment_name(std::string_view file_name);
 // The directory's segments in the order of recovery: by generation, shard, start.
 runtime::Result<std::vector<SegmentName>> list_segments(runtime::FileSystem& files,
                                                         const std::string& directory);
+// Durably removes the batches of a journal from the position `end.start` on, where one begins.
+runtime::Status cut_journal(runtime::FileSystem& files, const std::string& directory,
+                            const SegmentName& end);
 
 struct SegmentHeader {
   SegmentName name;

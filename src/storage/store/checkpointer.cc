@@ -539,7 +539,9 @@ void Checkpointer::send() {
   if (batch_->empty()) return committed({});
   // The write-ahead rule: rows must not reach the disk before the journal records of their changes.
   if (runtime::mutant(runtime::Mutant::checkpoint_ahead)) return write_batch();
-  store_.syncs().when_synced(batch_->journal_position, [this] { write_batch(); });
+  store_.syncs().when_synced(batch_->journal_position, [this] {
+    store_.commit_records().dependencies().when_durable([this] { write_batch(); });
+  });
 }
 
 void Checkpointer::write_batch() {

@@ -6,14 +6,13 @@
 #include <vector>
 
 #include "quorate/object/codec.h"
+#include "quorate/storage/store/shard_store.h"
 #include "quorate/storage/value/entry_codec.h"
 
 namespace quorate::storage {
 namespace {
 
 constexpr std::string_view kCommitPrefix = "commit/";
-
-enum class CommitState : uint8_t { erased = 0, proposed = 1, committed = 2, done = 3 };
 
 // A null record encodes that the transaction's record was erased.
 std::string encode_commit_record(uint64_t transaction, const CommitRecord* record) {
@@ -38,6 +37,12 @@ std::string encode_saved_marker(uint64_t generation, uint64_t transaction) {
 
 }  // namespace
 
+std::string_view body_of(std::string_view record, CommitState state) {
+  object::ByteReader in(record);
+  in.fixed64();
+  return in.byte() == std::to_underlying(state) ? in.raw(in.remaining()) : std::string_view();
+}
+
 runtime::Status CommitRecordRecovery::read_saved(RowStore::ReadTransaction& rows) {
   bool intact = true;
   auto scanned = rows.scan_meta(kCommitPrefix, [&](std::string_view name, std::string_view value) {
@@ -57,7 +62,13 @@ bool CommitRecordRecovery::replay(unsigned shard, std::string_view record) {
   object::ByteReader in(record);
   const uint64_t transaction = in.fixed64();
   const auto state = static_cast<CommitState>(in.byte());
-  if (!in.ok() || state > CommitState::done) return false;
+  if (!in.ok() || state > CommitState::swap) return false;
+  if (state == CommitState::dependencies) return true;
+  if (state == CommitState::swap) {
+    if (!std::exchange(has_recent_swaps_, true)) open_swaps_.clear();
+    open_swaps_.try_emplace(shard, body_of(record, state));
+    return true;
+  }
   if (state == CommitState::done) {
     saved_markers_.emplace(in.fixed64(), transaction);
     return in.finished();
@@ -77,6 +88,19 @@ bool CommitRecordRecovery::use_saved_marker(uint64_t generation, uint64_t transa
   return true;
 }
 
+void CommitRecordRecovery::note_done(unsigned shard) {
+  if (has_recent_swaps_) open_swaps_.erase(shard);
+}
+
+// All journals are synced before a swap, so only the last transaction with one can be open.
+std::optional<std::string> CommitRecordRecovery::undone_swap() const {
+  if (open_swaps_.empty()) return std::nullopt;
+  return open_swaps_.begin()->second;
+}
+
+CommitRecords::CommitRecords(ShardStore& store)
+    : journal_(store.journal()), shape_(store.shape()), dependencies_(store) {}
+
 void CommitRecords::put(uint64_t transaction, CommitRecord record) {
   log(transaction, &record);
   open_[transaction] = std::move(record);
@@ -88,7 +112,19 @@ void CommitRecords::erase(uint64_t transaction) {
 
 void CommitRecords::log(uint64_t transaction, const CommitRecord* record) {
   if (!journal_.accepts_writes() && journal_.end_position() == journal_.written_position()) return;
-  const std::string bytes = encode_commit_record(transaction, record);
+  write(encode_commit_record(transaction, record));
+}
+
+void CommitRecords::append(CommitState state, std::string_view body) {
+  std::string bytes;
+  object::ByteWriter out(bytes);
+  out.fixed64(0);
+  out.byte(std::to_underlying(state));
+  out.raw(body);
+  write(bytes);
+}
+
+void CommitRecords::write(std::string_view bytes) {
   Record entry;
   entry.type = RecordType::commit;
   entry.slot = static_cast<uint16_t>(shape_.shard);
@@ -107,6 +143,7 @@ void CommitRecords::count_when_synced(Unsynced shards) {
 }
 
 void CommitRecords::on_synced() {
+  dependencies_.publish();
   while (!syncing_.empty() && syncing_.front().first <= journal_.synced_position()) {
     --*syncing_.front().second;
     syncing_.pop_front();

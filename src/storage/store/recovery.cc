@@ -9,6 +9,7 @@
 #include "quorate/runtime/log.h"
 #include "quorate/storage/store/commit_records.h"
 #include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/journal_dependencies.h"
 #include "quorate/storage/store/journal_replayer.h"
 
 namespace quorate::storage {
@@ -137,6 +138,7 @@ class Replay {
           part.transaction_id = record->state.hlc;
         } else if (record->type == RecordType::done) {
           done_.insert(record->state.hlc);
+          commits_.note_done(batch.shard);
           auto status = replay_part(open_parts_.find({record->state.hlc, batch.shard}));
           if (!status) return status;
         } else if (part.transaction_id != 0) {
@@ -196,6 +198,7 @@ class Replay {
       }
     }
     done_.clear();
+    commits_.end_generation();
     if (undone != 0)
       spdlog::info("Rolled back {} parts of transactions that a crash interrupted", undone);
     return {};
@@ -264,6 +267,8 @@ runtime::Result<RecoveryReport> recover(const RecoveryTask& task) {
       if (!status) return std::unexpected(status.error());
     }
   }
+  const auto cuts = cut_at_lost_dependencies(task);
+  if (!cuts) return std::unexpected(cuts.error());
   Replay replay(task, shards, report, commits);
   auto survey = read_journals(
       task.files, task.directory, task.generation, task.repair || task.has_replicas,
@@ -277,9 +282,10 @@ runtime::Result<RecoveryReport> recover(const RecoveryTask& task) {
     }
   }
   report.journal_bytes = survey->bytes;
-  report.torn = survey->torn;
-  report.last_torn_generation = survey->last_torn_generation;
-  report.has_damage = survey->has_damage;
+  report.torn = cuts->torn.empty() ? survey->torn : cuts->torn;
+  report.last_torn_generation = std::max(survey->last_torn_generation, cuts->last_torn_generation);
+  report.has_damage = survey->has_damage || cuts->has_damage;
+  report.undone_swap = commits.undone_swap();
   report.ends = survey->ends;
   report.found_journal = !survey->files.empty();
   for (const ShardStore* shard : task.shards) {

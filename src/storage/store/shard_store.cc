@@ -89,7 +89,7 @@ ShardStore::ShardStore(Parts parts, Shape shape, StoreSettings settings)
       objects_(*this),
       collections_(*this),
       tombstones_(*this),
-      commit_records_(std::make_unique<CommitRecords>(journal(), shape)),
+      commit_records_(std::make_unique<CommitRecords>(*this)),
       elections_(std::make_unique<ElectionStore>(journal(), shape)),
       pools_(std::make_unique<KeyPools>(*this)) {
   core_.statistics().evicted_by_database.resize(shape.databases);
@@ -311,6 +311,7 @@ runtime::Status ShardStore::end_turn() {
   pools_->make_room();  // Evictions are journaled and replicated with the turn.
   elections_->end_turn();
   runtime::Status written = log_.end_turn();
+  if (shape().shards > 1) commit_records_->dependencies().publish();
   syncs_.end_turn();
   if (shape().is_persistent) workers_.checkpointer->end_turn();
   flusher_.end_turn();

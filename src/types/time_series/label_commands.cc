@@ -186,8 +186,9 @@ class ScatteredQuery {
     Async<runtime::Status> locking = lock(*versions);
     const runtime::Status status = co_await locking;
     if (!status) co_return Attempt(std::unexpected(status.error()));
-    if (transaction_ != nullptr && transaction_->must_commit_first()) {
-      Async<bool> committing = transaction_->commit_so_far();
+    if (transaction_ != nullptr && !transaction_->commits_once() &&
+        transaction_->has_uncommitted_effects()) {
+      Async<bool> committing = transaction_->commit_round();
       const bool has_committed = co_await committing;
       if (has_committed) co_return Attempt();
       co_return Attempt(std::unexpected(error_in_text(reason_of(kNothingDone))));
@@ -268,7 +269,9 @@ class ScatteredQuery {
   }
 
   Async<ScanResult> scatter(Round round, std::string pairs) {
-    const std::string task = static_cast<char>(round) + pairs;
+    std::string task = static_cast<char>(round) + pairs;
+    if (transaction_ != nullptr && transaction_->commits_once())
+      task.insert(0, task_prefix_for(transaction_->id()));
     const runtime::Channel<Parts> gathered;
     if (engine_.clustered()) {
       Request with_task = request();

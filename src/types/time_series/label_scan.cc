@@ -6,6 +6,10 @@
 #include <utility>
 
 #include "quorate/dispatch/routing/slot_requests.h"
+#include "quorate/dispatch/transactions/prepared_keys.h"
+#include "quorate/object/codec.h"
+#include "quorate/storage/store/election_store.h"
+#include "quorate/storage/store/intent_kinds.h"
 
 #include "types/time_series/compaction.h"
 #include "types/time_series/label_index.h"
@@ -14,10 +18,12 @@ namespace quorate::redis::series {
 namespace {
 
 constexpr uint64_t kIntentTimeoutUs = 5'000'000;
+constexpr char kInTransaction = 't';
 
 struct ShardTask : LabelScan {
   Round round = Round::rows;
   Labels pairs = {};  // sorted
+  uint64_t transaction_id = 0;
 
   bool covers(uint16_t slot) const { return !slots || slots->contains(slot); }
 };
@@ -25,7 +31,10 @@ struct ShardTask : LabelScan {
 std::string tagged(PartTag tag, const std::string& bytes) { return static_cast<char>(tag) + bytes; }
 
 uint64_t version_if_unlocked(ShardEngine& engine, const object::Key& key) {
-  if (engine.coordinator().lock_table().closed(key)) return Match::kLocked;
+  if (engine.coordinator().lock_table().closed(key) ||
+      storage::is_being_replaced(engine.store().elections().intents(), key)) {
+    return Match::kLocked;
+  }
   coordinator::KeySpace& space = engine.coordinator().keys();
   return space.version({key, engine.store().find(key), true});
 }
@@ -77,6 +86,16 @@ std::vector<LabelIndex::Id> sources_on_shard(ShardEngine& engine, const ShardTas
   return ids;
 }
 
+runtime::Result<std::string> examine_key(ShardEngine& engine, const ShardTask& task,
+                                         const LabelIndex::Id& id, size_t& values) {
+  try {
+    std::optional<SeriesRef> series = LabelIndex::of(engine).open(task.db, id);
+    return series ? examine(engine, task, *series, values) : "";
+  } catch (const storage::UnreadableSegment& error) {
+    return unreadable(error.what());
+  }
+}
+
 runtime::Async<Parts> examine_shard(ShardEngine& engine, std::shared_ptr<const ShardTask> task) {
   // An intent's transaction may be visible on other shards, and the index lacks its new series.
   if (task->awaits_intents && task->round == Round::rows) {
@@ -99,6 +118,12 @@ runtime::Async<Parts> examine_shard(ShardEngine& engine, std::shared_ptr<const S
     if (!found) co_return unreadable(found.error().message);
     candidates = *std::move(found);
   }
+  const PreparedView prepared(engine, task->transaction_id, task->db);
+  if (task->round != Round::open_buckets && !prepared.changed_keys().empty()) {
+    std::erase_if(candidates.ids,
+                  [&](const auto& id) { return prepared.changed_keys().contains(id); });
+    candidates.ids.append_range(prepared.changed_keys());
+  }
   std::vector<std::string> parts;
   size_t values = 0;
   for (const LabelIndex::Id& id : candidates.ids) {
@@ -106,15 +131,10 @@ runtime::Async<Parts> examine_shard(ShardEngine& engine, std::shared_ptr<const S
     runtime::Async<runtime::Status> loading = index.load(task->db, id);
     const runtime::Status status = co_await loading;
     if (!status) co_return unreadable(status.error().message);
-    try {
-      std::optional<SeriesRef> series = index.open(task->db, id);
-      if (!series) continue;
-      runtime::Result<std::string> part = examine(engine, *task, *series, values);
-      if (!part) co_return std::unexpected(part.error());
-      if (!part->empty()) parts.push_back(*std::move(part));
-    } catch (const storage::UnreadableSegment& error) {
-      co_return unreadable(error.what());
-    }
+    runtime::Result<std::string> part;
+    prepared.read(id, [&] { part = examine_key(engine, *task, id, values); });
+    if (!part) co_return std::unexpected(part.error());
+    if (!part->empty()) parts.push_back(*std::move(part));
   }
   // A flush during this round must fail the validation, like one before it.
   const uint64_t version = candidates.version + (index.flushes() - flushes);
@@ -131,9 +151,20 @@ runtime::Async<void> report_shard(ShardEngine& engine, std::shared_ptr<const Sha
 
 }  // namespace
 
+std::string task_prefix_for(uint64_t transaction_id) {
+  std::string prefix(1, kInTransaction);
+  object::ByteWriter(prefix).fixed64(transaction_id);
+  return prefix;
+}
+
 void scan_labels(ShardEngine& engine, LabelScan scan, std::string_view task,
                  std::function<void(Parts)> done) {
   ShardTask decoded{std::move(scan)};
+  if (task.starts_with(kInTransaction) && engine.clustered()) {
+    object::ByteReader in(task.substr(1));
+    decoded.transaction_id = in.fixed64();
+    task = in.raw(in.remaining());
+  }
   if (!task.empty()) {
     decoded.round = Round{task[0]};
     decoded.pairs = decode_labels(task.substr(1));

@@ -41,7 +41,11 @@ struct LabelScan {
   bool awaits_intents = false;
 };
 
-// `task` is the byte of a Round, followed by the pairs that the round before has returned.
+// A task with this prefix shows the prepared changes of a transaction. It needs
+// cluster::kTransactionFormat.
+std::string task_prefix_for(uint64_t transaction_id);
+// `task` is that prefix if any, the byte of a Round, and the pairs that the round before has
+// returned.
 void scan_labels(ShardEngine& engine, LabelScan scan, std::string_view task,
                  std::function<void(Parts)> done);
 

@@ -4,7 +4,8 @@
 // take() visits the shards of the keys in order. On each it locks the slots and loads the cold
 // keys. The transaction then runs through work_on(), and end() releases all locks, so no client
 // sees it half done. On a lone node the transaction has an id, which marks its changes in the
-// journals, so that a crash leaves either all of them or none (ChangeLog::begin_part).
+// journals, so that a crash or a power cut leaves either all of them or none
+// (ChangeLog::begin_part, JournalDependencies).
 //
 // Thread: that of the origin shard, which created the lock, except for work_on(). During a visit,
 // only the visited shard touches the object.
@@ -51,6 +52,9 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
     work();
     visit->changed = shard.store().log().end_part() || visit->changed;
   }
+  // Makes the origin's changes since that ChangeLog::mark() a part of the transaction.
+  // REQUIRES: all slots are locked, and the mark is of this turn.
+  void adopt_changes_since(uint64_t mark);
   // Narrows the lock from the slots to the keys, for a transaction that takes long.
   void keep_keys();
   // Releases all locks, and returns whether the transaction changed anything. If so, its reply may
@@ -75,6 +79,7 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   void arrive(Visit& visit);
   void acquire_next(Visit& visit);
   void load_all(Visit& visit);
+  void release_elsewhere(bool changed);
   void release(Visit& visit, bool changed);
   void mark_done(ShardCoordinator& shard);
 

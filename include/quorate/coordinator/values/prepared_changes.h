@@ -11,9 +11,13 @@
 // that one step has built is kept for the next. Only a collection that was changed in place has its
 // changes replayed, until that has cost more than a copy, which is then kept.
 //
+// A key that gets a large value in pieces is *spilled*. Its further changes are not recorded,
+// because the transaction commits its final entry instead (dispatch/transactions/value_spill.h).
+//
 // Thread: the shard's. begin() and end() must be called in the same turn.
 #pragma once
 
+#include <algorithm>
 #include <boost/container/small_vector.hpp>
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <cstdint>
@@ -53,7 +57,23 @@ class PreparedChanges final : private storage::PrepareObserver {
     store_.preparer().begin(*this);
   }
   void end();
-  bool empty() const { return changes_.empty(); }
+  // Does the work of begin() and end() for a command that adds a piece of a large value to the key,
+  // and changes nothing else. Returns whether the key is spilled afterwards.
+  bool prepare_piece(const object::Key& key, const std::function<void()>& command);
+  // Whether the key is spilled, and further pieces could be added to it without the earlier ones.
+  bool is_divisible(const object::Key& key) const;
+  // Frees the value that the transaction sees of a spilled key.
+  void empty_spilled(const object::Key& key);
+
+  // Discards the changes in the database, whose keys appear absent from now on.
+  void flush(uint16_t db);
+  bool has_flushed() const { return !flushed_.empty(); }
+  bool has_flushed(uint16_t db) const { return std::ranges::contains(flushed_, db); }
+  // Puts a change before all others for each flushed database that has keys in one of the slots. It
+  // removes what the slot has now. REQUIRES: each slot is given only once.
+  void add_flushes(std::span<const uint16_t> slots);
+
+  bool empty() const { return changes_.empty() && flushed_.empty(); }
   // Returns the changes that were made since the last call.
   std::vector<SlotChanges> take_new();
   // Does the same, but returns only their slots, with empty batches.
@@ -74,6 +94,8 @@ class PreparedChanges final : private storage::PrepareObserver {
     uint64_t step = 0;     // The last prepare step that used the key.
     uint64_t applied = 0;  // The changes that were replayed in all steps.
     storage::OwnedEntry kept = nullptr;
+    size_t bytes = 0;  // of its recorded changes
+    bool is_spilled = false;
   };
   // The dots of all kept entries of a slot. They are stored per slot because the dots of a single
   // key would have a gap wherever another key was changed.
@@ -87,6 +109,7 @@ class PreparedChanges final : private storage::PrepareObserver {
   void for_each_slot(std::vector<size_t>& indexes, const Visit& visit) const;
   void add_self_contained(const object::Change& change, object::ChangeWriter& writer) const;
   std::vector<SlotChanges> encode(std::vector<size_t> indexes) const;
+  uint64_t id_of(const object::Change& change) const;
   void lend_kept(const object::Key& key, storage::OwnedEntry entry);
   void changed(const object::Change& change) override;
   void used(const object::Key& key) override;
@@ -98,6 +121,8 @@ class PreparedChanges final : private storage::PrepareObserver {
   boost::unordered_flat_map<uint64_t, KeyState> keys_;  // by their hash and database
   boost::unordered_flat_map<uint16_t, SlotState> slots_;
   std::vector<size_t> newly_kept_;  // Indexes of changes; used only during end().
+  std::vector<uint16_t> flushed_;
+  std::vector<uint16_t> spilled_slots_;  // those with unrecorded changes since take_new_slots()
   uint64_t steps_ = 0, resume_work_ = 0;
   size_t taken_ = 0;  // How many of the changes take_new() has returned.
 };

@@ -92,6 +92,9 @@ inline bool is_about_own_keys(const ShardEngine& engine, const Request& request)
          request.db == 0 && !request.spec->may_write() && !request.by_internal_client &&
          request.spec->code != CommandCode::clusterscan;
 }
+// Makes members drop their search indexes, as their part of a flush of database 0 does.
+enum class IndexDrop : uint8_t { all_members, members_without_slots };
+runtime::Async<void> drop_search_indexes(ShardEngine& engine, IndexDrop where);
 // Runs the request on all nodes and replies with the merged result. `client` is null in a
 // script. REQUIRES: is_gathered().
 void reply_from_cluster(ShardEngine& engine, const Request& request, const ClientState* client,

@@ -30,6 +30,7 @@ struct CommitPlan {
   std::vector<Parcel> branches;               // all that have locks
   std::string effects = {};                   // DecisionEffects
   std::optional<uint16_t> receipt_slot = {};  // If it is set, this slot of the origin decides.
+  bool has_large_values = false;              // A participant may have to spill one first.
 };
 
 }  // namespace quorate::redis

@@ -1,10 +1,10 @@
 // KeyLock locks one key, on whichever shard and node coordinates it, for a series of commands that
 // restore or dump the key in pieces.
 //
-// Other clients wait for this key only. The commands have no prepare phase: each takes effect when
-// it runs, and its reply comes once it has committed and the send windows of all replicas are open.
-// Every successful take() must be followed by release(), unless the shard shuts down. Thread: the
-// origin shard's.
+// Other clients wait for this key only. Unless the commands are prepared, each takes effect when it
+// runs, and its reply comes once it has committed and the send windows of all replicas are open.
+// Every successful take() must be followed by release() or abort(), unless the shard shuts down.
+// Thread: the origin shard's.
 #pragma once
 
 #include <cstddef>
@@ -21,8 +21,8 @@ namespace quorate::redis {
 
 class KeyLock {
  public:
-  // Which of the commands survive a crash of a lone node. With `all_or_nothing` checkpoints wait
-  // for the lock, so the changes must fit into memory.
+  // Which of the commands survive a crash. With `all_or_nothing` the changes must fit into memory:
+  // a lone node's checkpoints wait for the lock, and a cluster prepares the commands if it can.
   enum class Crash : uint8_t { all_or_nothing, any_prefix };
   using Reply = runtime::Async<std::string>;
 
@@ -40,8 +40,11 @@ class KeyLock {
   // Runs a command under the lock. REQUIRES: args[1] is the key, the arguments stay valid until the
   // reply, and no other command is running.
   Reply run(Args args);
-  // The reply is kUncertainTransaction if the lock was lost after a change, and otherwise empty.
+  // The reply is empty, unless the lock was lost after a change.
   Reply release();
+  bool is_prepared() const { return is_prepared_; }
+  // Releases the lock, and discards the changes. REQUIRES: is_prepared().
+  runtime::Async<void> abort();
   // Runs a command on the key as any client would. REQUIRES: the lock is not held.
   Reply run_unlocked(Args args);
 
@@ -58,6 +61,7 @@ class KeyLock {
   object::Key key_;  // views name_
   Request options_;
   const Crash crash_;
+  bool is_prepared_ = false;
   std::shared_ptr<coordinator::SlotLock> slot_lock_;  // on a lone node
   std::shared_ptr<TransactionCoordinator> transaction_;
 };

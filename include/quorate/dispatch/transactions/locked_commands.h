@@ -11,6 +11,7 @@
 
 #include <cstddef>
 #include <memory>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -69,6 +70,9 @@ class LockedCommands {
   runtime::Async<bool> are_watched_keys_unchanged(const Request& exec);
   runtime::Async<void> run_in_order(PendingReplies& replies);
   Reply run_at_origin(Request& command);
+  runtime::Async<bool> show_changes_to(const Request& command);
+  std::span<const Request> commands_after(const Request& command) const;
+  bool is_last_use_of_target(const Request& command) const;
   void apply_client_options(const Request& command);
   void apply_swapdb(const DatabaseMove& move);
   Reply pop_from_first_key(const Request& command);

@@ -6,15 +6,19 @@
 //   key      = db varint, name sized, committed version, prepared version
 //   version  = 0 if there is no such key, or else 1 + type u8, expiry varint
 //
-// Thread: the origin's. list_prepared_keys() runs on the participant's.
+// Thread: the origin's. list_prepared_keys() and PreparedView belong to the participant's.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
+#include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "quorate/dispatch/routing/destination.h"
 #include "quorate/engine/shard_engine.h"
@@ -41,9 +45,37 @@ class PreparedKeys {
   runtime::Async<std::optional<uint64_t>> fetch(ShardEngine& origin, Destination participant,
                                                 uint64_t transaction_id, uint64_t listed);
   const ByName& of(uint16_t db) { return by_database_[db]; }
+  // Forgets the keys, but not the flushes.
+  void forget() { by_database_.clear(); }
+  // The transaction sees no committed key of a database that it has flushed.
+  void note_flushed(const std::vector<uint16_t>& databases) { flushed_.insert_range(databases); }
+  bool has_flushed() const { return !flushed_.empty(); }
+  bool has_flushed(uint16_t db) const { return flushed_.contains(db); }
 
  private:
   std::map<uint16_t, ByName> by_database_;
+  std::set<uint16_t> flushed_;
+};
+
+struct TransactionBranch;
+
+// PreparedView lets a command over all keys of a shard read one database as a transaction sees it.
+class PreparedView {
+ public:
+  using SlotAndName = std::pair<uint16_t, std::string>;
+
+  // If the transaction has no branch on the shard, the view shows the committed keys.
+  PreparedView(ShardEngine& engine, uint64_t transaction_id, uint16_t db);
+
+  const std::set<SlotAndName>& changed_keys() const { return changed_; }
+  // Calls `read`, during which the key has the value that the transaction sees. It does not call it
+  // for a key that the transaction's flush has removed.
+  void read(const SlotAndName& key, const std::function<void()>& read) const;
+
+ private:
+  const std::shared_ptr<TransactionBranch> branch_;
+  const uint16_t db_;
+  std::set<SlotAndName> changed_;
 };
 
 // Returns a participant's response to the request.

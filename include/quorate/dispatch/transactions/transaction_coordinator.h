@@ -4,7 +4,7 @@
 // step (transaction_participant.h).
 //
 //   idle ──> locking ──> running ──> committing ──> ended
-//                           ^────────────┘ commit_so_far()
+//                           ^────────────┘ commit_round()
 //
 // - lock() first sends lock requests to all participants at once, and none of them waits. After a
 //   conflict it locks them one by one, in an order that is the same on all nodes, which prevents
@@ -109,15 +109,26 @@ class TransactionCoordinator {
   // Returns the keys with prepared changes, or null if the transaction cannot commit any more.
   // REQUIRES: no run() is in flight.
   runtime::Async<PreparedKeys*> prepared_keys();
-  // Whether commit_so_far() must precede a command that an abort cannot undo.
-  bool must_commit_first() const { return has_changes() || decision_.receipt; }
-  // Commits the changes prepared so far, and keeps the locks. This precedes a flush, a query,
-  // and a command whose changes are too large to be prepared. Returns false if it aborts instead.
+  // Returns what the last call of prepared_keys() has listed.
+  PreparedKeys& listed_keys() { return prepared_keys_; }
+  // Whether flushes and large values can be parts of the commit. That is not so if the transaction
+  // is loose, or while a member has an older data format. REQUIRES: locking has begun.
+  bool commits_once() const { return commits_once_; }
+  // Adds a flush of the databases, and discards the changes that were prepared in them. Returns the
+  // error reply, or an empty text. REQUIRES: commits_once(), and no run() is in flight.
+  runtime::Async<std::string> flush(std::vector<uint16_t> databases);
+  // Drops the search indexes, if a flush has made that due. The commit does so, too.
+  runtime::Async<void> drop_flushed_indexes();
+  // Whether commit_round() has anything to commit.
+  bool has_uncommitted_effects() const { return has_changes() || decision_.receipt; }
+  // Commits the changes prepared so far, and keeps the locks. Returns false if it aborts instead.
+  // A failure afterwards leaves the transaction half done, so it is only for callers that write
+  // nothing more, that complete their work after a failure, or that lack commits_once().
   // REQUIRES: no run() is in flight.
-  runtime::Async<bool> commit_so_far();
-  // While this is off, run() skips the prepare phase, and changes take effect at once. That is for
-  // values that are too large to be prepared.
+  runtime::Async<bool> commit_round();
+  // While this is off, run() skips the prepare phase, and changes take effect at once.
   void set_prepares(bool on) { prepares_ = on; }
+  uint64_t id() const { return id_.transaction; }
 
   // Runs the requests of `run` at the participant. Their replies are in `run` afterwards, and are
   // errors if the step was refused. `remote_keys` is null, or belongs to the only request.
@@ -175,6 +186,7 @@ class TransactionCoordinator {
   runtime::Async<Outcome> commit_branches(Locks locks);
   runtime::Async<bool> await_copies(std::vector<Parcel> branches);
   void release_branches();
+  void forget_listed_keys();
 
   ShardEngine& origin_;
   const std::span<const object::Key> keys_;
@@ -183,8 +195,10 @@ class TransactionCoordinator {
   Effects effects_ = Effects::none;
   DecisionEffects decision_;
   storage::CommitId id_;
-  bool is_loose_ = false;  // as decided when the attempt began
-  IsFinal is_final_;       // null without stop_locking_if()
+  bool is_loose_ = false, commits_once_ = false;  // as decided when the attempt began
+  bool has_large_values_ = false;
+  bool drops_indexes_ = false;
+  IsFinal is_final_;  // null without stop_locking_if()
   std::vector<Participant> participants_;
   PreparedKeys prepared_keys_;
   unsigned copies_ = 0;  // the connection's W if it is higher than the cluster's, and otherwise 0

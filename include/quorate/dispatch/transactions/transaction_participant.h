@@ -143,8 +143,8 @@ class TransactionParticipant {
   // not be handed over yet: those of loose branches that have prepared changes and have lost a
   // slot. The new coordinator must find these changes here, unless they are aborted.
   object::SlotSet before_handover();
-  // Whether a branch is writing a large value in pieces, which take effect without a commit.
-  bool has_unprepared_changes() const;
+  // Whether a branch is writing a large value in pieces.
+  bool is_writing_large_value() const;
   size_t size() const { return branches_.size(); }
   // Whether a transaction is being completed after a failure, which may take long.
   bool is_recovering() const;

@@ -19,6 +19,9 @@
 // at a time and one piece in each batch, but not during a full resynchronisation or while replicas
 // lag.
 //
+// A key that a transaction is filling piece by piece is held back until it is whole. So is the
+// removal of a large key, which may be the source of a RENAME, until such keys have been sent.
+//
 // Thread: the shard's.
 #pragma once
 
@@ -88,7 +91,8 @@ class ShardChanges {
 
  private:
   struct Change : KeyChanges {
-    bool loading = false;  // The key is being read from disk, and is sent afterwards.
+    bool is_waiting = false;  // The key is being read from disk or held back, and is sent later.
+    bool was_large = false;
   };
   using Changes = std::unordered_map<std::string, Change>;
   struct Transfer {
@@ -111,6 +115,9 @@ class ShardChanges {
   void send_held();
   void withdraw();
   void write(Batch& batch, const std::string& id);
+  bool is_incomplete(const object::Key& key) const;
+  bool holds_back(const object::Key& key, const std::string& id, Change& change);
+  void end_wait(const std::string& id);
   bool must_postpone(const object::Key& key, const KeyChanges& changes) const;
   bool has_piece_to_send() const;
   void write_piece(Batch& batch);
@@ -123,6 +130,7 @@ class ShardChanges {
   Changes changes_;
   std::deque<std::string> order_;     // The key IDs in the order in which they are sent.
   std::set<std::string> postponed_;   // Keys that are still to be sent as a whole.
+  std::set<std::string> incomplete_;  // Keys that are held back until they are whole.
   std::optional<Transfer> transfer_;  // Its key is not in `postponed_`.
   std::string last_transferred_;  // Postponed keys are sent round-robin, in the order of their IDs.
   std::vector<uint16_t> flushed_;

@@ -136,6 +136,9 @@ class ClusterControl : public redis::ClusterAdmin {
   // Loads the member list, updates this node's own record and saves the list.
   static runtime::Result<std::unique_ptr<ClusterControl>> make(Parts parts, Settings settings);
 
+  // Changes settings at once. Unlike change_settings(), it saves them only at the end of the turn,
+  // or at the start.
+  virtual void announce_all(const std::vector<cluster::Setting>& settings) = 0;
   // Publishes the first view, starts gossip and begins to meet the seeds.
   virtual void start() = 0;
   // Takes over an incoming connection of the gossip lane.

@@ -13,7 +13,10 @@
 //
 // A lone node commits with a `done` marker in the journal of any shard instead (ChangeLog).
 // A checkpoint saves the markers that another shard's journal has not synced yet. They have the
-// state `done`, and their body is the journal's generation (fixed64).
+// state `done`, and their body is the journal's generation (fixed64). Two more states, from data
+// format 13 on, are only in journals and have no transaction: `dependencies` is described in
+// journal_dependencies.h, and `swap` has the database map that a SWAPDB is about to replace. That
+// map holds again unless a `done` marker follows in the same journal.
 //
 // Thread: the shard's.
 #pragma once
@@ -23,6 +26,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -32,9 +36,15 @@
 #include "quorate/runtime/error.h"
 #include "quorate/storage/journal/journal.h"
 #include "quorate/storage/lmdb/row_store.h"
+#include "quorate/storage/store/journal_dependencies.h"
 #include "quorate/storage/store/store_settings.h"
 
 namespace quorate::storage {
+
+enum class CommitState : uint8_t { erased, proposed, committed, done, dependencies, swap };
+
+// Returns the body of a record with this state, and otherwise nothing.
+std::string_view body_of(std::string_view record, CommitState state);
 
 struct CommitRecord {
   // Whether this node may have begun to apply the changes. Otherwise the record is only a copy of
@@ -54,6 +64,11 @@ class CommitRecordRecovery {
   // Whether a checkpoint has saved the transaction's `done` marker. If so, the checkpoints of this
   // run save it too, because a later recovery may read the same journal.
   bool use_saved_marker(uint64_t generation, uint64_t transaction);
+  // These two follow the journals, for the swaps.
+  void note_done(unsigned shard);
+  void end_generation() { has_recent_swaps_ = false; }
+  // Returns the database map from before the SWAPDB of a transaction that was not done.
+  std::optional<std::string> undone_swap() const;
 
  private:
   friend class CommitRecords;
@@ -61,20 +76,26 @@ class CommitRecordRecovery {
   using Markers = std::set<std::pair<uint64_t, uint64_t>>;  // generation and transaction
 
   Markers saved_markers_, used_markers_;
-  std::map<unsigned, CommitRecordMap> open_;  // by the shard that kept them
-  std::set<unsigned> saved_by_;               // shards with records in the row store
+  std::map<unsigned, CommitRecordMap> open_;    // by the shard that kept them
+  std::set<unsigned> saved_by_;                 // shards with records in the row store
+  std::map<unsigned, std::string> open_swaps_;  // by shard, of the last generation that has any
+  bool has_recent_swaps_ = false;               // They are of the present generation.
 };
 
 class CommitRecords {
  public:
-  // REQUIRES: the journal outlives this.
-  CommitRecords(Journal& journal, const StoreShape& shape) : journal_(journal), shape_(shape) {}
+  // REQUIRES: the store has its journal and its shape.
+  explicit CommitRecords(ShardStore& store);
 
   // Replaces an earlier record of the transaction.
   void put(uint64_t transaction, CommitRecord record);
   // Does nothing if there is no such record.
   void erase(uint64_t transaction);
   const CommitRecordMap& all() const { return open_; }
+
+  // Journals a record without a transaction.
+  void append(CommitState state, std::string_view body);
+  JournalDependencies& dependencies() { return dependencies_; }
 
   // The number of shards that have yet to sync the `done` marker of a transaction.
   using Unsynced = std::shared_ptr<std::atomic<size_t>>;
@@ -96,9 +117,11 @@ class CommitRecords {
 
  private:
   void log(uint64_t transaction, const CommitRecord* record);
+  void write(std::string_view bytes);
 
   Journal& journal_;
   const StoreShape shape_;
+  JournalDependencies dependencies_;
   CommitRecordMap open_;
   uint64_t generation_ = 0;
   // The transactions of this process whose `done` marker another shard may not have synced yet.

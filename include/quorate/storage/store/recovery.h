@@ -14,6 +14,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -36,6 +37,8 @@ struct RecoveryReport {
   uint64_t last_torn_generation = 0;
   bool has_damage = false;
   JournalEnds ends;
+  // The database map that must be restored, because the transaction of a SWAPDB was not done.
+  std::optional<std::string> undone_swap;
 };
 
 // Reads rows, in ascending order of their keys.

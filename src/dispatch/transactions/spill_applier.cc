@@ -1,0 +1,163 @@
+#include "dispatch/transactions/spill_applier.h"
+
+#include <algorithm>
+
+#include "quorate/dispatch/listeners/key_waits.h"
+#include "quorate/dispatch/listeners/tracking_feed.h"
+#include "quorate/engine/shard_engine.h"
+#include "quorate/storage/store/election_store.h"
+
+#include "dispatch/transactions/value_spill.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr uint64_t kApplySliceUs = 1'000'000;
+constexpr uint64_t kBacklogPauseUs = 5'000;
+
+}  // namespace
+
+using runtime::Async;
+
+std::vector<storage::RecordId> SpillApplier::intents_of(const storage::CommitId& commit,
+                                                        const std::vector<uint16_t>& slots) const {
+  const storage::IntentTable::Records& all = engine_.store().elections().intents().all();
+  std::vector<storage::RecordId> ids;
+  for (const uint16_t slot : slots) {
+    const auto first = storage::with_role({slot, commit}, storage::RecordRole::spill_intent);
+    for (auto at = all.lower_bound(first); at != all.end(); ++at) {
+      const storage::RecordId& id = at->first;
+      if (id.slot != slot || id.commit.transaction != commit.transaction) break;
+      if (storage::commit_of(id) == commit) ids.push_back(id);
+    }
+  }
+  return ids;
+}
+
+std::optional<SpillApplier::Names> SpillApplier::names_in(const storage::RecordId& id) const {
+  const auto intent = storage::Intent::decode(engine_.store().elections().intents().find(id));
+  if (!intent || intent->keys.empty()) return std::nullopt;
+  const auto& [db, spill] = intent->keys.front();
+  if (db >= engine_.store().shape().databases) return std::nullopt;
+  return Names{db, std::string(spill), std::string(intent->keys.back().second)};
+}
+
+object::Key SpillApplier::key_of(uint16_t slot, uint16_t db, std::string_view name) const {
+  return object::Key::in_slot(slot, name, db, engine_.hash_seed());
+}
+
+// A node that has become a lone one holds no elections.
+bool SpillApplier::may_change(uint16_t slot) const {
+  return engine_.store().write_refusal().empty() &&
+         (terms().term_of(slot) || !engine_.shard_cluster()->view()->has_elections());
+}
+
+Async<bool> SpillApplier::load(object::Key key) {
+  if (!engine_.store().needs_load(key)) co_return true;
+  const runtime::Channel<runtime::Status> loaded;
+  engine_.store().load(key, loaded.sender());
+  const runtime::Status status = co_await loaded;
+  co_return status.has_value();
+}
+
+Async<bool> SpillApplier::commit_turn(uint16_t slot) {
+  const std::optional<coordinator::TermId> term = terms().term_of(slot);
+  if (!term) {
+    Async<void> committing = engine_.await_commit();
+    co_await committing;
+    co_return may_change(slot);
+  }
+  terms().confirm(slot);
+  const runtime::Future<bool> committed(engine_.loop());
+  terms().when_committed(*term, committed.setter());
+  co_return co_await committed;
+}
+
+Async<CommitVerdict> SpillApplier::apply(storage::RecordId intent) {
+  const std::optional<Names> names = names_in(intent);
+  CommitVerdict verdict = CommitVerdict::done;
+  if (names) {
+    engine_.store().pins().retain(intent.slot);
+    Async<CommitVerdict> adding = add_pieces(intent, key_of(intent.slot, names->db, names->spill),
+                                             key_of(intent.slot, names->db, names->target));
+    verdict = co_await adding;
+    engine_.store().pins().release(intent.slot);
+  }
+  if (verdict != CommitVerdict::advancing) progress_.erase(intent);
+  if (verdict != CommitVerdict::done) co_return verdict;
+  terms().erase(intent);
+  terms().erase(storage::with_role(intent, storage::RecordRole::spill_owner));
+  co_return verdict;
+}
+
+// The writes of other clients queue behind a piece, so only one is in flight at a time.
+Async<CommitVerdict> SpillApplier::add_pieces(storage::RecordId intent, object::Key spill,
+                                              object::Key target) {
+  for (const object::Key& key : {spill, target}) {
+    Async<bool> loading = load(key);
+    const bool is_loaded = co_await loading;
+    if (!is_loaded) co_return CommitVerdict::unknown;
+  }
+  const runtime::Clock& clock = engine_.loop().clock();
+  const uint64_t end_us = clock.monotonic_us() + kApplySliceUs;
+  for (bool has_more = true; has_more;) {
+    if (clock.monotonic_us() > end_us) co_return CommitVerdict::advancing;
+    if (!may_change(intent.slot)) co_return CommitVerdict::unknown;
+    if (engine_.store().backlogged()) {
+      Async<void> pause = runtime::delay(engine_.loop(), kBacklogPauseUs);
+      co_await pause;
+      if (!may_change(intent.slot)) co_return CommitVerdict::unknown;
+    }
+    Progress& progress = progress_[intent];
+    if (progress.term != terms().term_of(intent.slot)) progress = {terms().term_of(intent.slot)};
+    try {
+      has_more = add_piece(progress.pieces++, spill, target);
+    } catch (const storage::UnreadableSegment&) {
+      co_return CommitVerdict::unknown;
+    }
+    Async<bool> committing = commit_turn(intent.slot);
+    const bool has_committed = co_await committing;
+    if (!has_committed) co_return CommitVerdict::unknown;
+  }
+  engine_.tracking_feed().note(target, 0);
+  engine_.key_waits().wake(target);
+  engine_.loop().post([&waits = engine_.key_waits()] { waits.serve(); });
+  co_return CommitVerdict::done;
+}
+
+bool SpillApplier::add_piece(uint64_t number, const object::Key& spill, const object::Key& target) {
+  storage::ShardStore& store = engine_.store();
+  coordinator::KeySpace& space = engine_.coordinator().keys();
+  const coordinator::KeyRef pieces = space.open(spill, coordinator::KeySpace::Touch::no);
+  if (!pieces.exists || pieces.type() != storage::ElementType::list) return false;
+  const bool is_last = number + 1 >= space.size(pieces);
+  const auto state = space.element(pieces, ValueSpill::piece_id(number));
+  std::string scratch;
+  const std::string piece(state ? space.text(*state, scratch) : "");
+  if (storage::Entry* const old = store.find(target); number == 0 && storage::is_visible(old))
+    store.remove(target, old);
+  ValueSpill::add_piece(space, piece, target);
+  if (is_last) store.remove(spill, store.find(spill));
+  return !is_last;
+}
+
+Async<void> SpillApplier::abandon(storage::RecordId owner) {
+  if (const std::optional<Names> names = names_in(owner)) {
+    storage::ShardStore& store = engine_.store();
+    const object::Key spill = key_of(owner.slot, names->db, names->spill);
+    Async<bool> loading = load(spill);
+    const bool is_loaded = co_await loading;
+    if (!is_loaded || store.needs_load(spill)) co_return;
+    if (may_change(owner.slot)) {
+      if (storage::is_visible(store.find(spill))) store.remove(spill, store.find(spill));
+      Async<bool> committing = commit_turn(owner.slot);
+      const bool has_committed = co_await committing;
+      if (!has_committed) co_return;
+    } else if (storage::is_visible(store.find(spill)) || terms().has_tail()) {
+      co_return;
+    }
+  }
+  terms().erase(owner);
+}
+
+}  // namespace quorate::redis

@@ -1,0 +1,111 @@
+#include "dispatch/transactions/value_spill.h"
+
+#include <fmt/format.h>
+#include <utility>
+
+#include "quorate/coordinator/election/terms.h"
+#include "quorate/engine/own_key.h"
+#include "quorate/engine/remote_keys.h"
+#include "quorate/object/codec.h"
+#include "quorate/storage/store/election_store.h"
+
+namespace quorate::redis {
+namespace {
+
+enum class PieceKind : uint8_t { elements, string };
+
+}  // namespace
+
+ValueSpill::ValueSpill(ShardEngine& engine, const object::Key& key, const storage::RecordId& owner)
+    : engine_(&engine),
+      owner_(owner),
+      db_(key.db),
+      name_(key.name),
+      spill_name_(fmt::format("{}{:x}:{:x}", kSpillKeyPrefix, owner.commit.transaction,
+                              owner.commit.round)) {}
+
+object::Key ValueSpill::in_slot(std::string_view name) const {
+  return object::Key::in_slot(owner_.slot, name, db_, engine_->hash_seed());
+}
+
+std::string ValueSpill::piece_id(uint64_t number) {
+  return fmt::format("{}{:08x}", static_cast<char>(storage::ElementType::list), number);
+}
+
+// A key that the transaction has removed again, or that has expired, gives a piece without
+// elements.
+std::string ValueSpill::read_piece(coordinator::PreparedChanges& prepared) {
+  coordinator::KeySpace& space = engine_->coordinator().keys();
+  std::string piece, scratch;
+  object::ByteWriter out(piece);
+  prepared.begin();
+  const coordinator::KeyRef ref = space.open(key(), coordinator::KeySpace::Touch::no);
+  const bool is_string = ref.exists && ref.type() == storage::ElementType::string;
+  out.varint(ref.exists ? ref.expiry_ms() : 0);
+  out.byte(std::to_underlying(is_string ? PieceKind::string : PieceKind::elements));
+  const std::string from = std::exchange(next_, {});
+  if (is_string) {
+    out.raw(space.text(ref, scratch));
+  } else if (ref.exists) {
+    next_ = list_elements(space, space.elements(ref), from, part_bytes(engine_->store()), piece);
+  }
+  prepared.end();
+  return piece;
+}
+
+void ValueSpill::add_piece(coordinator::KeySpace& space, std::string_view piece,
+                           const object::Key& key) {
+  object::ByteReader in(piece);
+  const uint64_t expiry_ms = in.varint();
+  const auto kind = static_cast<PieceKind>(in.byte());
+  const std::string_view rest = in.raw(in.remaining());
+  if (expiry_ms != 0 && expiry_ms <= space.due_ms()) return;  // So has what the key has already.
+  coordinator::KeyRef ref = space.open(key, coordinator::KeySpace::Touch::no);
+  if (kind == PieceKind::string) {
+    space.put(ref, rest, expiry_ms);
+  } else if (!rest.empty()) {
+    add_listed_elements(space, rest, expiry_ms, ref);
+  }
+}
+
+bool ValueSpill::write_piece(coordinator::PreparedChanges& prepared) {
+  storage::ShardStore& store = engine_->store();
+  const std::string piece = read_piece(prepared);
+  store.journal().make_room(piece.size());
+  if (!store.write_refusal().empty()) return false;
+  if (pieces_ == 0) {
+    const storage::Intent owner{owner_.slot, {{db_, spill_name_}}, {}};
+    engine_->shard_cluster()->terms().write(owner_, owner.encode());
+  }
+  const object::Key spill = in_slot(spill_name_);
+  store.put_element(spill, store.find(spill), piece_id(pieces_++), {.payload = piece});
+  is_complete_ = next_.empty();
+  if (is_complete_) prepared.empty_spilled(key());
+  return true;
+}
+
+bool ValueSpill::drain(coordinator::PreparedChanges& prepared) {
+  while (!is_complete_) {
+    if (!write_piece(prepared)) return false;
+  }
+  is_complete_ = false;
+  return true;
+}
+
+bool ValueSpill::write_intent(uint16_t deciding_slot) {
+  coordinator::KeySpace& space = engine_->coordinator().keys();
+  const storage::IntentTable& intents = engine_->store().elections().intents();
+  const coordinator::KeyRef spill =
+      space.open(in_slot(spill_name_), coordinator::KeySpace::Touch::no);
+  if (!is_complete_ || !spill.exists || spill.type() != storage::ElementType::list ||
+      space.size(spill) != pieces_ ||
+      storage::is_being_flushed(intents, owner_.slot, engine_->hash_seed())) {
+    return false;
+  }
+  const storage::Intent intent{deciding_slot, {{db_, spill_name_}, {db_, name_}}, {}};
+  engine_->shard_cluster()->terms().write(
+      storage::with_role(owner_, storage::RecordRole::spill_intent), intent.encode());
+  return true;
+}
+
+}  // namespace quorate::redis

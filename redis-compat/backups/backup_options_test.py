@@ -186,6 +186,7 @@ class UsersAndIndexes(BackupCase, RegionCase):
         for _ in range(2):  # The second restore finds the index and the alias.
             self.assert_restored(backup.restore(eu.node(), "--until", second, "--match", "*"))
             wait_until("the index", lambda: found_in(eu.node(), "folk", "oslo") == [b"person:1"])
+        us.call(*INDEX)  # Each region needs its own definition.
         self.assert_equal_regions(eu, us)
 
 

@@ -150,7 +150,8 @@ class Move(BackupCase):
             uses = admin.pipeline([("HGETDEL", f"app:q:{n % self.KEYS}", "FIELDS", 1, "uses") for n in load.numbers])
             self.assertEqual(sum(int(use or 0) for use, in uses), len(load.numbers))
             self.assertEqual(admin.call("FT.SEARCH", "all", "@n:[0 inf]", "LIMIT", 0, 0), [self.KEYS])
-            wait_until("an equal replica", lambda: self.is_equal(nodes[0], replica), 120, 1, lambda: self.difference)
+            wait_until("an equal replica", lambda: self.is_equal(nodes[0], replica, "--match", "*"), 120, 1,
+                       lambda: self.difference)  # This Redis has no search, so only the keys are compared.
         restored = self.node()
         self.assert_restored(backup.restore(restored, "--until", backup.next_second()))
         self.assertTrue(self.is_equal(nodes[0], restored), self.difference)
@@ -158,8 +159,8 @@ class Move(BackupCase):
         self.assertEqual(blocked.read(), [b"app:q:idle", b"job"])
         verdict.end_case()
 
-    def is_equal(self, one, other):
-        compared = run_tool("--compare", url(one), url(other))
+    def is_equal(self, one, other, *options):
+        compared = run_tool("--compare", url(one), url(other), *options)
         self.difference = compared.stdout + compared.stderr
         return compared.returncode == 0
 

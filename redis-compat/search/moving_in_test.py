@@ -2,6 +2,7 @@
 """The indexes of a Redis or Valkey come along with its files and its replication stream, or are counted as left out."""
 
 import pathlib
+import re
 import socket
 import subprocess
 import sys
@@ -130,6 +131,21 @@ class MovingIn(ReplicationCase):
         status, said = import_from(url(source), target)
         self.assertEqual(status, 0, said)
         self.assert_definition(target, "i", arguments)
+
+    def test_an_import_copies_synonyms_and_a_comparison_finds_what_differs(self):
+        def compare(*options):
+            done = subprocess.run([compat_case.binary(), "--compare", url(source), url(target), *options],
+                                  capture_output=True, text=True, check=False)
+            return done.returncode, re.findall(r'Differs: the search index "(\w+)"', done.stdout + done.stderr)
+
+        source, target = self.node(), self.node()
+        run(source, "FT.CREATE i SCHEMA t TEXT", "FT.SYNUPDATE i g car auto", "HSET k t car",
+            "FT.CREATE j SCHEMA n TAG", "FT.CREATE p PREFIX 1 a SCHEMA n TAG")
+        self.assertEqual(import_from(url(source), target)[0], 0)
+        self.assertEqual((keys_of(target, "auto"), compare()), (["k"], (0, [])))
+        run(target, "FT.SYNUPDATE i g wagon", "FT.DROPINDEX j", "FT.DROPINDEX p", "FT.CREATE p PREFIX 1 b SCHEMA n TAG",
+            "FT.CREATE x SCHEMA n TAG")
+        self.assertEqual((compare(), compare("--match", "*")), ((1, ["i", "j", "p", "x"]), (0, [])))
 
     def test_an_import_that_may_not_list_the_indexes_says_so_and_copies_the_keys(self):
         source, target = self.node(), self.node()

@@ -22,6 +22,7 @@
 #include "tools/import/key_pages.h"
 #include "tools/import/libraries.h"
 #include "tools/import/remote_values.h"
+#include "tools/import/search_indexes.h"
 
 namespace quorate::redis {
 namespace {
@@ -106,7 +107,9 @@ class Comparison {
     if (auto status = examine_suspects(worker, *both); !status) return status;
     for (const auto& [key, suspect] : suspects_) judge(name_of_key(key.first, key.second), suspect);
     if (copying_.pattern.empty()) compare_libraries(worker, *both);
-    return conclude(copying_, {&different_, &not_compared_, &libraries_});
+    if (copying_.pattern.empty() && copying_.source.url.db.value_or(0) == 0)
+      compare_indexes(worker, *both);
+    return conclude(copying_, {&different_, &not_compared_, &libraries_, &indexes_});
   }
 
  private:
@@ -228,12 +231,36 @@ class Comparison {
     }
   }
 
+  // Any node of a cluster has all definitions.
+  void compare_indexes(Worker& worker, const Topologies& both) {
+    Servers servers(both, both.source.nodes[0], both.target.nodes[0]);
+    const auto source = read_indexes(worker, servers.source);
+    const auto target = read_indexes(worker, servers.target);
+    if (!source || !target) {
+      return indexes_.add("Not compared: the search indexes: " +
+                          (source ? target : source).error().message);
+    }
+    const auto differs = [this](const RemoteIndex& index) {
+      indexes_.add("Differs: the search index " + redis::quoted(index.name()));
+    };
+    for (const RemoteIndex& index : *source) {
+      const auto there = std::ranges::find(*target, index.name(), &RemoteIndex::name);
+      if (there == target->end() || there->outline != index.outline ||
+          there->synonyms != index.synonyms)
+        differs(index);
+    }
+    for (const RemoteIndex& index : *target) {
+      if (!std::ranges::contains(*source, index.name(), &RemoteIndex::name)) differs(index);
+    }
+  }
+
   const ImportJob copying_;
   std::map<std::pair<unsigned, std::string>, Suspect> suspects_;  // by database and name
   uint64_t compared_ = 0;
   Findings different_{"keys differ"};
   Findings not_compared_{"keys could not be compared"};
   Findings libraries_{"function libraries differ or could not be compared"};
+  Findings indexes_{"search indexes differ or could not be compared"};
 };
 
 }  // namespace

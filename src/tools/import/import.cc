@@ -325,8 +325,8 @@ class Import {
     if (!indexes) failed_indexes_.add("Not copied: the search indexes: " + indexes.error().message);
     if (!indexes || indexes->empty()) return {};
     CommandPipeline creations;
-    for (const IndexCreation& words : *indexes) {
-      creations.add(std::vector<std::string_view>(words.begin(), words.end()));
+    for (const RemoteIndex& index : *indexes) {
+      creations.add(std::vector<std::string_view>(index.creation.begin(), index.creation.end()));
     }
     RemoteServer target(*copying_.target.connector, both.target.nodes[0]);
     const auto replies = target.execute(worker, 0, creations);
@@ -334,16 +334,33 @@ class Import {
     size_t copied = 0;
     for (size_t i = 0; i < indexes->size(); ++i) {
       const std::string_view reply = (*replies)->each[i];
-      const std::string index = "the search index " + redis::quoted((*indexes)[i][1]);
+      const std::string index = "the search index " + redis::quoted((*indexes)[i].name());
       if (is_existing_index_error(reply)) {
         copying_.say("The target keeps its own definition of " + index);
       } else if (is_error(reply)) {
         failed_indexes_.add(fmt::format("Not copied: {}: {}", index, reason_of(reply)));
       } else {
+        if (auto added = copy_synonyms(worker, target, (*indexes)[i]); !added) return added;
         ++copied;
       }
     }
     copying_.say(fmt::format("{} search indexes were copied, without their aliases", copied));
+    return {};
+  }
+
+  runtime::Status copy_synonyms(Worker& worker, RemoteServer& target, const RemoteIndex& index) {
+    if (index.synonyms.empty()) return {};
+    CommandPipeline updates;
+    for (const auto& words : index.synonyms)
+      updates.add(std::vector<std::string_view>(words.begin(), words.end()));
+    const auto replies = target.execute(worker, 0, updates);
+    if (!replies) return std::unexpected(replies.error());
+    for (const std::string_view reply : (*replies)->each) {
+      if (!is_error(reply)) continue;
+      failed_indexes_.add(fmt::format("Not copied: the synonyms of the search index {}: {}",
+                                      redis::quoted(index.name()), reason_of(reply)));
+      break;
+    }
     return {};
   }
 

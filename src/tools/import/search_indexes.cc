@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <map>
+#include <set>
 #include <string_view>
 #include <utility>
 
@@ -112,9 +114,44 @@ IndexCreation creation_from_info(std::string_view name, std::string_view info) {
   return words;
 }
 
+std::vector<std::string> outline_from_info(std::string_view info) {
+  const std::string_view rule = field_in_reply(info, "index_definition");
+  std::vector<std::string> outline{"ON " + word_in_reply(field_in_reply(rule, "key_type")),
+                                   "FILTER " + word_in_reply(field_in_reply(rule, "filter"))};
+  for (const auto element : elements_in_reply(field_in_reply(rule, "prefixes"))) {
+    const std::string prefix = word_in_reply(element);
+    if (!prefix.empty()) outline.push_back("PREFIX " + prefix);
+  }
+  for (const auto attribute : elements_in_reply(field_in_reply(info, "attributes"))) {
+    IndexCreation words;
+    append_attribute(words, attribute);
+    outline.push_back("FIELD " + words[0] + " AS " + words[2] + " " + words[3]);
+  }
+  std::ranges::sort(outline);
+  return outline;
+}
+
+// FT.SYNDUMP lists each word, followed by its groups.
+std::vector<std::vector<std::string>> synonyms_from_dump(std::string_view name,
+                                                         std::string_view dump) {
+  if (!is_array(dump)) return {};
+  std::map<std::string, std::set<std::string>> groups;
+  const auto elements = elements_in_reply(dump);
+  for (size_t i = 0; i + 1 < elements.size(); i += 2) {
+    for (const auto group : elements_in_reply(elements[i + 1]))
+      groups[word_in_reply(group)].insert(word_in_reply(elements[i]));
+  }
+  std::vector<std::vector<std::string>> commands;
+  for (const auto& [group, words] : groups) {
+    commands.push_back({"FT.SYNUPDATE", std::string(name), group});
+    commands.back().insert(commands.back().end(), words.begin(), words.end());
+  }
+  return commands;
+}
+
 }  // namespace
 
-runtime::Result<std::vector<IndexCreation>> read_indexes(Worker& worker, RemoteServer& server) {
+runtime::Result<std::vector<RemoteIndex>> read_indexes(Worker& worker, RemoteServer& server) {
   const auto ask =
       [&](std::initializer_list<std::string_view> command) -> runtime::Result<std::string> {
     CommandPipeline pipeline;
@@ -123,7 +160,7 @@ runtime::Result<std::vector<IndexCreation>> read_indexes(Worker& worker, RemoteS
     if (!replies) return std::unexpected(replies.error());
     return std::string((*replies)->each[0]);
   };
-  std::vector<IndexCreation> indexes;
+  std::vector<RemoteIndex> indexes;
   const auto list = ask({"FT._LIST"});
   if (!list) return std::unexpected(list.error());
   if (is_unknown_command(*list)) return indexes;
@@ -131,10 +168,16 @@ runtime::Result<std::vector<IndexCreation>> read_indexes(Worker& worker, RemoteS
     return std::unexpected(runtime::Error{EACCES, "the user may not run FT._LIST"});
   if (is_error(*list)) return server.refusal("FT._LIST", *list);
   for (const std::string_view element : elements_in_reply(*list)) {
-    const auto info = ask({"FT.INFO", text_in_reply(element)});
+    const std::string_view name = text_in_reply(element);
+    const auto info = ask({"FT.INFO", name});
     if (!info) return std::unexpected(info.error());
     if (is_error(*info)) return server.refusal("FT.INFO", *info);
-    indexes.push_back(creation_from_info(text_in_reply(element), *info));
+    const auto synonyms = ask({"FT.SYNDUMP", name});  // valkey-search lacks the command.
+    if (!synonyms) return std::unexpected(synonyms.error());
+    if (is_error(*synonyms) && !is_unknown_command(*synonyms))
+      return server.refusal("FT.SYNDUMP", *synonyms);
+    indexes.push_back({creation_from_info(name, *info), synonyms_from_dump(name, *synonyms),
+                       outline_from_info(*info)});
   }
   return indexes;
 }

@@ -67,7 +67,7 @@ groups:
         expr: time() - (quorate_tls_certificate_expiry_timestamp_seconds > 0) >= 0
         labels: {severity: critical}
         annotations: {summary: "The certificate of {{ $labels.instance }} expired {{ $value | humanizeDuration }} ago."}
-      # A node forgets the time when it restarts, so the rule looks back for a day.
+      # Nodes store the time on disk. The rule looks back for a day for those that have none.
       - alert: QuorateBackupStale
         expr: time() - (max by (job, cluster, namespace, service) (max_over_time(quorate_backup_last_timestamp_seconds[1d])) > 0) > 600
         labels: {severity: warning}

@@ -85,6 +85,7 @@ class Disasters(BackupCase):
         refusal = backup.restore(self.nodes[1], "--until", lost)
         self.assert_refused(refusal)
         last = re.search(r"earlier time: --until (\S+)", refusal[1])[1]
+        self.assert_refused(backup.restore(self.nodes[1]), f"server's data. The last point before it: --until {last}")
         self.assert_restored(backup.restore(self.nodes[1], "--until", last))
         self.assert_keys_survive_the_first_node()
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A restore says what it will do, warns of a flush, and shows its progress."""
+"""A restore says what it will do, refuses after a flush, and shows its progress."""
 
 import pathlib
 import subprocess
@@ -33,12 +33,12 @@ class Preview(ReplicationCase):
         self.assertIn(last_point, map(utc, backup.seconds()))
         for options in (("--dry-run",), ()):
             status, said = backup.restore(node, *options)
-            self.assertEqual(status, 0, said)
-            self.assertIn(f"The last point before that flush: --until {last_point}", said)
+            self.assertEqual(status, 1, said)
+            self.assertIn(f"FLUSHALL or FLUSHDB. The last point before it: --until {last_point}", said)
         status, said = backup.restore(node, "--until", last_point, "--dry-run")
         self.assertIn("1,500 keys at that time. They would replace all 3 keys", said)
         self.assertRegex(said, f"would go to {last_point[:-1]}.*Nothing was changed")
-        self.assertEqual((status, call(server, "DBSIZE"), "Warning" in said), (0, 3, False))
+        self.assertEqual((status, call(server, "DBSIZE")), (0, 3))
         self.assertEqual((backup.restore(node, "--until", last_point)[0], call(server, "DBSIZE")), (0, 1500))
 
     def test_a_flush_of_one_node(self):

@@ -44,8 +44,8 @@ class IndexCase(RegionCase):
         run(master, "FLUSHALL", "FT.CREATE new SCHEMA n TAG", *documents(range(3)))
         wait_until("the follower has the flush", lambda: call(follower, "DBSIZE") == 3 and has(follower, "new", "*", 3))
         backup.next_second()
-        backup.next_second()
-        self.assertEqual(backup.restore(restored)[0], 0)
+        second = backup.next_second()
+        self.assertEqual(backup.restore(restored, "--until", second)[0], 0)
         for server in (follower, restored):
             self.assertEqual((run(server, "FT._LIST"), keys_of(server, "@n:{2}", "new")), (["new"], ["k2"]))
         self.assertEqual(follower.info("all")["left_out_commands"], "0")

@@ -109,7 +109,7 @@ constexpr Metric kMetrics[] = {
      "When the certificate in tls-cert-file expires."},
     {"quorate_backup_clients", "backup_clients", "Continuous backups that read from this node."},
     {"quorate_backup_last_timestamp_seconds", "backup_last_time",
-     "The newest restore point that a backup has stored from this node; 0 if there is none."},
+     "The newest restore point that a backup has stored; 0 if there is none."},
     {"quorate_disk_free_bytes", "disk_free_bytes", "Free space on the disk of the data directory."},
     {"quorate_disk_size_bytes", "disk_total_bytes", "Size of the disk of the data directory."},
     {"quorate_compressed_values", "compressed_values", "Values in memory that are compressed."},

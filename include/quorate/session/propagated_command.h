@@ -17,12 +17,15 @@ namespace quorate::redis {
 // This option replaces IDMP, and with an empty iid IDMPAUTO. The master has already decided whether
 // the XADD is a duplicate: it propagates a new entry with its id, and a duplicate with "*".
 inline constexpr std::string_view kPropagatedIdmp = "DYN.IDMP";
+// Backups carry the idempotent IDs of a stream as patches. With this option XINFO STREAM returns
+// the patches for the whole state, and XCFGSET applies one.
+inline constexpr std::string_view kIdmpPatchOption = "DYN.PATCH";
 
 // These follow the arguments of a JSON command that means something else on its server.
 inline constexpr std::string_view kPropagatedByValkey = "DYN.VALKEY";
 inline constexpr std::string_view kKeepsEmptyDocument = "DYN.KEEP";
-// A backup stores a search command as the arguments of this script, which a Redis without search
-// runs without an error.
+// A backup stores a command that a Redis may lack as the arguments of this script, which every
+// Redis runs without an error.
 inline constexpr std::string_view kOptionalCommandScript = "redis.pcall(unpack(ARGV))";
 
 // Returns nothing if the command needs no change. The result views the words of `command`.

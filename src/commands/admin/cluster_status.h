@@ -35,7 +35,7 @@ struct ClusterStatus {
     std::optional<uint64_t> lag_bytes = {};  // known if the member with the link has reported
     const MemberReport* linked = nullptr;    // that member
   };
-  // The continuous backups that the members have served since they started.
+  // The continuous backups that the members serve or remember.
   struct Backup {
     uint64_t clients = 0;
     std::optional<uint64_t> age_s = {};    // The age of the newest restore point.

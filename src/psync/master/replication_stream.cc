@@ -40,6 +40,7 @@ ReplicationStream::ReplicationStream(ShardEngine& engine)
                                                                    !flushed_.empty()};
                                },
                                [this](const RestorePointMark& mark) { append(mark); }}),
+      last_restore_point_(engine),
       flush_(engine, {[this] { return running_ && !replicas_.empty(); },
                       [this] { return !flushed_.empty(); }}) {
   id_ = engine.control().info().run_id;
@@ -78,12 +79,14 @@ void ReplicationStream::join(NewReplica replica) {
                               "\r\n");
   }
   replicas_.add(replica);
+  has_had_backup_ = has_had_backup_ || replica.is_backup;
   if (partial) {
     ++partial_syncs_;
     spdlog::info("The replica at {} resumes with a partial resynchronisation at offset {}",
                  replica.address, replica.offset);
     replica.send_reply("+CONTINUE " + id_ + "\r\n");
     replicas_.begin_at(replica.client, replica.offset);
+    if (replica.is_backup) append_backup_source();
     return replicas_.send_stream(replica.client);
   }
   ++full_syncs_;
@@ -101,7 +104,16 @@ void ReplicationStream::left(uint64_t client) {
 
 void ReplicationStream::backup_confirmed(uint64_t client, uint64_t offset, uint64_t time_ms) {
   if (!replicas_.contains(client)) return;
-  restore_points_.confirmed(client, std::min(offset, backlog_.end()), time_ms);
+  restore_points_.confirmed(client, std::min(offset, backlog_.end()));
+  last_restore_point_.note_stored(time_ms);
+  last_restore_point_.share(true);
+}
+
+void ReplicationStream::set_backup_source(BackupSource source) {
+  backup_source_ = std::move(source);
+  if (!running_) return;
+  append_backup_source();
+  send_and_trim();
 }
 
 void ReplicationStream::backup_base_failed(uint64_t client) {
@@ -163,7 +175,7 @@ void ReplicationStream::on_shard(ShardHandle shard, const std::function<void(Sha
 // Ends the stream and disconnects all replicas. They then need a full resynchronisation.
 void ReplicationStream::end() {
   if (!running_) return;
-  running_ = writing_rdb_ = pieces_paused_ = false;
+  running_ = writing_rdb_ = pieces_paused_ = has_had_backup_ = false;
   replicas_.close_all();
   restore_points_.clear();
   waiting_.clear();
@@ -206,6 +218,7 @@ void ReplicationStream::write_rdb() {
   libraries_ = engine_.cluster().view().function_libraries().get();
   if (!engine_.functions().all().empty()) append_functions();
   append_indexes({});
+  append_backup_source();
   for (const NewReplica& replica : std::exchange(waiting_, {})) {
     const std::string at = id_ + " " + std::to_string(offset);
     replica.send_reply(replica.legacy_sync ? "" : "+FULLRESYNC " + at + "\r\n");
@@ -336,6 +349,10 @@ void ReplicationStream::append_swaps() {
   }
 }
 
+void ReplicationStream::append_backup_source() {
+  if (has_had_backup_) append({"PING", backup_source_.text()});
+}
+
 // Redis before 7.0 has no functions and refuses this command.
 void ReplicationStream::append_functions() {
   append({"FUNCTION", "RESTORE", seal_payload(engine_.functions().encode()), "FLUSH"});
@@ -417,6 +434,7 @@ void ReplicationStream::each_second() {
   ++seconds_;
   replicas_.each_second();
   restore_points_.each_second();
+  last_restore_point_.share(restore_points_.connected_backups() != 0);
   if (!replicas_.empty()) last_replica_s_ = seconds_;
   if (seconds_ - last_replica_s_ > kBacklogTtlS) return end();
   if (seconds_ % kPingS == 0 && !replicas_.empty()) append({"PING"});
@@ -432,7 +450,7 @@ ReplicationStreamStats ReplicationStream::stats() const {
           .partial_syncs = partial_syncs_,
           .refused_partial_syncs = refused_partial_syncs_,
           .backups = restore_points_.connected_backups(),
-          .backup_time_ms = restore_points_.last_stored_ms(),
+          .backup_time_ms = last_restore_point_.time_ms(),
           .has_base_failed = base_failed_us_ && engine_.loop().clock().monotonic_us() <
                                                     *base_failed_us_ + kBaseFailureUs,
           .readers = replicas_.stats()};

@@ -50,8 +50,7 @@ std::optional<RestorePointMark> RestorePointMark::of(Args command) {
 
 // ---- backups
 
-void RestorePoints::confirmed(uint64_t client, uint64_t offset, uint64_t time_ms) {
-  last_stored_ms_ = std::max(last_stored_ms_, std::min(time_ms, now_ms()));
+void RestorePoints::confirmed(uint64_t client, uint64_t offset) {
   const bool is_first = !is_wanted();
   if (backups_.insert_or_assign(client, Backup{offset}).second) {  // It may be one that returns.
     std::erase_if(backups_, [](const auto& of) { return of.second.absent_s.has_value(); });

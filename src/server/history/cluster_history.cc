@@ -98,6 +98,7 @@ void ClusterHistory::compare_with_a_member() {
 std::vector<Event> ClusterHistory::keep(std::vector<Event> events) {
   std::vector<Event> added = events_.merge(std::move(events));
   file_.add(added);
+  if (!added.empty()) parts_.on_new_events();
   return added;
 }
 

@@ -38,6 +38,7 @@ class ClusterHistory {
     ClusterControl& cluster;
     // Calls its argument on this thread with NodeSampler::totals_of().
     std::function<void(Sampled)> sample;
+    std::function<void()> on_new_events;
   };
 
   ClusterHistory(Parts parts, std::string path);

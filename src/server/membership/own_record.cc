@@ -8,6 +8,7 @@
 #include "quorate/cluster/colocation.h"
 #include "quorate/cluster/data_format.h"
 #include "quorate/cluster/token_choice.h"
+#include "quorate/psync/master/last_restore_point.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/log.h"
 
@@ -147,8 +148,9 @@ MemberList list_alone(const ClusterControlSettings& settings, const MemberList* 
     } else {
       cluster::detach_from_region(*list_before, list);
     }
-    for (const std::string_view name : {cluster::kDatabasesSetting, cluster::kReplicaOfSetting,
-                                        cluster::kLoadSetting, cluster::kLeftOutSetting}) {
+    for (const std::string_view name :
+         {cluster::kDatabasesSetting, cluster::kReplicaOfSetting, cluster::kLoadSetting,
+          cluster::kLeftOutSetting, redis::LastRestorePoint::kSetting}) {
       const cluster::Setting* const kept = list_before->setting(name);
       if (kept != nullptr) list.merge(*kept);
     }

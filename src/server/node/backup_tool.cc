@@ -93,14 +93,6 @@ runtime::Result<redis::RestoreJob> restore_job(const CommandLine& command_line, 
                            .upload_id = runtime::make_system_random()->next() >> 1};
 }
 
-// An operator who names a time has chosen it.
-std::string warning_for(const CommandLine& command_line, const redis::BackupFolder& folder,
-                        const redis::RestorePoint& point) {
-  if (command_line.until_s || !command_line.copy_keys) return {};
-  const auto generations = folder.generations();
-  return generations ? redis::flush_warning(*generations, point) : "";
-}
-
 // A wrong URL or password is reported before the replay, which may take long.
 runtime::Status check_target(const CommandLine& command_line, runtime::FileSystem& files) {
   ToolRunner runner(command_line.config);
@@ -176,14 +168,15 @@ runtime::Status run_restore(const CommandLine& command_line) {
   time.insert(time.size() - 1, fmt::format(".{:03}", point->time_ms % 1000));
   const auto users = command_line.copy_users ? folder.users_at(*point) : std::string();
   if (!users) return std::unexpected(users.error());
-  const std::string warning = warning_for(command_line, folder, *point);
-  if (!warning.empty()) ToolRunner::say(warning);
   if (command_line.copy_keys) {
+    auto rules = folder.rules_at(*point);
+    if (!rules) return std::unexpected(rules.error());
     ToolRunner::say("The backup is intact. Replaying it up to " + time);
     const auto url = staging->start(command_line.config, runner.loop());
     if (!url) return std::unexpected(url.error());
     job->copying.source = {*url, &runner.loop()};
     job->copying.source.url.db = job->copying.target.url.db;
+    job->rules = *std::move(rules);
     job->staging_dump = staging->dump_path();
     const auto restore = command_line.dry_run ? &redis::preview_restore : &redis::restore_keys;
     status = runner.run([&](auto done) { restore(*job, std::move(done)); });

@@ -9,6 +9,7 @@
 #include "quorate/cluster/member_list.h"
 #include "quorate/cluster/region_state.h"
 #include "quorate/runtime/disk_space.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/storage/journal/journal.h"
@@ -199,6 +200,11 @@ runtime::Status DataDirectory::open_identity(const Config& config, runtime::Rand
   if (!members) return std::unexpected(members.error());
   const bool member = (*members && (*members)->size() > 1) || !config.cluster_seeds.empty();
   const bool region = *members && cluster::RegionState::of(**members).identity.data_set != 0;
+  // The cluster key has survived, so only this event tells a backup that the keys have not.
+  if (!store_known && !member) {
+    runtime::report_event({runtime::EventKind::flush, runtime::Severity::warning,
+                           "The row store was replaced. Only a backup or a dump has its keys"});
+  }
   if (identity_found && (member || region)) {
     identity_.begin_member_incarnation(random);
     if (unclean) spdlog::info("The last shutdown was unclean");

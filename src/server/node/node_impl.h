@@ -19,6 +19,7 @@
 #include "server/history/cluster_history.h"
 #include "server/membership/load_fence.h"
 #include "server/membership/peer_acceptor.h"
+#include "server/node/backup_feed.h"
 #include "server/node/client_acceptor.h"
 #include "server/node/configured_users.h"
 #include "server/node/data_directory.h"
@@ -48,7 +49,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
         random_(runtime::make_system_random()),
         files_(runtime::make_posix_file_system()),
         data_(*files_, *clock_, start_.config),
-        takeover_(*files_, *clock_, start_.config),
+        takeover_(*files_, *clock_, start_.config, start_.dump_origin),
         loop_(runtime::UvLoop::make()),
         config_(start_.config, *files_, start_.config_file, [this](const auto& to) { apply(*to); }),
         log_limiter_(*loop_),
@@ -151,6 +152,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   void fill_info(unsigned threads);
   runtime::Status open_cluster();
   void open_history();
+  void update_backup_feed();
   runtime::Status listen();
   runtime::Status recover();
   runtime::Status find_dump();
@@ -202,6 +204,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   std::unique_ptr<runtime::Connector> tls_connector_;  // to peers; null without TLS
   std::unique_ptr<ClusterControl> cluster_;
   std::unique_ptr<ClusterHistory> history_;
+  BackupFeed backup_feed_;
   std::unique_ptr<LoadFence> load_fence_;
   redis::ServerInfo info_;
   StorageThreads workers_;

@@ -15,6 +15,8 @@ namespace {
 constexpr const char* kStagingHost = "127.0.0.1";
 // Keys beyond this stay on disk.
 constexpr uint64_t kStagingMemoryBytes = uint64_t{1} << 30;
+// The format of Redis 8.8 holds the whole state of a stream, and 0.14.0 reads it too.
+constexpr redis::RdbOrigin kStagingOrigin{.version = 14};
 
 }  // namespace
 
@@ -56,7 +58,7 @@ runtime::Result<redis::ServerUrl> StagingNode::start(const Config& tool, runtime
   config.loglevel = LogLevel::warning;
   redis::ServerUrl url{
       .host = kStagingHost, .port = config.port, .credentials = {.password = config.requirepass}};
-  auto node = Node::start({std::move(config), "", {}, "staging"});
+  auto node = Node::start({std::move(config), "", {}, "staging", kStagingOrigin});
   if (!node) return std::unexpected(node.error());
   node_ = *std::move(node);
   thread_ = std::thread([this] { node_->run(); });

@@ -38,10 +38,12 @@ uint64_t total_bytes(runtime::FileSystem& files, const std::vector<std::string>&
 
 }  // namespace
 
-Takeover::Takeover(runtime::FileSystem& files, const runtime::Clock& clock, const Config& config)
+Takeover::Takeover(runtime::FileSystem& files, const runtime::Clock& clock, const Config& config,
+                   std::optional<redis::RdbOrigin> dump_origin)
     : files_(files),
       clock_(clock),
       config_(config),
+      dump_origin_(dump_origin),
       dump_path_(config.dir + "/" + config.dbfilename),
       record_path_(config.dir + "/redis-files"),
       append_only_(files, config.dir, config) {}
@@ -129,7 +131,7 @@ runtime::Status Takeover::end_load(const redis::LoadedFiles& loaded, uint64_t da
   file->data_state = data_state;
   const auto head = read_head(files_, dump_path_);
   if (file->name != config_.dbfilename) {
-    known_.origin = origin_of_append_only(loaded.origin);
+    known_.origin = dump_origin_.value_or(origin_of_append_only(loaded.origin));
   } else if (!head || head->named_origin.empty()) {
     known_.origin = loaded.origin;
   } else {

@@ -36,8 +36,10 @@ class Takeover {
     bool any() const { return dump || append_only; }
   };
 
-  // REQUIRES: the arguments outlive this. `config` is that of the start.
-  Takeover(runtime::FileSystem& files, const runtime::Clock& clock, const Config& config);
+  // REQUIRES: the arguments outlive this. `config` is that of the start, and `dump_origin` is
+  // Node::Start::dump_origin.
+  Takeover(runtime::FileSystem& files, const runtime::Clock& clock, const Config& config,
+           std::optional<redis::RdbOrigin> dump_origin);
 
   // ---- at the start
 
@@ -102,6 +104,7 @@ class Takeover {
   runtime::FileSystem& files_;
   const runtime::Clock& clock_;
   const Config& config_;
+  const std::optional<redis::RdbOrigin> dump_origin_;
   const std::string dump_path_, record_path_;
   const AppendOnlyFiles append_only_;
   KnownFiles known_, saved_;

@@ -2,12 +2,16 @@
 
 #include <algorithm>
 #include <fmt/format.h>
+#include <iterator>
 #include <memory>
 #include <span>
 
 #include "quorate/object/counter.h"
+#include "quorate/rdb/rdb_file.h"
 #include "quorate/runtime/remove_tree.h"
 #include "quorate/runtime/utc_time.h"
+
+#include "tools/backup/data_losses.h"
 
 namespace quorate::redis {
 namespace {
@@ -26,15 +30,33 @@ uint64_t size_or_zero(runtime::FileSystem& files, const std::string& path) {
   return file ? (*file)->size().value_or(0) : 0;
 }
 
-std::vector<uint64_t> flushes_of(runtime::FileSystem& files, const BackupGeneration& generation) {
-  std::vector<uint64_t> flushes;
-  for (const std::string& name : files.list(generation.path).value_or(std::vector<std::string>())) {
-    if (!name.starts_with(BackupGeneration::kFlushMark)) continue;
-    if (const auto after_ms =
-            object::parse_integer(name.substr(BackupGeneration::kFlushMark.size())))
-      flushes.push_back(static_cast<uint64_t>(*after_ms));
+// Returns the times in those names that consist of the prefix and a time.
+std::set<uint64_t> times_in_names(const std::vector<std::string>& names, std::string_view prefix) {
+  std::set<uint64_t> times;
+  for (const std::string& name : names) {
+    if (!name.starts_with(prefix)) continue;
+    if (const auto time_ms = object::parse_integer(name.substr(prefix.size())))
+      times.insert(static_cast<uint64_t>(*time_ms));
   }
-  return flushes;
+  return times;
+}
+
+bool has_no_keys(runtime::FileSystem& files, const std::string& path, uint64_t bytes) {
+  const auto file = files.open(path, runtime::OpenMode::read_only);
+  if (!file) return false;
+  const auto first_key = RdbFileReader(**file, bytes).next();
+  return first_key.has_value() && !first_key->has_value();
+}
+
+// Returns the time of the first restore point in that second, or 0. If a node has lost its data
+// and restarted within one second, that is the point before the loss.
+uint64_t first_point_in(const std::vector<BackupGeneration>& generations, uint64_t second) {
+  for (const BackupGeneration& generation : generations) {
+    const std::vector<RestorePoint>& points = generation.index.points;
+    const auto point = std::ranges::find(points, second, &RestorePoint::second);
+    if (point != points.end()) return point->time_ms;
+  }
+  return 0;
 }
 
 // Verifies the files of a generation, and appends them to another file unless that is null.
@@ -151,7 +173,19 @@ BackupGeneration BackupFolder::read_generation(const std::string& name) const {
     return generation;
   }
   generation.index = *std::move(index);
-  generation.flushed_after_ms = flushes_of(files_, generation);
+  const auto names = files_.list(generation.path).value_or(std::vector<std::string>());
+  generation.flushed_after_ms = times_in_names(names, BackupGeneration::kFlushMark);
+  for (const uint64_t after_ms : times_in_names(names, BackupGeneration::kSource)) {
+    const std::string file = fmt::format("{}{}", BackupGeneration::kSource, after_ms);
+    if (auto source =
+            BackupSource::parse(runtime::read_file(files_, generation.file(file)).value_or(""))) {
+      generation.sources.emplace(after_ms, *std::move(source));
+    } else {
+      damaged(file, "is damaged");
+    }
+  }
+  generation.has_empty_base =
+      has_no_keys(files_, generation.file(BackupGeneration::kBase), generation.index.base.bytes);
   if (generation.index.last_line_is_damaged) damaged(BackupGeneration::kIndex, "is damaged");
   std::vector<RestorePoint>& points = generation.index.points;
   const uint64_t bytes = size_or_zero(files_, generation.file(BackupGeneration::kIncrements));
@@ -231,6 +265,17 @@ runtime::Result<std::string> BackupFolder::users_at(const RestorePoint& point) c
   return runtime::fail("The backup has no users for that time. The server is unchanged.");
 }
 
+runtime::Result<std::vector<std::string>> BackupFolder::rules_at(const RestorePoint& point) const {
+  const auto all = generations();
+  if (!all) return std::unexpected(all.error());
+  for (const BackupGeneration& generation : *all) {
+    if (!std::ranges::contains(generation.index.points, point)) continue;
+    const auto later = generation.sources.lower_bound(point.time_ms);
+    if (later != generation.sources.begin()) return std::prev(later)->second.rules;
+  }
+  return std::vector<std::string>();
+}
+
 runtime::Result<RestorePoint> BackupFolder::extract(std::optional<uint64_t> until_s,
                                                     runtime::File& to,
                                                     const Progress& progress) const {
@@ -240,13 +285,19 @@ runtime::Result<RestorePoint> BackupFolder::extract(std::optional<uint64_t> unti
   if (!until_s && !all->back().damage.empty()) {
     return runtime::fail("The end of the backup is lost." + nearest_times(*all, UINT64_MAX));
   }
-  const uint64_t second = until_s ? *until_s : all->back().index.points.back().second();
+  if (!until_s) {
+    const runtime::Status is_whole = check_no_loss_before(all->back().index.points.back(), *all);
+    if (!is_whole) return std::unexpected(is_whole.error());
+  }
+  const uint64_t time_ms =
+      until_s ? first_point_in(*all, *until_s) : all->back().index.points.back().time_ms;
+  const uint64_t second = until_s.value_or(time_ms / 1000);
   // Two generations overlap for a moment, and the newer one has less to replay.
   for (size_t left = all->size(); left > 0; --left) {
     BackupGeneration& generation = (*all)[left - 1];
     BackupGeneration part = generation;
     std::vector<RestorePoint>& points = part.index.points;
-    const auto point = std::ranges::find(points, second, &RestorePoint::second);
+    const auto point = std::ranges::find(points, time_ms, &RestorePoint::time_ms);
     if (point == points.end()) continue;
     points.erase(point + 1, points.end());
     const auto intact = VerifiedCopy(files_, &to, progress).copy(part);

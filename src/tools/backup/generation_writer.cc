@@ -105,14 +105,26 @@ runtime::Status GenerationWriter::add_point(uint64_t time_ms, uint64_t offset) {
 }
 
 runtime::Status GenerationWriter::store_users(std::string_view lines) {
-  const std::string name = BackupGeneration::users_file(last_ ? last_->time_ms : 0);
+  const std::string name = BackupGeneration::users_file(last_point_ms());
   return runtime::replace_file(folder_.files(), generation_.file(name), lines);
 }
 
+runtime::Status GenerationWriter::store_source(const BackupSource& source) {
+  auto& sources = generation_.sources;
+  if (!sources.empty()) {
+    BackupSource known = sources.rbegin()->second;
+    // A flush after the first restore point is in the stream, and gets a mark instead.
+    if (first_ && source.flush_ms > first_->time_ms) known.flush_ms = source.flush_ms;
+    if (known == source) return {};
+  }
+  sources.insert_or_assign(last_point_ms(), source);
+  const std::string name = fmt::format("{}{}", BackupGeneration::kSource, last_point_ms());
+  return runtime::replace_file(folder_.files(), generation_.file(name), source.text());
+}
+
 runtime::Status GenerationWriter::mark_flush() {
-  QUORATE_ASSERT(last_.has_value());
-  if (std::exchange(marked_ms_, last_->time_ms) == last_->time_ms) return {};
-  const std::string name = fmt::format("{}{}", BackupGeneration::kFlushMark, marked_ms_);
+  if (!generation_.flushed_after_ms.insert(last_point_ms()).second) return {};
+  const std::string name = fmt::format("{}{}", BackupGeneration::kFlushMark, last_point_ms());
   return runtime::replace_file(folder_.files(), generation_.file(name), "");
 }
 

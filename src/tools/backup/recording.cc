@@ -7,6 +7,7 @@
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/index_texts.h"
+#include "quorate/psync/master/backup_marks.h"
 #include "quorate/psync/master/restore_points.h"
 #include "quorate/psync/remote/import_ops.h"
 #include "quorate/psync/remote/reply_parts.h"
@@ -102,11 +103,15 @@ runtime::Status Recording::add_optional_command(Args words) {
 runtime::Status Recording::on_command(Args words, std::string_view encoded) {
   if (is_index_command(words[0])) return add_optional_command(words);
   // The stream has a FLUSHALL as one FLUSHDB for each database.
-  if (same_name(words[0], "FLUSHDB") && writer_->last_point()) {
+  if (same_name(words[0], "FLUSHDB")) {
     if (auto marked = checked(writer_->mark_flush()); !marked) return marked;
   }
   if (!same_name(words[0], "PING")) return checked(writer_->add_command(encoded));
   if (words.back() == kUsersChangedMark) return store_users();
+  if (const auto source = BackupSource::parse(words.back()))
+    return checked(writer_->store_source(*source));
+  if (const auto command = command_in_backup_mark(words.back()); !command.empty())
+    return add_optional_command(command);
   const auto mark = RestorePointMark::of(words);
   const bool is_first = !writer_->last_point();
   if (!mark || (is_first && mark->during_full_sync)) return {};

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <memory>
 #include <tuple>
 #include <utility>
@@ -16,8 +17,10 @@
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/runtime/progress.h"
 #include "quorate/runtime/readable_numbers.h"
+#include "quorate/session/propagated_command.h"
 #include "quorate/tools/backup/backup_tools.h"
 
+#include "tools/import/findings.h"
 #include "tools/import/key_pages.h"
 #include "tools/import/remote_server.h"
 #include "tools/import/search_indexes.h"
@@ -51,6 +54,7 @@ class Restoring {
   runtime::Status wait_for_staging();
   runtime::Status replace_all_keys();
   runtime::Status create_missing_indexes();
+  runtime::Status copy_idempotent_ids();
   runtime::Status preview();
 
  private:
@@ -59,6 +63,7 @@ class Restoring {
   runtime::Status upload(uint64_t offset, std::string_view bytes);
   runtime::Status upload_dump();
   runtime::Status load_upload();
+  runtime::Status add_missing_rules();
   runtime::Result<bool> report_loading(RemoteServer& server, std::string_view what);
   runtime::Status preview_matching_keys(const Topologies& both);
   void report(std::string_view what, uint64_t done, uint64_t all);
@@ -158,6 +163,9 @@ runtime::Status Restoring::replace_all_keys() {
   }
   const auto keys = count_keys(*worker_, staging_, std::nullopt);
   if (!keys) return std::unexpected(keys.error());
+  // With the rules in place first, the restored keys need not move. A target that is waiting for
+  // the end of an interrupted load refuses them, and gets them afterwards.
+  const bool has_rules = add_missing_rules().has_value();
   job_.copying.say(fmt::format("Replacing all keys of {} with the backup's {} keys",
                                target_.url().address(), runtime::readable_count(*keys)));
   if (const auto loaded = load_upload(); !loaded) {
@@ -166,7 +174,70 @@ runtime::Status Restoring::replace_all_keys() {
   }
   target_.set_options({.attempts = 1});
   std::ignore = upload(0, "");  // It only frees the space.
+  const runtime::Status added = has_rules ? runtime::Status() : add_missing_rules();
+  if (added) return {};
+  return runtime::fail(
+      fmt::format("{}\nThe keys are restored, but not the colocation rules. To add them, send "
+                  "DYN.COLOCATE ADD {}",
+                  added.error().message, fmt::join(job_.rules, " ")));
+}
+
+// A rule of the target stays, also if the backup has another one with its name. It has its own
+// connection, because that of the upload must not be lost.
+runtime::Status Restoring::add_missing_rules() {
+  if (job_.rules.empty()) return {};
+  RemoteServer target(*job_.copying.target.connector, job_.copying.target.url);
+  target.set_options(kForLongCommands);
+  const auto listed = target.execute(*worker_, 0, {"DYN.COLOCATE", "LIST"});
+  if (!listed) return std::unexpected(listed.error());
+  if (is_error((*listed)->text)) return target.refusal("DYN.COLOCATE", (*listed)->text);
+  const auto name_of_rule = [](std::string_view rule) { return rule.substr(0, rule.find('=')); };
+  const auto present = texts_in((*listed)->text);
+  std::vector<std::string_view> missing;
+  for (const std::string& rule : job_.rules) {
+    if (!std::ranges::contains(present, name_of_rule(rule), name_of_rule))
+      missing.emplace_back(rule);
+  }
+  if (missing.empty()) return {};
+  std::vector<std::string_view> words{"DYN.COLOCATE", "ADD"};
+  words.insert(words.end(), missing.begin(), missing.end());
+  CommandPipeline command;
+  command.add(words);
+  const auto reply = target.execute(*worker_, 0, command);
+  if (!reply) return std::unexpected(reply.error());
+  if (is_error((*reply)->text)) return target.refusal("DYN.COLOCATE", (*reply)->text);
+  job_.copying.say(fmt::format("Added the colocation rules {}", fmt::join(missing, " ")));
   return {};
+}
+
+// An import copies the payloads of DUMP, which lack the idempotent IDs of streams.
+runtime::Status Restoring::copy_idempotent_ids() {
+  const auto both = read_topologies(*worker_, job_.copying);
+  if (!both) return std::unexpected(both.error());
+  Findings refused("streams were restored without their idempotent IDs");
+  const auto copy = [&](Worker& own, Servers& servers, const KeyPage& page) -> runtime::Status {
+    CommandPipeline reads;
+    for (const std::string& key : page.keys) reads.add({"XINFO", "STREAM", key, kIdmpPatchOption});
+    const auto replies = servers.source.execute(own, page.db, reads);
+    if (!replies) return std::unexpected(replies.error());
+    for (size_t i = 0; i < page.keys.size(); ++i) {
+      if (!is_array((*replies)->each[i])) continue;  // The key is no stream.
+      for (const std::string_view patch : texts_in((*replies)->each[i])) {
+        const auto reply = servers.target.execute(
+            own, page.db, {"XCFGSET", page.keys[i], kIdmpPatchOption, patch});
+        if (!reply) return std::unexpected(reply.error());
+        if (!is_error((*reply)->text)) continue;
+        refused.add(
+            fmt::format("Not restored: the idempotent IDs of {}, which need Quorate 0.15.0 "
+                        "or later and the permission for XCFGSET",
+                        name_of_key(page.db, page.keys[i])));
+        break;
+      }
+    }
+    return {};
+  };
+  const runtime::Status status = for_each_page(*worker_, job_.copying, *both, Side::source, copy);
+  return status ? conclude(job_.copying, {&refused}) : status;
 }
 
 // Only a dump has the exact definitions and the aliases.
@@ -270,14 +341,15 @@ void restore_keys(const RestoreJob& job, ImportDone done) {
   }
   const bool has_all_keys =
       job.copying.pattern == "*" && job.copying.target.url.db.value_or(0) == 0;
+  const ImportDone after_import = [job, done](const runtime::Status& status) {
+    if (!status) return done(status);
+    run_restoring(job, &Restoring::copy_idempotent_ids, done);
+  };
   run_restoring(job,
                 has_all_keys ? &Restoring::create_missing_indexes : &Restoring::wait_for_staging,
-                [copying = job.copying, done = std::move(done)](const runtime::Status& status) {
-                  if (status) {
-                    import_keys(copying, done);
-                  } else {
-                    done(status);
-                  }
+                [copying = job.copying, after_import](const runtime::Status& status) {
+                  if (!status) return after_import(status);
+                  import_keys(copying, after_import);
                 });
 }
 

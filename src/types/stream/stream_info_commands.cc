@@ -14,6 +14,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/session/propagated_command.h"
 #include "quorate/types/stream/stream_ref.h"
 
 #include "types/stream/stream_lag.h"
@@ -218,8 +219,17 @@ void reply_entries_and_groups(ReplyWriter& reply, const StreamRef& stream, const
   }
 }
 
+void reply_producers_patches(CommandContext& context) {
+  auto stream = existing_stream(context);
+  if (!stream) return;
+  const std::vector<std::string> patches = StreamProducers::patches_of(*stream);
+  context.reply.array(patches.size());
+  for (const std::string& patch : patches) context.reply.bulk(patch);
+}
+
 void xinfo_stream_command(CommandContext& context) {
   const Args args = context.args;
+  if (args.size() == 4 && args[3] == kIdmpPatchOption) return reply_producers_patches(context);
   uint64_t count = kEntriesShown;
   const bool whole = args.size() > 3;
   if (whole && !same_name(args[3], "FULL")) return reply_wrong_arity(context);

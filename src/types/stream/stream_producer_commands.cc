@@ -10,6 +10,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
+#include "quorate/session/propagated_command.h"
 
 #include "types/stream/stream_options.h"
 #include "types/stream/stream_producers.h"
@@ -18,11 +19,20 @@
 namespace quorate::redis {
 namespace {
 
+// The stream may have expired since its backup, which must not fail a restore.
+void apply_producers_patch(CommandContext& context, StreamRef& stream) {
+  if (stream.exists() && !StreamProducers::apply_patch(stream, context.args[3]))
+    return context.reply.error("ERR the patch is malformed");
+  context.reply.ok();
+}
+
 void xcfgset_command(CommandContext& context) {
   auto stream = open_as<StreamRef>(context);
   if (!stream) return;
-  if (!stream->exists()) return context.reply.error("ERR no such key");
   const Args args = context.args;
+  if (args.size() == 4 && args[2] == kIdmpPatchOption)
+    return apply_producers_patch(context, *stream);
+  if (!stream->exists()) return context.reply.error("ERR no such key");
   if (args.size() == 2) return context.reply.error("ERR At least one parameter must be specified");
   StreamProducers producers(*stream, context.engine.settings());
   StreamProducers::Limits limits = producers.limits();

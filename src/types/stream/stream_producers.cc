@@ -2,6 +2,7 @@
 
 #include <bit>
 #include <tuple>
+#include <utility>
 
 #include "quorate/object/codec.h"
 
@@ -27,6 +28,9 @@ std::string queue_begin(std::string_view producer) {
 std::string queue_end(std::string_view producer) {
   return producer_element(kQueuePrefix, producer, "1");
 }
+std::string queued_name(std::string_view producer, std::string_view iid, StreamId id) {
+  return queue_begin(producer).append(StreamRef::id_bytes(id)).append(iid);
+}
 
 struct QueuedRecord {
   explicit QueuedRecord(std::string_view name) {
@@ -37,6 +41,28 @@ struct QueuedRecord {
   }
   std::string_view producer, iid;
   StreamId id;
+};
+
+// The queues are left out of patches, because they follow from the records.
+bool is_patched(std::string_view name) {
+  return name == kLimitsName || name == kCountsName || name.starts_with(kRecordPrefix);
+}
+
+struct PatchedElement {
+  std::string_view name;
+  std::optional<std::pair<uint64_t, uint64_t>> value = {};
+
+  bool is_valid() const {
+    if (name == kCountsName) return value.has_value();
+    if (name == kLimitsName) {
+      return value && value->first >= 1 && value->second >= 1 &&
+             std::cmp_less_equal(value->first, StreamIdempotency::kDurationMaxS) &&
+             std::cmp_less_equal(value->second, StreamIdempotency::kRecordsMax);
+    }
+    if (!name.starts_with(kRecordPrefix)) return false;
+    object::ByteReader in(name.substr(kRecordPrefix.size()));
+    return !in.sized().empty();
+  }
 };
 
 }  // namespace
@@ -87,12 +113,75 @@ StreamIdempotency StreamProducers::save(StreamRef& stream) {
 
 void StreamProducers::restore(StreamRef& stream, const StreamIdempotency& state) {
   StreamProducers producers(stream);
-  producers.write(kLimitsName, {state.limits.duration_s, state.limits.records_max});
+  if (state.limits != Limits())
+    producers.write(kLimitsName, {state.limits.duration_s, state.limits.records_max});
   producers.write(kCountsName, {state.added, state.duplicates});
   for (const auto& producer : state.producers) {
     for (const auto& [iid, id] : producer.records) producers.insert(producer.name, iid, id);
   }
 }
+
+// ---- patches
+
+std::vector<std::string> StreamProducers::patches_of(StreamRef& stream) {
+  std::vector<std::string> names;
+  stream.walk(kCountsName, StreamRef::entry_name({}), StreamRef::Way::forward,
+              [&](std::string_view name, std::string_view /*value*/) {
+                if (is_patched(name)) names.emplace_back(name);
+                return true;
+              });
+  return patches_of(stream, std::vector<std::string_view>(names.begin(), names.end()));
+}
+
+std::vector<std::string> StreamProducers::patches_of(StreamRef& stream,
+                                                     const std::vector<std::string_view>& names) {
+  constexpr size_t kPatchBytes = size_t{64} << 10;
+  std::vector<std::string> patches;
+  std::string scratch;
+  for (const std::string_view name : names) {
+    if (!is_patched(name)) continue;
+    const std::string_view value = stream.get(name, scratch).value_or(std::string_view());
+    if (value.empty() && !name.starts_with(kRecordPrefix)) continue;
+    if (patches.empty() || patches.back().size() >= kPatchBytes) patches.emplace_back();
+    object::ByteWriter out(patches.back());
+    out.sized(name);
+    out.sized(value);
+  }
+  return patches;
+}
+
+bool StreamProducers::apply_patch(StreamRef& stream, std::string_view patch) {
+  std::vector<PatchedElement> elements;
+  for (object::ByteReader in(patch); in.remaining() > 0;) {
+    PatchedElement element{in.sized()};
+    object::ByteReader value(in.sized());
+    if (value.remaining() > 0) element.value = Pair{value.varint(), value.varint()};
+    if (!in.ok() || !value.finished() || !element.is_valid()) return false;
+    elements.push_back(element);
+  }
+  StreamProducers producers(stream);
+  for (const PatchedElement& element : elements)
+    producers.patch_element(element.name, element.value);
+  return true;
+}
+
+void StreamProducers::patch_element(std::string_view name, std::optional<Pair> value) {
+  if (!name.starts_with(kRecordPrefix)) {
+    if (value) write(name, *value);
+    return;
+  }
+  object::ByteReader in(name.substr(kRecordPrefix.size()));
+  const std::string_view producer = in.sized();
+  const std::string_view iid = in.raw(in.remaining());
+  if (const auto old = read(name)) {
+    const std::string queued = queued_name(producer, iid, {old->first, old->second});
+    if (stream_.has(queued)) stream_.remove_metadata(queued);
+    stream_.remove_metadata(name);
+  }
+  if (value) insert(producer, iid, {value->first, value->second});
+}
+
+// ---- records
 
 std::optional<StreamProducers::Pair> StreamProducers::read(std::string_view name) {
   std::string scratch;
@@ -132,7 +221,7 @@ std::optional<StreamId> StreamProducers::find(std::string_view producer, std::st
 
 void StreamProducers::insert(std::string_view producer, std::string_view iid, StreamId id) {
   write(producer_element(kRecordPrefix, producer, iid), {id.ms, id.sequence});
-  stream_.put_metadata(queue_begin(producer).append(StreamRef::id_bytes(id)).append(iid), "");
+  stream_.put_metadata(queued_name(producer, iid, id), "");
 }
 
 void StreamProducers::add(std::string_view producer, std::string_view iid, StreamId id) {

@@ -16,6 +16,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "quorate/engine/engine_settings.h"
 #include "quorate/protocol/resp/request_parser.h"
@@ -39,8 +40,19 @@ class StreamProducers {
   StreamProducers(StreamRef& stream, const EngineSettings& settings);
   // Returns the state for an RDB value. A stream without limits of its own gets Redis's defaults.
   static StreamIdempotency save(StreamRef& stream);
-  // Adds the state from an RDB value.
+  // Adds the state from an RDB value. Redis's default limits count as none of its own.
   static void restore(StreamRef& stream, const StreamIdempotency& state);
+
+  // A patch copies a part of the state to another stream, also records whose entries are gone. It
+  // is a sequence of element names and values, each with its size. An empty value is a removal.
+  //
+  // Returns the patches for the whole state. There are none if the stream has never had any.
+  static std::vector<std::string> patches_of(StreamRef& stream);
+  // Returns the patches for those of the elements that belong to the state.
+  static std::vector<std::string> patches_of(StreamRef& stream,
+                                             const std::vector<std::string_view>& names);
+  // Returns false, and changes nothing, if the patch is malformed. REQUIRES: the stream exists.
+  static bool apply_patch(StreamRef& stream, std::string_view patch);
 
   const Limits& limits() const { return limits_; }
   // A change of the limits removes all records.
@@ -60,6 +72,7 @@ class StreamProducers {
   std::optional<Pair> read(std::string_view name);
   void write(std::string_view name, Pair value);
   void insert(std::string_view producer, std::string_view iid, StreamId id);
+  void patch_element(std::string_view name, std::optional<Pair> value);
   void remove_queued(const std::string& name);
   void remove_some_expired(uint64_t seed);
   bool has_expired(StreamId id) const;

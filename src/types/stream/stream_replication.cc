@@ -9,10 +9,13 @@
 #include <vector>
 
 #include "quorate/object/codec.h"
+#include "quorate/psync/master/backup_marks.h"
 #include "quorate/psync/master/replica_ops.h"
 #include "quorate/rdb/stream_id.h"
+#include "quorate/session/propagated_command.h"
 #include "quorate/types/stream/stream_ref.h"
 
+#include "types/stream/stream_producers.h"
 #include "types/stream/stream_type.h"
 
 namespace quorate::redis {
@@ -36,10 +39,16 @@ class StreamWriter {
     if (!classify(changes) || !can_add(old_head)) return false;
     if (old_head != nullptr) copy_head_ = *old_head;
     for (const StreamId id : added_) add_entry(id);
+    std::vector<std::string_view> other_names;
     for (const auto& [id, had] : changes.elements) {
-      if (const auto part = part_of(id)) write_group_part(*part, had);
+      const auto part = part_of(id);
+      if (!part) continue;
+      write_group_part(*part, had);
+      if (part->kind == Kind::other) other_names.push_back(std::string_view(id).substr(1));
     }
     remove_entries();
+    // A copy that is sent in pieces gets all idempotent IDs with the last one.
+    if (!until_) write_patches(StreamProducers::patches_of(stream_, other_names));
     if (!until_ && (skipped_ || (old_head != nullptr && head_differs()))) {
       write_head();
       // The copy has limited the groups' counts to the number of entries that it knew of.
@@ -75,6 +84,7 @@ class StreamWriter {
     if (until_) return until_;
     write_head();
     write_all_entries_read();
+    write_patches(StreamProducers::patches_of(stream_));
     return std::nullopt;
   }
 
@@ -82,6 +92,7 @@ class StreamWriter {
     const StreamHead head = stream_.head();
     if (head.entries_added != stream_.length() || head.max_deleted_id != StreamId{}) write_counts();
     write_all_entries_read();
+    write_patches(StreamProducers::patches_of(stream_));
   }
 
  private:
@@ -212,6 +223,14 @@ class StreamWriter {
                    std::to_string(added), "MAXDELETEDID", stream_id_text(head.max_deleted_id)});
   }
 
+  // No command of Redis can record the idempotent ID of an entry that has been trimmed, and Redis
+  // before 8.6 has none at all. So only backups get the IDs.
+  void write_patches(const std::vector<std::string>& patches) {
+    for (const std::string& patch : patches) {
+      to_.add_newer({"PING", backup_command_mark({"XCFGSET", name_, kIdmpPatchOption, patch})});
+    }
+  }
+
   // ---- consumer groups
 
   void write_group_part(const StreamRef::Part& part, bool had) {
@@ -269,8 +288,8 @@ class StreamWriter {
   bool skipped_ = false;                // Some entries were added and removed again.
 };
 
-// Writes what RDB version 9 omits: how many entries were ever added, and how many of them each
-// group has read.
+// Writes what RDB version 9 omits: how many entries were ever added, how many of them each
+// group has read, and the idempotent IDs.
 void write_stream_details(const ReplicaCopy& copy) { StreamWriter(copy).write_details(); }
 
 // Saves the head before its first change, because the copy still has that last id and those counts.

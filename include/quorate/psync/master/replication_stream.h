@@ -32,8 +32,10 @@
 #include "quorate/engine/replication_stream_stats.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/engine/shard_handle.h"
+#include "quorate/psync/master/backup_marks.h"
 #include "quorate/psync/master/change_sources.h"
 #include "quorate/psync/master/connected_replicas.h"
+#include "quorate/psync/master/last_restore_point.h"
 #include "quorate/psync/master/replication_backlog.h"
 #include "quorate/psync/master/restore_points.h"
 #include "quorate/psync/master/stream_flush.h"
@@ -51,8 +53,10 @@ class ReplicationStream {
   // See restore_points.h.
   void backup_confirmed(uint64_t client, uint64_t offset, uint64_t time_ms);
   void backup_base_failed(uint64_t client);
+  void set_backup_source(BackupSource source);
+  LastRestorePoint& last_restore_point() { return last_restore_point_; }
   void reset_statistics() {
-    restore_points_.reset_statistics();
+    last_restore_point_.forget();
     base_failed_us_.reset();
   }
   // See stream_flush.h.
@@ -81,6 +85,7 @@ class ReplicationStream {
   void append(const RestorePointMark& mark);
   void select(uint16_t db);
   void append_swaps();
+  void append_backup_source();
   void append_functions();
   void append_indexes(const cluster::SharedTexts& known);
   void note_flush(uint16_t db);
@@ -93,6 +98,7 @@ class ReplicationStream {
   ReplicationBacklog backlog_;
   ConnectedReplicas replicas_;
   RestorePoints restore_points_;
+  LastRestorePoint last_restore_point_;
   StreamFlush flush_;
   std::string id_;       // the replication ID
   uint64_t number_ = 0;  // Counts the streams, so that batches of an earlier one are ignored.
@@ -103,6 +109,8 @@ class ReplicationStream {
   const void* libraries_ = nullptr;        // Identifies the function libraries that were last sent.
   std::shared_ptr<const cluster::SharedTexts> indexes_;  // The search indexes that were last sent.
   std::shared_ptr<const cluster::SharedTexts> users_;    // as of the last kUsersChangedMark
+  BackupSource backup_source_;
+  bool has_had_backup_ = false;  // The stream then carries the changes of backup_source_.
   std::optional<uint64_t> base_failed_us_;
   std::vector<NewReplica> waiting_;  // The replicas that wait for the next RDB file.
   std::vector<uint64_t> syncing_;    // The clients that get the RDB file that is being written.

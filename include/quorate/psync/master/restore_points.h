@@ -60,7 +60,7 @@ class RestorePoints {
 
   RestorePoints(ShardEngine& engine, Stream stream) : engine_(engine), stream_(std::move(stream)) {}
 
-  void confirmed(uint64_t client, uint64_t offset, uint64_t time_ms);
+  void confirmed(uint64_t client, uint64_t offset);
   // Makes attempts until a mark has been appended or the client has left.
   void request_one(uint64_t client);
   void left(uint64_t client);
@@ -71,10 +71,6 @@ class RestorePoints {
   // The lowest offset from which a backup may resume, or UINT64_MAX if there is none.
   uint64_t first_needed() const;
   uint64_t connected_backups() const;
-  // The newest restore point that a backup has confirmed since the node started or since
-  // reset_statistics(), or 0.
-  uint64_t last_stored_ms() const { return last_stored_ms_; }
-  void reset_statistics() { last_stored_ms_ = 0; }
 
  private:
   struct Backup {
@@ -99,7 +95,7 @@ class RestorePoints {
   runtime::Async<void> attempts_;
   std::optional<StreamState> observed_;  // after the barrier's previous round
   uint64_t observed_ms_ = 0;             // when the stream was first seen in that state
-  uint64_t last_point_s_ = 0, last_stored_ms_ = 0;
+  uint64_t last_point_s_ = 0;
   uint64_t seconds_without_point_ = 0;
   unsigned failed_pauses_ = 0;
   std::string last_refusal_;

@@ -15,6 +15,7 @@
 #include <string>
 #include <vector>
 
+#include "quorate/rdb/rdb_origin.h"
 #include "quorate/runtime/error.h"
 #include "quorate/server/config/config.h"
 #include "quorate/server/membership/cluster_control.h"
@@ -28,6 +29,9 @@ class Node {
     std::string config_file;
     std::vector<std::string> warnings;
     std::string version;
+    // The format of the dumps that follow a load of append-only files. By default it is that of
+    // the server that has written those files.
+    std::optional<redis::RdbOrigin> dump_origin = {};
   };
 
   static runtime::Result<std::unique_ptr<Node>> start(Start start);

@@ -7,12 +7,15 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "quorate/psync/master/backup_marks.h"
 #include "quorate/runtime/error.h"
 #include "quorate/runtime/files.h"
 #include "quorate/tools/backup/backup_index.h"
@@ -21,8 +24,9 @@ namespace quorate::redis {
 
 struct BackupGeneration {
   static constexpr std::string_view kManifest = "appendonly.aof.manifest";
-  // An empty file with this name and the time of a restore point says that a flush has followed it.
-  static constexpr std::string_view kFlushMark = "flush-after-";
+  // These two names end with the time of the restore point that the file follows, or with 0 if it
+  // precedes the first. One is an empty file that marks a flush, and the other has a BackupSource.
+  static constexpr std::string_view kFlushMark = "flush-after-", kSource = "source-after-";
   static constexpr std::string_view kBase = "appendonly.aof.1.base.rdb";
   static constexpr std::string_view kIncrements = "appendonly.aof.1.incr.aof";
   static constexpr std::string_view kIndex = "restore-points";
@@ -31,7 +35,10 @@ struct BackupGeneration {
   // Its points are limited to those for which the files are long enough. There may be none.
   BackupIndex index = {};
   std::string damage = {};  // why restore points are missing at its end; empty if none is
-  std::vector<uint64_t> flushed_after_ms = {};  // the last restore point before each flush
+  // These two go by the times in the names of their files. Release 0.14.0 has written no sources.
+  std::set<uint64_t> flushed_after_ms = {};
+  std::map<uint64_t, BackupSource> sources = {};
+  bool has_empty_base = false;
 
   // The name of the ACL file for the restore points after that one, or with 0 for the first.
   static std::string users_file(uint64_t after_ms);
@@ -58,7 +65,9 @@ class BackupFolder {
 
   // Writes the base and the increments up to the restore point of that second, or else up to the
   // newest one, as a single append-only file. It fails if that point is missing or depends on
-  // damaged bytes, and then names the nearest times. `progress` gets the bytes done and in all.
+  // damaged bytes, and then names the nearest times. Without a second it also fails if the server
+  // has lost keys before the newest point (data_losses.h). `progress` gets the bytes done and in
+  // all.
   using Progress = std::function<void(uint64_t done, uint64_t all)>;
   runtime::Result<RestorePoint> extract(std::optional<uint64_t> until_s, runtime::File& to,
                                         const Progress& progress) const;
@@ -67,6 +76,8 @@ class BackupFolder {
       const Progress& progress) const;
   // Returns the lines of ACL LIST as of that restore point.
   runtime::Result<std::string> users_at(const RestorePoint& point) const;
+  // Returns the colocation rules as of that restore point.
+  runtime::Result<std::vector<std::string>> rules_at(const RestorePoint& point) const;
 
  private:
   BackupGeneration read_generation(const std::string& name) const;

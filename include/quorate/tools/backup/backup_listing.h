@@ -11,10 +11,7 @@
 namespace quorate::redis {
 
 // Returns a line for each run of seconds that all have a restore point, oldest first, and then one
-// for each flush and each damage.
+// for each flush, each loss of the server's data, and each damage.
 std::vector<std::string> backup_listing(const std::vector<BackupGeneration>& generations);
-// Returns the warning for a restore to that point, or nothing if no flush precedes it.
-std::string flush_warning(const std::vector<BackupGeneration>& generations,
-                          const RestorePoint& point);
 
 }  // namespace quorate::redis

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "quorate/tools/backup/backup_folder.h"
 #include "quorate/tools/import/import_tool.h"
@@ -31,15 +32,17 @@ std::function<void()> keep_backup(const BackupJob& job, ImportDone done);
 struct RestoreJob {
   ImportJob copying;
   runtime::FileSystem& files;
-  std::string staging_dump = {};  // the file that SAVE writes on the staging node
-  uint64_t upload_id = 0;         // random, and at most INT64_MAX
+  std::string staging_dump = {};        // the file that SAVE writes on the staging node
+  uint64_t upload_id = 0;               // random, and at most INT64_MAX
+  std::vector<std::string> rules = {};  // the colocation rules of the backup
 };
 
 // Checks that the target can be reached and accepts the restore. It changes no key.
 void check_restore_target(const RestoreJob& job, ImportDone done);
 // Waits for the staging node to load. It then copies the keys that match the job's pattern, or
-// without a pattern replaces all keys and functions of the target with DYN.LOAD. With the pattern
-// "*" it also creates the search indexes that the target lacks.
+// without a pattern replaces all keys and functions of the target with DYN.LOAD, and adds the
+// colocation rules that the target lacks. With the pattern "*" it also creates the search indexes
+// that the target lacks.
 void restore_keys(const RestoreJob& job, ImportDone done);
 // Prints how many keys restore_keys() would write and replace. It only reads from the target.
 void preview_restore(const RestoreJob& job, ImportDone done);

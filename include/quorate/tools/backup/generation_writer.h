@@ -36,7 +36,9 @@ class GenerationWriter {
   runtime::Status add_point(uint64_t time_ms, uint64_t offset);
   // Stores the lines of ACL LIST for the restore points that follow.
   runtime::Status store_users(std::string_view lines);
-  // Marks that a flush follows the last restore point. REQUIRES: there is one.
+  // Stores the description of the server for the restore points that follow, if it has changed.
+  runtime::Status store_source(const BackupSource& source);
+  // Marks that a flush follows the last restore point, or precedes the first.
   runtime::Status mark_flush();
 
   const std::string& path() const { return generation_.path; }
@@ -48,6 +50,7 @@ class GenerationWriter {
  private:
   runtime::Status open(std::unique_ptr<runtime::File>& file, std::string_view name,
                        runtime::OpenMode mode);
+  uint64_t last_point_ms() const { return last_ ? last_->time_ms : 0; }
   runtime::Status write_increments();
   runtime::Status append_to_index(const std::string& line);
   runtime::Status publish(uint64_t time_ms);
@@ -58,7 +61,6 @@ class GenerationWriter {
   FilePrefix written_;     // of the increments
   std::string unwritten_;  // follows that
   std::optional<RestorePoint> first_, last_;
-  uint64_t marked_ms_ = 0;       // the last restore point after which a flush is marked
   bool point_in_doubt_ = false;  // The index may list a point after `last_`.
 };
 

@@ -281,6 +281,25 @@ class Users(MovingBackCase):
             self.assert_has_user(each)
             self.assertEqual(run_all(each, ("DBSIZE",), ("AUTH", "admin", "there")), [0, b"OK"])
 
+    def test_a_lone_node_keeps_imported_users_until_one_of_its_files_has_them(self):
+        redis, acl_file = self.redis(), pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "users.acl")
+        acl_file.touch()
+        run_all(redis, ("ACL", "SETUSER", "app", *self.RULES), ("ACL", "SETUSER", "deleted"))
+        plain, with_file = self.node(), self.node(options=[("aclfile", acl_file)])
+        for node in (plain, with_file):
+            self.assert_succeeds("--import", url(redis), url(node), "--users-only")
+            run_all(node, ("ACL", "DELUSER", "deleted"), ("ACL", "SETUSER", "unsaved"))
+            for _ in range(2):
+                node.kill()
+                node.start()
+                self.assertEqual(call(node, "ACL", "USERS"), [b"app", b"default"])
+                self.assert_has_user(node)
+        call(with_file, "ACL", "SAVE")
+        with_file.stop()
+        acl_file.write_text("")
+        with_file.start()
+        self.assertEqual(call(with_file, "ACL", "USERS"), [b"default"])
+
     def test_the_default_user_is_copied_by_another_and_refused_rules_are_named(self):
         node, redis = self.node(password="own"), self.redis()
         call(redis, "ACL", "SETUSER", "admin", "on", ">there", "~*", "+@all")

@@ -12,6 +12,7 @@
 #include "quorate/acl/acl_log.h"
 #include "quorate/acl/acl_text.h"
 #include "quorate/acl/acl_users.h"
+#include "quorate/cluster/imported_users.h"
 #include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
@@ -145,12 +146,28 @@ void write_log_entry(ReplyWriter& reply, const AclLog::Entry& entry, uint64_t no
   }
 }
 
+// The members of a cluster keep all users anyway.
+void mark_imported_user(CommandContext& context, const std::string& name) {
+  if (context.engine.users().find(name) == nullptr) return context.reply.error("ERR no such user");
+  if (!context.engine.cluster().view().alone()) return context.reply.ok();
+  change_settings(
+      context.engine,
+      [name](const cluster::MemberList& members) {
+        return std::vector{cluster::import_mark(members, name, true)};
+      },
+      [finish = context.defer()](const runtime::Status& status) mutable {
+        finish([&](ReplyWriter& reply) { reply_status(reply, status); });
+      });
+}
+
 void acl_setuser_command(CommandContext& context) {
   const std::string name(context.args[2]);
   if (!is_user_name(name)) {
     return context.reply.error("ERR Usernames can't contain spaces or null characters");
   }
   const Args rules = context.args.subspan(3);
+  if (rules.size() == 1 && rules[0] == cluster::kImportedUserRule)
+    return mark_imported_user(context, name);
   // This runs on the control thread, which serialises all changes of users.
   auto change = [name, &engine = context.engine,
                  rules = std::vector<std::string>(rules.begin(), rules.end()),

@@ -5,8 +5,10 @@
 #include <fmt/format.h>
 #include <utility>
 
+#include "quorate/acl/acl_user.h"
 #include "quorate/cluster/colocation.h"
 #include "quorate/cluster/data_format.h"
+#include "quorate/cluster/imported_users.h"
 #include "quorate/cluster/token_choice.h"
 #include "quorate/psync/master/last_restore_point.h"
 #include "quorate/runtime/connector.h"
@@ -85,6 +87,18 @@ void keep_configuration(const ClusterControlSettings& settings, const MemberList
   alone.merge(next.setting());
 }
 
+// What the configuration says about a user wins, so that an edit of it can always revoke access.
+void keep_imported_users(const ClusterControlSettings& settings, const MemberList& before,
+                         MemberList& alone) {
+  for (const auto& [name, record] : text_records(before, cluster::TextKind::user)) {
+    const bool is_configured =
+        settings.users.contains(name) || (name == redis::kDefaultUser && settings.has_requirepass);
+    if (is_configured || record.value.empty() || !is_imported_user(before, name)) continue;
+    alone.merge(record);
+    alone.merge(*before.setting(cluster::import_mark_name(name)));
+  }
+}
+
 }  // namespace
 
 cluster::Setting fixed_key_setting(uint64_t key, const object::NodeId& writer) {
@@ -141,6 +155,7 @@ MemberList list_alone(const ClusterControlSettings& settings, const MemberList* 
     for (const auto kind : {cluster::TextKind::user, cluster::TextKind::directive}) {
       copy_texts(*list_before, list, kind, cluster::kClusterTextVersion);
     }
+    keep_imported_users(settings, *list_before, list);
     const bool was_alone = before != nullptr && before->belongs() && list_before->size() == 1;
     if (was_alone) {
       cluster::copy_region_state(*list_before, list);

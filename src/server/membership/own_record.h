@@ -31,7 +31,8 @@ cluster::MemberList list_at_start(const ClusterControlSettings& settings,
                                   std::optional<cluster::MemberList> file);
 // Returns the member list of a cluster of one. `before` is the previous list, or null. This node's
 // record is carried over from it, as are function libraries, users and directives set in a cluster,
-// seed marks, the database map, and the state of replication, loading and regions.
+// imported users, seed marks, the database map, and the state of replication, loading, backups and
+// regions.
 cluster::MemberList list_alone(const ClusterControlSettings& settings,
                                const cluster::MemberList* before);
 

@@ -9,6 +9,7 @@
 #include "quorate/acl/acl_text.h"
 #include "quorate/acl/acl_user.h"
 #include "quorate/cluster/followed_master.h"
+#include "quorate/cluster/imported_users.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
@@ -73,6 +74,15 @@ std::string ConfiguredUsers::password_digest(std::string_view requirepass) const
 
 std::string ConfiguredUsers::saved_digests() const {
   return users_digest() + " " + password_digest(saved_password_);
+}
+
+std::vector<cluster::Setting> ConfiguredUsers::ended_imports(
+    const cluster::MemberList& members) const {
+  std::vector<cluster::Setting> settings;
+  for (const auto& [name, rules] : users_) {
+    if (is_imported_user(members, name)) settings.push_back(import_mark(members, name, false));
+  }
+  return settings;
 }
 
 std::vector<cluster::Setting> ConfiguredUsers::records(const cluster::MemberList& members,

@@ -43,6 +43,8 @@ class ConfiguredUsers {
   // Notes that CONFIG REWRITE has written this password to the configuration file.
   void note_saved_password(std::string_view requirepass) { saved_password_ = requirepass; }
 
+  // Returns the settings that remove the marks of those imported users that are now in a file.
+  std::vector<cluster::Setting> ended_imports(const cluster::MemberList& members) const;
   // Returns the settings by which the cluster remembers these users and the password, if it lacks
   // any. REQUIRES: reconcile() has been called.
   std::vector<cluster::Setting> records(const cluster::MemberList& members,

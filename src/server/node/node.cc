@@ -228,6 +228,7 @@ runtime::Status NodeImpl::read_configured_users(ClusterControlSettings& settings
   if (auto read = configured_users_.read(*lines, config); !read) return read;
   configured_users_.start(settings.node, config.requirepass);
   settings.users = configured_users_.users();
+  settings.has_requirepass = !config.requirepass.empty();
   std::ranges::move(redis::plain_passwords(*lines), std::back_inserter(settings.passwords));
   config_.on_users_file([this](const std::string& changed) {
     if (!configured_users_.read(changed, *config_.current())) return;
@@ -247,10 +248,13 @@ runtime::Status NodeImpl::read_configured_users(ClusterControlSettings& settings
 // later changes of the users.
 void NodeImpl::record_configured_users() {
   const auto records = [this](const cluster::MemberList& members) {
-    return configured_users_.records(members, requirepass());
+    std::vector<cluster::Setting> settings = configured_users_.ended_imports(members);
+    if (has_reconciled_users_)
+      settings.append_range(configured_users_.records(members, requirepass()));
+    return settings;
   };
   configured_users_.review(*cluster_->view()->users(), requirepass());
-  if (!has_reconciled_users_ || records(cluster_->members()).empty()) return;
+  if (records(cluster_->members()).empty()) return;
   cluster_->change_settings(records, [](const runtime::Status& status) {
     if (!status) spdlog::warn("{}", status.error().message);
   });

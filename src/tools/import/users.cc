@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/cluster/imported_users.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/psync/remote/import_ops.h"
 #include "quorate/psync/remote/reply_parts.h"
@@ -125,6 +126,7 @@ class UserImport {
 
   // ACL SETUSER applies all its rules or none.
   runtime::Status write_users(Worker& worker, RemoteServer& node, const UserRules& users) {
+    CommandPipeline marks;
     for (const auto& [name, rules] : users) {
       std::vector<std::string_view> words{"ACL", "SETUSER", name};
       words.insert(words.end(), rules.begin(), rules.end());
@@ -132,9 +134,25 @@ class UserImport {
       command.add(words);
       const auto reply = node.execute(worker, 0, command);
       if (!reply) return std::unexpected(reply.error());
-      if (text_in_reply((*reply)->text) == "OK") continue;
+      if (text_in_reply((*reply)->text) == "OK") {
+        marks.add({"ACL", "SETUSER", name, cluster::kImportedUserRule});
+        continue;
+      }
       failed_.add(fmt::format("Not copied: the user {} to {}: {}", redis::quoted(name),
                               node.url().address(), failure_of("ACL SETUSER", (*reply)->text)));
+    }
+    return marks.text.empty() ? runtime::Status() : mark_as_imported(worker, node, marks);
+  }
+
+  // Other servers refuse the mark as an unknown rule.
+  runtime::Status mark_as_imported(Worker& worker, RemoteServer& node,
+                                   const CommandPipeline& marks) const {
+    const auto replies = node.execute(worker, 0, marks);
+    if (!replies) return std::unexpected(replies.error());
+    const auto is_refusal = [](std::string_view reply) { return is_error(reply); };
+    if (std::ranges::any_of((*replies)->each, is_refusal)) {
+      copying_.say(node.url().address() +
+                   " may need ACL SAVE or CONFIG REWRITE to keep the users over a restart");
     }
     return {};
   }

@@ -114,6 +114,7 @@ struct ClusterControlSettings {
   cluster::Coordinators coordinators = cluster::kDefaultCoordinators;
   cluster::ConflictPolicies conflict_policies;
   cluster::SharedTexts users;
+  bool has_requirepass = false;
   std::vector<ClusterSeed> seeds;
   bool is_persistent = true;
   bool has_been_member = false;  // It is empty after damage, so its cluster has been founded.

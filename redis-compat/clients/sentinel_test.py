@@ -64,6 +64,12 @@ def main():
             check("and all other Sentinels", len(each.sentinel_sentinels(MASTER)) == 2)
         others = own_ports - {first}
         check("the others are replicas", {port for _, port in sentinel.discover_slaves(MASTER)} == others)
+        for port in own_ports:
+            with redis.Redis(port=port) as data:
+                role = data.execute_command("ROLE")
+                listed = [b"master"] if port == first else [b"slave", b"127.0.0.1", first, b"connected"]
+                check("ROLE agrees with the Sentinels", role[:len(listed)] == listed)
+                check("INFO passes a health check", data.info("replication")["role"] == "master")
         check("SET by who reads", sentinel.slave_for(MASTER).set("key", "old"))
         master = sentinel.master_for(MASTER, socket_timeout=2)
         check("SET", master.set("key", "value"))

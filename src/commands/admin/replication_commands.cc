@@ -10,6 +10,7 @@
 
 #include "quorate/cluster/data_format.h"
 #include "quorate/cluster/left_out.h"
+#include "quorate/commands/admin/sentinel.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/engine/arguments.h"
@@ -198,6 +199,13 @@ void role_command(CommandContext& context) {
     master.host = listed->host_for(context.engine.settings().endpoint_type);
     master.port = listed->address.port;
     master.linked = listed->healthy();
+    return reply_as_replica(context.reply, master, {});
+  }
+  if (const auto address = master_of_listed_replica(context); address && !view.followed()) {
+    ReplicatedMaster master;
+    master.host = address->ip;
+    master.port = address->port;
+    master.linked = true;
     return reply_as_replica(context.reply, master, {});
   }
   using OwnStreams = std::pair<ReplicationStreamStats, MasterLinkStats>;

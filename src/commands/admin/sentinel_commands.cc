@@ -6,6 +6,7 @@
 // Source: Redis 7.2 sentinel.c, which has more fields.
 #include <algorithm>
 #include <fmt/format.h>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -201,6 +202,15 @@ constexpr CommandSpec kSentinelCommands[] = {
 };
 
 }  // namespace
+
+std::optional<cluster::NodeAddress> master_of_listed_replica(const CommandContext& context) {
+  const ClusterView& view = context.engine.cluster().view();
+  if (context.engine.settings().sentinel_port == 0 ||
+      !std::ranges::contains(replicas_of_master(view), view.self())) {
+    return std::nullopt;
+  }
+  return address_of(context, master_of(view));
+}
 
 void publish_master_switch(ShardEngine& engine, const ClusterView& before) {
   const ClusterView& view = engine.cluster().view();

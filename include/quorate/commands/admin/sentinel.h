@@ -1,12 +1,18 @@
-// Every node can act as a Redis Sentinel for its clients (sentinel_commands.cc). This is the part
-// that runs when the view changes. Thread: the shard's.
+// Every node can act as a Redis Sentinel for its clients (sentinel_commands.cc). These are the
+// parts that run outside of the command SENTINEL. Thread: the shard's.
 #pragma once
 
+#include <optional>
+
 #include "quorate/cluster/cluster_view.h"
+#include "quorate/engine/command_context.h"
 
 namespace quorate::redis {
 
 class ShardEngine;
+
+// Returns the master's address for this client if the Sentinels list this node as a replica.
+std::optional<cluster::NodeAddress> master_of_listed_replica(const CommandContext& context);
 
 // Publishes +switch-master if the engine's view has another master than `before`.
 void publish_master_switch(ShardEngine& engine, const cluster::ClusterView& before);

@@ -149,7 +149,7 @@ class Limits(ReplicationCase):
 
     def test_nodes_with_different_maxmemory_get_a_notice(self):
         first, second, _ = self.cluster(maxmemory="1gb").nodes
-        call(second, "CONFIG", "SET", "maxmemory", "2gb")
+        call(second, "CONFIG", "SET", "maxmemory", "2gb", "NODES", "LOCAL")
         self.assertEqual(problem(first, "maxmemory")["severity"], "notice")
         wait_until_healthy(first)
         self.assertEqual(call(first, "CONFIG", "SET", "maxmemory", "2gb", "NODES", "ALL"), b"OK")

@@ -44,10 +44,10 @@ def check_password_change(nodes: cluster.Cluster) -> None:
     """One node is away meanwhile, and comes back with the old one."""
     away = nodes.nodes[2]
     away.stop()
-    for node in nodes.nodes[:2]:
-        with node.connect() as connection:
-            assert connection.call("CONFIG", "SET", "requirepass", SECOND) == b"OK"
-        node.password = SECOND
+    with nodes.nodes[0].connect() as connection:
+        assert connection.call("CONFIG", "SET", "requirepass", SECOND) == b"OK"
+    for node in nodes.nodes:
+        node.login = (SECOND,)
     away.start()
     nodes.wait_until_agreed()
     with away.connect() as connection:

@@ -103,7 +103,7 @@ class AcrossCoordinators(SharedCase):
         replica.start()
         cluster.wait_until_up()
         wait_until("all keys in memory", lambda: replica.info("memory")["cold_keys"] == "0")
-        self.assertEqual(self.select(replica, 0).call("CONFIG", "SET", "maxmemory", "10mb"), b"OK")
+        self.assertEqual(self.select(replica, 0).call("CONFIG", "SET", "maxmemory", "10mb", "NODES", "LOCAL"), b"OK")
         wait_until("room", lambda: used(replica, 1) < 9.5 * MIB)
         self.assertEqual(existing(connection, range(1000)), 1000)
         self.assertGreater(connection.call("DBSIZE"), 3300)
@@ -295,7 +295,7 @@ class DatabaseLimits(SharedCase):
     def test_status_names_a_node_that_is_too_small_for_the_limits(self):
         cluster = self.start(nodes=3)
         first, _, small = cluster.nodes
-        self.select(small, 0).call("CONFIG", "SET", "maxmemory", "8mb")
+        self.select(small, 0).call("CONFIG", "SET", "maxmemory", "8mb", "NODES", "LOCAL")
         self.assertEqual(self.select(first, 0).call("CONFIG", "SET", "database-maxmemory", self.LIMITS), b"OK")
         _, text = status_tool(f"redis://{first.host}:{first.port}")
         self.assertIn(f"The limits of the databases exceed the maxmemory of {small.host}:{small.port}", text)

@@ -68,7 +68,7 @@ std::string lines_with_ids(const std::vector<uint64_t>& ids, const ClientLines& 
   return text;
 }
 
-// Runs a command with NODES ALL on the other nodes first, unless it comes from one.
+// Runs a command for all nodes on the other nodes first, unless it comes from one.
 void run_on_others_if(bool all_nodes, CommandContext& context, NodesResponded done) {
   if (!all_nodes || context.slots != nullptr) return done({});
   run_admin_command(context.engine, context.args, std::move(done));
@@ -147,7 +147,7 @@ constexpr std::array<std::string_view, 65> kClientHelp{
     "    * NOT-<option> <value>",
     "      The client does not match the option.",
     "    * NODES (ALL|LOCAL)",
-    "      The client is on any node of the cluster, or on this one (default).",
+    "      The client is on any node of the cluster (default), or on this one.",
     "LIST [options ...]",
     "    Describe the connected clients, one on each line. These filters select them:",
     "    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)",
@@ -249,14 +249,15 @@ void client_kill_command(CommandContext& context) {
           });
         });
   };
-  run_on_others_if(parsed->all_nodes(), context, std::move(kill_here));
+  const bool is_cluster_wide = !by_address && acts_as_one_server(context.engine);
+  run_on_others_if(parsed->all_nodes().value_or(is_cluster_wide), context, std::move(kill_here));
 }
 
 void client_list_command(CommandContext& context) {
   const auto filter =
       ClientFilter::parse(context, context.args.subspan(2), ClientFilter::Command::list);
   if (!filter) return context.reply.error(filter.error());
-  if (filter->all_nodes()) return list_on_all_nodes(context, *filter);
+  if (filter->all_nodes().value_or(false)) return list_on_all_nodes(context, *filter);
   if (filter->ids().empty())
     return reply_lines(context.engine, context.defer(), all_lines, *filter);
   reply_lines(context.engine, context.defer(), std::bind_front(lines_with_ids, filter->ids()),

@@ -8,6 +8,7 @@
 #include <expected>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -25,8 +26,8 @@ class ClientFilter {
                                                         Command command);
 
   bool matches(const ShardEngine& engine, const Session& session) const;
-  // NODES ALL
-  bool all_nodes() const { return all_nodes_; }
+  // Whether the option NODES is ALL. It is unset without that option.
+  std::optional<bool> all_nodes() const { return all_nodes_; }
   // The arguments of ID in their order, or none.
   const std::vector<uint64_t>& ids() const { return ids_; }
 
@@ -34,7 +35,7 @@ class ClientFilter {
   std::map<std::string, Condition> conditions_;  // by option, so the last of a kind counts
   std::vector<uint64_t> ids_;
   uint64_t skipped_id_ = 0;
-  bool all_nodes_ = false;
+  std::optional<bool> all_nodes_;
 };
 
 }  // namespace quorate::redis

@@ -1,6 +1,9 @@
 // CONFIG and its subcommands. The settings belong to the control thread, so they are read and
 // changed there. Source: Redis 7.2 config.c.
+#include <algorithm>
 #include <array>
+#include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -31,8 +34,8 @@ constexpr size_t kArgumentsBegin = 2;
 constexpr std::array<std::string_view, 8> kConfigHelp{
     "GET <pattern>",
     "    Read the directives whose names match the glob pattern.",
-    "SET <directive> <value> [NODES ALL]",
-    "    Change a directive without a restart. NODES ALL also changes a local one on every node.",
+    "SET <directive> <value> [NODES (ALL|LOCAL)]",
+    "    Change a directive without a restart, on all nodes unless it describes a machine.",
     "RESETSTAT",
     "    Set the counters of INFO back to zero.",
     "REWRITE",
@@ -42,20 +45,27 @@ constexpr std::array<std::string_view, 8> kConfigHelp{
 using Words = std::vector<std::string>;
 using Pairs = std::vector<std::pair<std::string, std::string>>;
 
-bool is_for_all_nodes(const CommandContext& context) {
-  const Args args = context.args;
-  return args.size() > 4 && same_name(args[1], "SET") &&
-         same_name(args[args.size() - 2], "NODES") && same_name(args.back(), "ALL");
-}
-
-size_t arguments_end(const CommandContext& context) {
-  return context.args.size() - (is_for_all_nodes(context) ? 2 : 0);
-}
+// The option NODES of CONFIG SET.
+enum class Nodes : uint8_t { by_directive, all, local };
 
 // Copies the arguments after CONFIG GET or SET, for use on the control thread.
 Words arguments_of(const CommandContext& context) {
-  const Args args = context.args.first(arguments_end(context)).subspan(kArgumentsBegin);
+  const Args args = context.args.subspan(kArgumentsBegin);
   return {args.begin(), args.end()};
+}
+
+bool ends_with_nodes(const Words& words) {
+  return words.size() > 2 && same_name(words[words.size() - 2], "NODES");
+}
+
+// Removes the option NODES from the words. Returns nothing if it is malformed.
+std::optional<Nodes> take_nodes(Words& words) {
+  if (!ends_with_nodes(words)) return Nodes::by_directive;
+  const bool all = same_name(words.back(), "ALL");
+  if (!all && !same_name(words.back(), "LOCAL")) return std::nullopt;
+  words.resize(words.size() - 2);
+  if (ends_with_nodes(words)) return std::nullopt;
+  return all ? Nodes::all : Nodes::local;
 }
 
 Pairs matching(const Settings& settings, const Words& patterns) {
@@ -73,87 +83,149 @@ runtime::Status change(Settings& settings, const Words& words) {
   return settings.set(changes);
 }
 
-// A local directive does not reach a node later, so one that is down makes the reply an error.
-void set_on_other_nodes(ShardEngine& engine, const Words& command, Words names, Finish finish) {
-  const std::vector<std::string_view> args(command.begin(), command.end());
-  run_admin_command(
-      engine, args,
-      [&engine, names = std::move(names),
-       finish = std::move(finish)](const NodeResponses& responses) mutable {
-        std::optional<std::string> failure = first_failure(engine, responses);
-        const auto is_down = [](const auto& member) {
-          return !member.responds() && !member.is_given_up;
-        };
-        if (!failure && std::ranges::any_of(engine.cluster().view().members(), is_down))
-          failure = "a node is down";
-        if (!failure) return share_directives(engine, std::move(names), std::move(finish));
-        finish([&](ReplyWriter& reply) {
-          reply.error("ERR CONFIG SET has not changed all nodes: " + *failure);
-        });
-      });
-}
-
-// If another node has sent the command, that node shares the directives.
-Words names_to_share(const CommandContext& context) {
-  Words names;
-  if (context.slots != nullptr) return names;
-  for (size_t i = kArgumentsBegin; i < arguments_end(context); i += 2) {
-    names.emplace_back(context.args[i]);
+// Returns those changes that the cluster stores as directives.
+Words cluster_wide_changes(const Settings& settings, const Words& words) {
+  Words changes;
+  for (size_t i = 0; i < words.size(); i += 2) {
+    if (settings.shared_texts({&words[i], 1}).empty()) continue;
+    changes.push_back(words[i]);
+    changes.push_back(words[i + 1]);
   }
-  return names;
+  return changes;
 }
 
-// Returns the last step of a successful CONFIG SET, which also replies.
-std::function<void(Finish)> sharing_step(const CommandContext& context) {
-  Words command;
-  if (is_for_all_nodes(context) && context.slots == nullptr)
-    command.assign(context.args.begin(), context.args.end());
-  return [&engine = context.engine, names = names_to_share(context),
-          command = std::move(command)](Finish finish) {
-    if (!command.empty()) return set_on_other_nodes(engine, command, names, std::move(finish));
-    share_directives(engine, names, std::move(finish));
-  };
-}
-
-// Returns the new value of requirepass if it must also be written to stored ACL rules of the
-// default user. In a cluster that includes an unchanged value, since another node may have changed
-// the rules.
-std::optional<std::string> new_password(const CommandContext& context) {
-  if (context.slots != nullptr || !context.engine.cluster().view().users()->contains(kDefaultUser))
+// Returns the new value of requirepass if it belongs into the stored rules of the default user.
+// In a cluster that includes an unchanged value, since another node may have changed the rules.
+std::optional<std::string> new_password(ShardEngine& engine, const Words& words, Nodes nodes) {
+  const bool creates_rules = acts_as_one_server(engine) && nodes != Nodes::local;
+  if (!creates_rules && !engine.cluster().view().users()->contains(kDefaultUser))
     return std::nullopt;
-  for (size_t i = kArgumentsBegin; i < arguments_end(context); i += 2) {
-    const bool changes =
-        context.engine.clustered() || context.args[i + 1] != context.engine.settings().password;
-    if (same_name(context.args[i], "requirepass") && changes) {
-      return std::string(context.args[i + 1]);
-    }
+  for (size_t i = 0; i < words.size(); i += 2) {
+    const bool changes = engine.clustered() || words[i + 1] != engine.settings().password;
+    if (same_name(words[i], "requirepass") && changes) return words[i + 1];
   }
   return std::nullopt;
 }
 
-// Returns the continuation of a commit, which goes on with `next` or replies with the error.
-TextsChanged then(std::function<void(Finish)> next, Finish finish) {
-  return [next = std::move(next), finish = std::move(finish)](const auto& changes) mutable {
-    if (changes) return next(std::move(finish));
-    finish([&](ReplyWriter& reply) { reply.error(error_reply_of(changes.error())); });
-  };
-}
+// ConfigSet is a client's CONFIG SET without NODES LOCAL. It commits the password and the
+// cluster-wide directives at a majority. This node's settings change within each commit, so they
+// stay as they are without a majority. It then asks the other nodes whether they could follow.
+//
+// Thread: the shard's. The functions that it passes to the control thread have their own copies.
+class ConfigSet : public std::enable_shared_from_this<ConfigSet> {
+ public:
+  ConfigSet(CommandContext& context, Words changes, Nodes nodes)
+      : engine_(context.engine),
+        changes_(std::move(changes)),
+        password_(new_password(engine_, changes_, nodes)),
+        nodes_(nodes),
+        finish_(context.defer()) {}
 
-// Applies all settings of the command, and puts the password into the default user's rules.
-void change_password(CommandContext& context, const std::string& password) {
-  auto change_both =
-      [&engine = context.engine, changes = arguments_of(context),
-       password](const cluster::SharedTexts& users) -> runtime::Result<cluster::SharedTexts> {
-    if (auto status = change(engine.control().settings(), changes); !status) {
-      return std::unexpected(status.error());
-    }
-    const auto user = users.find(kDefaultUser);
-    if (user == users.end()) return cluster::SharedTexts();
-    return cluster::SharedTexts{
-        {user->first, rules_with_password(user->second, password, engine.commands())}};
-  };
-  commit_texts(context.engine, cluster::TextKind::user, std::move(change_both),
-               then(sharing_step(context), context.defer()));
+  void begin() {
+    engine_.control().executor().post([self = shared_from_this()]() mutable {
+      ShardEngine& engine = self->engine_;
+      Settings& settings = engine.control().settings();
+      self->cluster_wide_ = cluster_wide_changes(settings, self->changes_);
+      const bool needs_commit = self->password_ || !self->cluster_wide_.empty();
+      runtime::Status status = needs_commit ? runtime::Status() : change(settings, self->changes_);
+      engine.loop().post([self = std::move(self), status = std::move(status)] {
+        if (!status) return self->fail(error_reply_of(status.error()));
+        self->commit_password();
+      });
+    });
+  }
+
+ private:
+  void commit_password() {
+    if (!password_) return commit_directives();
+    auto change_rules =
+        [&engine = engine_, changes = changes_, password = *password_](
+            const cluster::SharedTexts& users) -> runtime::Result<cluster::SharedTexts> {
+      if (auto status = change(engine.control().settings(), changes); !status)
+        return std::unexpected(status.error());
+      const auto user = users.find(kDefaultUser);
+      std::string rules = user == users.end()
+                              ? default_rules(password)
+                              : rules_with_password(user->second, password, engine.commands());
+      return cluster::SharedTexts{{std::string(kDefaultUser), std::move(rules)}};
+    };
+    commit_texts(engine_, cluster::TextKind::user, std::move(change_rules),
+                 [self = shared_from_this()](const auto& texts) {
+                   if (!texts) return self->fail(error_reply_of(texts.error()));
+                   self->commit_directives();
+                 });
+  }
+
+  // A lone node stores the values only for nodes that may join, so a full disk is no error there.
+  void commit_directives() {
+    if (cluster_wide_.empty()) return tell_other_nodes();
+    const auto own_status = std::make_shared<std::optional<runtime::Status>>();
+    auto change_texts = [&engine = engine_, changes = changes_, own_status](
+                            const cluster::SharedTexts&) -> runtime::Result<cluster::SharedTexts> {
+      Settings& settings = engine.control().settings();
+      const runtime::Status& status = own_status->emplace(change(settings, changes));
+      if (!status) return std::unexpected(status.error());
+      Words names;
+      for (size_t i = 0; i < changes.size(); i += 2) names.push_back(changes[i]);
+      return settings.shared_texts(names);
+    };
+    commit_texts(engine_, cluster::TextKind::directive, std::move(change_texts),
+                 [self = shared_from_this(), own_status](const auto& texts) {
+                   if (texts) return self->tell_other_nodes();
+                   if (self->engine_.clustered() || !*own_status)
+                     return self->fail(error_reply_of(texts.error()));
+                   self->finish_([&](ReplyWriter& reply) { reply_status(reply, **own_status); });
+                 });
+  }
+
+  void tell_other_nodes() {
+    const Words& changes = nodes_ == Nodes::all ? changes_ : cluster_wide_;
+    if (changes.empty()) return reply_after({});
+    std::vector<std::string_view> command{"config", "set"};
+    command.insert(command.end(), changes.begin(), changes.end());
+    run_admin_command(engine_, command,
+                      std::bind_front(&ConfigSet::reply_after, shared_from_this()));
+  }
+
+  // A node that is down or silent receives the cluster-wide directives later, but no local ones.
+  void reply_after(const NodeResponses& all) {
+    const bool needs_all = nodes_ == Nodes::all && changes_.size() != cluster_wide_.size();
+    NodeResponses responses = all;
+    if (!needs_all) std::erase_if(responses, [](const NodeResponse& of) { return !of.body; });
+    std::optional<std::string> failure = first_failure(engine_, responses);
+    const auto is_down = [](const auto& member) {
+      return !member.responds() && !member.is_given_up;
+    };
+    if (!failure && needs_all && std::ranges::any_of(engine_.cluster().view().members(), is_down))
+      failure = "a node is down";
+    if (failure) return fail("ERR CONFIG SET has not changed all nodes: " + *failure);
+    finish_([](ReplyWriter& reply) { reply.ok(); });
+  }
+
+  void fail(const std::string& error) {
+    finish_([&](ReplyWriter& reply) { reply.error(error); });
+  }
+
+  ShardEngine& engine_;
+  const Words changes_;
+  const std::optional<std::string> password_;
+  const Nodes nodes_;
+  Finish finish_;
+  Words cluster_wide_;  // the part of changes_ that the cluster stores as directives
+};
+
+// `scope` is the value of NODES that server::ConfigStore describes, or empty.
+void set_on_this_node(CommandContext& context, Words changes, std::string_view scope) {
+  if (!scope.empty()) {
+    changes.emplace_back("NODES");
+    changes.emplace_back(scope);
+  }
+  ask_control(
+      context,
+      [changes = std::move(changes)](ServerControl& control) {
+        return change(control.settings(), changes);
+      },
+      &reply_status);
 }
 
 void config_get_command(CommandContext& context) {
@@ -171,37 +243,23 @@ void config_get_command(CommandContext& context) {
       });
 }
 
-void set_and_share(ShardEngine& engine, Words changes, std::function<void(Finish)> share,
-                   Finish finish) {
-  engine.control().executor().post([&engine, changes = std::move(changes), share = std::move(share),
-                                    finish = std::move(finish)]() mutable {
-    engine.loop().post([status = change(engine.control().settings(), changes),
-                        share = std::move(share), finish = std::move(finish)]() mutable {
-      if (status) return share(std::move(finish));
-      finish([&](ReplyWriter& reply) { reply_status(reply, status); });
-    });
-  });
-}
-
-// A shared directive changes not even here unless an empty change has found a majority.
 void config_set_command(CommandContext& context) {
-  if (context.args.size() % 2 != 0) return context.reply.error(kSyntaxError);
-  if (changes_quorum(context, arguments_of(context))) return;
-  if (const auto password = new_password(context)) return change_password(context, *password);
-  ShardEngine& engine = context.engine;
-  auto set = std::bind_front(set_and_share, std::ref(engine), arguments_of(context),
-                             sharing_step(context));
-  if (!engine.clustered()) return set(context.defer());
-  engine.control().executor().post([&engine, names = names_to_share(context), set,
-                                    finish = context.defer()]() mutable {
-    engine.loop().post([&engine, is_local = engine.control().settings().shared_texts(names).empty(),
-                        set = std::move(set), finish = std::move(finish)]() mutable {
-      if (is_local) return set(std::move(finish));
-      commit_texts(
-          engine, cluster::TextKind::directive, [](const auto&) { return cluster::SharedTexts(); },
-          then(std::move(set), std::move(finish)));
-    });
-  });
+  Words changes = arguments_of(context);
+  const std::optional<Nodes> nodes = take_nodes(changes);
+  if (changes.size() % 2 != 0 || !nodes) return context.reply.error(kSyntaxError);
+  if (context.slots != nullptr) {
+    // Only a node of 0.14.0 passes NODES ALL on. It commits fewer directives.
+    return set_on_this_node(context, std::move(changes), nodes == Nodes::all ? "" : "OTHER");
+  }
+  if (nodes == Nodes::local) {
+    if (!new_password(context.engine, changes, *nodes))
+      return set_on_this_node(context, std::move(changes), "LOCAL");
+    return context.reply.error(
+        "ERR CONFIG SET failed (possibly related to argument 'requirepass') - all nodes share the "
+        "rules of the default user, so NODES LOCAL is not possible");
+  }
+  if (changes_quorum(context, changes)) return;
+  std::make_shared<ConfigSet>(context, std::move(changes), *nodes)->begin();
 }
 
 void config_resetstat_command(CommandContext& context) {
@@ -253,7 +311,7 @@ constexpr CommandSpec kConfigSubcommands[] = {
                 "Updates the configuration file with the current settings.",
                 {.tips = kAllNodesSucceedTips}),
     CommandSpec("set", -4, kAdmin | kNoScript | kLoading | kStale, {}, &config_set_command,
-                "data(parameter value)* NODES=nodes<ALL>?", "2.0.0", "O(N) for N directives",
+                "data(parameter value)* NODES=nodes<ALL|LOCAL>?", "2.0.0", "O(N) for N directives",
                 "Changes directives without a restart.",
                 {.tips = kAllNodesSucceedTips, .history = kConfigSetHistory, .everywhere = true}),
 };

@@ -363,26 +363,6 @@ runtime::Async<bool> fetch_definitions(ShardEngine& engine) {
   co_return missing == 0 && stored.has_value();
 }
 
-void share_directives(ShardEngine& engine, std::vector<std::string> names, Finish finish) {
-  auto shared = [&engine, finish = std::move(finish)](const auto& changes) mutable {
-    // A lone node stores the values only for nodes that may join, so a full disk is no error there.
-    const bool is_alone = !engine.clustered() && !engine.cluster().view().yet_to_join();
-    finish([&](ReplyWriter& reply) {
-      if (changes || is_alone) return reply.ok();
-      reply.error("ERR CONFIG SET has changed only this node: " + error_text(changes.error()));
-    });
-  };
-  engine.control().executor().post([&engine, names = std::move(names),
-                                    shared = std::move(shared)]() mutable {
-    engine.loop().post([&engine, texts = engine.control().settings().shared_texts(names),
-                        shared = std::move(shared)]() mutable {
-      if (texts.empty()) return shared(runtime::Result<cluster::SharedTexts>());
-      commit_texts(
-          engine, TextKind::directive, [texts](const auto&) { return texts; }, std::move(shared));
-    });
-  });
-}
-
 void serve_shared_definitions(ShardEngine& engine, cluster::PeerCalls& calls) {
   using Reply = cluster::PeerCalls::Reply;
   calls.serve(cluster::PeerService::shared_definitions,

@@ -199,7 +199,7 @@ void add_cluster_directives(std::vector<Directive>& table) {
                           0, "The announced TLS port; 0 for tls-port"));
   table.push_back(integer("cluster-announce-bus-port", &C::cluster_announce_bus_port, 0, kPortMax,
                           0, "The announced cluster port; 0 for cluster-port"));
-  table.push_back({"cluster-announce-hostname", "", "host name", kMutable,
+  table.push_back({"cluster-announce-hostname", "", "host name", kMutable | kLocal,
                    "The name that clients are given for this node; empty for none",
                    set_announce_hostname,
                    [](const Config& config) { return config.cluster_announce_hostname; }});
@@ -216,7 +216,7 @@ void add_cluster_directives(std::vector<Directive>& table) {
                        kSensitive | kHidden, "A second secret that is accepted during a rotation"));
   table.push_back(name("zone", &C::zone, cluster::Member::kNameBytesMax,
                        "The failure domain; replicas are placed in different zones"));
-  table.push_back({"availability-zone", "", "text", kMutable,
+  table.push_back({"availability-zone", "", "text", kMutable | kLocal,
                    "The zone that INFO and HELLO report; empty for that of zone",
                    set_availability_zone,
                    [](const Config& config) { return config.availability_zone; }});
@@ -232,7 +232,7 @@ void add_cluster_directives(std::vector<Directive>& table) {
                          kMutable | kShared | kAlwaysShared,
                          "Whether one node of a small cluster coordinates all keys"));
   table.push_back(integer("coordinator-priority", &C::coordinator_priority, 0,
-                          cluster::Member::kWeightMax, kMutable,
+                          cluster::Member::kWeightMax, kMutable | kLocal,
                           "The node with the highest is the single coordinator; 0 for weight"));
   table.push_back(yes_no("read-leases", &C::read_leases, kMutable,
                          "Replicas serve reads from their own memory, and writes wait for them"));

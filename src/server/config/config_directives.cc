@@ -296,7 +296,7 @@ void add_network(Table& table) {
   using C = Config;
   table.push_back({"bind", "", "addresses", kWords, "Addresses to listen on", set_bind, get_bind});
   table.push_back(integer("port", &C::port, 0, 65535, 0, "TCP port; 0 for none"));
-  table.push_back(yes_no("protected-mode", &C::protected_mode, kMutable,
+  table.push_back(yes_no("protected-mode", &C::protected_mode, kMutable | kLocal,
                          "Without a password, serve only clients of this machine"));
   table.push_back(integer("tcp-backlog", &C::tcp_backlog, 0, kIntMax, 0,
                           "Connections that may wait to be accepted"));
@@ -308,7 +308,7 @@ void add_network(Table& table) {
                        "Group of the Unix socket; empty for that of the process"));
   table.push_back(text(
       "bind-source-addr", [](auto& config) -> auto& { return config.sockets.source_address; },
-      kMutable, "IP address from which outgoing connections come; empty for any"));
+      kMutable | kLocal, "IP address from which outgoing connections come; empty for any"));
   table.push_back(integer(
       "socket-mark-id", [](auto& config) -> auto& { return config.sockets.listener_mark; }, 0,
       std::numeric_limits<uint32_t>::max(), 0, "SO_MARK of the listening sockets; 0 for none"));
@@ -323,7 +323,7 @@ void add_network(Table& table) {
 
 void add_process(Table& table) {
   using C = Config;
-  table.push_back(text("requirepass", &C::requirepass, kMutable | kSensitive,
+  table.push_back(text("requirepass", &C::requirepass, kMutable | kInUsers | kSensitive,
                        "Password of the default user; empty for none"));
   table.push_back({"user", "", "name rule …", kWords | kAccumulates | kFileOnly | kSensitive,
                    "An ACL user", add_user, [](const Config& config) { return config.users; }});
@@ -340,9 +340,10 @@ void add_process(Table& table) {
                          0, "Who may use DEBUG"));
   table.push_back(integer("threads", &C::threads, 0, 256, 0,
                           "Shard threads; 0 for half of the usable cores, at least 1"));
-  table.push_back(integer("io-threads", &C::io_threads, 0, 128, kMutable,
+  table.push_back(integer("io-threads", &C::io_threads, 0, 128, kMutable | kLocal,
                           "Threads for sockets and TLS, plus one; 0 to follow the usable cores"));
-  table.push_back(yes_no("io-threads-always-active", &C::io_threads_always_active, kMutable,
+  table.push_back(yes_no("io-threads-always-active", &C::io_threads_always_active,
+                         kMutable | kLocal,
                          "Use the I/O threads also when the shards are not busy"));
   table.push_back(integer("usable-cores", &C::usable_cores, 0, 4096, 0,
                           "Cores for the automatic numbers of threads; 0 to detect them"));
@@ -371,7 +372,7 @@ void add_durability(Table& table) {
                          "Whether dumps include JSON documents, filters and sketches"));
   table.push_back(choice("appendfsync", &C::appendfsync, {"everysec", "always", "no"}, kMutable,
                          "When the journal is synced to disk"));
-  table.push_back({"save", "", "seconds changes …", kMutable | kWords | kAccumulates,
+  table.push_back({"save", "", "seconds changes …", kMutable | kLocal | kWords | kAccumulates,
                    "Write dbfilename after so many seconds with so many changes", set_save,
                    get_save});
   table.push_back(
@@ -383,7 +384,7 @@ void add_durability(Table& table) {
                          0, "Size of a journal file"));
   table.push_back(yes_no("repair-journal", &C::repair_journal, 0,
                          "Start although synced journal records are damaged"));
-  table.push_back(yes_no("hold-data-format", &C::hold_data_format, kMutable,
+  table.push_back(yes_no("hold-data-format", &C::hold_data_format, kMutable | kLocal,
                          "Keep the last release's format, so that an upgrade can be taken back"));
   table.push_back(integer("cold-read-threads", &C::cold_read_threads, 1, 64, 0,
                           "Threads that read values which are not in memory"));
@@ -396,7 +397,7 @@ void add_memory(Table& table) {
   add_eviction_directives(table);
   table.push_back(integer("maxmemory-samples", &C::maxmemory_samples, 1, kIntMax,
                           kMutable | kShared, "Keys sampled for one eviction"));
-  table.push_back(memory("max-disk", &C::max_disk_bytes, 0, kMemoryMax, kMutable,
+  table.push_back(memory("max-disk", &C::max_disk_bytes, 0, kMemoryMax, kMutable | kLocal,
                          "Disk space for the data; 0 for no limit"));
   table.push_back(choice("value-compression", &C::value_compression,
                          {"no", "yes", "always", "auto"}, kMutable,

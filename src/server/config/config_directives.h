@@ -32,10 +32,15 @@ inline constexpr uint16_t kFileOnly = 32;  // CONFIG GET and CONFIG SET do not k
 inline constexpr uint16_t kIgnored = 64;   // it has no effect in Quorate
 // The directive is ignored, except when an empty node loads the files that a Redis has left.
 inline constexpr uint16_t kForRedisFiles = 128;
-// CONFIG SET changes it on all nodes of a cluster (dispatch/routing/shared_definitions.h).
+// All nodes of a cluster need the same value, so CONFIG SET refuses NODES LOCAL, and no node may
+// refuse the cluster's value.
 inline constexpr uint16_t kShared = 256;
-// With kShared: the nodes must agree on it, so it is shared even under `cluster-enabled yes`.
+// With kShared: CONFIG SET changes it on all nodes even under `cluster-enabled yes`.
 inline constexpr uint16_t kAlwaysShared = 512;
+// It describes a machine, so CONFIG SET changes it on one node.
+inline constexpr uint16_t kLocal = 1024;
+// The cluster stores it as a digest in the rules of the default user, and never in plain text.
+inline constexpr uint16_t kInUsers = 2048;
 
 struct Directive {
   std::string_view name;
@@ -58,6 +63,10 @@ struct Directive {
 
 // Looks up a name or alias case-insensitively. Returns nullptr if it is unknown.
 [[nodiscard]] const Directive* find_directive(std::string_view name);
+
+// Whether the cluster stores what CONFIG SET assigns to the directive, which may be null, so that
+// it holds on all nodes (dispatch/routing/shared_definitions.h).
+[[nodiscard]] bool is_cluster_wide(const Directive* directive, const Config& config);
 
 // Sets a directive from the words of a line, or from the single string of CONFIG SET. An error
 // contains only the reason, without the directive or the place.

@@ -15,6 +15,7 @@ namespace {
 constexpr int64_t kInt = std::numeric_limits<int32_t>::max();
 constexpr int64_t kLong = std::numeric_limits<int64_t>::max();
 constexpr uint16_t kFixed = 0;  // not mutable, as in Redis
+constexpr uint16_t kOfMachine = kMutable | kLocal;
 
 struct YesNoRow {
   std::string_view name, alias, default_value;
@@ -40,7 +41,7 @@ constexpr YesNoRow kYesNo[] = {
     {"repl-disable-tcp-nodelay", "", "no"},
     {"disable-thp", "", "yes", kFixed},
     {"no-appendfsync-on-rewrite", "", "no"},
-    {"aof-load-truncated", "", "yes", kMutable | kForRedisFiles},
+    {"aof-load-truncated", "", "yes", kOfMachine | kForRedisFiles},
     {"aof-use-rdb-preamble", "", "yes"},
     {"aof-timestamp-enabled", "", "no"},
     {"aof-rewrite-incremental-fsync", "", "yes"},
@@ -79,7 +80,7 @@ constexpr IntegerRow kIntegers[] = {
     {"repl-diskless-sync-max-replicas", "", "0", 0, kInt},
     {"repl-ping-replica-period", "repl-ping-slave-period", "10", 1, kInt},
     {"repl-backlog-ttl", "", "3600", 0, kLong},
-    {"replica-announce-port", "slave-announce-port", "0", 0, 65535},
+    {"replica-announce-port", "slave-announce-port", "0", 0, 65535, kOfMachine},
     {"maxmemory-eviction-tenacity", "", "10", 0, 100},
     {"hash-max-listpack-entries", "hash-max-ziplist-entries", "512", 0, kLong},
     {"list-max-listpack-size", "list-max-ziplist-size", "-2", -kInt - 1, kInt},
@@ -107,8 +108,8 @@ constexpr IntegerRow kIntegers[] = {
     {"cf-initial-size", "", "1024", 2, 1 << 30},
     {"cf-max-expansions", "", "32", 1, 65536},
     {"cf-max-iterations", "", "20", 1, 65535},
-    {"cluster-announce-client-port", "", "0", 0, kLong},
-    {"cluster-announce-client-tls-port", "", "0", 0, kLong},
+    {"cluster-announce-client-port", "", "0", 0, kLong, kOfMachine},
+    {"cluster-announce-client-tls-port", "", "0", 0, kLong, kOfMachine},
     {"cluster-blacklist-ttl", "", "60", 0, kLong},
     {"cluster-compatibility-sample-ratio", "", "0", 0, kLong},
     {"cluster-databases", "", "1", 0, kLong},
@@ -179,11 +180,11 @@ constexpr TextRow kTexts[] = {
     {"bio-cpulist", "bio_cpulist", "", kFixed},
     {"aof-rewrite-cpulist", "aof_rewrite_cpulist", "", kFixed},
     {"bgsave-cpulist", "bgsave_cpulist", "", kFixed},
-    {"replica-announce-ip", "slave-announce-ip", ""},
+    {"replica-announce-ip", "slave-announce-ip", "", kOfMachine},
     {"cluster-config-file", "", "nodes.conf", kFixed},
-    {"cluster-announce-human-nodename", "", ""},
-    {"cluster-announce-client-ipv4", "", ""},
-    {"cluster-announce-client-ipv6", "", ""},
+    {"cluster-announce-human-nodename", "", "", kOfMachine},
+    {"cluster-announce-client-ipv4", "", "", kOfMachine},
+    {"cluster-announce-client-ipv6", "", "", kOfMachine},
     {"cluster-config-save-behavior", "", "sync"},
     {"cluster-slot-stats-enabled", "", "no"},
     {"hash-seed", "", ""},
@@ -261,7 +262,7 @@ runtime::Result<std::string> check_yes_no(Words words) {
 
 // Unless it is given, `appendonly` reports whether the node has a journal.
 void add_append_only(std::vector<Directive>& table) {
-  add(table, "appendonly", "", "", kMutable | kForRedisFiles, "yes or no", check_yes_no);
+  add(table, "appendonly", "", "", kOfMachine | kForRedisFiles, "yes or no", check_yes_no);
   table.back().get = [](const Config& config) -> std::string {
     const auto given = config.ignored.find("appendonly");
     if (given != config.ignored.end()) return given->second;

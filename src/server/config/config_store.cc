@@ -1,7 +1,9 @@
 #include <algorithm>
 #include <fmt/format.h>
 #include <map>
+#include <string>
 #include <utility>
+#include <vector>
 
 #include "quorate/acl/acl_text.h"
 #include "quorate/cluster/cluster_view.h"
@@ -41,12 +43,6 @@ void find_pattern(std::string_view pattern, Found& found) {
 
 using cluster::kDirectiveValuePrefix;
 
-// Clients of a Redis Cluster send CONFIG SET to each node themselves.
-bool is_shared(const Directive* directive, const Config& config) {
-  if (directive == nullptr || !directive->has(kShared)) return false;
-  return config.cluster_enabled != Config::ClusterMode::yes || directive->has(kAlwaysShared);
-}
-
 constexpr const char* kNoAclFile =
     "This Redis instance is not configured to use an ACL file. You may want to specify users via "
     "the ACL SETUSER command and then issue a CONFIG REWRITE (assuming you have a Redis "
@@ -77,7 +73,7 @@ runtime::Status check_names(std::span<const redis::Settings::Change> changes,
       return refused(name, "can't set immutable config");
     }
     const size_t bytes_max = cluster::kTextBytesMax - kDirectiveValuePrefix.size();
-    if (directive->has(kShared) && changes[i].second.size() > bytes_max) {
+    if (is_cluster_wide(directive, current) && changes[i].second.size() > bytes_max) {
       return refused(name, fmt::format("argument must be at most {} bytes long", bytes_max));
     }
     for (size_t j = 0; j < i; ++j) {
@@ -105,7 +101,32 @@ void report_change(const Directive& directive, const Config& before, const Confi
        fmt::format("CONFIG SET has changed {}{}", directive.name, is_shown ? " to " + value : "")});
 }
 
+// Replaces the directive's value by one in the form of CONFIG SET.
+runtime::Status assign(const Directive& directive, Config& config, std::string_view value) {
+  if (directive.has(kAccumulates)) {
+    if (auto cleared = apply_directive(directive, config, {}); !cleared) return cleared;
+  }
+  return apply_directive(directive, config, Words(&value, 1));
+}
+
+runtime::Status check_may_differ(std::span<const redis::Settings::Change> changes,
+                                 const Config& config) {
+  for (const auto& [name, value] : changes) {
+    const Directive* const directive = find_directive(name);
+    if (is_cluster_wide(directive, config) && directive->has(kShared))
+      return refused(name, "all nodes need the same value, so NODES LOCAL is not possible");
+  }
+  return {};
+}
+
 }  // namespace
+
+// Clients of a Redis Cluster send CONFIG SET to each node themselves.
+bool is_cluster_wide(const Directive* directive, const Config& config) {
+  if (directive == nullptr || !directive->has(kMutable) || directive->has(kLocal | kInUsers))
+    return false;
+  return config.cluster_enabled != Config::ClusterMode::yes || directive->has(kAlwaysShared);
+}
 
 uint32_t shard_threads(const Config& config, uint32_t cores) {
   return config.threads != 0 ? config.threads : std::max<uint32_t>(cores / 2, 1);
@@ -140,15 +161,51 @@ void ConfigStore::get(std::span<const std::string_view> patterns, const Sink& si
 }
 
 runtime::Status ConfigStore::set(std::span<const Change> changes) {
+  std::string_view nodes;
+  if (changes.size() > 1 && changes.back().first == "NODES") {
+    nodes = changes.back().second;
+    changes = changes.first(changes.size() - 1);
+  }
+  if (nodes == "LOCAL") {
+    if (auto status = check_may_differ(changes, *current_); !status) return status;
+  }
+  const std::vector<Change> own =
+      nodes == "OTHER" ? unapplied(changes) : std::vector(changes.begin(), changes.end());
   const Snapshot before = current_;
-  runtime::Status status = change(changes, Origin::client);
-  if (!status) return status;
-  for (const auto& [name, value] : changes)
-    report_change(*find_directive(name), *before, *current_);
-  return status;
+  if (!own.empty()) {
+    if (auto status = change(own, Origin::client); !status) return status;
+  }
+  for (const auto& [name, value] : own) {
+    const Directive& directive = *find_directive(name);
+    refused_.erase(std::string(directive.name));
+    report_change(directive, *before, *current_);
+  }
+  if (nodes == "LOCAL") return {};
+  for (const auto& [name, value] : changes) set_names_.emplace(find_directive(name)->name);
+  return {};
 }
 
-// The cluster's directives arrive one by one, so only a client's are checked against the others.
+// Returns what remains to do of another node's CONFIG SET. A value that this node has refused is
+// tried again, because it may need the local directives of the same command. The cluster's value is
+// used for that, since the command may arrive after a later one.
+std::vector<ConfigStore::Change> ConfigStore::unapplied(std::span<const Change> changes) const {
+  std::vector<Change> rest;
+  for (const Change& change : changes) {
+    const Directive* const directive = find_directive(change.first);
+    if (!is_cluster_wide(directive, *current_)) {
+      rest.push_back(change);
+      continue;
+    }
+    const std::string name(directive->name);
+    const auto record = adopted_.find(name);
+    if (directive->has(kShared) || !refused_.contains(name) || record == adopted_.end()) continue;
+    const std::string_view text = record->second.value;
+    if (text.starts_with(kDirectiveValuePrefix))
+      rest.emplace_back(change.first, text.substr(kDirectiveValuePrefix.size()));
+  }
+  return rest;
+}
+
 runtime::Status ConfigStore::change(std::span<const Change> changes, Origin origin) {
   if (auto status = check_names(changes, *current_); !status) return status;
   const cluster::DatabaseMap map = origin == Origin::client ? databases_ : cluster::DatabaseMap();
@@ -156,17 +213,15 @@ runtime::Status ConfigStore::change(std::span<const Change> changes, Origin orig
   for (const auto& [name, value] : changes) {
     const Directive& directive = *find_directive(name);
     if (!directive.has(kMutable)) continue;
-    runtime::Status status;
-    if (directive.has(kAccumulates)) status = apply_directive(directive, *next, {});
-    if (status) status = apply_directive(directive, *next, Words(&value, 1));
-    if (!status) return refused(name, status.error().message);
+    if (auto status = assign(directive, *next, value); !status)
+      return refused(name, status.error().message);
     if (directive.name == "appendonly" && !next->persistence && directive.get(*next) == "yes") {
       return refused(name, "the node has 'persistence no', which only a restart can change");
     }
   }
   for (DatabaseMaxmemory& limit : next->database_maxmemory) limit.db = map.stored(limit.db);
-  if (origin == Origin::client) {
-    if (auto status = check_for_client(*next, changes); !status) return status;
+  if (origin == Origin::client || !find_directive(changes.front().first)->has(kShared)) {
+    if (auto status = check_change(*next, changes); !status) return status;
   }
   for (const std::string& warning : protection_warnings(*current_, *next)) {
     spdlog::warn("{}", warning);
@@ -176,8 +231,8 @@ runtime::Status ConfigStore::change(std::span<const Change> changes, Origin orig
   return {};
 }
 
-runtime::Status ConfigStore::check_for_client(const Config& next,
-                                              std::span<const Change> changes) const {
+runtime::Status ConfigStore::check_change(const Config& next,
+                                          std::span<const Change> changes) const {
   if (next.conflict_rules != current_->conflict_rules) {
     return refused("conflict-policy", "can't set immutable config, except for owner= rules");
   }
@@ -206,7 +261,7 @@ cluster::SharedTexts ConfigStore::shared_texts(std::span<const std::string> name
   cluster::SharedTexts texts;
   for (const std::string& name : names) {
     const Directive* const directive = find_directive(name);
-    if (!is_shared(directive, *current_)) continue;
+    if (!is_cluster_wide(directive, *current_)) continue;
     texts.emplace(directive->name, std::string(kDirectiveValuePrefix) + directive->get(*current_));
   }
   return texts;
@@ -231,30 +286,63 @@ void ConfigStore::adopt_quorum(const cluster::MemberList& members) {
   on_change_(current_);
 }
 
-// No value is logged, because it may be a secret.
+// The directives with kShared come first, because the others are checked against them.
 void ConfigStore::adopt_shared(const cluster::MemberList& members) {
   databases_ = cluster::DatabaseMap::of(members);
   data_format_ = cluster::common_data_format(members);
   adopt_quorum(members);
   const auto before = std::exchange(adopted_, text_records(members, cluster::TextKind::directive));
   inherit(before);
-  for (const auto& [name, record] : adopted_) {
-    const auto known = before.find(name);
-    if (known != before.end() && known->second == record) continue;
-    const Directive* const directive = find_directive(name);  // A newer release may share more.
-    if (!is_shared(directive, *current_)) continue;
-    if (!record.value.starts_with(kDirectiveValuePrefix)) continue;
-    const Change shared{name, std::string_view(record.value).substr(kDirectiveValuePrefix.size())};
-    const std::string own = directive->get(*current_);
-    if (own == shared.second) continue;
-    if (const auto status = change({&shared, 1}, Origin::cluster); !status) {
-      spdlog::warn("The cluster's '{}' cannot be applied: {}", name, status.error().message);
-    } else if (known == before.end() && own != directive->get(Config())) {
-      spdlog::warn("The cluster's '{}', set with CONFIG SET, overrides the configuration", name);
-    } else {
-      spdlog::info("Applied the cluster's '{}'", name);
+  for (const bool is_shared : {true, false}) {
+    for (const auto& [name, record] : adopted_) {
+      const auto known = before.find(name);
+      if (known != before.end() && known->second == record) continue;
+      const Directive* const directive = find_directive(name);  // A newer release may have more.
+      if (is_cluster_wide(directive, *current_) && directive->has(kShared) == is_shared)
+        adopt(name, record.value, known == before.end());
     }
   }
+}
+
+// No value is logged, because it may be a secret.
+void ConfigStore::adopt(const std::string& name, std::string_view text, bool is_first) {
+  refused_.erase(name);
+  if (!text.starts_with(kDirectiveValuePrefix)) return;
+  const Directive& directive = *find_directive(name);
+  const Change shared{name, text.substr(kDirectiveValuePrefix.size())};
+  const std::string own = directive.get(*current_);
+  if (own == shared.second) return;
+  if (const auto status = change({&shared, 1}, Origin::cluster); !status) {
+    refused_.insert(name);
+    spdlog::warn("The cluster's '{}' cannot be applied: {}", name, status.error().message);
+  } else if (is_first && own != directive.get(Config())) {
+    spdlog::warn("The cluster's '{}', set with CONFIG SET, overrides the configuration", name);
+  } else {
+    spdlog::info("Applied the cluster's '{}'", name);
+  }
+}
+
+void ConfigStore::postpone(const cluster::MemberList& members, const cluster::SharedTexts& texts) {
+  for (auto& [name, record] : text_records(members, cluster::TextKind::directive)) {
+    if (!texts.contains(name)) continue;
+    postponed_.push_back(name);
+    adopted_.insert_or_assign(name, std::move(record));
+  }
+}
+
+void ConfigStore::end_postponing() {
+  for (const std::string& name : std::exchange(postponed_, {})) adopted_.erase(name);
+}
+
+Config ConfigStore::without_cluster_values() const {
+  Config config = *current_;
+  for (const auto& [name, record] : adopted_) {
+    const Directive* const directive = find_directive(name);
+    if (!is_cluster_wide(directive, config)) continue;
+    const std::string value = directive->get(*configured_);
+    if (Config next = config; assign(*directive, next, value)) config = std::move(next);
+  }
+  return config;
 }
 
 runtime::Status ConfigStore::rewrite() {

@@ -18,25 +18,26 @@ constexpr int64_t kSessionsMax = std::numeric_limits<int32_t>::max();
 
 // CONFIG SET reloads the files whenever it names them, because their contents may have changed.
 void add_tls_directives(std::vector<Directive>& table) {
-  table.push_back(integer("tls-port", &Config::tls_port, 0, 65535, kMutable,
+  table.push_back(integer("tls-port", &Config::tls_port, 0, 65535, kMutable | kLocal,
                           "TCP port for clients with TLS; 0 for none"));
   table.push_back(choice("tls-cluster", &Config::tls_cluster, {"no", "yes", "prefer"}, 0,
                          "Whether nodes talk to each other over TLS"));
-  table.push_back(text("tls-cert-file", in_tls(&Settings::cert_file), kMutable,
+  table.push_back(text("tls-cert-file", in_tls(&Settings::cert_file), kMutable | kLocal,
                        "The server's certificate, with those that lead to its authority"));
-  table.push_back(
-      text("tls-key-file", in_tls(&Settings::key_file), kMutable, "The certificate's key"));
-  table.push_back(text("tls-key-file-pass", in_tls(&Settings::key_pass), kMutable | kSensitive,
-                       "Password of the key's file"));
-  table.push_back(text("tls-client-cert-file", in_tls(&Settings::client_cert_file), kMutable,
+  table.push_back(text("tls-key-file", in_tls(&Settings::key_file), kMutable | kLocal,
+                       "The certificate's key"));
+  table.push_back(text("tls-key-file-pass", in_tls(&Settings::key_pass),
+                       kMutable | kLocal | kSensitive, "Password of the key's file"));
+  table.push_back(text("tls-client-cert-file", in_tls(&Settings::client_cert_file),
+                       kMutable | kLocal,
                        "The certificate for outgoing connections; empty for tls-cert-file"));
-  table.push_back(text("tls-client-key-file", in_tls(&Settings::client_key_file), kMutable,
+  table.push_back(text("tls-client-key-file", in_tls(&Settings::client_key_file), kMutable | kLocal,
                        "The client certificate's key"));
   table.push_back(text("tls-client-key-file-pass", in_tls(&Settings::client_key_pass),
-                       kMutable | kSensitive, "Password of the client key's file"));
-  table.push_back(text("tls-ca-cert-file", in_tls(&Settings::ca_file), kMutable,
+                       kMutable | kLocal | kSensitive, "Password of the client key's file"));
+  table.push_back(text("tls-ca-cert-file", in_tls(&Settings::ca_file), kMutable | kLocal,
                        "Authorities that sign clients' certificates"));
-  table.push_back(text("tls-ca-cert-dir", in_tls(&Settings::ca_dir), kMutable,
+  table.push_back(text("tls-ca-cert-dir", in_tls(&Settings::ca_dir), kMutable | kLocal,
                        "A directory with more of them"));
   table.push_back(choice("tls-auth-clients", in_tls(&Settings::peers), {"no", "yes", "optional"},
                          kMutable, "Whether clients must show a certificate"));
@@ -50,7 +51,7 @@ void add_tls_directives(std::vector<Directive>& table) {
                        "Ciphers of TLS 1.3; empty for OpenSSL's"));
   table.push_back(yes_no("tls-prefer-server-ciphers", in_tls(&Settings::prefers_own_ciphers),
                          kMutable, "Choose the cipher by the server's order"));
-  table.push_back(text("tls-dh-params-file", in_tls(&Settings::dh_params_file), kMutable,
+  table.push_back(text("tls-dh-params-file", in_tls(&Settings::dh_params_file), kMutable | kLocal,
                        "Parameters for Diffie-Hellman; empty for OpenSSL's"));
   table.push_back(yes_no("tls-session-caching", in_tls(&Settings::caches_sessions), kMutable,
                          "Let clients that come back go on with their keys"));

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <charconv>
 #include <fmt/format.h>
+#include <set>
+#include <string>
 #include <utility>
 
 #include "quorate/acl/acl_user.h"
@@ -14,6 +16,8 @@
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/log.h"
 
+#include "server/config/config_directives.h"
+#include "server/config/configured_directives.h"
 #include "server/membership/peer_credentials.h"
 #include "server/membership/seed_conflict.h"
 
@@ -99,6 +103,17 @@ void keep_imported_users(const ClusterControlSettings& settings, const MemberLis
   }
 }
 
+// Returns the names of the settings that store a lone node's CONFIG SET of a directive in which
+// nodes may differ. Such a value was not meant for a cluster that the node joins later.
+std::set<std::string> lone_directive_settings(const MemberList& alone) {
+  std::set<std::string> names;
+  for (const auto& [name, record] : text_records(alone, cluster::TextKind::directive)) {
+    const Directive* const directive = find_directive(name);
+    if (directive != nullptr && !directive->has(kShared)) names.insert(record.name);
+  }
+  return names;
+}
+
 }  // namespace
 
 cluster::Setting fixed_key_setting(uint64_t key, const object::NodeId& writer) {
@@ -152,6 +167,7 @@ MemberList list_alone(const ClusterControlSettings& settings, const MemberList* 
     copy_texts(*list_before, list, cluster::TextKind::search_index);
     copy_texts(*list_before, list, cluster::TextKind::colocation);
     copy_seed_marks(*list_before, list);
+    ConfiguredDirectives::copy_record(settings.node, *list_before, list);
     for (const auto kind : {cluster::TextKind::user, cluster::TextKind::directive}) {
       copy_texts(*list_before, list, kind, cluster::kClusterTextVersion);
     }
@@ -213,10 +229,11 @@ MemberList list_to_join(const MemberList& alone, const object::NodeId& self) {
   MemberList list;
   list.merge(own);
   const std::vector<cluster::Setting> quorum = cluster::quorum_settings({}, self);
+  const std::set<std::string> lone_directives = lone_directive_settings(alone);
   for (const auto& [name, setting] : alone.settings()) {
     const bool is_of_ring = name == cluster::kConfigurationSetting || name == kClusterKeySetting ||
                             std::ranges::contains(quorum, name, &cluster::Setting::name);
-    if (!is_of_ring) list.merge(setting);
+    if (!is_of_ring && !lone_directives.contains(name)) list.merge(setting);
   }
   return list;
 }

@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <csignal>
+#include <iterator>
 #include <utility>
 
 #include "quorate/acl/acl_text.h"
@@ -7,6 +8,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/runtime/allocator.h"
+#include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
 #include "quorate/runtime/process.h"
 #include "quorate/server/process/log.h"
@@ -178,6 +180,9 @@ runtime::Status NodeImpl::open_cluster() {
           "database-maxmemory needs all nodes to be upgraded, and hold-data-format to be off");
     }
   }
+  // An edited value applies from the start, because the cluster's may keep the node from joining.
+  configured_directives_.start(data_.identity().node, config);
+  config_.postpone(cluster_->members(), configured_directives_.edits(cluster_->members()));
   config_.adopt_shared(cluster_->members());
   open_history();
   load_fence_ = std::make_unique<LoadFence>(*loop_, *cluster_, data_.identity().node);
@@ -240,6 +245,7 @@ runtime::Status NodeImpl::read_configured_users(ClusterControlSettings& settings
   config_.on_rewrite([this] {
     configured_users_.note_saved_password(requirepass());
     loop_->post([this] { record_configured_users(); });
+    record_rewritten_directives();
   });
   return {};
 }
@@ -258,6 +264,43 @@ void NodeImpl::record_configured_users() {
   cluster_->change_settings(records, [](const runtime::Status& status) {
     if (!status) spdlog::warn("{}", status.error().message);
   });
+}
+
+std::vector<cluster::Setting> NodeImpl::settings_on_catching_up(const cluster::MemberList& members,
+                                                                bool may_override) {
+  has_reconciled_users_ = true;
+  auto settings = configured_users_.reconcile(members, requirepass(), may_override);
+  std::ranges::move(reconcile_directives(members), std::back_inserter(settings));
+  return settings;
+}
+
+// A CONFIG SET since the start is later than the configuration.
+std::vector<cluster::Setting> NodeImpl::reconcile_directives(const cluster::MemberList& members) {
+  has_reconciled_directives_ = true;
+  cluster::SharedTexts edits = configured_directives_.edits(members);
+  std::erase_if(edits, [this](const auto& edit) { return config_.was_set(edit.first); });
+  for (const auto& [name, text] : edits) {
+    runtime::log_event(runtime::EventKind::configuration, runtime::Severity::notice,
+                       "'" + name + "' was edited, and replaces the value from CONFIG SET");
+  }
+  auto settings = text_settings(members, cluster::TextKind::directive, edits);
+  std::ranges::move(configured_directives_.record(members), std::back_inserter(settings));
+  loop_->post([this] {  // By then the member list has the settings.
+    config_.end_postponing();
+    config_.adopt_shared(cluster_->members());
+  });
+  return settings;
+}
+
+// Otherwise the next start would take the rewritten file for an edited one.
+void NodeImpl::record_rewritten_directives() {
+  configured_directives_.note_rewrite(*config_.current());
+  if (!has_reconciled_directives_) return;
+  cluster_->change_settings(
+      [this](const cluster::MemberList& members) { return configured_directives_.record(members); },
+      [](const runtime::Status& status) {
+        if (!status) spdlog::warn("{}", status.error().message);
+      });
 }
 
 void NodeImpl::catch_signals() {
@@ -281,7 +324,7 @@ runtime::Status NodeImpl::listen() {
     shard->assembly().set_cluster(std::make_shared<const redis::ClusterReplies>(cluster_->view()));
   }
   catch_signals();
-  return clients_.listen(start_.config);
+  return clients_.listen(*config_.current());
 }
 
 runtime::Status NodeImpl::recover() {
@@ -324,7 +367,7 @@ runtime::Status NodeImpl::recover() {
   }
   if (start_.config.persistence) renew_mark(stores);
   note_losses(data_.identity(), data_.has_stopped_cleanly(), recovery_, task);
-  if (sync_policy(start_.config) == storage::SyncPolicy::always) record_syncs_always(true);
+  if (sync_policy(*config_.current()) == storage::SyncPolicy::always) record_syncs_always(true);
   for (const std::string& line : recovery_.torn) spdlog::warn("{}", line);
   info_.recovered_keys = recovery_.keys;
   info_.recovery_ms = (clock_->monotonic_us() - began_us) / 1000;

@@ -16,6 +16,7 @@
 #include "quorate/storage/store/recovery.h"
 
 #include "server/config/access.h"
+#include "server/config/configured_directives.h"
 #include "server/history/cluster_history.h"
 #include "server/membership/load_fence.h"
 #include "server/membership/peer_acceptor.h"
@@ -133,10 +134,7 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   std::vector<cluster::Setting> settings_on_serving(const cluster::MemberList& members,
                                                     bool is_new) override;
   std::vector<cluster::Setting> settings_on_catching_up(const cluster::MemberList& members,
-                                                        bool may_override) override {
-    has_reconciled_users_ = true;
-    return configured_users_.reconcile(members, requirepass(), may_override);
-  }
+                                                        bool may_override) override;
 
  private:
   // Passes the credentials for peer connections to the shards, if they have changed.
@@ -174,6 +172,9 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   runtime::Status read_configured_users(ClusterControlSettings& settings);
   // Lets the cluster remember the users and the password that this node would start with now.
   void record_configured_users();
+  // Returns the settings by which the node's edited directives replace those of the cluster.
+  std::vector<cluster::Setting> reconcile_directives(const cluster::MemberList& members);
+  void record_rewritten_directives();
   // Announces to all nodes whether the link to the master is up.
   void publish_master_link(bool linked);
   runtime::Status prepare_node_tls();
@@ -198,7 +199,8 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   redis::CommandTable commands_;
   ConfigStore config_;
   ConfiguredUsers configured_users_{commands_};
-  bool has_reconciled_users_ = false;
+  ConfiguredDirectives configured_directives_;
+  bool has_reconciled_users_ = false, has_reconciled_directives_ = false;
   LogLimiter log_limiter_;
   std::shared_ptr<NodeTls> node_tls_;                  // null if peers use plain text
   std::unique_ptr<runtime::Connector> tls_connector_;  // to peers; null without TLS

@@ -91,10 +91,14 @@ void NodeImpl::follow_configured_master() {
 
 std::vector<cluster::Setting> NodeImpl::settings_on_serving(const cluster::MemberList& members,
                                                             bool is_new) {
-  if (dump_load_ != nullptr) return {};  // See follow_configured_master().
+  // A member of a cluster waits until it has caught up.
+  auto settings =
+      members.size() == 1 ? reconcile_directives(members) : std::vector<cluster::Setting>();
+  if (dump_load_ != nullptr) return settings;  // See follow_configured_master().
   const bool is_promoted = cluster::promotion_of(members) != cluster::Promotion::none;
   const bool has_own_keys = !is_new && (is_promoted || !holds_only_loaded_keys_);
-  return replicaof_settings(start_.config, members, has_own_keys);
+  settings.append_range(replicaof_settings(start_.config, members, has_own_keys));
+  return settings;
 }
 
 void NodeImpl::load_dump(const std::vector<std::string>& names,

@@ -21,7 +21,7 @@ void NodeImpl::left() {
 // A cluster that was formed by CLUSTER MEET has no seeds, so its members take their place.
 void NodeImpl::start_over() {
   if (std::exchange(leaving_, true)) return;
-  next_start_ = {*config_.current(), start_.config_file, {}, start_.version};
+  next_start_ = {config_.without_cluster_values(), start_.config_file, {}, start_.version};
   if (start_.config.cluster_seeds.empty()) {
     next_start_->config.cluster_seeds = seeds_of(cluster_->members());
   }

@@ -1,4 +1,4 @@
-// These functions commit a change of the users, function libraries, search indexes or shared
+// These functions commit a change of the users, function libraries, search indexes or
 // directives at a majority of the members (docs/internals/consensus.md, "Shared definitions").
 //
 // The client's node is the proposer of CASPaxos (Rystsov, 2018). It has a majority promise its
@@ -14,7 +14,6 @@
 #pragma once
 
 #include <string>
-#include <vector>
 
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/engine/command_context.h"
@@ -37,9 +36,6 @@ std::string error_reply_of(const runtime::Error& failure);
 bool has_definition_quorum(const cluster::ClusterView& view);
 // Stores the newest definitions that a majority has. Returns false if no majority responds.
 runtime::Async<bool> fetch_definitions(ShardEngine& engine);
-
-// Commits the current values of the named directives, and replies. Local directives are ignored.
-void share_directives(ShardEngine& engine, std::vector<std::string> names, Finish finish);
 
 void serve_shared_definitions(ShardEngine& engine, cluster::PeerCalls& calls);
 

@@ -18,6 +18,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -294,8 +295,14 @@ void hide_passwords(std::span<char*> arguments);
 [[nodiscard]] std::string rewritten(std::string_view text, const Config& config);
 
 // ConfigStore owns the configuration of a running node and implements CONFIG GET and CONFIG SET.
-// Every successful set() publishes a new snapshot through `on_change` before it returns. Thread:
-// the control thread only.
+// Every successful set() publishes a new snapshot through `on_change` before it returns.
+//
+// The last change that set() gets may have the name NODES. The value LOCAL refuses the directives
+// that all nodes must share. The value OTHER says that another node has run the command, and has
+// committed its cluster-wide directives. Those are then only checked: set() fails if this node
+// cannot apply the cluster's value.
+//
+// Thread: the control thread only.
 class ConfigStore final : public redis::Settings {
  public:
   using Snapshot = std::shared_ptr<const Config>;
@@ -306,8 +313,8 @@ class ConfigStore final : public redis::Settings {
 
   // A Check can veto a configuration before set() publishes it. The client receives its error.
   using Check = std::function<runtime::Status(const Config& next, std::span<const Change> changes)>;
-  // The checks run in the order in which they were added. They cannot veto the cluster's shared
-  // directives: a node that kept `tls-replication no` would connect in plain text.
+  // The checks run in the order in which they were added. They cannot veto the cluster's value
+  // of a directive with kShared: a node that kept `tls-replication no` would connect in plain text.
   void add_check(Check check) { checks_.push_back(std::move(check)); }
   // `callback` gets the lines of the users whenever a command has read or written the file that has
   // them.
@@ -327,9 +334,16 @@ class ConfigStore final : public redis::Settings {
   [[nodiscard]] runtime::Status write_users(const std::string& lines) override;
   // Updates Config::users from the cluster settings, without calling `on_change`.
   void update_users(const cluster::SharedTexts& users);
-  // Applies the shared directives that have changed in the cluster settings since the last call.
-  // With `cluster-enabled yes`, no directive is shared.
+  // Applies the directives that have changed in the cluster settings since the last call.
   void adopt_shared(const cluster::MemberList& members);
+  // Makes adopt_shared() skip the cluster's present values of the directives in `texts`, until
+  // end_postponing() is called.
+  void postpone(const cluster::MemberList& members, const cluster::SharedTexts& texts);
+  void end_postponing();
+  // Whether a CONFIG SET has named the directive since the start.
+  bool was_set(const std::string& name) const { return set_names_.contains(name); }
+  // Returns the current configuration with the configured values in place of the cluster's.
+  Config without_cluster_values() const;
   // Returns the shared texts that this node must change, once after its start, so that other
   // members inherit the directives of its region.
   cluster::SharedTexts inheritable_changes(const cluster::MemberList& members,
@@ -340,9 +354,11 @@ class ConfigStore final : public redis::Settings {
 
   void inherit(const Records& before);
   void adopt_quorum(const cluster::MemberList& members);
+  void adopt(const std::string& name, std::string_view text, bool is_first);
+  std::vector<Change> unapplied(std::span<const Change> changes) const;
   enum class Origin : uint8_t { client, cluster };
   runtime::Status change(std::span<const Change> changes, Origin origin);
-  runtime::Status check_for_client(const Config& next, std::span<const Change> changes) const;
+  runtime::Status check_change(const Config& next, std::span<const Change> changes) const;
 
   Snapshot current_;
   const Snapshot configured_ = current_;  // as at the start
@@ -353,6 +369,9 @@ class ConfigStore final : public redis::Settings {
   std::function<void(const std::string&)> on_users_file_ = [](const std::string&) {};
   std::function<void()> on_rewrite_ = [] {};
   Records adopted_;  // by the directive's name
+  std::vector<std::string> postponed_;
+  std::set<std::string> set_names_;
+  std::set<std::string> refused_;  // This node could not apply the cluster's values of these.
   // These are the cluster's, as of the last adopt_shared().
   cluster::DatabaseMap databases_;
   uint64_t data_format_ = cluster::kNewestDataFormat;

@@ -122,6 +122,27 @@ class ThreeNodes(Case):
         self.assertEqual(call(self.nodes[1], "CLIENT", "UNPAUSE"), b"OK")
         self.assertEqual(sorted(client.read() for client in clients), [1, 2, 3])
 
+    def test_scripts_without_writes_run_during_a_pause(self):
+        body = "return redis.call('EXISTS', 'nothing')"
+        script = f"#!lua flags=no-writes\n{body}"
+        library = (f"#!lua name=reads\nredis.register_function('unflagged', function() {body} end)\n"
+                   f"redis.register_function{{function_name='flagged', callback=function() {body} end, "
+                   "flags={'no-writes'}}")
+        self.assertEqual(call(self.nodes[0], "FUNCTION", "LOAD", library), b"reads")
+        digest = call(self.nodes[0], "SCRIPT", "LOAD", script)
+        self.assertEqual(call(self.nodes[0], "CLIENT", "PAUSE", 60_000, "WRITE"), b"OK")
+        self.addCleanup(call, self.nodes[0], "CLIENT", "UNPAUSE")
+        reads = [("EVAL", script + " ", 1, "nothing"), ("EVALSHA", digest, 0), ("FCALL", "flagged", 0)]
+        for node in self.nodes:
+            client = self.connect(node, timeout_s=5)
+            self.assertEqual(client.pipeline(reads), [0] * 3)
+            self.assertEqual(client.pipeline([("MULTI",), *reads, ("EXEC",)])[-1], [0] * 3)
+            self.connect(node).send("EVAL", body, 0)
+            self.connect(node).send("FCALL", "unflagged", 0)
+            client.pipeline([("MULTI",), reads[0], ("SET", "held", 1)])
+            client.send("EXEC")
+            wait_for_blocked(node, 3)
+
     def test_a_blocked_pop_takes_nothing_during_a_pause(self):
         consumer = self.connect(self.nodes[1])
         consumer.send("BLPOP", "jobs", 0)
@@ -152,8 +173,7 @@ class ThreeNodes(Case):
 
     def test_keyspace_events_of_all_nodes_follow_one_config_set(self):
         self.addCleanup(call, self.nodes[2], "CONFIG", "SET", "notify-keyspace-events", "")
-        self.assertEqual(call(self.nodes[0], "CONFIG", "SET", "Notify-Keyspace-Events", "Eg$x", "hz", 7), b"OK")
-        self.assertEqual([setting(node, "hz") for node in self.nodes], ["7", "10", "10"])
+        self.assertEqual(call(self.nodes[0], "CONFIG", "SET", "Notify-Keyspace-Events", "Eg$x"), b"OK")
         subscriber = self.connect(self.nodes[1])
         subscriber.call("SUBSCRIBE", "__keyevent@0__:set")
         keys = {b"session:%d" % i for i in range(30)}
@@ -168,15 +188,15 @@ class ThreeNodes(Case):
 
     def test_a_local_directive_is_set_on_all_nodes_on_request(self):
         def limits():
-            return [int(setting(node, "maxmemory")) >> 30 for node in self.nodes]
+            return [int(setting(node, "max-disk")) >> 30 for node in self.nodes]
 
-        self.addCleanup(call, self.nodes[0], "CONFIG", "SET", "maxmemory", 0, "NODES", "ALL")
-        self.assertEqual(call(self.nodes[1], "CONFIG", "SET", "maxmemory", "2gb", "nodes", "all"), b"OK")
+        self.addCleanup(call, self.nodes[0], "CONFIG", "SET", "max-disk", 0, "NODES", "ALL")
+        self.assertEqual(call(self.nodes[1], "CONFIG", "SET", "max-disk", "2gb", "nodes", "all"), b"OK")
         self.assertEqual(limits(), [2, 2, 2])
-        self.assertEqual(call(self.nodes[2], "CONFIG", "SET", "maxmemory", "3gb"), b"OK")
+        self.assertEqual(call(self.nodes[2], "CONFIG", "SET", "max-disk", "3gb"), b"OK")
         self.assertEqual(limits(), [2, 2, 3])
         for words in (("much", "NODES", "ALL"), ("1gb", "NODES", "SOME")):
-            self.assertIsInstance(call(self.nodes[0], "CONFIG", "SET", "maxmemory", *words), wire.ReplyError)
+            self.assertIsInstance(call(self.nodes[0], "CONFIG", "SET", "max-disk", *words), wire.ReplyError)
         self.assertEqual(limits(), [2, 2, 3])
 
     def test_clients_of_all_nodes_are_listed_and_killed(self):
@@ -190,9 +210,9 @@ class ThreeNodes(Case):
         for command in ("LIST", "KILL"):
             self.assertEqual(admin.call("CLIENT", command, "NODES", "SOME"), "ERR syntax error")
         other = self.connect(self.nodes[1]).call("CLIENT", "ID")
-        self.assertEqual(admin.call("CLIENT", "KILL", "ID", other, "NODES", "ALL"), 1)
-        self.assertEqual(admin.call("CLIENT", "KILL", "TYPE", "pubsub"), 1)
-        self.assertEqual(admin.call("CLIENT", "KILL", "NODES", "ALL", "TYPE", "pubsub"), 2)
+        self.assertEqual(admin.call("CLIENT", "KILL", "ID", other), 1)
+        self.assertEqual(admin.call("CLIENT", "KILL", "TYPE", "pubsub", "NODES", "LOCAL"), 1)
+        self.assertEqual(admin.call("CLIENT", "KILL", "TYPE", "pubsub"), 2)
         wait_until("no subscribers", lambda: admin.call("CLIENT", "LIST", "TYPE", "pubsub", "NODES", "ALL") == b"txt:")
 
     def test_concurrent_kills_count_a_client_once(self):
@@ -288,11 +308,11 @@ class Restarts(Case):
         first, second, last = self.cluster().nodes
         last.kill()
         for gigabytes in (2, 3):  # The second command comes after the failure has been detected.
-            reply = call(first, "CONFIG", "SET", "maxmemory", f"{gigabytes}gb", "NODES", "ALL")
+            reply = call(first, "CONFIG", "SET", "max-disk", f"{gigabytes}gb", "NODES", "ALL")
             self.assertIsInstance(reply, wire.ReplyError)
-            self.assertEqual({setting(node, "maxmemory") for node in (first, second)}, {str(gigabytes << 30)})
+            self.assertEqual({setting(node, "max-disk") for node in (first, second)}, {str(gigabytes << 30)})
             wait_until("the node is dead", lambda: any(b"dead" in member for member in call(first, "DYN.MEMBERS")), 60)
-        self.assertEqual(setting(last.start(), "maxmemory"), "0")
+        self.assertEqual(setting(last.start(), "max-disk"), "0")
 
     def test_a_lone_node_forgets_a_directive_at_a_restart_but_passes_it_to_a_new_node(self):
         servers = self.cluster(1)
@@ -309,15 +329,33 @@ class Restarts(Case):
         first, _, last = servers.nodes
         last.kill()
         wait_until("a pause without the node", lambda: call(first, "CLIENT", "PAUSE", 60_000, "WRITE") == b"OK")
-        servers.nodes[2].start()
-        servers.wait_until_agreed()
+        self.assert_holds_a_write(last.start())
 
-        def holds_a_write():
-            writer = self.connect(last)
+    def assert_holds_a_write(self, node):
+        def holds():
+            writer = self.connect(node)
             writer.send("SET", "key", 1)
-            return not select.select([writer.socket], [], [], 0.2)[0] and last.info("clients")["blocked_clients"] != "0"
+            if select.select([writer.socket], [], [], 0.2)[0]:
+                self.assertIsInstance(writer.read(), wire.ReplyError)
+                return False
+            return node.info("clients")["blocked_clients"] != "0"
 
-        wait_until("the returned node is paused", holds_a_write)
+        wait_until("the node is paused", holds)
+
+    def test_a_pause_survives_the_restart_of_all_nodes_and_ends_for_one_that_is_down(self):
+        servers = self.cluster()
+        first, second, last = servers.nodes
+        self.assertEqual(call(first, "CLIENT", "PAUSE", 600_000), b"OK")
+        servers.kill()
+        for node in servers.nodes:
+            node.start()
+        servers.wait_until_up()
+        self.assert_holds_a_write(first)
+        last.kill()
+        wait_until("the end of the pause", lambda: call(second, "CLIENT", "UNPAUSE") == b"OK")
+        last.start()
+        for node in servers.nodes:
+            wait_until("a write", lambda of=node: call(of, "SET", "key", 2) == b"OK")
 
 
 class OtherShapes(Case):
@@ -402,8 +440,13 @@ class OtherShapes(Case):
         first, second, _ = self.cluster(options=[("cluster-enabled", "yes")]).nodes
         self.assertEqual(call(first, "CONFIG", "SET", "maxmemory-policy", "allkeys-lru"), b"OK")
         self.assertEqual(setting(second, "maxmemory-policy"), "noeviction")
+        self.assertEqual(call(first, "CONFIG", "SET", "hz", 7), b"OK")
+        self.assertEqual(setting(second, "hz"), "10")
+        self.assertEqual(call(first, "CONFIG", "SET", "hz", 8, "NODES", "ALL"), b"OK")
+        self.assertEqual(setting(second, "hz"), "8")
         self.connect(second).call("SUBSCRIBE", "news")
         self.assertEqual(call(first, "PUBLISH", "news", "x"), 0)
+        self.assertEqual(call(first, "CLIENT", "KILL", "TYPE", "pubsub"), 0)
         self.assertEqual(call(first, "CLIENT", "PAUSE", 60_000), b"OK")
         self.assertEqual(call(second, "PING"), b"PONG")
 

@@ -2,21 +2,61 @@
 
 #include <algorithm>
 #include <array>
+#include <charconv>
+#include <fmt/format.h>
 #include <string>
 #include <utility>
 
+#include "quorate/cluster/shared_texts.h"
+#include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/scripts/function_libraries.h"
+#include "quorate/scripts/script_library.h"
 #include "quorate/session/session_table.h"
 
 #include "session/blocking_pop.h"
 
 namespace quorate::redis {
+namespace {
+
+// The first argument is a script's text, its digest or a function's name. An unknown script may
+// write.
+bool runs_script_without_writes(ShardEngine& engine, const Request& request) {
+  if (!runs_script(*request.spec)) return false;
+  const std::string_view name = request.args[1];
+  const std::shared_ptr<Script> function = engine.functions().find(name);
+  const std::shared_ptr<Script> script =
+      name.starts_with("#!")
+          ? engine.scripts().add(name, ScriptLibrary::Keep::until_evicted).value_or(nullptr)
+          : engine.scripts().find(name);
+  const auto may_write = [](const std::shared_ptr<Script>& found) {
+    return found != nullptr && !found->has(script_flag::kNoWrites);
+  };
+  return (function != nullptr || script != nullptr) && !may_write(function) && !may_write(script);
+}
+
+}  // namespace
+
+StoredPause StoredPause::parse(std::string_view text) {
+  StoredPause pause;
+  if (!text.starts_with(cluster::kDirectiveValuePrefix)) return pause;
+  text.remove_prefix(cluster::kDirectiveValuePrefix.size());
+  std::from_chars(text.data(), text.data() + text.size(), pause.until_ms);
+  pause.only_writes = !text.ends_with(" ALL");
+  return pause;
+}
+
+std::string StoredPause::text() const {
+  return fmt::format("{}{} {}", cluster::kDirectiveValuePrefix, until_ms,
+                     only_writes ? "WRITE" : "ALL");
+}
 
 void ClientPause::begin(uint64_t until_ms, bool only_writes) {
   by_command_ = std::max(by_command_, only_writes ? Scope::writes : Scope::all);
   until_ms_ = std::max(until_ms_, until_ms);
+  is_restored_ = false;
   end_timer_ = engine_.loop().start_timer(remaining_ms() * 1000, 0, [this] { end(); });
   update();
 }
@@ -24,7 +64,7 @@ void ClientPause::begin(uint64_t until_ms, bool only_writes) {
 void ClientPause::end() {
   by_command_ = Scope::nothing;
   until_ms_ = 0;
-  extends_ = false;
+  is_restored_ = false;
   update();
   engine_.sessions().resume_blocking_pops();
 }
@@ -34,12 +74,31 @@ uint64_t ClientPause::remaining_ms() const {
   return until_ms_ - std::min(engine_.loop().clock().wall_ms(), until_ms_);
 }
 
-void ClientPause::follow_view() {
-  if (!extends_) return;
-  const std::string timeout = std::to_string(remaining_ms());
-  const std::array<std::string_view, 5> command{
-      "client", "pause", timeout, by_command_ == Scope::all ? "ALL" : "WRITE", kWithoutDrain};
-  run_admin_command(engine_, command, [](const NodeResponses&) {});
+// The stored pause includes all earlier ones that still last, so it replaces this shard's.
+void ClientPause::follow(const cluster::ClusterView& view) {
+  const auto records = text_records(view.definitions(), cluster::TextKind::directive);
+  const auto record = records.find(StoredPause::kName);
+  if (record == records.end() || record->second == stored_) return;
+  stored_ = record->second;
+  const StoredPause pause = StoredPause::parse(stored_.value);
+  if (pause.until_ms <= engine_.loop().clock().wall_ms()) {
+    if (is_by_command()) end();
+    return;
+  }
+  const bool is_restored = is_restored_ || !is_by_command();
+  by_command_ = Scope::nothing;
+  until_ms_ = 0;
+  begin(pause.until_ms, pause.only_writes);
+  is_restored_ = is_restored;
+}
+
+// A restart ends a pause of Redis, but not a stored one. So a node that has restarted serves the
+// commands that use no data, or nobody could end a long CLIENT PAUSE ALL.
+bool ClientPause::exempts(const Request& request) const {
+  const CommandSpec& spec = *request.spec;
+  if (paused_ == Scope::all)
+    return is_restored_ && !by_snapshot_ && !spec.uses_data() && !spec.may_write();
+  return !spec.may_write() || runs_script_without_writes(engine_, request);
 }
 
 void ClientPause::drain(std::move_only_function<void(bool drained)> done) {

@@ -95,7 +95,7 @@ Dispatch MultiExec::exec(const Request& request) {
     return Dispatch::go_on;
   }
   const ExecRequest whole(client_, request, engine_);
-  if (!session_.path().passes_pause(whole.may_write())) return Dispatch::stop;
+  if (!session_.path().passes_pause(request, whole.may_write())) return Dispatch::stop;
   const bool are_keys_moving = engine_.placement().is_changing();
   if (are_keys_moving) {
     const auto next = engine_.sessions().gate().intercept(
@@ -126,7 +126,9 @@ Dispatch MultiExec::exec(const Request& request) {
   if (whole.may_write()) engine_.spanning_writes().note(whole.request());
   const RequestCopies& commands = client_.transaction->commands;
   for (size_t i = 0; client_.tracking != nullptr && i < commands.size(); ++i) {
-    engine_.tracking().remember(client_, commands.request(i));
+    Request command = commands.request(i);
+    command.origin = request.origin;
+    engine_.tracking().remember(client_, command);
   }
   end({});
   return Dispatch::go_on;

@@ -332,8 +332,8 @@ void Pipeline::send_retries() {
       continue;
     }
     // A request with a sink is part of an operation that has begun, and is not paused.
-    const bool is_paused =
-        retry.recipient.place != nullptr && pause.applies_to(request.spec->may_write());
+    const bool is_paused = retry.recipient.place != nullptr &&
+                           pause.applies_to(request.spec->may_write()) && !pause.exempts(request);
     const bool runs_alone = retry.needs_transaction ||
                             (!runs_script(*request.spec) && !fits_into_batch(engine_, request));
     if ((is_paused || runs_alone) && sent != 0) break;

@@ -8,6 +8,7 @@
 #include "quorate/dispatch/colocation/spanning_writes.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/command_runner.h"
+#include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/sort_script.h"
 #include "quorate/engine/shard_engine.h"
@@ -28,6 +29,23 @@ RequestPath::RequestPath(Session& session, ShardEngine& engine, ClientState& cli
       runner_(engine.runner()),
       client_(client) {}
 
+// A transaction has one origin for all its commands. If it has a CLIENT CACHING, that may ask for
+// the reads of a later script.
+uint64_t RequestPath::tracking_origin(const Request& request) const {
+  if (request.spec == nullptr) return client_.origin;
+  bool is_wanted = wants_next_reads(*client_.tracking);
+  bool has_scripts = runs_script(*request.spec);
+  if (client_.transaction != nullptr && request.spec->code == CommandCode::exec) {
+    const RequestCopies& queued = client_.transaction->commands;
+    for (size_t i = 0; i < queued.size(); ++i) {
+      const CommandSpec& spec = *queued.request(i).spec;
+      is_wanted = is_wanted || spec.code == CommandCode::client_caching;
+      has_scripts = has_scripts || runs_script(spec);
+    }
+  }
+  return is_wanted && has_scripts ? engine_.tracking().origin_of_script(client_) : client_.origin;
+}
+
 Dispatch RequestPath::run(const Request& request) {
   if (table_.definitions().is_running() && needs_definitions(request, client_)) [[unlikely]] {
     session_.block();
@@ -42,7 +60,7 @@ Dispatch RequestPath::run(const Request& request) {
   if (client_.transaction != nullptr) [[unlikely]]
     return MultiExec(session_).run(request);
   if (!check(request, session_.replies().tail())) return Dispatch::go_on;
-  if (!passes_pause(request.spec->may_write())) return Dispatch::stop;
+  if (!passes_pause(request, request.spec->may_write())) return Dispatch::stop;
   if (engine_.placement().is_changing()) [[unlikely]] {
     if (const std::optional<Dispatch> next = table_.gate().intercept(session_, request))
       return *next;
@@ -52,8 +70,18 @@ Dispatch RequestPath::run(const Request& request) {
   return next;
 }
 
-bool RequestPath::passes_pause(bool writes) {
-  if (table_.pause().applies_to(writes)) [[unlikely]] {
+bool RequestPath::is_exempt_from_pause(const Request& request) const {
+  if (!table_.pause().exempts(request)) return false;
+  if (client_.transaction == nullptr) return true;
+  const RequestCopies& queued = client_.transaction->commands;
+  for (size_t i = 0; i < queued.size(); ++i) {
+    if (!table_.pause().exempts(queued.request(i))) return false;
+  }
+  return true;
+}
+
+bool RequestPath::passes_pause(const Request& request, bool writes) {
+  if (table_.pause().applies_to(writes) && !is_exempt_from_pause(request)) [[unlikely]] {
     session_.block();
     table_.pause().add(session_.shared_from_this());
     return false;
@@ -97,7 +125,7 @@ bool RequestPath::check(const Request& request, OutputBuffer& out) {
 void RequestPath::run_here(const Request& request, OutputBuffer& out) {
   std::function<Finish()> deferred;
   if (request.keys.empty() || request.spec->has(command_flag::kNoMandatoryKeys)) {
-    deferred = [this, reads = !request.keys.empty() && client_.tracking != nullptr] {
+    deferred = [this, reads = client_.tracking != nullptr && runs_script(*request.spec)] {
       return counting_errors(
           session_.defer(reads ? Session::Messages::behind_reply : Session::Messages::at_once));
     };

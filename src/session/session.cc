@@ -241,6 +241,8 @@ size_t Session::run_requests(const RequestBatch& batch, size_t first, size_t end
                     client_.db,      client_.protocol, client_.no_touch,
                     client_.quorums, client_.origin,   client_.restricted_as};
     request.may_exceed_memory = request.by_internal_client = client_.is_internal;
+    if (client_.tracking != nullptr) [[unlikely]]
+      request.origin = path_.tracking_origin(request);
     if (i + 1 < end && !client_.reads_replicas) {
       request.successors = i + 1 < writes_end ? Successors::writes : Successors::reads;
     }

@@ -1,6 +1,9 @@
 // ClientPause makes the sessions of one shard wait: for CLIENT PAUSE, for the barrier of a
 // snapshot, for a query that writes would starve, and for backpressure.
 //
+// A cluster stores a CLIENT PAUSE among its shared definitions (StoredPause). A node that starts or
+// returns fetches those before it runs a command on data (definition_refresh.h).
+//
 // Backpressure applies while the checkpoint of any shard lags behind its journal, or while a shard
 // without a disk waits for the sweep of its tombstones. It pauses writes on all shards, because any
 // session may write to the lagging one. A session that reaches a paused command waits with all its
@@ -13,16 +16,31 @@
 #include <list>
 #include <memory>
 #include <set>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include "quorate/cluster/cluster_view.h"
+#include "quorate/engine/request.h"
 #include "quorate/runtime/loop.h"
 
 namespace quorate::redis {
 
 class Session;
 class ShardEngine;
+
+// A CLIENT PAUSE as a text of TextKind::directive. No directive has its name.
+struct StoredPause {
+  static constexpr const char* kName = "client-pause";
+
+  uint64_t until_ms = 0;
+  bool only_writes = true;
+
+  // An empty or malformed text is a pause that has ended.
+  static StoredPause parse(std::string_view text);
+  std::string text() const;
+};
 
 class ClientPause {
  public:
@@ -43,10 +61,10 @@ class ClientPause {
   // Calls `done` with true when the writes that began before the CLIENT PAUSE have their replies,
   // or when the pause ends. After kDrainTimeoutUs it calls it with false. It may be called at once.
   void drain(std::move_only_function<void(bool drained)> done);
-  // Makes this shard responsible for pausing the nodes that return or join during the current
-  // CLIENT PAUSE. It does so in follow_view(), which is called with each new view.
-  void extend_to_new_nodes() { extends_ = is_by_command(); }
-  void follow_view();
+  // Begins or ends the pause if the cluster's StoredPause has changed. Call it with each new view.
+  void follow(const cluster::ClusterView& view);
+  // Whether the last view has a StoredPause, even if that has ended.
+  bool is_stored() const { return !stored_.value.empty(); }
   // Pauses all commands while the barrier of a snapshot lasts.
   void set_by_snapshot(bool paused);
   // Pauses the writes on all shards for the query with this id, for at most kQueryPauseUs. It does
@@ -65,6 +83,8 @@ class ClientPause {
   bool applies_to(bool writes) const {
     return paused_ != Scope::nothing && (paused_ == Scope::all || writes);
   }
+  // Whether the command may run although applies_to() is true for it.
+  bool exempts(const Request& request) const;
   // Keeps the session until the pause is relaxed, and then calls its unblock().
   void add(std::shared_ptr<Session> session);
   // Posts `task` when the pause is relaxed.
@@ -101,7 +121,8 @@ class ClientPause {
   Scope by_command_ = Scope::nothing;  // by CLIENT PAUSE
   bool by_snapshot_ = false;
   std::set<int64_t> by_queries_;
-  bool extends_ = false;  // see extend_to_new_nodes()
+  cluster::Setting stored_;   // as of the last view
+  bool is_restored_ = false;  // This node knows the pause only from the StoredPause.
   uint64_t until_ms_ = 0;
   std::unique_ptr<runtime::Timer> end_timer_;
   std::vector<bool> backlogged_;  // by shard

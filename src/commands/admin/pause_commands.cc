@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "quorate/dispatch/routing/node_requests.h"
+#include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
@@ -68,6 +69,63 @@ bool pauses_other_nodes(const CommandContext& context) {
   return context.slots == nullptr && acts_as_one_server(context.engine);
 }
 
+// Commits a change of the cluster's StoredPause, and then takes `step`, even if the commit has
+// failed. `done` gets the first failure.
+void store_pause(ShardEngine& engine, TextChange change, std::function<void(PauseStepEnded)> step,
+                 PauseStepEnded done) {
+  commit_texts(engine, cluster::TextKind::directive, std::move(change),
+               [step = std::move(step), done = std::move(done)](const auto& changes) {
+                 if (changes) return step(done);
+                 step([done, reason = changes.error().message](const PauseFailure&) {
+                   done("it is not stored: " + reason);
+                 });
+               });
+}
+
+// A second pause can only make the current one longer and stricter.
+cluster::SharedTexts with_pause(const cluster::SharedTexts& texts, StoredPause pause,
+                                uint64_t now_ms) {
+  const auto stored = texts.find(StoredPause::kName);
+  const StoredPause before = StoredPause::parse(stored == texts.end() ? "" : stored->second);
+  if (before.until_ms > now_ms) {
+    pause.until_ms = std::max(pause.until_ms, before.until_ms);
+    pause.only_writes = pause.only_writes && before.only_writes;
+  }
+  return {{StoredPause::kName, pause.text()}};
+}
+
+cluster::SharedTexts without_pause(const cluster::SharedTexts& texts) {
+  if (!texts.contains(StoredPause::kName)) return {};
+  return {{StoredPause::kName, ""}};
+}
+
+struct PauseOrder {
+  uint64_t timeout_ms = 0;
+  bool only_writes = false, drains = false, on_other_nodes = false;
+};
+
+// Pauses this node's shards, and with `on_other_nodes` those of the others.
+void pause_clients(ShardEngine& engine, const PauseOrder& order, PauseStepEnded done) {
+  const std::string timeout = std::to_string(order.timeout_ms);
+  std::vector<std::string_view> command;
+  if (order.on_other_nodes) {
+    command = {"client", "pause", timeout, order.only_writes ? "WRITE" : "ALL"};
+    if (!order.drains) command.push_back(ClientPause::kWithoutDrain);
+  }
+  const uint64_t until_ms = engine.loop().clock().wall_ms() + order.timeout_ms;
+  const auto pause_shard = [until_ms, order](ShardEngine& each,
+                                             ShardEngine::Continuation<bool> drained) {
+    ClientPause& pause = each.sessions().pause();
+    pause.begin(until_ms, order.only_writes);
+    if (order.drains) {
+      pause.drain(std::move(drained));
+    } else {
+      drained(true);
+    }
+  };
+  run_pause_step(engine, command, pause_shard, std::move(done));
+}
+
 void pause_for_query(CommandContext& context) {
   const auto query = object::parse_integer(context.args[3]);
   if (!query) return context.reply.error("ERR syntax error");
@@ -97,11 +155,8 @@ void client_pause_command(CommandContext& context) {
   if (*timeout_ms < 0) return context.reply.error("ERR timeout is negative");
 
   ShardEngine& engine = context.engine;
-  std::vector<std::string_view> command;
-  if (pauses_other_nodes(context)) {
-    command = {"client", "pause", args[2], only_writes ? "WRITE" : "ALL"};
-    if (!drains) command.push_back(ClientPause::kWithoutDrain);
-  }
+  const PauseOrder order{static_cast<uint64_t>(*timeout_ms), only_writes, drains,
+                         pauses_other_nodes(context)};
   PauseStepEnded done = pause_reply(context, "UNCERTAIN the pause is incomplete: ");
   if (drains && !by_node && !engine.settings().redirects) {
     done = [&engine, reply = std::move(done)](const PauseFailure& failure) {
@@ -112,29 +167,35 @@ void client_pause_command(CommandContext& context) {
       }
     };
   }
-  const uint64_t until_ms = context.now_ms() + static_cast<uint64_t>(*timeout_ms);
-  const ShardEngine* const origin = command.empty() ? nullptr : &engine;
-  const auto pause_shard = [until_ms, only_writes, drains, origin](
-                               ShardEngine& each, ShardEngine::Continuation<bool> drained) {
-    ClientPause& pause = each.sessions().pause();
-    pause.begin(until_ms, only_writes);
-    if (&each == origin) pause.extend_to_new_nodes();
-    if (drains) {
-      pause.drain(std::move(drained));
-    } else {
-      drained(true);
-    }
-  };
-  run_pause_step(engine, command, pause_shard, std::move(done));
+  if (!order.on_other_nodes) return pause_clients(engine, order, std::move(done));
+  // The pause is stored first, so that no node can restart without it after its writes have
+  // drained.
+  const uint64_t now_ms = context.now_ms();
+  const StoredPause pause{now_ms + order.timeout_ms, only_writes};
+  store_pause(
+      engine,
+      [pause, now_ms](const cluster::SharedTexts& texts) {
+        return with_pause(texts, pause, now_ms);
+      },
+      std::bind_front(pause_clients, std::ref(engine), order), std::move(done));
 }
 
+// A node of 0.14.0 does not delete the StoredPause, so the nodes that get its command do.
 void client_unpause_command(CommandContext& context) {
-  const auto unpause_shard = [](ShardEngine& each, ShardEngine::Continuation<bool> ended) {
-    each.sessions().pause().end();
-    ended(true);
+  ShardEngine& engine = context.engine;
+  const bool on_other_nodes = pauses_other_nodes(context);
+  const auto unpause = [&engine, on_other_nodes](PauseStepEnded done) {
+    constexpr std::string_view kCommand[] = {"client", "unpause"};
+    const auto unpause_shard = [](ShardEngine& each, ShardEngine::Continuation<bool> ended) {
+      each.sessions().pause().end();
+      ended(true);
+    };
+    run_pause_step(engine, on_other_nodes ? Args(kCommand) : Args(), unpause_shard,
+                   std::move(done));
   };
-  run_pause_step(context.engine, pauses_other_nodes(context) ? context.args : Args(), unpause_shard,
-                 pause_reply(context, "UNCERTAIN some clients may still be paused: "));
+  PauseStepEnded done = pause_reply(context, "UNCERTAIN some clients may still be paused: ");
+  if (!on_other_nodes && !engine.sessions().pause().is_stored()) return unpause(std::move(done));
+  store_pause(engine, without_pause, unpause, std::move(done));
 }
 
 }  // namespace quorate::redis

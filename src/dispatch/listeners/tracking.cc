@@ -4,14 +4,17 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/cluster/data_format.h"
 #include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 namespace {
 
 constexpr std::string_view kInvalidationChannel = "__redis__:invalidate";
+// The feeds of a node with an older format report no reads.
+constexpr uint64_t kScriptReadsFormat = cluster::kSharedCacheFormat;
 
-// Only the shard that runs a script knows what it reads, so all its declared keys count as read.
+// The declared keys of a script count as read unless the feeds report its reads.
 bool reads_its_keys(const CommandSpec& spec) {
   return spec.has(command_flag::kReadonly | command_flag::kNoMandatoryKeys);
 }
@@ -45,9 +48,13 @@ void push_invalidation(ShardEngine& engine, const ClientState& client,
 // ---- clients
 
 void Tracking::start(ClientState& client, ClientTracking wanted, TrackingFeed::Done done) {
-  if (client.tracking == nullptr) ++clients_;
+  wanted.number = client.tracking == nullptr ? 0 : client.tracking->number;
+  while (wanted.number == 0) {
+    const uint64_t number = engine_.random().next() & ~kTrackedScript;
+    if (number != 0 && ids_.try_emplace(number, client.id).second) wanted.number = number;
+  }
   for (const std::string& prefix : wanted.prefixes) prefixes_[prefix].insert(client.id);
-  client.origin = wanted.no_loop ? engine_.random().next() : 0;
+  client.origin = wanted.no_loop ? wanted.number : 0;
   client.tracking = std::make_shared<ClientTracking>(std::move(wanted));
   if (covered_ == nullptr) covered_ = std::make_shared<object::SlotSet>();
   const cluster::ClusterView& view = engine_.cluster().view();
@@ -75,6 +82,7 @@ void Tracking::subscribe(const object::SlotSet& slots, TrackingFeed::Done done) 
 // Invalidations name no database, and must outlast a change of the colocation rules. So only the
 // name decides the slot.
 bool Tracking::covers(const Request& request) const {
+  if (is_of_tracked_script(request)) return covered_->size() == object::kSlots;
   return std::ranges::all_of(request.keys, [&](const object::Key& key) {
     return !reads_its_keys(*request.spec) || covered_->contains(object::key_slot(key.name));
   });
@@ -92,9 +100,10 @@ void Tracking::stop(ClientState& client) {
     at->second.erase(client.id);
     if (at->second.empty()) prefixes_.erase(at);
   }
+  ids_.erase(client.tracking->number);
   client.tracking = nullptr;
   client.origin = 0;
-  if (--clients_ != 0) return;
+  if (!ids_.empty()) return;
   covered_ = nullptr;
   readers_.clear();
   readers_count_ = 0;
@@ -112,6 +121,27 @@ void Tracking::stop(ClientState& client) {
 
 // ---- recording reads
 
+bool Tracking::feeds_report_reads() const {
+  return !engine_.clustered() || engine_.cluster().view().data_format() >= kScriptReadsFormat;
+}
+
+uint64_t Tracking::origin_of_script(const ClientState& client) const {
+  return feeds_report_reads() ? client.tracking->number | kTrackedScript : client.origin;
+}
+
+void Tracking::remember_reads(const ChangedKeys& read) {
+  const auto client = ids_.find(read.origin & ~kTrackedScript);
+  if (client == ids_.end()) return;
+  for (const std::string& name : read.names) add_reader(name, client->second);
+  forget_surplus();
+}
+
+void Tracking::add_reader(std::string_view name, uint64_t client) {
+  auto at = readers_.find(name);
+  if (at == readers_.end()) at = readers_.try_emplace(std::string(name)).first;
+  if (at->second.insert(client).second) ++readers_count_;
+}
+
 void Tracking::sent(ClientState& client, const Request& request) {
   if (client.transaction != nullptr || request.spec == nullptr) return;
   remember(client, request);
@@ -121,20 +151,19 @@ void Tracking::sent(ClientState& client, const Request& request) {
 }
 
 void Tracking::remember(const ClientState& client, const Request& request) {
-  const ClientTracking& tracking = *client.tracking;
   const CommandSpec& spec = *request.spec;
   if (spec.may_write() && engine_.clustered()) invalidate_own(client, request);
-  const bool wanted = tracking.opt_in ? tracking.caching : !(tracking.opt_out && tracking.caching);
-  if (!reads_its_keys(spec) || !wanted || tracking.broadcast) return;
+  if (!reads_its_keys(spec) || !wants_next_reads(*client.tracking)) return;
+  if (spec.has(command_flag::kNoMandatoryKeys)) {
+    if (is_of_tracked_script(request)) return;
+    // The script's own transaction has turned tracking on, so nobody reports its reads.
+    if (feeds_report_reads()) return send_invalidation(client.id, {});
+  }
   if (!covers(request)) {  // Its own transaction has turned tracking on.
     for (const object::Key& key : request.keys) send_invalidation(client.id, {&key.name, 1});
     return;
   }
-  for (const object::Key& key : request.keys) {
-    auto at = readers_.find(key.name);
-    if (at == readers_.end()) at = readers_.try_emplace(std::string(key.name)).first;
-    if (at->second.insert(client.id).second) ++readers_count_;
-  }
+  for (const object::Key& key : request.keys) add_reader(key.name, client.id);
   forget_surplus();
 }
 
@@ -191,13 +220,12 @@ void Tracking::invalidate(std::string_view name, uint64_t origin) {
   for (const uint64_t id : ids) {
     const ClientState* const client = find(id);
     if (client == nullptr || client->tracking->broadcast) continue;
-    if (origin == 0 || client->origin != origin) {
+    if (client->origin == 0 || client->origin != (origin & ~kTrackedScript)) {
       send_invalidation(id, {&name, 1});
       continue;
     }
     // NOLOOP suppressed this invalidation, so the client stays registered for changes by others.
-    readers_[std::string(name)].insert(id);
-    ++readers_count_;
+    add_reader(name, id);
   }
 }
 

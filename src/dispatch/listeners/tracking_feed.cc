@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "quorate/dispatch/listeners/tracking.h"
+#include "quorate/engine/remote_keys.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 
@@ -19,6 +20,8 @@ constexpr uint64_t kFeedTimeoutUs = 1'000'000;
 // The maximum size of the key names in one message. Beyond it, the message invalidates all keys.
 constexpr size_t kNamesBytesMax = size_t{256} << 10;
 
+// The first byte of a request.
+constexpr uint8_t kSomeChanged = 0, kAllChanged = 1, kWereRead = 3;
 constexpr char kSubscribesToSlots = 2;
 
 std::string encode(const ChangedKeys& keys, std::span<const std::string_view> names) {
@@ -27,7 +30,8 @@ std::string encode(const ChangedKeys& keys, std::span<const std::string_view> na
   const bool all = keys.all || bytes > kNamesBytesMax;
   std::string message;
   object::ByteWriter out(message);
-  out.byte(all ? 1 : 0);
+  const uint8_t kind = keys.were_read ? kWereRead : kSomeChanged;
+  out.byte(all ? kAllChanged : kind);
   out.fixed64(keys.origin);
   for (size_t i = 0; !all && i < names.size(); ++i) out.sized(names[i]);
   return message;
@@ -36,7 +40,9 @@ std::string encode(const ChangedKeys& keys, std::span<const std::string_view> na
 std::optional<ChangedKeys> decode(std::string_view message) {
   object::ByteReader in(message);
   ChangedKeys keys;
-  keys.all = in.byte() != 0;
+  const uint8_t kind = in.byte();
+  keys.were_read = kind == kWereRead;
+  keys.all = kind != kSomeChanged && !keys.were_read;
   keys.origin = in.fixed64();
   while (in.ok() && !in.finished()) keys.names.emplace_back(in.sized());
   if (!in.ok()) return std::nullopt;
@@ -106,6 +112,7 @@ void TrackingFeed::remove_shard(unsigned shard) {
 void TrackingFeed::listen() {
   const bool wanted = has_shards_ || !nodes_.empty();
   if (wanted == std::exchange(listening_, wanted)) return;
+  read_slots_ = {};
   coordinator::KeySpace& keys = engine_.coordinator().keys();
   if (wanted) {
     keys.add_listener(*this);
@@ -126,9 +133,30 @@ void TrackingFeed::flushed() {
   if (listening_) turn_.push_back({.all = true});
 }
 
-void TrackingFeed::add(std::vector<std::string> names, uint64_t origin) {
-  if (turn_.empty() || turn_.back().all || turn_.back().origin != origin) {
-    turn_.push_back({.names = std::move(names), .origin = origin});
+// The owner of a remote key has reported the read when the key was fetched. Reads and changes are
+// in order only within one feed, so a read that another node's feed could overtake counts as a
+// change too.
+void TrackingFeed::note_reads(const Request& request) {
+  const CommandSpec& spec = *request.spec;
+  const bool is_script = spec.has(command_flag::kNoMandatoryKeys);
+  if (!listening_ || !spec.has(command_flag::kReadonly) || is_script) return;
+  for (size_t i = 0; i < request.keys.size(); ++i) {
+    if (request.remote_keys != nullptr && request.remote_keys->away(i)) continue;
+    const object::Key& key = request.keys[i];
+    add({std::string(key.name)}, request.origin, true);
+    if (!engine_.clustered()) continue;
+    if (engine_.cluster().view().self_coordinates(key.slot)) {
+      read_slots_.add(key.slot);
+    } else {
+      note(key);
+    }
+  }
+}
+
+void TrackingFeed::add(std::vector<std::string> names, uint64_t origin, bool were_read) {
+  if (turn_.empty() || turn_.back().all || turn_.back().origin != origin ||
+      turn_.back().were_read != were_read) {
+    turn_.push_back({.names = std::move(names), .origin = origin, .were_read = were_read});
   } else {
     std::ranges::move(names, std::back_inserter(turn_.back().names));
   }
@@ -143,16 +171,21 @@ void TrackingFeed::publish_turn() {
 // On a lone node, the changes are posted to the shards before the writer gets its reply.
 void TrackingFeed::publish(const Shared& keys) {
   if (!engine_.clustered()) return send_to_shards(keys);
-  engine_.coordinator().after_turn(engine_.loop(), [this, keys] {
+  auto send = [this, keys] {
     send_to_shards(keys);
     send_to_nodes(*keys);
-  });
+  };
+  if (keys->were_read) return send();
+  engine_.coordinator().after_turn(engine_.loop(), std::move(send));
 }
 
 void TrackingFeed::send_to_shards(const Shared& keys) {
   for (unsigned shard = 0; shard < shards_.size(); ++shard) {
     if (!shards_[shard]) continue;
-    engine_.engine(shard).post([keys](ShardEngine& there) { there.tracking().invalidate(*keys); });
+    engine_.engine(shard).post([keys](ShardEngine& there) {
+      if (keys->were_read) return there.tracking().remember_reads(*keys);
+      there.tracking().invalidate(*keys);
+    });
   }
 }
 
@@ -250,6 +283,13 @@ void TrackingFeed::follow_view(const cluster::ClusterView& view) {
   for (const auto& node : view.members()) {
     if (!node.responds() && numbers_.contains(node.id)) on_unreachable(node.id);
   }
+  // The changes of a new coordinator may have overtaken the reads that this feed has reported.
+  object::SlotSet lost = read_slots_;
+  if (view.self() < view.coordinated_slots().size())
+    lost.remove(view.coordinated_slots()[view.self()]);
+  if (lost.empty()) return;
+  read_slots_ = {};
+  flushed();
 }
 
 // Until the node is dead it may coordinate for others, while quorum reads fill the caches here.

@@ -113,6 +113,8 @@ void CommandRunner::run(const Request& request, OutputBuffer& out, ClientState* 
     statistics.count_call(spec);
     if (speculation_ != nullptr) speculation_->note_counted_call(spec);
   }
+  if (is_of_tracked_script(request)) [[unlikely]]
+    engine_.tracking_feed().note_reads(request);
   const size_t reply_begin = out.size();
   CommandContext context{spec,
                          request.args,

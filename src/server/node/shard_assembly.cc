@@ -155,6 +155,7 @@ void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> clu
   if (engine_.role().apply_view()) engine_.loop().post([this] { sessions_->fail_blocking_pops(); });
   engine_.availability().update();
   functions_->take(view.function_libraries());
+  sessions_->pause().follow(view);
   search_->take(view.search_indexes());
   apply_users(&view, was_alone && !view.alone());
   if (was_alone && !view.alone() && before != nullptr) advise_on_cluster_mode();
@@ -226,7 +227,6 @@ void ShardAssembly::follow_view() {
   tracking_feed_->follow_view(*view);
   peer_key_waits_->follow(*view);
   sessions_->reroute_blocking_pops();
-  sessions_->pause().follow_view();
   if (change_feeds_->sources != nullptr) change_feeds_->sources->cluster_changed();
   check_colocation();
 }

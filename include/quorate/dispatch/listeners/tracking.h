@@ -4,10 +4,11 @@
 // A key is recorded when the request that reads it is dispatched, wherever the key is stored.
 // Changes arrive from the TrackingFeed of every shard (tracking_feed.h). An invalidation is queued
 // after all outstanding replies, so a client never keeps a stale value. The key is then forgotten
-// until the client reads it again.
+// until the client reads it again. The keys that a script reads are not known at dispatch, so they
+// arrive from the feeds too.
 //
 // Cluster clients read only the keys that their node coordinates, so a shard first subscribes only
-// to those slots. It subscribes to all before a client reads another key.
+// to those slots. It subscribes to all before a client reads another key or runs a script.
 //
 // Thread: the shard's. Source: Redis 7.2 tracking.c.
 #pragma once
@@ -40,8 +41,15 @@ struct ClientTracking {
   bool broken = false;         // The redirect target has disconnected.
   RedirectTarget redirect;     // the client that receives the invalidations, if not this one
   uint64_t invalidations = 0;  // messages sent so far
+  uint64_t number = 0;         // identifies the client in Request::origin; see kTrackedScript
   std::set<std::string, std::less<>> prefixes;
 };
+
+// Whether the keys that the client's next request reads are to be recorded.
+inline bool wants_next_reads(const ClientTracking& tracking) {
+  if (tracking.broadcast) return false;
+  return tracking.opt_in ? tracking.caching : !(tracking.opt_out && tracking.caching);
+}
 
 // Returns the reply to CLIENT GETREDIR: the redirect target, or -1 if tracking is off.
 inline int64_t redirect_of(const ClientState& client) {
@@ -65,6 +73,10 @@ class Tracking {
   // `done` is called in a later task, when those of all keys are.
   void cover_all(runtime::Task done);
 
+  // Returns the Request::origin that makes the feeds report what a script of this client reads.
+  uint64_t origin_of_script(const ClientState& client) const;
+  // Records the keys that a feed has reported as read.
+  void remember_reads(const ChangedKeys& read);
   // Records the keys of a tracking client's request, after the request has been dispatched.
   void sent(ClientState& client, const Request& request);
   // Does the same for one command of a transaction. REQUIRES: the reply to EXEC has its place in
@@ -84,7 +96,7 @@ class Tracking {
   // Tells the client that its redirect target has disconnected.
   void redirect_broken(uint64_t client);
 
-  size_t clients() const { return clients_; }
+  size_t clients() const { return ids_.size(); }
   size_t keys() const { return readers_.size(); }
   size_t readers() const { return readers_count_; }  // pairs of a key and a client
   size_t prefixes() const { return prefixes_.size(); }
@@ -98,6 +110,8 @@ class Tracking {
   };
 
   void subscribe(const object::SlotSet& slots, TrackingFeed::Done done);
+  bool feeds_report_reads() const;
+  void add_reader(std::string_view name, uint64_t client);
   void invalidate_own(const ClientState& client, const Request& request);
   void invalidate(std::string_view name, uint64_t origin);
   void broadcast(const ChangedKeys& changed);
@@ -108,7 +122,7 @@ class Tracking {
   const ClientState* find(uint64_t client) const;
 
   ShardEngine& engine_;
-  size_t clients_ = 0;
+  std::unordered_map<uint64_t, uint64_t> ids_;  // of the tracking clients, by their numbers
   // The slots to which the feeds have subscribed. It is null without clients.
   std::shared_ptr<object::SlotSet> covered_;
   // The clients that have read each key name, in any database. A client that turns tracking off is

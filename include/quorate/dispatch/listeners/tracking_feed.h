@@ -5,11 +5,15 @@
 // cluster once it has been replicated. While no client tracks keys, the feed does not listen for
 // changes and costs nothing.
 //
+// Only the shard of a key learns that a script reads it. Its feed therefore also reports the reads
+// of tracked scripts, at the end of the turn, so that a read arrives before the key's next change.
+//
 // While a client of this process tracks keys, each feed subscribes to the same shard of every other
 // node, and renews the subscription every second. An empty request subscribes to all slots:
 //
 //   subscribe:   request = empty, or 2 u8, slots          response = number fixed64, silent members
 //   invalidate:  request = all u8, origin fixed64, names  response = empty
+//   reads:       request = 3 u8, origin fixed64, names    response = empty
 //
 // A node drops a subscription if it fails to deliver a change, and loses all of them when it
 // restarts. The next renewal then returns a new number. From this the subscriber learns that it may
@@ -28,15 +32,25 @@
 #include "quorate/cluster/node_id.h"
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/coordinator/values/key_space.h"
+#include "quorate/engine/request.h"
 #include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
 
+// These bits are set in Request::origin of a script whose reads are tracked, and of the commands
+// that it calls. The other bits are the client's ClientTracking::number.
+inline constexpr uint64_t kTrackedScript = uint64_t{0xFFFF} << 48;
+
+inline bool is_of_tracked_script(const Request& request) {
+  return request.origin >= kTrackedScript;
+}
+
 // Changed keys of any database. Invalidations carry only key names.
 struct ChangedKeys {
   std::vector<std::string> names = {};
-  bool all = false;     // If true, all keys have changed and `names` is unused.
-  uint64_t origin = 0;  // Request::origin of the command that has changed them
+  bool all = false;        // If true, all keys have changed and `names` is unused.
+  uint64_t origin = 0;     // Request::origin of the command that has changed them
+  bool were_read = false;  // If true, a tracked script has read the keys, and none has changed.
 };
 
 class TrackingFeed final : private coordinator::KeyListener {
@@ -52,7 +66,8 @@ class TrackingFeed final : private coordinator::KeyListener {
   // called once this feed has subscribed to every reachable node.
   void add_shard(unsigned shard, const object::SlotSet& slots, Done done);
   void remove_shard(unsigned shard);
-  // Invalidates all keys if a node has stopped responding.
+  // Invalidates all keys if a node has stopped responding, or has taken over a slot that a tracked
+  // script has read here.
   void follow_view(const cluster::ClusterView& view);
 
   // Whether the running command has changed keys. command_ended() queues them for reporting.
@@ -64,6 +79,8 @@ class TrackingFeed final : private coordinator::KeyListener {
   void note(const object::Key& key, uint64_t origin = 0) {
     if (listening_) add({std::string(key.name)}, origin);
   }
+  // Reports the keys of a command that a tracked script has called, if it is read-only.
+  void note_reads(const Request& request);
   // Reports a cluster-wide flush, which invalidates all keys.
   void flushed();
   // Sends all changes of this turn.
@@ -86,7 +103,7 @@ class TrackingFeed final : private coordinator::KeyListener {
   void lost(const object::Key& key, storage::Loss /*loss*/) override { note(key); }
 
   void listen();
-  void add(std::vector<std::string> names, uint64_t origin);
+  void add(std::vector<std::string> names, uint64_t origin, bool were_read = false);
   void publish_turn();
   void publish(const Shared& keys);
   void send_to_nodes(const ChangedKeys& keys);
@@ -100,8 +117,9 @@ class TrackingFeed final : private coordinator::KeyListener {
   uint64_t now_us() const { return engine_.loop().clock().monotonic_us(); }
 
   ShardEngine& engine_;
-  std::vector<bool> shards_;  // whether each shard of the process has tracking clients
-  object::SlotSet slots_;     // in which they track names
+  std::vector<bool> shards_;    // whether each shard of the process has tracking clients
+  object::SlotSet slots_;       // in which they track names
+  object::SlotSet read_slots_;  // in which this feed has reported reads
   bool has_shards_ = false;
   bool listening_ = false;
   std::vector<std::string> changed_;  // keys that the running command has changed

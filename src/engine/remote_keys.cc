@@ -176,7 +176,8 @@ void RemoteKeys::give_part(const coordinator::KeyRef& from, coordinator::KeyRef&
                            coordinator::KeySpace& space) {
   const bool has_expired = from.expiry_ms() != 0 && from.expiry_ms() <= space.due_ms();
   wants_more_ = !next_part().empty() && !has_expired;
-  if (has_expired) return;
+  // The participant takes such a part itself, so that it need not pass through the key.
+  if (has_expired || (is_last_use_ && wants_more_)) return;
   if (from.entry->collection() == nullptr) return space.copy(from, to);
   add_listed_elements(space, keys_[0].elements, from.expiry_ms(), to);
   if (!is_continuation()) space.notify(to.key);

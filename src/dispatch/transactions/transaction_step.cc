@@ -405,16 +405,38 @@ class TransactionStep {
       return true;
     }
     const object::Key& key = keys_.back();
-    if (!prepared.prepare_piece(key, [this] { run_->run_locked(); })) return true;
-    auto spill = std::ranges::find(branch_->spills, key, &ValueSpill::key);
-    if (spill == branch_->spills.end()) {
-      const storage::CommitId commit{transaction_id_, branch_->next_round};
-      spill = branch_->spills.emplace(
-          spill, engine_, key, storage::spill_owner_id(key.slot, commit, branch_->spills_begun++));
-    }
-    // A list that is larger than memory must not collect here.
-    const bool may_drain = adds_part && remote_keys_->wants_more() && remote_keys_->is_last_use();
-    return !may_drain || !prepared.is_divisible(key) || spill->drain(prepared);
+    const bool is_spilled = prepared.prepare_piece(key, [this] { run_->run_locked(); });
+    if (adds_part && remote_keys_->is_last_use() && remote_keys_->wants_more())
+      return add_part(key);
+    if (is_spilled) spill_of(key);
+    return true;
+  }
+
+  // No later command reads the key, so the command has left this part alone. It goes straight to
+  // the spill key, because a list that is larger than memory must not collect here.
+  bool add_part(const object::Key& key) {
+    const std::string_view listed = remote_keys_->part();
+    const uint64_t expiry_ms =
+        remote_keys_->open(0, run_->request(0).keys[0], engine_.store()).expiry_ms();
+    const auto spill = std::ranges::find(branch_->spills, key, &ValueSpill::key);
+    if (spill != branch_->spills.end() && spill->is_drained())
+      return spill->write_elements(listed, expiry_ms);
+    const bool is_spilled = branch_->prepared.prepare_piece(key, [&] {
+      coordinator::KeySpace& space = engine_.coordinator().keys();
+      coordinator::KeyRef to = space.open(key);
+      add_listed_elements(space, listed, expiry_ms, to);
+    });
+    if (!is_spilled) return true;
+    ValueSpill& begun = spill_of(key);
+    return !branch_->prepared.is_divisible(key) || begun.drain(branch_->prepared);
+  }
+
+  ValueSpill& spill_of(const object::Key& key) {
+    const auto known = std::ranges::find(branch_->spills, key, &ValueSpill::key);
+    if (known != branch_->spills.end()) return *known;
+    const storage::CommitId commit{transaction_id_, branch_->next_round};
+    return branch_->spills.emplace_back(
+        engine_, key, storage::spill_owner_id(key.slot, commit, branch_->spills_begun++));
   }
 
   bool join_terms() {

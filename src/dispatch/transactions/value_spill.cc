@@ -14,6 +14,14 @@ namespace {
 
 enum class PieceKind : uint8_t { elements, string };
 
+std::string piece_header(uint64_t expiry_ms, PieceKind kind) {
+  std::string piece;
+  object::ByteWriter out(piece);
+  out.varint(expiry_ms);
+  out.byte(std::to_underlying(kind));
+  return piece;
+}
+
 }  // namespace
 
 ValueSpill::ValueSpill(ShardEngine& engine, const object::Key& key, const storage::RecordId& owner)
@@ -36,16 +44,15 @@ std::string ValueSpill::piece_id(uint64_t number) {
 // elements.
 std::string ValueSpill::read_piece(coordinator::PreparedChanges& prepared) {
   coordinator::KeySpace& space = engine_->coordinator().keys();
-  std::string piece, scratch;
-  object::ByteWriter out(piece);
   prepared.begin();
   const coordinator::KeyRef ref = space.open(key(), coordinator::KeySpace::Touch::no);
   const bool is_string = ref.exists && ref.type() == storage::ElementType::string;
-  out.varint(ref.exists ? ref.expiry_ms() : 0);
-  out.byte(std::to_underlying(is_string ? PieceKind::string : PieceKind::elements));
+  std::string piece = piece_header(ref.exists ? ref.expiry_ms() : 0,
+                                   is_string ? PieceKind::string : PieceKind::elements);
   const std::string from = std::exchange(next_, {});
   if (is_string) {
-    out.raw(space.text(ref, scratch));
+    std::string scratch;
+    piece += space.text(ref, scratch);
   } else if (ref.exists) {
     next_ = list_elements(space, space.elements(ref), from, part_bytes(engine_->store()), piece);
   }
@@ -68,9 +75,8 @@ void ValueSpill::add_piece(coordinator::KeySpace& space, std::string_view piece,
   }
 }
 
-bool ValueSpill::write_piece(coordinator::PreparedChanges& prepared) {
+bool ValueSpill::append(std::string_view piece) {
   storage::ShardStore& store = engine_->store();
-  const std::string piece = read_piece(prepared);
   store.journal().make_room(piece.size());
   if (!store.write_refusal().empty()) return false;
   if (pieces_ == 0) {
@@ -79,6 +85,15 @@ bool ValueSpill::write_piece(coordinator::PreparedChanges& prepared) {
   }
   const object::Key spill = in_slot(spill_name_);
   store.put_element(spill, store.find(spill), piece_id(pieces_++), {.payload = piece});
+  return true;
+}
+
+bool ValueSpill::write_elements(std::string_view listed, uint64_t expiry_ms) {
+  return append(piece_header(expiry_ms, PieceKind::elements).append(listed));
+}
+
+bool ValueSpill::write_piece(coordinator::PreparedChanges& prepared) {
+  if (!append(read_piece(prepared))) return false;
   is_complete_ = next_.empty();
   if (is_complete_) prepared.empty_spilled(key());
   return true;

@@ -25,6 +25,7 @@ class ValueSpill {
 
   object::Key key() const { return in_slot(name_); }
   bool is_complete() const { return is_complete_; }
+  bool is_drained() const { return pieces_ != 0 && !is_complete_ && next_.empty(); }
 
   // The other methods REQUIRE that this node serves a term for the slot, and has the key locked.
   // This one writes the next piece of the key's prepared value. It fails if the disk is full.
@@ -32,6 +33,8 @@ class ValueSpill {
   // Writes all that the key has got so far, and empties it for the elements that follow.
   // REQUIRES: no later command of the transaction reads the key.
   [[nodiscard]] bool drain(coordinator::PreparedChanges& prepared);
+  // Writes elements that the key has not got as the next piece. REQUIRES: is_drained().
+  [[nodiscard]] bool write_elements(std::string_view listed, uint64_t expiry_ms);
   // Writes the intent. It fails if a flush has removed the spill key, or is about to.
   [[nodiscard]] bool write_intent(uint16_t deciding_slot);
 
@@ -44,6 +47,7 @@ class ValueSpill {
  private:
   object::Key in_slot(std::string_view name) const;
   std::string read_piece(coordinator::PreparedChanges& prepared);
+  bool append(std::string_view piece);
 
   ShardEngine* engine_;
   storage::RecordId owner_;

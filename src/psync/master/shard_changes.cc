@@ -33,7 +33,6 @@ constexpr size_t kSmallBytesMax = size_t{64} << 10;
 constexpr size_t kSmallLagKeysMax = 16'384;
 // The delay before a shard whose changes await an election is checked again.
 constexpr uint64_t kUndecidedDelayUs = 100'000;
-constexpr uint64_t kHeldKeyDelayUs = 10'000;
 
 void write_id(const object::Key& key, std::string& id) {
   id.clear();
@@ -330,7 +329,7 @@ bool ShardChanges::holds_back(const object::Key& key, const std::string& id, Cha
     }
   }
   change.is_waiting = true;
-  engine_.run_after(kHeldKeyDelayUs, [this, id, alive = std::weak_ptr(alive_)] {
+  engine_.run_after(kBatchDelayUs, [this, id, alive = std::weak_ptr(alive_)] {
     if (!alive.expired()) end_wait(id);
   });
   return true;

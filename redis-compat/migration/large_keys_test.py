@@ -152,8 +152,8 @@ class LargeKeys(ReplicationCase):
             return bool(groups) and call(replica, "XPENDING", "stream", "group")[0] == 5000
 
         wait_until("replicated", has_all)
+        self.assertEqual(replica.info("errorstats"), {})  # The comparison asks for search indexes, which it lacks.
         self.assert_has_all(replica)
-        self.assertEqual(replica.info("errorstats"), {})
 
     def test_pieces_wait_for_a_replica_that_does_not_read(self):
         node = self.node()

@@ -218,12 +218,12 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
     if (!status) co_return error_reply(status.error());
   }
   const cluster::DatabaseMap databases = origin_.databases();
+  const bool joins_commit = commits_once && command.spec->gather == Gather::ok;  // It is a flush.
   OutputBuffer reply;
   if (reads_keyspace) {
     Reply reading = read_keyspace(origin_, *transaction_, command);
     reply.append(co_await reading);
-  } else if (origin_.clustered() && is_gathered(*command.spec) &&
-             !(commits_once && command.spec->gather == Gather::ok)) {
+  } else if (origin_.clustered() && is_gathered(*command.spec) && !joins_commit) {
     if (transaction_ != nullptr && command.spec->may_write()) transaction_->note_change();
     const runtime::Signal replied;
     reply_from_cluster(origin_, command, command.client,

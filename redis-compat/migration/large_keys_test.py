@@ -72,7 +72,8 @@ class LargeKeys(ReplicationCase):
         members = 40_000
         replica = self.start("redis-server")
         with master.connect() as connection, replica.connect() as reader:
-            connection.call("EVAL", "for i = 1, ARGV[1] do redis.call('SADD', KEYS[1], ('x'):rep(250) .. i) end", 1, "next", members)
+            fill = "for i = 1, ARGV[1] do redis.call('SADD', KEYS[1], ('x'):rep(250) .. i) end"
+            connection.call("EVAL", fill, 1, "next", members)
             connection.call("SADD", "live", "old")
             self.follow(replica, master)
             connection.send("RENAME", "next", "live")

@@ -173,6 +173,24 @@ TEST_P(SingleCommit, KeepsWhatLaterCommandsMakeOfALargeValue) {
   }
 }
 
+TEST_P(SingleCommit, ReportsTheRenameOfALargeValueOnce) {
+  cluster_.options().key_event_classes = "KAn";
+  start();
+  fill();
+  ASSERT_EQ(cluster_.run(0, {"EXPIRE", "next", "1000"}), integer(1));
+  const std::string channel = "__keyspace@0__:live";
+  SimClient subscriber(cluster_, 2);
+  subscriber.run({"SUBSCRIBE", channel});
+  cluster_.world().run_for(kSecond);
+  EXPECT_EQ(last_reply({{"RENAME", "next", "live"}, {"SCARD", "live"}}), integer(kLargeMembers));
+  EXPECT_EQ(last_reply({{"SADD", "live", "one more"}, {"PERSIST", "live"}}), integer(1));
+  cluster_.world().run_for(kSecond);
+  const auto event = [&](const char* name) {
+    return array({bulk("message"), bulk(channel), bulk(name)});
+  };
+  EXPECT_EQ(subscriber.messages(), (Words{event("rename_to"), event("sadd"), event("persist")}));
+}
+
 TEST_P(SingleCommit, DoesNotRenameAPartOfAValueThatIsFlushed) {
   start();
   for (uint64_t delay_us = 5 * kMs; delay_us < 120 * kMs; delay_us += 10 * kMs) {

@@ -2,6 +2,7 @@
 #include <optional>
 #include <string>
 
+#include "quorate/dispatch/notifications/key_events.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/read_key.h"
@@ -111,6 +112,7 @@ bool transfer_value(CommandContext& context, KeyRef& from, Existing existing, So
     return true;
   }
   const bool all = context.give_part(from, to) == CommandContext::Part::last;
+  if (context.is_continuation()) context.engine.key_events().discard();
   if (all && removes) {
     const bool moves = context.spec.second_database != nullptr;
     context.then({"dyn.remove", std::string(context.args[1]), moves ? "move_from" : "rename_from"});

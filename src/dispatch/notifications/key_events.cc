@@ -196,7 +196,8 @@ void KeyEvents::apply(const std::string& classes) {
 
 void KeyEvents::run(CommandContext& context) {
   const CommandSpec& spec = context.spec;
-  if (spec.code == CommandCode::dyn_relocate) return spec.handler(context);
+  if (spec.code == CommandCode::dyn_relocate || context.is_continuation())
+    return spec.handler(context);
   // A query over all keys names some only to lock them, and they may belong to other shards.
   if (spec.gather != Gather::none && !context.keys.empty()) return spec.handler(context);
   const auto open = [&](const object::Key& key) {

@@ -12,6 +12,7 @@
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/messages/turn_effects.h"
+#include "quorate/dispatch/notifications/key_events.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
@@ -425,6 +426,7 @@ class TransactionStep {
       coordinator::KeySpace& space = engine_.coordinator().keys();
       coordinator::KeyRef to = space.open(key);
       add_listed_elements(space, listed, expiry_ms, to);
+      engine_.key_events().discard();
     });
     if (!is_spilled) return true;
     ValueSpill& begun = spill_of(key);

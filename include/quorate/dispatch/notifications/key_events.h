@@ -48,6 +48,8 @@ class KeyEvents final : private coordinator::KeyListener {
   void add_field(std::string_view field) {
     if (names_fields_ && pending()) changed_.back().fields.emplace_back(field);
   }
+  // Drops the events of the latest changes. Only the first part of a large value has an event.
+  void discard() { changed_.clear(); }
   // Publishes the events of the command that has just ended.
   void notify(const CommandSpec& spec, Args args);
 

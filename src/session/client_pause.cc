@@ -93,7 +93,7 @@ void ClientPause::follow(const cluster::ClusterView& view) {
 }
 
 // A restart ends a pause of Redis, but not a stored one. So a node that has restarted serves the
-// commands that use no data, or nobody could end a long CLIENT PAUSE ALL.
+// commands that use no data, so that an operator can end a long CLIENT PAUSE ALL.
 bool ClientPause::exempts(const Request& request) const {
   const CommandSpec& spec = *request.spec;
   if (paused_ == Scope::all)

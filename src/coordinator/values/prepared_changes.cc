@@ -120,8 +120,8 @@ void PreparedChanges::end() {
 
 // ---- large values
 
-// Nobody will see the dots of unrecorded changes. They are issued again, because each piece could
-// otherwise leave a gap in the slot clock.
+// The dots of unrecorded changes are never replicated. They are issued again, because each piece
+// could otherwise leave a gap in the slot clock.
 bool PreparedChanges::prepare_piece(const object::Key& key, const std::function<void()>& command) {
   const storage::SlotClocks::Mark before = store_.clocks().mark(key.slot);
   const size_t recorded = changes_.size();

@@ -156,7 +156,7 @@ void Tracking::remember(const ClientState& client, const Request& request) {
   if (!reads_its_keys(spec) || !wants_next_reads(*client.tracking)) return;
   if (spec.has(command_flag::kNoMandatoryKeys)) {
     if (is_of_tracked_script(request)) return;
-    // The script's own transaction has turned tracking on, so nobody reports its reads.
+    // The script's own transaction has turned tracking on, so its reads are not reported.
     if (feeds_report_reads()) return send_invalidation(client.id, {});
   }
   if (!covers(request)) {  // Its own transaction has turned tracking on.

@@ -74,6 +74,7 @@ std::string repair_only_the_coordinator(uint64_t seed);
 std::string repair_only_the_holder(uint64_t seed);
 std::string lease_to_a_stale_replica(uint64_t seed);
 std::string restart_the_coordinator_beyond_its_holder(uint64_t seed);
+std::string restart_the_voter_of_a_coordinator_lease(uint64_t seed);
 std::string commit_transactions_past_holders(uint64_t seed);
 
 }  // namespace quorate::sim

@@ -189,6 +189,9 @@ TEST(ReadLeaseRules, AStaleReplicaCatchesUpBeforeItReads) {
 TEST(ReadLeaseRules, LeasesOutliveARestartOfTheCoordinator) {
   expect_no_violation(restart_the_coordinator_beyond_its_holder);
 }
+TEST(ReadLeaseRules, ACoordinatorsLeaseOutlivesARestartOfItsVoter) {
+  expect_no_violation(restart_the_voter_of_a_coordinator_lease);
+}
 TEST(ReadLeaseRules, TransactionsAreWholeAtHolders) {
   expect_no_violation(commit_transactions_past_holders);
 }

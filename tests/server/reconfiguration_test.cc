@@ -92,6 +92,23 @@ TEST_P(ReconfigurationTest, AMoveWaitsUntilEachOfItsGroupsHasAMajority) {
   EXPECT_TRUE(leaving.host.has_left) << cluster_.log();
 }
 
+TEST_P(ReconfigurationTest, ConcurrentRemovalsLeaveAMember) {
+  join(3);
+  cluster_.transfers = false;
+  unsigned refusals = 0;
+  for (unsigned node = 1; node <= 3; ++node) {
+    cluster_.node(node).loop->post([&, node] {
+      cluster_.node(node).control->forget(
+          {object::node_id_text(control_id(node % 3 + 1))}, false, [&](const runtime::Status& of) {
+            refusals += !of && of.error().message == "No member would remain" ? 1 : 0;
+          });
+    });
+  }
+  run_for_s(40);
+  EXPECT_EQ(refusals, 1U) << cluster_.log();
+  EXPECT_EQ(cluster_.view(1).configuration().other.members.size(), 1U);
+}
+
 TEST_P(ReconfigurationTest, TheQuorumChangesInAMove) {
   join(5);
   cluster_.transfers = false;

@@ -28,6 +28,14 @@ constexpr const char* kNoMajorityOfMembers =
     "CLUSTER FORGET and FORCE, which may lose acknowledged writes";
 constexpr const char* kNotAllMembers = "all members that are not named must respond";
 
+// Commands through different nodes may name each other's node.
+bool removes_all_members(const Configuration& configuration) {
+  return std::ranges::all_of(configuration.active.members, [&](const cluster::RingMember& member) {
+    const cluster::Departure* const departure = configuration.departure_of(member.id);
+    return departure != nullptr && departure->cause == cluster::Departure::Cause::forgotten;
+  });
+}
+
 }  // namespace
 
 Reconfiguration::Reconfiguration(Parts parts)
@@ -181,6 +189,7 @@ std::optional<runtime::Status> Reconfiguration::outcome_of(const Command& comman
     return runtime::fail(ErrorCode::try_again, "the node is still handing over its slots");
   }
   if (!current_.is_chosen() && !may_choose_first(next)) return runtime::fail(kUpgradeUnfinished);
+  if (removes_all_members(next)) return runtime::fail("No member would remain");
   if (waited_us < kCommandTimeoutUs && can_reach(acceptors_for(next, command.is_forced)))
     return std::nullopt;
   if (command.is_uncertain || (attempt_.is_running() && paxos_.has_offered_value()))

@@ -164,7 +164,7 @@ TEST_F(ConfigStoreTest, WhatGetShowsCanBeSetAgain) {
                  {"latency-tracking-info-percentiles", "0.1 33.333333333333336 100"},
                  {"save", "60 1 70 2"},
                  {"maxmemory-clients", "5%"},
-                 {"shutdown-on-sigterm", "nosave force"},
+                 {"shutdown-on-sigterm", "now force"},
                  {"slowlog-log-slower-than", "-1"}}),
             "OK");
   const Config before = *store_.current();

@@ -1,10 +1,6 @@
-// Directives that protect something in Redis either work or cause a warning.
+// Directives that protect something in Redis either work or are refused.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-#include <memory>
-#include <spdlog/sinks/ostream_sink.h>
-#include <spdlog/spdlog.h>
-#include <sstream>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -20,36 +16,45 @@ CommandLine started_with(const std::vector<std::string_view>& options) {
   return read_command_line(options, process_config_files(), "0.1.0").value();
 }
 
-TEST(ProtectionWarnings, NameTheDirectiveAndTheConsequenceAtTheStart) {
-  EXPECT_THAT(
-      started_with({"--slave-ignore-maxmemory", "no", "--loadmodule", "a.so secret"}).warnings,
-      testing::ElementsAre(
-          testing::StartsWith("'replica-ignore-maxmemory' is set but has no effect: no key"),
-          testing::AllOf(testing::StartsWith("'loadmodule' is set"),
-                         testing::Not(testing::HasSubstr("secret"))),
-          testing::HasSubstr("accepted and ignored")));
-  EXPECT_THAT(started_with({"--replica-ignore-maxmemory", "yes"}).warnings,
-              testing::ElementsAre(testing::HasSubstr("accepted and ignored")));
+std::string refusal_of(const std::vector<std::string_view>& options) {
+  const auto result = read_command_line(options, process_config_files(), "0.1.0");
+  return result ? "" : result.error().message;
 }
 
-TEST(ProtectionWarnings, AreLoggedWhenConfigSetChangesTheValue) {
+TEST(MissingProtections, AreRefusedAtTheStartAndByConfigSet) {
   const auto files = runtime::make_posix_file_system();
   ConfigStore store(Config{}, *files, "", [](const ConfigStore::Snapshot&) {});
-  const auto logged_by = [&store](std::string_view name, std::string_view value) {
-    std::ostringstream log;
-    const auto previous = spdlog::default_logger();
-    spdlog::set_default_logger(std::make_shared<spdlog::logger>(
-        "protection", std::make_shared<spdlog::sinks::ostream_sink_mt>(log)));
-    const std::vector<redis::Settings::Change> changes{{name, value}};
-    EXPECT_TRUE(store.set(changes));
-    spdlog::set_default_logger(previous);
-    spdlog::drop("protection");
-    return log.str();
-  };
-  EXPECT_THAT(logged_by("replica-ignore-maxmemory", "no"),
-              testing::HasSubstr("'replica-ignore-maxmemory' is set but has no effect: no key"));
-  EXPECT_EQ(logged_by("timeout", "5"), "");
-  EXPECT_EQ(logged_by("replica-ignore-maxmemory", "yes"), "");
+  const std::vector<redis::Settings::Change> changes{{"import-mode", "yes"},
+                                                     {"replica-ignore-maxmemory", "no"},
+                                                     {"repl-diskless-load", "swapdb"},
+                                                     {"rdb-del-sync-files", "yes"},
+                                                     {"propagation-error-behavior", "panic"},
+                                                     {"shutdown-timeout", "60"},
+                                                     {"shutdown-on-sigint", "save"},
+                                                     {"shutdown-on-sigterm", "nosave"},
+                                                     {"cluster-replica-no-failover", "yes"},
+                                                     {"cluster-allow-pubsubshard-when-down", "no"},
+                                                     {"cluster-link-sendbuf-limit", "1gb"},
+                                                     {"oom-score-adj", "yes"},
+                                                     {"syslog-enabled", "yes"}};
+  for (const redis::Settings::Change& change : changes) {
+    const std::string name(change.first), value(change.second);
+    EXPECT_THAT(refusal_of({"--" + name, value}),
+                testing::HasSubstr("'" + name + " " + value + "' is not supported"));
+    EXPECT_FALSE(store.set({&change, 1})) << name;
+  }
+}
+
+TEST(MissingProtections, OnlyBuiltInModulesAreAccepted) {
+  EXPECT_EQ(refusal_of({"--loadmodule", "/usr/local/lib/redis/modules//redisbloom.so",
+                        "--loadmodule", "./modules/redisearch/redisearch.so", "WORKERS", "2",
+                        "--loadmodule", "rejson.so", "--loadmodule", "redistimeseries.so"}),
+            "");
+  EXPECT_THAT(refusal_of({"--loadmodule", "/lib/ldap.so", "secret"}),
+              testing::AllOf(testing::HasSubstr("'loadmodule' accepts only"),
+                             testing::Not(testing::HasSubstr("secret"))));
+  EXPECT_THAT(refusal_of({"--loadmodule", "redistimeseries.so", "RETENTION_POLICY", "20"}),
+              testing::HasSubstr("no arguments for redistimeseries.so"));
 }
 
 TEST(ProtectingDirectives, ReachTheEngineWithoutAWarning) {

@@ -156,7 +156,7 @@ inline constexpr std::array kCommentedInStock{
     std::string_view("io-threads-do-reads no"),
     std::string_view("shutdown-timeout 10"),
     std::string_view("shutdown-on-sigint default"),
-    std::string_view("shutdown-on-sigterm nosave force"),
+    std::string_view("shutdown-on-sigterm default"),
     std::string_view("lua-time-limit 5000"),
     std::string_view("busy-reply-threshold 5000"),
     std::string_view("cluster-enabled yes"),
@@ -198,7 +198,7 @@ inline constexpr std::array kCommentedInStock{
     std::string_view("aof_rewrite_cpulist 8-11"),
     std::string_view("bgsave_cpulist 1,10-11"),
     std::string_view("ignore-warnings ARM64-COW-BUG"),
-    std::string_view("loadmodule /path/to/module.so argument"),
+    std::string_view("loadmodule /path/to/rejson.so"),
 };
 
 }  // namespace quorate::server

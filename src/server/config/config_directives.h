@@ -85,10 +85,9 @@ struct Contradiction {
 [[nodiscard]] std::optional<Contradiction> eviction_contradiction_in(const Config& config);
 [[nodiscard]] runtime::Status check_region_name(std::string_view name);
 
-// Returns a warning for each ignored directive that protects something in Redis and that has a
-// new value in `after` other than its default. The warning says what is not protected.
-[[nodiscard]] std::vector<std::string> protection_warnings(const Config& before,
-                                                           const Config& after);
+// Fails if the value of an ignored directive asks for a protection that this server does not give.
+// REQUIRES: the words are valid in Redis.
+[[nodiscard]] runtime::Status check_protection(std::string_view directive, Words words);
 
 // Each of these appends one section of the table.
 void add_typed_directives(std::vector<Directive>& table);

@@ -203,6 +203,7 @@ void add(std::vector<Directive>& table, std::string_view name, std::string_view 
                                                     Words words) -> runtime::Status {
     auto value = check(words);
     if (!value) return std::unexpected(value.error());
+    if (auto given = check_protection(name, words); !given) return given;
     config.ignored.insert_or_assign(std::string(name), std::move(*value));
     return {};
   };
@@ -281,7 +282,7 @@ void add_special(std::vector<Directive>& table) {
   }
   add(table, "oom-score-adj-values", "", "0 200 800", kMutable | kWords, "three integers",
       check_oom_scores);
-  add(table, "loadmodule", "", "", kLine, "path …", at_least(1));
+  add(table, "loadmodule", "", "", kLine | kSensitive, "path …", at_least(1));
   add(table, "list-max-ziplist-entries", "", "", kLine, "integer", at_least(1));
   add(table, "list-max-ziplist-value", "", "", kLine, "integer", at_least(1));
 }

@@ -83,7 +83,7 @@ class Loader {
 
   CommandLine finish() {
     imply_persistence();
-    add_warnings();
+    warn_of_ignored();
     return std::move(result_);
   }
 
@@ -183,16 +183,10 @@ class Loader {
     if (!mutable_contradiction_in(cache)) config = std::move(cache);
   }
 
-  void add_warnings() {
-    const Config& config = result_.config;
-    auto& warnings = result_.warnings;
-    for (std::string& warning : protection_warnings(Config{}, config)) {
-      warnings.push_back(std::move(warning));
-    }
-    if (!ignored_.empty()) {
-      warnings.push_back("directives without a meaning here, accepted and ignored: " +
-                         join(views(ignored_), ", "));
-    }
+  void warn_of_ignored() {
+    if (ignored_.empty()) return;
+    result_.warnings.push_back("directives without a meaning here, accepted and ignored: " +
+                               join(views(ignored_), ", "));
   }
 
   const ConfigFiles& files_;

@@ -223,9 +223,6 @@ runtime::Status ConfigStore::change(std::span<const Change> changes, Origin orig
   if (origin == Origin::client || !find_directive(changes.front().first)->has(kShared)) {
     if (auto status = check_change(*next, changes); !status) return status;
   }
-  for (const std::string& warning : protection_warnings(*current_, *next)) {
-    spdlog::warn("{}", warning);
-  }
   current_ = std::move(next);
   on_change_(current_);
   return {};

@@ -1,12 +1,15 @@
-// Ignored directives that protect something in Redis, and the warnings about them. An operator who
-// sets one of them relies on a protection that this server does not give.
+// The values of ignored directives that ask for a protection which this server does not give. They
+// are refused, because the operator would rely on it.
 //
 // The other ignored directives tune what does not exist here, or their strictest value is how the
-// server always behaves (sanitize-dump-payload, enable-protected-configs, enable-module-command).
+// server always behaves. For example, a minority acknowledges no write (cluster-node-timeout), an
+// election loses none (cluster-replica-validity-factor), and shards accept no connections
+// (max-new-connections-per-cycle).
+#include <algorithm>
+#include <array>
 #include <fmt/format.h>
-#include <string>
+#include <functional>
 #include <string_view>
-#include <vector>
 
 #include "server/config/config_directives.h"
 
@@ -14,57 +17,71 @@ namespace quorate::server {
 namespace {
 
 struct Unprotected {
-  std::string_view directive, consequence;
+  std::string_view directive;
+  std::array<std::string_view, 3> accepted;  // the words of its value; unused ones are empty
+  std::string_view reason;
 };
 
-constexpr std::string_view kAnyReplicaTakesOver =
-    "any node that has a copy of a slot may become its coordinator";
-constexpr std::string_view kNoOomScore =
-    "the kernel's OOM killer is not told how to treat this process; set OOMScoreAdjust in the "
-    "service";
-constexpr std::string_view kNoAcceptLimit = "new connections are accepted as fast as they arrive";
 constexpr std::string_view kNoShutdownOptions =
-    "the signal always acts like SHUTDOWN without options; only 'save' decides whether a dump file "
-    "is written";
+    "only 'save' decides whether the signal writes a dump file";
 
 constexpr Unprotected kUnprotected[] = {
-    {"import-mode", "keys still expire and are evicted"},
-    {"replica-ignore-maxmemory", "no key is evicted while this node replicates a master"},
-    {"replica-announce-ip", "the master and its Sentinels see the address of the connection"},
-    {"replica-announce-port", "the master and its Sentinels are told the port that is listened on"},
+    {"import-mode", {"no"}, "keys always expire and are evicted on a master"},
+    {"replica-ignore-maxmemory", {"yes"}, "no key is evicted while this node replicates a master"},
     {"repl-diskless-load",
+     {"disabled", "on-empty-db"},
      "the previous keys are not kept as a fallback during a full synchronization"},
-    {"rdb-del-sync-files", "replicated data is always written to disk, and stays there"},
-    {"propagation-error-behavior", "the server does not stop when a command of its master fails"},
-    {"shutdown-timeout", "a shutdown does not wait for Redis replicas to catch up"},
-    {"shutdown-on-sigint", kNoShutdownOptions},
-    {"shutdown-on-sigterm", kNoShutdownOptions},
-    {"cluster-replica-no-failover", kAnyReplicaTakesOver},
-    {"cluster-replica-validity-factor", kAnyReplicaTakesOver},
-    {"cluster-node-timeout", "the time after which a node counts as failed does not change"},
-    {"cluster-allow-pubsubshard-when-down", "shard channels are served also without a quorum"},
-    {"cluster-link-sendbuf-limit", "this limit does not apply to the links between nodes"},
-    {"max-new-connections-per-cycle", kNoAcceptLimit},
-    {"max-new-tls-connections-per-cycle", kNoAcceptLimit},
-    {"oom-score-adj", kNoOomScore},
-    {"oom-score-adj-values", kNoOomScore},
-    {"syslog-enabled", "nothing is sent to syslog; the log goes to logfile or standard output"},
-    {"loadmodule", "no module is loaded, so its commands, data types and access checks are absent"},
+    {"rdb-del-sync-files", {"no"}, "replicated data is written to disk"},
+    {"propagation-error-behavior",
+     {"ignore"},
+     "the server does not stop when a command of its master fails"},
+    {"shutdown-timeout", {"0", "10"}, "a shutdown does not wait for Redis replicas to catch up"},
+    {"shutdown-on-sigint", {"default", "now", "force"}, kNoShutdownOptions},
+    {"shutdown-on-sigterm", {"default", "now", "force"}, kNoShutdownOptions},
+    {"cluster-replica-no-failover",
+     {"no"},
+     "any replica may become the coordinator; coordinator-priority says which is preferred"},
+    {"cluster-allow-pubsubshard-when-down",
+     {"yes"},
+     "shard channels are served also without a quorum"},
+    {"cluster-link-sendbuf-limit", {"0"}, "the links between nodes have fixed limits"},
+    {"oom-score-adj", {"no"}, "set OOMScoreAdjust in the service instead"},
+    {"syslog-enabled", {"no"}, "the log goes to logfile or to standard output"},
 };
+
+// The files of Redis 8, Redis Stack and Valkey whose commands are built in. The arguments of a
+// search module are ignored, like its directives.
+constexpr std::string_view kSearchModules[] = {"redisearch.so", "libsearch.so"};
+constexpr std::string_view kDataTypeModules[] = {
+    "rejson.so",     "librejson.so",       "libjson.so",    "redistimeseries.so",
+    "redisbloom.so", "libvalkey_bloom.so", "rediscompat.so"};
+
+// The arguments are not shown, because they may contain a password.
+runtime::Status check_module(Words words) {
+  const std::string_view file = words[0].substr(words[0].rfind('/') + 1);
+  if (std::ranges::contains(kSearchModules, file)) return {};
+  if (!std::ranges::contains(kDataTypeModules, file)) {
+    return runtime::fail(
+        "'loadmodule' accepts only the modules that are built in: JSON, search, time series and "
+        "Bloom filters");
+  }
+  if (words.size() == 1) return {};
+  return runtime::fail(fmt::format(
+      "'loadmodule' accepts no arguments for {}: use the directives ts-* and bf-* instead", file));
+}
 
 }  // namespace
 
-std::vector<std::string> protection_warnings(const Config& before, const Config& after) {
-  const Config defaults;
-  std::vector<std::string> warnings;
-  for (const auto& [name, consequence] : kUnprotected) {
-    const Directive& directive = *find_directive(name);
-    const std::string value = directive.get(after);
-    if (value == directive.get(before) || value == directive.get(defaults)) continue;
-    // The value is left out because the arguments of a module may contain a password.
-    warnings.push_back(fmt::format("'{}' is set but has no effect: {}", name, consequence));
+runtime::Status check_protection(std::string_view directive, Words words) {
+  if (directive == "loadmodule") return check_module(words);
+  const auto* const row = std::ranges::find(kUnprotected, directive, &Unprotected::directive);
+  if (row == std::ranges::end(kUnprotected)) return {};
+  for (const std::string_view word : words) {
+    if (std::ranges::none_of(row->accepted, std::bind_front(&equal_nocase, word)))
+      return runtime::fail(
+          fmt::format("'{} {}' is not supported: {}", directive, word, row->reason));
   }
-  return warnings;
+  return {};
 }
 
 }  // namespace quorate::server

@@ -314,6 +314,14 @@ class Failures(BackupCase):
         self.assert_refused(result, f"earlier time: --until {utc(before)}", f"later time: --until {utc(after)}")
         self.check_every_second(backup, transfers, began - 1)
 
+    def test_another_node_takes_over_in_a_cluster_that_looks_standalone(self):
+        first, *_ = self.cluster(options=[("cluster-enabled", "never")]).nodes
+        backup = Backup(self, first)
+        backup.next_second()
+        first.kill()
+        killed = time.time()
+        wait_until("a later restore point", lambda: backup.seconds()[-1] > killed + 1, 60, details=backup.log)
+
     def test_a_restore_after_all_disks_were_lost_is_interrupted_and_repeated(self):
         lost = self.cluster()
         keys = [f"key:{number}" for number in range(100_000)]

@@ -417,11 +417,21 @@ class OtherShapes(Case):
             self.assertRegex(worker.read(), "^UNBLOCKED")
 
     def test_cluster_enabled_never_hides_the_cluster(self):
+        self.assert_standalone(self.cluster(options=[("cluster-enabled", "never")]).nodes)
+
+    def test_a_lone_node_with_data_stays_standalone_when_it_grows(self):
+        grown = self.enterContext(cluster.Cluster(compat_case.binary(), nodes=1))
+        self.assertEqual(call(grown.nodes[0], "SET", "key", "value"), b"OK")
+        grown.join()
+        grown.join(seeded=True)
+        grown.wait_until_up()
+        self.assert_standalone(grown.nodes)
+        grown.stop()
+        self.assert_standalone(grown.start().nodes)
+        self.assertEqual(len(call(grown.nodes[2], "DYN.MEMBERS", "NODES").splitlines()), 3)
+
+    def assert_standalone(self, nodes):
         redis = self.start("redis-server")
-        nodes = [self.start(compat_case.binary(), options=[("cluster-enabled", "never")]) for _ in range(2)]
-        self.assertEqual(call(nodes[0], "SET", "key", "value"), b"OK")
-        cluster.meet(nodes[1], nodes[0], nodes[0].port + 10000)
-        wait_until("the join", lambda: call(nodes[1], "GET", "key") == b"value")
         for node in nodes:
             self.assertEqual(node.info("cluster")["cluster_enabled"], "0")
             self.assertEqual(node.info("server")["redis_mode"], "standalone")

@@ -166,14 +166,16 @@ class Cluster:
             try:
                 with node.connect(timeout_s=5) as connection:
                     info = connection.call("CLUSTER", "INFO")
+                    members = connection.call("DYN.MEMBERS")
                     ring = connection.call("DYN.RING")
             except (OSError, wire.ProtocolBroken):
                 return False  # it is not up yet
-            if isinstance(info, wire.ReplyError):  # it is alone
-                return len(self.nodes) == 1
-            if b"cluster_known_nodes:%d\r\n" % len(self.nodes) not in info:
+            if isinstance(members, wire.ReplyError) or len(members) != len(self.nodes):
                 return False
-            if b"cluster_slots_ok:16384\r\n" not in info:
+            if isinstance(info, wire.ReplyError):  # It is alone, or has grown from a lone node.
+                if any(b"suspected" in member or b"dead" in member for member in members):
+                    return False
+            elif b"cluster_slots_ok:16384\r\n" not in info:
                 return False
             digests.add(ring[ring.index(b"digest") + 1])
         return len(digests) == 1

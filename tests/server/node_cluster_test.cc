@@ -111,9 +111,9 @@ TEST_F(NodesOverSockets, MeetAndPart) {
   RunningNode one, two;
   one.run();
   two.run();
-  ASSERT_TRUE(one.answers("SET key value", "+OK\r\n"));
   ASSERT_TRUE(one.answers(meet(two), "+OK\r\n"));
   ASSERT_TRUE(one.answers("CLUSTER INFO", "cluster_known_nodes:2"));
+  ASSERT_TRUE(one.answers("SET key value", "+OK\r\n"));
   ASSERT_TRUE(two.answers("CLUSTER INFO", "cluster_known_nodes:2"));
   ASSERT_TRUE(one.answers("CLUSTER INFO", "cluster_slots_ok:16384\r\ncluster_slots_pfail:0\r\n"));
   EXPECT_TRUE(eventually([&] { return one.ring_digest() == two.ring_digest(); }));

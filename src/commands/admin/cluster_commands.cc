@@ -1,5 +1,7 @@
 // CLUSTER and its subcommands. Queries read the shard's ClusterView, and changes run on the control
 // thread. Source: Redis 7.2 cluster.c.
+#include "commands/admin/cluster_commands.h"
+
 #include <algorithm>
 #include <array>
 #include <fmt/format.h>
@@ -12,6 +14,7 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/cluster_admin.h"
+#include "quorate/engine/cluster_mode.h"
 #include "quorate/engine/cluster_replies.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/key_walk.h"
@@ -87,7 +90,7 @@ using Make = ClusterReplies::Text (ClusterReplies::*)(const ClusterReplies::Requ
 // Writes an error reply unless the node presents itself as a cluster. A lone node does not, because
 // clients would then restrict their multi-key commands and use only database 0.
 bool is_cluster(CommandContext& context) {
-  const bool is = context.engine.is_cluster();
+  const bool is = is_in_cluster_mode(context.engine);
   if (!is) context.reply.error("ERR This instance has cluster support disabled");
   return is;
 }
@@ -495,6 +498,10 @@ constexpr CommandSpec kClusterDynamoCommands[] = {
 };
 
 }  // namespace
+
+void reply_cluster_nodes(CommandContext& context) {
+  context.reply.raw(*context.engine.cluster().nodes(requester_of(context)));
+}
 
 void register_cluster_commands(CommandTable& table) {
   table.add(command_group::kCluster, 0, kClusterClusterCommands);

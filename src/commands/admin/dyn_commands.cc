@@ -16,6 +16,7 @@
 #include "quorate/storage/value/key_context.h"
 #include "quorate/storage/value/stored_object.h"
 
+#include "commands/admin/cluster_commands.h"
 #include "commands/generic/dyn_options.h"
 
 namespace quorate::redis {
@@ -250,6 +251,9 @@ void dyn_why_command(CommandContext& context) {
 }
 
 void dyn_members_command(CommandContext& context) {
+  if (context.args.size() == 2 && same_name(context.args[1], "NODES"))
+    return reply_cluster_nodes(context);
+  if (context.args.size() > 1) return context.reply.error(kSyntaxError);
   const ClusterView& view = context.engine.cluster().view();
   ReplyWriter& reply = context.reply;
   reply.array(view.members().size());
@@ -363,8 +367,9 @@ constexpr CommandSpec kDynCommands[] = {
                 "", "0.1.0", "O(N) for N slots",
                 "Returns the hints that each member stores for other members (hinted handoff).",
                 {.tips = kNondeterministicTips, .everywhere = true}),
-    CommandSpec("dyn.members", 1, kAdmin | kLoading | kStale, {}, &dyn_members_command, "", "0.1.0",
-                "O(N) for N members", "Lists the members of the cluster as this node sees them.",
+    CommandSpec("dyn.members", -1, kAdmin | kLoading | kStale, {}, &dyn_members_command, "NODES?",
+                "0.1.0", "O(N) for N members",
+                "Lists the members of the cluster as this node sees them.",
                 {.tips = kNondeterministicTips}),
     CommandSpec("dyn.preflist", 2, kAdmin | kLoading | kStale | kConstantTime, {},
                 &dyn_preflist_command, "key:string", "0.1.0", "O(1)",

@@ -10,6 +10,7 @@
 
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/cluster_mode.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
@@ -225,7 +226,7 @@ void hotkeys_start_command(CommandContext& context) {
   }
   std::string_view error = parse_hotkeys_metrics(rest, options);
   while (error.empty() && !rest.empty()) {
-    error = parse_hotkeys_option(rest, context.engine.is_cluster(), options);
+    error = parse_hotkeys_option(rest, is_in_cluster_mode(context.engine), options);
   }
   const HotKeysChange start = [options](HotKeyTracker& tracker) { tracker.start(options); };
   const HotKeysCall call(context);

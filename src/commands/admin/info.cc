@@ -13,6 +13,7 @@
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/engine/cluster_mode.h"
 #include "quorate/engine/container_rule.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
@@ -386,7 +387,7 @@ void gather_node_stats(ShardEngine& engine, KeysOf keys, std::function<void(Node
     done({control.info(), control.memory(), control.cpu(), control.connections(), control.loading(),
           control.dump(), std::move(all), engine.commands(), engine.settings(),
           engine.cluster().view(), readiness_of(engine), engine.loop().clock().wall_ms(),
-          engine.is_cluster(), engine.availability().loading(), control.credentials()});
+          is_in_cluster_mode(engine), engine.availability().loading(), control.credentials()});
   };
   engine.on_every_shard<ShardStats>(
       shard_stats,

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/cluster_mode.h"
 #include "quorate/engine/cluster_replies.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
@@ -101,7 +102,7 @@ void arrange(std::vector<SlotCount>& slots, const SlotQuery& query) {
 }
 
 void cluster_slot_stats_command(CommandContext& context) {
-  if (!context.engine.is_cluster()) {
+  if (!is_in_cluster_mode(context.engine)) {
     return context.reply.error("ERR This instance has cluster support disabled");
   }
   const Args args = context.args;

@@ -11,6 +11,7 @@
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/cluster_mode.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/reply_reader.h"
@@ -108,7 +109,7 @@ void run_on_owner(CommandContext& context, ShardHandle owner, const Script& scri
 std::string_view refusal_of(ShardEngine& engine, uint16_t db, const Script& script,
                             bool read_only) {
   if (!script.flags) return {};
-  if (script.has(script_flag::kNoCluster) && engine.is_cluster()) {
+  if (script.has(script_flag::kNoCluster) && is_in_cluster_mode(engine)) {
     return "ERR Can not run script on cluster, 'no-cluster' flag is set.";
   }
   if (script.has(script_flag::kNoWrites)) return {};

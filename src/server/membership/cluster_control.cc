@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "quorate/engine/cluster_mode.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
 
@@ -330,8 +331,11 @@ void ClusterControlImpl::start() {
 
 // ---- the cluster key
 
-// Announces the key once this node has data, so that nodes that meet it adopt the key.
+// Announces the key once this node has data, so that nodes that meet it adopt the key. The last
+// member of a cluster has tombstones, and its clients may still expect a Redis Cluster.
 void ClusterControlImpl::fix_key() {
+  if (members().members().size() == 1 && cluster_has_data())
+    gossip_->announce(redis::standalone_mark());
   if (!has_fixed_key(members()) && cluster_has_data())
     gossip_->announce(fixed_key_setting(key_, settings_.node));
 }

@@ -158,7 +158,6 @@ void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> clu
   sessions_->pause().follow(view);
   search_->take(view.search_indexes());
   apply_users(&view, was_alone && !view.alone());
-  if (was_alone && !view.alone() && before != nullptr) advise_on_cluster_mode();
   // This node may gain slots, and tombstones are kept from now on until it has them.
   if (before != nullptr && (was_alone || (!before->view().is_moving() &&
                                           before->view().ring_digest() != view.ring_digest()))) {
@@ -167,15 +166,6 @@ void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> clu
   if (outgoing_ != nullptr) outgoing_->cluster_changed();
   // This is posted because the ShardCluster gets the view only after this call.
   if (engine_.shard_cluster() != nullptr) engine_.loop().post([this] { follow_view(); });
-}
-
-void ShardAssembly::advise_on_cluster_mode() {
-  const bool has_keys = engine_.store().core().counters().all_keys() != 0;
-  const bool changes_mode = engine_.is_cluster() && !engine_.settings().redirects;
-  if (engine_.shard() != 0 || !has_keys || !changes_mode) return;
-  spdlog::warn(
-      "This node now reports itself as a Redis Cluster. Programs that detect that may look for "
-      "their keys under other names: set 'cluster-enabled never' on all nodes to prevent it");
 }
 
 void ShardAssembly::apply(const redis::EngineSettings& settings) {

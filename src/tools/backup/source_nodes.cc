@@ -37,6 +37,7 @@ runtime::Result<SourceNodes::Probe> SourceNodes::probe(Worker& worker, const Ser
   CommandPipeline pipeline;
   pipeline.add({"INFO", "persistence", "progress"});
   pipeline.add({"CLUSTER", "NODES"});
+  pipeline.add({"DYN.MEMBERS", "NODES"});  // for a cluster that looks like a standalone Redis
   const auto replies = server.execute(worker, 0, pipeline);
   if (!replies) return std::unexpected(replies.error());
   const std::string_view info = (*replies)->each[0];
@@ -45,7 +46,8 @@ runtime::Result<SourceNodes::Probe> SourceNodes::probe(Worker& worker, const Ser
                          url.address() + ": a backup needs Quorate 0.12.1 or later");
   }
   Probe probed{.readiness = std::string(info_field(info, "readiness"))};
-  for (std::string_view lines = text_in_reply((*replies)->each[1]); !lines.empty();) {
+  const std::string_view nodes = (*replies)->each[is_error((*replies)->each[1]) ? 2 : 1];
+  for (std::string_view lines = text_in_reply(nodes); !lines.empty();) {
     const ClusterNodeLine node = next_cluster_node(lines);
     probed.members.push_back({std::string(node.id), std::string(node.address)});
     if (node.is_myself()) probed.id = node.id;

@@ -50,7 +50,6 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   // `reauthenticate` is for the users of a cluster that the node has only just joined.
   void apply_users(const cluster::ClusterView* view, bool reauthenticate);
   void apply_databases(const cluster::DatabaseMap& databases);
-  void advise_on_cluster_mode();
   void follow_view();
   void check_colocation();
 

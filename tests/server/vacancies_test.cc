@@ -96,6 +96,57 @@ TEST_P(VacanciesTest, AMinorityOfTheSeedsNeverServes) {
   EXPECT_FALSE(cluster_.view(1).yet_to_join());
 }
 
+TEST_P(VacanciesTest, NewNodesThatAreNoSeedsFoundNoCluster) {
+  form();
+  cluster_.stop(3);
+  cluster_.network.part({1, 2}, {3, 4, 5});
+  for (const unsigned place : {3U, 4U, 5U}) start_at(10 + place, place);
+  run_for_s(120);
+  EXPECT_TRUE(cluster_.view(13).yet_to_join()) << cluster_.log();
+  cluster_.network.heal();
+  run_for_s(60);
+  EXPECT_TRUE(cluster_.agree(5)) << cluster_.log();
+}
+
+// The two seeds found a cluster, although the others are a majority of the members.
+TEST_P(VacanciesTest, MembersStopServingWithoutHalfOfTheSeeds) {
+  form();
+  for (const unsigned node : {4U, 5U}) start_at(node, node);
+  run_for_s(30);
+  ASSERT_TRUE(cluster_.agree(5)) << cluster_.log();
+  cluster_.network.part({1, 2}, {3, 4, 5});
+  for (const unsigned node : {1U, 2U}) {
+    cluster_.stop(node);
+    start_at(10 + node, node);
+  }
+  run_for_s(45);
+  EXPECT_FALSE(cluster_.view(11).yet_to_join());
+  for (const unsigned node : {3U, 4U, 5U}) EXPECT_EQ(cluster_.view(node).healthy_members(), 1U);
+}
+
+// Their cluster has grown to five members, and they still have three seeds.
+TEST_P(VacanciesTest, NodesThatStartOverNeedAMajorityOfTheirFormerRing) {
+  for (const unsigned node : {1U, 2U, 3U}) cluster_.node(node).settings.former_members = 5;
+  for (const unsigned node : {1U, 2U}) start_at(node, node);
+  run_for_s(120);
+  EXPECT_TRUE(cluster_.view(1).yet_to_join());
+  start_at(3, 3);
+  run_for_s(15);
+  EXPECT_FALSE(cluster_.view(1).yet_to_join());
+}
+
+// The new nodes cannot tell this from seven nodes that have restarted, three of them too late.
+TEST_P(VacanciesTest, AClusterOfNodesWithOtherSeedsYieldsWhenItMeetsTheOlderOne) {
+  form();
+  cluster_.network.part({1, 2, 3}, {4, 5, 6, 7});
+  for (unsigned node = 4; node <= 7; ++node) start_at(node, node, 7);
+  run_for_s(60);
+  ASSERT_FALSE(cluster_.view(4).yet_to_join());
+  cluster_.network.heal();
+  run_for_s(10);
+  for (unsigned node = 1; node <= 7; ++node) EXPECT_EQ(must_start_over(node), node >= 4) << node;
+}
+
 TEST_P(VacanciesTest, ASuccessorAndOneSurvivorAreAMajority) {
   form();
   cluster_.stop(1);

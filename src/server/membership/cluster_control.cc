@@ -231,7 +231,7 @@ class ClusterControlImpl final : public ClusterControl,
   ClockWatch clocks_{parts_.loop, links_, settings_.node};
   StallWatch stalls_{parts_.loop, settings_.disk_waits};
   Incumbency incumbency_{parts_.loop, settings_.node};
-  SeedWait seed_wait_{parts_.loop, meetings_, settings_.is_persistent, settings_.has_been_member};
+  SeedWait seed_wait_{parts_.loop, meetings_, settings_};
   Reconfiguration reconfiguration_{
       {parts_.loop, parts_.random, links_, file_, promise_file_, settings_, key_, present_gossip_,
        [this] { return seed_wait_.may_found(*gossip_); },
@@ -559,11 +559,15 @@ void ClusterControlImpl::watch_seeds() {
       members(), meetings_.seed_states(),  settings_.node,
       key_,      view_->healthy_members(), reconfiguration_.has_founded() && !cluster_has_data()};
   announce_all(SeedConflict::new_marks(now));
-  if (conflict_.update(now)) list_changed_ = true;
+  if (!conflict_.update(now)) return;
+  list_changed_ = true;
+  // A cache needs no operator to end the conflict: it yields to the cluster at its seeds.
+  if (conflict_.active() && !settings_.is_persistent) parts_.host.start_over();
 }
 
 void ClusterControlImpl::watch_members() {
   QUORATE_ASSERT(started_ && !leaving_);
+  announce_all(seed_wait_.missing_marks(members()));
   if (yet_to_join_ && (members().size() > 1 || !expelled_)) {
     awaited_founding_ = awaited_founding_ || configuration().active.members.empty();
     if (seed_wait_.may_serve(*gossip_, configuration())) begin_to_serve();

@@ -19,7 +19,21 @@ constexpr uint64_t kLateSeedUs = 30'000'000;
 constexpr uint64_t kStableMajorityUs = 8'000'000;
 constexpr uint64_t kFirstLogUs = 5'000'000, kLogEveryUs = 60'000'000;
 
+std::string seed_mark_of(const object::NodeId& node) {
+  return "is-seed " + object::node_id_text(node);
+}
+
 }  // namespace
+
+std::vector<cluster::Setting> SeedWait::missing_marks(const cluster::MemberList& members) const {
+  std::vector<cluster::Setting> marks;
+  if (is_persistent_) return marks;
+  for (const object::NodeId& node : meetings_.seed_nodes()) {
+    std::string name = seed_mark_of(node);
+    if (members.setting(name) == nullptr) marks.push_back({std::move(name), 1, node, ""});
+  }
+  return marks;
+}
 
 bool SeedWait::may_serve(const cluster::Gossip& gossip,
                          const cluster::Configuration& configuration) {
@@ -59,9 +73,12 @@ bool SeedWait::may_found(const cluster::Gossip& gossip) {
   if (is_waived_) return true;
   const size_t seeds = meetings_.seed_states().size();
   if (has_been_member_ || seeds == 0) return false;
-  if (has_all_seeds(gossip))
+  // The cluster that this node has left may have more members than seeds, and still be serving.
+  const Presence present = presence(gossip);
+  const bool has_most_members = 2 * present.responding_members > former_members_;
+  if (has_most_members && has_all_seeds(gossip))
     return (seeds > 1 && gossip.members().size() > 1) || !meetings_.is_contacting_a_seed();
-  if (is_persistent_ || !has_most_seeds(gossip)) {
+  if (is_persistent_ || !has_most_members || 2 * present.responding_seeds <= present.seeds) {
     majority_since_us_.reset();
     return false;
   }
@@ -70,18 +87,28 @@ bool SeedWait::may_found(const cluster::Gossip& gossip) {
   return now_us() >= std::max(started_us_ + kLateSeedUs, since_us + kStableMajorityUs);
 }
 
-// Several seeds may name one node, and a node that was sent DYN.LEAVE is not expected back.
+// Half of the seeds are enough to deny the others a majority. A single seed may name all nodes.
 bool SeedWait::has_most_seeds(const cluster::Gossip& gossip) const {
+  const Presence present = presence(gossip);
+  return 2 * present.responding_members > present.seeds &&
+         (present.seeds <= 1 || 2 * present.responding_seeds >= present.seeds);
+}
+
+// Several seeds may name one node, and a node that was sent DYN.LEAVE is not expected back.
+SeedWait::Presence SeedWait::presence(const cluster::Gossip& gossip) const {
   const cluster::MemberList& members = gossip.members();
   const auto is_expected = [&](const object::NodeId& node) {
     const cluster::Member* const member = members.find(node);
     return member == nullptr || member->belongs() || was_removed(*member);
   };
-  const auto responding = std::ranges::count_if(members.members(), [&](const auto& of) {
-    return of.second.belongs() && gossip.liveness(of.first) < cluster::Liveness::suspected;
-  });
-  const auto met = std::ranges::count_if(meetings_.seed_nodes(), is_expected);
-  return 2 * responding > met + std::ssize(awaited_seeds());
+  Presence present{.seeds = awaited_seeds().size()};
+  present.seeds += static_cast<size_t>(std::ranges::count_if(meetings_.seed_nodes(), is_expected));
+  for (const auto& [id, member] : members.members()) {
+    if (!member.belongs() || gossip.liveness(id) >= cluster::Liveness::suspected) continue;
+    ++present.responding_members;
+    if (members.setting(seed_mark_of(id)) != nullptr) ++present.responding_seeds;
+  }
+  return present;
 }
 
 std::vector<cluster::MembershipNotes::Note> SeedWait::awaited_seeds() const {

@@ -6,6 +6,9 @@
 // seeds is enough, because the other nodes stop serving when they are no majority (vacancies.h). A
 // node that has joined a cluster tries each seed once before it serves.
 //
+// Not every member need be a seed. A seed may be a name that leads to another node after each
+// restart, so whoever meets a node at one of its seeds marks it in a cluster setting.
+//
 // Thread: the control thread.
 #pragma once
 
@@ -26,12 +29,15 @@ namespace quorate::server {
 class SeedWait {
  public:
   // REQUIRES: the references outlive it.
-  SeedWait(runtime::Loop& loop, const Meetings& meetings, bool is_persistent, bool has_been_member)
+  SeedWait(runtime::Loop& loop, const Meetings& meetings, const ClusterControlSettings& settings)
       : loop_(loop),
         meetings_(meetings),
-        is_persistent_(is_persistent),
-        has_been_member_(has_been_member) {}
+        is_persistent_(settings.is_persistent),
+        has_been_member_(settings.has_been_member),
+        former_members_(settings.former_members) {}
 
+  // Returns the marks that this node has to announce.
+  std::vector<cluster::Setting> missing_marks(const cluster::MemberList& members) const;
   // Call it in each turn until it returns true. It logs what the node waits for.
   bool may_serve(const cluster::Gossip& gossip, const cluster::Configuration& configuration);
   // Whether the members that respond may found a cluster, because no other nodes can do so.
@@ -43,6 +49,12 @@ class SeedWait {
   std::vector<cluster::MembershipNotes::Note> awaited_seeds() const;
 
  private:
+  struct Presence {
+    size_t seeds = 0;  // all that are expected
+    size_t responding_members = 0, responding_seeds = 0;
+  };
+
+  Presence presence(const cluster::Gossip& gossip) const;
   uint64_t now_us() const { return loop_.clock().monotonic_us(); }
   bool is_over(const cluster::Gossip& gossip, const cluster::Configuration& configuration) const;
   bool has_all_seeds(const cluster::Gossip& gossip) const;
@@ -51,6 +63,7 @@ class SeedWait {
   runtime::Loop& loop_;
   const Meetings& meetings_;
   const bool is_persistent_, has_been_member_;
+  const size_t former_members_;
   const uint64_t started_us_ = now_us();
   std::optional<uint64_t> majority_since_us_, logged_us_;
   bool is_waived_ = false;

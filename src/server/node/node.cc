@@ -162,6 +162,7 @@ runtime::Status NodeImpl::open_cluster() {
   settings.promise_file = data_.path("promises");
   settings.epochs = data_.identity().epochs();
   settings.has_been_member = data_.damaged_files().awaits_rejoin();
+  settings.former_members = start_.former_members;
   settings.machine = runtime::host_name();
   settings.shards = static_cast<uint16_t>(shards_.size());
   for (auto& shard : shards_)

@@ -22,6 +22,7 @@ void NodeImpl::left() {
 void NodeImpl::start_over() {
   if (std::exchange(leaving_, true)) return;
   next_start_ = {config_.without_cluster_values(), start_.config_file, {}, start_.version};
+  next_start_->former_members = cluster_->view()->ring().members().size();
   if (start_.config.cluster_seeds.empty()) {
     next_start_->config.cluster_seeds = seeds_of(cluster_->members());
   }

@@ -118,6 +118,7 @@ struct ClusterControlSettings {
   std::vector<ClusterSeed> seeds;
   bool is_persistent = true;
   bool has_been_member = false;  // It is empty after damage, so its cluster has been founded.
+  size_t former_members = 0;     // the size of the ring that it has left to start over
   cluster::GossipSettings gossip;
   std::vector<const runtime::DiskWaits*> disk_waits;  // of the shards, which outlive the control
 };

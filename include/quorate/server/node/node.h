@@ -32,6 +32,7 @@ class Node {
     // The format of the dumps that follow a load of append-only files. By default it is that of
     // the server that has written those files.
     std::optional<redis::RdbOrigin> dump_origin = {};
+    size_t former_members = 0;  // see ClusterControlSettings
   };
 
   static runtime::Result<std::unique_ptr<Node>> start(Start start);

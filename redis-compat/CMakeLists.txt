@@ -127,7 +127,7 @@ compat_test(cluster_acl_databases 2 security/databases_test.py --nodes 3 Confine
 compat_test(cluster_tls 3 clients/tls_test.py --nodes 3)
 compat_test(cluster_node_password 2 security/node_password_test.py)
 compat_test(cluster_admission 1 security/admission_test.py)
-compat_test(cluster_edited_users 1 security/credentials_test.py EditedUsers)
+compat_test(cluster_edited_users 1 security/credentials_test.py EditedUsers Revocation)
 compat_test(cluster_password_rollback 1 security/credentials_test.py Rollback)
 compat_test(cluster_protections 1 security/protections_test.py)
 # Durability, consistency and failures

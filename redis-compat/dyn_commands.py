@@ -139,8 +139,8 @@ DESCRIPTIONS = {
         is `alive`, `returning`, `impaired`, `suspected` or `dead`. The [glossary](glossary.md#membership) explains
         them.""",
         """an array with one map per member: `id`, `ip`, `port`, `bus-port`, `zone`, `host`, `status`, `liveness`,
-        `weight`, `epoch` and `myself` (1 for the local node). With `NODES`, it is the text of CLUSTER NODES, even if the
-        cluster looks like a standalone Redis.""",
+        `weight`, `epoch` and `myself` (1 for the local node). With `NODES`, it is the text of CLUSTER NODES, even if
+        the cluster looks like a standalone Redis.""",
     ),
     "dyn.prefixes": Description(
         "Estimates how many keys and how much memory each key prefix has.",

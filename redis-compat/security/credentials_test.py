@@ -12,7 +12,9 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case, wire
 from harness.authority import Authority
-from harness.operating_case import DISKLESS, OperatingCase, accepts, members, readiness, serve_only_tls, status_tool
+from harness.operating_case import (
+    DISKLESS, OperatingCase, accepts, members, node_id, persist, readiness, serve_only_tls, status_tool,
+)
 from harness.replication_case import call, url
 from harness.waiting import wait_until
 
@@ -189,6 +191,40 @@ class EditedUsers(LoginCase):
             self.assert_logins(cluster, accepted=[(NEW,)], refused=[(OLD,)])
             with wire.Connection(node.port) as anonymous:
                 self.assertRegex(str(anonymous.call("GET", "key")), "^NOAUTH")
+
+
+class Revocation(LoginCase):
+    def test_config_get_shows_no_password_that_is_not_in_force(self):
+        cluster = self.found(self.planned(password=OLD))
+        first, second, absent = cluster.nodes
+        absent.stop()
+        self.change_password(cluster, first)
+        self.assertEqual(call(second, "CONFIG", "GET", "requirepass"), [b"requirepass", NEW.encode()])
+        absent.login = None
+        absent.start()
+        absent.login = (NEW,)
+        self.assert_logins(cluster, accepted=[(NEW,)], refused=[(OLD,)])
+        self.assertEqual(call(absent, "CONFIG", "GET", "requirepass"), [])
+
+    def test_the_directory_of_a_former_member_gets_nothing(self):
+        cluster = self.found(self.planned(password=OLD))
+        former = cluster.nodes.pop()
+        self.addCleanup(former.close)
+        former_id = node_id(former)
+        former.stop()
+        self.assertEqual(call(cluster.nodes[0], "CLUSTER", "FORGET", former_id), b"OK")
+        self.wait_until_whole(cluster)
+        self.change_password(cluster, cluster.nodes[0])
+        logged = len(former.log())
+        former.start()
+        wait_until("a refusal", lambda: "secret differs" in former.log()[logged:], details=former.log_tail)
+        self.assertFalse(accepts(former, NEW))
+
+    def change_password(self, cluster, node):
+        with node.connect() as connection:
+            self.assertEqual(persist(connection, [("CONFIG", "SET", "requirepass", NEW)]), [b"OK"])
+        for each in cluster.nodes:
+            each.login = (NEW,)
 
 
 class Rollback(LoginCase):

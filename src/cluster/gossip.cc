@@ -6,6 +6,8 @@
 #include <utility>
 #include <vector>
 
+#include "quorate/cluster/configuration.h"
+
 #include "cluster/gossip_constants.h"
 #include "cluster/gossip_message.h"
 #include "cluster/liveness_table.h"
@@ -432,7 +434,11 @@ void GossipOfMembers::send_list(const NodeId& to, Kind kind, bool records) {
   message.kind = kind;
   if (records) {
     for (const auto& [id, member] : list_.members()) message.news.members.push_back(member);
-    for (const auto& [name, setting] : list_.settings()) message.news.settings.push_back(setting);
+    // A former member needs to learn only of its removal. The other settings include credentials.
+    const bool has_left = list_.find(to) != nullptr && !list_.find(to)->belongs();
+    for (const auto& [name, setting] : list_.settings()) {
+      if (!has_left || name == kConfigurationSetting) message.news.settings.push_back(setting);
+    }
   }
   for (const auto& [id, belief] : beliefs_.beliefs()) {
     message.news.liveness.push_back({id, belief.liveness, belief.incarnation, self_});

@@ -198,6 +198,77 @@ TEST_P(ClusterPartingTest, WhoWasForgottenWhileAwayCannotOutdoThatByStarting) {
   EXPECT_TRUE(cluster_.agree(3)) << cluster_.log();
 }
 
+// Five nodes with a password and no cluster-secret. The third is down.
+class FormerMemberTest : public ClusterControlTest {
+ protected:
+  void SetUp() override {
+    for (unsigned node = 1; node <= 5; ++node) {
+      cluster_.node(node).settings.secret.clear();
+      cluster_.node(node).host.password = "old";
+    }
+    join(5);
+    cluster_.stop(3);
+    run_for_s(15);
+  }
+  void forget_and_set_a_user() {
+    cluster_.forget(1, 3);
+    run_for_s(15);
+    EXPECT_TRUE(cluster_.run(1, [](ClusterControl& control, redis::SettingsChanged done) {
+      control.change_settings(
+          [](const cluster::MemberList& members) {
+            return text_settings(members, cluster::TextKind::user, {{"later", "on"}});
+          },
+          std::move(done));
+    }));
+  }
+  void change_password() {
+    for (const unsigned node : {1U, 2U, 4U, 5U}) cluster_.node(node).host.password = "new";
+  }
+  bool learns_of_user(unsigned node) {
+    start({node});
+    run_for_s(30);
+    return cluster_.view(node).users()->contains("later");
+  }
+};
+
+INSTANTIATE_TEST_SUITE_P(Seeds, FormerMemberTest, ControlCluster::seeds());
+
+TEST_P(FormerMemberTest, LearnsOnlyOfItsRemoval) {
+  forget_and_set_a_user();
+  EXPECT_FALSE(learns_of_user(3));
+  EXPECT_TRUE(cluster_.view(3).alone()) << cluster_.log();
+}
+
+TEST_P(FormerMemberTest, ItsKeyAdmitsNoNodeOnceThePasswordHasChanged) {
+  forget_and_set_a_user();
+  change_password();
+  ControlCluster::Node& copy = cluster_.node(6);
+  copy.settings.secret.clear();
+  copy.settings.seeds = {{"10.0.0.1", kPeerPort}};
+  copy.host.password = "old";
+  copy.host.cluster_key = cluster_.node(3).host.cluster_key;
+  EXPECT_FALSE(learns_of_user(6));
+  EXPECT_FALSE(learns_of_user(3));
+  EXPECT_EQ(cluster_.view(3).healthy_members(), 1U);
+}
+
+TEST_P(FormerMemberTest, AMemberThatHasMissedTheRemovalReturnsByThePassword) {
+  cluster_.stop(5);
+  forget_and_set_a_user();
+  EXPECT_TRUE(learns_of_user(5));
+}
+
+TEST_P(FormerMemberTest, AMemberThatHasMissedOnlyTheNewPasswordReturnsByItsKey) {
+  forget_and_set_a_user();
+  run_for_s(5);
+  cluster_.stop(5);
+  change_password();
+  cluster_.node(5).host.password = "old";
+  start({5});
+  run_for_s(30);
+  EXPECT_TRUE(cluster_.agree(4)) << cluster_.log();
+}
+
 TEST_P(ClusterPartingTest, ForgettingAnswersAsRedis) {
   join(2);
   const auto reply_to = [this](const std::string& name) {

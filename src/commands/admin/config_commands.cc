@@ -179,7 +179,9 @@ class ConfigSet : public std::enable_shared_from_this<ConfigSet> {
   }
 
   void tell_other_nodes() {
-    const Words& changes = nodes_ == Nodes::all ? changes_ : cluster_wide_;
+    Words changes = nodes_ == Nodes::all ? changes_ : cluster_wide_;
+    // The rules have only the digest, and CONFIG GET and CONFIG REWRITE need the password.
+    if (password_ && nodes_ != Nodes::all) changes.append_range(Words{"requirepass", *password_});
     if (changes.empty()) return reply_after({});
     std::vector<std::string_view> command{"config", "set"};
     command.insert(command.end(), changes.begin(), changes.end());

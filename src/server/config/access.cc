@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "quorate/acl/acl_text.h"
 #include "quorate/runtime/uv_loop.h"
 
 namespace quorate::server {
@@ -28,16 +29,28 @@ constexpr std::string_view kProtectedMode =
 // too few are left for the journal and for peers.
 constexpr uint64_t kReservedFiles = 5;
 
-// Whether the default user needs no password. Its ACL rules, if any, override requirepass.
-bool needs_no_password(const Config& config) {
+// The ACL rules of the default user, if it has any, override requirepass.
+std::optional<std::string_view> rules_of_default_user(const Config& config) {
   constexpr std::string_view kName = "user default ";
   const size_t at = config.users.find(kName);
-  if (at == std::string::npos) return config.requirepass.empty();
+  if (at == std::string::npos) return std::nullopt;
   const std::string_view rules = std::string_view(config.users).substr(at + kName.size());
-  return rules.starts_with("on nopass") || rules.starts_with("off nopass");
+  return rules.substr(0, rules.find('\n'));
 }
 
 }  // namespace
+
+bool needs_no_password(const Config& config) {
+  const auto rules = rules_of_default_user(config);
+  if (!rules) return config.requirepass.empty();
+  return rules->starts_with("on nopass") || rules->starts_with("off nopass");
+}
+
+bool has_outdated_requirepass(const Config& config) {
+  const auto rules = rules_of_default_user(config);
+  return rules && !config.requirepass.empty() &&
+         !rules->contains("#" + redis::password_digest(config.requirepass));
+}
 
 bool is_reserved_descriptor(const Config& config, int descriptor) {
   return static_cast<uint64_t>(descriptor) + kReservedFiles >= config.open_files_max;

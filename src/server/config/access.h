@@ -13,6 +13,10 @@
 
 namespace quorate::server {
 
+// Whether the default user needs no password.
+bool needs_no_password(const Config& config);
+// Whether requirepass is set, but the default user's ACL rules do not have that password.
+bool has_outdated_requirepass(const Config& config);
 // Whether the descriptor is one of the last few, which are reserved for the journal and for peers.
 bool is_reserved_descriptor(const Config& config, int descriptor);
 // Returns the error reply for a client that may not connect, or nullopt if it may.

@@ -12,6 +12,7 @@
 #include "quorate/runtime/log.h"
 #include "quorate/server/config/config.h"
 
+#include "server/config/access.h"
 #include "server/config/config_directives.h"
 
 namespace quorate::server {
@@ -156,8 +157,13 @@ void ConfigStore::get(std::span<const std::string_view> patterns, const Sink& si
       find_pattern(pattern, found);
     }
   }
-  const Config shown = with_shown_databases(*current_, databases_);
-  for (const auto& [name, directive] : found) sink(name, directive->get(shown));
+  Config shown = with_shown_databases(*current_, databases_);
+  if (needs_no_password(shown)) shown.requirepass.clear();
+  for (const auto& [name, directive] : found) {
+    // An empty value would say that there is no password, and remove it if a tool wrote it back.
+    if (directive->has(kInUsers) && has_outdated_requirepass(shown)) continue;
+    sink(name, directive->get(shown));
+  }
 }
 
 runtime::Status ConfigStore::set(std::span<const Change> changes) {

@@ -91,6 +91,8 @@ class ClusterControlImpl final : public ClusterControl,
   const std::shared_ptr<const cluster::ClusterView>& view() const override { return view_; }
   void update_peer_credentials() override {
     announce_all(credentials_.missing_settings(members()));
+    if (const auto key = credentials_.next_member_key(members(), parts_.random))
+      gossip_->announce_urgently(*key);
   }
   cluster::PeerProof proof() const override { return credentials_.proof(members(), key_); }
 
@@ -167,6 +169,12 @@ class ClusterControlImpl final : public ClusterControl,
   void update_link_credentials() {
     links_.set_hello(hello());
     links_.set_proof(proof());
+  }
+  // The hellos tell clusters apart by the cluster key, which is never rotated.
+  cluster::PeerProof proof_of_cluster_key() const {
+    cluster::PeerProof of_cluster = proof();
+    of_cluster.cluster_key = key_;
+    return of_cluster;
   }
   const Member& own() const { return *members().find(settings_.node); }
   bool belongs(const NodeId& node) const {
@@ -271,7 +279,7 @@ class ClusterControlImpl final : public ClusterControl,
 
 PeerHello ClusterControlImpl::hello() {
   PeerHello hello = hello_of(settings_, own().address);
-  if (key_is_fixed()) hello.cluster_key_digest = proof().key_digest();
+  if (key_is_fixed()) hello.cluster_key_digest = proof_of_cluster_key().key_digest();
   return hello;
 }
 
@@ -367,7 +375,7 @@ runtime::Status ClusterControlImpl::judge(const PeerHello& peer) {
   // An empty node would join this one, and the two would serve beside the cluster.
   if (expelled_ && peer.cluster_key_digest == 0 && (holds_data() || !settings_.seeds.empty()))
     return runtime::fail("this node was removed from its cluster, and no node may join it");
-  return check_compatible(peer, hello(), proof());
+  return check_compatible(peer, hello(), proof_of_cluster_key());
 }
 
 void ClusterControlImpl::on_proved(const PeerHello& peer, const std::string& local_address) {

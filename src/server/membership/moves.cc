@@ -196,6 +196,12 @@ class MovePlanner {
 
 bool was_removed(const Member& member) { return member.version >= kRemovalVersionStep; }
 
+uint64_t departure_clock(const MemberList& members) {
+  uint64_t steps = 0;
+  for (const auto& [id, member] : members.members()) steps += member.version / kLeaveVersionStep;
+  return steps;
+}
+
 Configuration founded_by(std::span<const Member* const> founders, const cluster::Quorum& quorum,
                          cluster::Coordinators coordinators) {
   Configuration first{.active = {{}, quorum, coordinators}, .wanted = quorum};

@@ -20,6 +20,9 @@ using NodePredicate = std::function<bool(const object::NodeId&)>;
 // Whether the member is a tombstone that another node has caused. Otherwise it has left by itself.
 bool was_removed(const cluster::Member& member);
 
+// Returns a number that grows with each departure, and never falls as the list merges records.
+uint64_t departure_clock(const cluster::MemberList& members);
+
 // Returns a configuration whose only ring has these members.
 cluster::Configuration founded_by(std::span<const cluster::Member* const> founders,
                                   const cluster::Quorum& quorum,

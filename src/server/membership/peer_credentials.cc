@@ -4,11 +4,15 @@
 
 #include "quorate/acl/acl_text.h"
 #include "quorate/cluster/shared_texts.h"
+#include "quorate/object/codec.h"
+
+#include "server/membership/moves.h"
 
 namespace quorate::server {
 namespace {
 
 constexpr size_t kRememberedPasswordsMax = 1024;
+constexpr std::string_view kMemberKeySetting = "member-key";
 
 std::string key_setting_name(const std::string& digest) { return "password-key " + digest; }
 
@@ -59,6 +63,8 @@ cluster::PeerProof PeerCredentials::proof(const cluster::MemberList& members,
                            .alternate_secret = settings_.alternate_secret,
                            .password_keys = {},
                            .cluster_key = cluster_key};
+  if (const cluster::Setting* const rotated = members.setting(kMemberKeySetting))
+    proof.cluster_key = object::ByteReader(rotated->value).fixed64();
   for (const std::string& digest : admitting_digests(members)) {
     if (proof.password_keys.size() == cluster::PeerProof::kPasswordKeysMax) break;
     if (digest.empty()) {
@@ -75,8 +81,7 @@ cluster::PeerProof PeerCredentials::proof(const cluster::MemberList& members,
 std::vector<cluster::Setting> PeerCredentials::missing_settings(
     const cluster::MemberList& members) const {
   std::vector<cluster::Setting> missing;
-  const bool uses_passwords = settings_.secret.empty() || settings_.alternate_secret == "";
-  if (members.size() == 1 || !uses_passwords) return missing;
+  if (members.size() == 1 || !uses_passwords()) return missing;
   const std::vector<std::string> digests = admitting_digests(members);
   const bool is_open = digests.size() == 1 && digests.front().empty();
   if (is_open) return missing;
@@ -87,6 +92,23 @@ std::vector<cluster::Setting> PeerCredentials::missing_settings(
     }
   }
   return missing;
+}
+
+// Several members may replace the key at once, and the merge of their settings picks one. The key
+// stays while no password could admit a member that misses the change.
+std::optional<cluster::Setting> PeerCredentials::next_member_key(const cluster::MemberList& members,
+                                                                 runtime::Random& random) const {
+  const cluster::Setting* const present = members.setting(kMemberKeySetting);
+  const uint64_t version = departure_clock(members);
+  if (version <= (present == nullptr ? 0 : present->version)) return std::nullopt;
+  if (!uses_passwords() || !members.find(settings_.node)->belongs() ||
+      common_data_format(members) < cluster::kConfigurationFormat ||
+      proof(members, 0).password_keys.empty()) {
+    return std::nullopt;
+  }
+  cluster::Setting next{std::string(kMemberKeySetting), version, settings_.node, ""};
+  object::ByteWriter(next.value).fixed64(random.next());
+  return next;
 }
 
 }  // namespace quorate::server

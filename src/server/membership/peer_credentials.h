@@ -3,7 +3,12 @@
 //
 // A user's rules have only the digest of a password. So a node that has seen a password which
 // grants everything shares its password key as a cluster setting, and every member can then admit a
-// node that knows this password. Thread: the control thread.
+// node that knows this password.
+//
+// Members prove the *member key*. It is the cluster key until the first member departs, and each
+// departure replaces it. A member that has missed that proves a password, as a new node does.
+//
+// Thread: the control thread.
 #pragma once
 
 #include <cstdint>
@@ -33,6 +38,9 @@ class PeerCredentials {
   // Returns the settings that the other members need in order to authenticate nodes as this one
   // does.
   std::vector<cluster::Setting> missing_settings(const cluster::MemberList& members) const;
+  // Returns a new member key if a former member may know the present one.
+  std::optional<cluster::Setting> next_member_key(const cluster::MemberList& members,
+                                                  runtime::Random& random) const;
   void note_password(std::string_view password);
 
  private:
@@ -40,6 +48,9 @@ class PeerCredentials {
     std::string digest, key;
   };
 
+  bool uses_passwords() const {
+    return settings_.secret.empty() || settings_.alternate_secret == "";
+  }
   std::vector<std::string> admitting_digests(const cluster::MemberList& members) const;
   std::optional<std::string> own_key_of(const std::string& digest) const;
 

@@ -60,6 +60,30 @@ class Saving(unittest.TestCase):
         self.assertEqual(info["rdb_changes_since_last_save"], "0")
         self.assertEqual(info["rdb_last_bgsave_status"], "ok")
 
+    def saved_value(self, server, key):
+        wait_until("the save", lambda: server.info("persistence")["rdb_bgsave_in_progress"] == "0", WITHIN_S)
+        return self.load(pathlib.Path(server.directory, "dump.rdb")).call("GET", key)
+
+    def test_bgsave_has_no_write_that_follows_its_reply(self):
+        server, connection = self.start()
+        for bgsave in (("BGSAVE",), ("BGSAVE", "SCHEDULE")):
+            replies = connection.pipeline([("SET", "k", "before"), bgsave, ("SET", "k", "after")])
+            self.assertEqual(replies[1], b"Background saving started")
+            self.assertEqual(self.saved_value(server, "k"), b"before")
+
+    def test_a_transaction_only_schedules_a_save(self):
+        server, connection = self.start()
+        replies = connection.pipeline([("MULTI",), ("BGSAVE",), ("SET", "k", "last"), ("EXEC",)])
+        self.assertEqual(replies[-1], [b"Background saving scheduled", b"OK"])
+        self.assertEqual(self.saved_value(server, "k"), b"last")
+
+    def test_bgsave_fails_rather_than_start_again_after_a_flush(self):
+        server, connection = self.start()
+        connection.call("EVAL", "for i = 1, 100000 do redis.call('SET', 'k' .. i, 'before') end", 0)
+        self.assertEqual(connection.call("SAVE"), b"OK")
+        connection.pipeline([("BGSAVE",), ("FLUSHALL",)])
+        self.assertEqual(self.saved_value(server, "k1"), b"before")
+
     def test_a_lone_node_with_save_points_saves_when_it_stops(self):
         for stop in (lambda _, server: server.process.send_signal(signal.SIGTERM),
                      lambda connection, _: connection.send_raw(wire.encode("SHUTDOWN"))):

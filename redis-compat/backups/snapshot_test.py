@@ -115,6 +115,7 @@ class Snapshots(unittest.TestCase):
                 node.kill()
             # Until then the coordinator knows that it has all keys.
             wait_until("the node notices", lambda: first.info("quorum")["members_healthy"] == "1")
+            self.assertIsInstance(connection.call("BGSAVE"), wire.ReplyError)
             self.assertIsInstance(connection.call("SAVE"), wire.ReplyError)
         self.assertEqual(dump.read_bytes(), saved)
 

@@ -123,7 +123,6 @@ class SwapDb(unittest.TestCase):
                     connection.send("SET", f"more{i}", number)
                 for _ in range(DUMPED_KEYS):
                     connection.read()
-            # The snapshot may begin after the reply of BGSAVE, so it has a count of the swaps before it.
             connection.call("SELECT", 2)
             self.assertIn(b"started", connection.call("BGSAVE"))
             while b"rdb_bgsave_in_progress:1" in connection.call("INFO", "persistence"):
@@ -139,10 +138,10 @@ class SwapDb(unittest.TestCase):
             while str(connection.call("GET", KEYS[0])).startswith("LOADING"):
                 time.sleep(0.05)
             connection.call("SELECT", 2)
-            swapped = int(connection.call("GET", "swaps") or 0) % 2
-            self.assertEqual(self.databases(connection), {b"A": 1 - swapped, b"B": swapped})
+            self.assertIsNone(connection.call("GET", "swaps"))
+            self.assertEqual(self.databases(connection), {b"A": 1, b"B": 0})
             for number in (0, 1):
-                connection.call("SELECT", number ^ swapped)
+                connection.call("SELECT", number)
                 self.assertEqual(connection.call("DBSIZE"), len(KEYS) + DUMPED_KEYS)
                 self.assertEqual(connection.call("GET", "more1"), str(number).encode())
 

@@ -15,10 +15,11 @@ namespace {
 class DumpSaver final : public LocalClient {
  public:
   DumpSaver(ShardEngine& engine, runtime::Executor& disk, std::shared_ptr<runtime::File> file,
-            DumpFor purpose, std::optional<RdbOrigin> origin, SaveEnded ended)
+            DumpFor purpose, std::optional<RdbOrigin> origin, SnapshotDump::Begun begun,
+            SaveEnded ended)
       : LocalClient(engine.loop(), "dump:0"),
         ended_(std::move(ended)),
-        snapshot_(engine, disk, std::move(file), purpose, origin,
+        snapshot_(engine, disk, std::move(file), purpose, origin, std::move(begun),
                   [this](runtime::Status status) { end(std::move(status)); }) {}
 
  private:
@@ -42,9 +43,10 @@ class DumpSaver final : public LocalClient {
 std::unique_ptr<runtime::Stream> make_dump_saver(ShardEngine& engine, runtime::Executor& disk,
                                                  std::shared_ptr<runtime::File> file,
                                                  DumpFor purpose, SaveEnded ended,
-                                                 std::optional<RdbOrigin> origin) {
+                                                 std::optional<RdbOrigin> origin,
+                                                 std::function<void()> begun) {
   return std::make_unique<DumpSaver>(engine, disk, std::move(file), purpose, origin,
-                                     std::move(ended));
+                                     std::move(begun), std::move(ended));
 }
 
 }  // namespace quorate::redis

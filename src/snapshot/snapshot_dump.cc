@@ -60,12 +60,13 @@ void write_snapshot_part(RdbFileWriter& writer, const SnapshotResponse& part) {
 
 SnapshotDump::SnapshotDump(ShardEngine& engine, runtime::Executor& disk,
                            std::shared_ptr<runtime::File> file, DumpFor purpose,
-                           std::optional<RdbOrigin> origin, Ended ended)
+                           std::optional<RdbOrigin> origin, Begun begun, Ended ended)
     : engine_(engine),
       disk_(disk),
       output_(std::make_shared<Output>(std::move(file), nullptr)),
       purpose_(purpose),
       origin_(origin),
+      begun_(std::move(begun)),
       ended_(std::move(ended)),
       running_(run_and_report()) {
   running_.start();
@@ -95,13 +96,14 @@ Async<Status> SnapshotDump::run() {
     Async<Status> passing = pass_barrier();
     Status passed = co_await passing;
     if (!passed) co_return passed;
+    if (begun_) begun_();
 
     auto writing = write_file(barrier_.get());
     const runtime::Result<SnapshotResponse> outcome = co_await writing;
     end_barrier();
     if (!outcome) co_return std::unexpected(outcome.error());
     if (!outcome->is_refusal()) co_return Status();
-    if (outcome->kind != Kind::unavailable || files == kFilesBegunMax) {
+    if (outcome->kind != Kind::unavailable || begun_ || files == kFilesBegunMax) {
       co_return runtime::fail(outcome->bytes);
     }
 

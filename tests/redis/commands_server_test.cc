@@ -50,7 +50,7 @@ TEST_P(ServerCommands, SaveAnswersWhenEverythingIsSaved) {
   EXPECT_EQ(run({"SAVE", "x"}), wrong_arity("save"));
 }
 
-TEST_P(ServerCommands, BgsaveAnswersAtOnce) {
+TEST_P(ServerCommands, BgsaveRepliesBeforeTheFileIsComplete) {
   EXPECT_EQ(run({"BGSAVE", "NONSENSE"}), kSyntaxError);
   EXPECT_EQ(run({"BGSAVE", "SCHEDULE", "x"}), kSyntaxError);
   EXPECT_EQ(run({"BGSAVE"}), "+Background saving started\r\n");

@@ -6,6 +6,7 @@
 #include <string>
 #include <string_view>
 
+#include "quorate/engine/background_saves.h"
 #include "quorate/engine/cluster_replies.h"
 #include "quorate/engine/sample_history.h"
 #include "quorate/engine/server_control.h"
@@ -105,7 +106,7 @@ inline std::shared_ptr<const ClusterReplies> cluster_of_one(const std::string& n
       {list, own.id, [](const object::NodeId&) { return cluster::Liveness::alive; }}, nullptr));
 }
 
-class FakeServerControl final : public ServerControl {
+class FakeServerControl final : public ServerControl, public BackgroundSaves {
  public:
   explicit FakeServerControl(runtime::Executor& executor) : executor_(executor) {
     server.version = "0.1.0";
@@ -139,6 +140,11 @@ class FakeServerControl final : public ServerControl {
     if (dump_facts.began_ms != 0) return false;
     dump_facts.began_ms = 1;
     dump_ended = std::move(ended);
+    return true;
+  }
+  bool save_in_background(std::move_only_function<void(runtime::Status)> begun) override {
+    if (!save_dump([](const runtime::Status&) {})) return false;
+    begun({});
     return true;
   }
   void make_dump(DumpFor /*whom*/, DumpMade made) override { made(runtime::fail("no disk")); }

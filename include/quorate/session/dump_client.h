@@ -28,9 +28,11 @@ using SaveEnded = std::move_only_function<void(runtime::Status)>;
 //
 // With an `origin` the file has that server's dialect and RDB version, or the oldest later version
 // that holds the keys. The save fails if there is none. REQUIRES: a replica's file has no origin.
+// For `begun`, see SnapshotDump::Begun.
 std::unique_ptr<runtime::Stream> make_dump_saver(ShardEngine& engine, runtime::Executor& disk,
                                                  std::shared_ptr<runtime::File> file,
                                                  DumpFor purpose, SaveEnded ended,
-                                                 std::optional<RdbOrigin> origin = std::nullopt);
+                                                 std::optional<RdbOrigin> origin = std::nullopt,
+                                                 std::function<void()> begun = nullptr);
 
 }  // namespace quorate::redis

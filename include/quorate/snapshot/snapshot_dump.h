@@ -22,9 +22,12 @@ class SnapshotDump {
  public:
   // Is called once the file is complete and synced, or with an error.
   using Ended = std::move_only_function<void(runtime::Status)>;
+  // Is called once no later write can be in the file. A dump that has this function fails instead
+  // of starting over at a new instant.
+  using Begun = std::function<void()>;
 
   SnapshotDump(ShardEngine& engine, runtime::Executor& disk, std::shared_ptr<runtime::File> file,
-               DumpFor purpose, std::optional<RdbOrigin> origin, Ended ended);
+               DumpFor purpose, std::optional<RdbOrigin> origin, Begun begun, Ended ended);
   SnapshotDump(const SnapshotDump&) = delete;
   SnapshotDump& operator=(const SnapshotDump&) = delete;
 
@@ -62,6 +65,7 @@ class SnapshotDump {
   const std::shared_ptr<Output> output_;
   const DumpFor purpose_;
   const std::optional<RdbOrigin> origin_;
+  const Begun begun_;
   Ended ended_;
   std::unique_ptr<SnapshotBarrier> barrier_;  // It is null between attempts.
   std::unique_ptr<runtime::Timer> report_;    // calls ended_, which may cancel running_

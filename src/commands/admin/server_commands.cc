@@ -13,6 +13,7 @@
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
+#include "quorate/engine/background_saves.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_reply.h"
@@ -79,24 +80,29 @@ std::string save_error(const runtime::Status& status) {
   return status ? "" : "ERR the keys could not be saved: " + status.error().message;
 }
 
+// Defers the reply. The returned function sends `success`, or the error that it is given unless
+// that is empty. It may be called on any thread.
+auto reply_to_save(CommandContext& context, std::string_view success) {
+  return [&loop = context.engine.loop(), success,
+          finish = std::make_shared<Finish>(context.defer())](std::string_view text) {
+    loop.post([finish, success, error = std::string(text)] {
+      (*finish)([&](ReplyWriter& reply) {
+        if (error.empty()) {
+          reply.simple(success);
+        } else {
+          reply.error(error);
+        }
+      });
+    });
+  };
+}
+
 void save_command(CommandContext& context) {
   ServerControl& control = context.engine.control();
-  control.executor().post([&control, &loop = context.engine.loop(),
-                           finish = std::make_shared<Finish>(context.defer())] {
-    const auto send_reply = [&loop, finish](std::string_view text) {
-      loop.post([finish, error = std::string(text)] {
-        (*finish)([&](ReplyWriter& reply) {
-          if (error.empty()) {
-            reply.ok();
-          } else {
-            reply.error(error);
-          }
-        });
-      });
-    };
-    const bool begun = control.save_dump(
+  control.executor().post([&control, send_reply = reply_to_save(context, "OK")] {
+    const bool is_started = control.save_dump(
         [send_reply](const runtime::Status& status) { send_reply(save_error(status)); });
-    if (!begun) send_reply(kSaveInProgress);
+    if (!is_started) send_reply(kSaveInProgress);
   });
 }
 
@@ -169,21 +175,28 @@ void dyn_upload_command(CommandContext& context) {
   });
 }
 
+// The snapshot cannot begin before the transaction has ended, so it is only scheduled, as in Redis.
+void schedule_save(CommandContext& context) {
+  ServerControl& control = context.engine.control();
+  control.executor().post([&control,
+                           send_reply = reply_to_save(context, "Background saving scheduled")] {
+    const auto error = std::make_shared<std::string>();  // A save that is refused ends at once.
+    const bool is_started =
+        control.save_dump([error](const runtime::Status& status) { *error = save_error(status); });
+    send_reply(is_started ? std::string_view(*error) : kSaveInProgress);
+  });
+}
+
 void bgsave_command(CommandContext& context) {
   const bool schedule = context.args.size() == 2 && same_name(context.args[1], "SCHEDULE");
   if (context.args.size() > 1 && !schedule) return context.reply.error(kSyntaxError);
-  const auto begin = [](ServerControl& control) {
-    const auto error = std::make_shared<std::string>();  // A save that is refused ends at once.
-    const bool begun =
-        control.save_dump([error](const runtime::Status& status) { *error = save_error(status); });
-    return begun ? *error : std::string(kSaveInProgress);
-  };
-  ask_control(context, begin, [](ReplyWriter& reply, const std::string& error) {
-    if (error.empty()) {
-      reply.simple("Background saving started");
-    } else {
-      reply.error(error);
-    }
+  if (context.transaction != nullptr) return schedule_save(context);
+  ServerControl& control = context.engine.control();
+  control.executor().post([&saves = dynamic_cast<BackgroundSaves&>(control),
+                           send_reply = reply_to_save(context, "Background saving started")] {
+    const bool is_started = saves.save_in_background(
+        [send_reply](const runtime::Status& status) { send_reply(save_error(status)); });
+    if (!is_started) send_reply(kSaveInProgress);
   });
 }
 
@@ -315,7 +328,8 @@ constexpr CommandSpec kServerServerCommands[] = {
                 "Starts a checkpoint, which lets the journal be truncated."),
     CommandSpec("bgsave", -1, kAdmin | kNoScript | kNoAsyncLoading | kConstantTime, {},
                 &bgsave_command, "SCHEDULE?@3.2.2", "1.0.0", "O(1)",
-                "Starts writing an RDB file and replies at once.", {.history = kBgsaveHistory}),
+                "Takes a snapshot, and writes it to an RDB file after the reply.",
+                {.history = kBgsaveHistory}),
     CommandSpec(
         "debug", -2,
         kAdmin | kNoScript | kLoading | kStale | kProtected | command_flag::kUsesAllDatabases, {},

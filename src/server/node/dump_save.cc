@@ -25,10 +25,10 @@ void begin_writing(const DumpSave& save, runtime::Executor& disk,
                    std::unique_ptr<runtime::File> file, const SaveResult& written) {
   redis::ShardEngine& engine = save.shard.engine();
   engine.loop().post([&engine, &disk, file = std::move(file), purpose = save.purpose,
-                      origin = save.origin, client_id = save.client_id,
+                      origin = save.origin, client_id = save.client_id, begun = save.begun,
                       ended = resume_with(save.control, written)]() mutable {
-    auto saver =
-        redis::make_dump_saver(engine, disk, std::move(file), purpose, std::move(ended), origin);
+    auto saver = redis::make_dump_saver(engine, disk, std::move(file), purpose, std::move(ended),
+                                        origin, std::move(begun));
     engine.sessions().open(std::move(saver), client_id, redis::InternalClient::sees_stored);
   });
 }

@@ -30,6 +30,8 @@ struct DumpSave {
   std::string path;
   // Renames, copies or opens the complete file. It is called on the thread that has written it.
   std::function<runtime::Status()> use;
+  // See redis::SnapshotDump::Begun. It is called on the thread of the shard.
+  std::function<void()> begun = nullptr;
 };
 
 runtime::Async<runtime::Status> save_dump(DumpSave save);

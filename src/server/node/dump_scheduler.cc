@@ -47,6 +47,16 @@ bool DumpScheduler::save(Ended ended) {
   return true;
 }
 
+bool DumpScheduler::save_in_background(Ended begun) {
+  if (began_ms_ != 0 || stopping_) return false;
+  begun_ = std::move(begun);
+  return save([this](runtime::Status status) { report_begun(std::move(status)); });
+}
+
+void DumpScheduler::report_begun(runtime::Status status) {
+  if (begun_) std::exchange(begun_, nullptr)(std::move(status));
+}
+
 void DumpScheduler::save_at_stop(Takeover::Targets targets, Ended ended) {
   if (state_at_stop_) return ended({});
   if (stopping_) return ended(runtime::fail(kNodeStops));
@@ -93,6 +103,7 @@ runtime::Async<runtime::Status> DumpScheduler::write(Takeover::Targets targets,
   if (!parts_.config.current()->rdb_module_keys) data_state = 0;
   DumpSave save = dump_save(redis::DumpFor::tool, dump_path() + ".unfinished");
   save.origin = parts_.takeover.origin();
+  if (begun_) save.begun = [this] { parts_.loop.post([this] { report_begun({}); }); };
   save.use = [this, path = save.path, targets, data_state] {
     return parts_.takeover.publish(path, targets, data_state);
   };

@@ -59,6 +59,8 @@ class DumpScheduler {
   // Saves all keys to `dbfilename`. Returns false, and never calls `ended`, if a save is already
   // under way or the node is stopping. If the save is refused, `ended` is called at once.
   bool save(Ended ended);
+  // See redis::BackgroundSaves.
+  bool save_in_background(Ended begun);
   // Writes the targets for the last time, unless the node has changed nothing since it has loaded
   // them. It waits for a save that is under way. REQUIRES: the writes of clients are paused.
   void save_at_stop(Takeover::Targets targets, Ended ended);
@@ -79,6 +81,7 @@ class DumpScheduler {
   runtime::Status check(Takeover::Targets targets) const;
   runtime::Async<void> run_save(Takeover::Targets targets, Occasion occasion, Ended ended);
   runtime::Async<runtime::Status> write(Takeover::Targets targets, uint64_t data_state);
+  void report_begun(runtime::Status status);
   void report_failure(const runtime::Error& error);
   runtime::Async<void> run_copy(redis::DumpFor purpose, redis::ServerControl::DumpMade made);
   DumpSave dump_save(redis::DumpFor purpose, std::string path);
@@ -88,6 +91,7 @@ class DumpScheduler {
   std::deque<runtime::Task> copies_wanted_;      // they wait for the current copy
   std::vector<runtime::Task> after_save_;        // they wait for the current save
   std::unique_ptr<runtime::Timer> save_points_;  // null if there are none
+  Ended begun_;                                  // of a BGSAVE that waits for its snapshot
   uint64_t save_tried_ms_ = 0;
   std::string last_failure_;               // empty after a save that has succeeded
   std::optional<uint64_t> state_at_stop_;  // the data state that save_at_stop() has saved

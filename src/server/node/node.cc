@@ -212,13 +212,11 @@ void NodeImpl::open_history() {
     });
   };
   history_ = std::make_unique<ClusterHistory>(
-      ClusterHistory::Parts{*loop_, workers_.sync_thread(), data_.state_files(), *random_,
-                            *cluster_, std::move(sample), [this] { update_backup_feed(); }},
+      ClusterHistory::Parts{
+          *loop_, workers_.sync_thread(), data_.state_files(), *random_, *cluster_,
+          std::move(sample),
+          [this] { backup_feed_.update(*cluster_, history_->events(), shards_[0]->engine()); }},
       data_.path("events"));
-}
-
-void NodeImpl::update_backup_feed() {
-  backup_feed_.update(*cluster_, history_->events(), shards_[0]->engine());
 }
 
 bool NodeImpl::has_too_many_tombstones() const {
@@ -439,7 +437,7 @@ void NodeImpl::view_changed(std::shared_ptr<const cluster::ClusterView> view) {
   history_->view_changed();
   auto replies = std::make_shared<const redis::ClusterReplies>(std::move(view));
   publish_proof();
-  update_backup_feed();
+  backup_feed_.update(*cluster_, history_->events(), shards_[0]->engine());
   for (auto& shard : shards_) shard->set_view(replies);
   loop_->post([this] {
     publish_own_settings();

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "quorate/cluster/node_identity.h"
+#include "quorate/engine/background_saves.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/process.h"
 #include "quorate/server/membership/cluster_control.h"
@@ -42,7 +43,10 @@
 
 namespace quorate::server {
 
-class NodeImpl final : public Node, public redis::ServerControl, private ClusterHost {
+class NodeImpl final : public Node,
+                       public redis::ServerControl,
+                       public redis::BackgroundSaves,
+                       private ClusterHost {
  public:
   explicit NodeImpl(Start start)
       : start_(std::move(start)),
@@ -99,6 +103,9 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   bool save_dump(std::move_only_function<void(runtime::Status)> ended) override {
     return dumps_.save(std::move(ended));
   }
+  bool save_in_background(std::move_only_function<void(runtime::Status)> begun) override {
+    return dumps_.save_in_background(std::move(begun));
+  }
   void make_dump(redis::DumpFor purpose, DumpMade made) override {
     dumps_.make_copy(purpose, std::move(made));
   }
@@ -150,7 +157,6 @@ class NodeImpl final : public Node, public redis::ServerControl, private Cluster
   void fill_info(unsigned threads);
   runtime::Status open_cluster();
   void open_history();
-  void update_backup_feed();
   runtime::Status listen();
   runtime::Status recover();
   runtime::Status find_dump();

@@ -37,10 +37,10 @@ class LossCase(BackupCase):
         self.assert_restored(backup.restore(node, "--until", last))
         self.assertEqual(call(node, "KEYS", "*"), [b"old"])
 
-    def check_flush_in_a_gap(self, server, node):
+    def check_flush_in_a_gap(self, server, node, flush=("FLUSHALL",)):
         backup = self.back_up_a_key(node)
         backup.stop()
-        call(server, "FLUSHALL")
+        self.assertEqual(call(node, *flush), b"OK")
         call(server, "SET", "new", 1)
         server.stop()
         server.start()
@@ -132,6 +132,28 @@ class LoneNode(LossCase):
     def test_a_flush_in_a_gap(self):
         node = self.node()
         self.check_flush_in_a_gap(node, node)
+
+    def test_a_load_in_a_gap(self):
+        node = self.node()
+        call(node, "SAVE")
+        self.check_flush_in_a_gap(node, node, ("DYN.LOAD", "dump.rdb"))
+
+    def test_a_flush_by_the_master_in_a_gap(self):
+        master, node = self.start("redis-server", options=[("repl-diskless-sync-delay", 0)]), self.node()
+        call(master, "SET", "old", 1)
+        call(node, "REPLICAOF", "127.0.0.1", master.port)
+        wait_until("the copy", lambda: node.info("replication")["master_link_status"] == "up")
+        backup = Backup(self, node)
+        backup.next_second()
+        backup.stop()
+        call(master, "FLUSHALL")
+        wait_until("the flush", lambda: call(node, "DBSIZE") == 0)
+        call(node, "REPLICAOF", "NO", "ONE")
+        node.stop()
+        node.start()
+        backup.start()
+        backup.next_second()
+        self.assert_refused_and_undone(backup, node, FLUSH)
 
     def test_a_dead_backup_is_remembered(self):
         node = self.node()

@@ -30,7 +30,11 @@ void log_flush(ShardEngine& engine, const CommandSpec& spec, uint16_t db,
                                  runtime::format_utc_time(engine.loop().clock().wall_ms() / 1000),
                                  sender_text(client));
   spdlog::info("{}", text);
-  if (client != nullptr && client->is_internal) return;
+  // The event is also how a restore learns of a flush during a gap of its backup.
+  if (client != nullptr && client->is_internal) {
+    return runtime::report_event(
+        {runtime::EventKind::flush, runtime::Severity::notice, std::move(text)});
+  }
   text += ". Only a backup or a dump from before that time can bring the keys back";
   runtime::report_event({runtime::EventKind::flush, runtime::Severity::warning, std::move(text)});
 }

@@ -13,6 +13,7 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from backups.backup_test import Backup
 from harness import compat_case, regions
+from harness.load_generator import LoadGenerator
 from harness.region_case import RegionCase
 from harness.replication_case import call, url
 from harness.waiting import wait_until
@@ -50,8 +51,29 @@ class IndexCase(RegionCase):
             self.assertEqual((run(server, "FT._LIST"), keys_of(server, "@n:{2}", "new")), (["new"], ["k2"]))
         self.assertEqual(follower.info("all")["left_out_commands"], "0")
 
+    def check_searches_see_whole_transactions(self, nodes):
+        def change_all(client):
+            value = client.rounds % 2
+            client.connection.pipeline([("MULTI",), *(("HSET", key, "n", value) for key in keys), ("EXEC",)])
+
+        def count(connection):
+            found = connection.call("FT.SEARCH", "i", "@n:[1 1]", "LIMIT", 0, 0)[0]
+            groups = connection.call("FT.AGGREGATE", "i", "*", "GROUPBY", 1, "@n")[0]
+            self.assertIn(found, (0, len(keys)))
+            self.assertEqual(groups, 1)
+            return found
+
+        keys = names(range(20))
+        run(nodes[0], CREATE, *(("HSET", key, "n", 0) for key in keys))
+        with LoadGenerator(nodes[:2], change_all) as load, nodes[-1].connect() as connection:
+            load.wait_for_writes(5)
+            self.assertEqual({count(connection) for _ in range(100)}, {0, len(keys)})
+
 
 class LoneNode(IndexCase):
+    def test_a_search_of_several_threads_sees_whole_transactions(self):
+        self.check_searches_see_whole_transactions([self.node(threads=2)] * 2)
+
     def test_an_index_covers_cold_keys_and_is_built_again_after_a_kill(self):
         node = self.node(threads=2, maxmemory="8mb")
         run(node, *documents(range(2000), 4000), CREATE, *documents(range(2000, 4000), 4000))
@@ -162,6 +184,12 @@ class LoneNode(IndexCase):
 
 
 class Cluster(IndexCase):
+    def test_a_search_of_five_nodes_sees_whole_transactions(self):
+        self.check_searches_see_whole_transactions(self.cluster(5, threads=1).nodes)
+
+    def test_a_search_under_read_leases_sees_whole_transactions(self):
+        self.check_searches_see_whole_transactions(self.cluster(3, threads=2).nodes)
+
     def test_a_search_sees_all_writes_through_a_failover_a_return_and_a_join(self):
         cluster = self.cluster(threads=2)
         first, second, third = cluster.nodes

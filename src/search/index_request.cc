@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "quorate/acl/acl_users.h"
+#include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/dispatch/transactions/transaction_coordinator.h"
@@ -14,12 +15,17 @@
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/search/shard_search.h"
 
+#include "search/isolation_check.h"
 #include "search/shard/catalog.h"
 
 namespace quorate::redis::search {
 namespace {
 
 constexpr uint64_t kDefinitionTimeoutUs = 5'000'000, kDefinitionRetryUs = 20'000;
+// The transactions in flight get this long to end, once a search has paused the writes.
+constexpr uint64_t kPausedRetryUs = 1000;
+// It follows the id of the index if the request wants a TransactionStamp with each part.
+constexpr char kWantsStamps = '+';
 
 using Part = runtime::Result<std::string>;
 using Parts = runtime::Result<std::vector<std::string>>;
@@ -43,6 +49,7 @@ struct NodeShare {
   const object::SlotSet* slots = nullptr;  // null: all
   coordinator::QuorumChoice quorums = {};
   bool needs_leases = false;  // A member of a cluster computes the parts for all slots.
+  bool wants_stamps = false;
 };
 
 // Fails unless the shard has every acknowledged change of the slots that it is to search.
@@ -54,7 +61,7 @@ runtime::Status check_slots(ShardEngine& engine, const NodeShare& share) {
   return fail_not_leased();
 }
 
-// Returns nothing if the request has to wait for the build of the index.
+// Returns nothing if the request has to wait for the build of the index, or for a large value.
 std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64_t deadline_us) {
   Worker& worker = engine.search().worker();
   const auto live = engine.search().catalog().find_by_id(share.index_id);
@@ -67,6 +74,11 @@ std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64
     return runtime::fail(ErrorCode::loading, fmt::format("the index is being built ({:.0f} %)",
                                                          100 * live->progress()));
   }
+  const TransactionTrace& transactions = engine.search().catalog().transactions();
+  if (share.wants_stamps && transactions.has_partial_value(*live->definition())) {
+    if (worker.now_us() < deadline_us) return std::nullopt;
+    return runtime::fail(ErrorCode::try_again, "a large key of the index is being replaced");
+  }
   const auto user = share.restricted_as == 0 ? nullptr : engine.users().find(share.restricted_as);
   const auto sees = [&](uint16_t slot, std::string_view key) {
     if (share.slots != nullptr && !share.slots->contains(slot)) return false;
@@ -78,6 +90,7 @@ std::optional<Part> try_part(ShardEngine& engine, const NodeShare& share, uint64
   };
   Pace pace = worker.pace(deadline_us);
   std::string part = share.plan.compute_part({worker, *live, pace, sees});
+  if (share.wants_stamps) transactions.stamp().append_to(part);
   // A dropped index has stopped following the keys.
   if (live->is_dropped()) return fail_no_index();
   // Slots may have moved away while the fiber was suspended.
@@ -140,13 +153,16 @@ void compute_on_shards(ShardEngine& engine, std::shared_ptr<const NodeShare> sha
 
 // Responds with the parts of this node's shards for some slots.
 void serve_slots(CommandContext& context, const Planner& planner) {
-  const auto live = context.engine.search().catalog().find_by_id(context.args[1]);
+  std::string_view index_id = context.args[1];
+  const bool wants_stamps = index_id.ends_with(kWantsStamps);
+  if (wants_stamps) index_id.remove_suffix(1);
+  const auto live = context.engine.search().catalog().find_by_id(index_id);
   if (live == nullptr) return context.reply.error(error_text(fail_no_index().error()));
   Request request = context.request();
   request.slots = context.slots;
   auto share = std::make_shared<const NodeShare>(
       planner(context.engine, live->definition(), request), live->definition()->id, &context.spec,
-      context.restricted_as, context.slots, context.quorums);
+      context.restricted_as, context.slots, context.quorums, false, wants_stamps);
   compute_on_shards(context.engine, std::move(share),
                     [finish = std::make_shared<Finish>(context.defer())](const Parts& parts) {
                       (*finish)([&](ReplyWriter& reply) {
@@ -160,11 +176,17 @@ void serve_slots(CommandContext& context, const Planner& planner) {
 // A client's request, on the shard of its connection.
 class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
  public:
+  // A request needs no IsolationCheck if its caller has locked all slots, or if it only loads the
+  // values of earlier matches.
+  enum class Isolation : uint8_t { checked, unchecked };
+
   IndexRequest(ShardEngine& engine, const Request& request, Planner planner,
-               MissingIndexError missing)
+               MissingIndexError missing, Isolation isolation)
       : engine_(engine),
         planner_(std::move(planner)),
         missing_(missing),
+        isolation_(isolation),
+        check_(engine),
         retry_until_us_(engine_.search().worker().now_us() + kDefinitionTimeoutUs) {
     copies_.add(request);
     copies_.seal();
@@ -178,6 +200,7 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
     NodeShare share{planner_(engine_, live->definition(), request), live->definition()->id,
                     request.spec, request.restricted_as};
     share.needs_leases = share.plan.is_query && may_lease_all_slots();
+    share.wants_stamps = share.plan.is_query && isolation_ == Isolation::checked && has_stamps();
     share_ = std::make_shared<const NodeShare>(std::move(share));
   }
 
@@ -214,7 +237,13 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
     return view.members().size() <= view.quorum().replicas && coordinator::allows_read_leases(view);
   }
 
+  bool has_stamps() const {
+    return !engine_.clustered() ||
+           engine_.cluster().view().data_format() >= cluster::kTransactionFormat;
+  }
+
   void scatter() {
+    check_.begin_attempt();
     if (engine_.clustered() && !share_->needs_leases) return scatter_to_coordinators();
     compute_on_shards(engine_, share_, [self = shared_from_this()](Parts parts) {
       self->gathered(std::move(parts));
@@ -225,7 +254,9 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
     const auto self = shared_from_this();
     Request request = copies_.request(0);
     std::vector<std::string_view> args(request.args.begin(), request.args.end());
-    args[1] = share_->index_id;
+    std::string index_id = share_->index_id;
+    if (share_->wants_stamps) index_id += kWantsStamps;
+    args[1] = index_id;
     if (!share_->plan.last_argument.empty()) args.push_back(share_->plan.last_argument);
     request.args = args;
     request.by_internal_client = true;  // The client's call has been counted.
@@ -244,15 +275,31 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
   void gathered(Parts parts) {
     Worker& worker = engine_.search().worker();
     const auto self = shared_from_this();
-    if (parts) {
-      return worker.submit([self, parts = *std::move(parts)] { return self->combine(parts); });
-    }
+    if (parts) return check_isolation(*std::move(parts));
     const ErrorCode code = parts.error().code;
     if (code == ErrorCode::not_leased && engine_.clustered()) return scatter_to_coordinators();
     if (code != ErrorCode::no_index) return fail(error_text(parts.error()));
     if (worker.now_us() > retry_until_us_)
       return fail("TRYAGAIN the index has not reached all nodes");
     engine_.run_after(kDefinitionRetryUs, [self] { self->retry(); });
+  }
+
+  void check_isolation(std::vector<std::string> parts) {
+    using Verdict = IsolationCheck::Verdict;
+    const auto self = shared_from_this();
+    switch (share_->wants_stamps ? check_.end_attempt(parts) : Verdict::isolated) {
+      case Verdict::isolated:
+        check_.end_pause();
+        return engine_.search().worker().submit(
+            [self, parts = std::move(parts)] { return self->combine(parts); });
+      case Verdict::repeat:
+        if (!check_.has_paused()) return scatter();
+        return engine_.run_after(kPausedRetryUs, [self] { self->scatter(); });
+      case Verdict::give_up:
+        return fail("TRYAGAIN transactions keep changing the keys of the index");
+      case Verdict::malformed:
+        return fail("ERR invalid response from another node");
+    }
   }
 
   void retry() {
@@ -282,12 +329,15 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
   }
 
   void fail(std::string_view error) {
+    check_.end_pause();
     finish_([&](ReplyWriter& reply) { reply.error(error); });
   }
 
   ShardEngine& engine_;
   Planner planner_;
   MissingIndexError missing_;
+  const Isolation isolation_;
+  IsolationCheck check_;
   const uint64_t retry_until_us_;
   RequestCopies copies_;
   std::shared_ptr<const NodeShare> share_;
@@ -307,8 +357,11 @@ void write_result_value(ReplyWriter& reply, const Value& value) {
 
 void run_on_index(CommandContext& context, Planner planner, MissingIndexError missing) {
   if (context.slots != nullptr) return serve_slots(context, planner);
-  const auto request = std::make_shared<IndexRequest>(context.engine, context.request(),
-                                                      std::move(planner), missing);
+  using Isolation = IndexRequest::Isolation;
+  const bool has_all_slots = !context.engine.clustered() && context.transaction != nullptr;
+  const auto request =
+      std::make_shared<IndexRequest>(context.engine, context.request(), std::move(planner), missing,
+                                     has_all_slots ? Isolation::unchecked : Isolation::checked);
   request->prepare();
   if (context.transaction != nullptr && *context.transaction != nullptr)
     request->check_changes_of(**context.transaction);
@@ -317,8 +370,8 @@ void run_on_index(CommandContext& context, Planner planner, MissingIndexError mi
 
 void request_from_index(ShardEngine& engine, const Request& request, Planner planner,
                         Finish finish) {
-  const auto own =
-      std::make_shared<IndexRequest>(engine, request, std::move(planner), no_such_index);
+  const auto own = std::make_shared<IndexRequest>(
+      engine, request, std::move(planner), no_such_index, IndexRequest::Isolation::unchecked);
   try {
     own->prepare();
   } catch (const Refusal& refusal) {

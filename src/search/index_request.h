@@ -4,7 +4,8 @@
 //
 // Other nodes get the same command with Definition::id in the place of the index's name. So all
 // parts come from the same definition, even while FT.ALTER or an alias spreads. A request fails
-// rather than leave out a slot or use an index that is not built. Thread: the shard's.
+// rather than leave out a slot or use an index that is not built, and is repeated if it may have
+// seen a part of a transaction (isolation_check.h). Thread: the shard's.
 #pragma once
 
 #include <cstdint>

@@ -93,8 +93,9 @@ void Catalog::will_write(storage::RecordType type, const object::Key& key,
       type == RecordType::flush || type == RecordType::flushed || type == RecordType::dropped;
   for (const auto& [name, index] : indexes_) {
     if (of_slot) index->mark_dirty(key.slot);
-    if (storage::writes_key(type) && index->definition()->covers(key.name))
-      index->mark_dirty(key.name);
+    if (!storage::writes_key(type) || !index->definition()->covers(key.name)) continue;
+    index->mark_dirty(key.name);
+    transactions_.will_write(key);
   }
 }
 

@@ -14,13 +14,15 @@
 #include "quorate/cluster/shared_texts.h"
 
 #include "search/shard/live_index.h"
+#include "search/shard/transaction_trace.h"
 #include "search/text/synonyms.h"
 
 namespace quorate::redis::search {
 
 class Catalog final : private storage::StoreSubscriber {
  public:
-  Catalog(ShardEngine& engine, Worker& worker) : engine_(engine), worker_(worker) {}
+  Catalog(ShardEngine& engine, Worker& worker)
+      : engine_(engine), worker_(worker), transactions_(engine) {}
   ~Catalog() override;
   Catalog(const Catalog&) = delete;
   Catalog& operator=(const Catalog&) = delete;
@@ -44,6 +46,8 @@ class Catalog final : private storage::StoreSubscriber {
   // Whether some index has yet to read keys that it had at its creation or at the start.
   bool is_building() const { return is_building_; }
 
+  const TransactionTrace& transactions() const { return transactions_; }
+
   // The Worker's background work.
   bool work();
   // The stored number of the database whose keys are indexed, and the memory of the indexes.
@@ -59,6 +63,7 @@ class Catalog final : private storage::StoreSubscriber {
 
   ShardEngine& engine_;
   Worker& worker_;
+  TransactionTrace transactions_;
   std::shared_ptr<const cluster::SharedTexts> texts_;
   uint16_t db_ = 0;
   bool is_building_ = false;

@@ -32,15 +32,19 @@ bool is_being_flushed(const IntentTable& intents, uint16_t slot, uint64_t hash_s
   return intents.names(object::Key::in_slot(slot, kFlushLock.second, kFlushLock.first, hash_seed));
 }
 
+std::optional<Intent::Key> replaced_key(const RecordId& id, std::string_view record) {
+  if (role_of(id) == RecordRole::ordinary) return std::nullopt;
+  const auto intent = Intent::decode(record);
+  if (!intent || intent->keys.size() < 2) return std::nullopt;
+  return intent->keys.back();
+}
+
 bool is_being_replaced(const IntentTable& intents, const object::Key& key) {
   if (!intents.names(key)) return false;
   const IntentTable::Records& all = intents.all();
   for (auto at = all.lower_bound({key.slot, {}}); at != all.end() && at->first.slot == key.slot;
        ++at) {
-    if (role_of(at->first) != RecordRole::spill_intent) continue;
-    const auto intent = Intent::decode(at->second);
-    if (intent && !intent->keys.empty() && intent->keys.back() == Intent::Key(key.db, key.name))
-      return true;
+    if (replaced_key(at->first, at->second) == Intent::Key(key.db, key.name)) return true;
   }
   return false;
 }

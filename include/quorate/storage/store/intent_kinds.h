@@ -13,6 +13,8 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
+#include <string_view>
 
 #include "quorate/object/key.h"
 #include "quorate/storage/store/intent_table.h"
@@ -21,7 +23,8 @@ namespace quorate::storage {
 
 enum class RecordRole : uint8_t {
   ordinary,
-  // It names a spill key from its creation on, so that the key is removed after any failure.
+  // It names a spill key from its creation on, so that the key is removed after any failure. A
+  // second key is removed along with it (dispatch/transactions/partial_value.h).
   spill_owner,
   // It names the spill key and then the key that gets its value if the transaction commits.
   spill_intent,
@@ -45,7 +48,9 @@ inline bool is_locked_by_intent(const IntentTable& intents, const object::Key& k
   return !intents.all().empty() &&
          (intents.names(key) || is_being_flushed(intents, key.slot, hash_seed));
 }
-// Whether the key may have only a part of the large value that a transaction gives it.
+// Returns the key that may have only a part of a large value while the record exists, if any.
+std::optional<Intent::Key> replaced_key(const RecordId& id, std::string_view record);
+// Whether some record has that key.
 bool is_being_replaced(const IntentTable& intents, const object::Key& key);
 
 }  // namespace quorate::storage

@@ -205,6 +205,39 @@ class LargeKeys(ReplicationCase):
         wait_until("unlocked", lambda: isinstance(call(nodes[1], "LLEN", key), int))
         self.assertEqual(call(nodes[2], "LLEN", key), 0)
 
+    def kill_between_pieces(self, node, replica):
+        """The key "whole" gets all its pieces, and "key" does not."""
+        call(self.source, "RPUSH", "short", "a")
+        piece = call(self.source, "DUMP", "short")
+        with node.connect() as connection:
+            for key, position in (("whole", "FIRST"), ("whole", "LAST"), ("key", "FIRST"), ("key", "NEXT")):
+                self.assertEqual(connection.call("DYN.RESTORE", key, 0, piece, position), b"OK")
+            call(node, "SET", "mark", 1)
+            wait_until("replicated", lambda: call(replica, "EXISTS", "mark", "whole") == 2)
+            self.assertEqual(call(replica, "EXISTS", "key"), 0)
+            node.kill()
+
+    def assert_has_no_part(self, node):
+        wait_until("served", lambda: isinstance(call(node, "LLEN", "key"), int))
+        self.assertEqual([call(node, "LLEN", key) for key in ("key", "whole")], [0, 2])
+        wait_until("counted", lambda: call(node, "DBSIZE") == 2)
+
+    def test_a_successor_removes_the_pieces_of_a_coordinator_that_fails(self):
+        nodes = self.cluster(threads=1).nodes
+        coordinator_id = call(nodes[0], "DYN.PREFLIST", "key")[3]
+        *others, coordinator = sorted(nodes, key=lambda node: call(node, "CLUSTER", "MYID") == coordinator_id)
+        replica = self.start("redis-server")
+        self.follow(replica, others[0])
+        self.kill_between_pieces(coordinator, replica)
+        for node in (*others, coordinator.start()):
+            self.assert_has_no_part(node)
+
+    def test_a_lone_node_removes_the_pieces_after_a_crash(self):
+        node, replica = self.node(threads=1), self.start("redis-server")
+        self.follow(replica, node)
+        self.kill_between_pieces(node, replica)
+        self.assert_has_no_part(node.start())
+
     def test_import_copies_what_no_request_could_hold(self):
         target = self.node(threads=2, options=[("proto-max-bulk-len", "1mb")])
         call(self.source, "RPUSH", "list", *["y" * 1000] * 1000)

@@ -33,9 +33,12 @@ bool IntentRecovery::has_branch(const storage::CommitId& commit) const {
 bool IntentRecovery::has_orphans() const {
   return std::ranges::any_of(intents().all(), [this](const auto& of) {
     const storage::RecordId& id = of.first;
-    return coordinates(id.slot) && !has_branch(storage::commit_of(id)) &&
-           storage::role_of(id) != storage::RecordRole::spill_owner &&
-           storage::Intent::decode(of.second);
+    if (!coordinates(id.slot)) return false;
+    if (storage::role_of(id) == storage::RecordRole::spill_owner) {
+      return storage::replaced_key(id, of.second) &&
+             engine_.participant().find_branch(id.commit.transaction) == nullptr;
+    }
+    return !has_branch(storage::commit_of(id)) && storage::Intent::decode(of.second);
   });
 }
 
@@ -77,6 +80,7 @@ void IntentRecovery::check() {
     const auto intent = storage::Intent::decode(record);
     uint64_t delay_us = kOutcomeKeptUs;
     if (intent) delay_us = coordinates(id.slot) ? 0 : kForgottenIntentUs;
+    if (is_owner && !engine_.clustered()) delay_us = 0;  // Its clients do not wait for records.
     if (now_us < commit.since_us + delay_us) continue;
     if (is_owner) {
       if (is_abandoned(id)) abandoned.push_back(id);

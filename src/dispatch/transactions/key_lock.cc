@@ -11,6 +11,8 @@
 #include "quorate/protocol/resp/reply_sink.h"
 #include "quorate/runtime/assert.h"
 
+#include "dispatch/transactions/partial_value.h"
+
 namespace quorate::redis {
 
 KeyLock::KeyLock(ShardEngine& origin, const Request& request, Crash crash)
@@ -63,6 +65,9 @@ KeyLock::Reply KeyLock::take_on_lone_node() {
   }
   slot_lock_ = lock;
   if (crash_ == Crash::any_prefix) {
+    const bool restores = options_.spec != nullptr && options_.spec->restores;
+    if (restores && origin_.shard_cluster() != nullptr)
+      restore_id_ = origin_.participant().next_transaction_id();
     // SlotLock has pinned the slot, which would delay checkpoints.
     owner().post([slot = key_.slot](ShardEngine& there) {
       there.store().pins().retain(slot);
@@ -87,11 +92,12 @@ KeyLock::Reply KeyLock::run(Args args) {
 
 runtime::Async<void> KeyLock::run_on_lone_node(std::shared_ptr<BatchRun> batch) {
   const runtime::Signal ran;
-  owner().post([batch, &origin = origin_.loop(), notify = ran.sender(),
+  owner().post([batch, &origin = origin_.loop(), notify = ran.sender(), restore_id = restore_id_,
                 lock = crash_ == Crash::all_or_nothing ? slot_lock_ : nullptr](ShardEngine& there) {
     const auto start = [&] { batch->start_locked(origin, notify); };
-    if (lock == nullptr) return start();
-    lock->work_on(there.coordinator(), start);
+    if (lock != nullptr) return lock->work_on(there.coordinator(), start);
+    start();
+    if (restore_id != 0) track_partial_value(there, *batch, restore_id);
   });
   co_await ran;
 }
@@ -127,6 +133,8 @@ void KeyLock::release_on_lone_node() {
     });
   }
   std::exchange(slot_lock_, nullptr)->end();
+  if (restore_id_ != 0)
+    owner().post([](ShardEngine& there) { there.participant().check_branches(); });
 }
 
 KeyLock::Reply KeyLock::run_unlocked(Args args) {

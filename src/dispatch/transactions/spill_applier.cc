@@ -143,10 +143,23 @@ bool SpillApplier::add_piece(uint64_t number, const object::Key& spill, const ob
   return !is_last;
 }
 
+// It blocks, so that the clients of a lone node cannot come first. The restore of a lone node has
+// no branch, so only the lock shows that it goes on.
+bool SpillApplier::remove_partial_value(const object::Key& marker, const object::Key& key) {
+  storage::ShardStore& store = engine_.store();
+  if (engine_.coordinator().lock_table().kept(key) || !store.load_blocking(marker)) return false;
+  if (!storage::is_visible(store.find(marker))) return true;
+  if (!may_change(key.slot) || !store.load_blocking(key)) return false;
+  if (storage::is_visible(store.find(key))) store.remove(key, store.find(key));
+  return true;
+}
+
 Async<void> SpillApplier::abandon(storage::RecordId owner) {
   if (const std::optional<Names> names = names_in(owner)) {
     storage::ShardStore& store = engine_.store();
     const object::Key spill = key_of(owner.slot, names->db, names->spill);
+    const object::Key target = key_of(owner.slot, names->db, names->target);
+    if (target.name != spill.name && !remove_partial_value(spill, target)) co_return;
     Async<bool> loading = load(spill);
     const bool is_loaded = co_await loading;
     if (!is_loaded || store.needs_load(spill)) co_return;

@@ -34,7 +34,8 @@ class SpillApplier {
   // is whole and its records are erased. REQUIRES: the transaction has committed, and no other call
   // for it is running.
   runtime::Async<CommitVerdict> apply(storage::RecordId intent);
-  // Removes the spill key, and erases the record once this replica has that removal.
+  // Removes the spill key, and erases the record once this replica has that removal. The same goes
+  // for a marker key and its partial value (partial_value.h).
   // REQUIRES: the transaction has neither a branch here nor an intent for the value.
   runtime::Async<void> abandon(storage::RecordId owner);
 
@@ -57,6 +58,8 @@ class SpillApplier {
   runtime::Async<bool> load(object::Key key);
   runtime::Async<CommitVerdict> add_pieces(storage::RecordId intent, object::Key spill,
                                            object::Key target);
+  // Returns false if that must be tried again later.
+  bool remove_partial_value(const object::Key& marker, const object::Key& key);
   // Returns whether pieces remain.
   bool add_piece(uint64_t number, const object::Key& spill, const object::Key& target);
   runtime::Async<bool> commit_turn(uint16_t slot);

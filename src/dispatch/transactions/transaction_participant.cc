@@ -10,6 +10,7 @@
 #include "quorate/dispatch/transactions/prepared_keys.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/log.h"
+#include "quorate/storage/store/election_store.h"
 
 #include "dispatch/transactions/intent_participant.h"
 #include "dispatch/transactions/intent_recovery.h"
@@ -131,7 +132,9 @@ void TransactionParticipant::end(uint64_t transaction_id) {
   branches_.erase(at);
   branch->ended = true;
   for (const ValueSpill& spill : branch->spills) branch->prepared.empty_spilled(spill.key());
-  if (!branch->intent_slots.empty()) engine_.run_after(0, [this] { recovery_->check(); });
+  const bool may_have_records = !branch->intent_slots.empty() || branch->has_unprepared_changes;
+  if (may_have_records && !engine_.store().elections().intents().all().empty())
+    engine_.run_after(0, [this] { recovery_->check(); });
   if (branch->locking) {
     unlock_keys(*branch);
   } else {
@@ -141,7 +144,7 @@ void TransactionParticipant::end(uint64_t transaction_id) {
 }
 
 // Ends a branch whose transaction coordinator is gone. That node can no longer remove a key that it
-// has restored in part, so the participant does.
+// has restored in part, and a loose branch has no record for it, so the participant does.
 void TransactionParticipant::end_abandoned_branch(uint64_t transaction_id) {
   const auto at = branches_.find(transaction_id);
   if (at == branches_.end()) return;

@@ -23,6 +23,7 @@
 #include "quorate/protocol/resp/error_reply.h"
 
 #include "dispatch/transactions/change_applier.h"
+#include "dispatch/transactions/partial_value.h"
 
 namespace quorate::redis {
 namespace {
@@ -388,6 +389,9 @@ class TransactionStep {
     run_->run_locked();
     branch_->has_unprepared_changes =
         branch_->has_unprepared_changes || cluster.replicator().changes_made() != changes;
+    const bool is_restoring = restores_piece() || (branch_->partial && run_->size() == 1);
+    if (is_restoring && branch_->protocol == Branch::Protocol::intents)
+      track_partial_value(engine_, *run_, transaction_id_);
     if (restores_piece() && run_->reply(0) == reply::kOk) {
       branch_->partial = repair::KeyName::of(keys_[0]);
       if (same_name(run_->request(0).args[4], "LAST")) branch_->partial.reset();

@@ -310,7 +310,8 @@ void ShardChanges::write(Batch& batch, const std::string& id) {
 // On a lone node the pieces take effect under a lock. A value of less than one piece is whole.
 bool ShardChanges::is_incomplete(const object::Key& key) const {
   storage::ShardStore& store = engine_.store();
-  if (engine_.clustered()) return storage::is_being_replaced(store.elections().intents(), key);
+  if (storage::is_being_replaced(store.elections().intents(), key)) return true;
+  if (engine_.clustered()) return false;
   const Entry* const entry = store.find(key);
   return engine_.coordinator().lock_table().closed(key) && storage::is_visible(entry) &&
          entry->collection() != nullptr && entry->memory_bytes() >= part_bytes(store) / 2;

@@ -23,6 +23,7 @@ class KeyLock {
  public:
   // Which of the commands survive a crash. With `all_or_nothing` the changes must fit into memory:
   // a lone node's checkpoints wait for the lock, and a cluster prepares the commands if it can.
+  // A key that has only some pieces of DYN.RESTORE is removed in any case.
   enum class Crash : uint8_t { all_or_nothing, any_prefix };
   using Reply = runtime::Async<std::string>;
 
@@ -62,6 +63,7 @@ class KeyLock {
   Request options_;
   const Crash crash_;
   bool is_prepared_ = false;
+  uint64_t restore_id_ = 0;  // for track_partial_value() on a lone node, or 0
   std::shared_ptr<coordinator::SlotLock> slot_lock_;  // on a lone node
   std::shared_ptr<TransactionCoordinator> transaction_;
 };

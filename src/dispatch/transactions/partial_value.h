@@ -1,0 +1,24 @@
+// The pieces of DYN.RESTORE have no prepare phase, because the value may be larger than memory.
+// This function makes sure that a key which has only some of them is removed after a failure
+// (docs/internals/distributed-transactions.md, "Large values").
+//
+// A record with storage::RecordRole::spill_owner names a hidden *marker key* and the restored key.
+// It locks the restored key at every replica. The marker key exists from the turn of the first
+// piece to that of the last, and SpillApplier::abandon() removes both keys if it finds it. The
+// record alone could not say so, because an election may bring it back after its erasure.
+//
+// Thread: the shard's.
+#pragma once
+
+#include <cstdint>
+
+#include "quorate/dispatch/routing/batch_run.h"
+#include "quorate/engine/shard_engine.h"
+
+namespace quorate::redis {
+
+// Call it in the turn in which `run` has written a piece of the key, or has removed it.
+// REQUIRES: the transaction has locked the key, and the engine has a ShardCluster.
+void track_partial_value(ShardEngine& engine, BatchRun& run, uint64_t transaction_id);
+
+}  // namespace quorate::redis

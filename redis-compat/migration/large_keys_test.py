@@ -5,6 +5,7 @@ both directions, RESTORE, --import, SAVE and DYN.LOAD. Needs redis-server."""
 import pathlib
 import subprocess
 import sys
+import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 from harness import compat_case
@@ -157,6 +158,9 @@ class LargeKeys(ReplicationCase):
         self.assert_has_all(replica)
 
     def test_pieces_wait_for_a_replica_that_does_not_read(self):
+        def offset():
+            return int(info(connection)["master_repl_offset"])
+
         node = self.node()
         with node.connect() as connection, node.connect() as reader:
             for _ in range(48):
@@ -165,13 +169,15 @@ class LargeKeys(ReplicationCase):
             self.follow(replica, node)
             reader.send("SYNC")
             wait_until("copied", lambda: "wait_bgsave" not in info(connection).get("slave1", "wait_bgsave"))
+            begin = offset()
             connection.call("RENAME", "list", "moved")
-            wait_until("begun", lambda: call(replica, "KEYS", "*{moved}") != [])
             # Each of these is another batch, which would otherwise carry one of the 240 pieces.
             for number in range(300):
+                before = offset()
                 connection.call("SET", "mark", number)
-                wait_until("sent", lambda mark=b"%d" % number: call(replica, "GET", "mark") == mark)
-            self.assertEqual(call(replica, "EXISTS", "moved"), 0)
+                wait_until("sent", lambda before=before: offset() > before)
+            self.assertLess(offset() - begin, 32 << 20)
+            self.assertEqual(call(replica, "EXISTS", "moved", "mark"), 0)
         wait_until("complete", lambda: call(replica, "LLEN", "moved") == 480)
 
     def test_restore_through_any_node(self):
@@ -212,15 +218,16 @@ class LargeKeys(ReplicationCase):
         with node.connect() as connection:
             for key, position in (("whole", "FIRST"), ("whole", "LAST"), ("key", "FIRST"), ("key", "NEXT")):
                 self.assertEqual(connection.call("DYN.RESTORE", key, 0, piece, position), b"OK")
-            call(node, "SET", "mark", 1)
-            wait_until("replicated", lambda: call(replica, "EXISTS", "mark", "whole") == 2)
+                if position == "LAST":
+                    wait_until("replicated", lambda: call(replica, "EXISTS", "whole") == 1)
+            time.sleep(0.2)
             self.assertEqual(call(replica, "EXISTS", "key"), 0)
             node.kill()
 
     def assert_has_no_part(self, node):
         wait_until("served", lambda: isinstance(call(node, "LLEN", "key"), int))
         self.assertEqual([call(node, "LLEN", key) for key in ("key", "whole")], [0, 2])
-        wait_until("counted", lambda: call(node, "DBSIZE") == 2)
+        wait_until("counted", lambda: call(node, "DBSIZE") == 1)
 
     def test_a_successor_removes_the_pieces_of_a_coordinator_that_fails(self):
         nodes = self.cluster(threads=1).nodes

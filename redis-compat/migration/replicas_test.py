@@ -221,6 +221,67 @@ class Replicas(ReplicationCase):
                 connection.pipeline([("MULTI",), *(("SET", name, number) for name in names), ("EXEC",)])
                 self.assertEqual(len(set(reader.call("MGET", *names))), 1)
 
+    def check_order(self, nodes):
+        """A client counts up the keys one after the other, so no key can be ahead of an earlier one."""
+        def count_up(client):
+            for name in names:
+                client.connection.call("INCR", name)
+
+        def has_seen_enough():
+            values = [int(value or 0) for value in reader.call("MGET", *names)]
+            self.assertEqual(values, sorted(values, reverse=True))
+            self.assertLessEqual(values[0] - values[-1], 1)
+            seen.add(values[0])
+            return len(seen) > 10
+
+        names, seen = [f"k{i}" for i in range(20)], set()
+        with LoadGenerator(nodes[-1:], count_up) as load:
+            for _ in range(2):  # The second replica joins within a transaction of the first.
+                replica = self.replica_of(nodes[0])
+                wait_until("linked", lambda server=replica: self.linked(server))
+                seen.clear()
+                with replica.connect() as reader:
+                    load.wait_until("some states", has_seen_enough, pause_s=0)
+                self.assertEqual(replica.info("errorstats").keys() - {"errorstat_LOADING"}, set())
+        self.assert_replicated(nodes[0], replica)
+
+    def test_the_writes_of_several_threads_arrive_in_order(self):
+        self.check_order([self.node(threads=2)])
+
+    def test_the_writes_of_five_nodes_arrive_in_order(self):
+        self.check_order(self.cluster(5).nodes)
+
+    def test_a_replica_that_joins_within_a_transaction_gets_its_own_multi(self):
+        def psync(*position):
+            connection = self.enterContext(master.connect())
+            connection.call("REPLCONF", "listening-port", 1)
+            return connection, connection.call("PSYNC", *position).split()
+
+        master = self.node(threads=2)
+        psync("?", -1)[0].close()
+        wait_until("no replica", lambda: master.info("replication")["connected_slaves"] == "0")
+        with master.connect() as connection:  # Without a replica the transaction stays open.
+            before = info(connection)["master_repl_offset"]
+            connection.call("SET", "k", 1)
+            wait_until("sent", lambda: info(connection)["master_repl_offset"] != before)
+        joined, (_, replication_id, offset) = psync("?", -1)
+        while not (line := joined.read_line()).startswith(b"$"):
+            pass
+        joined.read_exactly(int(line[1:]))
+        resumed, reply = psync(replication_id, int(offset) + 1)
+        self.assertEqual(reply[0], b"CONTINUE")
+        for replica in (joined, resumed):
+            self.assertEqual([replica.read() for _ in range(3)], [[b"MULTI"], [b"PING"], [b"EXEC"]])
+
+    def test_a_command_that_the_replica_lacks_aborts_no_others(self):
+        master = self.node(threads=2)
+        replica = self.replica_of(master)
+        wait_until("linked", lambda: self.linked(replica))
+        with master.connect() as connection, replica.connect() as reader:
+            connection.pipeline([("HSET", "hash", "f", 1), ("HEXPIRE", "hash", 1000, "FIELDS", 1, "f"),
+                                 ("FT.CREATE", "i", "SCHEMA", "f", "TAG"), ("SET", "k", 1)])
+            wait_until("the keys", lambda: reader.call("EXISTS", "hash", "k") == 2)
+
     def test_keys_that_expire_are_removed(self):
         master = self.node()
         replica = self.replica_of(master)

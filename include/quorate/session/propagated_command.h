@@ -24,8 +24,8 @@ inline constexpr std::string_view kIdmpPatchOption = "DYN.PATCH";
 // These follow the arguments of a JSON command that means something else on its server.
 inline constexpr std::string_view kPropagatedByValkey = "DYN.VALKEY";
 inline constexpr std::string_view kKeepsEmptyDocument = "DYN.KEEP";
-// A backup stores a command that a Redis may lack as the arguments of this script, which every
-// Redis runs without an error.
+// Backups and the transactions of the replication stream have a command that a Redis may lack as
+// the arguments of this script, which every Redis runs without an error.
 inline constexpr std::string_view kOptionalCommandScript = "redis.pcall(unpack(ARGV))";
 
 // Returns nothing if the command needs no change. The result views the words of `command`.

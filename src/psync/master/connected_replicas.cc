@@ -33,6 +33,10 @@ void ConnectedReplicas::add(const NewReplica& replica) {
       Replica{.shard = replica.shard, .address = replica.address, .port = replica.port});
 }
 
+bool ConnectedReplicas::has_server() const {
+  return std::ranges::any_of(replicas_, [](const auto& of) { return of.second.port != 0; });
+}
+
 void ConnectedReplicas::left(uint64_t client) {
   replicas_.erase(client);
   count_good();
@@ -49,10 +53,12 @@ void ConnectedReplicas::close_all() {
   while (!replicas_.empty()) close(replicas_.begin()->first);
 }
 
-void ConnectedReplicas::begin_at(uint64_t client, uint64_t offset) {
+void ConnectedReplicas::begin_at(uint64_t client, uint64_t offset, std::string_view prefix) {
   const auto at = replicas_.find(client);
   if (at == replicas_.end()) return;
-  at->second.next = at->second.acknowledged = offset;
+  at->second.next = offset;
+  at->second.prefix = prefix;
+  at->second.acknowledged = offset - prefix.size();
 }
 
 void ConnectedReplicas::send_rdb(uint64_t client, std::shared_ptr<runtime::File> rdb) {
@@ -92,8 +98,9 @@ void ConnectedReplicas::send_appended() {
 
 void ConnectedReplicas::send(uint64_t client, Replica& replica) {
   if (replica.stage != Stage::reads || replica.sending || replica.next == backlog_.end()) return;
-  const auto piece = std::make_shared<const std::string>(backlog_.read(replica.next));
+  const auto piece = std::make_shared<std::string>(backlog_.read(replica.next));
   replica.next += piece->size();
+  piece->insert(0, std::exchange(replica.prefix, {}));
   replica.sending = true;
   runtime::Loop& loop = engine_.loop();
   with_session(client, replica.shard, [this, &loop, client, piece](Session& session) {

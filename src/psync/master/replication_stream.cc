@@ -23,6 +23,9 @@ constexpr uint64_t kFlushQuietUs = 20'000;
 // Pieces of large keys are paused while a replica has this much of the stream still to read.
 constexpr uint64_t kPieceWindowBytes = uint64_t{8} << 20;
 
+// A replica keeps an open transaction in memory, so a larger one ends although that is no cut.
+constexpr uint64_t kStreamTransactionBytesMax = uint64_t{32} << 20;
+
 // A failed base is reported for this long, and a backup repeats its attempt well before that.
 constexpr uint64_t kBaseFailureUs = 600'000'000;
 
@@ -35,15 +38,23 @@ constexpr std::string_view kOutOfReach =
 ReplicationStream::ReplicationStream(ShardEngine& engine)
     : engine_(engine),
       replicas_(engine, backlog_, [this] { pace_pieces(); }),
-      restore_points_(engine, {[this] {
-                                 return RestorePoints::StreamState{backlog_.end(), writing_rdb_,
-                                                                   !flushed_.empty()};
-                               },
-                               [this](const RestorePointMark& mark) { append(mark); }}),
+      transaction_(engine, backlog_,
+                   {[this] { return state(); },
+                    [this] { return replicas_.has_server() && !is_server_syncing_; },
+                    [this] {
+                      if (!is_server_syncing_) end_transaction();
+                      send_and_trim();
+                    }}),
+      restore_points_(engine, {[this] { return state(); },
+                               [this](const RestorePointMark& mark) { return append(mark); }}),
       last_restore_point_(engine),
       flush_(engine, {[this] { return running_ && !replicas_.empty(); },
                       [this] { return !flushed_.empty(); }}) {
   id_ = engine.control().info().run_id;
+}
+
+StreamBarrier::StreamState ReplicationStream::state() const {
+  return {backlog_.end(), writing_rdb_, !flushed_.empty()};
 }
 
 std::optional<std::vector<RemoteSlots>> ReplicationStream::remote_slots() const {
@@ -85,7 +96,10 @@ void ReplicationStream::join(NewReplica replica) {
     spdlog::info("The replica at {} resumes with a partial resynchronisation at offset {}",
                  replica.address, replica.offset);
     replica.send_reply("+CONTINUE " + id_ + "\r\n");
-    replicas_.begin_at(replica.client, replica.offset);
+    const bool has_own_multi = replica.is_server() && own_multis_.contains(replica.offset);
+    const std::string_view prefix = has_own_multi ? StreamTransaction::kMulti : "";
+    replicas_.begin_at(replica.client, replica.offset + prefix.size(), prefix);
+    transaction_.seek_cut();
     if (replica.is_backup) append_backup_source();
     return replicas_.send_stream(replica.client);
   }
@@ -144,6 +158,8 @@ void ReplicationStream::start() {
   running_ = true;
   ++number_;
   databases_ = engine_.databases();
+  libraries_ = engine_.cluster().view().function_libraries().get();
+  indexes_ = engine_.cluster().view().search_indexes();
   users_ = engine_.cluster().view().users();
   last_replica_s_ = seconds_;
   for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
@@ -176,7 +192,10 @@ void ReplicationStream::on_shard(ShardHandle shard, const std::function<void(Sha
 void ReplicationStream::end() {
   if (!running_) return;
   running_ = writing_rdb_ = pieces_paused_ = has_had_backup_ = false;
+  is_server_syncing_ = false;
   replicas_.close_all();
+  transaction_.clear();
+  own_multis_.clear();
   restore_points_.clear();
   waiting_.clear();
   syncing_.clear();
@@ -211,18 +230,24 @@ void ReplicationStream::begin_full_sync() {
 
 // All earlier batches are now in the backlog. The changes in later ones may be in the RDB file too.
 void ReplicationStream::write_rdb() {
+  is_server_syncing_ = std::ranges::any_of(waiting_, &NewReplica::is_server);
+  if (is_server_syncing_) {
+    transaction_.enable();
+    transaction_.open();
+  }
   const uint64_t offset = backlog_.end();
   selected_.reset();
   // The PING keeps a replica that has yet to load the file from showing the newest offset.
   append({"PING"});
-  libraries_ = engine_.cluster().view().function_libraries().get();
-  if (!engine_.functions().all().empty()) append_functions();
-  append_indexes({});
+  resends_definitions_ = true;
+  append_definitions();
   append_backup_source();
   for (const NewReplica& replica : std::exchange(waiting_, {})) {
-    const std::string at = id_ + " " + std::to_string(offset);
+    const std::string_view prefix = replica.is_server() ? StreamTransaction::kMulti : "";
+    if (replica.is_server()) own_multis_.insert(offset - prefix.size());
+    const std::string at = id_ + " " + std::to_string(offset - prefix.size());
     replica.send_reply(replica.legacy_sync ? "" : "+FULLRESYNC " + at + "\r\n");
-    replicas_.begin_at(replica.client, offset);
+    replicas_.begin_at(replica.client, offset, prefix);
     syncing_.push_back(replica.client);
   }
   ServerControl& control = engine_.control();
@@ -254,7 +279,9 @@ void ReplicationStream::on_rdb_written(runtime::Result<std::shared_ptr<runtime::
       replicas_.close(client);
     }
   }
-  writing_rdb_ = false;
+  writing_rdb_ = is_server_syncing_ = false;
+  is_batch_outdated_ = transaction_.is_open();
+  transaction_.seek_cut();
   if (!waiting_.empty()) begin_full_sync();
 }
 
@@ -279,27 +306,54 @@ void ReplicationStream::on_batch(unsigned shard, size_t source, const ShardChang
   });
   for (const uint16_t db : batch.flushed) note_flush(db);
   for (const std::string& name : batch.moved) send_whole(0, name);
+  const bool is_cut = is_consistent_cut(batch);
+  if (!is_cut) transaction_.open();
   append(batch);
+  const bool is_too_large = !is_cut && transaction_.bytes() > kStreamTransactionBytesMax;
+  if (is_too_large && replicas_.has_server())
+    spdlog::warn("Redis replicas get changes out of order, because too many are waiting");
+  if (is_cut || is_too_large) end_transaction();
   send_and_trim();
 }
 
-// A batch is wrapped in MULTI and EXEC, so that no replica shows half of a transaction of one
-// shard. Commands that older servers refuse follow the EXEC, because they would abort the whole
-// batch.
+// A stream with a single source needs no barrier.
+bool ReplicationStream::is_consistent_cut(const ShardChanges::Batch& batch) {
+  if (std::exchange(is_batch_outdated_, false) || !batch.is_complete || engine_.shards() > 1 ||
+      is_server_syncing_ || !flushed_.empty() || engine_.placement().is_changing()) {
+    return false;
+  }
+  if (!engine_.clustered()) return true;
+  return engine_.cluster().view().groups().all().size() == 1 && remote_slots_.empty() &&
+         !engine_.change_feeds().sources->is_catching_up();
+}
+
+void ReplicationStream::end_transaction() {
+  if (!transaction_.is_open()) return;
+  transaction_.close();
+  append_definitions();
+}
+
+// A batch outside of an open transaction gets one of its own. Commands that older servers refuse
+// then follow the EXEC, because they would abort the whole batch.
 void ReplicationStream::append(const ShardChanges::Batch& batch) {
   size_t count = 0;
   for (const ShardChanges::Part& part : batch.parts) count += part.commands.count;
-  if (count > 1) append({"MULTI"});
+  const bool has_own_transaction = count > 1 && !transaction_.is_open();
+  if (has_own_transaction) append({"MULTI"});
   for (const auto& [db, commands] : batch.parts) {
     if (commands.text.empty()) continue;
     select(db);
     backlog_.append(commands.text);
   }
-  if (count > 1) append({"EXEC"});
+  if (has_own_transaction) append({"EXEC"});
   for (const auto& [db, commands] : batch.parts) {
     if (commands.newer.empty()) continue;
     select(db);
-    backlog_.append(commands.newer);
+    if (transaction_.is_open()) {
+      transaction_.append_optional(commands.newer);
+    } else {
+      backlog_.append(commands.newer);
+    }
   }
 }
 
@@ -309,9 +363,12 @@ void ReplicationStream::append(std::initializer_list<std::string_view> command) 
   backlog_.append(bytes);
 }
 
-void ReplicationStream::append(const RestorePointMark& mark) {
+bool ReplicationStream::append(const RestorePointMark& mark) {
+  if (is_server_syncing_) return false;
+  end_transaction();
   append({"PING", mark.argument()});
   send_and_trim();
+  return true;
 }
 
 void ReplicationStream::select(uint16_t db) {
@@ -329,11 +386,7 @@ void ReplicationStream::cluster_changed() {
     if (writing_rdb_) return end();  // The RDB file might have either numbering.
     append_swaps();
   }
-  const void* const libraries = engine_.cluster().view().function_libraries().get();
-  if (std::exchange(libraries_, libraries) != libraries) append_functions();
-  if (const auto known = indexes_; known && known != engine_.cluster().view().search_indexes()) {
-    append_indexes(*known);
-  }
+  append_definitions();
   const auto& users = engine_.cluster().view().users();
   if (*std::exchange(users_, users) != *users) append({"PING", kUsersChangedMark});
   send_and_trim();
@@ -344,6 +397,7 @@ void ReplicationStream::append_swaps() {
   for (unsigned db = 0; db < engine_.settings().databases; ++db) {
     const unsigned other = databases_.shown(now.stored(db));
     if (other == db) continue;
+    transaction_.open();
     append({"SWAPDB", std::to_string(db), std::to_string(other)});
     databases_.swap(static_cast<uint16_t>(db), static_cast<uint16_t>(other));
   }
@@ -351,6 +405,19 @@ void ReplicationStream::append_swaps() {
 
 void ReplicationStream::append_backup_source() {
   if (has_had_backup_) append({"PING", backup_source_.text()});
+}
+
+// A replica that lacks these commands would abort an open transaction, so they wait for its end.
+void ReplicationStream::append_definitions() {
+  if (transaction_.is_open()) return;
+  const bool resends = std::exchange(resends_definitions_, false);
+  const void* const libraries = engine_.cluster().view().function_libraries().get();
+  const bool have_changed = std::exchange(libraries_, libraries) != libraries;
+  if (have_changed || (resends && !engine_.functions().all().empty())) append_functions();
+  if (const auto known = indexes_; known != engine_.cluster().view().search_indexes()) {
+    append_indexes(*known);
+  }
+  if (resends) append_indexes({});
 }
 
 // Redis before 7.0 has no functions and refuses this command.
@@ -385,9 +452,14 @@ void ReplicationStream::append_flushes() {
   }
   for (const uint16_t db : quiet) {
     flushed_.erase(db);
+    transaction_.open();
+    is_batch_outdated_ = true;
     select(db);
     append({"FLUSHDB"});
-    if (db == engine_.databases().stored(0)) append_indexes({});  // FLUSHDB has dropped them.
+    if (db == engine_.databases().stored(0)) {  // FLUSHDB has dropped the indexes.
+      indexes_ = std::make_shared<const cluster::SharedTexts>();
+      append_definitions();
+    }
     engine_.on_every_shard<bool>(
         [db](ShardEngine& each) {
           const auto& sources = each.change_feeds().sources;
@@ -413,6 +485,7 @@ void ReplicationStream::send_and_trim() {
   const uint64_t kept = std::min(backlog_.end(), engine_.settings().replication_backlog_bytes);
   backlog_.discard_before(
       std::min({backlog_.end() - kept, replicas_.first_needed(), restore_points_.first_needed()}));
+  own_multis_.erase(own_multis_.begin(), own_multis_.lower_bound(backlog_.begin()));
   pace_pieces();
 }
 

@@ -13,21 +13,11 @@ namespace {
 
 constexpr std::string_view kMarkPrefix = "restore-point ", kMarkDuringFullSync = " full-sync";
 
-// The limit of the pause doubles after every four attempts in which it was too short. The delay
-// after such an attempt keeps clients running for at least nine tenths of the time.
-constexpr uint64_t kFirstPointPauseMs = 30;
-constexpr unsigned kAttemptsPerPause = 4, kPauseDoublingsMax = 6;
-constexpr uint64_t kDelayPerPause = 9;
-constexpr uint64_t kPointRefusalDelayMs = 50;  // after a refusal that has paused no client
 constexpr uint64_t kWarnWithoutPointS = 10;
 
 // A backup that is disconnected for longer, or is further behind, needs a full resynchronisation.
 constexpr uint64_t kBackupAbsentSecondsMax = 600;
 constexpr uint64_t kBackupBacklogBytesMax = uint64_t{64} << 20;
-
-uint64_t point_pause_ms(unsigned failed_pauses) {
-  return kFirstPointPauseMs << std::min(failed_pauses / kAttemptsPerPause, kPauseDoublingsMax);
-}
 
 }  // namespace
 
@@ -97,9 +87,8 @@ void RestorePoints::clear() {
   backups_.clear();
   requesting_.clear();
   attempts_ = {};
-  end_barrier();
+  barrier_.reset();
   seconds_without_point_ = 0;
-  failed_pauses_ = 0;
 }
 
 uint64_t RestorePoints::first_needed() const {
@@ -117,7 +106,7 @@ uint64_t RestorePoints::connected_backups() const {
 // ---- attempts
 
 void RestorePoints::start_attempts() {
-  if (barrier_ != nullptr) return;
+  if (barrier_.is_passing()) return;
   attempts_ = attempt_while_wanted();
   attempts_.start();
 }
@@ -126,15 +115,9 @@ runtime::Async<void> RestorePoints::attempt_while_wanted() {
   while (is_wanted()) {
     uint64_t delay_ms = 1000 - now_ms() % 1000;
     if (now_ms() / 1000 != last_point_s_) {
-      observed_.reset();
       last_refusal_ = "a node does not respond";
-      const SnapshotRequest prepare{.step = SnapshotRequest::Step::prepare_restore_point,
-                                    .pause_us = point_pause_ms(failed_pauses_) * 1000,
-                                    .for_replica = true};
-      barrier_ = std::make_unique<SnapshotBarrier>(engine_, prepare,
-                                                   [this] { return is_stream_unchanged(); });
-      runtime::Async<SnapshotResponse> passing = barrier_->pass();
-      const SnapshotResponse outcome = co_await passing;
+      runtime::Async<StreamBarrier::Outcome> passing = barrier_.pass();
+      const StreamBarrier::Outcome outcome = co_await passing;
       delay_ms = end_attempt(outcome);
     }
     runtime::Async<void> pause = runtime::delay(engine_.loop(), delay_ms * 1000);
@@ -142,35 +125,20 @@ runtime::Async<void> RestorePoints::attempt_while_wanted() {
   }
 }
 
-// The shards confirm that the stream has all their changes, but one whose pause has timed out may
-// have added more since.
-bool RestorePoints::is_stream_unchanged() {
-  const StreamState state = stream_.state();
-  if (std::exchange(observed_, state) == state) return !state.flush_pending;
-  observed_ms_ = now_ms();
-  return false;
-}
-
-uint64_t RestorePoints::end_attempt(const SnapshotResponse& outcome) {
-  using Kind = SnapshotResponse::Kind;
-  end_barrier();
-  last_refusal_ = outcome.bytes;
-  if (outcome.kind == Kind::changed) return kDelayPerPause * point_pause_ms(failed_pauses_++);
-  if (outcome.kind > Kind::unavailable) return 1000;
-  if (outcome.is_refusal()) return kPointRefusalDelayMs;
+uint64_t RestorePoints::end_attempt(const StreamBarrier::Outcome& outcome) {
+  last_refusal_ = outcome.refusal;
+  if (!outcome.time_ms) return outcome.delay_ms;
+  if (!stream_.append({*outcome.time_ms, stream_.state().writing_rdb})) {
+    last_refusal_ = "the first copy of a Redis replica is being written";
+    return 1000 - now_ms() % 1000;
+  }
   if (std::exchange(seconds_without_point_, 0) >= kWarnWithoutPointS) {
     runtime::log_event(runtime::EventKind::backup, runtime::Severity::notice,
                        "The backup gets restore points again");
   }
-  failed_pauses_ = 0;
-  last_point_s_ = observed_ms_ / 1000;
+  last_point_s_ = *outcome.time_ms / 1000;
   requesting_.clear();
-  stream_.append({observed_ms_, observed_->writing_rdb});
   return 0;
-}
-
-void RestorePoints::end_barrier() {
-  if (barrier_ != nullptr) std::exchange(barrier_, nullptr)->notify_all(SnapshotRequest::Step::end);
 }
 
 }  // namespace quorate::redis

@@ -214,9 +214,6 @@ void ShardChanges::acknowledge_batch() {
 }
 
 StreamLag ShardChanges::flush() {
-  const auto has_large_key = [this] {
-    return transfer_ || !postponed_.empty() || !incomplete_.empty();
-  };
   if (has_large_key() || order_.size() > kSmallLagKeysMax || awaits_decision(engine_))
     return StreamLag::large;
   send();
@@ -245,9 +242,18 @@ void ShardChanges::send() {
     batch.lost = true;  // The replica resynchronises, and writing its RDB file reports the error.
   }
   if (batch.parts.empty() && batch.flushed.empty() && !batch.lost) return;
+  batch.is_complete = has_sent_whole_state();
   sending_ = true;
   if (!engine_.clustered()) return send_(std::move(batch));
   send_when_committed(std::move(held));
+}
+
+// A replica that catches up gets the changes in any order.
+bool ShardChanges::has_sent_whole_state() const {
+  if (!changes_.empty() || has_large_key() || engine_.coordinator().lock_table().has_transactions())
+    return false;
+  return !engine_.clustered() || (engine_.store().elections().intents().all().empty() &&
+                                  !engine_.shard_cluster()->catch_up().behind());
 }
 
 void ShardChanges::send_when_committed(HeldBatch held) {

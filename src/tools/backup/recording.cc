@@ -101,6 +101,9 @@ runtime::Status Recording::add_optional_command(Args words) {
 }
 
 runtime::Status Recording::on_command(Args words, std::string_view encoded) {
+  // A replay ends at a restore point, and so needs no transactions. Also, the stream may begin
+  // within a transaction.
+  if (same_name(words[0], "MULTI") || same_name(words[0], "EXEC")) return {};
   if (is_index_command(words[0])) return add_optional_command(words);
   // The stream has a FLUSHALL as one FLUSHDB for each database.
   if (same_name(words[0], "FLUSHDB")) {

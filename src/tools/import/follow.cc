@@ -15,6 +15,7 @@
 #include "quorate/protocol/table/index_texts.h"
 #include "quorate/psync/master/restore_points.h"
 #include "quorate/psync/remote/reply_parts.h"
+#include "quorate/session/propagated_command.h"
 #include "quorate/tools/import/import_tool.h"
 
 #include "tools/import/full_copy.h"
@@ -255,6 +256,8 @@ runtime::Status Follow::write_full_copy() {
 
 // MULTI and EXEC are dropped, because the keys of a transaction may be on several masters.
 runtime::Status Follow::apply(Args words) {
+  if (words.size() > 3 && words[0] == "EVAL" && words[1] == kOptionalCommandScript)
+    words = words.subspan(3);
   const std::string_view name = words[0];
   runtime::Status status;
   if (name == "PING") {

@@ -47,6 +47,7 @@ class ChangeSources {
   void note_whole(const object::Key& key);
   // Called when the shard's cluster has a new view.
   void cluster_changed() { catch_up_.check_members(); }
+  bool is_catching_up() const { return catch_up_.is_running(); }
   // See ShardChanges::flush(). What other nodes have yet to send is not included.
   StreamLag flush();
 

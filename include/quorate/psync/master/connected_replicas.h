@@ -14,6 +14,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -36,6 +37,9 @@ struct NewReplica {
   bool is_backup = false;           // It keeps its earlier copies (PSYNC id offset BACKUP).
   // Sends the reply. It is called once, on any thread.
   std::function<void(std::string)> send_reply = {};
+
+  // Whether it serves the keys to clients. A tool does not, and announces no port.
+  bool is_server() const { return port != 0; }
 };
 
 // A source for Session::send_from that reads a file piece by piece.
@@ -64,6 +68,8 @@ class ConnectedReplicas {
 
   bool empty() const { return replicas_.empty(); }
   bool contains(uint64_t client) const { return replicas_.contains(client); }
+  // See NewReplica::is_server().
+  bool has_server() const;
   // Registers a replica. It gets only keepalive newlines until send_rdb() or send_stream().
   void add(const NewReplica& replica);
   void left(uint64_t client);
@@ -72,7 +78,8 @@ class ConnectedReplicas {
 
   // Sends the RDB file, and then the stream from the offset that begin_at() has set.
   void send_rdb(uint64_t client, std::shared_ptr<runtime::File> rdb);
-  void begin_at(uint64_t client, uint64_t offset);
+  // The replica gets `prefix`, which must outlive it, ahead of the stream.
+  void begin_at(uint64_t client, uint64_t offset, std::string_view prefix = {});
   void send_stream(uint64_t client);
 
   // Sends what has been appended to the backlog.
@@ -91,6 +98,7 @@ class ConnectedReplicas {
     uint16_t port;
     Stage stage = Stage::waits;
     uint64_t next = UINT64_MAX;  // The offset of the next byte to send.
+    std::string_view prefix = {};
     bool sending = false;
     uint64_t acknowledged = 0, last_ack_us = 0;
     uint64_t behind_since_us = 0;  // When it exceeded the soft limit; 0 while it is below.

@@ -7,6 +7,10 @@
 //   3. The replica gets the stream from the offset of step 1. The file is a snapshot of a later
 //      instant, so the stream may repeat changes that the file already has.
 //
+// The stream of a server is a series of transactions (stream_transaction.h). One of them spans all
+// three steps. If it has begun earlier, the new replica gets a MULTI of its own, in the place of
+// the bytes before its offset.
+//
 // The stream continues for an hour without replicas, so that a replica whose connection broke can
 // resume with a partial resynchronisation. A new stream, with a new replication ID, begins when the
 // node restarts or when slots that it does not store get another coordinator. All replicas then
@@ -25,6 +29,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -39,6 +44,7 @@
 #include "quorate/psync/master/replication_backlog.h"
 #include "quorate/psync/master/restore_points.h"
 #include "quorate/psync/master/stream_flush.h"
+#include "quorate/psync/master/stream_transaction.h"
 
 namespace quorate::redis {
 
@@ -82,10 +88,14 @@ class ReplicationStream {
   void on_batch(unsigned shard, size_t source, const ShardChanges::Batch& batch);
   void append(const ShardChanges::Batch& batch);
   void append(std::initializer_list<std::string_view> command);
-  void append(const RestorePointMark& mark);
+  bool append(const RestorePointMark& mark);
+  bool is_consistent_cut(const ShardChanges::Batch& batch);
+  void end_transaction();
+  StreamBarrier::StreamState state() const;
   void select(uint16_t db);
   void append_swaps();
   void append_backup_source();
+  void append_definitions();
   void append_functions();
   void append_indexes(const cluster::SharedTexts& known);
   void note_flush(uint16_t db);
@@ -97,6 +107,7 @@ class ReplicationStream {
   ShardEngine& engine_;
   ReplicationBacklog backlog_;
   ConnectedReplicas replicas_;
+  StreamTransaction transaction_;
   RestorePoints restore_points_;
   LastRestorePoint last_restore_point_;
   StreamFlush flush_;
@@ -115,6 +126,10 @@ class ReplicationStream {
   std::vector<NewReplica> waiting_;  // The replicas that wait for the next RDB file.
   std::vector<uint64_t> syncing_;    // The clients that get the RDB file that is being written.
   bool writing_rdb_ = false;
+  bool is_server_syncing_ = false;    // The stream has no cut for it until that file is complete.
+  std::set<uint64_t> own_multis_;     // The offsets at which such servers have got their MULTI.
+  bool resends_definitions_ = false;  // A new replica has yet to get the functions and indexes.
+  bool is_batch_outdated_ = false;    // The batch in flight may lack keys that must be sent again.
   bool pieces_paused_ = false;
   // The databases that await a FLUSHDB in the stream, each with the time of its latest slot flush.
   std::map<uint16_t, uint64_t> flushed_;

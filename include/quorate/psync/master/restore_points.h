@@ -2,9 +2,8 @@
 // exactly the keys that the cluster had at one instant. A continuous backup can be restored to
 // these positions (docs/internals/snapshots.md, "Restore points").
 //
-// It passes the barrier of a snapshot, in which every shard also confirms that the stream has all
-// its changes, and appends the mark before any further change. It works only for backups, which
-// announce themselves and confirm what they have stored with
+// It passes a StreamBarrier, and appends the mark before any further change. It works only for
+// backups, which announce themselves and confirm what they have stored with
 //
 //   REPLCONF BACKUP <offset> <Unix ms of the last stored restore point, or 0>
 //
@@ -15,14 +14,13 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <memory>
 #include <optional>
 #include <set>
 #include <string>
 #include <utility>
 
 #include "quorate/protocol/resp/request_parser.h"
-#include "quorate/snapshot/snapshot_barrier.h"
+#include "quorate/psync/master/stream_barrier.h"
 
 namespace quorate::redis {
 
@@ -46,19 +44,14 @@ inline constexpr std::string_view kBaseFailedOffset = "-1";
 
 class RestorePoints {
  public:
-  struct StreamState {
-    uint64_t offset = 0;
-    bool writing_rdb = false;
-    bool flush_pending = false;  // A FLUSHDB has yet to be appended.
-
-    friend bool operator==(const StreamState&, const StreamState&) = default;
-  };
   struct Stream {
-    std::function<StreamState()> state;
-    std::function<void(const RestorePointMark&)> append;
+    std::function<StreamBarrier::StreamState()> state;
+    // Returns false if the stream cannot take a mark now.
+    std::function<bool(const RestorePointMark&)> append;
   };
 
-  RestorePoints(ShardEngine& engine, Stream stream) : engine_(engine), stream_(std::move(stream)) {}
+  RestorePoints(ShardEngine& engine, Stream stream)
+      : engine_(engine), stream_(std::move(stream)), barrier_(engine, stream_.state) {}
 
   void confirmed(uint64_t client, uint64_t offset);
   // Makes attempts until a mark has been appended or the client has left.
@@ -81,23 +74,18 @@ class RestorePoints {
   bool is_wanted() const { return !backups_.empty() || !requesting_.empty(); }
   void start_attempts();
   runtime::Async<void> attempt_while_wanted();
-  bool is_stream_unchanged();
   // Returns the delay before the next attempt.
-  uint64_t end_attempt(const SnapshotResponse& outcome);
-  void end_barrier();
+  uint64_t end_attempt(const StreamBarrier::Outcome& outcome);
   uint64_t now_ms() const { return engine_.loop().clock().wall_ms(); }
 
   ShardEngine& engine_;
   const Stream stream_;
-  std::map<uint64_t, Backup> backups_;        // by client ID
-  std::set<uint64_t> requesting_;             // The clients that wait for one mark.
-  std::unique_ptr<SnapshotBarrier> barrier_;  // null between attempts
+  std::map<uint64_t, Backup> backups_;  // by client ID
+  std::set<uint64_t> requesting_;       // The clients that wait for one mark.
+  StreamBarrier barrier_;
   runtime::Async<void> attempts_;
-  std::optional<StreamState> observed_;  // after the barrier's previous round
-  uint64_t observed_ms_ = 0;             // when the stream was first seen in that state
   uint64_t last_point_s_ = 0;
   uint64_t seconds_without_point_ = 0;
-  unsigned failed_pauses_ = 0;
   std::string last_refusal_;
 };
 

@@ -60,6 +60,9 @@ class ShardChanges {
     size_t bytes = 0;
     // These keys of database 0 have left their slots. The owners of the new slots must send them.
     std::vector<std::string> moved = {};
+    // With it the stream has all changes of the shard, and no part of a transaction. Other nodes
+    // do not send this.
+    bool is_complete = false;
   };
   using Send = std::function<void(Batch)>;
 
@@ -109,6 +112,8 @@ class ShardChanges {
   void note(const object::Key& key, std::string_view element);
   Change& change_of(const object::Key& key);
   bool has_element(const object::Key& key, storage::Entry& entry, std::string_view element) const;
+  bool has_large_key() const { return transfer_ || !postponed_.empty() || !incomplete_.empty(); }
+  bool has_sent_whole_state() const;
   void schedule_send();
   void send();
   void send_when_committed(HeldBatch held);

@@ -131,9 +131,9 @@ class SeriesCase(ModuleCase):
                    [f"DEL {name}:new" for name in names]]
         counts = set()
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            for change in changes * 8:
+            for query, change in itertools.product(("TS.MGET FILTER set=in", "TS.QUERYINDEX set=in"), changes * 8):
                 writer = pool.submit(self.write, writing_node, ["MULTI", *change, "EXEC"])
-                for way, reply in self.query_in_every_way(reading_node, "TS.MGET FILTER set=in").items():
+                for way, reply in self.query_in_every_way(reading_node, query).items():
                     self.assertIn(len(reply), (0, len(names)), f"{way}, beside {change[0]}")
                     counts.add(len(reply))
                 writer.result()

@@ -98,7 +98,7 @@ class ScatteredQuery {
   Async<void> run() {
     const bool has_all_slots =
         !engine_.clustered() && request().transaction != nullptr && locked_.empty();
-    if (has_all_slots || !request().spec->locks_matches) return read_once();
+    if (has_all_slots) return read_once();
     if (transaction_ != nullptr || !locked_.empty()) return read_under_locks();
     return read_optimistically();
   }
@@ -362,7 +362,7 @@ void label_command(CommandContext& context) {
         std::make_unique<ScatteredQuery>(context, args, std::move(scan)));
   }
   scan.slots = *context.slots;
-  scan.awaits_intents = Which != LabelQuery::Kind::names && reads_strictly(context);
+  scan.awaits_intents = reads_strictly(context);
   scan_labels(context.engine, std::move(scan), context.args[1],
               [finish = std::make_shared<Finish>(context.defer())](const Parts& parts) {
                 (*finish)([&](ReplyWriter& reply) {
@@ -399,8 +399,7 @@ constexpr CommandSpec kLabelCommands[] = {
                 kSnapshotQuery),
     CommandSpec("ts.queryindex", -2, command_flag::kReadonly, {},
                 &label_command<LabelQuery::Kind::names>, "filter*", "1.0.0", kOverMatches,
-                "Lists the time series with matching labels.",
-                {.categories = kReaders, .gather = Gather::by_handler}),
+                "Lists the time series with matching labels.", kSnapshotQuery),
 };
 
 }  // namespace

@@ -52,9 +52,11 @@ runtime::Result<std::string> examine(ShardEngine& engine, const ShardTask& task,
   }
   match.labels = series.labels();
   if (!task.query.matches(match.labels)) return "";
-  if (task.query.kind == LabelQuery::Kind::names)
-    return tagged(PartTag::match, Match{match.name}.encode());
   match.version = version_if_unlocked(engine, series.key());
+  if (task.query.kind == LabelQuery::Kind::names) {  // New samples do not concern it.
+    const uint64_t version = match.version == Match::kLocked ? Match::kLocked : Match::kLocked + 1;
+    return tagged(PartTag::match, Match{.name = match.name, .version = version}.encode());
+  }
   if (task.round == Round::versions) {
     const std::optional<std::string>& source = series.root().source;
     match.labels.clear();

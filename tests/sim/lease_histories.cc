@@ -225,16 +225,13 @@ std::string restart_the_voter_of_a_coordinator_lease(uint64_t seed) {
   constexpr unsigned kVoter = Register::kHolder;
   Register history(seed);
   SimCluster& cluster = history.cluster();
-  cluster.part({Register::kThird}, {Register::kCoordinator, kVoter});
+  cluster.part({Register::kThird}, {Register::kCoordinator});
   cluster.world().run_for(2 * kSecond);
   history.add_reader(Register::kCoordinator);
   history.run_for(300 * kMs);
-  cluster.notice_liveness_after(kMs);
+  cluster.part({Register::kCoordinator}, {kVoter, Register::kThird});
   cluster.crash(kVoter);
   cluster.start(kVoter);
-  history.run_for(10 * kMs);  // The coordinator confirms that it holds no read lease.
-  cluster.heal();
-  cluster.part({Register::kCoordinator}, {kVoter, Register::kThird});
   history.add_writer(Register::kThird);
   history.run_for(2 * kSecond);
   return history.completed() == 0 ? "no write has completed" : history.violation();

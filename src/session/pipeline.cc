@@ -137,10 +137,6 @@ bool leaves_its_group(const ShardEngine& engine, const Request& request) {
          !engine.settings().redirects;
 }
 
-bool follows_all_groups(const ShardEngine& engine, const Request& request) {
-  return leaves_its_group(engine, request) || request.spec->group.subject == Subject::transaction;
-}
-
 bool Pipeline::may_be_overtaken_by(const Request& request) {
   const Destination to = coordinator_of(engine_, request);
   return last_batch_to(to) == nullptr && !has_earlier_elsewhere(request, to, &to);
@@ -153,7 +149,7 @@ bool Pipeline::has_earlier_elsewhere(const Request& request, const Destination& 
                              &unanswered_.front() == &unanswered_.back() &&
                              unanswered_.front().destination() == *to;
   if (unanswered_.empty() || is_only_batch) return false;
-  const bool follows_all = follows_all_groups(engine_, request);
+  const bool follows_all = session_->router().follows_all_groups(request);
   const bool orders_only_keys =
       session_->client().reads_replicas || reads_may_be_stale(engine_, request);
   return std::ranges::any_of(unanswered_, [&](const RoutedBatch& batch) {
@@ -268,7 +264,7 @@ void Pipeline::note_writes_of(const RoutedBatch& batch) {
 }
 
 void Pipeline::deliver(const Recipient& recipient, std::string_view reply) {
-  if (recipient.place == nullptr) return recipient.sink->replied(reply);
+  if (recipient.sink != nullptr) return recipient.sink->replied(reply);
   session_->router().replied(*recipient.place, reply);
 }
 
@@ -332,7 +328,7 @@ void Pipeline::send_retries() {
       continue;
     }
     // A request with a sink is part of an operation that has begun, and is not paused.
-    const bool is_paused = retry.recipient.place != nullptr &&
+    const bool is_paused = retry.recipient.sink == nullptr &&
                            pause.applies_to(request.spec->may_write()) && !pause.exempts(request);
     const bool runs_alone = retry.needs_transaction ||
                             (!runs_script(*request.spec) && !fits_into_batch(engine_, request));

@@ -2,8 +2,9 @@
 // (docs/internals/cluster.md, "Pipelines").
 //
 // Requests for one destination leave in numbered batches without waiting for replies, and run there
-// in order. A request waits at this node only if it must follow one that went elsewhere: a script,
-// which may use any key, or a read at a replica. A push also follows the writes before it.
+// in order. A request waits at this node if it must follow one that went elsewhere. Unless the
+// GroupOrder is kept, that is only so for a script, which may use any key, for a read at a replica,
+// and for a push, which follows the writes before it.
 //
 // After a refusal, or a change of the view, the pipeline is stalled: it accepts no request until
 // all earlier ones have their replies. Requests that have not run are sent again in order, when no
@@ -37,8 +38,6 @@ bool fits_into_batch(ShardEngine& engine, const Request& request);
 
 // Whether the request has a script that may use the keys of any group.
 bool leaves_its_group(const ShardEngine& engine, const Request& request);
-// Whether the request waits for the connection's earlier ones in all other groups.
-bool follows_all_groups(const ShardEngine& engine, const Request& request);
 // Returns the node that WAIT must ask about a write that `coordinator` has made.
 std::optional<object::NodeId> writer_for_wait(const ShardEngine& engine,
                                               const std::optional<object::NodeId>& coordinator,

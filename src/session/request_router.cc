@@ -29,6 +29,7 @@
 #include "session/cluster_errors.h"
 #include "session/direct_requests.h"
 #include "session/pipeline.h"
+#include "session/pipeline_segment.h"
 
 namespace quorate::redis {
 namespace {
@@ -95,6 +96,12 @@ class RequestRouter::BlockingSink : public ReplySink {
   std::shared_ptr<Session> session_;
   PendingReply& reply_;
 };
+
+RequestRouter::RequestRouter(Session& session, ShardEngine& engine, ClientState& client,
+                             ReplyQueue& replies)
+    : session_(session), engine_(engine), client_(client), replies_(replies) {}
+
+RequestRouter::~RequestRouter() = default;
 
 void RequestRouter::run_over_shards(const Request& request, bool any_keys) {
   QUORATE_ASSERT(!replies_.has_pending());
@@ -177,8 +184,8 @@ bool RequestRouter::is_paused() const {
 }
 
 bool RequestRouter::must_wait(const Request& request) const {
-  return pipeline_ != nullptr &&
-         (pipeline_->has_requests_of_cluster() || pipeline_->has_writes_before(request));
+  return has_segment_ || (pipeline_ != nullptr && (pipeline_->has_requests_of_cluster() ||
+                                                   pipeline_->has_writes_before(request)));
 }
 
 BatchId RequestRouter::next_batch_id() {
@@ -226,7 +233,13 @@ void RequestRouter::publish_through_outbox(const Request& request, PendingReply&
   });
 }
 
+void RequestRouter::drop_batches() {
+  batches_.clear();
+  segment_ = nullptr;
+}
+
 void RequestRouter::send_filled_batches() {
+  if (segment_ != nullptr) engine_.coroutines().start(std::exchange(segment_, nullptr));
   auto filled = std::exchange(batches_, {});
   for (auto& batch : filled) RoutedBatch::send(std::move(batch));
   filled.clear();
@@ -252,7 +265,10 @@ bool RequestRouter::can_read_locally(const Request& request) const {
 
 Dispatch RequestRouter::run_in_cluster(const Request& request) {
   QUORATE_ASSERT(engine_.clustered());
-  if (is_stalled()) return Dispatch::stop;
+  group_order_.update(engine_, client_, request);
+  if (is_stalled()) {
+    return segment_ != nullptr && segment_->add(request) ? Dispatch::go_on : Dispatch::stop;
+  }
   if (engine_.settings().redirects && !client_.is_internal) [[unlikely]] {
     const bool asking = std::exchange(client_.asking, false);
     if (const auto moved = moved_reply(*engine_.shard_cluster(), client_, request,
@@ -269,11 +285,35 @@ Dispatch RequestRouter::run_in_cluster(const Request& request) {
     session_.path().run_here(request, replies_.tail());
     return Dispatch::go_on;
   }
+  if (group_order_.expects_several_groups() && begins_segment(request)) return Dispatch::go_on;
   if (request.spec->quorums == nullptr) [[likely]]
     return send_to_owners(request);
   Request own = request;
   own.quorums = request.quorums.with(request.spec->quorums(request.args));
   return send_to_owners(own);
+}
+
+bool RequestRouter::begins_segment(const Request& request) {
+  if (request.successors == Successors::none || replies_.has_pending()) return false;
+  auto segment = std::make_unique<PipelineSegment>(session_.shared_from_this());
+  has_segment_ = segment->add(request);
+  if (has_segment_) segment_ = std::move(segment);
+  return has_segment_;
+}
+
+void RequestRouter::segment_ended(bool had_several_groups) {
+  has_segment_ = false;
+  group_order_.set_had_several_groups(had_several_groups);
+}
+
+Dispatch RequestRouter::wait_for_other_group() {
+  group_order_.set_had_several_groups(true);
+  return Dispatch::stop;
+}
+
+bool RequestRouter::follows_all_groups(const Request& request) const {
+  return group_order_.is_kept() || leaves_its_group(engine_, request) ||
+         request.spec->group.subject == Subject::transaction;
 }
 
 Dispatch RequestRouter::send_keyless_script(const Request& request) {
@@ -297,10 +337,10 @@ Dispatch RequestRouter::send_to_owners(const Request& request) {
   }
   if (publishes_ != 0 && may_publish(*request.spec)) return Dispatch::stop;
   if (run_directly(request)) return Dispatch::go_on;
-  if (would_overtake_uncommitted(request)) return Dispatch::stop;
+  if (would_overtake_uncommitted(request)) return wait_for_other_group();
   const std::shared_ptr<Pipeline> owner = open_pipeline();
   RoutedBatch* const batch = pipeline_->batch_for(request);
-  if (batch == nullptr) return Dispatch::stop;
+  if (batch == nullptr) return wait_for_other_group();
   PendingReply& place = session_.reserve_in_flight(bytes_of_arguments(request));
   if (batch->destination().node) ++engine_.statistics().forwarded_commands;
   pipeline_->add(*batch, request, {&place});
@@ -389,7 +429,7 @@ void RequestRouter::replied(PendingReply& place, std::string_view reply) {
 
 // Under another view, a key of an unanswered request may have another coordinator.
 bool RequestRouter::is_stalled() const {
-  return (pipeline_ != nullptr && pipeline_->is_stalled()) ||
+  return has_segment_ || (pipeline_ != nullptr && pipeline_->is_stalled()) ||
          (uncommitted_.requests != 0 &&
           uncommitted_.view_version != engine_.shard_cluster()->view()->version());
 }
@@ -402,7 +442,7 @@ bool RequestRouter::is_coordinated_here(const object::Key& key) const {
 // Whether the request must wait for the uncommitted ones if they are in another group.
 bool RequestRouter::waits_for_other_group(const Request& request) const {
   return uncommitted_.may_leave_group || uncommitted_.writes.must_precede(*request.spec) ||
-         follows_all_groups(engine_, request);
+         follows_all_groups(request);
 }
 
 // Whether the request must wait for the uncommitted ones unless it runs directly, too.

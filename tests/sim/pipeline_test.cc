@@ -1,8 +1,9 @@
-// Within one group of slots, a pipeline has the order of Redis and takes one round trip between
-// nodes.
+// A pipeline has the order of Redis. Within one group of slots it takes one round trip between
+// nodes, and across groups a few.
 #include <algorithm>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <memory>
 #include <ranges>
 #include <string>
 #include <vector>
@@ -186,6 +187,135 @@ TEST(Pipelines, KeepTheirOrderWhenTheCoordinatorChanges) {
         << testing::PrintToString(numbers);
     EXPECT_GE(std::ssize(numbers) + errors, kWrites);
     EXPECT_LT(errors, kWrites / 4);
+  }
+}
+
+class PipelinesAcrossGroups : public testing::Test {
+ protected:
+  static constexpr int kKeys = 12;
+
+  void start(uint64_t seed, Delay delay) {
+    cluster_ = std::make_unique<SimCluster>(seed, 5, cluster::Quorum(), SimLink::Options{delay});
+    cluster_->start();
+    cluster_->world().run_for(5 * kSecond);
+  }
+  static Requests for_each_key(const char* command, int keys = kKeys) {
+    Requests requests;
+    for (int i = 0; i < keys; ++i) requests.push_back({command, key_of(i)});
+    return requests;
+  }
+  // Returns the numbers in the replies, up to the first error. A missing key counts as 0.
+  static std::vector<int> counters_in(const SimClient::Replies& replies) {
+    std::vector<int> counters;
+    for (const std::string& reply : replies) {
+      if (reply.starts_with('-')) break;
+      const size_t begin = reply.starts_with(':') ? 1 : reply.find('\n') + 1;
+      counters.push_back(reply == redis::kNull ? 0 : std::stoi(reply.substr(begin)));
+    }
+    return counters;
+  }
+  // The writer increments the keys in ascending order, again and again. So a reader that goes
+  // through them in descending order never finds a lower counter than the one before.
+  void expect_order(size_t writes_at_once, size_t reads_at_once, int victim = -1) {
+    const Requests writes = for_each_key("INCR");
+    const auto reads = for_each_key("GET") | std::views::reverse | std::ranges::to<Requests>();
+    const auto send_next = [](SimClient& client, const Requests& all, size_t sent, size_t count) {
+      client.send(all | std::views::drop(sent % kKeys) | std::views::take(count) |
+                  std::ranges::to<Requests>());
+      return sent + count;
+    };
+    SimClient writer(*cluster_, 0), reader(*cluster_, 1);
+    SimClient::Replies seen;
+    size_t written = 0, read = 0;
+    for (int step = 0; step < 4000 && !HasFailure(); ++step) {
+      if (step == 1000 && victim >= 0) cluster_->crash(static_cast<unsigned>(victim));
+      if (writer.has_all_replies()) {
+        ASSERT_THAT(writer.take_replies(),
+                    testing::Each(integer(static_cast<int64_t>((written + kKeys - 1) / kKeys))));
+        written = send_next(writer, writes, written, writes_at_once);
+      }
+      if (reader.has_all_replies()) {
+        seen.append_range(reader.take_replies());
+        if (read % kKeys == 0) {
+          const std::vector<int> counters = counters_in(std::exchange(seen, {}));
+          EXPECT_TRUE(std::ranges::is_sorted(counters)) << testing::PrintToString(counters);
+        }
+        read = send_next(reader, reads, read, reads_at_once);
+      }
+      cluster_->world().run_for(step < 1000 || victim < 0 ? 400 : kMs);
+    }
+    EXPECT_GT(std::min(written, read), size_t{5 * kKeys});
+  }
+  uint64_t duration_us(SimClient& client, const Requests& requests) {
+    const uint64_t begin_us = cluster_->world().now_us();
+    EXPECT_THAT(client.pipeline(requests), testing::Each(Not(testing::StartsWith("-"))));
+    return cluster_->world().now_us() - begin_us;
+  }
+
+  std::unique_ptr<SimCluster> cluster_;
+};
+
+TEST_F(PipelinesAcrossGroups, KeepTheOrderOfWrites) {
+  start(1, {20, 3 * kMs});
+  expect_order(kKeys, 1);
+}
+
+TEST_F(PipelinesAcrossGroups, KeepTheOrderOfReads) {
+  start(2, {20, 3 * kMs});
+  expect_order(1, kKeys);
+}
+
+TEST_F(PipelinesAcrossGroups, KeepTheirOrderWhenANodeCrashes) {
+  const Seeds seeds = Seeds::from_environment(3);
+  for (uint64_t seed = seeds.first; seed < seeds.first + seeds.count && !HasFailure(); ++seed) {
+    SCOPED_TRACE("seed " + std::to_string(seed));
+    start(seed, {20, 3 * kMs});
+    expect_order(kKeys, kKeys, static_cast<int>(2 + seed % 3));
+  }
+}
+
+TEST_F(PipelinesAcrossGroups, TakeAFewRoundTrips) {
+  start(3, {2 * kMs, 2 * kMs});
+  constexpr uint64_t kRoundTripUs = 4 * kMs;
+  SimClient client(*cluster_, 0);
+  EXPECT_LE(duration_us(client, for_each_key("INCR", 400)), 14 * kRoundTripUs);
+  EXPECT_LE(duration_us(client, for_each_key("GET", 400)), 5 * kRoundTripUs);
+}
+
+TEST_F(PipelinesAcrossGroups, OfAClusterClientTakeOneRoundTrip) {
+  start(4, {2 * kMs, 2 * kMs});
+  Requests requests = for_each_key("INCR", 1500);
+  std::erase_if(requests, [&](auto& words) { return cluster_->coordinator_of(0, words[1]) != 0; });
+  SimClient client(*cluster_, 0);
+  duration_us(client, requests);
+  duration_us(client, requests);
+  EXPECT_LT(duration_us(client, requests), 2 * duration_us(client, {requests[0]}));
+}
+
+TEST_F(PipelinesAcrossGroups, ServeABlockedClientBetweenTwoCommands) {
+  start(5, {100, kMs});
+  SimClient blocked(*cluster_, 2), client(*cluster_, 0);
+  blocked.send({{"BLPOP", "queue", "0"}});
+  cluster_->world().run_for(kSecond);
+  Requests requests = for_each_key("INCR");
+  requests.insert(requests.end(), {{"RPUSH", "queue", "job"}, {"LPOP", "queue"}});
+  EXPECT_EQ(client.pipeline(requests).back(), redis::kNull);
+  EXPECT_THAT(blocked.replies(), testing::ElementsAre(redis::array({bulk("queue"), bulk("job")})));
+}
+
+TEST_F(PipelinesAcrossGroups, FailOnlyForTheKeysWithoutAQuorum) {
+  start(6, {100, kMs});
+  cluster_->crash(3);
+  cluster_->crash(4);
+  cluster_->world().run_for(5 * kSecond);
+  SimClient client(*cluster_, 0);
+  const Requests requests = for_each_key("INCR");
+  const SimClient::Replies replies = client.pipeline(requests);
+  ASSERT_EQ(replies.size(), requests.size());
+  EXPECT_THAT(replies, testing::Contains(integer(1)));
+  EXPECT_THAT(replies, testing::Contains(testing::StartsWith("-NOQUORUM")));
+  for (size_t i = 0; i < requests.size(); ++i) {
+    EXPECT_EQ(client.run(requests[i]), replies[i] == integer(1) ? integer(2) : replies[i]);
   }
 }
 

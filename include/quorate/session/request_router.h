@@ -3,8 +3,9 @@
 //
 // A request that this shard can run at once goes to DirectRequests. Others with the same
 // destination are collected in a RoutedBatch until send_batches(), and a Pipeline keeps them in
-// order. A request whose keys have several destinations runs alone: it waits for all earlier
-// replies, and blocks the session.
+// order. Requests for changing destinations are collected in a PipelineSegment instead. A request
+// whose keys have several destinations runs alone: it waits for all earlier replies, and blocks the
+// session.
 //
 // Ownership: a member of its Session. Thread: the shard's.
 #pragma once
@@ -22,11 +23,13 @@
 #include "quorate/engine/request.h"
 #include "quorate/object/key.h"
 #include "quorate/session/earlier_writes.h"
+#include "quorate/session/group_order.h"
 #include "quorate/session/reply_queue.h"
 
 namespace quorate::redis {
 
 class Pipeline;
+class PipelineSegment;
 class ReplySink;
 class RoutedBatch;
 class Session;
@@ -38,8 +41,8 @@ enum class Dispatch : uint8_t { go_on, stop };
 
 class RequestRouter {
  public:
-  RequestRouter(Session& session, ShardEngine& engine, ClientState& client, ReplyQueue& replies)
-      : session_(session), engine_(engine), client_(client), replies_(replies) {}
+  RequestRouter(Session& session, ShardEngine& engine, ClientState& client, ReplyQueue& replies);
+  ~RequestRouter();
 
   // Runs or routes a request with keys. REQUIRES: ShardEngine::clustered().
   Dispatch run_in_cluster(const Request& request);
@@ -60,12 +63,12 @@ class RequestRouter {
   bool counts_receivers(const CommandSpec& spec) const;
   // Runs such a command on all nodes. It waits for earlier replies, except those of its own kind.
   Dispatch publish(const Request& request);
-  // Sends the batches that have been filled.
+  // Sends the batches, or starts the segment, that have been filled.
   void send_batches() {
-    if (!batches_.empty()) send_filled_batches();
+    if (!batches_.empty() || segment_ != nullptr) send_filled_batches();
   }
-  // Drops the unsent batches, which releases their references to the session.
-  void drop_batches() { batches_.clear(); }
+  // Drops those instead, which releases their references to the session.
+  void drop_batches();
 
   // Whether the unanswered requests all wait at this node for the end of a ClientPause.
   bool is_paused() const;
@@ -73,8 +76,13 @@ class RequestRouter {
   // ---- for DirectRequests
   void on_committed(PendingReply& place, std::string_view reply);
 
+  // ---- for PipelineSegment
+  void segment_ended(bool had_several_groups);
+
   // ---- for Pipeline
 
+  // Whether the request waits for the connection's earlier ones in all other groups.
+  bool follows_all_groups(const Request& request) const;
   BatchId next_batch_id();
   // Keeps the batch until send_batches().
   RoutedBatch& enqueue(std::shared_ptr<RoutedBatch> batch) {
@@ -113,6 +121,8 @@ class RequestRouter {
   void note_uncommitted(const Request& request);
   Finish defer_script(const Request& request);
   bool can_read_locally(const Request& request) const;
+  bool begins_segment(const Request& request);
+  Dispatch wait_for_other_group();
   Dispatch send_to_owners(const Request& request);
   void run_divisible(const Request& request, std::shared_ptr<ReplySink> sink);
   void send_parts(const Request& request, std::shared_ptr<ReplySink> whole);
@@ -127,6 +137,9 @@ class RequestRouter {
   // request with a sink blocks the session, and has a Pipeline of its own.
   Pipeline* pipeline_ = nullptr;
   std::vector<std::shared_ptr<RoutedBatch>> batches_;  // being filled
+  std::unique_ptr<PipelineSegment> segment_;           // being filled
+  bool has_segment_ = false;                           // It is being filled, or it runs.
+  GroupOrder group_order_;
   BatchId last_batch_;
   Uncommitted uncommitted_;
   size_t publishes_ = 0;  // the calls of publish() whose replies are incomplete

@@ -195,7 +195,8 @@ Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
   const CommitKind first = decider == nullptr ? CommitKind::validate : CommitKind::prepare;
   CommitRequest request{first, plan.commit, deciding_slot, plan.locks};
   std::vector<uint16_t> changed = changed_slots(plan, nullptr), groups;
-  if (changed.size() > 1 && may_need_syncs(origin)) groups = one_slot_per_group(origin, changed);
+  if (changed.size() > 1 && !plan.may_skip_syncs && may_need_syncs(origin))
+    groups = one_slot_per_group(origin, changed);
   request.syncs = groups.size() > 1;
   Async<bool> preparing = call_branches(origin, plan, decider, request);
   const bool is_prepared = co_await preparing;

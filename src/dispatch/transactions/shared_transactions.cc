@@ -15,6 +15,7 @@ namespace quorate::redis {
 namespace {
 
 using runtime::Async;
+using KeyIds = boost::unordered_flat_set<uint64_t>;
 
 constexpr size_t kPartKeysMax = 128, kPartBytesMax = size_t{32} << 10;
 constexpr size_t kSharedKeysMax = 512;
@@ -36,26 +37,42 @@ struct SharedTransactions::Part {
   // What follows when the shared transaction has locked its keys.
   enum class Next : uint8_t { run, wait, run_alone };
 
-  Part(const Request& whole, cluster::DatabaseMap map)
-      : request(whole), databases(std::move(map)) {}
-  bool is_exec() const { return request.spec->code == CommandCode::dyn_exec; }
-  std::span<const Request> commands() const {
-    return is_exec() ? std::span(plan.commands) : std::span(&request, 1);
+  // Returns the worst state of the keys from which a command must wait, if `used` has those with
+  // blocked clients that earlier parts use. A prefix ends before that command instead.
+  LockState fit(const TransactionCoordinator::LockStates& states, KeyIds& used) {
+    LockState worst = LockState::locked;
+    for (size_t i = 0; i < keys.size(); ++i) {
+      const auto at = states.find(keys[i].id());
+      if (at == states.end()) continue;
+      if (at->second == LockState::has_blocked_clients && !used.contains(at->first)) {
+        if (is_prefix) used.insert(at->first);
+      } else if (is_prefix) {
+        commands = commands.first(i);
+        break;
+      } else {
+        worst = std::max(worst, at->second);
+      }
+    }
+    return commands.empty() ? LockState::unreachable : worst;
   }
 
-  const Request& request;
+  std::span<const Request> commands;
+  const std::span<const object::Key> keys;
   const cluster::DatabaseMap databases;  // under which its keys were computed
-  ExecPlan plan;
+  const bool is_prefix = false;          // Each command has one key, and is atomic by itself.
+  const bool is_exec = false;
   bool is_contended = false;  // It has found a key that it could not lock at once.
   Next next = Next::run_alone;
-  Reply reply;
-  runtime::Signal ended;
+  TransactionCoordinator::Outcome outcome = TransactionCoordinator::Outcome::refused;
+  std::vector<std::string> replies = {};
+  runtime::Signal ended = {};
 };
 
 struct SharedTransactions::Shared {
   std::vector<Part*> parts, running;
   std::vector<object::Key> keys;  // without duplicates
   std::shared_ptr<TransactionCoordinator> transaction;
+  std::shared_ptr<ReplyBudget> budget;  // It is null unless there is only one part.
 };
 
 // A participant reports the keyspace events of all its commands together, so those of two parts
@@ -72,15 +89,56 @@ bool SharedTransactions::may_share(const Request& request) const {
 
 Async<SharedTransactions::Reply> SharedTransactions::run(const Request& request) {
   if (!may_share(request)) co_return Reply();
-  Part part(request, origin_.databases());
-  if (part.is_exec() && (!part.plan.parse(request, origin_) || !part.plan.watched.empty())) {
-    co_return Reply();
-  }
-  if (!std::ranges::all_of(part.commands(), is_self_contained)) co_return Reply();
+  const bool is_exec = request.spec->code == CommandCode::dyn_exec;
+  ExecPlan plan;
+  if (is_exec && (!plan.parse(request, origin_) || !plan.watched.empty())) co_return Reply();
+  Part part{.commands = is_exec ? plan.commands : std::span(&request, 1),
+            .keys = request.keys,
+            .databases = origin_.databases(),
+            .is_exec = is_exec};
+  if (!std::ranges::all_of(part.commands, is_self_contained)) co_return Reply();
   waiting_.push_back(&part);
   schedule(gathering_us());
   co_await part.ended;
-  co_return std::move(part.reply);
+  if (part.outcome == TransactionCoordinator::Outcome::refused) co_return Reply();
+  std::string reply = is_exec ? "*" + std::to_string(part.replies.size()) + "\r\n" : "";
+  for (const std::string& one : part.replies) reply += one;
+  co_return std::string(TransactionCoordinator::reply_after(part.outcome, reply));
+}
+
+// A transaction has one budget for its replies, and one origin for its invalidations. Intents
+// do not wait for the send window, so prefixes may fill only a small share of a replica's queue.
+PrefixReplies SharedTransactions::run_prefix(std::span<const Request> requests,
+                                             std::shared_ptr<ReplyBudget> budget) {
+  std::vector<object::Key> keys;
+  keys.reserve(requests.size());
+  const size_t bytes_max =
+      origin_.shard_cluster()->replicator().settings().unacknowledged_bytes_max / 16;
+  size_t bytes = 0;
+  for (const Request& request : requests) {
+    if (prefix_bytes_ + bytes + request_bytes_max(request) > bytes_max) break;
+    bytes += request_bytes_max(request);
+    keys.push_back(request.keys[0]);
+  }
+  if (keys.size() <= 1) co_return {};
+  prefix_bytes_ += bytes;
+  Part part{.commands = requests.first(keys.size()),
+            .keys = keys,
+            .databases = origin_.databases(),
+            .is_prefix = true};
+  if (budget == nullptr && requests.front().origin == 0) {
+    waiting_.push_back(&part);
+    schedule(gathering_us());
+  } else {
+    auto own = std::make_unique<Shared>(Shared{{&part}, {}, keys, nullptr, std::move(budget)});
+    origin_.coroutines().start(run_shared(std::move(own)));
+  }
+  co_await part.ended;
+  prefix_bytes_ -= bytes;
+  if (part.outcome == TransactionCoordinator::Outcome::refused) part.replies.clear();
+  if (part.outcome == TransactionCoordinator::Outcome::uncertain)
+    std::ranges::fill(part.replies, kUncertainTransaction);
+  co_return std::move(part.replies);
 }
 
 // ---- choosing the parts
@@ -113,7 +171,7 @@ Async<void> SharedTransactions::start_after(uint64_t delay_us) {
 // No part overtakes an earlier one with the same key, so none starves.
 void SharedTransactions::start_waiting_parts() {
   std::array next{std::make_unique<Shared>(), std::make_unique<Shared>()};
-  boost::unordered_flat_set<uint64_t> awaited;
+  KeyIds awaited;
   const auto is_awaited = [&](const object::Key& key) { return awaited.contains(key.id()); };
   std::vector<Part*> skipped;
   bool is_full = false;
@@ -121,13 +179,13 @@ void SharedTransactions::start_waiting_parts() {
        waiting_.pop_front()) {
     Part* const part = waiting_.front();
     Shared* const shared = place_for(*part, *next[0], *next[1]);
-    if (shared == nullptr || std::ranges::any_of(part->request.keys, is_awaited)) {
-      for (const object::Key& key : part->request.keys) awaited.insert(key.id());
+    if (shared == nullptr || std::ranges::any_of(part->keys, is_awaited)) {
+      for (const object::Key& key : part->keys) awaited.insert(key.id());
       skipped.push_back(part);
       continue;
     }
     shared->parts.push_back(part);
-    for (const object::Key& key : part->request.keys) {
+    for (const object::Key& key : part->keys) {
       if (users_.try_emplace(key.id(), shared).second) shared->keys.push_back(key);
     }
     is_full = std::max(shared->keys.size(), 2 * shared->parts.size()) >= kSharedKeysMax;
@@ -143,7 +201,7 @@ void SharedTransactions::start_waiting_parts() {
 SharedTransactions::Shared* SharedTransactions::place_for(const Part& part, Shared& optimistic,
                                                           Shared& contended) const {
   Shared* place = part.is_contended ? &contended : nullptr;
-  for (const object::Key& key : part.request.keys) {
+  for (const object::Key& key : part.keys) {
     const auto user = users_.find(key.id());
     if (user == users_.end() || user->second == place) continue;
     if (place != nullptr || user->second->transaction != nullptr) return nullptr;
@@ -179,23 +237,16 @@ Async<bool> SharedTransactions::lock(Shared& shared) {
   }
   Async<TransactionCoordinator::LockStates> trying = shared.transaction->try_lock();
   const TransactionCoordinator::LockStates states = co_await trying;
-  boost::unordered_flat_set<uint64_t> used;  // the keys with blocked clients
+  KeyIds used;  // the keys with blocked clients
   for (Part* const part : shared.parts) {
-    LockState worst = LockState::locked;
-    for (const object::Key& key : part->request.keys) {
-      const auto at = states.find(key.id());
-      if (at == states.end()) continue;
-      if (at->second > LockState::has_blocked_clients || used.contains(key.id())) {
-        worst = std::max(worst, at->second);
-      }
-    }
+    const LockState worst = part->fit(states, used);
     if (worst == LockState::unreachable || part->databases != origin_.databases()) continue;
     if (worst == LockState::busy && waits_for_locks) continue;
     part->is_contended = worst == LockState::busy;
     part->next = worst == LockState::locked ? Part::Next::run : Part::Next::wait;
     if (part->next != Part::Next::run) continue;
     shared.running.push_back(part);
-    for (const object::Key& key : part->request.keys) {
+    for (const object::Key& key : part->keys) {
       if (states.contains(key.id())) used.insert(key.id());
     }
   }
@@ -203,16 +254,16 @@ Async<bool> SharedTransactions::lock(Shared& shared) {
 }
 
 // An MSET that fails for one key must change none, and the limit on replies applies to each part.
-// In both cases the parts run again alone.
+// In both cases the parts run again alone, and so they do for a request of a pipeline that must be
+// routed by itself.
 Async<void> SharedTransactions::run_and_commit(Shared& shared) {
-  using Outcome = TransactionCoordinator::Outcome;
   size_t count = 0;
-  for (const Part* const part : shared.running) count += part->commands().size();
+  for (const Part* const part : shared.running) count += part->commands.size();
   PendingReplies replies(count);
-  LockedCommands commands(origin_, {.transaction = shared.transaction}, nullptr);
+  LockedCommands commands(origin_, {.transaction = shared.transaction}, shared.budget);
   size_t next = 0;
   for (const Part* const part : shared.running) {
-    for (const Request& command : part->commands()) commands.add(command, replies.sink(next++));
+    for (const Request& command : part->commands) commands.add(command, replies.sink(next++));
   }
   Async<void> receiving = commands.send_and_receive(replies);
   co_await receiving;
@@ -221,23 +272,26 @@ Async<void> SharedTransactions::run_and_commit(Shared& shared) {
   size_t bytes = 0;
   next = 0;
   for (Part* const part : shared.running) {
-    std::string& reply = part->reply.emplace();
-    if (part->is_exec()) reply = "*" + std::to_string(part->commands().size()) + "\r\n";
-    for (size_t left = part->commands().size(); left > 0; --left) reply += replies.all()[next++];
-    bytes += reply.size();
-    must_abort = must_abort || reply.starts_with('-') || bytes > reply_bytes_max(origin_);
+    for (const Request& command : part->commands) {
+      const std::string& reply = part->replies.emplace_back(std::move(replies.all()[next++]));
+      bytes += reply.size();
+      const bool has_failed = part->is_prefix ? needs_own_routing(command, reply)
+                                              : !part->is_exec && reply.starts_with('-');
+      must_abort = must_abort || has_failed || bytes > reply_bytes_max(origin_);
+    }
   }
-  Async<Outcome> ending = must_abort ? shared.transaction->abort() : shared.transaction->end();
-  const Outcome outcome = co_await ending;
-  for (Part* const part : shared.running) {
-    if (outcome == Outcome::refused) part->reply.reset();
-    if (outcome == Outcome::uncertain) part->reply = kUncertainTransaction;
-  }
+  if (std::ranges::all_of(shared.running, &Part::is_prefix)) shared.transaction->skip_syncs();
+  const auto outcome =
+      co_await (must_abort ? shared.transaction->abort() : shared.transaction->end());
+  for (Part* const part : shared.running) part->outcome = outcome;
 }
 
 // A part is destroyed when its coroutine resumes.
 void SharedTransactions::end(const Shared& shared) {
-  for (const object::Key& key : shared.keys) users_.erase(key.id());
+  for (const object::Key& key : shared.keys) {
+    const auto user = users_.find(key.id());
+    if (user != users_.end() && user->second == &shared) users_.erase(user);
+  }
   expected_parts_ = waiting_.size() + shared.parts.size();
   std::vector<Part*> repeated;
   for (Part* const part : shared.parts) {

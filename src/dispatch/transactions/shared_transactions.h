@@ -4,7 +4,8 @@
 //
 // A client's transaction is a *part* of the shared one. The parts run one after the other, in the
 // order of their arrival. A part whose keys cannot be locked at once is left out, so that it delays
-// no other. Such parts then wait for their locks together, and run alone if that fails too.
+// no other. Such parts then wait for their locks together, and run alone if that fails too. The
+// requests of a pipeline are a part too, which ends before the first such key instead.
 //
 // Thread: the origin shard's.
 #pragma once
@@ -16,6 +17,7 @@
 #include <optional>
 #include <string>
 
+#include "quorate/dispatch/transactions/ordered_prefix.h"
 #include "quorate/dispatch/transactions/transaction_coordinator.h"
 #include "quorate/engine/shard_engine.h"
 
@@ -30,6 +32,8 @@ class SharedTransactions {
   // Returns nothing if the request has had no effect, and must run as a transaction of its own.
   // REQUIRES: the request stays valid until then, and ShardEngine::coroutines() owns the caller.
   runtime::Async<Reply> run(const Request& request);
+  // See commit_prefix().
+  PrefixReplies run_prefix(std::span<const Request> requests, std::shared_ptr<ReplyBudget> budget);
 
  private:
   struct Part;
@@ -49,6 +53,7 @@ class SharedTransactions {
   ShardEngine& origin_;
   std::deque<Part*> waiting_;
   boost::unordered_flat_map<uint64_t, Shared*> users_;  // by Key::id()
+  size_t prefix_bytes_ = 0;  // of the requests of all prefixes that have not ended
   size_t running_parts_ = 0, expected_parts_ = 0;
   uint64_t starts_ = 0;                       // counts the calls of start_waiting_parts()
   uint64_t scheduled_delay_us_ = UINT64_MAX;  // the shortest one for the next call

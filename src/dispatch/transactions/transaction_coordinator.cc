@@ -480,6 +480,7 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit(Locks lock
 Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(Locks locks) {
   CommitPlan plan{{id_.transaction, id_.round++}, locks, {}};
   plan.has_large_values = std::exchange(has_large_values_, false);
+  plan.may_skip_syncs = may_skip_syncs_;
   DecisionEffects effects = std::exchange(decision_, {});
   const bool has_effect = has_changes() || !effects.messages.empty() || locks == Locks::keep;
   if (effects.receipt && has_effect) plan.receipt_slot = keys_[0].slot;

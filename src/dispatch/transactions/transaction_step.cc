@@ -144,6 +144,8 @@ class TransactionStep {
       if (branch_->has_locked(key) || participant_.lock_if_free(*branch_, key)) {
         state = engine_.key_waits().has_waiters(key) ? LockState::has_blocked_clients
                                                      : LockState::locked;
+      } else if (engine_.store().needs_load(key)) {
+        engine_.store().load(key, [](const runtime::Status&) {});  // It is for the next attempt.
       }
       response += static_cast<char>(state);
     }

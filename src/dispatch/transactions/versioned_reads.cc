@@ -10,6 +10,8 @@
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/request_codec.h"
+#include "quorate/dispatch/routing/request_copies.h"
+#include "quorate/dispatch/transactions/ordered_prefix.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
 #include "quorate/protocol/resp/output_buffer.h"
@@ -18,10 +20,16 @@
 namespace quorate::redis {
 namespace {
 
-auto arguments_for_key(const Request& command, const object::Key& key) {
-  boost::container::small_vector<std::string_view, 3> args{command.spec->name, key.name};
+// Calls `use` with the command that reads the key.
+template <class Use>
+void with_command(const VersionedReads& reads, const KeyRead& key, Use use) {
+  if (key.command != nullptr) return use(*key.command);
+  Request command = reads.command;
+  boost::container::small_vector<std::string_view, 3> args{command.spec->name, key.key.name};
   for (const auto word : command.spec->shared_arguments(command.args)) args.push_back(word);
-  return args;
+  command.args = {args.data(), args.size()};
+  command.keys = {&key.key, 1};
+  use(command);
 }
 
 using ReadOutcome = ReadResult::Outcome;
@@ -32,6 +40,8 @@ using ReadCertainty = coordinator::Admission::Certainty;
 constexpr size_t kVersionedReplyBytesMax = size_t{4} << 20;
 constexpr size_t kVersionedQueueBytesMax = size_t{32} << 20;
 constexpr uint64_t kVersionedReadTimeoutUs = 5'000'000;
+
+constexpr uint8_t kValidates = 1, kOwnCommands = 2;
 
 constexpr const char* kReadMoved = "TRYAGAIN the coordinator of the keys has just changed";
 constexpr const char* kReadUnreachable = "TRYAGAIN the coordinator of the key cannot be reached";
@@ -137,12 +147,10 @@ class LocalReads {
     if (!result_.has_replies()) return;
     key.changed = !reads_.validates || key.version != current_version(engine_, key.key);
     if (!key.changed) return;
-    const auto args = arguments_for_key(reads_.command, key.key);
-    Request request = reads_.command;
-    request.args = {args.data(), args.size()};
-    request.keys = {&key.key, 1};
     buffer_.truncate(0);
-    engine_.runner().run(request, buffer_, nullptr, nullptr);
+    with_command(reads_, key, [this](const Request& command) {
+      engine_.runner().run(command, buffer_, nullptr, nullptr);
+    });
     key.version = current_version(engine_, key.key);
     reply_bytes_ += buffer_.size();
     if (reply_bytes_ > kVersionedReplyBytesMax) return result_.add({ReadOutcome::needs_locks});
@@ -160,15 +168,18 @@ class LocalReads {
 // ---- messages
 
 std::string encode_read_request(const VersionedReads& reads) {
-  const auto args = arguments_for_key(reads.command, reads.keys[0]->key);
-  Request command = reads.command;
-  command.args = {args.data(), args.size()};
   std::string request;
-  encode_request(command, request);
+  const auto encode = [&](const Request& command) { encode_request(command, request); };
+  with_command(reads, *reads.keys[0], encode);
   object::ByteWriter out(request);
-  out.byte(reads.validates ? 1 : 0);
+  const bool has_own_commands = reads.keys[0]->command != nullptr;
+  out.byte((reads.validates ? kValidates : 0) | (has_own_commands ? kOwnCommands : 0));
   for (const KeyRead* const key : reads.keys) {
-    out.sized(key->key.name);
+    if (has_own_commands) {
+      encode(*key->command);
+    } else {
+      out.sized(key->key.name);
+    }
     if (reads.validates) out.fixed64(key->version);
   }
   return request;
@@ -176,26 +187,43 @@ std::string encode_read_request(const VersionedReads& reads) {
 
 // A request of another node, with the memory that its reads refer to.
 struct PeerReads {
-  std::string request;
+  RequestCopies commands;
   std::vector<KeyRead> keys;
-  std::vector<std::string_view> args = {};
+  std::vector<std::string_view> args;
 
   std::optional<VersionedReads> decode(ShardEngine& engine) {
-    object::ByteReader in(request);
+    object::ByteReader in(commands.encoded());
     const auto command = decode_request(in, engine, args);
     if (!command) return std::nullopt;
     const CommandSpec& spec = *command->spec;
-    if (spec.may_write() || spec.per_key != spec.full_name) return std::nullopt;
-    VersionedReads reads{*command, in.byte() != 0};
+    const uint8_t flags = in.byte();
+    const bool has_own_commands = (flags & kOwnCommands) != 0;
+    if (!has_own_commands && (spec.may_write() || spec.per_key != spec.full_name))
+      return std::nullopt;
+    VersionedReads reads{*command, (flags & kValidates) != 0};
+    std::vector<std::string_view> own_args;
     while (in.ok() && in.remaining() > 0) {
-      const auto key = engine.placement().key(in.sized(), command->db);
-      if (!engine.store().shape().owns(key.slot)) return std::nullopt;
-      keys.push_back({key, reads.validates ? in.fixed64() : 0});
+      const std::optional<object::Key> key = has_own_commands
+                                                 ? decode_own_command(in, engine, own_args)
+                                                 : engine.placement().key(in.sized(), command->db);
+      if (!key || !engine.store().shape().owns(key->slot)) return std::nullopt;
+      keys.push_back({.key = *key, .version = reads.validates ? in.fixed64() : 0});
     }
     if (!in.ok() || keys.empty()) return std::nullopt;
+    commands.seal();
+    for (size_t i = 0; i < commands.size(); ++i) keys[i].command = &commands.request(i);
     reads.keys.reserve(keys.size());
     for (KeyRead& key : keys) reads.keys.push_back(&key);
     return reads;
+  }
+
+  std::optional<object::Key> decode_own_command(object::ByteReader& in, ShardEngine& engine,
+                                                std::vector<std::string_view>& own_args) {
+    DecodedKeys named;
+    const auto command = decode_keyed_request(in, engine, own_args, named);
+    if (!command || !may_join_read_prefix(*command)) return std::nullopt;
+    commands.add_stored(*command);
+    return named.front();
   }
 
   std::string response(const ReadResult& result) const {
@@ -270,10 +298,8 @@ std::vector<Async<ReadResult>> reads_by_node(ShardEngine& engine, const Versione
   return all;
 }
 
-Async<void> serve_reads(ShardEngine& engine, object::NodeId from, std::string request,
+Async<void> serve_reads(ShardEngine& engine, object::NodeId from, PeerReads peer,
                         cluster::PeerCalls::Reply reply) {
-  PeerReads peer;
-  peer.request = std::move(request);
   std::optional<VersionedReads> reads = peer.decode(engine);
   ReadResult result;
   if (engine.placement().is_sealed()) {
@@ -312,7 +338,9 @@ void serve_versioned_reads(ShardEngine& engine, cluster::PeerCalls& calls) {
   calls.serve(cluster::PeerService::versioned_read,
               [&engine](const object::NodeId& from, std::string_view request,
                         cluster::PeerCalls::Reply reply) {
-                engine.coroutines().start(serve_reads(engine, from, std::string(request), reply));
+                PeerReads peer;
+                peer.commands.store_encoded(request);
+                engine.coroutines().start(serve_reads(engine, from, std::move(peer), reply));
               });
 }
 

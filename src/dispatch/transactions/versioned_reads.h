@@ -1,12 +1,15 @@
-// Versioned reads are the participant's side of an OptimisticRead. They run a read command for each
-// of some keys of one shard, and return each reply with the version of its key. They lock nothing.
+// Versioned reads are the participant's side of an OptimisticRead and of read_prefix(). They run a
+// read command for each of some keys of one shard, and return each reply with the version of its
+// key. They lock nothing.
 //
 // A key is read on this node if Admission allows a read without a quorum, and otherwise at the
 // key's coordinator, which waits while a transaction has locked the key. So a read that begins
 // after any change of a transaction was visible finds all its other changes, too.
 //
-//   request  = the command for the first key (request_codec.h), validates u8,
-//              (name sized, version fixed64 if it validates) …
+//   request  = the command for the first key (request_codec.h), flags u8,
+//              (key, version fixed64 if it validates) …
+//   flags    = 1 if it validates, plus 2 if each key has its own command
+//   key      = name sized, or its own command
 //   response = outcome u8, then the text of an error, or for each key:
 //              changed u8, and if it is 1: version fixed64, reply sized
 //
@@ -28,6 +31,7 @@ class ShardEngine;
 
 struct KeyRead {
   object::Key key;
+  const Request* command = nullptr;  // If one key has its own, all do.
   uint64_t version = 0;  // the same on all nodes, and different after each change of the key
   std::string reply = {};
   bool changed = false;  // the last read has set the version and the reply

@@ -101,6 +101,7 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
 
   // Receives changes from now on. REQUIRES: the parts outlive it.
   Replicator(Parts parts, ReplicatorSettings settings);
+  const ReplicatorSettings& settings() const { return settings_; }
   ~Replicator() override;
 
   // Sets the replicas for changes made from now on. Pending turns keep their quorums.

@@ -31,6 +31,7 @@ struct CommitPlan {
   std::string effects = {};                   // DecisionEffects
   std::optional<uint16_t> receipt_slot = {};  // If it is set, this slot of the origin decides.
   bool has_large_values = false;              // A participant may have to spill one first.
+  bool may_skip_syncs = false;                // A power cut may undo it in only some groups.
 };
 
 }  // namespace quorate::redis

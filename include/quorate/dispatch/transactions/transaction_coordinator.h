@@ -128,6 +128,8 @@ class TransactionCoordinator {
   runtime::Async<bool> commit_round();
   // While this is off, run() skips the prepare phase, and changes take effect at once.
   void set_prepares(bool on) { prepares_ = on; }
+  // The commit waits for no sync, because a power cut may undo it in only some groups.
+  void skip_syncs() { may_skip_syncs_ = true; }
   uint64_t id() const { return id_.transaction; }
 
   // Runs the requests of `run` at the participant. Their replies are in `run` afterwards, and are
@@ -196,7 +198,7 @@ class TransactionCoordinator {
   DecisionEffects decision_;
   storage::CommitId id_;
   bool is_loose_ = false, commits_once_ = false;  // as decided when the attempt began
-  bool has_large_values_ = false;
+  bool has_large_values_ = false, may_skip_syncs_ = false;
   bool drops_indexes_ = false;
   IsFinal is_final_;  // null without stop_locking_if()
   std::vector<Participant> participants_;

@@ -1,0 +1,42 @@
+// These functions run requests with keys in several groups at the same time, but with the effect of
+// running them one after the other (docs/internals/cluster.md, "Pipelines").
+//
+// Each returns the replies to a prefix of the requests, which ends before the first one that would
+// have to wait or has failed. The prefix may be empty. The other requests have had no effect.
+//
+// REQUIRES: the node has one shard, ClusterView::may_discard_writes(), and the requests stay valid
+// until the function ends. Thread: the shard's.
+#pragma once
+
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "quorate/engine/request.h"
+#include "quorate/protocol/resp/reply_budget.h"
+#include "quorate/runtime/async.h"
+
+namespace quorate::redis {
+
+class ShardEngine;
+
+using PrefixReplies = runtime::Async<std::vector<std::string>>;
+
+// Whether the request uses only the one key that it names, with the cluster's quorums.
+bool may_join_prefix(const Request& request);
+// Whether it is also a read that any replica can serve.
+bool may_join_read_prefix(const Request& request);
+// Whether the request may get another reply than this one if it runs by itself.
+bool needs_own_routing(const Request& request, std::string_view reply);
+
+// Reads the keys with their versions, and validates the versions in a second round.
+// REQUIRES: may_join_read_prefix() for each request, and cluster::kTransactionFormat.
+PrefixReplies read_prefix(ShardEngine& origin, std::span<const Request> requests);
+// Runs the requests whose keys are free as a part of a shared transaction. `budget` limits the
+// replies, and may be null. REQUIRES: may_join_prefix() for each request.
+PrefixReplies commit_prefix(ShardEngine& origin, std::span<const Request> requests,
+                            std::shared_ptr<ReplyBudget> budget);
+
+}  // namespace quorate::redis

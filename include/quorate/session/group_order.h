@@ -1,0 +1,32 @@
+// GroupOrder decides whether the requests of a connection keep their order across groups of slots
+// (docs/internals/cluster.md, "Pipelines"). Thread: the connection's shard.
+#pragma once
+
+#include <cstdint>
+
+#include "quorate/engine/client_state.h"
+#include "quorate/engine/request.h"
+
+namespace quorate::redis {
+
+class ShardEngine;
+
+class GroupOrder {
+ public:
+  // Decides for the connection's next request. REQUIRES: it has a key, and the node is clustered.
+  void update(ShardEngine& engine, const ClientState& client, const Request& request);
+  // Whether a request must wait for the connection's earlier ones in other groups.
+  bool is_kept() const { return is_kept_; }
+
+  // Whether the connection's last pipeline had several destinations, as the next one probably has.
+  bool expects_several_groups() const { return is_kept_ && had_several_groups_; }
+  void set_had_several_groups(bool had) { had_several_groups_ = had; }
+
+ private:
+  // One bit for each remainder of the slots that the client has sent here, since it last sent a key
+  // that another node coordinates.
+  uint64_t own_slots_ = 0;
+  bool is_kept_ = false, had_several_groups_ = false;
+};
+
+}  // namespace quorate::redis

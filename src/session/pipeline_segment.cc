@@ -1,0 +1,101 @@
+#include "session/pipeline_segment.h"
+
+#include <algorithm>
+#include <string>
+
+#include "quorate/cluster/data_format.h"
+#include "quorate/dispatch/transactions/pending_replies.h"
+#include "quorate/engine/shard_engine.h"
+
+#include "session/pipeline.h"
+
+namespace quorate::redis {
+namespace {
+
+constexpr size_t kSegmentRequestsMax = 512, kSegmentBytesMax = size_t{256} << 10;
+// A transaction costs about as much as this many batches of writes in sequence.
+constexpr size_t kBatchesPerTransaction = 3;
+
+std::span<const Request> leading_reads(std::span<const Request> requests) {
+  return {requests.begin(), std::ranges::find_if_not(requests, may_join_read_prefix)};
+}
+
+}  // namespace
+
+bool PipelineSegment::add(const Request& request) {
+  const size_t bytes = request_bytes_max(request);
+  const bool has_pieces = request.spec->restores && session_->restores().applies_to(request);
+  if (!may_join_prefix(request) || has_pieces || copies_.size() == kSegmentRequestsMax ||
+      copies_.encoded().size() + bytes > kSegmentBytesMax) {
+    return false;
+  }
+  copies_.add(request);
+  places_.push_back(&session_->reserve_in_flight(bytes));
+  return true;
+}
+
+// The work for requests beyond the prefix is wasted, so the window follows the prefixes' lengths.
+runtime::Async<void> PipelineSegment::run() {
+  copies_.seal();
+  std::vector<Request> requests;
+  requests.reserve(copies_.size());
+  for (size_t i = 0; i < copies_.size(); ++i) requests.push_back(copies_.request(i));
+  const bool has_several_groups = same_destination(requests).size() < requests.size();
+  size_t window = requests.size();
+  for (size_t next = 0; next < requests.size();) {
+    const Requests rest = Requests(requests).subspan(next);
+    std::vector<std::string> replies =
+        co_await run_prefix(rest.first(std::min(window, rest.size())));
+    if (replies.empty()) replies = co_await send_batch(same_destination(rest), next);
+    window = std::max(2 * replies.size(), window / 2);
+    for (const std::string& reply : replies) session_->router().replied(*places_[next++], reply);
+  }
+  session_->router().segment_ended(has_several_groups);
+}
+
+PipelineSegment::Requests PipelineSegment::same_destination(Requests requests) const {
+  const Destination first = coordinator_of(engine_, requests.front());
+  const auto goes_there = [&](const Request& one) { return coordinator_of(engine_, one) == first; };
+  return {requests.begin(), std::ranges::find_if_not(requests, goes_there)};
+}
+
+// Counts the batches that the requests need besides read_prefix(), up to kBatchesPerTransaction.
+size_t PipelineSegment::writing_batches(Requests requests) const {
+  for (size_t batches = 0;; ++batches) {
+    requests = requests.subspan(leading_reads(requests).size());
+    if (requests.empty() || batches == kBatchesPerTransaction) return batches;
+    requests = requests.subspan(same_destination(requests).size());
+  }
+}
+
+PrefixReplies PipelineSegment::run_prefix(Requests requests) {
+  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
+  const bool is_stable = view.may_discard_writes() && !engine_.placement().is_changing();
+  if (is_stable && writing_batches(requests) == kBatchesPerTransaction) {
+    std::vector<std::string> replies =
+        co_await commit_prefix(engine_, requests, session_->limits().reply_budget());
+    for (const Request& request : requests.first(replies.size())) {
+      if (request.spec->may_write())
+        session_->client().written.note(WrittenSlots::kCoordinator, request.keys[0].slot);
+    }
+    co_return replies;
+  }
+  const Requests reads = leading_reads(requests);
+  if (!is_stable || reads.empty() || view.data_format() < cluster::kTransactionFormat) co_return {};
+  co_return co_await read_prefix(engine_, reads);
+}
+
+PrefixReplies PipelineSegment::send_batch(Requests requests, size_t first) {
+  PendingReplies replies(requests.size());
+  const auto pipeline = std::make_shared<Pipeline>(session_);
+  RoutedBatch& batch = pipeline->batch_to(coordinator_of(engine_, requests.front()));
+  if (batch.destination().node) engine_.statistics().forwarded_commands += requests.size();
+  for (size_t i = 0; i < requests.size(); ++i) {
+    pipeline->add(batch, requests[i], {places_[first + i], replies.sink(i)});
+  }
+  session_->router().send_batches();
+  co_await replies.receive();
+  co_return std::move(replies.all());
+}
+
+}  // namespace quorate::redis

@@ -139,6 +139,21 @@ TEST_P(SingleCommit, CopiesAndChangesALargeValueBetweenOtherWrites) {
                         "600 601 90 110 4", kLargeMembers + 1);
 }
 
+TEST_P(SingleCommit, MovesALargeValueInPiecesAlsoWithinOneGroup) {
+  start({.coordinators = cluster::Coordinators::single});
+  fill();
+  ASSERT_TRUE(cluster_.world().run_until([this] { return is_tidy(); }, now_us() + kTidyUs));
+  for (const unsigned node : {0, 1, 2}) {
+    SimClient client(cluster_, node);
+    client.send(
+        {{"MULTI"}, {"COPY", "next", "{next}", "REPLACE"}, {"EXPIRE", "{next}", "99"}, {"EXEC"}});
+    EXPECT_TRUE(cluster_.world().run_until([this] { return !is_tidy(); }, now_us() + kSecond));
+    EXPECT_EQ(client.replies().back(), array({integer(1), integer(1)}));
+    EXPECT_EQ(client.run({"SCARD", "{next}"}), integer(kLargeMembers));
+    ASSERT_TRUE(cluster_.world().run_until([this] { return is_tidy(); }, now_us() + kTidyUs));
+  }
+}
+
 TEST_P(SingleCommit, FlushesBetweenOtherWrites) {
   start({.shards = 2});
   fill();

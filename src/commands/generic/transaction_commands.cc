@@ -1,12 +1,15 @@
 // MULTI, EXEC, DISCARD, WATCH and UNWATCH, and the internal commands of transactions, such as
 // DYN.EXEC, which EXEC sends to the owner of the keys (multi_transaction.h). Source: Redis 7.2
 // multi.c.
+#include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
+#include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/remote_keys.h"
 #include "quorate/engine/reply_limit.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
@@ -67,9 +70,22 @@ void dyn_remote_key_command(CommandContext& context) {
   context.reply.bulk(RemoteKeys::copy_of(context.space, context.keys[0], content));
 }
 
+// A large value that moves in one turn holds up all other clients. A distributed transaction moves
+// it in pieces, and is as atomic if it commits once.
+bool needs_pieces(CommandContext& context, const ExecPlan& plan) {
+  const auto is_large = [&](const Request& command) {
+    return command.spec->transfers_value && !command.keys.empty() && context.engine.clustered() &&
+           transfers_large_value(context.engine, command);
+  };
+  if (std::ranges::none_of(plan.commands, is_large)) return false;
+  const cluster::ClusterView& view = context.engine.cluster().view();
+  return view.has_strict_writes() && view.data_format() >= cluster::kTransactionFormat;
+}
+
 void dyn_exec_command(CommandContext& context) {
   ExecPlan plan;
   if (!plan.parse(context.request(), context.engine)) return context.reply.error(kSyntaxError);
+  if (needs_pieces(context, plan)) return context.reply.raw(kLacksLinks);
   for (const ExecPlan::Watched& of : plan.watched) {
     if (!of.version.holds(context.engine, of.key)) return context.reply.null_array();
   }

@@ -24,9 +24,11 @@ inline bool follows_links(const Request& request) {
   return request.spec->follows_links != nullptr && request.spec->follows_links(request.args);
 }
 
-// RENAME follows links only if its key has some. Its steps precede it, and have no reply.
+// RENAME follows links only if its key has some. Its steps precede it, and have no reply. An
+// EXEC that transfers a large value asks for a transaction in the same way.
 inline bool may_lack_links(const Request& request) {
-  return request.spec->follows_links != nullptr || request.spec->transfers_value;
+  return request.spec->follows_links != nullptr || request.spec->transfers_value ||
+         request.spec->code == CommandCode::dyn_exec;
 }
 
 inline bool lacks_links(const Request& request, std::string_view reply) {

@@ -64,6 +64,23 @@ TEST_F(SharedDefinitions, AreRefusedInAMinority) {
   }
 }
 
+// A second attempt would report that the library of the first one exists.
+TEST_F(SharedDefinitions, AreNotChangedAgainWhenTheirTransactionAborts) {
+  Words load = load_library("first");
+  std::erase(load, "REPLACE");
+  for (uint64_t delay_us = 5 * kMs; delay_us < 20 * kMs; delay_us += 5 * kMs) {
+    SimCluster cluster(1, 3, {}, {.delay = {2 * kMs, 2 * kMs}});
+    start_gossiping(cluster);
+    const unsigned coordinator = cluster.coordinator_of(0, "a");
+    SimClient client(cluster, (coordinator + 1) % 3);
+    client.send({{"MULTI"}, load, {"INCR", "a"}, {"EXEC"}});
+    cluster.world().run_for(delay_us);
+    cluster.crash(coordinator);
+    EXPECT_THAT(client.replies().back(),
+                testing::AnyOf(redis::array({bulk("shop"), integer(1)}), StartsWith("-UNCERTAIN")));
+  }
+}
+
 // Nodes 0 and 1 are a majority of the three members that node 0 knows, but not of all five.
 TEST_F(SharedDefinitions, AreRefusedInAMinorityThatHasMissedTheJoins) {
   SimCluster cluster(1, 3, {}, {}, 2);

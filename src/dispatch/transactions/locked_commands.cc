@@ -116,6 +116,12 @@ bool read_step(std::string_view reply, size_t chain, std::string& text,
   return in.ok();
 }
 
+// An abort does not undo such a command, so its transaction must not run again.
+bool changes_functions(const CommandSpec& spec) {
+  return spec.has(command_flag::kWrite) && spec.gather == Gather::none &&
+         !spec.changes_unnamed_keys();
+}
+
 bool is_well_formed_pop(const Request& command) {
   const SingleKeyPop pop(command, 0);
   return pop.request().spec->arity_fits(pop.request().args.size());
@@ -230,6 +236,7 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
                        finish_into(reply, command.protocol, replied.sender()));
     co_await replied;
   } else {
+    if (transaction_ != nullptr && changes_functions(*command.spec)) transaction_->note_change();
     Async<void> running = origin_.runner().run_to_end(command, reply, command.client);
     co_await running;
   }

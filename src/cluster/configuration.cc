@@ -85,7 +85,7 @@ void write_member(object::ByteWriter& out, const RingMember& member) {
                       .zone = member.zone,
                       .host = member.host,
                       .tokens = member.tokens};
-  record.encode(out);
+  out.raw(wire::encode(record));
 }
 
 void write_placement(object::ByteWriter& out, const Placement& placement) {
@@ -100,7 +100,7 @@ Placement read_placement(object::ByteReader& in) {
   if (placement.coordinators > Coordinators::single) in.reject();
   std::vector<RingMember>& members = placement.members;
   for (uint64_t left = in.count(sizeof(NodeId)); left > 0 && in.ok(); --left) {
-    members.push_back(Member::decode(in).on_ring());
+    members.push_back(wire::read<Member>(in).on_ring());
     if (members.back().tokens.empty()) in.reject();
   }
   const auto disorder = std::ranges::adjacent_find(members, std::greater_equal(), &RingMember::id);

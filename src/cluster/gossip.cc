@@ -426,7 +426,7 @@ void GossipOfMembers::send(const NodeId& to, GossipMessage message) {
 void GossipOfMembers::send_only(const NodeId& to, GossipMessage message) {
   message.digest = list_.digest();
   ++statistics_.sent;
-  parts_.transport.send(to, encode_gossip(message));
+  parts_.transport.send(to, wire::encode(message));
 }
 
 void GossipOfMembers::send_list(const NodeId& to, Kind kind, bool records) {
@@ -478,7 +478,7 @@ std::vector<NodeId> GossipOfMembers::pick(size_t count, const NodeId& except,
 // ---- receiving
 
 void GossipOfMembers::receive(const NodeId& from, std::string_view bytes) {
-  const auto message = decode_gossip(bytes);
+  const auto message = wire::decode<GossipMessage>(bytes);
   if (!message) {
     ++statistics_.malformed;
     return;

@@ -1,15 +1,10 @@
 // GossipMessage is the wire format of gossip. There is one message type with several kinds, and
 // every kind can piggyback news.
 //
-// A message is encoded as a format byte, the kind and then the fields, with numbers as varints. The
-// decoder validates all input, and rejects the whole message if its kind or format is unknown.
 // Thread: plain values without shared state.
 #pragma once
 
 #include <cstdint>
-#include <optional>
-#include <string>
-#include <string_view>
 #include <vector>
 
 #include "quorate/cluster/gossip.h"
@@ -25,6 +20,17 @@ struct LivenessRumor {
   object::NodeId from{};  // the accuser, or the member itself if it reports its own state
 
   friend bool operator==(const LivenessRumor&, const LivenessRumor&) = default;
+
+  // A refutation needs a higher incarnation number.
+  void fields(this auto& self, auto& io) {
+    uint8_t code = self.liveness_code();
+    io(self.about, wire::up_to(code, kLivenessCodeMax),
+       wire::up_to(self.incarnation, UINT64_MAX - 1), self.from);
+    if constexpr (wire::Reads<decltype(io)>) self.set_liveness_code(code);
+  }
+  static constexpr uint8_t kLivenessCodeMax = 3;
+  uint8_t liveness_code() const;
+  void set_liveness_code(uint8_t code);
 };
 
 struct News {
@@ -52,14 +58,18 @@ struct GossipMessage {
   News news;                // exchange: the full member list and all liveness beliefs
 
   friend bool operator==(const GossipMessage&, const GossipMessage&) = default;
+
+  void fields(this auto& self, auto& io) {
+    constexpr uint8_t kFormat = 1;
+    io(wire::tag(kFormat), wire::up_to(self.kind, Kind::exchange_reply), self.sequence, self.target,
+       wire::fixed(self.digest), self.news.liveness, self.news.members, self.news.settings);
+    io.require(self.kind >= Kind::news);
+  }
 };
 
 // Returns an incarnation number of at least `least` with which a node can report `own` as its
 // liveness. `returning` is encoded as `impaired` with marker bits in the incarnation number, so
 // that older releases understand the rumor and forward it intact.
 uint64_t incarnation_for(Liveness own, uint64_t least);
-
-std::string encode_gossip(const GossipMessage& message);
-std::optional<GossipMessage> decode_gossip(std::string_view bytes);
 
 }  // namespace quorate::cluster

@@ -15,22 +15,14 @@ constexpr size_t kChecksumBytes = 8;
 constexpr size_t kMembersRecordBytesMin = 20;
 
 template <class Record>
-std::string bytes_of(const Record& record) {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  record.encode(out);
-  return bytes;
-}
-
-template <class Record>
 uint64_t hash_of(const Record& record) {
-  return object::key_hash(bytes_of(record), 0);
+  return object::key_hash(wire::encode(record), 0);
 }
 
 bool supersedes(const Member& record, const Member& known) {
   const auto rank = [](const Member& of) { return std::tuple(of.version, of.status); };
   if (rank(record) != rank(known)) return rank(record) > rank(known);
-  return bytes_of(record) > bytes_of(known);
+  return wire::encode(record) > wire::encode(known);
 }
 
 bool supersedes(const Setting& record, const Setting& known) {
@@ -91,9 +83,9 @@ std::string MemberList::encode() const {
   object::ByteWriter out(bytes);
   out.byte(kMembersFormat);
   out.varint(members_.size());
-  for (const auto& [id, member] : members_) member.encode(out);
+  for (const auto& [id, member] : members_) wire::append(bytes, member);
   out.varint(settings_.size());
-  for (const auto& [name, setting] : settings_) setting.encode(out);
+  for (const auto& [name, setting] : settings_) wire::append(bytes, setting);
   return bytes;
 }
 
@@ -104,11 +96,11 @@ runtime::Result<MemberList> MemberList::decode(std::string_view bytes) {
   }
   MemberList list;
   for (uint64_t left = in.count(kMembersRecordBytesMin); left > 0 && in.ok(); --left) {
-    const Member member = Member::decode(in);
+    const Member member = wire::read<Member>(in);
     if (in.ok()) list.merge(member);
   }
   for (uint64_t left = in.count(kMembersRecordBytesMin); left > 0 && in.ok(); --left) {
-    const Setting setting = Setting::decode(in);
+    const Setting setting = wire::read<Setting>(in);
     if (in.ok()) list.merge(setting);
   }
   if (!in.finished()) return runtime::fail("the member list is malformed");

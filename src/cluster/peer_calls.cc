@@ -16,6 +16,25 @@ constexpr uint64_t kRelayedUsMax = 60'000'000;
 constexpr size_t kSocketBytesMax = size_t{8} << 20;  // may sit unsent in socket buffers
 constexpr char kFailuresMax = 1 + static_cast<char>(CallFailure::unknown_service);
 
+struct RelayedCall {
+  PeerService service = {};
+  std::string_view body;
+  void fields(this auto& self, auto& io) { io(self.service, wire::rest(self.body)); }
+};
+
+struct RelayRequest {
+  object::NodeId target{};
+  uint64_t timeout_us = 0;
+  RelayedCall call;
+  void fields(this auto& self, auto& io) { io(self.target, self.timeout_us, self.call); }
+};
+
+struct RelayedRequest {
+  object::NodeId origin{};
+  RelayedCall call;
+  void fields(this auto& self, auto& io) { io(self.origin, self.call); }
+};
+
 }  // namespace
 
 using object::NodeId;
@@ -333,11 +352,7 @@ void PeerCalls::probe_broken_links() {
 // response = 0 followed by the body, or 1 + CallFailure
 void PeerCalls::relay(const NodeId& via, const NodeId& to, PeerService service,
                       std::string_view body, CallTimeout timeout, Done done, OnPart on_part) {
-  std::string request(to.begin(), to.end());
-  object::ByteWriter out(request);
-  out.varint(timeout.timeout_us);
-  out.byte(std::to_underlying(service));
-  out.raw(body);
+  const std::string request = wire::encode(RelayRequest{to, timeout.timeout_us, {service, body}});
   send_request(
       via, to, PeerService::relay, request, timeout,
       [this, to, done = std::move(done)](Response response) mutable {
@@ -356,15 +371,12 @@ void PeerCalls::relay(const NodeId& via, const NodeId& to, PeerService service,
 
 void PeerCalls::serve_relays() {
   serve(PeerService::relay, [this](const NodeId& from, std::string_view body, Reply reply) {
-    object::ByteReader in(body);
-    NodeId to{};
-    std::ranges::copy(in.raw(to.size()), to.begin());
-    const uint64_t timeout_us = in.varint();
-    if (!in.ok() || in.remaining() == 0) return;
-    std::string request(from.begin(), from.end());
-    request += body.substr(body.size() - in.remaining());
+    const auto request = wire::decode<RelayRequest>(body);
+    if (!request) return;
     send_request(
-        to, to, PeerService::relayed, request, std::min(timeout_us, kRelayedUsMax),
+        request->target, request->target, PeerService::relayed,
+        wire::encode(RelayedRequest{from, request->call}),
+        std::min(request->timeout_us, kRelayedUsMax),
         [reply](const Response& response) {
           std::string outcome(1, '\0');
           if (!response) outcome[0] = static_cast<char>(1 + static_cast<uint8_t>(response.error()));
@@ -373,19 +385,14 @@ void PeerCalls::serve_relays() {
         },
         [reply](std::string_view part) { reply.send_part(part); });
   });
-  serve(PeerService::relayed, [this](const NodeId& from, std::string_view body, Reply reply) {
-    NodeId origin{};
-    if (body.size() <= origin.size()) return;
-    std::ranges::copy(body.substr(0, origin.size()), origin.begin());
-    body.remove_prefix(origin.size());
-    const auto number = static_cast<uint8_t>(body.front());
-    const Service& service = services_[number];
-    if (!service || PeerService{number} >= PeerService::relay ||
-        directory_.relays_for(origin).empty()) {
-      send(from, unknown_service_message, reply.id_, {}, {});
-      return;
-    }
-    service(origin, body.substr(1), reply);
+  serve(PeerService::relayed, [this](const NodeId&, std::string_view body, Reply reply) {
+    const auto request = wire::decode<RelayedRequest>(body);
+    if (!request) return;
+    const auto& [origin, call] = *request;
+    const Service& service = services_[std::to_underlying(call.service)];
+    if (!service || call.service >= PeerService::relay || directory_.relays_for(origin).empty())
+      return reject(reply);
+    service(origin, call.body, reply);
   });
 }
 
@@ -424,12 +431,15 @@ bool PeerCalls::is_from_wrong_node(const NodeId& from, uint64_t id) {
 void PeerCalls::serve_request(const NodeId& from, uint64_t id, std::string_view rest) {
   if (rest.empty()) return;
   const Service& service = services_[static_cast<uint8_t>(rest.front())];
-  if (!service) {
-    send(from, unknown_service_message, id, {}, {});
-    return;
-  }
+  if (!service) return reject(Reply(*this, from, id));
   ++served_;
   service(from, rest.substr(1), Reply(*this, from, id));
+}
+
+void PeerCalls::reject(const Reply& reply) {
+  if (reply.to_ == kOtherRegion)
+    return finish(reply.id_, std::unexpected(CallFailure::unknown_service));
+  send(reply.to_, unknown_service_message, reply.id_, {}, {});
 }
 
 void PeerCalls::respond(const NodeId& to, uint64_t id, std::string_view body) {

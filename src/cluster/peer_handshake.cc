@@ -48,10 +48,6 @@ std::string_view view_of(const auto& bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
 
-void copy_into(auto& bytes, std::string_view from) {
-  if (from.size() == bytes.size()) std::memcpy(bytes.data(), from.data(), from.size());
-}
-
 uint16_t read_u16(object::ByteReader& in) {
   const uint64_t value = in.varint();
   if (value > UINT16_MAX) in.reject();
@@ -72,55 +68,14 @@ PeerHandshake::Role other(PeerHandshake::Role role) {
 
 // ---- PeerHello
 
-void PeerHello::encode(object::ByteWriter& out) const {
-  QUORATE_ASSERT(cluster_name.size() <= kClusterNameBytesMax && ip.size() <= kAddressBytesMax);
-  out.varint(version_min);
-  out.varint(version_max);
-  out.sized(cluster_name);
-  out.raw(view_of(node));
-  out.varint(epoch);
-  out.byte(static_cast<uint8_t>(lane));
-  out.varint(lane_index);
-  out.varint(shards);
-  out.raw(view_of(nonce));
-  out.sized(ip);
-  out.varint(client_port);
-  out.varint(peer_port);
-  out.fixed64(cluster_key_digest);
-  out.fixed64(known_key_digest);
-  out.byte(is_supported ? 1 : 0);
-  out.varint(databases);
-  out.varint(last_seen_watermark);
-}
-
 runtime::Result<PeerHello> PeerHello::decode(std::string_view body) {
   object::ByteReader in(body);
-  PeerHello hello;
-  hello.version_min = read_u16(in);
-  hello.version_max = read_u16(in);
-  hello.cluster_name = in.sized();
-  copy_into(hello.node, in.raw(hello.node.size()));
-  const uint64_t epoch = in.varint();
-  hello.epoch = static_cast<uint32_t>(epoch);
-  const uint8_t lane = in.byte();
-  hello.lane = static_cast<PeerLane>(lane);
-  hello.lane_index = read_u16(in);
-  hello.shards = read_u16(in);
-  copy_into(hello.nonce, in.raw(hello.nonce.size()));
-  hello.ip = in.sized();
-  hello.client_port = read_u16(in);
-  hello.peer_port = read_u16(in);
-  hello.cluster_key_digest = in.fixed64();
-  if (in.remaining() != 0) hello.known_key_digest = in.fixed64();
-  hello.is_supported = in.remaining() != 0 && in.byte() == 1;
-  if (in.remaining() != 0) hello.databases = in.varint();
-  if (in.remaining() != 0) hello.last_seen_watermark = in.varint();
+  const auto hello = wire::read<PeerHello>(in);
   if (!in.ok()) return runtime::fail("a hello that is truncated or has a number out of range");
-  if (hello.version_min > hello.version_max || epoch > UINT32_MAX ||
-      lane > static_cast<uint8_t>(PeerLane::bulk) ||
+  if (hello.version_min > hello.version_max || hello.lane > PeerLane::bulk ||
       hello.cluster_name.size() > kClusterNameBytesMax || hello.ip.size() > kAddressBytesMax ||
       !is_plain_word(hello.ip)) {
-    return runtime::fail("a hello with an impossible version, epoch, lane, name or address");
+    return runtime::fail("a hello with an impossible version, lane, name or address");
   }
   return hello;
 }
@@ -335,9 +290,9 @@ void PeerHandshake::send(Packet type, std::string_view body) {
 }
 
 void PeerHandshake::send_hello() {
-  std::string body;
-  object::ByteWriter out(body);
-  own_.encode(out);
+  QUORATE_ASSERT(own_.cluster_name.size() <= kClusterNameBytesMax &&
+                 own_.ip.size() <= kAddressBytesMax);
+  const std::string body = wire::encode(own_);
   send(Packet::hello, body);
   own_hello_ = output_.substr(output_.size() - kPacketHeaderBytes - body.size());
 }

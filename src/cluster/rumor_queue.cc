@@ -16,8 +16,8 @@ void append(std::vector<Record>& to, const std::vector<Record>& records) {
 }  // namespace
 
 void RumorQueue::add(std::string subject, News news) {
-  static const size_t kHeadBytes = encode_gossip({}).size();
-  const size_t bytes = encode_gossip({.news = news}).size() - kHeadBytes;
+  static const size_t kHeadBytes = wire::encode(GossipMessage{}).size();
+  const size_t bytes = wire::encode(GossipMessage{.news = news}).size() - kHeadBytes;
   rumors_[std::move(subject)] = {std::move(news), bytes, 0, ++added_};
 }
 

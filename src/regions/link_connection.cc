@@ -58,9 +58,9 @@ void LinkConnection::end(const runtime::Error& error) {
 
 void LinkConnection::call(const LinkEndpoint& target, const LinkRequest& request, LinkDone done) {
   if (!is_open()) return done(runtime::fail("the link is down"));
-  std::string head;
-  LinkFrame{++last_id_, target}.encode_head(head);
-  request.encode_head(head);
+  LinkRequest without_body = request;
+  without_body.body = {};
+  const std::string head = wire::encode(std::pair(LinkFrame{++last_id_, target}, without_body));
   const size_t bytes = head.size() + request.body.size();
   std::string& output = connection_.output();
   fmt::format_to(std::back_inserter(output), "*2\r\n$8\r\nDYN.LINK\r\n${}\r\n", bytes);

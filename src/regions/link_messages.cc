@@ -1,47 +1,8 @@
 #include "regions/link_messages.h"
 
 #include <algorithm>
-#include <utility>
 
 namespace quorate::redis {
-namespace {
-
-constexpr uint8_t kLinkVersion = 1;
-
-}  // namespace
-
-void LinkRequest::encode_head(std::string& bytes) const {
-  object::ByteWriter out(bytes);
-  out.byte(std::to_underlying(service));
-  out.sized(region);
-  object::write_actor(out, actor);
-  out.varint(shard);
-}
-
-std::optional<LinkRequest> LinkRequest::decode(std::string_view bytes) {
-  object::ByteReader in(bytes);
-  const LinkRequest request{LinkService{in.byte()}, in.sized(), object::read_actor(in), in.varint(),
-                            in.raw(in.remaining())};
-  return in.ok() ? std::optional(request) : std::nullopt;
-}
-
-void LinkFrame::encode_head(std::string& bytes) const {
-  object::ByteWriter out(bytes);
-  out.byte(kLinkVersion);
-  out.varint(id);
-  out.raw({reinterpret_cast<const char*>(target.node.data()), target.node.size()});
-  out.varint(target.shard);
-}
-
-std::optional<LinkFrame> LinkFrame::decode(std::string_view bytes) {
-  object::ByteReader in(bytes);
-  if (in.byte() != kLinkVersion) return std::nullopt;
-  LinkFrame frame{in.varint(), {}};
-  std::ranges::copy(in.raw(frame.target.node.size()), frame.target.node.begin());
-  frame.target.shard = in.varint();
-  frame.request = in.raw(in.remaining());
-  return in.ok() ? std::optional(frame) : std::nullopt;
-}
 
 void encode_link_response(const LinkResponse& response, std::string& bytes) {
   bytes += response ? '\1' : '\0';

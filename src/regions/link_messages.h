@@ -2,11 +2,8 @@
 // reply is a bulk string. Replies come in any order. Within a region, a request and its response
 // travel as PeerService::region.
 //
-//   frame    = version u8, id varint, target endpoint, request
 //   reply    = id varint, response
-//   request  = LinkService u8, sender's region sized, sender's actor, sender's shard varint, body
 //   response = 1 and the body, or 0 and the reason of the refusal
-//   endpoint = node id, shard varint
 //
 // Decoded views point into the input. Thread: values.
 #pragma once
@@ -17,8 +14,8 @@
 #include <string>
 #include <string_view>
 
-#include "quorate/object/codec.h"
 #include "quorate/object/dot.h"
+#include "quorate/object/wire.h"
 #include "quorate/runtime/error.h"
 
 namespace quorate::redis {
@@ -34,10 +31,7 @@ enum class LinkService : uint8_t {
   messages = 2,
   // Slot clocks (repair::encode_compare). The response has one AuditResult for each.
   audit = 3,
-  // The digests of the sender's and the receiver's routes, and the time in Unix ms before which the
-  // receiver has all changes of the sending shard, each as fixed64. A SlotSet of exceptions
-  // follows.
-  heartbeat = 4,
+  heartbeat = 4,  // a LinkHeartbeat
   // These carry the messages of PeerService::pull_slot_batch, ranges and pull_slot.
   pages = 5,
   ranges = 6,
@@ -49,9 +43,7 @@ enum class LinkService : uint8_t {
 
   // The response is the shard's RegionStats.
   stats = 128,
-  // A region's name sized, a timeout in microseconds as varint, and a SlotSet. The empty response
-  // says that this region has all changes of these slots so far.
-  wait = 129,
+  wait = 129,  // a LinkWait
   // A SlotSet, which the receiving replica pulls from the sender.
   pull = 130,
 };
@@ -77,9 +69,9 @@ struct LinkRequest {
   std::string_view body;
 
   LinkEndpoint sender() const { return {actor.node, shard}; }
-  // Appends everything but the body.
-  void encode_head(std::string& bytes) const;
-  static std::optional<LinkRequest> decode(std::string_view bytes);
+  void fields(this auto& self, auto& io) {
+    io(self.service, self.region, self.actor, self.shard, wire::rest(self.body));
+  }
 };
 
 struct LinkFrame {
@@ -87,9 +79,31 @@ struct LinkFrame {
   LinkEndpoint target;
   std::string_view request = {};
 
-  // Appends everything but the request.
-  void encode_head(std::string& bytes) const;
-  static std::optional<LinkFrame> decode(std::string_view bytes);
+  void fields(this auto& self, auto& io) {
+    constexpr uint8_t kVersion = 1;
+    io(wire::tag(kVersion), self.id, self.target.node, self.target.shard, wire::rest(self.request));
+  }
+};
+
+struct LinkHeartbeat {
+  uint64_t sender_routes = 0, receiver_routes = 0;  // their digests
+  // The receiver has all changes of the sending shard before this Unix time, but for these slots.
+  uint64_t time_ms = 0;
+  object::SlotSet behind;
+
+  void fields(this auto& self, auto& io) {
+    io(wire::fixed(self.sender_routes), wire::fixed(self.receiver_routes),
+       wire::fixed(self.time_ms), self.behind);
+  }
+};
+
+// The empty response says that the region has all changes of these slots so far.
+struct LinkWait {
+  std::string_view region;
+  uint64_t timeout_us = 0;
+  object::SlotSet slots;
+
+  void fields(this auto& self, auto& io) { io(self.region, self.timeout_us, self.slots); }
 };
 
 using LinkResponse = runtime::Result<std::string_view>;

@@ -26,10 +26,7 @@ void LinkOutbox::set_routes(std::shared_ptr<const RegionRoutes> routes) {
 void LinkOutbox::add_message(bool is_shard_channel, std::string_view channel,
                              std::string_view message) {
   if (routes_ == nullptr) return;
-  object::ByteWriter out(messages_);
-  out.byte(is_shard_channel ? 1 : 0);
-  out.sized(channel);
-  out.sized(message);
+  wire::Writer{messages_}(is_shard_channel, channel, message);
   collected_bytes_ += 1 + channel.size() + message.size();
 }
 

@@ -42,7 +42,7 @@ void RegionCatchUp::tick() {
 // ---- audits
 
 void RegionCatchUp::serve_audit(RegionLink& link, const LinkRequest& request, LinkDone done) {
-  auto clocks = repair::decode_compare(request.body);
+  auto clocks = wire::decode<repair::CompareRequest>(request.body);
   if (!clocks) return done(malformed_link_message());
   const object::NodeId source = source_id_of(request.sender());
   sources_[source] = {&link, request.sender()};

@@ -19,6 +19,15 @@ std::unexpected<runtime::Error> refuse_link(fmt::format_string<Arguments...> rea
   return runtime::fail(fmt::format(reason, std::forward<Arguments>(arguments)...));
 }
 
+void description_fields(auto& of, auto& routes, auto& colocation, auto& io) {
+  io(of.configured_name, of.state, of.databases,
+     wire::up_to(of.database_map, cluster::Setting::kValueBytesMax), of.evicts, of.replaces_keys,
+     wire::fixed(of.owners_digest), of.wall_ms, wire::up_to(of.reverse, ReverseLink::up), routes);
+  if (io.has_more()) io(of.data_format);
+  if (io.has_more()) io(wire::fixed(of.users_digest), wire::fixed(of.indexes_digest));
+  if (io.has_more()) io(colocation);
+}
+
 bool share_a_node(const RegionRoutes& one, const RegionRoutes& other) {
   return std::ranges::find_first_of(one.members(), other.members(), {}, &object::Actor::node,
                                     &object::Actor::node) != one.members().end();
@@ -83,22 +92,12 @@ uint64_t RegionDescription::round_with(const RegionDescription& other) const {
 }
 
 std::string RegionDescription::encode(uint64_t known_routes) const {
+  const std::string_view sent_routes =
+      routes->digest() == known_routes ? std::string_view() : routes->encoded();
+  const std::string rules = colocation.encode();
   std::string bytes;
-  object::ByteWriter out(bytes);
-  out.sized(configured_name);
-  state.encode(out);
-  out.varint(databases);
-  out.sized(database_map);
-  out.byte(evicts ? 1 : 0);
-  out.byte(replaces_keys ? 1 : 0);
-  out.fixed64(owners_digest);
-  out.varint(wall_ms);
-  out.byte(std::to_underlying(reverse));
-  out.sized(routes->digest() == known_routes ? std::string_view() : routes->encoded());
-  out.varint(data_format);
-  out.fixed64(users_digest);
-  out.fixed64(indexes_digest);
-  out.sized(colocation.encode());
+  wire::Writer writer(bytes);
+  description_fields(*this, sent_routes, rules, writer);
   return bytes;
 }
 
@@ -106,31 +105,16 @@ std::string RegionDescription::encode(uint64_t known_routes) const {
 std::optional<RegionDescription> RegionDescription::decode(
     std::string_view bytes, std::shared_ptr<const RegionRoutes> known) {
   object::ByteReader in(bytes);
-  RegionDescription other{.configured_name = std::string(in.sized()),
-                          .state = cluster::RegionState::decode(in),
-                          .databases = in.varint(),
-                          .database_map = std::string(in.sized()),
-                          .evicts = in.byte() != 0,
-                          .replaces_keys = in.byte() != 0,
-                          .owners_digest = in.fixed64(),
-                          .wall_ms = in.varint(),
-                          .reverse = ReverseLink{in.byte()}};
-  const std::string_view routes = in.sized();
+  wire::Reader reader(in);
+  RegionDescription other;
+  std::string_view routes;
+  std::string rules = other.colocation.encode();
+  description_fields(other, routes, rules, reader);
+  reader.require(cluster::Colocation::decode(rules), other.colocation);
   other.routes = routes.empty() ? std::move(known) : RegionRoutes::decode(routes);
-  if (in.remaining() != 0) other.data_format = in.varint();
-  if (in.remaining() != 0) {
-    other.users_digest = in.fixed64();
-    other.indexes_digest = in.fixed64();
-  }
-  if (in.remaining() != 0) {
-    auto colocation = cluster::Colocation::decode(in.sized());
-    if (!colocation) return std::nullopt;
-    other.colocation = *std::move(colocation);
-  }
-  const bool valid = in.ok() && other.routes != nullptr && other.reverse <= ReverseLink::up &&
-                     other.database_map.size() <= cluster::Setting::kValueBytesMax &&
-                     cluster::is_region_name(other.configured_name);
-  return valid ? std::optional(std::move(other)) : std::nullopt;
+  if (!in.ok() || other.routes == nullptr || !cluster::is_region_name(other.configured_name))
+    return std::nullopt;
+  return other;
 }
 
 // A region that was replaced knows only old rounds, so its verdict does not count.

@@ -57,7 +57,7 @@ void RegionInbox::receive_messages(std::string_view messages, LinkDone done) {
                   done = std::move(done)]() mutable {
     object::ByteReader in(messages);
     while (in.remaining() != 0) {
-      const PubsubMessage message = PubsubMessage::decode(in);
+      const PubsubMessage message = wire::read<PubsubMessage>(in);
       if (!in.ok()) break;
       engine.effects().publish_in_region(message);
     }

@@ -216,12 +216,9 @@ void RegionLink::send_heartbeats() {
   if (routes == nullptr || outbox_.is_congested()) return;
   next_heartbeat_us_ = context_.now_us() + kHeartbeatUs;
   outbox_.flush();
-  std::string body;
-  object::ByteWriter out(body);
-  out.fixed64(own_routes_);
-  out.fixed64(routes->digest());
-  out.fixed64(context_.wall_ms() - outbox_.queue_age_us() / 1000 - kMarginMs);
-  slots_.behind().encode(body);
+  const uint64_t time_ms = context_.wall_ms() - outbox_.queue_age_us() / 1000 - kMarginMs;
+  const std::string body =
+      wire::encode(LinkHeartbeat{own_routes_, routes->digest(), time_ms, slots_.behind()});
   std::vector<bool> is_sent(routes->endpoints().size());
   for (uint16_t slot = 0; slot < object::kSlots; ++slot) {
     const size_t endpoint = routes->endpoint_of(slot);
@@ -233,12 +230,12 @@ void RegionLink::send_heartbeats() {
 
 // A heartbeat counts only if both sides agree on the slots that it is about.
 void RegionLink::receive_heartbeat(const LinkRequest& request) {
-  object::ByteReader in(request.body);
-  const uint64_t their_routes = in.fixed64(), own_routes = in.fixed64(), time_ms = in.fixed64();
-  const auto behind = object::SlotSet::decode(in);
-  if (!behind || their_routes != other_->routes->digest() || own_routes != own_routes_) return;
+  const auto beat = wire::decode<LinkHeartbeat>(request.body);
+  if (!beat || beat->sender_routes != other_->routes->digest() ||
+      beat->receiver_routes != own_routes_)
+    return;
   if (std::ranges::count(other_->routes->endpoints(), request.sender()) == 0) return;
-  heartbeats_[request.sender()] = {time_ms, *behind};
+  heartbeats_[request.sender()] = {beat->time_ms, beat->behind};
 }
 
 // EXPIRE rewrites a plain string, which then survives a concurrent removal. So such a key only

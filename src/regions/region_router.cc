@@ -60,9 +60,7 @@ void RegionRouter::forward_to_shard(const LinkEndpoint& target, std::string requ
 
 void RegionRouter::call(const LinkEndpoint& target, LinkService service, std::string_view body,
                         LinkDone done) {
-  std::string request;
-  context_.request(service, body).encode_head(request);
-  forward(target, request.append(body), std::move(done));
+  forward(target, wire::encode(context_.request(service, body)), std::move(done));
 }
 
 void RegionRouter::gather_stats(Gathered done) {
@@ -78,7 +76,7 @@ void RegionRouter::gather_stats(Gathered done) {
   for (const auto& member : context_.view().members()) {
     for (uint64_t shard = 0; shard < shards; ++shard) {
       call({member.id, shard}, LinkService::stats, {}, [all](const LinkResponse& response) {
-        const auto stats = response ? RegionStats::decode(*response) : std::nullopt;
+        const auto stats = response ? wire::decode<RegionStats>(*response) : std::nullopt;
         if (stats) all->sum.add(*stats);
         all->complete = all->complete && stats;
         if (--all->missing == 0) all->done(all->sum, all->complete);

@@ -27,7 +27,8 @@ std::string_view region_stage_text(cluster::RegionIdentity::Stage stage) {
 }
 
 void RegionLinkStats::add(const RegionLinkStats& other) {
-  if (!other.error.empty() && (error.empty() || other.state > state)) error = other.error;
+  if (!other.error.empty() && (error.empty() || other.state > state))
+    error = printable_error(other.error);
   state = std::max(state, other.state);
   fault = std::max(fault, other.fault);
   lag_ms = std::max(lag_ms, other.lag_ms);
@@ -45,45 +46,6 @@ void RegionStats::add(const RegionStats& other) {
   copied_slots += other.copied_slots;
   was_written = was_written || other.was_written;
   keeps_hints = keeps_hints || other.keeps_hints;
-}
-
-std::string RegionStats::encode() const {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  out.varint(copied_slots);
-  out.byte(was_written ? 1 : 0);
-  out.byte(keeps_hints ? 1 : 0);
-  for (const auto& [region, link] : links) {
-    out.sized(region);
-    out.byte(std::to_underlying(link.state));
-    out.sized(link.error);
-    for (const uint64_t number : {link.lag_ms, link.queued_bytes, link.slots_behind,
-                                  static_cast<uint64_t>(link.clock_skew_ms), link.round_trip_ms,
-                                  link.sent_bytes, link.received_bytes}) {
-      out.varint(number);
-    }
-  }
-  return bytes;
-}
-
-std::optional<RegionStats> RegionStats::decode(std::string_view bytes) {
-  object::ByteReader in(bytes);
-  RegionStats stats{
-      .copied_slots = in.varint(), .was_written = in.byte() != 0, .keeps_hints = in.byte() != 0};
-  while (in.remaining() != 0) {
-    RegionLinkStats& link = stats.links[std::string(in.sized())];
-    link = {.state = LinkState{in.byte()},
-            .error = printable_error(in.sized()),
-            .lag_ms = in.varint(),
-            .queued_bytes = in.varint(),
-            .slots_behind = in.varint(),
-            .clock_skew_ms = static_cast<int64_t>(in.varint()),
-            .round_trip_ms = in.varint(),
-            .sent_bytes = in.varint(),
-            .received_bytes = in.varint()};
-    if (link.state > LinkState::refused) in.reject();
-  }
-  return in.ok() ? std::optional(std::move(stats)) : std::nullopt;
 }
 
 }  // namespace quorate::redis

@@ -76,11 +76,7 @@ void RegionWait::send(const std::string& region, const object::SlotSet& slots,
   slots.for_each([&](uint16_t slot) { parts[routes->endpoint_of(slot)].add(slot); });
   for (size_t i = 0; i < parts.size(); ++i) {
     if (parts[i].empty()) continue;
-    std::string body;
-    object::ByteWriter out(body);
-    out.sized(region);
-    out.varint(timeout_us);
-    parts[i].encode(body);
+    const std::string body = wire::encode(LinkWait{region, timeout_us, parts[i]});
     router_.call(
         routes->endpoints()[i], LinkService::wait, body,
         [self = shared_from_this(), region, part = parts[i], timeout_us](const auto& response) {
@@ -129,17 +125,16 @@ void RegionWait::finish(bool as_error) {
 
 void RegionWait::serve(RegionContext& context, std::span<RegionLink* const> links,
                        std::string_view body, LinkDone done) {
-  object::ByteReader in(body);
-  const auto link = std::ranges::find(links, in.sized(), &RegionLink::region);
-  const uint64_t timeout_us = std::min(in.varint(), kRegionWaitUsMax);
-  const auto slots = object::SlotSet::decode(in);
-  if (!slots || link == links.end()) return done(runtime::fail("the region is not linked"));
+  const LinkWait wait = wire::decode<LinkWait>(body).value_or(LinkWait());
+  const auto link = std::ranges::find(links, wait.region, &RegionLink::region);
+  const uint64_t timeout_us = std::min(wait.timeout_us, kRegionWaitUsMax);
+  if (link == links.end()) return done(runtime::fail("the region is not linked"));
   if (!context.shard_cluster().alone()) {
-    object::SlotSet unsettled = *slots;
+    object::SlotSet unsettled = wait.slots;
     unsettled.remove(context.shard_cluster().settled().all());
     if (!unsettled.empty()) return done(runtime::fail("some slots are not settled"));
   }
-  (*link)->outbox().wait(*slots, timeout_us, std::move(done));
+  (*link)->outbox().wait(wait.slots, timeout_us, std::move(done));
 }
 
 }  // namespace quorate::redis

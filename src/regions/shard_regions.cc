@@ -186,8 +186,8 @@ void ShardRegions::gather_stats(std::move_only_function<void(const RegionStats&)
 // ---- requests
 
 runtime::Status ShardRegions::receive(uint64_t client_id, std::string_view bytes) {
-  const auto frame = LinkFrame::decode(bytes);
-  const auto request = frame ? LinkRequest::decode(frame->request) : std::nullopt;
+  const auto frame = wire::decode<LinkFrame>(bytes);
+  const auto request = frame ? wire::decode<LinkRequest>(frame->request) : std::nullopt;
   if (!request || request->service >= LinkService::stats) return malformed_link_message();
   if (!context_->has_view()) return runtime::fail("the node is starting");
   auto respond = [this, client_id, id = frame->id](const LinkResponse& response) {
@@ -220,7 +220,7 @@ void ShardRegions::serve_hello(const LinkRequest& request, Done done) {
 }
 
 void ShardRegions::serve(std::string_view bytes, Done done) {
-  const auto request = LinkRequest::decode(bytes);
+  const auto request = wire::decode<LinkRequest>(bytes);
   if (!request) return done(malformed_link_message());
   switch (request->service) {
     case LinkService::stats: {
@@ -228,7 +228,7 @@ void ShardRegions::serve(std::string_view bytes, Done done) {
       own.was_written = context_->identity().data_set == 0 && engine_.store().was_written();
       own.keeps_hints = context_->view().conflict_policies().any_sloppy() &&
                         context_->shard_cluster().keeps_hints();
-      return done(own.encode());
+      return done(wire::encode(own));
     }
     case LinkService::wait:
       return RegionWait::serve(*context_, linked_, request->body, std::move(done));
@@ -258,7 +258,8 @@ void ShardRegions::serve_region(const LinkRequest& request, Done done) {
       link->receive_heartbeat(request);
       return done({});
     case LinkService::uses:
-      context_->shard_cluster().receive_uses(request.body);
+      if (const auto uses = wire::decode<wire::List<coordinator::UseReport>>(request.body))
+        context_->shard_cluster().receive_uses(uses->elements);
       return done({});
     case LinkService::pages:
     case LinkService::ranges:

@@ -49,7 +49,7 @@ void PageFetcher::send_batch(const object::NodeId& id, Peer& peer) {
     bytes += requests.back().size();
   }
   parts_.sources().call(
-      id, cluster::PeerService::pull_slot_batch, encode_batch(requests),
+      id, cluster::PeerService::pull_slot_batch, wire::encode(requests),
       cluster::CallTimeout::while_healthy(kPageTimeoutUs),
       [this, &peer, fetches = std::move(fetches)](PeerCalls::Response response) mutable {
         on_batch_response(peer, std::move(fetches), response);

@@ -32,7 +32,7 @@ void RangePuller::pull(const KeyName& key, const object::NodeId& from, Done done
 
 void RangePuller::push(const KeyName& key, const object::NodeId& to,
                        std::move_only_function<void(bool)> done) {
-  parts_.calls.call(to, cluster::PeerService::ranges, encode_range_request({key}),
+  parts_.calls.call(to, cluster::PeerService::ranges, wire::encode(RangeRequest{key}),
                     cluster::CallTimeout::while_healthy(kPushTimeoutUs),
                     [done = std::move(done)](cluster::PeerCalls::Response response) mutable {
                       done(response && *response == kPulled);
@@ -41,7 +41,7 @@ void RangePuller::push(const KeyName& key, const object::NodeId& to,
 
 void RangePuller::serve(const object::NodeId& from, std::string_view body,
                         cluster::PeerCalls::Reply reply) {
-  const auto request = decode_range_request(body);
+  const auto request = wire::decode<RangeRequest>(body);
   const storage::StoreShape& shape = parts_.store.shape();
   const bool is_here =
       request && request->key.db < shape.databases && shape.owns(request->key.slot);

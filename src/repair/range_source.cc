@@ -70,7 +70,7 @@ RangeSource::RangeSource(const RepairParts& parts, Settings settings)
 // A malformed request gets no response, so the requester times out.
 void RangeSource::serve(const object::NodeId& from, std::string_view body,
                         cluster::PeerCalls::Reply reply) {
-  auto decoded = decode_range_request(body);
+  auto decoded = wire::decode<RangeRequest>(body);
   const storage::StoreShape& shape = parts_.store.shape();
   if (!decoded || decoded->key.db >= shape.databases) return;
   const auto request = std::make_shared<const RangeRequest>(*std::move(decoded));
@@ -81,20 +81,20 @@ void RangeSource::serve(const object::NodeId& from, std::string_view body,
   parts_.access.when_ready(key, [this, from, key, request, reply](const runtime::Status& status) {
     // A damaged slot may lack any key or element, and a replacement would remove those.
     if (request->replaces && parts_.store.damage().is_damaged(key.slot)) {
-      return reply(encode_range_response({}));
+      return reply(wire::encode(RangeResponse{}));
     }
     std::string response;
     try {
       const bool is_here = status && parts_.store.find(key) != nullptr;
       const bool is_absent = status && request->replaces;
-      response =
-          is_here ? respond(key, *request) : encode_range_response({is_absent ? incarnation() : 0});
+      response = is_here ? respond(key, *request)
+                         : wire::encode(RangeResponse{is_absent ? incarnation() : 0});
     } catch (const storage::UnreadableSegment&) {
-      response = encode_range_response({});
+      response = wire::encode(RangeResponse{});
     }
     statistics_.bytes += response.size();
     auto send = [this, reply, response = std::move(response)](bool is_shareable) mutable {
-      if (!is_shareable) return reply(encode_range_response({}));
+      if (!is_shareable) return reply(wire::encode(RangeResponse{}));
       parts_.access.after_journal([reply, response = std::move(response)]() mutable {
         reply.when_free([reply, response = std::move(response)] { reply(response); });
       });
@@ -140,7 +140,7 @@ std::string RangeSource::respond(const object::Key& key, const RangeRequest& req
   }
   const std::string changes = batch.finish();
   response.changes = changes;
-  return encode_range_response(response);
+  return wire::encode(response);
 }
 
 }  // namespace quorate::repair

@@ -131,7 +131,7 @@ void RangeTransfer::send_next() {
 
 void RangeTransfer::send() {
   parts_.sources().call(
-      from_, cluster::PeerService::ranges, encode_range_request(request_),
+      from_, cluster::PeerService::ranges, wire::encode(request_),
       cluster::CallTimeout::while_healthy(kRangeTimeoutUs),
       [self = shared_from_this()](auto peer_response) { self->received(peer_response); });
 }
@@ -139,7 +139,7 @@ void RangeTransfer::send() {
 void RangeTransfer::received(cluster::PeerCalls::Response peer_response) {
   if (!peer_response) return end_step(runtime::fail("the other replica does not respond"));
   body_ = *peer_response;
-  auto response = decode_range_response(body_);
+  auto response = wire::decode<RangeResponse>(body_);
   if (!response) return end_step(unreadable_ranges());
   response_ = *std::move(response);
   if (response_.incarnation == 0 || (source_ && response_.incarnation != source_->incarnation)) {

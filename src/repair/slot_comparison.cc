@@ -165,9 +165,7 @@ void SlotComparison::request_sums(const SlotRef& slot) {
     parts_.calls.call(slot->replicas[i], cluster::PeerService::compare_slot, request,
                       cluster::CallTimeout::while_healthy(kResponseTimeoutUs),
                       [summed = std::move(summed)](const cluster::PeerCalls::Response& response) {
-                        object::ByteReader in(response ? *response : std::string_view());
-                        const Sum sum{in.fixed64(), in.varint()};
-                        summed(in.finished() ? std::optional(sum) : std::nullopt);
+                        summed(wire::decode<Sum>(response.value_or("")));
                       });
   }
 }
@@ -231,7 +229,7 @@ void SlotComparison::end(const SlotRef& slot) {
 void SlotComparison::serve(const object::NodeId& from, std::string_view body,
                            cluster::PeerCalls::Reply reply) {
   const Message what = body.empty() ? Message{} : static_cast<Message>(body.front());
-  const auto request = decode_compare(body.substr(std::min<size_t>(1, body.size())));
+  const auto request = wire::decode<CompareRequest>(body.substr(std::min<size_t>(1, body.size())));
   if (!request || request->slots.size() != 1) return reply({});
   const uint16_t slot = request->slots.front().slot;
   if (!parts_.store.shape().owns(slot)) return reply({});
@@ -241,13 +239,8 @@ void SlotComparison::serve(const object::NodeId& from, std::string_view body,
     return puller_.pull_all(slot, from, [reply](const auto&) { reply({}); });
   }
   if (!std::ranges::all_of(handles, &std::optional<object::ActorId>::has_value)) return reply({});
-  compute_sum(slot, clock, [reply](const std::optional<Sum>& sum) {
-    std::string response;
-    object::ByteWriter out(response);
-    if (sum) out.fixed64(sum->digest);
-    if (sum) out.varint(sum->keys);
-    reply(response);
-  });
+  compute_sum(slot, clock,
+              [reply](const std::optional<Sum>& sum) { reply(sum ? wire::encode(*sum) : ""); });
 }
 
 }  // namespace quorate::repair

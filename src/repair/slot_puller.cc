@@ -280,7 +280,7 @@ void SlotPuller::fetch(const PullRef& pull) {
 void SlotPuller::fetched(const PullRef& pull, PeerCalls::Response response) {
   Pull::Transfer& transfer = *pull->transfer;
   if (!response) return fetch_later(pull, "the other replica does not respond");
-  auto page = decode_page(*response);
+  auto page = wire::decode<FetchResponse>(*response);
   if (!page || (page->has != Wanted::states && page->has != transfer.request.wanted)) {
     return end_fetch(pull, runtime::fail("the other replica's response is malformed"));
   }

@@ -50,7 +50,7 @@ bool has_all(const storage::ShardStore& store, const SlotClock& of,
 }
 
 void SlotSource::compare(std::string_view body, cluster::PeerCalls::Reply reply) {
-  const auto request = decode_compare(body);
+  const auto request = wire::decode<CompareRequest>(body);
   if (!request) return;
   const auto handles = handles_of(request->actors, parts_.actors);
   const auto missing = [&](const SlotClock& of) {
@@ -71,7 +71,7 @@ void SlotSource::compare(std::string_view body, cluster::PeerCalls::Reply reply)
     auto more = missing(of);
     if (!more.empty()) ahead.push_back({of.slot, std::move(more)});
   }
-  std::string response = encode_compared(compared);
+  std::string response = wire::encode(wire::List<Compared>{compared});
   ++statistics_.requests;
   if (request->who == Lacking::requester) return reply(response);
   response += encode_compare(ahead, parts_.actors);
@@ -164,7 +164,7 @@ class SlotSource::Batch : public std::enable_shared_from_this<Batch> {
     source_.parts_.access.after_journal([self = shared_from_this()] {
       self->reply_.when_free([self] {
         const std::string body =
-            self->batched_ ? encode_batch(self->pages_) : std::move(self->pages_.front());
+            self->batched_ ? wire::encode(self->pages_) : std::move(self->pages_.front());
         self->source_.statistics_.fetch_bytes += body.size();
         self->reply_(body);
       });
@@ -187,7 +187,7 @@ void SlotSource::fetch(const object::NodeId& from, std::string_view body, bool b
   if (!parts) return;
   std::vector<FetchRequest> requests;
   for (const std::string_view part : *parts) {
-    auto request = decode_fetch(part);
+    auto request = wire::decode<FetchRequest>(part);
     if (!request || !parts_.store.shape().owns(request->slot)) return;
     requests.push_back(*std::move(request));
   }

@@ -120,7 +120,7 @@ void StaleKeys::query_witness(const FetchRequest& request) {
 // A replica that lacks changes of the source may be an older copy itself, so it is not a witness.
 // One that sends all its keys need not be queried again.
 void StaleKeys::witness_responded(FetchRequest request, cluster::PeerCalls::Response response) {
-  const auto page = response ? decode_page(*response) : std::nullopt;
+  const auto page = response ? wire::decode<FetchResponse>(*response) : std::nullopt;
   const bool counts =
       page && page->walk != 0 &&
       (request.walk != 0 ||

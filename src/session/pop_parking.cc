@@ -16,6 +16,19 @@ constexpr uint64_t kParkAgainUs = 20'000;
 // The response to a notice about a command that this node is going to collect.
 constexpr std::string_view kStillWaits = "\1";
 
+struct PopMessage {
+  static constexpr auto kService = cluster::PeerService::parked_pop;
+  using Response = wire::Bytes;
+
+  PopRequest kind = PopRequest::park;
+  uint64_t id = 0;
+  std::string_view command;
+
+  void fields(this auto& self, auto& io) {
+    io(wire::up_to(self.kind, PopRequest::released), self.id, wire::rest(self.command));
+  }
+};
+
 }  // namespace
 
 PopParking::PopParking(ShardEngine& engine)
@@ -36,14 +49,10 @@ uint64_t PopParking::now_us() const { return engine_.loop().clock().monotonic_us
 // ---- messages
 
 void PopParking::serve(cluster::PeerCalls& calls) {
-  calls.serve(cluster::PeerService::parked_pop,
-              [this](const object::NodeId& from, std::string_view body, auto reply) {
-                object::ByteReader in(body);
-                const auto kind = static_cast<PopRequest>(in.byte());
-                const uint64_t id = in.varint();
-                if (!in.ok() || kind > PopRequest::released) return;
-                receive(from, kind, id, in.raw(in.remaining()), reply);
-              });
+  calls.serve<PopMessage>([this](const object::NodeId& from, PopMessage message, auto reply) {
+    receive(from, message.kind, message.id, message.command,
+            [reply](std::string_view response) { reply({response}); });
+  });
 }
 
 // `respond` gets an empty response if the call fails.
@@ -51,13 +60,10 @@ void PopParking::send(const ParkedPops::Sender& to, PopRequest kind, uint64_t id
                       std::string_view fields, ParkedPops::Respond respond) {
   if (!to) return receive(to, kind, id, fields, std::move(respond));
   if (kind < PopRequest::ran && !engine_.shard_cluster()->seems_healthy(*to)) return respond({});
-  std::string body(1, static_cast<char>(kind));
-  object::ByteWriter(body).varint(id);
-  body += fields;
   engine_.shard_cluster()->calls().call(
-      *to, cluster::PeerService::parked_pop, body, cluster::CallTimeout::while_working(kPopCallUs),
-      [respond = std::move(respond)](cluster::PeerCalls::Response response) mutable {
-        respond(response.value_or(std::string_view()));
+      *to, PopMessage{kind, id, fields}, cluster::CallTimeout::while_working(kPopCallUs),
+      [respond = std::move(respond)](cluster::CallResult<wire::Bytes> response) mutable {
+        respond(response.value_or(wire::Bytes()).bytes);
       });
 }
 

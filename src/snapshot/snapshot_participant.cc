@@ -57,17 +57,7 @@ void confirm_capture(ShardEngine& engine, const SnapshotRequest& plan,
 // ---- transport
 
 void SnapshotParticipant::serve(cluster::PeerCalls& calls) {
-  calls.serve(cluster::PeerService::snapshot, [this](const object::NodeId& from,
-                                                     std::string_view body,
-                                                     cluster::PeerCalls::Reply reply) {
-    const auto respond = [reply](const SnapshotResponse& response) { reply(response.encode()); };
-    const auto request = SnapshotRequest::decode(body);
-    if (request) {
-      handle(from, *request, respond);
-    } else {
-      respond({Kind::failed, "a request is malformed"});
-    }
-  });
+  calls.serve<SnapshotRequest>(std::bind_front(&SnapshotParticipant::handle, this));
 }
 
 // Each shard is connected only to the shards with the same number on other nodes.
@@ -90,10 +80,10 @@ void SnapshotParticipant::call(const object::NodeId& node, const SnapshotRequest
                                Respond respond) {
   const bool reads = request.step == SnapshotRequest::Step::read;
   engine_.shard_cluster()->calls().call(
-      node, cluster::PeerService::snapshot, request.encode(),
+      node, request,
       cluster::CallTimeout::while_healthy(reads ? kSnapshotReadTimeoutUs : kSnapshotStepTimeoutUs),
-      [respond = std::move(respond)](cluster::PeerCalls::Response response) mutable {
-        if (response) return respond(SnapshotResponse::decode(*response));
+      [respond = std::move(respond)](cluster::CallResult<SnapshotResponse> response) mutable {
+        if (response) return respond(*std::move(response));
         respond({Kind::unavailable, "a node cannot be reached"});
       });
 }

@@ -37,7 +37,7 @@ TEST(GossipMessage, EveryKindComesBack) {
   for (uint8_t kind = 1; kind <= 7; ++kind) {
     GossipMessage message = full_message();
     message.kind = static_cast<GossipMessage::Kind>(kind);
-    const auto decoded = decode_gossip(encode_gossip(message));
+    const auto decoded = wire::decode<GossipMessage>(wire::encode(message));
     ASSERT_TRUE(decoded.has_value());
     EXPECT_EQ(*decoded, message);
   }
@@ -48,7 +48,7 @@ TEST(GossipMessage, SaysReturningAsImpairedWithAnIncarnationThatMarksIt) {
   const auto bytes_of = [](Liveness liveness, uint64_t incarnation) {
     GossipMessage message = full_message();
     message.news.liveness = {rumor(liveness, incarnation)};
-    return encode_gossip(message);
+    return wire::encode(message);
   };
   uint64_t last = uint64_t{7} << 32;
   for (const Liveness own : {Liveness::impaired, Liveness::returning, Liveness::returning,
@@ -57,34 +57,34 @@ TEST(GossipMessage, SaysReturningAsImpairedWithAnIncarnationThatMarksIt) {
     EXPECT_GT(next, std::exchange(last, next));
     const Liveness understood = own == Liveness::returning ? Liveness::impaired : own;
     EXPECT_EQ(bytes_of(own, next), bytes_of(understood, next));
-    const auto decoded = decode_gossip(bytes_of(understood, next));
+    const auto decoded = wire::decode<GossipMessage>(bytes_of(understood, next));
     EXPECT_EQ(decoded.value_or(full_message()).news.liveness[0], rumor(own, next));
   }
 }
 
 TEST(GossipMessage, RefusesWhatIsCutOrUnknown) {
-  const std::string bytes = encode_gossip(full_message());
+  const std::string bytes = wire::encode(full_message());
   for (size_t size = 0; size < bytes.size(); ++size) {
-    EXPECT_FALSE(decode_gossip(bytes.substr(0, size)).has_value()) << size;
+    EXPECT_FALSE(wire::decode<GossipMessage>(bytes.substr(0, size)).has_value()) << size;
   }
-  EXPECT_FALSE(decode_gossip(bytes + "x").has_value());
+  EXPECT_FALSE(wire::decode<GossipMessage>(bytes + "x").has_value());
   std::string other = bytes;
   other[0] = 2;
-  EXPECT_FALSE(decode_gossip(other).has_value()) << "a newer format";
+  EXPECT_FALSE(wire::decode<GossipMessage>(other).has_value()) << "a newer format";
   other = bytes;
   other[1] = 8;
-  EXPECT_FALSE(decode_gossip(other).has_value()) << "an unknown kind";
+  EXPECT_FALSE(wire::decode<GossipMessage>(other).has_value()) << "an unknown kind";
 }
 
 // Equal meanings have equal bytes, so whatever decodes after a flip encodes to the flipped bytes.
 TEST(GossipMessage, FlippedBitsDecodeToWhatTheySayOrNotAtAll) {
-  const std::string bytes = encode_gossip(full_message());
+  const std::string bytes = wire::encode(full_message());
   for (size_t bit = 0; bit < bytes.size() * 8; ++bit) {
     std::string flipped = bytes;
     flipped[bit / 8] = static_cast<char>(flipped[bit / 8] ^ (1 << (bit % 8)));
-    const auto decoded = decode_gossip(flipped);
+    const auto decoded = wire::decode<GossipMessage>(flipped);
     if (!decoded) continue;
-    EXPECT_EQ(encode_gossip(*decoded), flipped);
+    EXPECT_EQ(wire::encode(*decoded), flipped);
   }
 }
 

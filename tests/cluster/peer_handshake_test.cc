@@ -93,9 +93,7 @@ struct Pair {
 
 TEST(PeerHandshake, HellosComeBack) {
   const PeerHello hello = full_hello_of(1);
-  std::string body;
-  object::ByteWriter out(body);
-  hello.encode(out);
+  std::string body = wire::encode(hello);
   const auto decoded = PeerHello::decode(body);
   ASSERT_TRUE(decoded);
   EXPECT_EQ(*decoded, hello);
@@ -123,9 +121,7 @@ TEST(PeerHandshake, RefusesHellosThatCannotBe) {
   const auto refused = [](auto change) {
     PeerHello hello = full_hello_of(1);
     change(hello);
-    std::string body;
-    object::ByteWriter out(body);
-    hello.encode(out);
+    std::string body = wire::encode(hello);
     return !PeerHello::decode(body);
   };
   EXPECT_FALSE(refused([](PeerHello& h) { h.ip = ""; }));
@@ -339,9 +335,7 @@ TEST(PeerHandshake, RefusesWhenNoVersionIsCommon) {
 }
 
 TEST(PeerHandshake, RefusesTheShorterHelloOfOlderReleases) {
-  std::string body;
-  object::ByteWriter out(body);
-  full_hello_of(1).encode(out);
+  std::string body = wire::encode(full_hello_of(1));
   body.resize(body.size() - 3);
   const std::string packet = std::string{'\1', static_cast<char>(body.size()), '\0'} + body;
   for (const Role role : {Role::accepts, Role::connects}) {

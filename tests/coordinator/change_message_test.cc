@@ -10,23 +10,23 @@ TEST(ChangeMessage, IsReadAsItWasWritten) {
   ChangeMessage message;
   message.is_copy = true;
   std::string bytes;
-  encode_head(message, bytes);
+  wire::append(bytes, message);
   bytes += "batch";
-  const auto read = decode_message(bytes);
+  const auto read = wire::decode<ChangeMessage>(bytes);
   ASSERT_TRUE(read);
   EXPECT_TRUE(read->is_copy);
   EXPECT_EQ(read->batch, "batch");
   std::string shortest;
-  encode_head({}, shortest);
+  wire::append(shortest, ChangeMessage{});
   EXPECT_EQ(shortest, std::string(4, '\0'));
-  EXPECT_FALSE(decode_message(shortest)->is_copy);
+  EXPECT_FALSE(wire::decode<ChangeMessage>(shortest)->is_copy);
 }
 
 TEST(ChangeMessage, RefusesWhatIsNone) {
   std::string bytes;
-  encode_head({.is_copy = true, .batch = {}}, bytes);
+  wire::append(bytes, ChangeMessage{.is_copy = true, .batch = {}});
   for (size_t size = 0; size < bytes.size(); ++size) {
-    EXPECT_FALSE(decode_message(bytes.substr(0, size))) << size;
+    EXPECT_FALSE(wire::decode<ChangeMessage>(bytes.substr(0, size))) << size;
   }
 }
 

@@ -5,30 +5,32 @@
 namespace quorate::coordinator {
 namespace {
 
+using wire::encode;
+
 TEST(ReadLeaseMessages, RequestsSurviveEncodingAndRejectTruncation) {
   LeaseRequest request{7, 9, {}, {}};
   request.wanted.add(16383);
   request.differing.add(5);
   const std::string bytes = encode(request);
-  EXPECT_EQ(encode(decode_lease_request(bytes).value_or(LeaseRequest{})), bytes);
+  EXPECT_EQ(encode(wire::decode<LeaseRequest>(bytes).value_or(LeaseRequest{})), bytes);
   for (size_t size = 0; size < bytes.size(); ++size) {
-    EXPECT_FALSE(decode_lease_request(bytes.substr(0, size))) << size;
+    EXPECT_FALSE(wire::decode<LeaseRequest>(bytes.substr(0, size))) << size;
   }
 }
 
 TEST(ReadLeaseMessages, ResponsesRejectSlotsOutOfRange) {
   LeaseResponse response{1, 2, 3, {{4}, 5}, {{16383, 6, 7}}};
   const std::string bytes = encode(response);
-  EXPECT_EQ(encode(decode_lease_response(bytes).value_or(LeaseResponse{})), bytes);
+  EXPECT_EQ(encode(wire::decode<LeaseResponse>(bytes).value_or(LeaseResponse{})), bytes);
   response.slots.push_back({16384, 0, 0});
-  EXPECT_FALSE(decode_lease_response(encode(response)));
+  EXPECT_FALSE(wire::decode<LeaseResponse>(encode(response)));
 }
 
 TEST(ReadLeaseMessages, NoticesRejectUnknownKinds) {
   std::string bytes = encode(LeaseNotice{LeaseNotice::Kind::commit, 1, 2});
-  EXPECT_EQ(encode(decode_lease_notice(bytes).value_or(LeaseNotice{})), bytes);
+  EXPECT_EQ(encode(wire::decode<LeaseNotice>(bytes).value_or(LeaseNotice{})), bytes);
   bytes[0] = 3;
-  EXPECT_FALSE(decode_lease_notice(bytes));
+  EXPECT_FALSE(wire::decode<LeaseNotice>(bytes));
 }
 
 TEST(ReadLeaseMessages, ClockDigestsIgnoreHandlesAndLaterDotsOfTheCoordinator) {

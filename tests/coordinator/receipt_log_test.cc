@@ -15,10 +15,9 @@ class ReceiptLogTest : public testing::Test {
   static constexpr uint64_t kSender = 7;
 
   void append(uint64_t turn, uint64_t previous, ReceiptRecord record, uint64_t first_open = 1) {
-    std::string records, sections;
-    record.encode(records);
-    ReceiptSection{kSender, first_open, record.number, records}.encode(sections);
-    log_.append(turn, previous, sections);
+    const std::string records = wire::encode(record);
+    log_.append(turn, previous,
+                wire::encode(ReceiptSection{kSender, first_open, record.number, records}));
   }
   RecordedReplies replies_of(uint64_t number) const {
     RecordedReplies replies;

@@ -339,7 +339,7 @@ TEST_F(ReplicatorTest, AppliesLongBatches) {
 // How a message begins whose changes may count as copies.
 std::string copy_head() {
   std::string bytes;
-  encode_head({.is_copy = true, .batch = {}}, bytes);
+  wire::append(bytes, ChangeMessage{.is_copy = true, .batch = {}});
   return bytes;
 }
 

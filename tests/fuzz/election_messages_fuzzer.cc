@@ -16,33 +16,42 @@ namespace election_messages_fuzzer {
 
 namespace object = quorate::object;
 namespace redis = quorate::redis;
-using quorate::coordinator::decode_election_request;
-using quorate::coordinator::decode_receipt_response;
-using quorate::coordinator::decode_vote;
+namespace wire = quorate::wire;
+namespace coordinator = quorate::coordinator;
 using quorate::coordinator::ReceiptLog;
 using quorate::coordinator::RecordedReplies;
 using quorate::coordinator::TailKeys;
 using quorate::coordinator::TurnHeader;
 using quorate::coordinator::Vote;
 
+template <class Message>
+void check_round_trip(std::string_view input) {
+  const auto message = wire::decode<Message>(input);
+  if (!message) return;
+  const std::string encoded = wire::encode(*message);
+  const auto again = wire::decode<Message>(encoded);
+  redis::require(again && wire::encode(*again) == encoded);
+}
+
+template <class... Requests>
+void check_requests(std::string_view input) {
+  (check_round_trip<coordinator::InGroup<Requests>>(input), ...);
+}
+
 int test_one_input(const uint8_t* data, size_t size) {
   const std::string_view input(reinterpret_cast<const char*>(data), size);
-  if (const auto request = decode_election_request(input)) {
-    const std::string encoded = encode_election_request(*request);
-    const auto again = decode_election_request(encoded);
-    redis::require(again && encode_election_request(*again) == encoded);
-  }
+  check_requests<coordinator::VoteRequest, coordinator::ShareRequest, coordinator::InstallRequest,
+                 coordinator::ReceiptRequest, coordinator::TermRequest, coordinator::BarrierRequest,
+                 coordinator::ClosureRequest>(input);
+  check_round_trip<coordinator::ReceiptResponse>(input);
   const std::vector<object::NodeId> voters{{1}, {2}, {3}};
-  if (const auto vote = decode_vote(voters[1], input)) {
-    const auto again = decode_vote(voters[1], encode_vote(*vote));
+  if (auto vote = wire::decode<Vote>(input)) {
+    vote->voter = voters[1];
+    const auto again = wire::decode<Vote>(wire::encode(*vote));
     redis::require(again && again->standing == vote->standing && again->tail == vote->tail);
     const std::vector<Vote> votes{{voters[0], true, {}, false, {}}, *vote};
     const auto plan = plan_election(votes, {2, 3});
     redis::require(!plan || !vote->standing.torn || !vote->has_tail || plan->adopted.empty());
-  }
-  if (const auto response = decode_receipt_response(input)) {
-    const auto again = decode_receipt_response(encode_receipt_response(*response));
-    redis::require(again && again->replies == response->replies);
   }
   quorate::storage::IntentTable intents({.shards = 1, .databases = 16});
   if (intents.apply(input)) {
@@ -60,7 +69,7 @@ int test_one_input(const uint8_t* data, size_t size) {
   redis::require((log.find(object::ByteReader(input).fixed64(), 1, replies) == 0) ==
                  replies.empty());
   object::ByteReader in(input);
-  const TurnHeader header = TurnHeader::decode(in);
+  const TurnHeader header = wire::read<TurnHeader>(in);
   TailKeys keys;
   if (in.ok() && keys.add(header.keys.value_or(""), {.shards = 1, .databases = 16})) {
     for (const TailKeys::Name& key : keys.strict) {

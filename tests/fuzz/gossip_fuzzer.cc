@@ -37,12 +37,12 @@ void read_configuration(std::string_view bytes) {
 }
 
 void read_message(std::string_view bytes) {
-  const auto message = cluster::decode_gossip(bytes);
+  const auto message = wire::decode<cluster::GossipMessage>(bytes);
   if (!message) return;
-  const std::string again = cluster::encode_gossip(*message);
+  const std::string again = wire::encode(*message);
   require(again == bytes || again.size() > bytes.size());  // records of an older format are shorter
-  const auto twice = cluster::decode_gossip(again);
-  require(twice.has_value() && cluster::encode_gossip(*twice) == again);
+  const auto twice = wire::decode<cluster::GossipMessage>(again);
+  require(twice.has_value() && wire::encode(*twice) == again);
   cluster::MemberList list;
   for (const cluster::Member& member : message->news.members) {
     list.merge(member);

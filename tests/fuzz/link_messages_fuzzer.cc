@@ -14,12 +14,11 @@ namespace quorate::redis {
 namespace {
 
 void check_frame(std::string_view bytes) {
-  const auto frame = LinkFrame::decode(bytes);
-  const auto request = frame ? LinkRequest::decode(frame->request) : std::nullopt;
+  const auto frame = wire::decode<LinkFrame>(bytes);
+  const auto request = frame ? wire::decode<LinkRequest>(frame->request) : std::nullopt;
   if (!request) return;
-  std::string encoded;
-  request->encode_head(encoded);
-  const auto again = LinkRequest::decode(encoded.append(request->body));
+  const std::string encoded = wire::encode(*request);
+  const auto again = wire::decode<LinkRequest>(encoded);
   require(again && again->sender() == request->sender() && again->body == request->body);
 }
 
@@ -39,10 +38,10 @@ void check_description(std::string_view bytes) {
 void check_responses(std::string_view bytes) {
   const LinkResponse response = decode_link_response(bytes);
   require(response || !response.error().message.contains('\n'));
-  if (const auto stats = RegionStats::decode(bytes)) {
+  if (const auto stats = wire::decode<RegionStats>(bytes)) {
     RegionStats sum = *stats;
     sum.add(*stats);
-    require(RegionStats::decode(sum.encode()).has_value());
+    require(wire::decode<RegionStats>(wire::encode(sum)).has_value());
   }
 }
 

@@ -129,9 +129,7 @@ void check_handshake(Role role, std::string_view bytes, size_t piece_bytes) {
 void check_hello(std::string_view body) {
   auto hello = PeerHello::decode(body);
   if (!hello) return;
-  std::string encoded;
-  object::ByteWriter out(encoded);
-  hello->encode(out);
+  std::string encoded = wire::encode(*hello);
   require(PeerHello::decode(encoded) == *hello);
   PeerHandshake connects(Role::connects, *hello, {.secret = "secret"}, welcome);
   PeerHandshake accepts(Role::accepts, own_hello(), {.secret = "secret"}, welcome);

@@ -2,10 +2,10 @@
 //
 //   input = step …          step = what u8, of u8, size u16 (little endian), body
 //
-// A step asks the service `of` (what % 4 = 0), or says what its questions are answered from now on
-// (1), has a client run one of kCommands (2) or lets time pass (3). A size beyond the end is what
-// is left. Nothing may crash, whoever sent a command gets an answer, and the node serves its
-// clients.
+// A step asks the service `of` (what % 5 = 0), or says what its questions are answered from now on
+// (1), has a client run one of kCommands (2), lets time pass (3), or sends a variation of the
+// declared request number `of` (4). A size beyond the end is what is left. Nothing may crash,
+// whoever sent a command gets an answer, and the node serves its clients.
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -78,7 +78,7 @@ int test_one_input(const uint8_t* data, size_t size) {
   sim::LyingPeer peer(1);
   for (size_t steps = 0; !input.empty() && steps < kStepsMax; ++steps) {
     const Step step = take_step(input);
-    switch (step.what % 4) {
+    switch (step.what % 5) {
       case 0:
         peer.ask(step.of, step.body);
         peer.run_for(kTickUs);
@@ -88,6 +88,10 @@ int test_one_input(const uint8_t* data, size_t size) {
         break;
       case 2:
         require(!peer.run(kCommands[step.of % kCommands.size()]).empty());
+        break;
+      case 4:
+        peer.ask_declared(step.of, step.body);
+        peer.run_for(kTickUs);
         break;
       default:
         peer.run_for(step.of * kTickUs);

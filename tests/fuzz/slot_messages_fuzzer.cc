@@ -28,7 +28,7 @@ std::vector<std::optional<object::ActorId>> interned(const std::vector<object::A
 }
 
 void check_compare(std::string_view body) {
-  const auto question = decode_compare(body);
+  const auto question = wire::decode<CompareRequest>(body);
   if (!question) return;
   object::ActorTable table;
   const auto handles = interned(question->actors, table);
@@ -36,7 +36,7 @@ void check_compare(std::string_view body) {
   for (const SlotClock& of : question->slots) {
     slots.push_back({of.slot, translated(of.clock, handles)});
   }
-  const auto again = decode_compare(encode_compare(slots, table, question->who));
+  const auto again = wire::decode<CompareRequest>(encode_compare(slots, table, question->who));
   require(again && again->who == question->who && again->slots.size() == slots.size());
   const auto known = handles_of(again->actors, table);
   for (size_t i = 0; i < slots.size(); ++i) {
@@ -46,11 +46,11 @@ void check_compare(std::string_view body) {
 }
 
 void check_fetch(std::string_view body) {
-  auto question = decode_fetch(body);
+  auto question = wire::decode<FetchRequest>(body);
   if (!question) return;
   object::ActorTable table;
   question->clock = translated(question->clock, interned(question->actors, table));
-  const auto again = decode_fetch(encode_fetch(*question, table));
+  const auto again = wire::decode<FetchRequest>(encode_fetch(*question, table));
   require(again && again->slot == question->slot && again->walk == question->walk);
   require(again->from == question->from && again->wanted == question->wanted);
   require(again->until == question->until && again->tags == question->tags);
@@ -59,12 +59,12 @@ void check_fetch(std::string_view body) {
 }
 
 void check_page(std::string_view body) {
-  auto page = decode_page(body);
+  auto page = wire::decode<FetchResponse>(body);
   if (!page) return;
   object::ActorTable table;
   page->covers = translated(page->covers, interned(page->actors, table));
   const std::string encoded = encode_page(*page, table);
-  const auto again = decode_page(encoded);
+  const auto again = wire::decode<FetchResponse>(encoded);
   require(again && again->walk == page->walk && again->changes == page->changes);
   require(again->last == page->last && again->damaged == page->damaged);
   require(again->next == page->next && again->has == page->has && again->digests == page->digests);
@@ -74,7 +74,7 @@ void check_page(std::string_view body) {
 void check_batch(std::string_view body) {
   const auto parts = decode_batch(body);
   if (!parts) return;
-  require(encode_batch(std::vector<std::string>(parts->begin(), parts->end())) == body);
+  require(wire::encode(std::vector<std::string>(parts->begin(), parts->end())) == body);
   for (const std::string_view part : *parts) {
     check_fetch(part);
     check_page(part);
@@ -82,11 +82,11 @@ void check_batch(std::string_view body) {
 }
 
 void check_ranges(std::string_view body) {
-  if (const auto request = decode_range_request(body)) {
-    require(decode_range_request(encode_range_request(*request)) == request);
+  if (const auto request = wire::decode<RangeRequest>(body)) {
+    require(wire::decode<RangeRequest>(wire::encode(*request)) == request);
   }
-  if (const auto response = decode_range_response(body)) {
-    require(encode_range_response(*response) == body);
+  if (const auto response = wire::decode<RangeResponse>(body)) {
+    require(wire::encode(*response) == body);
     announced_keys(response->changes);
   }
 }

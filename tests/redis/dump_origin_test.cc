@@ -36,12 +36,12 @@ TEST(RdbOriginWord, NamesOnlyKnownVersions) {
 
 TEST(RdbOriginWord, ExtendsASnapshotRequestUnlessItIsTheDefault) {
   SnapshotRequest request{.step = SnapshotRequest::Step::prepare};
-  const std::string plain = request.encode();
+  const std::string plain = wire::encode(request);
   request.origin = {RdbDialect::valkey, 80};
-  EXPECT_EQ(request.encode(), plain + "valkey-80");
-  EXPECT_EQ(SnapshotRequest::decode(request.encode()).value().origin, request.origin);
-  EXPECT_EQ(SnapshotRequest::decode(plain).value().origin, RdbOrigin());
-  EXPECT_FALSE(SnapshotRequest::decode(plain + "valkey-99"));
+  EXPECT_EQ(wire::encode(request), plain + "valkey-80");
+  EXPECT_EQ(wire::decode<SnapshotRequest>(wire::encode(request)).value().origin, request.origin);
+  EXPECT_EQ(wire::decode<SnapshotRequest>(plain).value().origin, RdbOrigin());
+  EXPECT_FALSE(wire::decode<SnapshotRequest>(plain + "valkey-99"));
 }
 
 // Parameter: the size from which a collection is written in pieces.

@@ -59,8 +59,9 @@ class SlotMessagesTest : public testing::Test {
   }
   // The i-th of messages(), whole or not.
   static bool readable(size_t i, const std::string& body) {
-    if (i == 0) return decode_compare(body).has_value();
-    return i < 3 ? decode_fetch(body).has_value() : decode_page(body).has_value();
+    if (i == 0) return wire::decode<CompareRequest>(body).has_value();
+    return i < 3 ? wire::decode<FetchRequest>(body).has_value()
+                 : wire::decode<FetchResponse>(body).has_value();
   }
 
   object::ActorTable here_, there_;
@@ -68,34 +69,36 @@ class SlotMessagesTest : public testing::Test {
 
 TEST_F(SlotMessagesTest, ArriveInTheHandlesOfWhoReads) {
   const auto all = messages();
-  const auto compare = decode_compare(all[0]);
+  const auto compare = wire::decode<CompareRequest>(all[0]);
   ASSERT_TRUE(compare);
   EXPECT_EQ(compare->who, Lacking::requester);
-  EXPECT_EQ(decode_compare(encode_compare({}, here_, Lacking::responder))->who, Lacking::responder);
+  EXPECT_EQ(wire::decode<CompareRequest>(encode_compare({}, here_, Lacking::responder))->who,
+            Lacking::responder);
   ASSERT_EQ(compare->slots.size(), 2U);
   const auto handles = handles_of(compare->actors, there_);
   EXPECT_EQ(compare->slots[0].slot, 5);
   EXPECT_EQ(translated(compare->slots[0].clock, handles), context(there_));
   EXPECT_TRUE(compare->slots[1].clock.empty());
 
-  const auto first = decode_fetch(all[1]);
+  const auto first = wire::decode<FetchRequest>(all[1]);
   ASSERT_TRUE(first);
   EXPECT_EQ(first->walk, 0U);
   EXPECT_EQ(translated(first->clock, handles_of(first->actors, there_)), context(there_));
-  const auto next = decode_fetch(all[2]);
+  const auto next = wire::decode<FetchRequest>(all[2]);
   ASSERT_TRUE(next);
   EXPECT_EQ(next->slot, 16'383);
   EXPECT_EQ(next->walk, 77U);
   EXPECT_EQ(next->from, (Cursor{3, UINT64_MAX}));
 
-  const auto page = decode_page(all[3]);
+  const auto page = wire::decode<FetchResponse>(all[3]);
   ASSERT_TRUE(page);
   EXPECT_FALSE(page->last);
   EXPECT_EQ(page->next, (Cursor{1, 12345}));
   EXPECT_EQ(page->changes, "changes");
   EXPECT_EQ(translated(page->covers, handles_of(page->actors, there_)), context(there_));
-  EXPECT_TRUE(decode_page(all[4])->last && decode_page(all[4])->damaged);
-  EXPECT_EQ(decode_page(all[5])->walk, 0U);
+  EXPECT_TRUE(wire::decode<FetchResponse>(all[4])->last &&
+              wire::decode<FetchResponse>(all[4])->damaged);
+  EXPECT_EQ(wire::decode<FetchResponse>(all[5])->walk, 0U);
 }
 
 TEST_F(SlotMessagesTest, SelectionsAndDigestsArriveWholeOrAreRefused) {
@@ -109,54 +112,54 @@ TEST_F(SlotMessagesTest, SelectionsAndDigestsArriveWholeOrAreRefused) {
   named.names = {{0, ""}, {15, "key"}};
   for (const FetchRequest& request : {tagged, named}) {
     const std::string body = encode_fetch(request, here_);
-    const auto read = decode_fetch(body);
+    const auto read = wire::decode<FetchRequest>(body);
     ASSERT_TRUE(read);
     EXPECT_EQ(read->wanted, request.wanted);
     EXPECT_EQ(read->until, request.until);
     EXPECT_EQ(read->tags, request.tags);
     EXPECT_EQ(read->names, request.names);
     for (size_t bytes = 0; bytes < body.size(); ++bytes) {
-      EXPECT_FALSE(decode_fetch(body.substr(0, bytes))) << bytes;
+      EXPECT_FALSE(wire::decode<FetchRequest>(body.substr(0, bytes))) << bytes;
     }
   }
   tagged.tags = {5, 5};
-  EXPECT_FALSE(decode_fetch(encode_fetch(tagged, here_)));
+  EXPECT_FALSE(wire::decode<FetchRequest>(encode_fetch(tagged, here_)));
   named.names.resize(kNamedKeysMax + 1);
-  EXPECT_FALSE(decode_fetch(encode_fetch(named, here_)));
+  EXPECT_FALSE(wire::decode<FetchRequest>(encode_fetch(named, here_)));
 
   FetchResponse page;
   page.walk = 77;
   page.has = Wanted::digests;
   page.digests = {1, UINT64_MAX};
   const std::string body = encode_page(page, here_);
-  const auto read = decode_page(body);
+  const auto read = wire::decode<FetchResponse>(body);
   ASSERT_TRUE(read);
   EXPECT_EQ(read->digests, page.digests);
-  EXPECT_FALSE(decode_page(body.substr(0, body.size() - 3)));
+  EXPECT_FALSE(wire::decode<FetchResponse>(body.substr(0, body.size() - 3)));
 }
 
 TEST_F(SlotMessagesTest, ABatchHasAFirstPartAndALimit) {
-  const std::string body = encode_batch(std::vector<std::string>{"a", "", "bc"});
+  const std::string body = wire::encode(std::vector<std::string>{"a", "", "bc"});
   EXPECT_EQ(decode_batch(body), (std::vector<std::string_view>{"a", "", "bc"}));
   EXPECT_FALSE(decode_batch(body + "x"));
   EXPECT_FALSE(decode_batch(body.substr(0, body.size() - 1)));
-  EXPECT_FALSE(decode_batch(encode_batch({})));
-  EXPECT_FALSE(decode_batch(encode_batch(std::vector<std::string>{"", "a"})));
-  EXPECT_FALSE(decode_batch(encode_batch(std::vector<std::string>(kBatchedFetchesMax + 1, "a"))));
+  EXPECT_FALSE(decode_batch(wire::encode(std::vector<std::string>{})));
+  EXPECT_FALSE(decode_batch(wire::encode(std::vector<std::string>{"", "a"})));
+  EXPECT_FALSE(decode_batch(wire::encode(std::vector<std::string>(kBatchedFetchesMax + 1, "a"))));
 }
 
 TEST_F(SlotMessagesTest, WhatNobodyHereKnowsIsLeftOut) {
   object::ActorTable few;
   few.intern(actor(3, 1));
-  const auto compare = decode_compare(messages()[0]);
+  const auto compare = wire::decode<CompareRequest>(messages()[0]);
   const auto got = translated(compare->slots[0].clock, handles_of(compare->actors, few));
   EXPECT_EQ(got, (CausalContext{dot(few, 3, 7)}));
 }
 
 TEST_F(SlotMessagesTest, AnswersMustFitTheQuestion) {
   const std::vector<Compared> compared{Compared::covered, Compared::more, Compared::nothing};
-  EXPECT_EQ(decode_compared(encode_compared(compared), 3), compared);
-  EXPECT_FALSE(decode_compared(encode_compared(compared), 2));
+  EXPECT_EQ(decode_compared(wire::encode(wire::List<Compared>{compared}), 3), compared);
+  EXPECT_FALSE(decode_compared(wire::encode(wire::List<Compared>{compared}), 2));
   EXPECT_FALSE(decode_compared(std::string("\0\3", 2), 2));
 }
 
@@ -173,8 +176,8 @@ TEST_F(SlotMessagesTest, PartsAndRepeatsAreRefused) {
   }
   std::vector<SlotClock> slots;
   for (size_t i = 0; i <= kComparedSlotsMax; ++i) slots.push_back({static_cast<uint16_t>(i), {}});
-  EXPECT_FALSE(decode_compare(encode_compare(slots, here_)));
-  EXPECT_FALSE(decode_compare(encode_compare({{5, {}}, {5, {}}}, here_)));
+  EXPECT_FALSE(wire::decode<CompareRequest>(encode_compare(slots, here_)));
+  EXPECT_FALSE(wire::decode<CompareRequest>(encode_compare({{5, {}}, {5, {}}}, here_)));
 }
 
 TEST_F(SlotMessagesTest, GarbageIsReadOrRefusedAndNothingElse) {
@@ -185,13 +188,13 @@ TEST_F(SlotMessagesTest, GarbageIsReadOrRefusedAndNothingElse) {
     for (uint64_t changes = random() % 4 + 1; changes > 0; --changes) {
       body[random() % body.size()] = static_cast<char>(random());
     }
-    if (const auto compare = decode_compare(body)) {
+    if (const auto compare = wire::decode<CompareRequest>(body)) {
       for (const SlotClock& of : compare->slots) {
         (void)translated(of.clock, handles_of(compare->actors, there_));
       }
     }
-    (void)decode_fetch(body);
-    (void)decode_page(body);
+    (void)wire::decode<FetchRequest>(body);
+    (void)wire::decode<FetchResponse>(body);
   }
 }
 

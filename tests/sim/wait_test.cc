@@ -117,20 +117,21 @@ TEST(WaitQuestions, AreReadWithSuspicion) {
   CopyWaits::CountRequest question;
   question.wanted = 2;
   question.timeout_us = 12345;
-  EXPECT_FALSE(CopyWaits::decode(CopyWaits::encode(question))) << "no slots";
+  EXPECT_FALSE(wire::decode<CopyWaits::CountRequest>(wire::encode(question))) << "no slots";
   for (const unsigned slot : {1, 2, 3, 9000}) question.slots.add(static_cast<uint16_t>(slot));
-  const std::string bytes = CopyWaits::encode(question);
-  const auto read = CopyWaits::decode(bytes);
+  const std::string bytes = wire::encode(question);
+  const auto read = wire::decode<CopyWaits::CountRequest>(bytes);
   ASSERT_TRUE(read);
   EXPECT_EQ(read->slots, question.slots);
   EXPECT_EQ(read->wanted, 2U);
   EXPECT_EQ(read->timeout_us, 12345U);
   for (size_t size = 0; size < bytes.size(); ++size) {
-    EXPECT_FALSE(CopyWaits::decode(bytes.substr(0, size)));
+    EXPECT_FALSE(wire::decode<CopyWaits::CountRequest>(bytes.substr(0, size)));
   }
-  EXPECT_FALSE(CopyWaits::decode(bytes + "x"));
+  EXPECT_FALSE(wire::decode<CopyWaits::CountRequest>(bytes + "x"));
   question.timeout_us = CopyWaits::kRequestTimeoutUs + 1;
-  EXPECT_FALSE(CopyWaits::decode(CopyWaits::encode(question))) << "it would wait too long";
+  EXPECT_FALSE(wire::decode<CopyWaits::CountRequest>(wire::encode(question)))
+      << "it would wait too long";
 }
 
 TEST(WaitOfFive, AsksThoseWhoHoldTheKeys) {

@@ -50,7 +50,7 @@ const cluster::MemberList& members_of(const object::NodeId& node, cluster::Quoru
 // Lets the node's first catch-up succeed. It would otherwise be retried for all slots throughout a
 // run, which brings some inputs of the fuzzer close to its timeout.
 void answer_as_empty_replica(std::string_view request, cluster::PeerCalls::Reply& reply) {
-  const auto compare = repair::decode_compare(request);
+  const auto compare = wire::decode<repair::CompareRequest>(request);
   if (!compare || compare->who != repair::Lacking::requester) return;
   reply(repair::encode_compared(std::vector(compare->slots.size(), repair::Compared::covered)));
 }
@@ -139,6 +139,14 @@ void LyingPeer::ask(uint8_t service, std::string_view body) {
                   [](const auto&) {});
     }
   });
+}
+
+void LyingPeer::ask_declared(size_t number, std::string_view mask) {
+  const auto& samples = node_.shards().front().cluster->calls().samples();
+  auto [service, body] = samples[number % samples.size()];
+  body.resize(std::max(body.size(), mask.size()));
+  std::ranges::transform(mask, body, body.begin(), std::bit_xor<char>());
+  ask(std::to_underlying(service), body);
 }
 
 void LyingPeer::will_answer(uint8_t service, std::string_view body) {

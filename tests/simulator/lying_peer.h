@@ -21,7 +21,7 @@ namespace quorate::sim {
 
 class LyingPeer final : private cluster::PeerDirectory {
  public:
-  static constexpr uint8_t kServices = 64;
+  static constexpr uint8_t kServices = 128;
   // The node waits for a silent peer as for one that runs a long command.
   static constexpr uint64_t kPatienceUs = 20'000'000 + cluster::CallTimeout::kBusyUsMax;
 
@@ -32,6 +32,9 @@ class LyingPeer final : private cluster::PeerDirectory {
 
   // On all lanes.
   void ask(uint8_t service, std::string_view body);
+  // Sends one of the node's declared requests with default fields, whose bytes `mask` flips and
+  // extends.
+  void ask_declared(size_t number, std::string_view mask);
   // Sets the response to all later requests of `service`. Without one, a service is silent, except
   // that pull_slot reports that the peer has no changes.
   void will_answer(uint8_t service, std::string_view body);

@@ -14,8 +14,8 @@
 #include <string_view>
 
 #include "quorate/cluster/ring.h"
-#include "quorate/object/codec.h"
 #include "quorate/object/dot.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::cluster {
 
@@ -46,6 +46,9 @@ std::string node_address_text(const NodeAddress& address);
 // Returns "ip:port", or "port N" if the IP address is unknown. Operators know a node by this.
 std::string client_address_text(const NodeAddress& address);
 
+// No legitimate version gets this high. The limit leaves space to increment any accepted version.
+inline constexpr uint64_t kRecordVersionMax = UINT64_MAX / 2;
+
 struct Member {
   static constexpr size_t kNameBytesMax = 255;  // for the address, the zone and the host
   static constexpr uint32_t kWeightMax = 1000;
@@ -74,9 +77,17 @@ struct Member {
   }
   RingMember on_ring() const { return {id, weight, zone, host, tokens}; }
 
-  void encode(object::ByteWriter& out) const;
-  // Marks `in` as failed if the record is malformed, exceeds a limit or has an unknown status.
-  static Member decode(object::ByteReader& in);
+  void fields(this auto& self, auto& io) {
+    uint8_t format = 3;
+    io(wire::up_to(format, 3), self.id, wire::up_to(self.version, kRecordVersionMax),
+       wire::up_to(self.status, MemberStatus::left), self.epoch,
+       wire::up_to(self.address.ip, kNameBytesMax), self.address.port, self.address.peer_port,
+       wire::up_to(self.weight, kWeightMax), wire::up_to(self.zone, kNameBytesMax),
+       wire::up_to(self.host, kNameBytesMax), wire::up_to(self.tokens, kTokensMax));
+    if (format > 1) io(self.admitted);
+    if (format > 2) io(self.wants_new_tokens);
+    io.require(format != 0 && self.status >= MemberStatus::joining && self.weight != 0);
+  }
 };
 
 struct Setting {
@@ -90,8 +101,12 @@ struct Setting {
 
   friend bool operator==(const Setting&, const Setting&) = default;
 
-  void encode(object::ByteWriter& out) const;
-  static Setting decode(object::ByteReader& in);
+  void fields(this auto& self, auto& io) {
+    constexpr uint8_t kFormat = 1;
+    io(wire::tag(kFormat), wire::up_to(self.name, kNameBytesMax),
+       wire::up_to(self.version, kRecordVersionMax), self.writer,
+       wire::up_to(self.value, kValueBytesMax));
+  }
 };
 
 }  // namespace quorate::cluster

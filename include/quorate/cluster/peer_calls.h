@@ -12,8 +12,9 @@
 // If a node responds to other nodes but not to this one, requests to it are relayed through a third
 // node until the direct link works again.
 //
-// Each service defines the bodies of its own messages. A node that does not know a service responds
-// with `unknown_service`, which lets two releases share a cluster. Thread: the loop's. Units:
+// A request is a message (object/wire.h) that also names its `kService` and its `Response` type. A
+// node that does not know a service, or cannot decode a request, responds with `unknown_service`,
+// which lets two releases share a cluster. Thread: the loop's. Units:
 // microseconds, bytes.
 #pragma once
 
@@ -26,11 +27,13 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/cluster/node_id.h"
 #include "quorate/cluster/peer_links.h"
 #include "quorate/cluster/peer_service.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::cluster {
 
@@ -39,6 +42,20 @@ enum class CallFailure : uint8_t {
   no_response,      // the node may have received the request
   unknown_service,  // the node received the request and did nothing
 };
+
+template <class Response>
+using CallResult = std::expected<Response, CallFailure>;
+
+// Returns a callback for the bytes of a response, which calls `done` with its CallResult. A
+// response that is refused or malformed counts as `no_response`.
+template <class Response>
+auto decoding(auto done) {
+  return [done = std::move(done)](CallResult<std::string_view> bytes) mutable {
+    auto response = bytes ? wire::decode<Response>(*bytes) : std::nullopt;
+    if (response) return done(CallResult<Response>(*std::move(response)));
+    done(CallResult<Response>(std::unexpect, bytes.error_or(CallFailure::no_response)));
+  };
+}
 
 // Tells PeerCalls which nodes may connect and where they are, and receives connection events.
 class PeerDirectory {
@@ -91,14 +108,23 @@ struct CallTimeout {
 // The sending side of PeerCalls, for code that also sends requests to the nodes of other regions.
 class PeerCaller {
  public:
-  using Response = std::expected<std::string_view, CallFailure>;
+  using Response = CallResult<std::string_view>;
   using Done = std::move_only_function<void(Response)>;
 
   virtual ~PeerCaller() = default;
   // `done` may be called before this returns, with not_sent.
   virtual void call(const object::NodeId& to, PeerService service, std::string_view body,
                     CallTimeout timeout, Done done) = 0;
+  // `done` gets a CallResult<Request::Response>, whose views are valid until it returns.
+  template <class Request>
+  void call(const object::NodeId& to, const Request& request, CallTimeout timeout, auto done) {
+    call(to, Request::kService, wire::encode(request), timeout,
+         decoding<typename Request::Response>(std::move(done)));
+  }
 };
+
+template <class Response>
+class Responder;
 
 class PeerCalls final : public PeerCaller, private PeerLinksOwner {
  public:
@@ -164,6 +190,22 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   // Registers a handler. Call it before the first request can arrive. REQUIRES: the service has no
   // handler yet.
   void serve(PeerService service, Service handler);
+  // The same for all requests of one service. It calls handler(from, request, Responder) with the
+  // first type that the bytes fit. The request's views are valid until the handler returns.
+  template <class First, class... Others>
+  void serve(auto handler) {
+    samples_.insert(samples_.end(), {sample<First>(), sample<Others>()...});
+    serve(First::kService,
+          [handler](const object::NodeId& from, std::string_view body, Reply reply) {
+            if (try_handler<First>(handler, from, body, reply)) return;
+            if (!(try_handler<Others>(handler, from, body, reply) || ...))
+              reply.calls_->reject(reply);
+          });
+  }
+  // One request of each type that is served in this way, for the fuzzer.
+  using Sample = std::pair<PeerService, std::string>;
+  const std::vector<Sample>& samples() const { return samples_; }
+  using PeerCaller::call;
   void call(const object::NodeId& to, PeerService service, std::string_view body,
             CallTimeout timeout, Done done) override;
   // Like call(). `on_part` gets those parts of the response that arrive before `done` is called. A
@@ -209,6 +251,19 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
     OnPart on_part = nullptr;
   };
 
+  template <class Request>
+  static Sample sample() {
+    return {Request::kService, wire::encode(Request())};
+  }
+  template <class Request>
+  static bool try_handler(const auto& handler, const object::NodeId& from, std::string_view body,
+                          Reply reply) {
+    std::optional<Request> request = wire::decode<Request>(body);
+    if (request) handler(from, *std::move(request), Responder<typename Request::Response>(reply));
+    return request.has_value();
+  }
+  void reject(const Reply& reply);
+
   // PeerLinksOwner
   std::optional<NodeAddress> address_of(const object::NodeId& node) override {
     return directory_.address_of(node);
@@ -250,6 +305,7 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   runtime::Loop& loop_;
   PeerDirectory& directory_;
   std::array<Service, 256> services_;
+  std::vector<Sample> samples_;
   // The open calls by id. Ids start at a random number, so that a response to an earlier
   // incarnation of this node matches none of them.
   boost::unordered_flat_map<uint64_t, OpenCall> open_;
@@ -283,6 +339,20 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   uint64_t served_ = 0;
   std::function<void()> before_flush_;
   PeerLinks links_;  // declared last, so that it is destroyed first
+};
+
+// Sends the response to a request, under the conditions of PeerCalls::Reply.
+template <class Response>
+class Responder {
+ public:
+  explicit Responder(PeerCalls::Reply reply) : reply_(reply) {}
+
+  void operator()(const Response& response) const { reply_(wire::encode(response)); }
+  // Makes the call fail. REQUIRES: no Response is encoded as zero bytes.
+  void refuse() const { reply_({}); }
+
+ private:
+  PeerCalls::Reply reply_;
 };
 
 }  // namespace quorate::cluster

@@ -32,6 +32,7 @@
 #include "quorate/cluster/peer_proof.h"
 #include "quorate/object/codec.h"
 #include "quorate/object/dot.h"
+#include "quorate/object/wire.h"
 #include "quorate/runtime/digest.h"
 #include "quorate/runtime/error.h"
 
@@ -86,8 +87,17 @@ struct PeerHello {
 
   friend bool operator==(const PeerHello&, const PeerHello&) = default;
 
-  // Writes the body of the hello packet. REQUIRES: `cluster_name` and `ip` are within their limits.
-  void encode(object::ByteWriter& out) const;
+  void fields(this auto& self, auto& io) {
+    io(self.version_min, self.version_max, self.cluster_name, self.node, self.epoch, self.lane,
+       self.lane_index, self.shards, self.nonce, self.ip, self.client_port, self.peer_port,
+       wire::fixed(self.cluster_key_digest));
+    if constexpr (wire::Reads<decltype(io)>) self.is_supported = false;
+    if (io.has_more()) io(wire::fixed(self.known_key_digest));
+    if (io.has_more()) io(self.is_supported);
+    if (io.has_more()) io(self.databases);
+    if (io.has_more()) io(self.last_seen_watermark);
+  }
+  // Skips the fields of later releases.
   static runtime::Result<PeerHello> decode(std::string_view body);
 };
 

@@ -133,8 +133,8 @@ class ShardCluster final : private cluster::PeerDirectory {
   void set_regions(LinkedRegions& regions);
   // Whether all members, and the linked regions as far as is known, can read that data format.
   bool all_can_read(uint64_t format) const;
-  // Applies a request of UseReports that another region has sent.
-  void receive_uses(std::string_view request) { uses_.receive(request); }
+  // Applies the reports that another region has sent.
+  void receive_uses(std::span<const UseReport> reports) { uses_.receive(reports); }
   // Whether this node stores keys as a stand-in for other nodes (hinted_handoff.h).
   bool keeps_hints() const;
   // Calls `done`, perhaps at once, with whether a read of these slots may be shown: what it has

@@ -4,11 +4,11 @@
 
 #include <cstdint>
 #include <map>
-#include <optional>
 #include <string>
 #include <string_view>
 
 #include "quorate/cluster/region_state.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::redis {
 
@@ -41,6 +41,11 @@ struct RegionLinkStats {
 
   // Sums the amounts, and keeps the worst state and times.
   void add(const RegionLinkStats& other);
+  void fields(this auto& self, auto& io) {
+    io(wire::up_to(self.state, LinkState::refused), self.error, self.lag_ms, self.queued_bytes,
+       self.slots_behind, self.clock_skew_ms, self.round_trip_ms, self.sent_bytes,
+       self.received_bytes);
+  }
 };
 
 struct RegionStats {
@@ -50,8 +55,9 @@ struct RegionStats {
   bool keeps_hints = false;   // Some writes may not have reached their coordinators.
 
   void add(const RegionStats& other);
-  std::string encode() const;
-  static std::optional<RegionStats> decode(std::string_view bytes);
+  void fields(this auto& self, auto& io) {
+    io(self.copied_slots, self.was_written, self.keeps_hints, wire::rest(self.links));
+  }
 };
 
 }  // namespace quorate::redis

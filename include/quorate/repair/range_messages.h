@@ -4,19 +4,19 @@
 //
 // A request without ranges returns the key's digests and causal context. A request with ranges
 // carries the requester's digest of each range. The source responds that a range is equal, that it
-// differs, or with its elements. A message is decoded completely or rejected.
+// differs, or with its elements.
 //
 // Thread: any; these are plain values.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "quorate/object/range_state.h"
+#include "quorate/object/wire.h"
 #include "quorate/repair/slot_messages.h"
 
 namespace quorate::repair {
@@ -32,6 +32,9 @@ struct RangeRequest {
     bool wants_elements = false;
 
     friend bool operator==(const Range&, const Range&) = default;
+    void fields(this auto& self, auto& io) {
+      io(self.ids.from, self.ids.until, wire::fixed(self.digest), self.wants_elements);
+    }
   };
 
   KeyName key;
@@ -41,9 +44,15 @@ struct RangeRequest {
   bool replaces = false;
 
   friend bool operator==(const RangeRequest&, const RangeRequest&) = default;
+  void fields(this auto& self, auto& io) {
+    wire::KeyName name{object::key_location(self.key.name, self.key.db, self.key.slot),
+                       self.key.name};
+    uint8_t mode = self.replaces ? 2 : self.unites;
+    io(name, wire::up_to(mode, 2), wire::up_to(self.ranges, kRequestedRangesMax));
+    if constexpr (wire::Reads<decltype(io)>)
+      self = {KeyName::of(name.key(0)), mode == 1, std::move(self.ranges), mode == 2};
+  }
 };
-std::string encode_range_request(const RangeRequest& request);
-std::optional<RangeRequest> decode_range_request(std::string_view body);
 
 struct RangeResponse {
   enum class Outcome : uint8_t { equal, differs, sent };
@@ -62,10 +71,14 @@ struct RangeResponse {
   // announcement with the key's causal context and, for a list or stream, the range from its first
   // element to its last.
   std::string_view changes = {};
+
+  void fields(this auto& self, auto& io) {
+    io(wire::fixed(self.incarnation), wire::fixed(self.versions_digest),
+       wire::fixed(self.shown_digest), self.outcomes, self.sent_until, wire::rest(self.changes));
+    io.require(
+        std::ranges::all_of(self.outcomes, [](Outcome one) { return one <= Outcome::sent; }));
+  }
 };
-std::string encode_range_response(const RangeResponse& response);
-// The result's `changes` is a view into `body`.
-std::optional<RangeResponse> decode_range_response(std::string_view body);
 
 // Returns the keys that a batch of changes only announces, instead of carrying their states.
 std::vector<KeyName> announced_keys(std::string_view batch);

@@ -52,6 +52,7 @@ class SlotComparison {
   struct Sum {
     uint64_t digest = 0, keys = 0;
     friend bool operator==(const Sum&, const Sum&) = default;
+    void fields(this auto& self, auto& io) { io(wire::fixed(self.digest), self.keys); }
   };
   using Summed = std::move_only_function<void(const std::optional<Sum>&)>;
   struct Run;

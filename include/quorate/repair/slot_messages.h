@@ -8,9 +8,8 @@
 //   batch    Carries many fetch requests in one message, and their pages in one response.
 //
 // Actor handles are local to a node. A message therefore lists its actors once and refers to them
-// by index, and a decoded context uses those indices until it is translated(). A request is one
-// byte for its kind, followed by fields of object/codec.h. A message is decoded completely or
-// rejected. Thread: any; these are plain values.
+// by index, and a decoded context uses those indices until it is translated().
+// Thread: any; these are plain values.
 #pragma once
 
 #include <cstdint>
@@ -18,11 +17,13 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "quorate/object/causal_context.h"
 #include "quorate/object/change.h"
 #include "quorate/object/dot.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::repair {
 
@@ -30,9 +31,15 @@ inline constexpr size_t kComparedSlotsMax = 1024;  // in one message
 inline constexpr size_t kBatchedFetchesMax = 256;  // in one message
 inline constexpr size_t kNamedKeysMax = 1024;      // in one fetch request
 
+enum class RequestKind : uint8_t { compare = 1, fetch, compare_with_responder, fetch_some };
+
+// Whether the context refers only to the indices of these actors.
+bool is_indexed_by(const object::CausalContext& context, std::span<const object::Actor> actors);
+
 struct SlotClock {
   uint16_t slot = 0;
   object::CausalContext clock;
+  void fields(this auto& self, auto& io) { io(wire::slot(self.slot), self.clock); }
 };
 // Returns the number of dots in a clock, which grows with every change of its slot.
 uint64_t dots_in(const object::CausalContext& clock);
@@ -44,18 +51,27 @@ struct CompareRequest {
   Lacking who = Lacking::requester;
   std::vector<object::Actor> actors;
   std::vector<SlotClock> slots;  // in ascending order; the clocks use actor indices
+
+  void fields(this auto& self, auto& io) {
+    using enum RequestKind;
+    RequestKind kind = self.who == Lacking::requester ? compare : compare_with_responder;
+    io(kind, self.actors, wire::up_to(self.slots, kComparedSlotsMax));
+    if constexpr (wire::Reads<decltype(io)>) {
+      self.who = kind == compare ? Lacking::requester : Lacking::responder;
+      io.require((kind == compare || kind == compare_with_responder) && self.has_valid_slots());
+    }
+  }
+  bool has_valid_slots() const;
 };
 // The clocks in `slots` use the actor handles of `table`.
 std::string encode_compare(const std::vector<SlotClock>& slots, const object::ActorTable& table,
                            Lacking who = Lacking::requester);
-std::optional<CompareRequest> decode_compare(std::string_view body);
 
 // `nothing` means that the responder lacks changes and has no keys in the slot at all.
 enum class Compared : uint8_t { covered = 0, more = 1, nothing = 2 };
-// Encodes one result per slot, in the order of the request. If the request was about what the
-// responder lacks, the responder appends a compare message of its own, with the dots that it has
-// beyond the clocks that it covers.
-std::string encode_compared(const std::vector<Compared>& slots);
+// The response has one result per slot, in the order of the request. If the request was about what
+// the responder lacks, the responder appends a compare message of its own, with the dots that it
+// has beyond the clocks that it covers.
 std::optional<std::vector<Compared>> decode_compared(std::string_view body, size_t slots);
 // The whole response to a request about what the responder lacks.
 struct CoverageResponse {
@@ -70,6 +86,7 @@ struct Cursor {
   uint64_t hash = 0;
 
   friend auto operator<=>(const Cursor&, const Cursor&) = default;
+  void fields(this auto& self, auto& io) { io(self.db, wire::fixed(self.hash)); }
 };
 
 struct KeyName {
@@ -84,6 +101,10 @@ struct KeyName {
   object::Key key(uint64_t seed) const { return object::Key::in_slot(slot, name, db, seed); }
 
   friend auto operator<=>(const KeyName&, const KeyName&) = default;
+  void fields(this auto& self, auto& io) {
+    io(self.db, self.name);
+    if constexpr (wire::Reads<decltype(io)>) self.slot = object::key_slot(self.name, self.db);
+  }
 };
 
 // What a fetch request selects.
@@ -104,10 +125,25 @@ struct FetchRequest {
   std::optional<Cursor> until;  // If unset, the range extends to the end of the slot.
   std::vector<uint16_t> tags;   // ascending
   std::vector<KeyName> names;
+
+  void fields(this auto& self, auto& io) {
+    RequestKind kind = self.kind();
+    io(kind);
+    if (kind == RequestKind::fetch_some) io(wire::up_to(self.wanted, Wanted::named));
+    io.require(kind == self.kind());
+    if (self.wanted == Wanted::tagged) io(self.until, wire::differences(self.tags));
+    if (self.wanted == Wanted::named) io(wire::up_to(self.names, kNamedKeysMax));
+    io(wire::slot(self.slot), wire::fixed(self.walk));
+    if (self.walk != 0) return io(self.from);
+    io(self.actors, self.clock);
+    io.require(is_indexed_by(self.clock, self.actors));
+  }
+  RequestKind kind() const {
+    return wanted == Wanted::states ? RequestKind::fetch : RequestKind::fetch_some;
+  }
 };
 // `request.clock` uses the actor handles of `table`. `request.actors` is ignored.
-std::string encode_fetch(const FetchRequest& request, const object::ActorTable& table);
-std::optional<FetchRequest> decode_fetch(std::string_view body);
+std::string encode_fetch(FetchRequest request, const object::ActorTable& table);
 
 struct FetchResponse {
   // 0 means that the source no longer knows the walk, so the requester must start again.
@@ -121,15 +157,27 @@ struct FetchResponse {
   Wanted has = Wanted::states;  // what the source has chosen to send
   std::vector<uint64_t> digests;
   std::string_view changes;  // a batch of changes (object/change.h)
+
+  void fields(this auto& self, auto& io) {
+    io(wire::fixed(self.walk));
+    if (self.walk == 0) return;
+    auto high_bits = static_cast<uint8_t>(std::to_underlying(self.has) << 2);
+    io(wire::with_flags(high_bits, wire::Flag{self.last, 1}, wire::Flag{self.damaged, 2}));
+    if constexpr (wire::Reads<decltype(io)>) self.has = static_cast<Wanted>(high_bits >> 2);
+    if (!self.last) io(self.next);
+    if (self.has == Wanted::digests) {
+      io(wire::size_of(self.digests));
+      for (auto& digest : self.digests) io(wire::fixed(digest));
+    }
+    io(self.actors, self.covers, wire::rest(self.changes));
+    io.require(self.has <= Wanted::named && is_indexed_by(self.covers, self.actors));
+  }
 };
-std::string encode_page(const FetchResponse& response, const object::ActorTable& table);
-// The result's `changes` is a view into `body`.
-std::optional<FetchResponse> decode_page(std::string_view body);
+std::string encode_page(FetchResponse response, const object::ActorTable& table);
 
 // A batch consists of encoded fetch requests, or of their pages in the same order. An empty page
 // means that it did not fit into the response; the first page is never empty. The decoded parts are
 // views into `body`.
-std::string encode_batch(std::span<const std::string> parts);
 std::optional<std::vector<std::string_view>> decode_batch(std::string_view body);
 
 // Translates a context from actor indices to local handles, where `handles[i]` is the handle of

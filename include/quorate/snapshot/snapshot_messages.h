@@ -1,19 +1,13 @@
 // These are the messages of PeerService::snapshot. The node that writes a dump sends the requests
 // to every shard of every node (docs/internals/snapshots.md).
-//
-//   request  = step u8, id fixed64, pause_us varint, for_replica u8, coordinated slots, read slots,
-//              [the word of the origin, unless that is the default]
-//   response = kind u8, number varint, bytes
-//
-// Decoding validates all input. Thread: any.
+// Thread: any.
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <string>
-#include <string_view>
 
-#include "quorate/object/slot_set.h"
+#include "quorate/cluster/peer_service.h"
+#include "quorate/object/wire.h"
 #include "quorate/rdb/rdb_origin.h"
 
 namespace quorate::redis {
@@ -22,7 +16,11 @@ inline constexpr uint64_t kSnapshotPauseMaxUs = 2'000'000;
 // A shard drops a snapshot for which it has received no request for this long.
 inline constexpr uint64_t kSnapshotLeaseUs = 20'000'000;
 
+struct SnapshotResponse;
+
 struct SnapshotRequest {
+  static constexpr auto kService = cluster::PeerService::snapshot;
+  using Response = SnapshotResponse;
   enum class Step : uint8_t {
     prepare,  // Register the snapshot, and check that nothing would prolong the pause.
     capture,  // Pause the clients. Start the snapshot, or confirm that no key has changed since.
@@ -44,8 +42,15 @@ struct SnapshotRequest {
   RdbOrigin origin = {};
 
   bool is_for_restore_point() const { return step == Step::prepare_restore_point; }
-  std::string encode() const;
-  static std::optional<SnapshotRequest> decode(std::string_view bytes);
+  void fields(this auto& self, auto& io) {
+    io(wire::up_to(self.step, Step::prepare_restore_point), wire::fixed(self.id),
+       wire::up_to(self.pause_us, kSnapshotPauseMaxUs), self.for_replica, self.coordinated,
+       self.read);
+    if (!io.has_more(self.origin != RdbOrigin())) return;
+    std::string word = self.origin.word();
+    io(wire::rest(word));
+    if constexpr (wire::Reads<decltype(io)>) io.require(RdbOrigin::of_word(word), self.origin);
+  }
 };
 
 struct SnapshotResponse {
@@ -70,9 +75,9 @@ struct SnapshotResponse {
   uint64_t number = 0;
 
   bool is_refusal() const { return kind > Kind::done; }
-  std::string encode() const;
-  // A malformed response is decoded as Kind::failed.
-  static SnapshotResponse decode(std::string_view bytes);
+  void fields(this auto& self, auto& io) {
+    io(wire::up_to(self.kind, Kind::failed), self.number, wire::rest(self.bytes));
+  }
 };
 
 }  // namespace quorate::redis

@@ -154,8 +154,9 @@ void Candidate::request_votes(const VoteRequest& request, const std::vector<Node
   const auto open = std::make_shared<size_t>(nodes.size());
   for (const NodeId& node : nodes) {
     auto count = [this, poll, open, node, on_majority = has_majority.setter(),
-                  on_all = has_all.setter()](cluster::PeerCalls::Response response) {
-      if (auto vote = response ? decode_vote(node, *response) : std::nullopt) {
+                  on_all = has_all.setter()](cluster::CallResult<Vote> vote) {
+      if (vote) {
+        vote->voter = node;
         poll->highest_round = std::max(poll->highest_round, vote->standing.promised.round);
         if (vote->is_granted) poll->granted.push_back(*std::move(vote));
       }

@@ -1,19 +1,18 @@
-// These are the messages of elections (docs/internals/elections.md). A request of
-// PeerService::election is one byte for its kind and the ID of its group, followed by its fields. A
-// message is decoded completely or rejected. The fields of data format 12 end their messages, and
-// are sent only if all members can read them. Thread: any; these are plain values.
+// These are the messages of elections (docs/internals/elections.md). The fields of data format 12
+// end their messages, and are sent only if all members can read them. Thread: any; these are plain
+// values.
 #pragma once
 
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
-#include <variant>
 #include <vector>
 
+#include "quorate/cluster/peer_service.h"
 #include "quorate/coordinator/election/receipt_log.h"
-#include "quorate/object/codec.h"
 #include "quorate/object/slot_set.h"
+#include "quorate/object/wire.h"
 #include "quorate/storage/store/election_state.h"
 #include "quorate/storage/store/turn_history.h"
 
@@ -21,12 +20,22 @@ namespace quorate::coordinator {
 
 using storage::Ballot;
 
-// A candidate requests a promise. Without a ballot it only checks whether it would get one.
-struct VoteRequest {
-  Ballot ballot;
-  // A move replaces the group, so the term will accept no turns.
-  bool is_closing = false;
+enum class ElectionKind : uint8_t { vote, share, install, receipt, term, barrier, closure };
+
+// Addresses one of the requests below to a group.
+template <class Request>
+struct InGroup {
+  static constexpr auto kService = cluster::PeerService::election;
+  using Response = Request::Response;
+
+  uint64_t group = 0;
+  Request request = {};
+
+  void fields(this auto& self, auto& io) {
+    io(wire::tag(Request::kKind), wire::fixed(self.group), self.request);
+  }
 };
+
 struct Vote {
   object::NodeId voter{};  // not sent
   bool is_granted = false;
@@ -44,19 +53,51 @@ struct Vote {
   std::vector<object::NodeId> unlisted = {};
 
   storage::Position position() const { return {standing.installed, history.turn}; }
+  void fields(this auto& self, auto& io) {
+    io(self.is_granted, self.standing, self.has_tail, self.tail, self.receipts,
+       wire::unused("\1\1"), self.tail_records, self.records, wire::unused({"\0\0\0", 3}));
+    const bool has_history = self.memory != storage::Memory::intact ||
+                             self.history != storage::GroupHistory() || !self.unlisted.empty();
+    if (io.has_more(has_history))
+      io(wire::up_to(self.memory, storage::Memory::unproven), self.history);
+    if (io.has_more(!self.unlisted.empty())) io(wire::ascending(self.unlisted));
+  }
 };
 
-// A node that has recorded the receiver's tail requests access to those keys. The response is one
-// byte, which is 1 if access is granted and the receiver has every committed change of `slots`.
+// A candidate requests a promise. Without a ballot it only checks whether it would get one.
+struct VoteRequest {
+  static constexpr auto kKind = ElectionKind::vote;
+  using Response = Vote;
+
+  Ballot ballot;
+  // A move replaces the group, so the term will accept no turns.
+  bool is_closing = false;
+
+  void fields(this auto& self, auto& io) { io(self.ballot, self.is_closing); }
+};
+
+// A node that has recorded the receiver's tail requests access to those keys. The response is
+// true if access is granted and the receiver has every committed change of `slots`.
 struct ShareRequest {
+  static constexpr auto kKind = ElectionKind::share;
+  using Response = bool;
+
   Ballot ballot;
   object::SlotSet slots;
   std::vector<object::NodeId> sources;  // The receiver first pulls the slots from these.
+
+  void fields(this auto& self, auto& io) {
+    io(self.ballot, wire::ascending(self.sources), self.slots);
+  }
 };
+
+enum class Installation : uint8_t { failed, installed, complete, superseded };
 
 // The winner of an election tells a voter to install its term. It repeats that as the term
 // advances.
 struct InstallRequest {
+  static constexpr auto kKind = ElectionKind::install;
+  using Response = Installation;
   enum class Stage : uint8_t {
     proposed,     // No majority is known to have installed it yet.
     established,  // The coordinator serves.
@@ -68,16 +109,16 @@ struct InstallRequest {
   uint64_t last_turn = 0;    // the last turn of the term so far, or 0
   std::string records = {};  // the updates of IntentTable, until the voter has installed the term
   storage::Rollback rollback = {};  // of format 12
-};
-// The response is one byte.
-enum class Installation : uint8_t { failed, installed, complete, superseded };
 
-// A node asks which requests of a batch that it has forwarded have taken effect.
-struct ReceiptRequest {
-  Ballot term;
-  uint64_t sender = 0, number = 0;  // as in the ReceiptId
-  uint64_t since = 0;               // The batch was sent after this turn of the term.
+  void fields(this auto& self, auto& io) {
+    Ballot unused;
+    // The constant tells 0.14.0 that the winner has every committed change.
+    io(self.term, unused, wire::up_to(self.stage, Stage::established), self.committed, self.tail,
+       self.last_turn, self.records, wire::unused("\1"));
+    if (io.has_more(self.rollback != storage::Rollback())) io(self.rollback);
+  }
 };
+
 struct ReceiptResponse {
   enum class State : uint8_t {
     undecided,  // An election or a commit is still open, so the request must be repeated.
@@ -86,44 +127,58 @@ struct ReceiptResponse {
   };
   State state = State::undecided;
   RecordedReplies replies = {};
+
+  void fields(this auto& self, auto& io) {
+    io(wire::up_to(self.state, State::known), wire::rest(self.replies));
+  }
+};
+
+// A node asks which requests of a batch that it has forwarded have taken effect.
+struct ReceiptRequest {
+  static constexpr auto kKind = ElectionKind::receipt;
+  using Response = ReceiptResponse;
+
+  Ballot term;
+  uint64_t sender = 0, number = 0;  // as in the ReceiptId
+  uint64_t since = 0;               // The batch was sent after this turn of the term.
+
+  void fields(this auto& self, auto& io) {
+    io(self.term, wire::fixed(self.sender), self.number, self.since);
+  }
 };
 
 // A node that is no voter asks the coordinator for its term, which its batches have to name.
-struct TermRequest {};
-struct TermResponse {
-  Ballot term;  // the default unless the receiver serves a term
-  uint64_t committed = 0;
+struct TermRequest : wire::Nothing {
+  static constexpr auto kKind = ElectionKind::term;
+  struct Response {
+    Ballot term;  // the default unless the receiver serves a term
+    uint64_t committed = 0;
+    void fields(this auto& self, auto& io) { io(self.term, self.committed); }
+  };
 };
 
-// A follower has the coordinator commit an empty turn. The response is the number of that turn, or
-// empty if it has not committed. Whatever the follower had at its request is of earlier turns.
+// A follower has the coordinator commit an empty turn. The response is the number of that turn, and
+// is refused if it has not committed. Whatever the follower had at its request is of earlier turns.
 struct BarrierRequest {
+  static constexpr auto kKind = ElectionKind::barrier;
+  using Response = uint64_t;
+
   Ballot term;
+
+  void fields(this auto& self, auto& io) { io(self.term); }
 };
 
 // A node exchanges what it knows about the end of a group with one of its voters, from format 13
-// on. The response is a Vote, which is granted if that replica is final, and then has the records
-// of `slots`.
+// on. The Vote is granted if that replica is final, and then has the records of `slots`.
 struct ClosureRequest {
+  static constexpr auto kKind = ElectionKind::closure;
+  using Response = Vote;
+
   Ballot closed;  // as in Standing
   object::SlotSet slots = {};
-};
 
-struct ElectionRequest {
-  uint64_t group = 0;
-  std::variant<VoteRequest, ShareRequest, InstallRequest, ReceiptRequest, TermRequest,
-               BarrierRequest, ClosureRequest>
-      fields;
+  void fields(this auto& self, auto& io) { io(self.closed, self.slots); }
 };
-
-std::string encode_election_request(const ElectionRequest& request);
-std::optional<ElectionRequest> decode_election_request(std::string_view body);
-std::string encode_term_response(const TermResponse& response);
-std::optional<TermResponse> decode_term_response(std::string_view body);
-std::string encode_vote(const Vote& vote);
-std::optional<Vote> decode_vote(const object::NodeId& voter, std::string_view body);
-std::string encode_receipt_response(const ReceiptResponse& response);
-std::optional<ReceiptResponse> decode_receipt_response(std::string_view body);
 
 // A request of PeerService::replicate_turn has one of these headers for each group that the turn
 // has changed, and then a ChangeMessage. A byte before each of them says which follows.
@@ -139,10 +194,14 @@ struct TurnHeader {
   std::string_view records = {};   // the updates of IntentTable
   uint64_t group = 0;
 
-  void encode(std::string& out) const;
-  static TurnHeader decode(object::ByteReader& in);
+  void fields(this auto& self, auto& io) {
+    io(wire::fixed(self.committed), self.ballot, self.turn, self.previous, self.keys, self.receipts,
+       self.records, wire::fixed(self.group));
+  }
   // Updates the header that begins at this offset of the message.
-  static void set_committed(std::string& message, size_t offset, uint64_t committed);
+  static void set_committed(std::string& message, size_t offset, uint64_t committed) {
+    object::PlaceWriter(message.data() + offset).fixed64(committed);
+  }
 };
 
 }  // namespace quorate::coordinator

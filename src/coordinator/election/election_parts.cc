@@ -27,11 +27,9 @@ std::vector<object::NodeId> ShardElectionParts::voters_of(uint64_t group) const 
   return voters;
 }
 
-void ShardElectionParts::call(
-    const object::NodeId& node, const ElectionRequest& request, uint64_t timeout_us,
-    std::move_only_function<void(cluster::PeerCalls::Response)> done) const {
+void ShardElectionParts::send(const object::NodeId& node, std::string_view body,
+                              uint64_t timeout_us, cluster::PeerCalls::Done done) const {
   constexpr auto kService = cluster::PeerService::election;
-  const std::string body = encode_election_request(request);
   if (node == view->self_id()) {
     repair.calls.call_locally(kService, body, timeout_us, std::move(done));
   } else {

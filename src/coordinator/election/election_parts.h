@@ -81,8 +81,14 @@ struct ShardElectionParts {
   // Returns the voters of a current or closing group, in ascending order, and otherwise none.
   std::vector<object::NodeId> voters_of(uint64_t group) const;
   // Sends a request, perhaps to this node. `timeout_us` counts while the node is healthy.
-  void call(const object::NodeId& node, const ElectionRequest& request, uint64_t timeout_us,
-            std::move_only_function<void(cluster::PeerCalls::Response)> done) const;
+  template <class Request>
+  void call(const object::NodeId& node, uint64_t group, Request request, uint64_t timeout_us,
+            auto done) const {
+    send(node, wire::encode(InGroup{group, std::move(request)}), timeout_us,
+         cluster::decoding<typename Request::Response>(std::move(done)));
+  }
+  void send(const object::NodeId& node, std::string_view body, uint64_t timeout_us,
+            cluster::PeerCalls::Done done) const;
 };
 
 enum class Phase : uint8_t {
@@ -130,10 +136,8 @@ struct ElectionParts {
     return view().has_one_coordinator() ? spdlog::level::info : spdlog::level::debug;
   }
   // Sends a request of this group.
-  void call(const object::NodeId& node, decltype(ElectionRequest::fields) fields,
-            uint64_t timeout_us,
-            std::move_only_function<void(cluster::PeerCalls::Response)> done) const {
-    shard.call(node, {id(), std::move(fields)}, timeout_us, std::move(done));
+  void call(const object::NodeId& node, auto request, uint64_t timeout_us, auto done) const {
+    shard.call(node, id(), std::move(request), timeout_us, std::move(done));
   }
   // A group does not wait for voters that are given up. If they are most of its voters, the
   // others decide with what they have, so that their slots can move to new replicas.

@@ -27,6 +27,50 @@ auto when_all_succeed(size_t calls, std::move_only_function<void(bool)> done) {
   };
 }
 
+// ---- requests of other nodes
+
+using cluster::Responder;
+
+void serve(Group& group, const NodeId& from, const VoteRequest& request, Responder<Vote> reply) {
+  Vote given = group.voter().vote(from, request);
+  if (!given.is_granted || request.ballot == Ballot()) return reply(given);
+  group.parts().shard.coordinator.when_synced([reply, vote = std::move(given)] { reply(vote); });
+}
+
+void serve(Group& group, const NodeId& from, ShareRequest request, Responder<bool> reply) {
+  group.share(from, std::move(request), reply);
+}
+
+void serve(Group& group, const NodeId& from, InstallRequest request,
+           Responder<Installation> reply) {
+  group.voter().install(from, std::move(request), reply);
+}
+
+void serve(Group& group, const NodeId& from, const ReceiptRequest& request,
+           Responder<ReceiptResponse> reply) {
+  group.receipts().serve(from, request, reply);
+}
+
+void serve(const Group& group, const NodeId& /*from*/, TermRequest /*request*/,
+           Responder<TermRequest::Response> reply) {
+  const TermLog* const log = group.served();
+  if (log == nullptr) return reply({});
+  reply({log->term(), log->committed()});
+}
+
+void serve(Group& group, const NodeId& /*from*/, const BarrierRequest& request,
+           Responder<uint64_t> reply) {
+  group.commit_barrier(request.term, [reply](std::optional<uint64_t> turn) {
+    if (!turn) return reply.refuse();
+    reply(*turn);
+  });
+}
+
+void serve(Group& group, const NodeId& /*from*/, const ClosureRequest& request,
+           Responder<Vote> reply) {
+  reply(group.exchange_closure(request));
+}
+
 }  // namespace
 
 Elections::Elections(ElectionHost& host, const repair::RepairParts& repair,
@@ -36,7 +80,14 @@ Elections::Elections(ElectionHost& host, const repair::RepairParts& repair,
       leases_(parts_),
       receipt_client_(parts_) {
   parts_.leases_end_us = parts_.now_us() + TermLeases::kLeaseUs;
-  repair.calls.serve(cluster::PeerService::election, std::bind_front(&Elections::serve, this));
+  repair.calls.serve<InGroup<VoteRequest>, InGroup<ShareRequest>, InGroup<InstallRequest>,
+                     InGroup<ReceiptRequest>, InGroup<TermRequest>, InGroup<BarrierRequest>,
+                     InGroup<ClosureRequest>>([this](const NodeId& from, auto message, auto reply) {
+    if (parts_.view == nullptr) return;
+    Group* const group = groups_.find(message.group);
+    if (group == nullptr) return reply.refuse();
+    serve(*group, from, std::move(message.request), reply);
+  });
 }
 
 void Elections::set_view(std::shared_ptr<const cluster::ClusterView> view) {
@@ -371,43 +422,6 @@ void Elections::confirm_terms_with(const NodeId& node) {
 
 void Elections::doubt_terms() {
   for (Group* const group : groups_.working()) group->doubt_term();
-}
-
-// ---- requests of other nodes
-
-void Elections::serve(const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
-  auto request = decode_election_request(body);
-  if (!request || parts_.view == nullptr) return;
-  Group* const group = groups_.find(request->group);
-  if (group == nullptr) return reply({});
-  if (const auto* const asked = std::get_if<VoteRequest>(&request->fields)) {
-    const Vote given = group->voter().vote(from, *asked);
-    if (!given.is_granted || asked->ballot == Ballot()) return reply(encode_vote(given));
-    return parts_.coordinator.when_synced(
-        [reply, response = encode_vote(given)] { reply(response); });
-  }
-  if (const auto* const closure = std::get_if<ClosureRequest>(&request->fields)) {
-    return reply(encode_vote(group->exchange_closure(*closure)));
-  }
-  if (auto* const install = std::get_if<InstallRequest>(&request->fields)) {
-    return group->voter().install(from, std::move(*install), reply);
-  }
-  if (auto* const access = std::get_if<ShareRequest>(&request->fields)) {
-    return group->share(from, std::move(*access), reply);
-  }
-  if (const auto* const for_receipt = std::get_if<ReceiptRequest>(&request->fields)) {
-    return group->receipts().serve(from, *for_receipt, reply);
-  }
-  if (const auto* const barrier = std::get_if<BarrierRequest>(&request->fields)) {
-    return group->commit_barrier(barrier->term, [reply](std::optional<uint64_t> turn) {
-      std::string response;
-      if (turn) object::ByteWriter(response).varint(*turn);
-      reply(response);
-    });
-  }
-  const TermLog* const log = group->served();
-  reply(encode_term_response(log == nullptr ? TermResponse()
-                                            : TermResponse{log->term(), log->committed()}));
 }
 
 }  // namespace quorate::coordinator

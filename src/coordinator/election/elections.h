@@ -166,7 +166,6 @@ class Elections final : public Terms {
   }
   void tick();
   void notify_change() const;
-  void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
 
   ShardElectionParts parts_;
   GroupTable groups_;

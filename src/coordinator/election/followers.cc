@@ -84,9 +84,8 @@ void Followers::send(size_t index) {
     });
   }
   auto done = [weak = weak_from_this(), &loop = parts_.loop(), index,
-               committed](cluster::PeerCalls::Response response) {
-    auto result = Installation::failed;
-    if (response && response->size() == 1) result = static_cast<Installation>(response->front());
+               committed](cluster::CallResult<Installation> response) {
+    Installation result = response.value_or(Installation::failed);
     if (result > Installation::superseded) result = Installation::failed;
     loop.post([weak, index, committed, result] {
       if (const auto self = weak.lock()) self->on_response(index, committed, result);

@@ -172,8 +172,7 @@ void Group::spread_closure() {
   for (const NodeId& voter : parts_.voters()) {
     if (voter == parts_.view().self_id() || !parts_.responds(voter)) continue;
     parts_.call(voter, ClosureRequest{standing().closed}, kClosureSpreadUs,
-                [this, voter](cluster::PeerCalls::Response response) {
-                  const auto vote = response ? decode_vote(voter, *response) : std::nullopt;
+                [this](const cluster::CallResult<Vote>& vote) {
                   if (vote) exchange_closure({vote->standing.closed});
                 });
   }
@@ -468,10 +467,8 @@ void Group::request_barrier(const Ballot& term, ReplicaRecovery::BarrierDone don
   if (term.node == parts_.view().self_id()) return commit_barrier(term, std::move(done));
   if (!parts_.is_healthy(term.node)) return done(std::nullopt);
   parts_.call(term.node, BarrierRequest{term}, kBarrierTimeoutUs,
-              [done = std::move(done)](cluster::PeerCalls::Response response) mutable {
-                object::ByteReader in(response.value_or(std::string_view()));
-                const uint64_t turn = in.varint();
-                done(in.finished() ? std::optional(turn) : std::nullopt);
+              [done = std::move(done)](cluster::CallResult<uint64_t> turn) mutable {
+                done(turn ? std::optional(*turn) : std::nullopt);
               });
 }
 
@@ -482,8 +479,7 @@ bool Group::shares_with(const NodeId& node, uint16_t slot) const {
 }
 
 // The requester is a follower of this node, or a candidate that has this node's promise.
-void Group::share(const NodeId& with, ShareRequest request, cluster::PeerCalls::Reply reply) {
-  const auto respond = [reply](bool is_granted) { reply(is_granted ? "\1" : ""); };
+void Group::share(const NodeId& with, ShareRequest request, cluster::Responder<bool> respond) {
   const auto is_other_member = [this](const NodeId& node) {
     return node != parts_.view().self_id() && parts_.view().find(node) != ClusterView::kNobody;
   };

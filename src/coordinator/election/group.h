@@ -126,7 +126,7 @@ class Group {
 
   // ---- other replicas
   void confirm_term_with(const object::NodeId& node);
-  void share(const object::NodeId& with, ShareRequest request, cluster::PeerCalls::Reply reply);
+  void share(const object::NodeId& with, ShareRequest request, cluster::Responder<bool> respond);
   // Whether the node may have this replica's keys, as far as damage is concerned.
   bool shares_with(const object::NodeId& node, uint16_t slot) const;
   // Commits an empty turn, if this node serves the term.

@@ -24,9 +24,9 @@ Async<std::vector<Vote>> ask_for_closure(const ShardElectionParts& shard, uint64
   const auto votes = std::make_shared<std::vector<Vote>>();
   const auto open = std::make_shared<size_t>(voters.size());
   for (const NodeId& voter : voters) {
-    shard.call(voter, {group, request}, kClosureTimeoutUs,
-               [=, set = responded.setter()](cluster::PeerCalls::Response response) {
-                 const auto vote = response ? decode_vote(voter, *response) : std::nullopt;
+    shard.call(voter, group, request, kClosureTimeoutUs,
+               [=, set = responded.setter()](cluster::CallResult<Vote> vote) {
+                 if (vote) vote->voter = voter;
                  if (vote && vote->is_granted) set({*vote});
                  if (vote) votes->push_back(*vote);
                  if (--*open == 0) set(*votes);

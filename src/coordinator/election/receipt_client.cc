@@ -85,8 +85,7 @@ void ReceiptClient::ask_for_term(uint64_t group, const object::NodeId& coordinat
                                  std::move_only_function<void()> done) {
   Sender& sender = senders_[group];
   sender.asked_us = parts_.now_us();
-  auto learn = [&sender, done = std::move(done)](cluster::PeerCalls::Response bytes) mutable {
-    const auto served = bytes ? decode_term_response(*bytes) : std::nullopt;
+  auto learn = [&sender, done = std::move(done)](const auto& served) mutable {
     if (served && served->term != Ballot()) {
       sender.term = served->term;
       sender.position = served->committed;
@@ -95,7 +94,7 @@ void ReceiptClient::ask_for_term(uint64_t group, const object::NodeId& coordinat
     }
     done();
   };
-  parts_.call(coordinator, {group, TermRequest()}, kReceiptCallUs, std::move(learn));
+  parts_.call(coordinator, group, TermRequest(), kReceiptCallUs, std::move(learn));
 }
 
 bool ReceiptClient::has_majority(uint64_t group) const {
@@ -167,10 +166,10 @@ std::vector<object::NodeId> ReceiptClient::voters_to_ask(uint64_t group) const {
 runtime::Async<ReceiptResponse> ReceiptClient::ask_for_receipt(Claim claim, object::NodeId voter) {
   const ReceiptRequest request{claim.term, claim.id.sender, claim.id.number, claim.since};
   runtime::Future<ReceiptResponse> response(parts_.loop());
-  auto done = [set = response.setter()](cluster::PeerCalls::Response bytes) {
-    set((bytes ? decode_receipt_response(*bytes) : std::nullopt).value_or(ReceiptResponse()));
+  auto done = [set = response.setter()](cluster::CallResult<ReceiptResponse> result) {
+    set(std::move(result).value_or(ReceiptResponse()));
   };
-  parts_.call(voter, {claim.id.group, request}, kReceiptCallUs, std::move(done));
+  parts_.call(voter, claim.id.group, request, kReceiptCallUs, std::move(done));
   co_return co_await response;
 }
 

@@ -1,45 +1,18 @@
 #include "quorate/coordinator/election/receipt_log.h"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 namespace quorate::coordinator {
 
-void ReceiptRecord::encode(std::string& records) const {
-  std::array<char, 3 * object::PlaceWriter::kVarintBytesMax> head{};
-  object::PlaceWriter out(head.data());
-  out.varint(number);
-  out.varint(index);
-  out.varint(reply.size());
-  records.append(head.data(), out.end());
-  records += reply;
-}
-
-ReceiptRecord ReceiptRecord::decode(object::ByteReader& in) {
-  return {in.varint(), in.varint(), in.sized()};
-}
-
 bool ReceiptRecord::collect(std::string_view records, uint64_t number, RecordedReplies& replies) {
   const size_t before = replies.size();
   for (object::ByteReader in(records); in.remaining() != 0;) {
-    const ReceiptRecord record = decode(in);
+    const ReceiptRecord record = wire::read<ReceiptRecord>(in);
     const bool is_next = in.ok() && record.number == number && record.index == replies.size();
     if (is_next) replies.emplace_back(record.reply);
   }
   return replies.size() != before;
-}
-
-void ReceiptSection::encode(std::string& sections) const {
-  object::ByteWriter out(sections);
-  out.fixed64(sender);
-  out.varint(first_open);
-  out.varint(last_number);
-  out.sized(records);
-}
-
-ReceiptSection ReceiptSection::decode(object::ByteReader& in) {
-  return {in.fixed64(), in.varint(), in.varint(), in.sized()};
 }
 
 void ReceiptLog::limit_forgotten(uint64_t turn) {
@@ -50,7 +23,7 @@ void ReceiptLog::append(uint64_t turn, uint64_t previous, std::string_view secti
   if (turn <= to_) return;
   if (std::exchange(to_, turn) != previous) from_ = previous;
   for (object::ByteReader in(sections); in.remaining() != 0;) {
-    const ReceiptSection section = ReceiptSection::decode(in);
+    const ReceiptSection section = wire::read<ReceiptSection>(in);
     if (!in.ok()) {
       from_ = turn;
       break;

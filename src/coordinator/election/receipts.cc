@@ -25,7 +25,7 @@ constexpr uint64_t kPendingRequestTimeoutUs = 500'000;
 struct Receipts::PendingRequest {
   object::NodeId from;
   ReceiptRequest request;
-  cluster::PeerCalls::Reply reply;
+  cluster::Responder<ReceiptResponse> reply;
   uint64_t deadline_us = 0;
 };
 
@@ -66,7 +66,7 @@ void Receipts::record(const ReceiptId& id, size_t index, std::string_view reply,
   const size_t read_bytes_max = sender.records.size() > kUnsentBytesMax ? 0 : kReadReplyBytesMax;
   if (reply.size() > (is_write ? kWriteReplyBytesMax : read_bytes_max)) reply = {};
   if (sender.last_number == 0) unsent_.push_back(id.sender);
-  ReceiptRecord{id.number, index, reply}.encode(sender.records);
+  wire::append(sender.records, ReceiptRecord{id.number, index, reply});
   sender.last_number = std::max(sender.last_number, id.number);
   if (sender.records.size() > std::max(sender.prune_at_bytes, kPrunedBytesMin)) prune(sender);
 }
@@ -74,8 +74,8 @@ void Receipts::record(const ReceiptId& id, size_t index, std::string_view reply,
 void Receipts::prune(Sender& sender) {
   std::string needed;
   for (object::ByteReader in(sender.records); in.remaining() != 0;) {
-    const ReceiptRecord record = ReceiptRecord::decode(in);
-    if (record.number >= sender.first_open) record.encode(needed);
+    const ReceiptRecord record = wire::read<ReceiptRecord>(in);
+    if (record.number >= sender.first_open) wire::append(needed, record);
   }
   sender.records = std::move(needed);
   sender.prune_at_bytes = 2 * sender.records.size();
@@ -93,7 +93,8 @@ void Receipts::attach(TurnHeader& header, bool is_strict) {
     Sender& sender = senders_[id];
     if (sender.last_number >= sender.first_open && !sender.records.empty() &&
         round_ == header.ballot.round) {
-      ReceiptSection{id, sender.first_open, sender.last_number, sender.records}.encode(sections_);
+      wire::append(sections_,
+                   ReceiptSection{id, sender.first_open, sender.last_number, sender.records});
     }
     if (sender.records.capacity() > 2 * kPrunedBytesMin) sender.records = std::string();
     sender.records.clear();
@@ -124,7 +125,7 @@ void Receipts::keep_decided(ReceiptLog log) {
 }
 
 void Receipts::serve(const object::NodeId& from, const ReceiptRequest& request,
-                     cluster::PeerCalls::Reply reply) {
+                     cluster::Responder<ReceiptResponse> reply) {
   if (request.term == parts_.state.standing().promised &&
       is_of_term({.round = request.term.round})) {
     sender_of(request.sender, request.term.round).withdrawn.insert(request.number);
@@ -142,7 +143,7 @@ void Receipts::end_turn(const TermLog* served) {
   for (const PendingRequest& pending : std::exchange(pending_requests_, {})) {
     const auto response = response_to(pending, served, first_pending_turn);
     if (response || now_us >= pending.deadline_us) {
-      pending.reply(encode_receipt_response(response.value_or(ReceiptResponse())));
+      pending.reply(response.value_or(ReceiptResponse()));
     } else {
       pending_requests_.push_back(pending);
     }

@@ -120,10 +120,9 @@ Async<void> TailRepair::apply_staged(AdoptedTail tail, repair::StagedKeys keys,
 
 Async<Status> TailRepair::request_access(NodeId source, ShareRequest request) {
   runtime::Future<bool> granted(parts_.loop());
-  parts_.call(source, std::move(request), kAccessTimeoutUs,
-              [set = granted.setter()](cluster::PeerCalls::Response response) {
-                set(response && *response == "\1");
-              });
+  parts_.call(
+      source, std::move(request), kAccessTimeoutUs,
+      [set = granted.setter()](cluster::CallResult<bool> result) { set(result.value_or(false)); });
   const bool is_granted = co_await granted;
   if (!is_granted) co_return runtime::fail("a replica is not ready to send its keys");
   co_return Status();

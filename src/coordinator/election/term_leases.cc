@@ -4,10 +4,8 @@
 #include <boost/container/small_vector.hpp>
 #include <functional>
 #include <map>
-#include <string>
 #include <utility>
 
-#include "quorate/object/codec.h"
 #include "quorate/runtime/mutants.h"
 
 #include "coordinator/election/group.h"
@@ -22,8 +20,7 @@ constexpr uint64_t kLeaseHeldUs = TermLeases::kLeaseUs / 100 * 99;
 }  // namespace
 
 TermLeases::TermLeases(const ShardElectionParts& parts) : parts_(parts) {
-  parts.repair.calls.serve(cluster::PeerService::term_lease,
-                           std::bind_front(&TermLeases::serve, this));
+  parts.repair.calls.serve<Request>(std::bind_front(&TermLeases::serve, this));
 }
 
 // ---- at the coordinator
@@ -78,29 +75,22 @@ void TermLeases::renew() {
 }
 
 void TermLeases::request(const object::NodeId& voter, std::vector<Entry> entries) {
-  std::string body;
-  object::ByteWriter out(body);
-  for (const Entry& entry : entries) {
-    out.fixed64(entry.term.group);
-    out.varint(entry.term.round);
-    out.byte(entry.renews ? 1 : 0);
-  }
+  const Request request{{entries}};
   const uint64_t requested_us = parts_.loop().clock().latest_us();
-  auto done = [this, voter, requested_us,
-               entries = std::move(entries)](cluster::PeerCalls::Response response) {
-    if (!response || response->size() != entries.size()) return;
+  auto done = [this, voter, requested_us, entries = std::move(entries)](const auto& response) {
+    if (!response || response->elements.size() != entries.size()) return;
     for (size_t i = 0; i < entries.size(); ++i) {
       Group& group = *parts_.groups.find(entries[i].term.group);
       if (has_given_up_ || group.served_term() != entries[i].term) continue;
-      if ((*response)[i] == 1) {
+      if (response->elements[i]) {
         note_grant(group, voter, requested_us);
       } else {
         group.confirm_term_with(voter);  // Without writes, nothing else shows that it was deposed.
       }
     }
   };
-  parts_.repair.calls.call(voter, cluster::PeerService::term_lease, body,
-                           cluster::CallTimeout::while_healthy(kLeaseUs), std::move(done));
+  parts_.repair.calls.call(voter, request, cluster::CallTimeout::while_healthy(kLeaseUs),
+                           std::move(done));
 }
 
 void TermLeases::note_grant(Group& group, const object::NodeId& voter,
@@ -139,20 +129,18 @@ bool TermLeases::grant(Group& group, const object::NodeId& to) const {
   return true;
 }
 
-void TermLeases::serve(const object::NodeId& from, std::string_view body,
-                       cluster::PeerCalls::Reply reply) {
-  std::string response;
-  for (object::ByteReader in(body); !in.finished();) {
-    Group* const group = parts_.groups.find(in.fixed64());
-    const Ballot term{in.varint(), from};
-    const bool renews = in.byte() == 1;
-    if (!in.ok()) return;
+void TermLeases::serve(const object::NodeId& from, const Request& request,
+                       cluster::Responder<Request::Response> reply) {
+  Request::Response response;
+  for (const auto& [id, renews] : request.elements) {
+    Group* const group = parts_.groups.find(id.group);
+    const Ballot term{id.round, from};
     const bool is_granted =
         renews && group != nullptr && group->standing().promised == term && grant(*group, from);
     if (!renews && group != nullptr && group->lease().granted_to == term) {
       group->lease().granted_until_us = 0;
     }
-    response += is_granted ? '\1' : '\0';
+    response.elements.push_back(is_granted);
   }
   reply(response);
 }

@@ -5,14 +5,10 @@
 // While enough voters have granted a lease, no other node can have a write acknowledged, so the
 // coordinator reads its settled slots without a quorum.
 //
-//   request  = (group fixed64, round varint, 1 u8 to renew or 0 u8 to release) …
-//   response = 1 u8 for each lease that is renewed, and otherwise 0 u8
-//
 // Thread: the shard's. Units: microseconds.
 #pragma once
 
 #include <cstdint>
-#include <string_view>
 #include <vector>
 
 #include "quorate/cluster/peer_calls.h"
@@ -71,7 +67,14 @@ class TermLeases {
  private:
   struct Entry {
     TermId term;
-    bool renews = false;
+    bool renews = false;  // Otherwise it releases the lease.
+    void fields(this auto& self, auto& io) {
+      io(wire::fixed(self.term.group), self.term.round, self.renews);
+    }
+  };
+  struct Request : wire::List<Entry> {
+    static constexpr auto kService = cluster::PeerService::term_lease;
+    using Response = wire::List<bool>;  // whether each lease is renewed
   };
 
   unsigned grants_needed() const;
@@ -79,7 +82,8 @@ class TermLeases {
   void request(const object::NodeId& voter, std::vector<Entry> entries);
   void note_grant(Group& group, const object::NodeId& voter, uint64_t requested_us) const;
   void update(Group& group) const;
-  void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
+  void serve(const object::NodeId& from, const Request& request,
+             cluster::Responder<Request::Response> reply);
 
   const ShardElectionParts& parts_;
   std::vector<TermId> requested_;  // in the last round

@@ -168,15 +168,15 @@ bool Voter::accepts_loose_change(const object::Change& change, const object::Nod
 // ---- terms
 
 void Voter::install(const object::NodeId& from, InstallRequest request,
-                    cluster::PeerCalls::Reply reply) {
+                    cluster::Responder<Installation> reply) {
   const Ballot ballot = request.term;
   if (!parts_.takes_part() || ballot.node != from || may_have_forgotten_promises() ||
       (recovery_.awaits_term() && !std::exchange(has_requested_records_, true))) {
-    return reply.with_byte(Installation::failed);
+    return reply(Installation::failed);
   }
   if (ballot > promised()) promise(ballot);
   if (!standing().is_active || ballot != standing().promised) {
-    return reply.with_byte(Installation::superseded);
+    return reply(Installation::superseded);
   }
   receipts_.note_last_turn(ballot, request.last_turn);
   if (request.stage != InstallRequest::Stage::proposed) note_committed(request.committed);
@@ -191,7 +191,7 @@ void Voter::install(const object::NodeId& from, InstallRequest request,
   recovery_.follow(ballot);
   const bool is_complete = standing().complete == ballot;
   parts_.shard.coordinator.after_journal([reply, is_complete] {
-    reply.with_byte(is_complete ? Installation::complete : Installation::installed);
+    reply(is_complete ? Installation::complete : Installation::installed);
   });
 }
 
@@ -286,7 +286,7 @@ void Voter::finish_installation(const InstallRequest& request, bool is_complete)
 void Voter::respond_to_installation(Installation result) {
   if (waiting_.empty()) return;
   parts_.shard.coordinator.after_journal([replies = std::exchange(waiting_, {}), result] {
-    for (const cluster::PeerCalls::Reply& reply : replies) reply.with_byte(result);
+    for (const cluster::Responder<Installation>& reply : replies) reply(result);
   });
 }
 
@@ -294,8 +294,9 @@ Async<std::optional<Vote>> ask_for_standing(const ElectionParts& parts, object::
                                             uint64_t timeout_us) {
   runtime::Future<std::optional<Vote>> vote(parts.loop());
   parts.call(voter, VoteRequest{{}, !parts.is_current()}, timeout_us,
-             [voter, set = vote.setter()](cluster::PeerCalls::Response response) {
-               set(response ? decode_vote(voter, *response) : std::nullopt);
+             [voter, set = vote.setter()](cluster::CallResult<Vote> given) {
+               if (given) given->voter = voter;
+               set(given ? std::optional(*std::move(given)) : std::nullopt);
              });
   co_return co_await vote;
 }

@@ -46,7 +46,8 @@ class Voter {
   // Returns the vote for this node or another one. If the request has a ballot and the vote is
   // granted, the caller must sync the journal before anyone relies on it.
   Vote vote(const object::NodeId& candidate, const VoteRequest& request);
-  void install(const object::NodeId& from, InstallRequest request, cluster::PeerCalls::Reply reply);
+  void install(const object::NodeId& from, InstallRequest request,
+               cluster::Responder<Installation> reply);
   Acceptance check(const TurnHeader& header);
   // REQUIRES: check() has just accepted the turn, and its changes are applied at once.
   void accept(const TurnHeader& header);
@@ -92,7 +93,7 @@ class Voter {
   // A replica that may have forgotten intents has refused an installation, so the next one has
   // them.
   bool has_requested_records_ = false;
-  std::vector<cluster::PeerCalls::Reply> waiting_;  // for the end of the installation
+  std::vector<cluster::Responder<Installation>> waiting_;  // for the end of the installation
 };
 
 // Returns another voter's response to a request without a ballot, which binds it to nothing.

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "quorate/cluster/data_format.h"
-#include "quorate/object/codec.h"
 #include "quorate/storage/store/key_pools.h"
 #include "quorate/storage/value/stored_object.h"
 
@@ -17,30 +16,37 @@ constexpr uint64_t kEvictionTimeoutUs = 3'000'000;
 // A failed request counts as pending for this long. Otherwise the replica would repeat it at once.
 constexpr uint64_t kEvictionRetryUs = 10'000;
 
-void write_key_use(object::ByteWriter& out, const storage::KeyUse& use) {
-  out.varint(use.count);
-  out.varint(use.idle_s);
-}
-
-storage::KeyUse read_key_use(object::ByteReader& in) {
-  const auto count = static_cast<uint32_t>(in.varint());
-  return {count, static_cast<uint32_t>(in.varint())};
-}
-
 }  // namespace
 
+struct EvictionRequests::Victim {
+  wire::KeyName key;
+  storage::EvictionReason reason = {};
+  storage::KeyUse use;
+  void fields(this auto& self, auto& io) {
+    io(self.key, self.reason, self.use.count, self.use.idle_s);
+  }
+};
+
+struct EvictionRequests::Outcome : storage::EvictionResponse {
+  void fields(this auto& self, auto& io) { io(self.outcome, self.use.count, self.use.idle_s); }
+};
+
+struct EvictionRequests::Victims : wire::List<Victim> {
+  static constexpr auto kService = cluster::PeerService::eviction_request;
+  using Response = wire::List<Outcome>;  // in the order of the victims
+};
+
 struct EvictionRequests::Served {
-  cluster::PeerCalls::Reply reply;
-  std::vector<storage::EvictionResponse> responses = {};
+  cluster::Responder<Victims::Response> reply;
+  std::vector<Outcome> responses = {};
   size_t open = 1;  // the loads of cold keys, and the loop that starts them
 };
 
 EvictionRequests::EvictionRequests(cluster::PeerCalls& calls, ShardCoordinator& coordinator,
                                    const CatchUp& catch_up)
     : calls_(calls), coordinator_(coordinator), store_(coordinator.store()), catch_up_(catch_up) {
-  calls_.serve(cluster::PeerService::eviction_request,
-               [this](const object::NodeId&, std::string_view body,
-                      cluster::PeerCalls::Reply reply) { serve(body, reply); });
+  calls_.serve<Victims>(
+      [this](const object::NodeId&, const Victims& victims, auto reply) { serve(victims, reply); });
 }
 
 EvictionRequests::~EvictionRequests() { store_.removals().set_requester(nullptr); }
@@ -74,33 +80,26 @@ void EvictionRequests::end_turn() {
 }
 
 void EvictionRequests::send(const object::NodeId& to, Batch batch) {
-  std::string body;
-  object::ByteWriter out(body);
-  for (const Open& open : batch) {
-    const storage::EvictionRequest& request = open.request;
-    out.varint(request.key().location());
-    out.sized(request.name);
-    out.byte(std::to_underlying(request.reason));
-    write_key_use(out, request.use);
+  Victims victims;
+  for (const auto& [request, written, deadline_us] : batch) {
+    victims.elements.push_back({wire::KeyName::of(request.key()), request.reason, request.use});
   }
-  calls_.call(to, cluster::PeerService::eviction_request, body,
-              cluster::CallTimeout::while_healthy(kEvictionTimeoutUs),
-              [this, batch = std::move(batch)](cluster::PeerCalls::Response response) mutable {
-                receive(batch, response.value_or(""));
+  calls_.call(to, victims, cluster::CallTimeout::while_healthy(kEvictionTimeoutUs),
+              [this, batch = std::move(batch)](const auto& response) mutable {
+                receive(batch, response.value_or(Victims::Response()).elements);
               });
 }
 
 // A key that the response does not cover has failed.
-void EvictionRequests::receive(Batch& batch, std::string_view response) {
+void EvictionRequests::receive(Batch& batch, std::span<const Outcome> outcomes) {
   const bool had_failed = !failed_.empty();
-  object::ByteReader in(response);
   const uint64_t now_us = coordinator_.loop().clock().monotonic_us();
-  for (Open& open : batch) {
-    const auto outcome = static_cast<EvictionOutcome>(in.byte());
-    const storage::KeyUse use = read_key_use(in);
-    if (in.ok() && outcome == EvictionOutcome::vetoed) {
-      store_.pools().end_request(open.request, {outcome, use});
-    } else if (in.ok() && outcome == EvictionOutcome::evicted) {
+  for (size_t i = 0; i < batch.size(); ++i) {
+    Open& open = batch[i];
+    const Outcome response = i < outcomes.size() ? outcomes[i] : Outcome();
+    if (response.outcome == EvictionOutcome::vetoed) {
+      store_.pools().end_request(open.request, response);
+    } else if (response.outcome == EvictionOutcome::evicted) {
       open.deadline_us = now_us + kEvictionTimeoutUs;
       evicted_.push_back(std::move(open));
     } else {
@@ -130,26 +129,22 @@ void EvictionRequests::end_removed() {
 
 // ---- the coordinator
 
-// The rest of a malformed request is skipped.
-void EvictionRequests::serve(std::string_view body, cluster::PeerCalls::Reply reply) {
+void EvictionRequests::serve(const Victims& victims, cluster::Responder<Victims::Response> reply) {
   const storage::StoreShape& shape = store_.shape();
   const auto served = std::make_shared<Served>(reply);
-  for (object::ByteReader in(body); in.remaining() != 0;) {
-    const uint64_t location = in.varint();
-    const auto key = object::Key::at(location, in.sized(), shape.hash_seed);
-    const auto reason = static_cast<storage::EvictionReason>(in.byte());
-    const storage::KeyUse use = read_key_use(in);
-    if (!in.ok() || key.db >= shape.databases || !shape.owns(key.slot)) break;
+  for (const auto& [name, reason, use] : victims.elements) {
+    const object::Key key = name.key(shape.hash_seed);
+    if (key.db >= shape.databases || !shape.owns(key.slot)) break;
     const size_t index = served->responses.size();
     if (!store_.needs_load(key)) {
-      served->responses.push_back(store_.pools().serve_request(key, reason, use));
+      served->responses.push_back({store_.pools().serve_request(key, reason, use)});
       continue;
     }
     served->responses.emplace_back();
     ++served->open;
     storage::EvictionRequest cold{std::string(key.name), key.hash, key.slot, key.db, reason, use};
     store_.load(key, [this, served, index, cold = std::move(cold)](const runtime::Status&) {
-      served->responses[index] = store_.pools().serve_request(cold.key(), cold.reason, cold.use);
+      served->responses[index] = {store_.pools().serve_request(cold.key(), cold.reason, cold.use)};
       respond_if_complete(*served);
     });
   }
@@ -158,14 +153,9 @@ void EvictionRequests::serve(std::string_view body, cluster::PeerCalls::Reply re
 
 void EvictionRequests::respond_if_complete(Served& served) {
   if (--served.open != 0) return;
-  std::string body;
-  object::ByteWriter out(body);
-  for (const storage::EvictionResponse& response : served.responses) {
-    out.byte(std::to_underlying(response.outcome));
-    write_key_use(out, response.use);
-  }
-  coordinator_.after_turn(coordinator_.loop(),
-                          [reply = served.reply, body = std::move(body)] { reply(body); });
+  coordinator_.after_turn(coordinator_.loop(), [served = std::move(served)] mutable {
+    served.reply({std::move(served.responses)});
+  });
 }
 
 }  // namespace quorate::coordinator

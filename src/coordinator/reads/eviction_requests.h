@@ -1,10 +1,6 @@
 // EvictionRequests carries the requests of a full replica to the coordinators of its victims, and
 // serves those of other replicas (storage/store/eviction_request.h).
 //
-//     request  = (location varint, key sized, reason u8, use) …
-//     response = (outcome u8, use) …                   one for each key, in the same order
-//     use      = count varint, idle seconds varint
-//
 // The requests of a turn form one batch for each coordinator. The replica counts a key as freed
 // until it has applied the removal, which can be later than the response. Thread: the shard's. See
 // docs/internals/eviction.md, "In a cluster".
@@ -13,8 +9,8 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <span>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "quorate/cluster/cluster_view.h"
@@ -45,6 +41,9 @@ class EvictionRequests final : private storage::EvictionRequester {
     uint64_t deadline_us = 0;  // when the wait for its removal ends
   };
   using Batch = std::vector<Open>;
+  struct Victim;
+  struct Victims;
+  struct Outcome;
   struct Served;
 
   // storage::EvictionRequester
@@ -52,10 +51,10 @@ class EvictionRequests final : private storage::EvictionRequester {
   void request(storage::EvictionRequest request) override;
 
   void send(const object::NodeId& to, Batch batch);
-  void receive(Batch& batch, std::string_view response);
+  void receive(Batch& batch, std::span<const Outcome> outcomes);
   void end_failed();
   void end_removed();
-  void serve(std::string_view body, cluster::PeerCalls::Reply reply);
+  void serve(const Victims& victims, cluster::Responder<wire::List<Outcome>> reply);
   void respond_if_complete(Served& served);
 
   cluster::PeerCalls& calls_;

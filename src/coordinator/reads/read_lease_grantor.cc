@@ -25,8 +25,7 @@ constexpr uint64_t kRevokeAgainUs = 20'000;
 // Terms start at a random number, so that those of an earlier incarnation never match.
 ReadLeaseGrantor::ReadLeaseGrantor(const ReadLeaseParts& parts)
     : parts_(parts), last_term_(parts.random.next() >> 1) {
-  parts_.calls.serve(cluster::PeerService::read_lease,
-                     std::bind_front(&ReadLeaseGrantor::serve, this));
+  parts_.calls.serve<LeaseRequest>(std::bind_front(&ReadLeaseGrantor::serve, this));
 }
 
 void ReadLeaseGrantor::set_view(std::shared_ptr<const ClusterView> view) {
@@ -52,21 +51,19 @@ void ReadLeaseGrantor::set_enabled(bool enabled) {
 
 // ---- granting
 
-void ReadLeaseGrantor::serve(const NodeId& from, std::string_view body,
-                             cluster::PeerCalls::Reply reply) {
-  const auto request = decode_lease_request(body);
-  if (!request) return;
+void ReadLeaseGrantor::serve(const NodeId& from, const LeaseRequest& request,
+                             cluster::Responder<LeaseResponse> reply) {
   LeaseResponse response;
-  if (find(from, request->released_term) != nullptr) end_term(from);
-  if (request->released_term != 0) return reply(encode(response));
-  if (!may_grant(from, *request)) {
+  if (find(from, request.released_term) != nullptr) end_term(from);
+  if (request.released_term != 0) return reply(response);
+  if (!may_grant(from, request)) {
     revoke(from);
-    return reply(encode(response));
+    return reply(response);
   }
-  pull(from, grantable(from, request->differing));
+  pull(from, grantable(from, request.differing));
   Holder& holder = extend(from);
   const object::ActorId actor = parts_.store.shape().actor;
-  grantable(from, request->wanted).for_each([&](uint16_t slot) {
+  grantable(from, request.wanted).for_each([&](uint16_t slot) {
     const object::CausalContext clock = parts_.store.clocks().clock(slot);
     const object::Dot last{actor, clock.last(actor)};
     response.slots.push_back({slot, last.n, clock_digest(clock, last, parts_.actors)});
@@ -76,7 +73,7 @@ void ReadLeaseGrantor::serve(const NodeId& from, std::string_view body,
   response.sequence = parts_.replicator.turn_of_last_change();
   response.committed = holder.notified = committed();
   response.actor = *parts_.actors.actor(actor);
-  reply(encode(response));
+  reply(response);
 }
 
 bool ReadLeaseGrantor::may_grant(const NodeId& to, const LeaseRequest& request) const {
@@ -165,15 +162,14 @@ void ReadLeaseGrantor::revoke(const NodeId& node) {
 
 // A call that fails at once leaves the holder in place, so callers may iterate over the holders.
 void ReadLeaseGrantor::send_revocation(const NodeId& node, uint64_t term) {
-  auto done = [this, node, term](cluster::PeerCalls::Response response) {
+  auto done = [this, node, term](const auto& response) {
     Holder* const holder = find(node, term);
     if (holder == nullptr) return;
     if (response) return end_term(node);
     parts_.loop.start_once(holder->retry, kRevokeAgainUs,
                            [this, node, term] { send_revocation(node, term); });
   };
-  parts_.calls.call(node, cluster::PeerService::read_lease_notice,
-                    encode(LeaseNotice{LeaseNotice::Kind::revoke}), kReadLeaseUs, std::move(done));
+  parts_.calls.call(node, LeaseNotice{LeaseNotice::Kind::revoke}, kReadLeaseUs, std::move(done));
 }
 
 // ---- commits
@@ -190,8 +186,7 @@ void ReadLeaseGrantor::notify_commit() {
   for (auto& [node, holder] : holders_) {
     if (holder.revoked || holder.notified >= sequence) continue;
     holder.notified = sequence;
-    parts_.calls.call(node, cluster::PeerService::read_lease_notice,
-                      encode(LeaseNotice{LeaseNotice::Kind::commit, holder.term, sequence}),
+    parts_.calls.call(node, LeaseNotice{LeaseNotice::Kind::commit, holder.term, sequence},
                       kReadLeaseUs, [](const auto&) {});
   }
 }

@@ -62,8 +62,7 @@ struct ReadLeaseHolder::Lease {
 };
 
 ReadLeaseHolder::ReadLeaseHolder(const ReadLeaseParts& parts) : parts_(parts) {
-  parts_.calls.serve(cluster::PeerService::read_lease_notice,
-                     std::bind_front(&ReadLeaseHolder::serve, this));
+  parts_.calls.serve<LeaseNotice>(std::bind_front(&ReadLeaseHolder::serve, this));
 }
 
 ReadLeaseHolder::~ReadLeaseHolder() = default;
@@ -179,15 +178,13 @@ void ReadLeaseHolder::request(Lease& lease) {
   lease.next_request_us = now + kReadLeaseRenewalUs;
   lease.requesting = true;
   auto done = [this, &lease, now, drops = lease.drops,
-               merges = lease.merges](cluster::PeerCalls::Response result) {
+               merges = lease.merges](cluster::CallResult<LeaseResponse> response) {
     lease.requesting = false;
-    auto response = result ? decode_lease_response(*result) : std::nullopt;
     if (!response || drops != lease.drops) return;
     if (merges == lease.merges) lease.all_pending = std::min(lease.all_pending, response->sequence);
     granted(lease, now, std::move(*response));
   };
-  parts_.calls.call(lease.grantor, cluster::PeerService::read_lease, encode(request), kReadLeaseUs,
-                    std::move(done));
+  parts_.calls.call(lease.grantor, request, kReadLeaseUs, std::move(done));
 }
 
 void ReadLeaseHolder::granted(Lease& lease, uint64_t requested_us, LeaseResponse response) {
@@ -210,8 +207,7 @@ void ReadLeaseHolder::release(Lease& lease) {
   const bool valid = parts_.loop.clock().monotonic_us() < lease.until_us;
   lease.drop();
   if (!valid) return;
-  parts_.calls.call(lease.grantor, cluster::PeerService::read_lease,
-                    encode(LeaseRequest{0, term, {}, {}}), kReadLeaseUs, [](const auto&) {});
+  parts_.calls.call(lease.grantor, LeaseRequest{0, term, {}, {}}, kReadLeaseUs, [](const auto&) {});
 }
 
 // ---- tracking the coordinator's commits
@@ -246,13 +242,11 @@ void ReadLeaseHolder::verify_new_slots(Lease& lease) {
   }
 }
 
-void ReadLeaseHolder::serve(const object::NodeId& from, std::string_view body,
-                            cluster::PeerCalls::Reply reply) {
-  const auto notice = decode_lease_notice(body);
-  if (!notice) return;
-  Lease* const lease = find(from, notice->term);
-  if (notice->kind == LeaseNotice::Kind::commit) {
-    if (lease != nullptr) commit(*lease, notice->sequence);
+void ReadLeaseHolder::serve(const object::NodeId& from, const LeaseNotice& notice,
+                            cluster::Responder<wire::Nothing> reply) {
+  Lease* const lease = find(from, notice.term);
+  if (notice.kind == LeaseNotice::Kind::commit) {
+    if (lease != nullptr) commit(*lease, notice.sequence);
   } else if (const auto at = leases_.find(from); at != leases_.end()) {
     at->second->drop();
   }

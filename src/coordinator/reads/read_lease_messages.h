@@ -1,38 +1,29 @@
 // The messages of the read lease protocol (docs/internals/leases.md, "Read leases").
 //
-//   request  = ring digest fixed64, released term varint, wanted slots, differing slots
-//   response = term varint, sequence varint, committed varint, actor, (slot, last dot, digest)…
-//   notice   = kind u8, term varint, sequence varint
-//
 // A replica sends requests to a coordinator, and the coordinator sends notices to its lease
-// holders. Decoding returns nothing for malformed input. Thread: any.
+// holders. Thread: any.
 #pragma once
 
 #include <cstdint>
-#include <optional>
-#include <string>
-#include <string_view>
 #include <vector>
 
+#include "quorate/cluster/peer_service.h"
 #include "quorate/object/causal_context.h"
 #include "quorate/object/dot.h"
 #include "quorate/object/slot_set.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::coordinator {
-
-// Requests a lease, or renews it.
-struct LeaseRequest {
-  uint64_t ring_digest = 0;
-  uint64_t released_term = 0;  // if not 0, the holder gives up this lease and requests nothing
-  object::SlotSet wanted;      // to be added to the lease
-  object::SlotSet differing;   // the coordinator should pull these from the replica
-};
 
 // A slot that was added to a lease, with the coordinator's slot clock at that moment.
 struct GrantedSlot {
   uint16_t slot = 0;
   uint64_t last_dot = 0;  // the last dot that the coordinator has issued
   uint64_t digest = 0;    // clock_digest()
+
+  void fields(this auto& self, auto& io) {
+    io(wire::slot(self.slot), self.last_dot, wire::fixed(self.digest));
+  }
 };
 
 struct LeaseResponse {
@@ -41,23 +32,42 @@ struct LeaseResponse {
   uint64_t committed = 0;
   object::Actor actor;
   std::vector<GrantedSlot> slots;
+
+  void fields(this auto& self, auto& io) {
+    io(self.term, self.sequence, self.committed, self.actor, wire::rest(self.slots));
+  }
+};
+
+// Requests a lease, or renews it.
+struct LeaseRequest {
+  static constexpr auto kService = cluster::PeerService::read_lease;
+  using Response = LeaseResponse;
+
+  uint64_t ring_digest = 0;
+  uint64_t released_term = 0;  // if not 0, the holder gives up this lease and requests nothing
+  object::SlotSet wanted;      // to be added to the lease
+  object::SlotSet differing;   // the coordinator should pull these from the replica
+
+  void fields(this auto& self, auto& io) {
+    io(wire::fixed(self.ring_digest), self.released_term, self.wanted, self.differing);
+  }
 };
 
 struct LeaseNotice {
+  static constexpr auto kService = cluster::PeerService::read_lease_notice;
+  using Response = wire::Nothing;
   enum class Kind : uint8_t {
     commit = 0,  // everything up to `sequence` has committed
     revoke = 2,  // the holder must give up its lease, whatever the term
   };
   Kind kind = Kind::commit;
   uint64_t term = 0, sequence = 0;
-};
 
-std::string encode(const LeaseRequest& request);
-std::string encode(const LeaseResponse& response);
-std::string encode(const LeaseNotice& notice);
-std::optional<LeaseRequest> decode_lease_request(std::string_view bytes);
-std::optional<LeaseResponse> decode_lease_response(std::string_view bytes);
-std::optional<LeaseNotice> decode_lease_notice(std::string_view bytes);
+  void fields(this auto& self, auto& io) {
+    io(self.kind, self.term, self.sequence);
+    io.require(self.kind == Kind::commit || self.kind == Kind::revoke);
+  }
+};
 
 // A hash of a slot clock that is the same on every node. It ignores the dots of `last.actor` that
 // follow `last`.

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/object/codec.h"
 #include "quorate/storage/store/key_pools.h"
 #include "quorate/storage/table/eviction.h"
 
@@ -19,6 +18,12 @@ constexpr size_t kUseBatchBytesMax = size_t{4} << 20;
 constexpr size_t kUseRequestBytes = size_t{32} << 10;
 constexpr uint64_t kUseTimeoutUs = 1'000'000;
 
+struct UseBatch : wire::List<UseReport> {
+  static constexpr auto kService = cluster::PeerService::use_report;
+  using Response = wire::Nothing;
+  size_t name_bytes = 0;  // It is not sent.
+};
+
 bool evicts_by_recency(const storage::KeyPool& pool) {
   return (pool.eviction().uses_lru() || pool.eviction().is_adaptive()) && pool.evicts();
 }
@@ -27,12 +32,10 @@ bool evicts_by_recency(const storage::KeyPool& pool) {
 
 UseReports::UseReports(runtime::Loop& loop, cluster::PeerCalls& calls, storage::ShardStore& store)
     : loop_(loop), calls_(calls), store_(store) {
-  calls_.serve(
-      cluster::PeerService::use_report,
-      [this](const object::NodeId&, std::string_view request, cluster::PeerCalls::Reply reply) {
-        receive(request);
-        reply({});
-      });
+  calls_.serve<UseBatch>([this](const object::NodeId&, const UseBatch& batch, auto reply) {
+    receive(batch.elements);
+    reply({});
+  });
 }
 
 UseReports::~UseReports() { store_.set_use_observer(nullptr); }
@@ -78,32 +81,27 @@ void UseReports::add(const object::Key& key, uint64_t uses, bool is_for_all) {
 
 void UseReports::send_batch() {
   using Place = cluster::ClusterView::Place;
-  std::vector<std::string> requests(view_->members().size());
+  std::vector<UseBatch> requests(view_->members().size());
   const auto send = [&](size_t place) {
-    std::string request;
-    request.swap(requests[place]);
-    calls_.call(view_->members()[place].id, cluster::PeerService::use_report, std::move(request),
+    calls_.call(view_->members()[place].id, std::exchange(requests[place], {}),
                 cluster::CallTimeout::while_healthy(kUseTimeoutUs), [](const auto&) {});
   };
   const bool to_regions = regions_ != nullptr && view_->regions().is_linked();
-  std::string report;
   for (const Use& use : batch_) {
-    report.clear();
-    object::ByteWriter out(report);
-    out.varint(use.location);
-    out.sized(std::string_view(names_).substr(use.name_offset, use.name_bytes));
-    out.varint(use.uses);
-    if (to_regions && use.is_for_all) regions_->report_use(use.slot, report);
+    const std::string_view name = std::string_view(names_).substr(use.name_offset, use.name_bytes);
+    const UseReport report{{use.location, name}, use.uses};
+    if (to_regions && use.is_for_all) regions_->report_use(use.slot, wire::encode(report));
     for (const Place place : view_->replicas(use.slot)) {
       if (place == view_->self() || !view_->member(place).healthy()) continue;
       if (!use.is_for_all && place != view_->coordinator(use.slot)) continue;
-      requests[place] += report;
-      if (requests[place].size() >= kUseRequestBytes) send(place);
+      requests[place].elements.push_back(report);
+      requests[place].name_bytes += name.size();
+      if (requests[place].name_bytes >= kUseRequestBytes) send(place);
     }
   }
   if (to_regions) regions_->send_uses();
   for (size_t place = 0; place < requests.size(); ++place) {
-    if (!requests[place].empty()) send(place);
+    if (!requests[place].elements.empty()) send(place);
   }
   batch_.clear();
   names_.clear();
@@ -115,16 +113,12 @@ void UseReports::send_batch() {
   prompt_keys_ = kPromptKeys + (has_lru ? kPromptKeysPerCreatedKey * created : 0);
 }
 
-// The rest of a malformed request is skipped.
-void UseReports::receive(std::string_view request) {
+void UseReports::receive(std::span<const UseReport> reported) {
   const storage::StoreShape& shape = store_.shape();
   std::vector<std::pair<object::Key, uint64_t>> reports;
-  for (object::ByteReader in(request); in.remaining() != 0;) {
-    const uint64_t location = in.varint();
-    const auto key = object::Key::at(location, in.sized(), shape.hash_seed);
-    const uint64_t uses = in.varint();
-    if (in.ok() && key.db < shape.databases && shape.owns(key.slot))
-      reports.emplace_back(key, uses);
+  for (const auto& [name, uses] : reported) {
+    const object::Key key = name.key(shape.hash_seed);
+    if (key.db < shape.databases && shape.owns(key.slot)) reports.emplace_back(key, uses);
   }
   for (size_t i = 0; i < reports.size(); ++i) {
     store_.prefetch_ahead(i, reports.size(), storage::ShardStore::For::look_up,

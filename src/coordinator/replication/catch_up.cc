@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "quorate/object/codec.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/log.h"
 
@@ -12,8 +11,6 @@ namespace {
 
 using cluster::ClusterView;
 using object::NodeId;
-
-enum class CatchUpRequest : uint8_t { probe = 0, catch_up = 1 };
 
 // A joining node gets its slots from SlotTransfer, and need not pull them twice.
 bool joins(const ClusterView& view) {
@@ -25,7 +22,9 @@ bool joins(const ClusterView& view) {
 
 CatchUp::CatchUp(Parts parts, unsigned shard, unsigned shards)
     : loop_(parts.loop), puller_(parts.puller), shard_(shard), shards_(shards) {
-  parts.calls.serve(cluster::PeerService::catch_up, std::bind_front(&CatchUp::serve, this));
+  parts.calls.serve<Request>([this](const NodeId& from, Request request, auto reply) {
+    reply(request.has_round ? handle_round(from, request.round) : State::reachable);
+  });
 }
 
 // ---- the first rounds after a start
@@ -62,43 +61,18 @@ bool CatchUp::has_met(const NodeId& node) const {
 
 // ---- rounds that other nodes request
 
-std::string CatchUp::encode_probe() { return {static_cast<char>(CatchUpRequest::probe)}; }
-
-std::string CatchUp::encode_request(uint64_t round) {
-  std::string body;
-  object::ByteWriter out(body);
-  out.byte(static_cast<uint8_t>(CatchUpRequest::catch_up));
-  out.fixed64(round);
-  return body;
-}
-
-std::optional<CatchUp::Response> CatchUp::decode_response(std::string_view body) {
-  if (body.size() != 1) return std::nullopt;
-  const auto response = static_cast<Response>(body.front());
-  if (response > Response::done) return std::nullopt;
-  return response;
-}
-
-void CatchUp::serve(const NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply) {
-  object::ByteReader in(body);
-  const auto kind = static_cast<CatchUpRequest>(in.byte());
-  if (kind == CatchUpRequest::probe && in.finished()) return reply.with_byte(Response::reachable);
-  const uint64_t round = in.fixed64();
-  if (kind == CatchUpRequest::catch_up && in.finished()) reply.with_byte(handle_round(from, round));
-}
-
-CatchUp::Response CatchUp::handle_round(const NodeId& from, uint64_t number) {
-  if (view_ == nullptr || view_->find(from) == ClusterView::kNobody) return Response::working;
-  if (joins(*view_)) return Response::working;
+CatchUp::State CatchUp::handle_round(const NodeId& from, uint64_t number) {
+  if (view_ == nullptr || view_->find(from) == ClusterView::kNobody) return State::working;
+  if (joins(*view_)) return State::working;
   RoundRef& round = requested_[from];
   if (round != nullptr && round->number == number) {
-    if (round->missing != 0) return Response::working;
-    if (round->failed == 0) return Response::done;
+    if (round->missing != 0) return State::working;
+    if (round->failed == 0) return State::done;
   }
   // Pulls of an earlier round may still be running. They do not count for the new one.
   round = std::make_shared<Round>(Round{from, number});
   start(round);
-  return Response::working;
+  return State::working;
 }
 
 // ---- pulling

@@ -1,32 +1,32 @@
 // ChangeMessage is the request of PeerService::replicate: a header, followed by a batch of changes
 // (object/change.h).
-//
-//   message   = 0, 0, flags, copy, stamp, unused, batch
-//   copy      = fixed64, varint; present with a flag below 2^55: it may count in a write quorum
-//   stamp     = term, sequence, committed, all varints; present with flag 2^55, for a lease holder
-//   unused    = sized; always empty
-//
 // Thread: any.
 #pragma once
 
-#include <optional>
-#include <string>
+#include <cstdint>
 #include <string_view>
 
 #include "quorate/coordinator/replication/read_lease_observer.h"
-#include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 
 namespace quorate::coordinator {
 
 struct ChangeMessage {
   bool is_copy = false;  // true if it may count towards a write quorum, false for a repair
   std::string_view batch;
-  LeaseStamp stamp = {};
-};
+  LeaseStamp stamp = {};  // for the holder of a read lease
 
-// Appends the header to `out`. The caller appends the batch.
-void encode_head(const ChangeMessage& message, std::string& out);
-// Returns nothing if the message is malformed. The batch points into `bytes`.
-std::optional<ChangeMessage> decode_message(std::string_view bytes);
+  void fields(this auto& self, auto& io) {
+    constexpr uint64_t kHasStamp = uint64_t{1} << 55;
+    uint64_t flags = (self.is_copy ? 1 : 0) | (self.stamp.term != 0 ? kHasStamp : 0);
+    uint64_t zero = 0, one = 1;  // 0.14.0 expects these fields, and does not use them.
+    std::string_view empty;
+    io(zero, zero, flags);
+    if constexpr (wire::Reads<decltype(io)>) self.is_copy = (flags & ~kHasStamp) != 0;
+    if (self.is_copy) io(wire::fixed(one), zero);
+    if ((flags & kHasStamp) != 0) io(self.stamp.term, self.stamp.sequence, self.stamp.committed);
+    io(empty, wire::rest(self.batch));
+  }
+};
 
 }  // namespace quorate::coordinator

@@ -17,7 +17,7 @@ using TurnHeaders = boost::container::small_vector<TurnHeader, 4>;
 
 TurnHeaders decode_headers(object::ByteReader& in) {
   TurnHeaders headers;
-  while (in.byte() == kTurnHeaderFollows) headers.push_back(TurnHeader::decode(in));
+  while (in.byte() == kTurnHeaderFollows) headers.push_back(wire::read<TurnHeader>(in));
   return headers;
 }
 
@@ -52,7 +52,7 @@ uint64_t ChangeReceiver::discards() const {
 
 void ChangeReceiver::serve(const object::NodeId& from, std::string_view body,
                            cluster::PeerCalls::Reply reply) {
-  auto message = decode_message(body);
+  auto message = wire::decode<ChangeMessage>(body);
   if (!message) return reply.with_byte(Verdict::malformed);
   if (replicator_.leases_ != nullptr) replicator_.leases_->received(from, message->stamp);
   const ChangeSender sender{from, !message->is_copy, message->stamp};
@@ -65,7 +65,7 @@ void ChangeReceiver::serve_turn(const object::NodeId& from, std::string_view bod
   const auto is_of_sender = [&](const TurnHeader& header) { return header.ballot.node == from; };
   const bool has_own_ballots = std::ranges::all_of(decode_headers(in), is_of_sender);
   std::string headers(body.substr(0, body.size() - in.remaining()));
-  auto message = in.ok() ? decode_message(in.raw(in.remaining())) : std::nullopt;
+  auto message = in.ok() ? wire::decode<ChangeMessage>(in.raw(in.remaining())) : std::nullopt;
   if (!message || !has_own_ballots || replicator_.elections_ == nullptr) {
     return reply.with_byte(Verdict::malformed);
   }

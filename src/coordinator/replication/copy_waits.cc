@@ -4,24 +4,18 @@
 #include <utility>
 #include <vector>
 
-#include "quorate/object/codec.h"
-
 namespace quorate::coordinator {
 namespace {
 
 constexpr uint64_t kResponseTimeoutUs = 2'000'000;  // added to the request's own timeout
-constexpr unsigned kInTermFlag = 128;
 
 }  // namespace
 
 CopyWaits::CopyWaits(runtime::Loop& loop, cluster::PeerCalls& calls, Replicator& replicator)
     : loop_(loop), calls_(calls), replicator_(replicator) {
-  calls_.serve(
-      cluster::PeerService::count_copies,
-      [this](const object::NodeId&, std::string_view body, cluster::PeerCalls::Reply reply) {
-        const auto request = decode(body);
-        if (!request) return;
-        count(*request, [reply](unsigned copies) { reply.with_byte(copies); });
+  calls_.serve<CountRequest>(
+      [this](const object::NodeId&, const CountRequest& request, auto reply) {
+        count(request, [reply](unsigned copies) { reply(static_cast<uint8_t>(copies)); });
       });
   replicator_.on_acknowledged([this](uint64_t first, uint64_t end) { wake_waiters(first, end); });
 }
@@ -60,29 +54,6 @@ void CopyWaits::wake_waiters(uint64_t first, uint64_t end) {
 
 // ---- WAIT
 
-std::string CopyWaits::encode(const CountRequest& request) {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  out.byte(static_cast<uint8_t>(request.wanted | (request.in_term ? kInTermFlag : 0)));
-  out.varint(request.timeout_us);
-  request.slots.encode(bytes);
-  return bytes;
-}
-
-std::optional<CopyWaits::CountRequest> CopyWaits::decode(std::string_view bytes) {
-  object::ByteReader in(bytes);
-  CountRequest request;
-  const uint8_t first = in.byte();
-  request.wanted = first & ~kInTermFlag;
-  request.in_term = (first & kInTermFlag) != 0;
-  request.timeout_us = in.varint();
-  const auto slots = object::SlotSet::decode(in);
-  if (!slots || slots->empty() || !in.finished() || request.timeout_us > kRequestTimeoutUs)
-    return {};
-  request.slots = *slots;
-  return request;
-}
-
 // Replicas acknowledge turns in order, so one that has the last opened turn has all earlier ones.
 void CopyWaits::count(const CountRequest& request, Counted done) {
   const uint64_t turn = replicator_.write_quorum().last_turn();
@@ -100,11 +71,10 @@ void CopyWaits::count(const CountRequest& request, Counted done) {
 }
 
 void CopyWaits::count_at(const object::NodeId& node, const CountRequest& request, Responded done) {
-  calls_.call(node, cluster::PeerService::count_copies, encode(request),
+  calls_.call(node, request,
               cluster::CallTimeout::while_healthy(request.timeout_us + kResponseTimeoutUs),
-              [done = std::move(done)](cluster::PeerCalls::Response response) mutable {
-                if (!response || response->size() != 1) return done({});
-                done(static_cast<uint8_t>(response->front()));
+              [done = std::move(done)](cluster::CallResult<uint8_t> copies) mutable {
+                done(copies ? std::optional(*copies) : std::nullopt);
               });
 }
 

@@ -220,7 +220,7 @@ void Replicator::queue_turn(PeerIndex index, Message message) {
   const uint64_t turn = message.turn;
   ChangeMessage head{.is_copy = true, .batch = {}};
   if (tracker_.holds_lease(index)) head.stamp = leases_->stamp(peer.id, turn);
-  encode_head(head, message.body);
+  wire::append(message.body, head);
   message.splices = peer.changes.finish_spliced(message.body);
   constexpr size_t kPooledDivisor = 8;
   memory_->set_bytes_max(std::min(MessageMemory::kBytesMax, memory_share() / kPooledDivisor));
@@ -538,26 +538,24 @@ void Replicator::catch_up_later(PeerIndex index) {
 
 void Replicator::request_catch_up(PeerIndex index) {
   const Peer& peer = *peers_[index];
-  const std::string request =
-      peer.is_probing() ? CatchUp::encode_probe() : CatchUp::encode_request(peer.round);
-  parts_.calls.call(peer.id, cluster::PeerService::catch_up, request, settings_.catch_up_us,
-                    [this, index, round = peer.round](cluster::PeerCalls::Response response) {
-                      on_catch_up_response(index, round, response);
+  parts_.calls.call(peer.id, CatchUp::Request{!peer.is_probing(), peer.round},
+                    settings_.catch_up_us,
+                    [this, index, round = peer.round](cluster::CallResult<CatchUp::State> result) {
+                      on_catch_up_response(index, round, result);
                     });
 }
 
 void Replicator::on_catch_up_response(PeerIndex index, uint64_t round,
-                                      cluster::PeerCalls::Response response) {
+                                      cluster::CallResult<CatchUp::State> result) {
   Peer& peer = *peers_[index];
   if (round != peer.round) return;
-  const auto result = response ? CatchUp::decode_response(*response) : std::nullopt;
   // A replica that still holds the messages of a dropped queue has no memory for another one.
   if (result && peer.is_probing() && peer.open_calls == 0) {
     resume_sending(index);
     peer.requests = 0;
     return request_catch_up(index);
   }
-  if (result != CatchUp::Response::done || peer.is_probing()) return catch_up_later(index);
+  if (result != CatchUp::State::done || peer.is_probing()) return catch_up_later(index);
   peer.offered = false;
   const bool was_behind = peer.progress.is_behind();
   peer.progress.become_replicating();
@@ -615,7 +613,7 @@ void Replicator::protect(const object::Change& change) {
 void Replicator::push(const NodeId& to, std::string_view batch,
                       std::move_only_function<void(bool applied)> done) {
   std::string body;
-  encode_head({}, body);
+  wire::append(body, ChangeMessage{});
   body.append(batch);
   parts_.calls.call(to, cluster::PeerService::replicate, body, settings_.write_timeout_us,
                     [done = std::move(done)](cluster::PeerCalls::Response response) mutable {

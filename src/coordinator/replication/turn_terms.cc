@@ -12,7 +12,7 @@ TurnTerms::TurnTerms(std::span<const OpenedTurn> turns, const object::NodeId& re
     if (!std::ranges::binary_search(turn.log->group().voters, receiver)) continue;
     body += kTurnHeaderFollows;
     terms_.push_back({turn.group, turn.log, body.size()});
-    turn.header.encode(body);
+    wire::append(body, turn.header);
   }
   if (!terms_.empty()) body += kTurnHeadersEnd;
 }

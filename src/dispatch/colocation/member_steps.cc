@@ -19,6 +19,19 @@ using runtime::Async;
 constexpr std::string_view kStepConfirmed = "1";
 constexpr uint64_t kSealTimeoutUs = 500'000, kStepTimeoutUs = 2'000'000;
 
+struct MemberStepRequest {
+  static constexpr auto kService = cluster::PeerService::colocation;
+  using Response = wire::Bytes;  // kStepConfirmed if all shards have taken the step
+
+  MemberStep step = MemberStep::learn;
+  uint64_t members = 0;  // as many as the sender knows
+  std::string state;     // Colocation::encode()
+
+  void fields(this auto& self, auto& io) {
+    io(wire::up_to(self.step, MemberStep::sync), self.members, wire::rest(self.state));
+  }
+};
+
 Async<void> report_step(Async<bool> step, ShardEngine::Continuation<bool> done) {
   const bool is_taken = co_await step;
   done(is_taken);
@@ -28,27 +41,21 @@ Async<void> report_step(Async<bool> step, ShardEngine::Continuation<bool> done) 
 
 // A node that has just joined may be unknown to the sender, and would not be asked.
 void MemberSteps::serve(cluster::PeerCalls& calls) {
-  calls.serve(cluster::PeerService::colocation, [this](const object::NodeId&, std::string_view body,
-                                                       cluster::PeerCalls::Reply reply) {
-    object::ByteReader in(body);
-    const MemberStep step{in.byte()};
-    const uint64_t members = in.varint();
-    auto state = Colocation::decode(in.raw(in.remaining()));
-    if (!state || step > MemberStep::sync || engine_.availability().recovering()) return reply({});
-    engine_.coroutines().start(
-        report_step(take_on_node(step, *std::move(state)), [=, this](bool is_taken) {
-          reply(is_taken && members == engine_.cluster().view().members().size() ? kStepConfirmed
-                                                                                 : "");
-        }));
+  calls.serve<MemberStepRequest>([this](const object::NodeId&, const auto& request, auto reply) {
+    auto state = Colocation::decode(request.state);
+    if (!state || engine_.availability().recovering()) return reply({});
+    const auto respond = [this, reply, members = request.members](bool is_taken) {
+      const bool knows_all = members == engine_.cluster().view().members().size();
+      reply({is_taken && knows_all ? kStepConfirmed : ""});
+    };
+    engine_.coroutines().start(report_step(take_on_node(request.step, *std::move(state)), respond));
   });
 }
 
 Async<bool> MemberSteps::take_everywhere(MemberStep step, Colocation state) {
-  std::string request(1, static_cast<char>(step));
-  object::ByteWriter(request).varint(engine_.cluster().view().members().size());
-  request += state.encode();
+  const MemberStepRequest request{step, engine_.cluster().view().members().size(), state.encode()};
   const runtime::Future<NodeResponses> responded(engine_.loop());
-  call_other_nodes(engine_, cluster::PeerService::colocation, request, kStepTimeoutUs,
+  call_other_nodes(engine_, MemberStepRequest::kService, wire::encode(request), kStepTimeoutUs,
                    responded.setter());
   Async<bool> taking = take_on_node(step, std::move(state));
   const bool is_taken_here = co_await taking;

@@ -1,8 +1,5 @@
 // MemberSteps has every shard of every member take one step of a change of the colocation rules.
 //
-//   request  = step u8, the number of members varint, state (cluster/colocation.h)
-//   response = 1 if all shards have taken the step, and otherwise nothing
-//
 // Thread: the shard's.
 #pragma once
 

@@ -1,13 +1,11 @@
 #include "quorate/dispatch/listeners/peer_key_waits.h"
 
-#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/engine/shard_engine.h"
-#include "quorate/object/codec.h"
 
 namespace quorate::redis {
 namespace {
@@ -19,57 +17,33 @@ constexpr uint64_t kRetryAfterFailureUs = 100'000;
 }  // namespace
 
 struct PeerKeyWaits::WaitRequest {
+  static constexpr auto kService = cluster::PeerService::key_wait;
+  using Response = bool;  // whether it is accepted
+
   Kind kind = Kind::wait;
   uint64_t id = 0;
   storage::ElementType type = storage::ElementType::list;
   uint64_t since_ms = 0;
-  object::Key key;
+  wire::KeyName key;
   uint64_t needed = 1;
 
-  std::string encode() const {
-    std::string bytes;
-    object::ByteWriter out(bytes);
-    out.byte(static_cast<uint8_t>(kind));
-    out.varint(id);
-    out.byte(static_cast<uint8_t>(type));
-    out.varint(key.location());
-    out.varint(since_ms);
-    if (kind == Kind::wait_for_many) out.varint(needed);
-    out.raw(key.name);
-    return bytes;
-  }
-  // Returns nullopt for a malformed request. The key's name is a view into `bytes`.
-  static std::optional<WaitRequest> decode(std::string_view bytes, const ShardEngine& engine) {
-    object::ByteReader in(bytes);
-    WaitRequest request;
-    request.kind = static_cast<Kind>(in.byte());
-    request.id = in.varint();
-    request.type = static_cast<storage::ElementType>(in.byte());
-    const uint64_t location = in.varint();
-    request.since_ms = in.varint();
-    if (request.kind == Kind::wait_for_many) request.needed = in.varint();
-    request.key = object::Key::at(location, in.raw(in.remaining()), engine.hash_seed());
-    if (!in.ok() || request.key.db >= engine.settings().databases) return std::nullopt;
-    return request;
+  void fields(this auto& self, auto& io) {
+    io(self.kind, self.id, self.type, self.key.location, self.since_ms);
+    if (self.kind == Kind::wait_for_many) io(self.needed);
+    io(wire::rest(self.key.name));
   }
 };
 
 PeerKeyWaits::PeerKeyWaits(ShardEngine& engine, cluster::PeerCalls& calls)
     : engine_(engine), calls_(calls), next_id_(engine.random().next() >> 1) {
-  calls.serve(
-      cluster::PeerService::key_wait,
-      [this](const object::NodeId& from, std::string_view bytes, cluster::PeerCalls::Reply reply) {
-        const auto request = WaitRequest::decode(bytes, engine_);
-        if (!request || !engine_.store().shape().owns(request->key.slot)) return;
-        reply(serve(from, *request) ? "\x01" : std::string_view("\x00", 1));
-      });
+  calls.serve<WaitRequest>([this](const object::NodeId& from, const WaitRequest& request,
+                                  auto reply) { reply(serve(from, request)); });
 }
 
 void PeerKeyWaits::send(const object::NodeId& node, const WaitRequest& request, Done accepted) {
-  calls_.call(node, cluster::PeerService::key_wait, request.encode(),
-              cluster::CallTimeout::while_healthy(kResponseTimeoutUs),
-              [accepted = std::move(accepted)](cluster::PeerCalls::Response response) mutable {
-                accepted(response && *response == "\x01");
+  calls_.call(node, request, cluster::CallTimeout::while_healthy(kResponseTimeoutUs),
+              [accepted = std::move(accepted)](cluster::CallResult<bool> response) mutable {
+                accepted(response.value_or(false));
               });
 }
 
@@ -78,14 +52,14 @@ void PeerKeyWaits::wait(const object::NodeId& node, const object::Key& key,
   const uint64_t id = next_id_++;
   waits_.emplace(id, Wait{node, key.slot, std::move(done)});
   const Kind kind = needed > 1 ? Kind::wait_for_many : Kind::wait;
-  send(node, {kind, id, type, since_ms, key, needed}, [this, id](bool accepted) {
+  send(node, {kind, id, type, since_ms, wire::KeyName::of(key), needed}, [this, id](bool accepted) {
     if (!accepted) engine_.run_after(kRetryAfterFailureUs, [this, id] { end(id, false); });
   });
   engine_.run_after(kWaitUs, [this, id] { end(id, false); });
 }
 
 void PeerKeyWaits::wake_next(const object::NodeId& node, const object::Key& key) {
-  send(node, {.kind = Kind::wake_next, .key = key}, [](bool) {});
+  send(node, {.kind = Kind::wake_next, .key = wire::KeyName::of(key)}, [](bool) {});
 }
 
 void PeerKeyWaits::follow(const cluster::ClusterView& view) {
@@ -110,31 +84,39 @@ bool PeerKeyWaits::end(uint64_t id, bool filled) {
 // Handles a request from another node, and returns whether it was accepted.
 bool PeerKeyWaits::serve(const object::NodeId& from, const WaitRequest& request) {
   if (request.kind == Kind::filled) return end(request.id, true);
+  const object::Key key = request.key.key(engine_.hash_seed());
+  if (key.db >= engine_.settings().databases || !engine_.store().shape().owns(key.slot))
+    return false;
   if (request.kind == Kind::wait || request.kind == Kind::wait_for_many) {
-    add_waiter(from, request);
+    add_waiter(from, request, key);
   } else {
-    engine_.key_waits().wake(request.key);
+    engine_.key_waits().wake(key);
   }
   engine_.key_waits().serve();
   return true;
 }
 
-void PeerKeyWaits::add_waiter(const object::NodeId& from, const WaitRequest& request) {
-  const auto kept =
-      std::make_shared<std::pair<WaitRequest, std::string>>(request, request.key.name);
-  kept->first.kind = Kind::filled;
-  kept->first.key.name = kept->second;
+void PeerKeyWaits::add_waiter(const object::NodeId& from, const WaitRequest& request,
+                              const object::Key& key) {
+  struct Kept {
+    std::string name;
+    object::Key key;
+    WaitRequest notice;
+  };
+  const auto kept = std::make_shared<Kept>(std::string(key.name), key, request);
+  kept->notice.kind = Kind::filled;
+  kept->notice.key.name = kept->key.name = kept->name;
   KeyWaits& waits = engine_.key_waits();
   const auto wake = [this, from, kept, &waits] {
-    send(from, kept->first, [kept, &waits](bool accepted) {
+    send(from, kept->notice, [kept, &waits](bool accepted) {
       if (accepted) return;
-      waits.wake(kept->first.key);
+      waits.wake(kept->key);
       waits.serve();
     });
     return KeyWaits::WakeResult::later;
   };
-  waits.add(request.key, request.type, request.since_ms, request.id, wake, request.needed);
-  engine_.run_after(kWaitUs, [kept, &waits] { waits.remove(kept->first.key, kept->first.id); });
+  waits.add(key, request.type, request.since_ms, request.id, wake, request.needed);
+  engine_.run_after(kWaitUs, [kept, &waits] { waits.remove(kept->key, kept->notice.id); });
 }
 
 }  // namespace quorate::redis

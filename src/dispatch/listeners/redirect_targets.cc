@@ -8,7 +8,6 @@
 
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/engine/shard_engine.h"
-#include "quorate/object/codec.h"
 
 namespace quorate::redis {
 namespace {
@@ -16,34 +15,35 @@ namespace {
 constexpr uint64_t kRedirectTimeoutUs = 1'000'000;
 constexpr uint64_t kRedirectRetryUs = 1'000'000;
 
-std::string shard_response(std::optional<unsigned> shard) {
-  std::string response;
-  object::ByteWriter(response).varint(shard ? *shard + 1 : 0);
-  return response;
-}
+struct RedirectLookup {
+  static constexpr auto kService = cluster::PeerService::redirected_invalidation;
+  using Response = unsigned;  // the client's shard + 1, or 0 if the node has no such client
+
+  uint64_t client = 0;
+
+  void fields(this auto& self, auto& io) { io(self.client); }
+};
+
+struct RedirectedInvalidation : RedirectLookup {
+  unsigned shard = 0;
+  std::vector<std::string_view> names = {};
+
+  void fields(this auto& self, auto& io) { io(self.client, self.shard, wire::rest(self.names)); }
+};
 
 }  // namespace
 
 void RedirectTargets::serve(cluster::PeerCalls& calls) {
-  const auto handle = [this](const object::NodeId&, std::string_view body,
-                             cluster::PeerCalls::Reply reply) {
-    object::ByteReader in(body);
-    const uint64_t client = in.varint();
-    if (in.finished()) {
-      return find_here(client, [reply](const std::optional<RedirectTarget>& target) {
-        reply(shard_response(target ? std::optional(target->shard) : std::nullopt));
+  calls.serve<RedirectLookup, RedirectedInvalidation>(
+      [this]<class Message>(const object::NodeId&, const Message& request, auto reply) {
+        if constexpr (std::same_as<Message, RedirectLookup>) {
+          find_here(request.client,
+                    [reply](const auto& target) { reply(target ? target->shard + 1 : 0); });
+        } else if (request.shard < engine_.shards()) {
+          send_here(request.client, request.shard, request.names,
+                    [reply, shard = request.shard](bool exists) { reply(exists ? shard + 1 : 0); });
+        }
       });
-    }
-    const uint64_t number = in.varint();
-    std::vector<std::string_view> names;
-    while (in.ok() && !in.finished()) names.push_back(in.sized());
-    if (!in.ok() || number >= engine_.shards()) return;
-    const auto shard = static_cast<unsigned>(number);
-    send_here(client, shard, names, [reply, shard](bool exists) {
-      reply(shard_response(exists ? std::optional(shard) : std::nullopt));
-    });
-  };
-  calls.serve(cluster::PeerService::redirected_invalidation, handle);
 }
 
 // ---- finding a client
@@ -75,21 +75,16 @@ void RedirectTargets::find_elsewhere(uint64_t client, Found found) {
     const bool is_last = --search->missing == 0;
     if ((target || is_last) && search->found) std::exchange(search->found, nullptr)(target);
   };
-  std::string request;
-  object::ByteWriter(request).varint(client);
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   const auto view = cluster.view();
   for (const auto& member : view->members()) {
     if (member.id == view->self_id() || !member.responds()) continue;
     ++search->missing;
     cluster.calls().call(
-        member.id, cluster::PeerService::redirected_invalidation, request,
-        cluster::CallTimeout::while_healthy(kRedirectTimeoutUs),
-        [one_ended, client, node = member.id](auto response) {
-          object::ByteReader in(response.value_or(std::string_view()));
-          const uint64_t shard = in.varint();
-          if (!in.finished() || shard == 0) return one_ended(std::nullopt);
-          one_ended(RedirectTarget{client, node, static_cast<unsigned>(shard - 1)});
+        member.id, RedirectLookup{client}, cluster::CallTimeout::while_healthy(kRedirectTimeoutUs),
+        [one_ended, client, node = member.id](cluster::CallResult<unsigned> shard) {
+          if (shard.value_or(0) == 0) return one_ended(std::nullopt);
+          one_ended(RedirectTarget{client, node, *shard - 1});
         });
   }
   one_ended(std::nullopt);
@@ -124,16 +119,11 @@ void RedirectTargets::send_elsewhere(uint64_t source, const RedirectTarget& targ
   if (cluster.view()->find(node) == cluster::ClusterView::kNobody) {
     return engine_.tracking().redirect_broken(source);
   }
-  std::string request;
-  object::ByteWriter out(request);
-  out.varint(target.client);
-  out.varint(target.shard);
-  for (const std::string_view name : names) out.sized(name);
-  cluster.calls().call(node, cluster::PeerService::redirected_invalidation, request,
-                       kRedirectTimeoutUs, [this, source](cluster::PeerCalls::Response response) {
-                         if (!response) return invalidate_all_later(source);
-                         if (*response != shard_response(std::nullopt)) return;
-                         engine_.tracking().redirect_broken(source);
+  const RedirectedInvalidation request{{target.client}, target.shard, {names.begin(), names.end()}};
+  cluster.calls().call(node, request, kRedirectTimeoutUs,
+                       [this, source](cluster::CallResult<unsigned> shard) {
+                         if (!shard) return invalidate_all_later(source);
+                         if (*shard == 0) engine_.tracking().redirect_broken(source);
                        });
 }
 

@@ -20,42 +20,6 @@ constexpr uint64_t kFeedTimeoutUs = 1'000'000;
 // The maximum size of the key names in one message. Beyond it, the message invalidates all keys.
 constexpr size_t kNamesBytesMax = size_t{256} << 10;
 
-// The first byte of a request.
-constexpr uint8_t kSomeChanged = 0, kAllChanged = 1, kWereRead = 3;
-constexpr char kSubscribesToSlots = 2;
-
-std::string encode(const ChangedKeys& keys, std::span<const std::string_view> names) {
-  size_t bytes = 0;
-  for (const std::string_view name : names) bytes += name.size();
-  const bool all = keys.all || bytes > kNamesBytesMax;
-  std::string message;
-  object::ByteWriter out(message);
-  const uint8_t kind = keys.were_read ? kWereRead : kSomeChanged;
-  out.byte(all ? kAllChanged : kind);
-  out.fixed64(keys.origin);
-  for (size_t i = 0; !all && i < names.size(); ++i) out.sized(names[i]);
-  return message;
-}
-
-std::optional<ChangedKeys> decode(std::string_view message) {
-  object::ByteReader in(message);
-  ChangedKeys keys;
-  const uint8_t kind = in.byte();
-  keys.were_read = kind == kWereRead;
-  keys.all = kind != kSomeChanged && !keys.were_read;
-  keys.origin = in.fixed64();
-  while (in.ok() && !in.finished()) keys.names.emplace_back(in.sized());
-  if (!in.ok()) return std::nullopt;
-  return keys;
-}
-
-// Returns nothing unless the request is a subscription.
-std::optional<object::SlotSet> subscribed_slots(std::string_view request) {
-  object::ByteReader in(request);
-  if (in.byte() != kSubscribesToSlots) return std::nullopt;
-  return object::SlotSet::decode(in);
-}
-
 // Returns the IDs of the members that do not respond.
 std::string silent_members(const cluster::ClusterView& view) {
   std::string ids;
@@ -84,6 +48,45 @@ struct Round {
 };
 
 }  // namespace
+
+struct TrackingFeed::Invalidation {
+  static constexpr auto kService = cluster::PeerService::tracking;
+  using Response = wire::Nothing;
+  enum class Kind : uint8_t { changed = 0, all_changed = 1, read = 3 };
+
+  Kind kind = Kind::changed;
+  uint64_t origin = 0;
+  std::vector<std::string_view> names = {};
+
+  static Invalidation of(const ChangedKeys& keys, const std::vector<std::string_view>& names) {
+    size_t bytes = 0;
+    for (const std::string_view name : names) bytes += name.size();
+    if (keys.all || bytes > kNamesBytesMax) return {Kind::all_changed, keys.origin};
+    return {keys.were_read ? Kind::read : Kind::changed, keys.origin, names};
+  }
+  ChangedKeys keys() const {
+    return {{names.begin(), names.end()}, kind == Kind::all_changed, origin, kind == Kind::read};
+  }
+  void fields(this auto& self, auto& io) {
+    io(self.kind, wire::fixed(self.origin), wire::rest(self.names));
+    io.require(self.kind <= Kind::all_changed || self.kind == Kind::read);
+  }
+};
+
+struct TrackingFeed::Subscription {
+  static constexpr auto kService = cluster::PeerService::tracking;
+  struct Response {
+    uint64_t number = 0;
+    std::string silent_members;
+    void fields(this auto& self, auto& io) {
+      io(wire::fixed(self.number), wire::rest(self.silent_members));
+    }
+  };
+
+  object::SlotSet slots;
+
+  void fields(this auto& self, auto& io) { io(wire::tag(uint8_t{2}), self.slots); }
+};
 
 // ---- local subscribers
 
@@ -192,20 +195,16 @@ void TrackingFeed::send_to_shards(const Shared& keys) {
 // ---- other nodes
 
 void TrackingFeed::serve(cluster::PeerCalls& calls) {
-  calls.serve(cluster::PeerService::tracking,
-              [this](const object::NodeId& from, std::string_view request,
-                     cluster::PeerCalls::Reply reply) {
-                std::string response;
-                if (const auto slots = subscribed_slots(request)) {
-                  object::ByteWriter(response).fixed64(renew_subscription(from, *slots));
-                  response += silent_members(engine_.cluster().view());
-                } else {
-                  auto keys = decode(request);
-                  if (!keys) return;
-                  send_to_shards(std::make_shared<ChangedKeys>(std::move(*keys)));
-                }
-                reply(response);
-              });
+  calls.serve<Invalidation, Subscription>([this]<class Message>(const object::NodeId& from,
+                                                                const Message& request,
+                                                                auto reply) {
+    if constexpr (std::same_as<Message, Subscription>) {
+      reply({renew_subscription(from, request.slots), silent_members(engine_.cluster().view())});
+    } else {
+      send_to_shards(std::make_shared<ChangedKeys>(request.keys()));
+      reply({});
+    }
+  });
 }
 
 uint64_t TrackingFeed::renew_subscription(const object::NodeId& id, const object::SlotSet& slots) {
@@ -236,16 +235,15 @@ void TrackingFeed::send_to_nodes(const ChangedKeys& keys) {
       if (node.slots.contains(slot)) names.push_back(name);
     }
     if (keys.all || !names.empty())
-      send_to_node(object::NodeId(id), node.number, encode(keys, names));
+      send_to_node(object::NodeId(id), node.number, Invalidation::of(keys, names));
   }
 }
 
 void TrackingFeed::send_to_node(const object::NodeId& id, uint64_t number,
-                                std::string_view message) {
+                                const Invalidation& message) {
   engine_.shard_cluster()->calls().call(
-      id, cluster::PeerService::tracking, message,
-      cluster::CallTimeout::while_healthy(kFeedTimeoutUs),
-      [this, id, number](const cluster::PeerCalls::Response& response) {
+      id, message, cluster::CallTimeout::while_healthy(kFeedTimeoutUs),
+      [this, id, number](const auto& response) {
         const auto at = nodes_.find(id);
         if (!response && at != nodes_.end() && at->second.number == number) nodes_.erase(at);
       });
@@ -257,24 +255,20 @@ void TrackingFeed::subscribe_to_nodes(bool anew, Done done) {
   if (!engine_.clustered()) return round->one_ended();
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   const auto view = cluster.view();
-  std::string request(1, kSubscribesToSlots);
-  slots_.encode(request);
+  const Subscription request{slots_};
   for (const auto& node : view->members()) {
     if (node.id == view->self_id()) continue;
     ++round->missing;
-    cluster.calls().call(node.id, cluster::PeerService::tracking, request,
-                         cluster::CallTimeout::while_healthy(kFeedTimeoutUs),
-                         [this, round, id = node.id, anew](cluster::PeerCalls::Response response) {
-                           object::ByteReader in(response ? *response : std::string_view());
-                           const uint64_t number = in.fixed64();
-                           const std::string_view silent = in.raw(in.remaining());
-                           if (in.ok() && !is_death_disputed(engine_.cluster().view(), silent)) {
-                             on_subscribed(id, number, anew);
-                           } else {
-                             on_unreachable(id);
-                           }
-                           round->one_ended();
-                         });
+    cluster.calls().call(
+        node.id, request, cluster::CallTimeout::while_healthy(kFeedTimeoutUs),
+        [this, round, id = node.id, anew](const auto& response) {
+          if (response && !is_death_disputed(engine_.cluster().view(), response->silent_members)) {
+            on_subscribed(id, response->number, anew);
+          } else {
+            on_unreachable(id);
+          }
+          round->one_ended();
+        });
   }
   round->one_ended();
 }

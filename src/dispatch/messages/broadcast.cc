@@ -24,9 +24,10 @@ constexpr uint64_t kBroadcastTickUs = 25'000;
 Broadcast::Broadcast(ShardEngine& engine) : engine_(engine), delivery_(engine) {
   engine.shard_cluster()->calls().serve(cluster::PeerService::messages,
                                         std::bind_front(&Broadcast::receive, this));
-  engine.shard_cluster()->calls().serve(cluster::PeerService::interest_revocation,
-                                        [this](const object::NodeId& from, std::string_view,
-                                               auto reply) { on_revocation(from, reply); });
+  engine.shard_cluster()->calls().serve<InterestRevocation>(
+      [this](const object::NodeId& from, InterestRevocation, auto reply) {
+        on_revocation(from, reply);
+      });
 }
 
 // ---- this node's stream
@@ -46,7 +47,7 @@ void Broadcast::send(std::string records, Done done) {
 
 // The new subscriber begins after an entry of its own, so that it gets none of the earlier messages
 // instead of some. That entry also makes up for the records of terms that its node has skipped.
-void Broadcast::on_revocation(const object::NodeId& from, cluster::PeerCalls::Reply reply) {
+void Broadcast::on_revocation(const object::NodeId& from, cluster::Responder<wire::Nothing> reply) {
   interests_.give_up(from);
   if (own_ == nullptr) return reply({});
   BroadcastEntry barrier{now_us(), {}, delivery_.own_progress(), Audience()};

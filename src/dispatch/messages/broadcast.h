@@ -65,7 +65,7 @@ class Broadcast {
   bool responds(const object::NodeId& node) const;
   bool is_orphan(const Copy& copy) const;
   void on_response(uint64_t number, std::string_view counts);
-  void on_revocation(const object::NodeId& from, cluster::PeerCalls::Reply reply);
+  void on_revocation(const object::NodeId& from, cluster::Responder<wire::Nothing> reply);
   void note_dependency(const BroadcastEntry::Dependency& dependency);
   void advance_own();
   bool has_ended(Pending& first);

@@ -86,16 +86,14 @@ void InterestHolder::renew_if_busy(uint64_t now_us) {
 
 void InterestHolder::request(const object::NodeId& grantor, uint64_t now_us) {
   auto done = [this, grantor, now_us,
-               revocations = leases_[grantor].revocations](cluster::PeerCalls::Response response) {
-    object::ByteReader in(response.value_or(std::string_view()));
-    const auto slots = object::SlotSet::decode(in);
+               revocations = leases_[grantor].revocations](const auto& slots) {
     Lease& lease = leases_[grantor];
     if (!slots || lease.revocations != revocations) return;
     lease.until_us = now_us + kInterestHeldUs;
     lease.slots = slots->empty() ? nullptr : std::make_unique<object::SlotSet>(*slots);
   };
-  engine_.shard_cluster()->calls().call(grantor, cluster::PeerService::interest_lease, {},
-                                        kInterestLeaseUs, std::move(done));
+  engine_.shard_cluster()->calls().call(grantor, InterestRequest(), kInterestLeaseUs,
+                                        std::move(done));
 }
 
 void InterestHolder::give_up(const object::NodeId& grantor) {
@@ -108,21 +106,18 @@ void InterestHolder::give_up(const object::NodeId& grantor) {
 
 InterestGrantor::InterestGrantor(ShardEngine& engine)
     : engine_(engine), earlier_leases_end_us_(now_us() + kInterestLeaseUs) {
-  engine.shard_cluster()->calls().serve(
-      cluster::PeerService::interest_lease,
-      [this](const object::NodeId& from, std::string_view, auto reply) { serve(from, reply); });
+  engine.shard_cluster()->calls().serve<InterestRequest>(
+      [this](const object::NodeId& from, InterestRequest, auto reply) { serve(from, reply); });
 }
 
-void InterestGrantor::serve(const object::NodeId& from, cluster::PeerCalls::Reply reply) {
-  if (!waiters_.empty()) return reply({});
+void InterestGrantor::serve(const object::NodeId& from, cluster::Responder<object::SlotSet> reply) {
+  if (!waiters_.empty()) return reply.refuse();
   object::SlotSet wanted = engine_.subscriptions().slots();
   wanted.add(reserved_);
   Grant& grant = grants_[from];
   grant = {now_us() + kInterestLeaseUs, object::SlotSet::all()};
   grant.omitted.remove(wanted);
-  std::string response;
-  wanted.encode(response);
-  reply(response);
+  reply(wanted);
 }
 
 bool InterestGrantor::receives(const object::SlotSet& slots) const {
@@ -152,14 +147,14 @@ void InterestGrantor::release() {
 
 // A late response says nothing about a later grant.
 void InterestGrantor::revoke(const object::NodeId& holder, uint64_t until_us) {
-  auto done = [this, holder, until_us](cluster::PeerCalls::Response response) {
+  auto done = [this, holder, until_us](const auto& response) {
     const auto grant = grants_.find(holder);
     if (!response || grant == grants_.end() || grant->second.until_us != until_us) return;
     grants_.erase(grant);
     release_waiters();
   };
-  engine_.shard_cluster()->calls().call(holder, cluster::PeerService::interest_revocation, {},
-                                        kInterestLeaseUs, std::move(done));
+  engine_.shard_cluster()->calls().call(holder, InterestRevocation(), kInterestLeaseUs,
+                                        std::move(done));
 }
 
 void InterestGrantor::release_waiters() {

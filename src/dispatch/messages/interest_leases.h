@@ -2,9 +2,6 @@
 // publishes often takes a lease on the interest of each member, and sends it no other messages
 // while that lasts (docs/internals/connections.md, "Interest").
 //
-//   PeerService::interest_lease       request = empty   response = the slots, or empty if refused
-//   PeerService::interest_revocation  request = empty   response = empty
-//
 // Invariant: a subscription takes effect only when no valid lease omits its slot.
 // Thread: that of shard 0.
 #pragma once
@@ -21,6 +18,16 @@
 #include "dispatch/messages/audience.h"
 
 namespace quorate::redis {
+
+struct InterestRequest : wire::Nothing {
+  static constexpr auto kService = cluster::PeerService::interest_lease;
+  using Response = object::SlotSet;
+};
+
+struct InterestRevocation : wire::Nothing {
+  static constexpr auto kService = cluster::PeerService::interest_revocation;
+  using Response = wire::Nothing;
+};
 
 // The side of the publishers.
 class InterestHolder {
@@ -65,7 +72,7 @@ class InterestGrantor {
     bool is_revoked = false;
   };
 
-  void serve(const object::NodeId& from, cluster::PeerCalls::Reply reply);
+  void serve(const object::NodeId& from, cluster::Responder<object::SlotSet> reply);
   void revoke(const object::NodeId& holder, uint64_t until_us);
   void release_waiters();
   uint64_t now_us() const { return engine_.loop().clock().latest_us(); }

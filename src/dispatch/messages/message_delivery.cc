@@ -76,7 +76,8 @@ std::string MessageDelivery::own_progress() const {
   std::string records;
   for (const auto& [name, cursor] : cursors_) {
     if (!cursor.is_own || cursor.turn == MessageRecord::kEndOfTerm) continue;
-    MessageRecord{kSource, name.first, name.second, cursor.term, 0, cursor.turn}.encode(records);
+    wire::append(records,
+                 MessageRecord{kSource, name.first, name.second, cursor.term, 0, cursor.turn});
   }
   return records;
 }

@@ -8,9 +8,27 @@ namespace {
 constexpr uint64_t kPacketTimeoutUs = 2'000'000;
 constexpr uint64_t kPacketRetryUs = 20'000;
 
-// The result is never too early, even if the sender's clock runs faster.
-uint64_t time_of_age(uint64_t age_us, uint64_t now_us) {
-  return now_us - std::min(age_us - age_us / 32, now_us);
+// A time travels as its age. The decoded time is never too early, even if the sender's clock runs
+// faster.
+auto as_age(auto& time_us, uint64_t now_us) {
+  return wire::Field{[&time_us, now_us]<class Io>(Io& io) {
+    uint64_t age_us = now_us - time_us;
+    io(age_us);
+    if constexpr (wire::Reads<Io>) time_us = now_us - std::min(age_us - age_us / 32, now_us);
+  }};
+}
+
+// The entry is apart from the packet, so that the sender need not copy it.
+void packet_fields(auto& packet, auto& entry, auto& io, uint64_t now_us) {
+  io(packet.origin, wire::fixed(packet.stream), wire::up_to(packet.first, uint64_t{INT64_MAX}),
+     packet.stable, packet.lost_end, as_age(packet.lost_us, now_us));
+  if (!io.has_more(packet.number != 0)) return;
+  io(packet.number, as_age(entry.sent_us, now_us), entry.wanted_by, entry.recipients,
+     wire::size_of(entry.dependencies));
+  for (auto& [stream, number, sent_us, recipients] : entry.dependencies) {
+    io(wire::fixed(stream), number, as_age(sent_us, now_us), recipients);
+  }
+  io(entry.skipped, entry.is_acknowledged, wire::rest(entry.records));
 }
 
 size_t memory_of(const BroadcastEntry& entry) { return sizeof entry + entry.records.capacity(); }
@@ -27,56 +45,20 @@ bool BroadcastEntry::has_messages() const {
 
 std::optional<BroadcastPacket> BroadcastPacket::decode(std::string_view bytes, uint64_t now_us) {
   object::ByteReader in(bytes);
+  wire::Reader reader(in);
   BroadcastPacket packet;
-  std::ranges::copy(in.raw(packet.origin.size()), packet.origin.begin());
-  packet.stream = in.fixed64();
-  packet.first = in.varint();
-  packet.stable = in.varint();
-  packet.lost_end = in.varint();
-  packet.lost_us = time_of_age(in.varint(), now_us);
-  if (in.remaining() != 0) {
-    packet.number = in.varint();
-    packet.entry.sent_us = time_of_age(in.varint(), now_us);
-    packet.entry.wanted_by = Audience::decode(in);
-    packet.entry.recipients = Audience::decode(in);
-    for (uint64_t left = in.count(sizeof(uint64_t)); left > 0; --left) {
-      packet.entry.dependencies.push_back(
-          {in.fixed64(), in.varint(), time_of_age(in.varint(), now_us), Audience::decode(in)});
-    }
-    packet.entry.skipped.resize(in.count(sizeof(object::NodeId)));
-    for (auto& node : packet.entry.skipped) std::ranges::copy(in.raw(node.size()), node.begin());
-    packet.entry.is_acknowledged = in.byte() != 0;
-    packet.entry.records = in.raw(in.remaining());
-  }
-  if (!in.ok() || packet.first > INT64_MAX) return std::nullopt;
+  packet_fields(packet, packet.entry, reader, now_us);
+  if (!in.ok()) return std::nullopt;
   return packet;
 }
 
 std::string MessageStream::encode(const object::NodeId& to, uint64_t number) const {
-  std::string bytes(origin_.begin(), origin_.end());
-  object::ByteWriter out(bytes);
-  out.fixed64(id_);
-  out.varint(first_);
-  out.varint(stable_);
-  out.varint(lost_.of(to));
-  out.varint(lost_us_ == 0 ? UINT64_MAX : now_us() - lost_us_);
-  if (number == 0) return bytes;
-  const BroadcastEntry& entry = entries_[number - first_];
-  out.varint(number);
-  out.varint(now_us() - entry.sent_us);
-  entry.wanted_by.encode(out);
-  entry.recipients.encode(out);
-  out.varint(entry.dependencies.size());
-  for (const auto& [stream, delivered, sent_us, recipients] : entry.dependencies) {
-    out.fixed64(stream);
-    out.varint(delivered);
-    out.varint(now_us() - sent_us);
-    recipients.encode(out);
-  }
-  out.varint(entry.skipped.size());
-  for (const object::NodeId& node : entry.skipped) bytes.append(node.begin(), node.end());
-  out.byte(entry.is_acknowledged ? 1 : 0);
-  out.raw(entry.records);
+  const uint64_t now = now_us();
+  const uint64_t lost_us = lost_us_ == 0 ? now - UINT64_MAX : lost_us_;  // the greatest age
+  const BroadcastPacket packet{origin_, id_, first_, stable_, lost_.of(to), lost_us, number};
+  std::string bytes;
+  wire::Writer writer(bytes);
+  packet_fields(packet, number == 0 ? packet.entry : entries_[number - first_], writer, now);
   return bytes;
 }
 
@@ -107,10 +89,7 @@ void MessageStream::note_delivered(const ReceiverCounts& counts) {
 
 std::string MessageStream::response(const ReceiverCounts& counts) const {
   std::string bytes;
-  object::ByteWriter out(bytes);
-  out.varint(end());
-  out.varint(delivered_);
-  for (const uint64_t count : counts) out.varint(count);
+  wire::Writer{bytes}(end(), delivered_, wire::rest(counts));
   return bytes;
 }
 

@@ -4,13 +4,6 @@
 // An entry is *stable* once all nodes that want it have delivered it. A node that is sent an entry
 // also gets the unstable ones before it, so its copy has no holes, and skips the stable ones.
 //
-//   packet   = origin, stream fixed64, first, stable, lost end, age of the last loss, entry
-//   entry    = nothing in a probe, or number, age, wanted by, recipients, dependencies, skipped,
-//              records (message.h)
-//   dependencies = count, (stream fixed64, number, age, recipients) …
-//   skipped  = count, node …, acknowledged u8
-//   response = the number that is expected next, the first that is not delivered, receivers …
-//
 // Nodes share no clock, so times travel as ages in microseconds. Thread: that of shard 0.
 #pragma once
 

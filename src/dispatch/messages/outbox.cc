@@ -56,7 +56,7 @@ runtime::Async<void> Outbox::request_messages(object::SlotSet slots, runtime::Ta
 }
 
 void Outbox::Bundle::seal_messages() {
-  if (!messages.empty()) MessageRecord{.messages = messages}.encode(records);
+  if (!messages.empty()) wire::append(records, MessageRecord{.messages = messages});
   messages.clear();
 }
 
@@ -70,7 +70,7 @@ Outbox::Bundle& Outbox::open_bundle() {
 
 void Outbox::add(const PubsubMessage& message) {
   Bundle& bundle = open_bundle();
-  message.encode(bundle.messages);
+  wire::append(bundle.messages, message);
   ++bundle.counted;
   ++added_messages_;
 }
@@ -79,7 +79,7 @@ void Outbox::add(const MessageRecord& record) {
   QUORATE_ASSERT(record.source != MessageRecord::Source::no_term);
   Bundle& bundle = open_bundle();
   bundle.seal_messages();
-  record.encode(bundle.records);
+  wire::append(bundle.records, record);
 }
 
 void Outbox::when_delivered(Delivered done) {

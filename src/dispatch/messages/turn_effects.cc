@@ -17,14 +17,14 @@ constexpr uint64_t kEffectsSender = 0;
 // ---- messages of commands
 
 void TurnEffects::publish(const PubsubMessage& message, uint16_t slot) {
-  if (captured_ != nullptr) return message.encode(*captured_);
+  if (captured_ != nullptr) return wire::append(*captured_, message);
   if (!engine_.clustered()) return publish(message);
-  message.encode(unopened_[engine_.cluster().view().group_of(slot)]);
+  wire::append(unopened_[engine_.cluster().view().group_of(slot)], message);
 }
 
 // A request that only publishes gets a turn too, so that its receipt prevents a repetition.
 void TurnEffects::publish(const PubsubMessage& message) {
-  if (captured_ != nullptr) return message.encode(*captured_);
+  if (captured_ != nullptr) return wire::append(*captured_, message);
   if (request_ == nullptr || !engine_.clustered()) {
     publish_in_region(message);
     if (!message.is_event()) to_regions_(message);
@@ -68,11 +68,11 @@ void TurnEffects::on_turn(uint64_t group, uint64_t turn, bool is_strict, std::st
   std::string messages = std::move(unopened_.extract(group).mapped());
   const uint64_t after = std::exchange(term.last_with_messages, turn);
   const bool fits = messages.size() <= coordinator::Receipts::kWriteReplyBytesMax;
-  std::string record;
-  (fits ? term.record(after, turn, messages) : term.record(turn, turn)).encode(record);
+  const std::string record =
+      wire::encode(fits ? term.record(after, turn, messages) : term.record(turn, turn));
   term.undelivered.push_back(turn);
-  coordinator::ReceiptSection{kEffectsSender, term.undelivered.front(), turn, record}.encode(
-      sections);
+  wire::append(sections,
+               coordinator::ReceiptSection{kEffectsSender, term.undelivered.front(), turn, record});
   queue_.push_back({at->second, turn, std::move(messages)});
 }
 

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <memory>
 #include <optional>
+#include <ranges>
 #include <utility>
 
 #include "quorate/dispatch/routing/client_events.h"
@@ -54,18 +55,43 @@ ptrdiff_t needed_acceptors(const cluster::ClusterView& view) {
   return view.may_discard_writes() ? majority_of_acceptors(view) : 0;
 }
 
-void encode_records(const Records& records, object::ByteWriter& out) {
-  for (const Setting& record : records) record.encode(out);
+bool are_of(TextKind kind, const Records& records) {
+  return std::ranges::all_of(records, [kind](const Setting& record) {
+    return is_text_of(kind, record) || record.name == kBallotSetting;
+  });
 }
 
-Records decode_records(object::ByteReader& in, TextKind kind) {
-  Records records;
-  while (in.ok() && !in.finished()) {
-    records.push_back(Setting::decode(in));
-    if (!is_text_of(kind, records.back()) && records.back().name != kBallotSetting) in.reject();
+struct ProposalRequest {
+  static constexpr auto kService = cluster::PeerService::shared_definitions;
+  struct Response {
+    bool is_granted = false;
+    Records records = {};  // the acceptor's definitions, or after a refusal its promise
+    void fields(this auto& self, auto& io) { io(self.is_granted, wire::rest(self.records)); }
+  };
+
+  ProposalPhase phase = ProposalPhase::prepare;
+  TextKind kind = {};
+  uint64_t digest = 0;   // of the proposer's texts, so that an equal acceptor sends none
+  Records records = {};  // the ballot, and then the changes to accept
+
+  void fields(this auto& self, auto& io) {
+    io(wire::up_to(self.phase, ProposalPhase::accept), wire::up_to(self.kind, TextKind::colocation),
+       wire::fixed(self.digest), wire::rest(self.records));
+    io.require(!self.records.empty() && self.records.front().name == kBallotSetting &&
+               are_of(self.kind, self.records));
   }
-  return records;
-}
+};
+
+struct DefinitionsRead {
+  static constexpr auto kService = cluster::PeerService::shared_definitions;
+  using Response = wire::List<Setting>;  // all definitions, unless they have the digest
+
+  uint64_t digest = 0;
+
+  void fields(this auto& self, auto& io) {
+    io(wire::tag(ProposalPhase::read), wire::fixed(self.digest));
+  }
+};
 
 uint64_t digest_of_texts(const MemberList& members, TextKind kind) {
   MemberList texts;
@@ -161,14 +187,9 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
     const bool is_accept = phase == ProposalPhase::accept;
     if (is_accept && is_displaced_) return retry();
     if (is_accept && (!changes_ || written_.empty())) return changed_(changes_);
-    std::string request;
-    object::ByteWriter out(request);
-    out.byte(std::to_underlying(phase));
-    out.byte(std::to_underlying(kind_));
-    out.fixed64(digest_);
-    ballot_.encode(out);
-    if (is_accept) encode_records(written_, out);
-    call_other_nodes(engine_, cluster::PeerService::shared_definitions, request, kAcceptorTimeoutUs,
+    ProposalRequest request{phase, kind_, digest_, {ballot_}};
+    if (is_accept) request.records.append_range(written_);
+    call_other_nodes(engine_, ProposalRequest::kService, wire::encode(request), kAcceptorTimeoutUs,
                      std::bind_front(&Proposal::count_responses, shared_from_this(), phase));
   }
 
@@ -181,14 +202,11 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
     ptrdiff_t granted = votes_of(self_);
     bool is_refused = false;
     for (const auto& [node, body] : responses) {
-      if (!body || body->empty()) continue;
-      object::ByteReader in(*body);
-      const bool is_granted = in.byte() != 0;
-      Records records = decode_records(in, kind_);
-      if (!in.ok()) continue;
-      std::ranges::move(records, std::back_inserter(learned_));
-      if (is_granted) granted += votes_of(node);
-      is_refused = is_refused || !is_granted;
+      const auto vote = wire::decode<ProposalRequest::Response>(body.value_or(""));
+      if (!vote || !are_of(kind_, vote->records)) continue;
+      learned_.append_range(vote->records);
+      if (vote->is_granted) granted += votes_of(node);
+      is_refused = is_refused || !vote->is_granted;
     }
     // After a refusal, a reachable node lacks the change.
     if (is_refused) return retry();
@@ -233,61 +251,41 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
   object::NodeId self_{};
   uint64_t place_ = 0, configuration_ = 0;
   Setting ballot_;
-  uint64_t digest_ = 0;        // of this node's texts, so that an equal acceptor sends none
+  uint64_t digest_ = 0;
   Records learned_;            // from the acceptors, until this node has stored them
   bool is_displaced_ = false;  // This node has promised a higher ballot.
   runtime::Result<cluster::SharedTexts> changes_;
   Records written_;  // This node has stored them, so they may take effect.
 };
 
-std::string definitions_unless_equal(const MemberList& definitions, uint64_t digest) {
-  std::string response;
-  if (definitions.digest() == digest) return response;
-  object::ByteWriter out(response);
-  for (const auto& [name, record] : definitions.settings()) record.encode(out);
-  return response;
+void serve_definitions(ShardEngine& engine, DefinitionsRead read,
+                       cluster::Responder<DefinitionsRead::Response> reply) {
+  const MemberList& definitions = engine.cluster().view().definitions();
+  if (definitions.digest() == read.digest) return reply({});
+  reply({{std::from_range, definitions.settings() | std::views::values}});
 }
 
-// Returns whether the response counts towards the majority.
-bool merge_definitions(const cluster::PeerCalls::Response& response, MemberList& into) {
-  if (!response) return false;
-  for (object::ByteReader in(*response); !in.finished();) {
-    const Setting record = Setting::decode(in);
-    if (!in.ok()) return false;
-    into.merge(record);
-  }
-  return true;
-}
-
-// The response is empty if this node cannot store anything.
-void serve_proposal(ShardEngine& engine, std::string_view body, cluster::PeerCalls::Reply reply) {
-  object::ByteReader in(body);
-  const auto phase = static_cast<ProposalPhase>(in.byte());
-  if (phase == ProposalPhase::read) {
-    return reply(definitions_unless_equal(engine.cluster().view().definitions(), in.fixed64()));
-  }
-  const auto kind = static_cast<TextKind>(in.byte());
-  const uint64_t digest = in.fixed64();
-  if (phase > ProposalPhase::accept || kind > TextKind::colocation) return;
-  Records records = decode_records(in, kind);
-  if (!in.ok() || records.empty() || records.front().name != kBallotSetting) return;
-  const auto response = std::make_shared<std::string>();
-  auto vote = [=, records = std::move(records)](const MemberList& members) {
-    const bool is_granted = !has_promised_beyond(members, records.front()) &&
-                            !is_of_earlier_configuration(members, records.front());
-    object::ByteWriter out(*response);
-    out.byte(is_granted ? 1 : 0);
-    if (!is_granted) {
-      if (const Setting* const promise = members.setting(kBallotSetting)) promise->encode(out);
+// The request is refused if this node cannot store anything.
+void serve_definitions(ShardEngine& engine, ProposalRequest request,
+                       cluster::Responder<ProposalRequest::Response> reply) {
+  const auto response = std::make_shared<ProposalRequest::Response>();
+  auto vote = [response, request = std::move(request)](const MemberList& members) {
+    const auto& [phase, kind, digest, records] = request;
+    response->is_granted = !has_promised_beyond(members, records.front()) &&
+                           !is_of_earlier_configuration(members, records.front());
+    if (!response->is_granted) {
+      if (const Setting* const promise = members.setting(kBallotSetting))
+        response->records = {*promise};
       return Records();
     }
     if (phase == ProposalPhase::prepare && digest != digest_of_texts(members, kind)) {
-      for (const auto& [name, record] : text_records(members, kind)) record.encode(out);
+      response->records.append_range(text_records(members, kind) | std::views::values);
     }
     return records;
   };
   change_settings(engine, std::move(vote), [reply, response](const runtime::Status& stored) {
-    reply(stored ? *response : std::string_view());
+    if (!stored) return reply.refuse();
+    reply(*response);
   });
 }
 
@@ -332,8 +330,7 @@ bool has_definition_quorum(const cluster::ClusterView& view) {
 runtime::Async<bool> fetch_definitions(ShardEngine& engine) {
   const auto view = engine.shard_cluster()->view();
   const auto newest = std::make_shared<MemberList>(view->definitions());
-  std::string request(1, static_cast<char>(ProposalPhase::read));
-  object::ByteWriter(request).fixed64(newest->digest());
+  const DefinitionsRead request{newest->digest()};
   const runtime::Channel<bool> responses;
   for (const cluster::ClusterView::Node& member : view->members()) {
     if (!is_acceptor(member) || !member.responds()) continue;
@@ -342,10 +339,11 @@ runtime::Async<bool> fetch_definitions(ShardEngine& engine) {
       continue;
     }
     engine.shard_cluster()->calls().call(
-        member.id, cluster::PeerService::shared_definitions, request,
-        cluster::CallTimeout::while_healthy(kAcceptorTimeoutUs),
-        [newest, count = responses.sender()](cluster::PeerCalls::Response response) {
-          count(merge_definitions(response, *newest));
+        member.id, request, cluster::CallTimeout::while_healthy(kAcceptorTimeoutUs),
+        [newest, count = responses.sender()](const auto& response) {
+          if (!response) return count(false);
+          for (const Setting& record : response->elements) newest->merge(record);
+          count(true);
         });
   }
   ptrdiff_t missing = needed_acceptors(*view);
@@ -364,11 +362,10 @@ runtime::Async<bool> fetch_definitions(ShardEngine& engine) {
 }
 
 void serve_shared_definitions(ShardEngine& engine, cluster::PeerCalls& calls) {
-  using Reply = cluster::PeerCalls::Reply;
-  calls.serve(cluster::PeerService::shared_definitions,
-              [&engine](const object::NodeId&, std::string_view body, Reply reply) {
-                serve_proposal(engine, body, reply);
-              });
+  calls.serve<DefinitionsRead, ProposalRequest>(
+      [&engine](const object::NodeId&, auto request, auto reply) {
+        serve_definitions(engine, std::move(request), reply);
+      });
 }
 
 }  // namespace quorate::redis

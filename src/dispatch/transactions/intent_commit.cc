@@ -6,7 +6,6 @@
 
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/engine/shard_engine.h"
-#include "quorate/object/codec.h"
 
 #include "dispatch/transactions/replica_sync.h"
 #include "dispatch/transactions/step_requests.h"
@@ -21,7 +20,6 @@ using CommitOutcome = TransactionParticipant::Outcome;
 // After this long the client gets -UNCERTAIN, and the participants complete the transaction.
 constexpr uint64_t kCommitTimeoutUs = 5'000'000;
 constexpr uint64_t kCommitRetryUs = 20'000;
-constexpr uint8_t kHasEffects = 128, kSyncs = 64;
 
 uint64_t commit_clock_us(ShardEngine& origin) { return origin.loop().clock().latest_us(); }
 
@@ -133,7 +131,7 @@ Async<void> forget_when_synced(ShardEngine& origin, CommitRequest request,
 }  // namespace
 
 StepRequest request_to(const Destination& to, const CommitRequest& request) {
-  return {to, request.encode(), cluster::PeerService::transaction_commit};
+  return {to, wire::encode(request), cluster::PeerService::transaction_commit};
 }
 
 CommitVerdict verdict_in(const StepResponse& response) {
@@ -141,40 +139,6 @@ CommitVerdict verdict_in(const StepResponse& response) {
     return CommitVerdict::unknown;
   }
   return std::min(static_cast<CommitVerdict>(response.body[0]), CommitVerdict::advancing);
-}
-
-std::string CommitRequest::encode() const {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  out.byte(std::to_underlying(kind));
-  commit.encode(out);
-  out.varint(deciding_slot);
-  out.byte(std::to_underlying(locks) | (effects.empty() ? 0 : kHasEffects) | (syncs ? kSyncs : 0));
-  if (!effects.empty()) out.sized(effects);
-  if (kind == Kind::flush) out.varint(databases.size());
-  for (const uint16_t db : databases) out.varint(db);
-  for (const uint16_t slot : slots) out.varint(slot);
-  return bytes;
-}
-
-std::optional<CommitRequest> CommitRequest::decode(std::string_view bytes) {
-  object::ByteReader in(bytes);
-  const auto read_slot = [&in] {
-    const uint64_t slot = in.varint();
-    if (slot >= object::kSlots) in.reject();
-    return static_cast<uint16_t>(slot);
-  };
-  CommitRequest request{static_cast<Kind>(in.byte()), storage::CommitId::decode(in), read_slot()};
-  const uint8_t flags = in.byte();
-  request.locks = static_cast<Locks>(flags & ~(kHasEffects | kSyncs));
-  request.syncs = (flags & kSyncs) != 0;
-  if ((flags & kHasEffects) != 0) request.effects = in.sized();
-  for (uint64_t left = request.kind == Kind::flush ? in.count(1) : 0; left > 0; --left)
-    request.databases.push_back(static_cast<uint16_t>(in.varint()));
-  while (in.ok() && in.remaining() != 0) request.slots.push_back(read_slot());
-  if (request.commit.round > UINT32_MAX) in.reject();  // See storage/store/intent_kinds.h.
-  if (!in.ok() || request.kind > Kind::sync || request.locks > Locks::keep) return std::nullopt;
-  return request;
 }
 
 Async<bool> call_participants(ShardEngine& origin, CommitRequests requests) {

@@ -1,19 +1,11 @@
 // These functions commit a distributed transaction with intents
 // (docs/internals/distributed-transactions.md, "Commit"). intent_participant.h is the other side.
 //
-//   request  = kind u8, transaction fixed64, round, deciding slot, locks u8, effects, flushed,
-//              slot …
-//   effects  = nothing, or sized if `locks` has the flag 128; its flag 64 is `syncs`
-//   flushed  = nothing, or with the kind `flush`: count, database …
-//   response = 0 u8, verdict u8
-//
 // Thread: the shard of the sender.
 #pragma once
 
 #include <cstdint>
-#include <optional>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -52,8 +44,18 @@ struct CommitRequest {
   std::vector<uint16_t> databases = {};
   bool syncs = false;  // Several groups have changes, so each phase must be durable.
 
-  std::string encode() const;
-  static std::optional<CommitRequest> decode(std::string_view bytes);
+  void fields(this auto& self, auto& io) {
+    bool has_effects = !self.effects.empty();
+    io(wire::up_to(self.kind, Kind::sync), self.commit, wire::slot(self.deciding_slot),
+       wire::with_flags(self.locks, wire::Flag{has_effects, 128}, wire::Flag{self.syncs, 64}));
+    if (has_effects) io(self.effects);
+    if (self.kind == Kind::flush) io(self.databases);
+    io(wire::rest(self.slots));
+    io.require(self.locks <= Locks::keep && std::ranges::all_of(self.slots, [](uint16_t slot) {
+                 return slot < object::kSlots;
+               }));
+    io.require(self.commit.round <= UINT32_MAX);  // See storage/store/intent_kinds.h.
+  }
 };
 
 enum class CommitVerdict : uint8_t {

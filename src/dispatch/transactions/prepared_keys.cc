@@ -4,8 +4,6 @@
 #include <boost/unordered/unordered_flat_set.hpp>
 #include <vector>
 
-#include "quorate/object/codec.h"
-
 #include "dispatch/transactions/step_requests.h"
 #include "dispatch/transactions/transaction_branch.h"
 
@@ -20,17 +18,25 @@ std::optional<PreparedKey::Version> version_in(storage::ShardStore& store, const
   return PreparedKey::Version{storage::type_of(entry->state()), entry->expiry_ms()};
 }
 
-void encode_version(const std::optional<PreparedKey::Version>& version, object::ByteWriter& out) {
-  if (!version) return out.byte(0);
-  out.byte(std::to_underlying(version->type) + 1);
-  out.varint(version->expiry_ms);
-}
+struct KeysRequest {
+  uint64_t transaction_id = 0;
+  uint64_t listed = 0;  // the number of changes that earlier responses cover
+  void fields(this auto& self, auto& io) { io(wire::fixed(self.transaction_id), self.listed); }
+};
 
-std::optional<PreparedKey::Version> decode_version(object::ByteReader& in) {
-  const uint8_t type = in.byte();
-  if (type == 0) return std::nullopt;
-  return PreparedKey::Version{static_cast<storage::ElementType>(type - 1), in.varint()};
-}
+struct KeysResponse {
+  struct Key : PreparedKey {
+    uint16_t db = 0;
+    std::string_view name;
+    void fields(this auto& self, auto& io) {
+      io(self.db, self.name, self.committed, self.prepared);
+    }
+  };
+  uint64_t listed = 0;
+  bool has_more = false;
+  std::vector<Key> keys = {};
+  void fields(this auto& self, auto& io) { io(self.listed, self.has_more, wire::rest(self.keys)); }
+};
 
 }  // namespace
 
@@ -39,23 +45,20 @@ runtime::Async<std::optional<uint64_t>> PreparedKeys::fetch(ShardEngine& origin,
                                                             uint64_t transaction_id,
                                                             uint64_t listed) {
   for (bool has_more = true; has_more;) {
-    StepRequest request{participant, {}, cluster::PeerService::transaction_keys};
-    object::ByteWriter out(request.body);
-    out.fixed64(transaction_id);
-    out.varint(listed);
-    runtime::Async<StepResponse> listing = call_step(origin, std::move(request));
-    const StepResponse response = co_await listing;
-    if (response.outcome != TransactionParticipant::Outcome::done) co_return std::nullopt;
-    object::ByteReader in(response.body);
-    const uint64_t before = std::exchange(listed, in.varint());
-    has_more = in.byte() != 0;
-    while (in.ok() && !in.finished()) {
-      const auto db = static_cast<uint16_t>(in.varint());
-      PreparedKey& key = by_database_[db][std::string(in.sized())];
-      key = {decode_version(in), decode_version(in)};
-      if (has_flushed(db)) key.committed.reset();
+    StepRequest request{participant, wire::encode(KeysRequest{transaction_id, listed}),
+                        cluster::PeerService::transaction_keys};
+    const StepResponse response = co_await call_step(origin, std::move(request));
+    const auto page = wire::decode<KeysResponse>(response.body);
+    if (response.outcome != TransactionParticipant::Outcome::done || !page ||
+        (page->has_more && page->listed <= listed)) {
+      co_return std::nullopt;
     }
-    if (!in.ok() || (has_more && listed <= before)) co_return std::nullopt;
+    listed = page->listed;
+    has_more = page->has_more;
+    for (const KeysResponse::Key& key : page->keys) {
+      by_database_[key.db][std::string(key.name)] = {
+          has_flushed(key.db) ? std::nullopt : key.committed, key.prepared};
+    }
   }
   co_return listed;
 }
@@ -81,19 +84,18 @@ void PreparedView::read(const SlotAndName& key, const std::function<void()>& rea
   branch_->prepared.end();
 }
 
-std::string list_prepared_keys(ShardEngine& engine, std::string_view request) {
-  object::ByteReader in(request);
-  const auto branch = engine.participant().find_branch(in.fixed64());
-  const uint64_t begin = in.varint();
-  if (!in.finished() || branch == nullptr || begin > branch->prepared.all().size()) return {};
+std::string list_prepared_keys(ShardEngine& engine, std::string_view bytes) {
+  const auto [transaction_id, begin] = wire::decode<KeysRequest>(bytes).value_or(KeysRequest());
+  const auto branch = engine.participant().find_branch(transaction_id);
+  if (branch == nullptr || begin > branch->prepared.all().size()) return {};
 
   storage::ShardStore& store = engine.store();
   const size_t changes = branch->prepared.all().size();
   const size_t end = std::min(changes, begin + kListedChangesMax);
-  std::vector<std::pair<object::Key, PreparedKey>> keys;
+  std::vector<std::pair<object::Key, std::optional<PreparedKey::Version>>> keys;
   boost::unordered_flat_set<uint64_t> known;
   const auto list = [&](const object::Key& key) {
-    if (known.insert(key.id()).second) keys.push_back({key, {version_in(store, key), {}}});
+    if (known.insert(key.id()).second) keys.emplace_back(key, version_in(store, key));
   };
   for (size_t i = begin; i < end; ++i) {
     const object::Change& change = branch->prepared.all()[i].change;
@@ -101,25 +103,14 @@ std::string list_prepared_keys(ShardEngine& engine, std::string_view request) {
   }
   for (const ValueSpill& spill : branch->spills)
     list(spill.key());  // Its changes are not recorded.
+  KeysResponse response{end, end < changes};
   branch->prepared.begin();
-  for (auto& [key, versions] : keys) {
+  for (const auto& [key, committed] : keys) {
     store.preparer().use(key);
-    versions.prepared = version_in(store, key);
+    response.keys.push_back({{committed, version_in(store, key)}, key.db, key.name});
   }
   branch->prepared.end();
-
-  std::string response;
-  object::ByteWriter out(response);
-  out.byte(std::to_underlying(TransactionParticipant::Outcome::done));
-  out.varint(end);
-  out.byte(end < changes ? 1 : 0);
-  for (const auto& [key, versions] : keys) {
-    out.varint(key.db);
-    out.sized(key.name);
-    encode_version(versions.committed, out);
-    encode_version(versions.prepared, out);
-  }
-  return response;
+  return wire::encode(std::pair(TransactionParticipant::Outcome::done, std::move(response)));
 }
 
 }  // namespace quorate::redis

@@ -17,21 +17,27 @@
 namespace quorate::redis {
 namespace {
 
-constexpr uint8_t kRecordProbe = 3;
 constexpr std::string_view kHasRecordResponse = "\1";
 constexpr uint64_t kRecordRetryUs = 500'000, kRecordPatienceUs = 3'000'000;
+
+struct RecordProbe {
+  static constexpr auto kService = cluster::PeerService::transaction_record;
+  using Response = wire::Bytes;  // kHasRecordResponse if the node has the record
+
+  uint64_t transaction_id = 0;
+
+  void fields(this auto& self, auto& io) {
+    io(wire::tag(uint8_t{3}), wire::fixed(self.transaction_id));
+  }
+};
 
 }  // namespace
 
 void RecoveredTransactions::serve(cluster::PeerCalls& calls) {
-  calls.serve(cluster::PeerService::transaction_record,
-              [this](const object::NodeId&, std::string_view request, const auto& reply) {
-                object::ByteReader in(request);
-                if (in.byte() != kRecordProbe) return;
-                const bool has_record =
-                    engine_.store().commit_records().all().contains(in.fixed64());
-                if (in.finished()) reply(has_record ? kHasRecordResponse : "");
-              });
+  calls.serve<RecordProbe>([this](const object::NodeId&, RecordProbe probe, auto reply) {
+    const bool has_record = engine_.store().commit_records().all().contains(probe.transaction_id);
+    reply({has_record ? kHasRecordResponse : ""});
+  });
 }
 
 bool RecoveredTransactions::empty() const { return engine_.store().commit_records().all().empty(); }
@@ -77,14 +83,12 @@ runtime::Async<bool> RecoveredTransactions::may_have_committed(object::NodeId or
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   const runtime::Clock& clock = engine_.loop().clock();
   const uint64_t deadline_us = clock.monotonic_us() + kRecordPatienceUs;
-  std::string request(1, kRecordProbe);
-  object::ByteWriter(request).fixed64(transaction_id);
   while (origin != cluster.view()->self_id() && clock.monotonic_us() < deadline_us) {
     runtime::Future<std::optional<bool>> probe(engine_.loop());
     cluster.calls().call(
-        origin, cluster::PeerService::transaction_record, request, kRecordRetryUs,
+        origin, RecordProbe{transaction_id}, kRecordRetryUs,
         [set = probe.setter()](const auto& response) {
-          set(response ? std::optional(*response == kHasRecordResponse) : std::nullopt);
+          set(response ? std::optional(response->bytes == kHasRecordResponse) : std::nullopt);
         });
     const std::optional<bool> has_record = co_await probe;
     if (has_record) co_return *has_record;

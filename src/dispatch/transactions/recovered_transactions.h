@@ -8,8 +8,6 @@
 // other commands may have used the keys since. It is completed if that node has one, or does not
 // respond in time.
 //
-//   request  = 3 u8, transaction id fixed64
-//   response = 1 u8 if the node has the record, otherwise nothing
 //   body of a storage::CommitRecord = node id of the transaction coordinator, changes
 //
 // Thread: the shard's.

@@ -1,5 +1,6 @@
 #include "dispatch/transactions/step_requests.h"
 
+#include <ranges>
 #include <string_view>
 #include <utility>
 
@@ -59,14 +60,8 @@ Destination coordinator_of_slot(ShardEngine& origin, uint16_t slot) {
 
 std::string step_header(uint64_t transaction_id, uint8_t flags, std::span<const object::Key> keys) {
   std::string step;
-  object::ByteWriter out(step);
-  out.fixed64(transaction_id);
-  out.byte(flags);
-  out.varint(keys.size());
-  for (const object::Key& key : keys) {
-    out.varint(key.location());
-    out.sized(key.name);
-  }
+  wire::Writer{step}(wire::fixed(transaction_id), flags,
+                     keys | std::views::transform(wire::KeyName::of));
   return step;
 }
 

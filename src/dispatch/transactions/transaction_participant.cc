@@ -110,7 +110,7 @@ bool TransactionParticipant::is_recovering() const {
 void TransactionParticipant::handle(cluster::PeerService service, const object::NodeId& from,
                                     std::string_view request, Done done) {
   if (service == cluster::PeerService::transaction_commit) {
-    auto decoded = CommitRequest::decode(request);
+    auto decoded = wire::decode<CommitRequest>(request);
     if (!decoded) return done({});
     return engine_.coroutines().start(intents_->serve(from, *std::move(decoded), std::move(done)));
   }

@@ -1,10 +1,10 @@
 #include "quorate/psync/master/change_feeds.h"
 
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "quorate/engine/shard_engine.h"
-#include "quorate/object/codec.h"
 #include "quorate/psync/master/change_sources.h"
 
 namespace quorate::redis {
@@ -13,116 +13,20 @@ namespace {
 constexpr uint64_t kLongPollUs = 200'000;  // The longest time that a response waits for changes.
 // A subscriber expires after this time without a request.
 constexpr uint64_t kSubscriberExpiryUs = 10'000'000;
-constexpr uint8_t kPiecesPaused = 2, kKeysFollow = 4;
-constexpr uint8_t kCopying = 1, kMovedKeysFollow = 2;
-
-std::optional<uint16_t> read_database(object::ByteReader& in, unsigned databases) {
-  const uint64_t db = in.varint();
-  if (!in.ok() || db >= databases) return std::nullopt;
-  return static_cast<uint16_t>(db);
-}
-
-std::optional<std::vector<uint16_t>> read_databases(object::ByteReader& in, unsigned databases) {
-  std::vector<uint16_t> all;
-  for (uint64_t left = in.varint(); left > 0; --left) {
-    const auto db = read_database(in, databases);
-    if (!db) return std::nullopt;
-    all.push_back(*db);
-  }
-  return in.ok() ? std::optional(std::move(all)) : std::nullopt;
-}
-
-void write_databases(object::ByteWriter& out, const std::vector<uint16_t>& databases) {
-  out.varint(databases.size());
-  for (const uint16_t db : databases) out.varint(db);
-}
 
 }  // namespace
 
-// ---- messages
-
-std::string ChangesRequest::encode() const {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  out.fixed64(number);
-  const uint8_t paused = pieces_paused ? kPiecesPaused : 0;
-  const uint8_t state = copying ? 1 : paused;
-  out.byte(keys.empty() ? state : static_cast<uint8_t>(state + kKeysFollow));
-  write_databases(out, all);
-  if (!keys.empty()) out.varint(keys.size());
-  for (const auto& [location, name] : keys) {
-    out.varint(location);
-    out.sized(name);
-  }
-  if (slots) slots->encode(bytes);
-  return bytes;
+bool ChangesRequest::names_only(unsigned databases) const {
+  const auto exists = [databases](uint64_t location) {
+    return object::database_at(location) < databases;
+  };
+  return std::ranges::all_of(all, exists) && std::ranges::all_of(keys | std::views::keys, exists);
 }
 
-std::optional<ChangesRequest> ChangesRequest::decode(std::string_view bytes, unsigned databases) {
-  object::ByteReader in(bytes);
-  ChangesRequest request;
-  request.number = in.fixed64();
-  const uint8_t flags = in.byte();
-  const int state = flags & ~kKeysFollow;
-  request.pieces_paused = state == kPiecesPaused;
-  request.copying = state != 0 && !request.pieces_paused;
-  auto all = read_databases(in, databases);
-  if (!all) return std::nullopt;
-  request.all = *std::move(all);
-  for (uint64_t left = (flags & kKeysFollow) != 0 ? in.varint() : 0; left > 0; --left) {
-    const uint64_t location = in.varint();
-    if (!in.ok() || object::database_at(location) >= databases) return std::nullopt;
-    request.keys.emplace_back(location, in.sized());
-  }
-  if (in.finished()) return request;
-  request.slots = object::SlotSet::decode(in);
-  return request.slots && in.finished() ? std::optional(std::move(request)) : std::nullopt;
-}
-
-std::string ChangesResponse::encode() const {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  out.byte(lost ? 1 : 0);
-  const bool has_moved_keys = batch && !batch->moved.empty();
-  out.byte((copying ? kCopying : 0) | (has_moved_keys ? kMovedKeysFollow : 0));
-  if (!batch) return bytes;
-  write_databases(out, batch->flushed);
-  if (has_moved_keys) out.varint(batch->moved.size());
-  for (const std::string& name : batch->moved) out.sized(name);
-  for (const auto& [db, commands] : batch->parts) {
-    out.varint(db);
-    out.varint(commands.count);
-    out.sized(commands.text);
-    out.sized(commands.newer);
-  }
-  return bytes;
-}
-
-std::optional<ChangesResponse> ChangesResponse::decode(std::string_view bytes, unsigned databases) {
-  object::ByteReader in(bytes);
-  ChangesResponse response;
-  response.lost = in.byte() != 0;
-  const uint8_t flags = in.byte();
-  response.copying = (flags & kCopying) != 0;
-  if (!in.ok()) return std::nullopt;
-  if (in.finished()) return response;
-  auto flushed = read_databases(in, databases);
-  if (!flushed) return std::nullopt;
-  response.batch.emplace().flushed = *std::move(flushed);
-  for (uint64_t left = (flags & kMovedKeysFollow) != 0 ? in.count(1) : 0; left > 0; --left) {
-    response.batch->moved.emplace_back(in.sized());
-  }
-  while (!in.finished()) {
-    const auto db = read_database(in, databases);
-    if (!db) return std::nullopt;
-    KeyCommands commands;
-    commands.count = in.varint();
-    commands.text = in.sized();
-    commands.newer = in.sized();
-    if (!in.ok()) return std::nullopt;
-    response.batch->parts.push_back({*db, std::move(commands)});
-  }
-  return response;
+bool ChangesResponse::names_only(unsigned databases) const {
+  const auto exists = [databases](uint16_t db) { return db < databases; };
+  return !batch || (std::ranges::all_of(batch->flushed, exists) &&
+                    std::ranges::all_of(batch->parts, exists, &ShardChanges::Part::db));
 }
 
 // ---- local subscribers
@@ -159,11 +63,11 @@ StreamLag ChangeFeeds::flush(const std::optional<object::NodeId>& node) {
 // ---- subscribers on other nodes
 
 void ChangeFeeds::serve(cluster::PeerCalls& calls) {
-  calls.serve(cluster::PeerService::change_feed,
-              [this](const object::NodeId& from, std::string_view bytes, Reply reply) {
-                auto request = ChangesRequest::decode(bytes, engine_.settings().databases);
-                if (request) on_request(from, *std::move(request), reply);
-              });
+  calls.serve<ChangesRequest>(
+      [this](const object::NodeId& from, ChangesRequest request, Reply reply) {
+        if (!request.names_only(engine_.settings().databases)) return reply.refuse();
+        on_request(from, std::move(request), reply);
+      });
 }
 
 void ChangeFeeds::on_request(const object::NodeId& from, ChangesRequest request, Reply reply) {
@@ -181,7 +85,7 @@ void ChangeFeeds::on_request(const object::NodeId& from, ChangesRequest request,
   for (const uint16_t db : request.all) lost = lost || !subscriber.changes->note_all(db);
   if (lost) {
     subscribers_.erase(from);
-    return reply(ChangesResponse{.lost = true}.encode());
+    return reply({.lost = true});
   }
   ShardChanges& changes = *subscriber.changes;
   for (const auto& [location, name] : request.keys) {
@@ -210,7 +114,7 @@ void ChangeFeeds::respond(const object::NodeId& to) {
   response.lost = response.batch && response.batch->lost;
   subscriber.sent = response.batch.has_value();
   const Reply reply = *std::exchange(subscriber.reply, std::nullopt);
-  reply(response.encode());
+  reply(response);
   // This may run inside the timer's callback, so the timer is destroyed later.
   engine_.loop().post([old = std::move(subscriber.timer)] {});
   subscriber.timer = engine_.loop().start_timer(kSubscriberExpiryUs, 0, [this, to] {

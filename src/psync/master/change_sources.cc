@@ -30,10 +30,9 @@ class ChangeSources::Remote {
   void poll() {
     requests_keys_ = next_.slots || !next_.all.empty() || !next_.keys.empty();
     engine_.shard_cluster()->calls().call(
-        source_.node, cluster::PeerService::change_feed, next_.encode(),
-        cluster::CallTimeout::while_healthy(kPollTimeoutUs),
-        [this, alive = std::weak_ptr(alive_)](cluster::PeerCalls::Response response) {
-          if (!alive.expired()) on_response(response);
+        source_.node, next_, cluster::CallTimeout::while_healthy(kPollTimeoutUs),
+        [this, alive = std::weak_ptr(alive_)](cluster::CallResult<ChangesResponse> response) {
+          if (!alive.expired()) on_response(std::move(response));
         });
     next_.slots.reset();
     next_.all.clear();
@@ -52,10 +51,8 @@ class ChangeSources::Remote {
   bool is_informed() const { return !requests_keys_ && next_.all.empty() && next_.keys.empty(); }
 
  private:
-  void on_response(const cluster::PeerCalls::Response& bytes) {
-    std::optional<ChangesResponse> response;
-    if (bytes) response = ChangesResponse::decode(*bytes, engine_.settings().databases);
-    if (!response || response->lost) {
+  void on_response(cluster::CallResult<ChangesResponse> response) {
+    if (!response || response->lost || !response->names_only(engine_.settings().databases)) {
       ShardChanges::Batch nothing;
       nothing.lost = true;
       return deliver_(std::move(nothing));

@@ -6,7 +6,6 @@
 
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/engine/shard_engine.h"
-#include "quorate/object/codec.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/psync/master/replication_stream.h"
 
@@ -15,69 +14,53 @@ namespace {
 
 using StreamReplica = ReplicationStreamStats::Reader;
 
-constexpr std::string_view kStreamStatsRequest = "s", kStreamFlushRequest = "f";
-
-constexpr uint64_t MasterLinkStats::* kLinkNumbers[] = {
-    &MasterLinkStats::masters,       &MasterLinkStats::masters_up,
-    &MasterLinkStats::offset,        &MasterLinkStats::read_offset,
-    &MasterLinkStats::lag_bytes,     &MasterLinkStats::last_io_ms,
-    &MasterLinkStats::down_since_ms, &MasterLinkStats::sync_bytes,
-    &MasterLinkStats::sync_bytes_all};
-
-// REQUIRES: the engine is that of shard 0.
-std::string encode_stream_stats(ShardEngine& engine) {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  const MasterLinkStats link = engine.role().master_link();
-  out.byte(static_cast<uint8_t>(link.link));
-  out.sized(link.replication_id);
-  for (const auto number : kLinkNumbers) out.varint(link.*number);
-  const ReplicationStreamStats stats = engine.outgoing().stats();
-  out.sized(stats.replication_id);
-  out.varint(stats.first_offset);
-  out.varint(stats.offset);
-  for (const StreamReplica& replica : stats.readers) {
-    out.sized(replica.address);
-    out.varint(replica.port);
-    out.byte(static_cast<uint8_t>(replica.stage));
-    out.varint(replica.offset);
-    out.varint(replica.lag_s);
-  }
-  return bytes;
-}
-
 // The text becomes a part of a line of INFO.
-std::string read_info_word(object::ByteReader& in) {
-  const std::string_view text = in.sized();
-  if (!std::ranges::all_of(text, [](unsigned char c) { return std::isprint(c) != 0; })) in.reject();
-  return std::string(text);
+auto info_word(auto& text) {
+  return wire::Field{[&text](auto& io) {
+    io(text);
+    io.require(std::ranges::all_of(text, [](unsigned char c) { return std::isprint(c) != 0; }));
+  }};
 }
 
-// Adds nothing if the bytes are malformed.
-void add_stream_stats(std::string_view bytes, OtherStreams& streams) {
-  object::ByteReader in(bytes);
+void replica_fields(auto& replica, auto& io) {
+  io(info_word(replica.address), replica.port,
+     wire::up_to(replica.stage, StreamReplica::Stage::reads), replica.offset, replica.lag_s);
+}
+
+struct StreamReport {
   MasterLinkStats link;
-  link.link = MasterLinkStats::Link{in.byte()};
-  if (link.link > MasterLinkStats::Link::up) in.reject();
-  link.replication_id = read_info_word(in);
-  for (const auto number : kLinkNumbers) link.*number = in.varint() & INT64_MAX;
-  ReplicationStreamStats stats;
-  stats.running = true;
-  stats.replication_id = read_info_word(in);
-  stats.first_offset = in.varint();
-  stats.offset = in.varint();
-  while (in.ok() && !in.finished()) {
-    StreamReplica& replica = stats.readers.emplace_back();
-    replica.address = read_info_word(in);
-    replica.port = static_cast<uint16_t>(in.varint());
-    replica.stage = StreamReplica::Stage{in.byte()};
-    if (replica.stage > StreamReplica::Stage::reads) in.reject();
-    replica.offset = in.varint();
-    replica.lag_s = in.varint();
+  ReplicationStreamStats stream;
+
+  void fields(this auto& self, auto& io) {
+    auto& [link, stream] = self;
+    io(wire::up_to(link.link, MasterLinkStats::Link::up), info_word(link.replication_id));
+    for (auto* const number :
+         {&link.masters, &link.masters_up, &link.offset, &link.read_offset, &link.lag_bytes,
+          &link.last_io_ms, &link.down_since_ms, &link.sync_bytes, &link.sync_bytes_all}) {
+      io(wire::up_to(*number, uint64_t{INT64_MAX}));
+    }
+    io(info_word(stream.replication_id), stream.first_offset, stream.offset);
+    io.require(stream.first_offset <= stream.offset);
+    for (size_t i = 0; io.has_more(i < stream.readers.size()); ++i) {
+      if constexpr (wire::Reads<decltype(io)>) stream.readers.emplace_back();
+      replica_fields(stream.readers[i], io);
+    }
   }
-  if (!in.ok() || stats.first_offset > stats.offset) return;
-  if (link.link > streams.master_link.link) streams.master_link = std::move(link);
-  if (!stats.readers.empty()) streams.outgoing.push_back(std::move(stats));
+};
+
+template <char kLetter, class Result>
+struct StreamRequest {
+  static constexpr auto kService = cluster::PeerService::replication_stream;
+  using Response = Result;
+  static void fields(auto& io) { io(wire::tag(static_cast<uint8_t>(kLetter))); }
+};
+using StreamStatsRequest = StreamRequest<'s', StreamReport>;
+using StreamFlushRequest = StreamRequest<'f', wire::Bytes>;  // The response is +OK or an error.
+
+void add_stream_stats(StreamReport report, OtherStreams& streams) {
+  report.stream.running = true;
+  if (report.link.link > streams.master_link.link) streams.master_link = std::move(report.link);
+  if (!report.stream.readers.empty()) streams.outgoing.push_back(std::move(report.stream));
 }
 
 void flush_own_stream(ShardEngine& engine, std::function<void(const runtime::Status&)> done) {
@@ -99,7 +82,7 @@ void flush_all_streams(ShardEngine& engine,
   flush_own_stream(engine, [&engine, done = std::move(done)](const runtime::Status& own) {
     if (!own) return done(error_text(own.error()));
     call_other_nodes(
-        engine, cluster::PeerService::replication_stream, kStreamFlushRequest,
+        engine, StreamFlushRequest::kService, wire::encode(StreamFlushRequest()),
         StreamFlush::kTimeoutUs + kNodeResponseTimeoutUs,
         [&engine, done](const NodeResponses& others) { done(first_failure(engine, others)); });
   });
@@ -107,12 +90,13 @@ void flush_all_streams(ShardEngine& engine,
 
 void fetch_other_streams(ShardEngine& engine, std::move_only_function<void(OtherStreams)> done) {
   if (!acts_as_one_server(engine)) return done({});
-  call_other_nodes(engine, cluster::PeerService::replication_stream, kStreamStatsRequest,
+  call_other_nodes(engine, StreamStatsRequest::kService, wire::encode(StreamStatsRequest()),
                    kNodeResponseTimeoutUs,
                    [done = std::move(done)](const NodeResponses& responses) mutable {
                      OtherStreams streams;
                      for (const NodeResponse& response : responses) {
-                       if (response.body) add_stream_stats(*response.body, streams);
+                       auto report = wire::decode<StreamReport>(response.body.value_or(""));
+                       if (report) add_stream_stats(*std::move(report), streams);
                      }
                      done(std::move(streams));
                    });
@@ -135,17 +119,17 @@ ReplicationStreamStats joined_streams(ReplicationStreamStats own,
 }
 
 void serve_stream_requests(ShardEngine& engine, cluster::PeerCalls& calls) {
-  calls.serve(
-      cluster::PeerService::replication_stream,
-      [&engine](const object::NodeId&, std::string_view body, cluster::PeerCalls::Reply reply) {
-        if (body == kStreamFlushRequest) {
+  calls.serve<StreamStatsRequest, StreamFlushRequest>(
+      [&engine]<class Message>(const object::NodeId&, Message, auto reply) {
+        if constexpr (std::same_as<Message, StreamFlushRequest>) {
           flush_own_stream(engine, [reply](const runtime::Status& status) {
-            reply(status ? "+OK\r\n" : error_reply(status.error()));
+            reply({status ? "+OK\r\n" : error_reply(status.error())});
           });
-        } else if (body == kStreamStatsRequest) {
+        } else {
           // The other shards are not involved, so a busy one does not delay INFO.
           engine.engine(0).post([&loop = engine.loop(), reply](ShardEngine& first) {
-            loop.post([reply, bytes = encode_stream_stats(first)] { reply(bytes); });
+            loop.post(std::bind_front(
+                reply, StreamReport{first.role().master_link(), first.outgoing().stats()}));
           });
         }
       });

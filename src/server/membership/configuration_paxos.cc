@@ -35,41 +35,18 @@ bool Acceptors::has_quorum(const std::function<bool(const NodeId&)>& votes,
 
 // ---- messages
 
-std::string ConfigurationPaxos::Message::encode() const {
-  std::string bytes;
-  object::ByteWriter out(bytes);
-  out.varint(parent);
-  for (const Ballot& ballot : {promised, accepted}) {
-    out.varint(ballot.round);
-    out.fixed64(ballot.nonce);
-  }
-  out.byte(may_have_forgotten ? 1 : 0);
-  out.sized(value ? value->encode() : std::string());
-  return bytes;
-}
-
-std::optional<ConfigurationPaxos::Message> ConfigurationPaxos::Message::decode(
-    std::string_view bytes) {
-  object::ByteReader in(bytes);
-  Message message{in.varint(), {in.varint(), in.fixed64()}, {in.varint(), in.fixed64()}};
-  message.may_have_forgotten = in.byte() != 0;
-  const std::string_view value = in.sized();
-  if (!value.empty()) message.value = Configuration::decode(value);
-  const bool is_valid = in.ok() && value.empty() != message.value.has_value();
-  return is_valid ? std::optional(std::move(message)) : std::nullopt;
-}
-
 void ConfigurationPaxos::send(const NodeId& to, uint8_t type, const Message& message) {
   if (to != parts_.self) {
-    parts_.links.send(to, type, message.encode());
+    parts_.links.send(to, type, wire::encode(message));
     return;
   }
-  parts_.loop.post([this, type, body = message.encode()] { receive(parts_.self, type, body); });
+  parts_.loop.post(
+      [this, type, body = wire::encode(message)] { receive(parts_.self, type, body); });
 }
 
 bool ConfigurationPaxos::receive(const NodeId& from, uint8_t type, std::string_view body) {
   if (type != kPaxosRequest && type != kPaxosResponse) return false;
-  auto message = Message::decode(body);
+  auto message = wire::decode<Message>(body);
   if (!message) return true;
   if (type == kPaxosResponse) {
     count(from, *std::move(message));
@@ -85,7 +62,7 @@ bool ConfigurationPaxos::receive(const NodeId& from, uint8_t type, std::string_v
 ConfigurationPaxos::Message ConfigurationPaxos::load() const {
   object::ByteReader in(parts_.file.value_of(kAcceptorSetting));
   if (in.fixed64() != parts_.cluster_key || !in.ok()) return {};
-  return Message::decode(in.raw(in.remaining())).value_or(Message());
+  return wire::decode<Message>(in.raw(in.remaining())).value_or(Message());
 }
 
 void ConfigurationPaxos::store(const Message& state, std::function<void(bool)> done) {
@@ -93,7 +70,7 @@ void ConfigurationPaxos::store(const Message& state, std::function<void(bool)> d
   std::string value;
   object::ByteWriter(value).fixed64(parts_.cluster_key);
   parts_.file.save_value(
-      kAcceptorSetting, value + state.encode(),
+      kAcceptorSetting, value + wire::encode(state),
       [done = std::move(done)](const runtime::Status& saved) { done(saved.has_value()); });
 }
 

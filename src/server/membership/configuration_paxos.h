@@ -82,8 +82,15 @@ class ConfigurationPaxos {
     std::optional<cluster::Configuration> value = {};
     bool may_have_forgotten = false;
 
-    std::string encode() const;
-    static std::optional<Message> decode(std::string_view bytes);
+    void fields(this auto& self, auto& io) {
+      std::string encoded = self.value ? self.value->encode() : "";
+      io(self.parent, self.promised.round, wire::fixed(self.promised.nonce), self.accepted.round,
+         wire::fixed(self.accepted.nonce), self.may_have_forgotten, encoded);
+      if constexpr (wire::Reads<decltype(io)>) {
+        if (!encoded.empty())
+          io.require(cluster::Configuration::decode(encoded), self.value.emplace());
+      }
+    }
     friend bool operator==(const Message&, const Message&) = default;
   };
 

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/storage/store/election_state.h"
 
 namespace quorate::coordinator {
@@ -29,8 +30,7 @@ struct ReceiptRecord {
   uint64_t number = 0, index = 0;
   std::string_view reply;
 
-  void encode(std::string& records) const;
-  static ReceiptRecord decode(object::ByteReader& in);
+  void fields(this auto& self, auto& io) { io(self.number, self.index, self.reply); }
   // Appends the replies of that batch to `replies`, and returns whether there are any.
   static bool collect(std::string_view records, uint64_t number, RecordedReplies& replies);
 };
@@ -39,8 +39,9 @@ struct ReceiptSection {
   uint64_t sender = 0, first_open = 0, last_number = 0;
   std::string_view records;
 
-  void encode(std::string& sections) const;
-  static ReceiptSection decode(object::ByteReader& in);
+  void fields(this auto& self, auto& io) {
+    io(wire::fixed(self.sender), self.first_open, self.last_number, self.records);
+  }
 };
 
 class ReceiptLog {

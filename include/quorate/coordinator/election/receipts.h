@@ -71,7 +71,7 @@ class Receipts {
   // one.
   void keep_decided(ReceiptLog log);
   void serve(const object::NodeId& from, const ReceiptRequest& request,
-             cluster::PeerCalls::Reply reply);
+             cluster::Responder<ReceiptResponse> reply);
   // Responds to the requests that can be answered. `served` is null unless this node serves a term.
   // REQUIRES: the turn's changes were sent.
   void end_turn(const TermLog* served);

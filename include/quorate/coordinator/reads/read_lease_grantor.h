@@ -35,6 +35,7 @@ namespace quorate::coordinator {
 
 class Elections;
 struct LeaseRequest;
+struct LeaseResponse;
 
 // This is the longest that a holder which has stopped can delay writes.
 inline constexpr uint64_t kReadLeaseUs = 400'000;
@@ -101,7 +102,8 @@ class ReadLeaseGrantor {
     runtime::Task task;
   };
 
-  void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
+  void serve(const object::NodeId& from, const LeaseRequest& request,
+             cluster::Responder<LeaseResponse> reply);
   bool may_grant(const object::NodeId& to, const LeaseRequest& request) const;
   object::SlotSet grantable(const object::NodeId& to, object::SlotSet slots) const;
   void pull(const object::NodeId& from, const object::SlotSet& slots);

@@ -24,6 +24,7 @@
 
 namespace quorate::coordinator {
 
+struct LeaseNotice;
 struct LeaseResponse;
 
 class ReadLeaseHolder {
@@ -66,7 +67,8 @@ class ReadLeaseHolder {
 
   Lease* lease_for(uint16_t slot) const;
   Lease* find(const object::NodeId& grantor, uint64_t term) const;
-  void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
+  void serve(const object::NodeId& from, const LeaseNotice& notice,
+             cluster::Responder<wire::Nothing> reply);
   void request(Lease& lease);
   void granted(Lease& lease, uint64_t requested_us, LeaseResponse response);
   void commit(Lease& lease, uint64_t sequence);

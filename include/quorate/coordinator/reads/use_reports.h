@@ -5,9 +5,7 @@
 // victim, or be the coordinator after a failover. So do the coordinators of linked caches, whose
 // evictions remove the key here too. Reports are best effort, and a lost one is not sent again.
 //
-//     request = (location varint, key sized, uses varint) …          response: empty
-//
-// `uses` is what the LFU counter has grown by, as a number of uses. Thread: the shard's. See
+// Thread: the shard's. See
 // docs/internals/eviction.md, "In a cluster".
 #pragma once
 
@@ -15,6 +13,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,6 +25,12 @@
 #include "quorate/storage/store/shard_store.h"
 
 namespace quorate::coordinator {
+
+struct UseReport {
+  wire::KeyName key;
+  uint64_t uses = 0;  // what the LFU counter has grown by, as a number of uses
+  void fields(this auto& self, auto& io) { io(self.key, self.uses); }
+};
 
 class UseReports final : private storage::UseObserver {
  public:
@@ -42,9 +47,9 @@ class UseReports final : private storage::UseObserver {
   UseReports(const UseReports&) = delete;
   UseReports& operator=(const UseReports&) = delete;
 
+  void receive(std::span<const UseReport> reported);
   void set_view(std::shared_ptr<const cluster::ClusterView> view);
   void set_regions(LinkedRegions* regions) { regions_ = regions; }
-  void receive(std::string_view request);
 
  private:
   struct Use {

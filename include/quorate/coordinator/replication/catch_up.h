@@ -26,7 +26,22 @@ namespace quorate::coordinator {
 class CatchUp {
  public:
   static constexpr uint64_t kRetryUs = 2'000'000;
-  enum class Response : uint8_t { reachable = 0, working = 1, done = 2 };
+  enum class State : uint8_t { reachable, working, done };
+  // Tells the receiver to catch up with the sender. A probe only checks that it is reachable.
+  struct Request {
+    static constexpr auto kService = cluster::PeerService::catch_up;
+    using Response = State;
+
+    bool has_round = false;
+    // It identifies the gap in replication, so that an earlier catch-up is not mistaken for this
+    // one.
+    uint64_t round = 0;
+
+    void fields(this auto& self, auto& io) {
+      io(self.has_round);
+      if (self.has_round) io(wire::fixed(self.round));
+    }
+  };
 
   struct Parts {
     runtime::Loop& loop;
@@ -47,14 +62,6 @@ class CatchUp {
   // A slot counts once for each node that it is pulled from.
   runtime::ProgressStats progress() const { return progress_.stats(); }
 
-  // Encode the two requests. A probe only checks that the node is reachable. The other request
-  // tells it to catch up with the sender; `round` identifies the gap in replication, so that an
-  // earlier catch-up is not mistaken for this one.
-  static std::string encode_probe();
-  static std::string encode_request(uint64_t round);
-  // Returns nothing for a malformed response.
-  static std::optional<Response> decode_response(std::string_view body);
-
  private:
   // One pull of every slot that is shared with another node.
   struct Round {
@@ -64,8 +71,7 @@ class CatchUp {
   };
   using RoundRef = std::shared_ptr<Round>;
 
-  void serve(const object::NodeId& from, std::string_view body, cluster::PeerCalls::Reply reply);
-  Response handle_round(const object::NodeId& from, uint64_t round);
+  State handle_round(const object::NodeId& from, uint64_t round);
   void start_first_rounds();
   void start(const RoundRef& round);
   void pulled(const RoundRef& round, const runtime::Status& status);

@@ -13,8 +13,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <string>
-#include <string_view>
 
 #include "quorate/cluster/peer_calls.h"
 #include "quorate/coordinator/replication/replicator.h"
@@ -34,13 +32,20 @@ class CopyWaits {
 
   // A request to count the copies of some slots, for WAIT.
   struct CountRequest {
+    static constexpr auto kService = cluster::PeerService::count_copies;
+    using Response = uint8_t;
+
     object::SlotSet slots;
     unsigned wanted = 0;      // the response is delayed while there are fewer copies
     uint64_t timeout_us = 0;  // the limit of that delay
     bool in_term = false;     // The writes may be those of an earlier coordinator.
+
+    void fields(this auto& self, auto& io) {
+      io(wire::with_flags(self.wanted, wire::Flag{self.in_term, 128}),
+         wire::up_to(self.timeout_us, kRequestTimeoutUs), self.slots);
+      io.require(!self.slots.empty());
+    }
   };
-  static std::string encode(const CountRequest& request);
-  static std::optional<CountRequest> decode(std::string_view bytes);
 
   // Serves PeerService::count_copies from now on. REQUIRES: all arguments outlive it, and nothing
   // else uses Replicator::on_acknowledged().

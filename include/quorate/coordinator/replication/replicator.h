@@ -28,6 +28,7 @@
 #include "quorate/coordinator/election/in_sync_list.h"
 #include "quorate/coordinator/locks/shard_coordinator.h"
 #include "quorate/coordinator/rebalancing/linked_regions.h"
+#include "quorate/coordinator/replication/catch_up.h"
 #include "quorate/coordinator/replication/cluster_stats.h"
 #include "quorate/coordinator/replication/commit_latency.h"
 #include "quorate/coordinator/replication/read_lease_observer.h"
@@ -292,7 +293,8 @@ class Replicator final : public storage::StoreSubscriber, public WriteBarrier {
   void begin_round(PeerIndex index);
   void catch_up_later(PeerIndex index);
   void request_catch_up(PeerIndex index);
-  void on_catch_up_response(PeerIndex index, uint64_t round, cluster::PeerCalls::Response response);
+  void on_catch_up_response(PeerIndex index, uint64_t round,
+                            cluster::CallResult<CatchUp::State> result);
   bool peer_window_open(PeerIndex index) const;
   // Whether writes should not be throttled for the peer: it is down, being probed, or stalled.
   bool is_unresponsive(PeerIndex index) const;

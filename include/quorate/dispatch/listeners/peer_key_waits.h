@@ -1,8 +1,5 @@
 // PeerKeyWaits lets a client block on a key that another node coordinates (see key_waits.h).
 //
-//   request  = kind u8, id varint, type u8, db varint, since varint, [needed varint], name
-//   response = accepted u8
-//
 // The waiting node sends a `wait` request with the key and an ID. When the key has an element for
 // this waiter, the coordinator sends a `filled` request with that ID. If it gets no response, or
 // the ID is no longer known, it wakes its next waiter. A wait expires after a few seconds, and the
@@ -37,13 +34,12 @@ class PeerKeyWaits {
   void follow(const cluster::ClusterView& view);
 
  private:
-  // Only `wait_for_many` has the field `needed`.
   enum class Kind : uint8_t { wait, wake_next, filled, wait_for_many };
   struct WaitRequest;
 
   void send(const object::NodeId& node, const WaitRequest& request, Done accepted);
   bool serve(const object::NodeId& from, const WaitRequest& request);
-  void add_waiter(const object::NodeId& from, const WaitRequest& request);
+  void add_waiter(const object::NodeId& from, const WaitRequest& request, const object::Key& key);
   bool end(uint64_t id, bool filled);
 
   ShardEngine& engine_;

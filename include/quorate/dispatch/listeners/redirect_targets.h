@@ -2,9 +2,6 @@
 // and delivers invalidations to it. Behind a load balancer the two connections of a client-side
 // cache usually reach different nodes.
 //
-//   request  = client id varint, then nothing to look for it, or shard varint, names sized …
-//   response = the client's shard + 1 as a varint, or 0 if this node has no such client
-//
 // An invalidation without names stands for all keys. If one may have been lost, such an
 // invalidation is sent once a second until the target's node confirms it. Thread: the shard's.
 #pragma once

@@ -9,11 +9,7 @@
 // of tracked scripts, at the end of the turn, so that a read arrives before the key's next change.
 //
 // While a client of this process tracks keys, each feed subscribes to the same shard of every other
-// node, and renews the subscription every second. An empty request subscribes to all slots:
-//
-//   subscribe:   request = empty, or 2 u8, slots          response = number fixed64, silent members
-//   invalidate:  request = all u8, origin fixed64, names  response = empty
-//   reads:       request = 3 u8, origin fixed64, names    response = empty
+// node, and renews the subscription every second.
 //
 // A node drops a subscription if it fails to deliver a change, and loses all of them when it
 // restarts. The next renewal then returns a new number. From this the subscriber learns that it may
@@ -106,8 +102,10 @@ class TrackingFeed final : private coordinator::KeyListener {
   void add(std::vector<std::string> names, uint64_t origin, bool were_read = false);
   void publish_turn();
   void publish(const Shared& keys);
+  struct Invalidation;
+  struct Subscription;
   void send_to_nodes(const ChangedKeys& keys);
-  void send_to_node(const object::NodeId& id, uint64_t number, std::string_view message);
+  void send_to_node(const object::NodeId& id, uint64_t number, const Invalidation& message);
   void subscribe_to_nodes(bool anew, Done done);
   void on_subscribed(const object::NodeId& id, uint64_t number, bool anew);
   void on_unreachable(const object::NodeId& id);

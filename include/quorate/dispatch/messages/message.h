@@ -1,10 +1,6 @@
 // These are Pub/Sub messages in the form in which they travel between nodes
 // (docs/internals/connections.md, "Messages").
 //
-//   message = kind u8, channel sized, text sized
-//   record  = source u8, turns, messages sized
-//   turns   = nothing if the source is `no_term`, or else group fixed64, shard, ballot, after, turn
-//
 // A decoded value views its input. Thread: any; they are plain values.
 #pragma once
 
@@ -13,7 +9,7 @@
 #include <string_view>
 
 #include "quorate/dispatch/listeners/subscriptions.h"
-#include "quorate/object/codec.h"
+#include "quorate/object/wire.h"
 #include "quorate/storage/store/election_state.h"
 
 namespace quorate::redis {
@@ -30,8 +26,9 @@ struct PubsubMessage {
 
   Topic topic() const { return kind == Kind::spublish ? Topic::shard_channel : Topic::channel; }
   bool is_event() const { return kind >= Kind::event; }
-  void encode(std::string& messages) const;
-  static PubsubMessage decode(object::ByteReader& in);
+  void fields(this auto& self, auto& io) {
+    io(wire::up_to(self.kind, Kind::local_event), self.channel, self.text);
+  }
 };
 
 // Has all messages of a term's turns above `after`, up to and including `turn`.
@@ -49,15 +46,19 @@ struct MessageRecord {
   uint64_t after = 0, turn = 0;
   std::string_view messages = {};
 
-  void encode(std::string& records) const;
-  static MessageRecord decode(object::ByteReader& in);
+  void fields(this auto& self, auto& io) {
+    io(wire::up_to(self.source, Source::successor));
+    if (self.source != Source::no_term)
+      io(wire::fixed(self.group), self.shard, self.term, self.after, self.turn);
+    io(self.messages);
+  }
 };
 
 // Visits the messages or records in `bytes`, up to the first that is malformed.
 template <class Value>
 void decode_each(std::string_view bytes, const auto& visit) {
   for (object::ByteReader in(bytes); in.remaining() != 0;) {
-    const Value value = Value::decode(in);
+    const Value value = wire::read<Value>(in);
     if (!in.ok()) return;
     visit(value);
   }

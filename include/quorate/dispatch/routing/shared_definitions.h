@@ -5,11 +5,6 @@
 // ballot and report their definitions, computes the change from the newest ones, and has the
 // majority store it. The ballot is a part of each version, so gossip may spread definitions freely.
 //
-//   request  = phase u8, kind u8, digest fixed64, ballot setting, setting …   (cluster/member.h)
-//   response = granted u8, setting …
-//
-// A read has only the phase and a digest. Its response has all definitions if the digests differ.
-//
 // Thread: the shard's.
 #pragma once
 

@@ -1,10 +1,5 @@
 // PreparedKeys tells a transaction coordinator which keys its transaction has created, removed or
-// replaced so far (keyspace_read.h). It asks each participant with PeerService::transaction_keys:
-//
-//   request  = transaction id fixed64, the number of changes that earlier responses cover varint
-//   response = outcome u8, that number varint, whether more changes follow u8, key …
-//   key      = db varint, name sized, committed version, prepared version
-//   version  = 0 if there is no such key, or else 1 + type u8, expiry varint
+// replaced so far (keyspace_read.h). It asks each participant with PeerService::transaction_keys.
 //
 // Thread: the origin's. list_prepared_keys() and PreparedView belong to the participant's.
 #pragma once
@@ -30,6 +25,7 @@ struct PreparedKey {
   struct Version {
     storage::ElementType type{};
     uint64_t expiry_ms = 0;  // 0 means never.
+    void fields(this auto& self, auto& io) { io(self.type, self.expiry_ms); }
   };
 
   std::optional<Version> committed;  // what other clients see

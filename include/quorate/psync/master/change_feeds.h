@@ -2,17 +2,8 @@
 // replication stream of this node, and the streams of other nodes. Another node subscribes if it
 // has Redis replicas and does not store all slots itself.
 //
-// That node long-polls each shard for the next batch (PeerService::change_feed):
-//
-//   request  = number fixed64, copying u8, all varint n * db varint, [keys], [slots]
-//   keys     = varint n * (db varint, name sized)
-//   response = lost u8, copying u8, [batch]
-//
-// Only the first request has `slots`. `all` lists the databases of which every key must be sent
-// again, and `keys` lists single keys. In a request, `copying` is 1 during a full
-// resynchronisation, and 2 to pause the pieces of large keys; 4 is added if `keys` follows. The
-// response is delayed until there are changes, and has no batch if none occur within 0.2 s. It has
-// `lost` set if the node does not know the stream's number or cannot deliver every change.
+// That node long-polls each shard for the next batch. The response is delayed until there are
+// changes, and has no batch if none occur within 0.2 s.
 //
 // Thread: the shard's.
 #pragma once
@@ -34,25 +25,51 @@ namespace quorate::redis {
 
 class ChangeSources;
 
-// The messages of PeerService::change_feed.
-struct ChangesRequest {
-  uint64_t number = 0;  // Identifies the subscriber's replication stream.
-  bool copying = false;
-  bool pieces_paused = false;
-  std::vector<uint16_t> all = {};
-  std::vector<std::pair<uint64_t, std::string>> keys = {};  // with their locations
-  std::optional<object::SlotSet> slots = {};
-
-  std::string encode() const;
-  static std::optional<ChangesRequest> decode(std::string_view bytes, unsigned databases);
-};
-
 struct ChangesResponse {
-  bool lost = false, copying = false;
+  bool lost = false;  // The node does not know the stream's number, or cannot deliver every change.
+  bool copying = false;
   std::optional<ShardChanges::Batch> batch = {};
 
-  std::string encode() const;
-  static std::optional<ChangesResponse> decode(std::string_view bytes, unsigned databases);
+  bool names_only(unsigned databases) const;
+  void fields(this auto& self, auto& io) {
+    bool has_moved_keys = self.batch && !self.batch->moved.empty();
+    io(self.lost, wire::with_flags(self.copying, wire::Flag{has_moved_keys, 2}));
+    if (!io.has_more(self.batch.has_value())) return;
+    if constexpr (wire::Reads<decltype(io)>) self.batch.emplace();
+    auto& batch = self.batch.value();
+    io(batch.flushed);
+    if (has_moved_keys) io(batch.moved);
+    for (size_t i = 0; io.has_more(i < batch.parts.size()); ++i) {
+      if constexpr (wire::Reads<decltype(io)>) batch.parts.emplace_back();
+      auto& [db, commands] = batch.parts[i];
+      io(db, commands.count, commands.text, commands.newer);
+    }
+  }
+};
+
+struct ChangesRequest {
+  static constexpr auto kService = cluster::PeerService::change_feed;
+  using Response = ChangesResponse;
+
+  uint64_t number = 0;   // Identifies the subscriber's replication stream.
+  bool copying = false;  // A full resynchronization is in progress.
+  bool pieces_paused = false;
+  // These databases, and these keys with their locations, must be sent again.
+  std::vector<uint16_t> all = {};
+  std::vector<std::pair<uint64_t, std::string>> keys = {};
+  std::optional<object::SlotSet> slots = {};  // only in the first request
+
+  bool names_only(unsigned databases) const;
+  void fields(this auto& self, auto& io) {
+    bool pauses = self.pieces_paused && !self.copying, has_keys = !self.keys.empty();
+    io(wire::fixed(self.number),
+       wire::with_flags(self.copying, wire::Flag{pauses, 2}, wire::Flag{has_keys, 4}), self.all);
+    if constexpr (wire::Reads<decltype(io)>) self.pieces_paused = pauses;
+    if (has_keys) io(self.keys);
+    if (!io.has_more(self.slots.has_value())) return;
+    if constexpr (wire::Reads<decltype(io)>) self.slots.emplace();
+    io(self.slots.value());
+  }
 };
 
 class ChangeFeeds final : private storage::StoreSubscriber {
@@ -79,7 +96,7 @@ class ChangeFeeds final : private storage::StoreSubscriber {
  private:
   void will_write(storage::RecordType type, const object::Key& key,
                   std::string_view element) override;
-  using Reply = cluster::PeerCalls::Reply;
+  using Reply = cluster::Responder<ChangesResponse>;
   // Another node that polls this shard for changes.
   struct Subscriber {
     uint64_t number = 0;

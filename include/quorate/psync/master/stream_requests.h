@@ -2,12 +2,6 @@
 // node receives the stream of the cluster's Redis master. These functions reach the streams of all
 // nodes (PeerService::replication_stream).
 //
-//   request           = "s" for the stats, or "f" for a flush
-//   response to "s"   = link, replication ID, first offset varint, offset varint, replica …
-//   link              = state u8, replication ID, the numbers of MasterLinkStats as varints
-//   replica           = address, port varint, stage u8, offset varint, lag_s varint
-//   response to "f"   = +OK or an error, in RESP
-//
 // Thread: any shard's.
 #pragma once
 

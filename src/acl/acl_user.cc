@@ -5,6 +5,7 @@
 #include <span>
 
 #include "quorate/acl/acl_text.h"
+#include "quorate/object/hex.h"
 #include "quorate/runtime/digest.h"
 
 namespace quorate::redis {
@@ -40,7 +41,7 @@ runtime::Result<std::vector<std::string>> joined(Args rules) {
 }  // namespace
 
 std::string password_digest(std::string_view password) {
-  return fmt::format("{:02x}", fmt::join(runtime::sha256(password), ""));
+  return object::to_hex(runtime::sha256(password));
 }
 
 AclUser::AclUser(std::string name, bool all_channels)

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 #include <map>
 
+#include "quorate/object/hex.h"
 #include "quorate/object/key.h"
 #include "quorate/runtime/mutants.h"
 
@@ -12,24 +13,6 @@ namespace quorate::cluster {
 namespace {
 
 constexpr std::string_view kFirstLine = "quorate-node 1";
-
-std::string to_hex(std::string_view bytes) {
-  std::string text;
-  for (const char c : bytes) text += fmt::format("{:02x}", static_cast<uint8_t>(c));
-  return text;
-}
-
-std::optional<std::string> from_hex(std::string_view text) {
-  if (text.size() % 2 != 0) return std::nullopt;
-  std::string bytes;
-  for (size_t i = 0; i < text.size(); i += 2) {
-    unsigned value = 0;
-    const auto [end, error] = std::from_chars(&text[i], &text[i] + 2, value, 16);
-    if (error != std::errc{} || end != &text[i] + 2) return std::nullopt;
-    bytes.push_back(static_cast<char>(value));
-  }
-  return bytes;
-}
 
 template <class Number>
 bool read_number(std::string_view text, Number& value, int base = 10) {
@@ -68,7 +51,7 @@ std::optional<std::map<std::string, std::string, std::less<>>> read_lines(std::s
 std::string random_hex(runtime::Random& random, size_t count) {
   std::string bytes(count, '\0');
   random.fill({reinterpret_cast<unsigned char*>(bytes.data()), bytes.size()});
-  return to_hex(bytes);
+  return object::to_hex(bytes);
 }
 
 NodeIdentity NodeIdentity::make(runtime::Random& random) {
@@ -128,7 +111,7 @@ std::string NodeIdentity::encode() const {
       "{}\nnode {}\nepoch {}\nstarts {}\nhash-seed {:016x}\ncluster-key {:016x}\nstore {}\nclean "
       "{}\nactors {}\n",
       kFirstLine, object::node_id_text(node), epoch, starts, hash_seed, cluster_key, store_id,
-      clean ? "yes" : "no", to_hex(actor_bytes));
+      clean ? "yes" : "no", object::to_hex(actor_bytes));
   text += fmt::format("boot {}\nsyncs-always {}\npower-loss {}\nunproven {}\n", boot_id,
                       syncs_always ? "yes" : "no", power_loss_start, unproven_start);
   return text + fmt::format("check {:016x}\n", checksum(text));
@@ -151,7 +134,7 @@ runtime::Result<NodeIdentity> NodeIdentity::decode(std::string_view text) {
   of.emplace("unproven", "0");
   NodeIdentity identity;
   const auto node = object::parse_node_id(of["node"]);
-  const auto actor_bytes = from_hex(of["actors"]);
+  const auto actor_bytes = object::from_hex(of["actors"]);
   if (!node || !actor_bytes || !read_number(of["epoch"], identity.epoch) ||
       !read_number(of["starts"], identity.starts) ||
       !read_number(of["power-loss"], identity.power_loss_start) ||

@@ -4,6 +4,7 @@
 #include <cstring>
 
 #include "quorate/object/codec.h"
+#include "quorate/object/hex.h"
 
 namespace quorate::object {
 
@@ -11,12 +12,6 @@ namespace {
 
 constexpr uint8_t kActorTableFormat = 1;
 constexpr std::size_t kMinActorBytes = std::tuple_size_v<NodeId> + 1;
-
-int hex_digit(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  return -1;
-}
 
 uint64_t mixed(uint64_t value) {
   value ^= value >> 33;
@@ -28,26 +23,13 @@ uint64_t mixed(uint64_t value) {
 
 }  // namespace
 
-std::string node_id_text(const NodeId& id) {
-  constexpr char kDigits[] = "0123456789abcdef";
-  std::string text;
-  text.reserve(2 * id.size());
-  for (const uint8_t byte : id) {
-    text.push_back(kDigits[byte >> 4]);
-    text.push_back(kDigits[byte & 0xf]);
-  }
-  return text;
-}
+std::string node_id_text(const NodeId& id) { return to_hex(id); }
 
 std::optional<NodeId> parse_node_id(std::string_view text) {
   NodeId id{};
-  if (text.size() != 2 * id.size()) return std::nullopt;
-  for (std::size_t i = 0; i < id.size(); ++i) {
-    const int high = hex_digit(text[2 * i]);
-    const int low = hex_digit(text[2 * i + 1]);
-    if (high < 0 || low < 0) return std::nullopt;
-    id[i] = static_cast<uint8_t>(high << 4 | low);
-  }
+  const std::string bytes = from_hex(text).value_or("");
+  if (bytes.size() != id.size() || to_hex(bytes) != text) return std::nullopt;
+  std::ranges::copy(bytes, id.begin());
   return id;
 }
 

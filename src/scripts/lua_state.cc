@@ -1,6 +1,7 @@
 #include "quorate/scripts/lua_state.h"
 
 #include <algorithm>
+#include <boost/algorithm/hex.hpp>
 #include <charconv>
 #include <ctime>
 #include <utility>
@@ -87,13 +88,9 @@ int status_reply(lua_State* lua) {
 
 int sha1hex(lua_State* lua) {
   if (lua_gettop(lua) != 1) return raise(lua, "ERR wrong number of arguments");
-  constexpr const char* kDigits = "0123456789abcdef";
   const runtime::Sha1 digest = runtime::sha1(lua_text(lua, 1));
   char text[2 * sizeof(digest)];
-  for (size_t i = 0; i < digest.size(); ++i) {
-    text[2 * i] = kDigits[digest[i] >> 4];
-    text[2 * i + 1] = kDigits[digest[i] & 15];
-  }
+  boost::algorithm::hex_lower(digest.begin(), digest.end(), text);
   lua_pushlstring(lua, text, sizeof(text));
   return 1;
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "quorate/object/hex.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/digest.h"
 
@@ -56,13 +57,7 @@ runtime::Result<Shebang> parse_shebang(std::string_view text) {
 }  // namespace
 
 std::string ScriptLibrary::digest_of(std::string_view text) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string digits;
-  for (const uint8_t byte : runtime::sha1(text)) {
-    digits += kDigits[byte >> 4];
-    digits += kDigits[byte & 15];
-  }
-  return digits;
+  return object::to_hex(runtime::sha1(text));
 }
 
 std::shared_ptr<Script> ScriptLibrary::find(std::string_view digest) const {

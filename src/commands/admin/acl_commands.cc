@@ -18,6 +18,7 @@
 #include "quorate/engine/ask_control.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/object/hex.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
@@ -354,7 +355,7 @@ void acl_genpass_command(CommandContext& context) {
   const auto digits = static_cast<size_t>((bits + 3) / 4);
   std::vector<unsigned char> bytes((digits + 1) / 2);
   context.engine.random().fill(bytes);
-  context.reply.bulk(fmt::format("{:02x}", fmt::join(bytes, "")).substr(0, digits));
+  context.reply.bulk(object::to_hex(bytes).substr(0, digits));
 }
 
 void acl_help_command(CommandContext& context) { reply_help(context.reply, "ACL", kAclHelp); }

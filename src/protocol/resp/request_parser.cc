@@ -6,6 +6,8 @@
 #include <fmt/format.h>
 #include <utility>
 
+#include "quorate/object/hex.h"
+
 namespace quorate::redis {
 namespace {
 
@@ -20,13 +22,6 @@ bool is_digit(char c) { return c >= '0' && c <= '9'; }
 
 // Matches C's isspace in the "C" locale.
 bool is_space(char c) { return c == ' ' || (c >= '\t' && c <= '\r'); }
-
-int hex_value(char c) {
-  if (is_digit(c)) return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-  return -1;
-}
 
 // Parses like Redis's string2ll: decimal, with no plus sign, leading zeros, spaces or overflow.
 bool parse_integer(std::string_view text, int64_t& value) {
@@ -325,10 +320,9 @@ bool RequestParser::append_quoted(std::string_view line, size_t& at) {
       ++at;
       return at == line.size() || is_space(next);
     }
-    if (quote == '"' && c == '\\' && next == 'x' && at + 3 < line.size() &&
-        hex_value(line[at + 2]) >= 0 && hex_value(line[at + 3]) >= 0) {
-      unquoted_.push_back(
-          static_cast<char>(hex_value(line[at + 2]) * 16 + hex_value(line[at + 3])));
+    const bool has_digits = quote == '"' && c == '\\' && next == 'x' && at + 3 < line.size();
+    if (const auto byte = has_digits ? object::from_hex(line.substr(at + 2, 2)) : std::nullopt) {
+      unquoted_.push_back(byte->front());
       at += 4;
     } else if (c == '\\' && (quote == '"' ? next != '\0' : next == '\'')) {
       unquoted_.push_back(unescaped(next));

@@ -2,19 +2,14 @@
 
 #include <fmt/format.h>
 
+#include "quorate/object/hex.h"
+
 namespace quorate::server {
 namespace {
 
 constexpr std::string_view kSpaces = " \t\r\n\v\f";
 
 bool is_space(char c) { return kSpaces.find(c) != kSpaces.npos; }
-
-int hex_digit(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-  if (c >= 'A' && c <= 'F') return c - 'A' + 10;
-  return -1;
-}
 
 class Splitter {
  public:
@@ -75,9 +70,9 @@ class Splitter {
   }
 
   void read_escape(std::string& word) {
-    if (rest_.size() >= 3 && rest_[0] == 'x' && hex_digit(rest_[1]) >= 0 &&
-        hex_digit(rest_[2]) >= 0) {
-      word += static_cast<char>(hex_digit(rest_[1]) * 16 + hex_digit(rest_[2]));
+    const bool has_digits = rest_.size() >= 3 && rest_[0] == 'x';
+    if (const auto byte = has_digits ? object::from_hex(rest_.substr(1, 2)) : std::nullopt) {
+      word += *byte;
       rest_.remove_prefix(3);
       return;
     }

@@ -133,8 +133,13 @@ int LmdbEnvironment::reason_of_failed_write() const {
   return written > 0 && static_cast<size_t>(written) < page.size() ? ENOSPC : reason;
 }
 
-// Opens with the largest map the address space allows (ulimit -v, sanitizers).
+// Opens with the largest map the address space allows (ulimit -v, sanitizers). LmdbPage and
+// LmdbTree read the library's private pages, whose format may differ in any other version.
 Status LmdbEnvironment::open_handle(const RowStore::Options& options) {
+  int major = 0, minor = 0;
+  const char* const version = mdb_version(&major, &minor, nullptr);
+  if (major != 0 || minor != 9)
+    return runtime::fail(std::string("the row store needs LMDB 0.9, and has ") + version);
   for (uint64_t map_bytes = options.map_bytes;; map_bytes /= 2) {
     MDB_env* made = nullptr;
     int result = mdb_env_create(&made);

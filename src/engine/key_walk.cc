@@ -22,8 +22,7 @@ constexpr size_t kRowsPerRead = 256;
 constexpr size_t kRowBytesPerRead = 256 * 1024;
 
 runtime::Async<void> walk_and_report(KeyWalk walk, KeyWalk::Done done) {
-  runtime::Async<runtime::Result<Position>> walking = walk.run();
-  runtime::Result<Position> reached = co_await walking;
+  runtime::Result<Position> reached = co_await walk.run();
   done(std::move(reached));
 }
 
@@ -44,13 +43,11 @@ KeyWalk::KeyWalk(ShardEngine& engine, Range range, Visit visit)
 runtime::Async<runtime::Result<Position>> KeyWalk::run() {
   for (SliceEnd end = walk_slice(); end != SliceEnd::walk_ended; end = walk_slice()) {
     if (end == SliceEnd::budget_spent) {
-      runtime::Async<void> others = runtime::yield(engine_.loop());
-      co_await others;
+      co_await runtime::yield(engine_.loop());
       continue;
     }
     Stretch stretch = begin_stretch();
-    runtime::Async<runtime::Status> reading = read_rows(stretch);
-    const runtime::Status status = co_await reading;
+    const runtime::Status status = co_await read_rows(stretch);
     if (!status) co_return std::unexpected(status.error());
     visit_stretch(stretch);
   }

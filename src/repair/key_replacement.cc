@@ -19,8 +19,7 @@ runtime::Async<runtime::Status> replace_each(const RepairParts& parts, KeyReplac
       const auto current = weak.lock();
       return current != nullptr && of.is_wanted(*current);
     });
-    runtime::Async<runtime::Status> running = transfer->run();
-    runtime::Status status = co_await running;
+    runtime::Status status = co_await transfer->run();
     if (transfer->has_replaced()) of.on_changed(*key);
     if (!status) co_return status;
     of.on_complete(*key);
@@ -35,8 +34,7 @@ runtime::Async<runtime::Status> replace_keys(const RepairParts& parts, KeyReplac
   while (workers.size() < std::min(replacement.keys.size(), RangeTransfer::kConcurrentMax)) {
     workers.push_back(replace_each(parts, replacement));
   }
-  runtime::Async<runtime::Status> replacing = runtime::when_all(std::move(workers));
-  co_return co_await replacing;
+  co_return co_await runtime::when_all(std::move(workers));
 }
 
 }  // namespace quorate::repair

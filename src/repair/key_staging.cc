@@ -17,8 +17,7 @@ runtime::Async<runtime::Status> stage_each(const RepairParts& parts,
         std::make_shared<RangeTransfer>(parts, std::move(remaining.back()), source);
     remaining.pop_back();
     transfer->stage_into(stage);
-    runtime::Async<runtime::Status> running = transfer->run();
-    runtime::Status status = co_await running;
+    runtime::Status status = co_await transfer->run();
     if (!status) co_return status;
   }
   co_return runtime::Status();
@@ -44,8 +43,7 @@ runtime::Async<runtime::Result<std::optional<StagedKeys>>> stage_keys(const Repa
   while (workers.size() < std::min(keys.size(), RangeTransfer::kConcurrentMax)) {
     workers.push_back(stage_each(parts, keys, source, stage));
   }
-  runtime::Async<runtime::Status> staging = runtime::when_all(std::move(workers));
-  const runtime::Status status = co_await staging;
+  const runtime::Status status = co_await runtime::when_all(std::move(workers));
   if (!status) co_return std::unexpected(status.error());
   if (!stage->is_usable) co_return std::nullopt;
   std::string batch;

@@ -125,8 +125,8 @@ void submit_part(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
 runtime::Async<void> submit_leased_part(ShardEngine& engine, std::shared_ptr<const NodeShare> share,
                                         ShardEngine::Continuation<Part> done) {
   constexpr uint64_t kIntentsTimeoutUs = 100'000;
-  runtime::Async<bool> applying = await_intents(engine, object::SlotSet::all(), kIntentsTimeoutUs);
-  const bool are_applied = co_await applying;
+  const bool are_applied =
+      co_await await_intents(engine, object::SlotSet::all(), kIntentsTimeoutUs);
   if (are_applied) {
     submit_part(engine, std::move(share), std::move(done));
   } else {

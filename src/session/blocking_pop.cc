@@ -113,8 +113,7 @@ BlockingPop::~BlockingPop() {
 }
 
 runtime::Async<void> BlockingPop::run() {
-  runtime::Async<std::string> popping = pop_or_wait();
-  const std::string reply = co_await popping;
+  const std::string reply = co_await pop_or_wait();
   if (state_ == State::ended) co_return;
   end_waits();
   finish_([&](ReplyWriter& writer) { writer.raw(reply); });
@@ -127,20 +126,17 @@ runtime::Async<std::string> BlockingPop::pop_or_wait() {
     if (!keys_[i].due) wait_for(i);
   }
   if (reads_streams() && spec().may_write() && keys_.size() > 1) {
-    runtime::Async<std::string> checking = check_groups();
-    std::string error = co_await checking;
+    std::string error = co_await check_groups();
     if (!error.empty()) co_return error;
   }
   while (state_ != State::ended && !reply_) {
     if (is_leaving_keys_) {
-      runtime::Async<void> following = follow_moving_keys();
-      co_await following;
+      co_await follow_moving_keys();
       continue;
     }
     if (!is_paused() && std::ranges::any_of(keys_, &KeyState::due)) {
       state_ = State::trying;
-      runtime::Async<std::string> trying = try_due_keys();
-      std::string found = co_await trying;
+      std::string found = co_await try_due_keys();
       if (!found.empty()) co_return found;
       continue;
     }
@@ -148,8 +144,7 @@ runtime::Async<std::string> BlockingPop::pop_or_wait() {
     if (!timeout_ms_) co_return reply_to_timeout();
     start_timer();
     if (parks_ && !is_paused()) {
-      runtime::Async<std::string> parking = park();
-      std::string found = co_await parking;
+      std::string found = co_await park();
       if (!found.empty()) co_return found;
       continue;
     }
@@ -164,8 +159,8 @@ runtime::Async<void> BlockingPop::follow_moving_keys() {
   state_ = State::trying;
   is_leaving_keys_ = false;
   for (size_t i = 0; i < keys_.size(); ++i) stop_waiting(i);
-  auto preparing = engine_.key_mover().prepare(request().keys, KeyMover::Caller::client);
-  const runtime::Status status = co_await preparing;
+  const runtime::Status status =
+      co_await engine_.key_mover().prepare(request().keys, KeyMover::Caller::client);
   if (state_ == State::ended) co_return;
   if (!status) reply_ = error_reply(status.error());
   for (size_t i = 0; i < keys_.size(); ++i) stop_waiting(i);

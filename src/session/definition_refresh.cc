@@ -40,11 +40,9 @@ void DefinitionRefresh::check() {
 runtime::Async<void> DefinitionRefresh::refresh() {
   bool has_fetched = false;
   while (is_running() && has_definition_quorum(*engine_.shard_cluster()->view())) {
-    runtime::Async<bool> fetching = fetch_definitions(engine_);
-    has_fetched = co_await fetching;
+    has_fetched = co_await fetch_definitions(engine_);
     if (has_fetched) break;
-    runtime::Async<void> pause = runtime::delay(engine_.loop(), kDefinitionRetryUs);
-    co_await pause;
+    co_await runtime::delay(engine_.loop(), kDefinitionRetryUs);
   }
   if (!has_fetched) is_due_ = true;
   release_sessions();

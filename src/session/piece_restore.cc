@@ -49,8 +49,7 @@ KeyLock::Reply PieceRestore::abort(std::string reply) {
   QUORATE_ASSERT(!has_ended());
   if (lock_.is_prepared()) {
     state_ = State::ended;
-    runtime::Async<void> aborting = lock_.abort();
-    co_await aborting;
+    co_await lock_.abort();
     co_return reply;
   }
   const std::array<std::string_view, 2> removal{"del", lock_.key().name};
@@ -85,13 +84,11 @@ class LargeRestore {
   // runs with a short one that has the same fault, so that errors in the options and BUSYKEY keep
   // their precedence.
   KeyLock::Reply run() {
-    runtime::Async<uint64_t> summing = checksum();
-    const uint64_t sum = co_await summing;
+    const uint64_t sum = co_await checksum();
     const auto opened = open_payload(payload_, sum);
     KeyLock::Reply writing;
     if (opened) {
-      runtime::Async<bool> checking = is_well_formed(*opened);
-      const bool is_readable = co_await checking;
+      const bool is_readable = co_await is_well_formed(*opened);
       writing = is_readable ? write_pieces(*opened) : write_whole(seal_payload({}));
     } else {
       writing = write_whole({});
@@ -106,8 +103,7 @@ class LargeRestore {
   runtime::Async<uint64_t> checksum() {
     uint64_t sum = 0;
     for (std::string_view rest = summed_part(payload_); !rest.empty();) {
-      runtime::Async<void> others = runtime::yield(origin_.loop());
-      co_await others;
+      co_await runtime::yield(origin_.loop());
       const std::string_view slice = rest.substr(0, kSummedPiecesPerTurn * piece_bytes(origin_));
       sum = crc64(sum, slice);
       rest.remove_prefix(slice.size());
@@ -129,8 +125,7 @@ class LargeRestore {
   runtime::Async<bool> is_well_formed(OpenPayload opened) {
     begin_reading(opened);
     while (!pieces_.next().last) {
-      runtime::Async<void> others = runtime::yield(origin_.loop());
-      co_await others;
+      co_await runtime::yield(origin_.loop());
     }
     co_return !is_malformed_;
   }

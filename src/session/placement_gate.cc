@@ -84,15 +84,13 @@ std::optional<Dispatch> PlacementGate::intercept(Session& session, const Request
 
 runtime::Async<void> PlacementGate::hold(std::shared_ptr<Session> session,
                                          runtime::Async<runtime::Status> preparing) {
-  runtime::Async<void> session_stops = runtime::yield(engine_.loop());
-  co_await session_stops;
+  co_await runtime::yield(engine_.loop());
   const runtime::Status status = co_await preparing;
   const uint64_t id = session->client().id;
   held_[id] = status;
   session->unblock();
   // The result must not apply to a later request, if the session does not offer this one again.
-  runtime::Async<void> session_runs = runtime::yield(engine_.loop());
-  co_await session_runs;
+  co_await runtime::yield(engine_.loop());
   if (const auto at = held_.find(id); at != held_.end() && at->second) held_.erase(at);
 }
 

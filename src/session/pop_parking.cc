@@ -96,11 +96,9 @@ runtime::Async<void> PopParking::run(Command command, Done done) {
       co_return;
     }
   }
-  runtime::Async<Result> waiting = wait(std::move(command), claim);
-  Result result = co_await waiting;
+  Result result = co_await wait(std::move(command), claim);
   if (claim && result.status == PopStatus::unknown) {
-    runtime::Async<Result> recovering = recover(*claim);
-    result = co_await recovering;
+    result = co_await recover(*claim);
   } else if (claim) {
     receipts().close(*claim);
   }
@@ -123,8 +121,7 @@ runtime::Async<PopParking::Result> PopParking::wait(Command command, std::option
 
   if (ending == PopRequest::released) {
     const uint64_t waited_us = std::min(now_us() - began_us, kParkAgainUs);
-    runtime::Async<void> pause = runtime::delay(engine_.loop(), kParkAgainUs - waited_us);
-    co_await pause;
+    co_await runtime::delay(engine_.loop(), kParkAgainUs - waited_us);
     co_return Result{PopStatus::released};
   }
   const runtime::Channel<std::string> responded;

@@ -70,8 +70,7 @@ void RestoreRequests::abort() {
 runtime::Async<void> RestoreRequests::write_pieces(std::shared_ptr<Session> session) {
   PieceRestore& restore = open_->restore;
   while (!restore.has_ended()) {
-    runtime::Async<std::optional<Piece>> waiting = next_piece();
-    std::optional<Piece> piece = co_await waiting;
+    std::optional<Piece> piece = co_await next_piece();
     KeyLock::Reply writing =
         piece ? restore.write(std::move(piece->words), piece->is_last) : restore.abort({});
     const std::string reply = co_await writing;

@@ -228,8 +228,7 @@ const char* ScriptRun::poll() {
 
 Async<void> ScriptRun::await_slice() {
   if (!busy_ && engine_.times().now_us() >= began_us_ + busy_after_us()) set_busy(true);
-  Async<void> others = runtime::yield(engine_.loop());
-  co_await others;
+  co_await runtime::yield(engine_.loop());
   slice_end_us_ = engine_.times().now_us() + kSliceUs;
 }
 

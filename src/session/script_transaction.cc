@@ -43,8 +43,7 @@ void ScriptRun::wait(std::unique_ptr<ScriptRun> run, runtime::Executor& receiver
 
 Async<void> ScriptRun::send_reply(std::unique_ptr<ScriptRun> run, runtime::Executor* receiver,
                                   Ended ended) {
-  Async<std::string> running = run->run_and_commit();
-  std::string reply = co_await running;
+  std::string reply = co_await run->run_and_commit();
   run->engine_.coordinator().after_turn(
       *receiver, [ended = std::move(ended), reply = std::move(reply)]() mutable { ended(reply); });
 }
@@ -53,8 +52,7 @@ Async<void> ScriptRun::send_reply(std::unique_ptr<ScriptRun> run, runtime::Execu
 Async<std::string> ScriptRun::run_and_commit() {
   using Outcome = TransactionCoordinator::Outcome;
   for (unsigned restarts = 0;; ++restarts) {
-    Async<runtime::Status> running = run_to_end();
-    const runtime::Status locked = co_await running;
+    const runtime::Status locked = co_await run_to_end();
     if (busy_) set_busy(false);
     if (!locked && is_irrevocable()) co_return std::string(kUncertainTransaction);
     if (!locked) write_error(error_text(locked.error()));
@@ -65,8 +63,7 @@ Async<std::string> ScriptRun::run_and_commit() {
 
     const bool had_asked_for_retry = locked && prevent_retry();
     if (receipt_) transaction_->decision().reply = reply_.view();
-    Async<Outcome> committing = transaction_->end();
-    const Outcome outcome = co_await committing;
+    const Outcome outcome = co_await transaction_->end();
     if (outcome != Outcome::refused) {
       monitored_calls_.show(engine_);
       engine_.subscriptions().deliver();
@@ -77,10 +74,8 @@ Async<std::string> ScriptRun::run_and_commit() {
       co_return std::string(TransactionCoordinator::reply_after(outcome, reply_.view()));
     }
 
-    Async<void> pause = runtime::delay(engine_.loop(), kTryAgainUs);
-    co_await pause;
-    Async<void> restarting = start_over();
-    co_await restarting;
+    co_await runtime::delay(engine_.loop(), kTryAgainUs);
+    co_await start_over();
   }
 }
 
@@ -89,26 +84,22 @@ Async<runtime::Status> ScriptRun::run_to_end() {
   std::string reply;  // The script resumes with a view of it.
   while (state_ != State::ended) {
     if ((state_ != State::awaits_reply || !engine_.clustered()) && !has_locks()) {
-      Async<runtime::Status> locking = engine_.clustered() ? lock_in_cluster() : lock_all_slots();
-      runtime::Status locked = co_await locking;
+      runtime::Status locked =
+          co_await (engine_.clustered() ? lock_in_cluster() : lock_all_slots());
       if (!locked) co_return locked;
     }
     const bool lacks_script_lock =
         transaction_ != nullptr && !has_script_lock_ && needs_script_lock();
     if (state_ != State::awaits_reply && lacks_script_lock && !is_irrevocable()) {
-      Async<void> restarting = start_over();
-      co_await restarting;
+      co_await start_over();
       continue;
     }
     if (thread_ == nullptr) {
       begin();
     } else if (state_ == State::awaits_slice) {
-      Async<void> slice = await_slice();
-      co_await slice;
+      co_await await_slice();
     } else {
-      Async<std::string> calling =
-          state_ == State::awaits_reply ? deferred_reply() : call_elsewhere();
-      reply = co_await calling;
+      reply = co_await (state_ == State::awaits_reply ? deferred_reply() : call_elsewhere());
       call_reply_ = reply;
     }
     state_ = State::runnable;
@@ -122,8 +113,7 @@ Async<runtime::Status> ScriptRun::lock_in_cluster() {
   const auto transaction =
       std::make_shared<TransactionCoordinator>(engine_, request_.keys, has_script_lock_);
   transaction->require_copies_for(request_);
-  Async<runtime::Status> locking = transaction->lock();
-  runtime::Status status = co_await locking;
+  runtime::Status status = co_await transaction->lock();
   if (!status) co_return status;
   transaction_ = transaction;
   transaction_->decision().receipt = receipt_;
@@ -163,8 +153,7 @@ Async<void> ScriptRun::start_over() {
   state_ = State::awaits_keys;
   effects_ = Effects::none;
   const auto transaction = std::exchange(transaction_, nullptr);
-  Async<TransactionCoordinator::Outcome> aborting = transaction->abort();
-  co_await aborting;
+  co_await transaction->abort();
 }
 
 Async<std::string> ScriptRun::call_elsewhere() {
@@ -172,8 +161,7 @@ Async<std::string> ScriptRun::call_elsewhere() {
   const Request& call = call_.request(0);
   if (engine_.placement().is_changing()) {
     if (transaction_ == nullptr) note(Effects::irrevocable);  // The move uses the script's lock.
-    auto preparing = engine_.key_mover().prepare_call(call);
-    const runtime::Status prepared = co_await preparing;
+    const runtime::Status prepared = co_await engine_.key_mover().prepare_call(call);
     if (!prepared && transaction_ != nullptr) transaction_->refuse_commit();
     if (!prepared) co_return error_reply(prepared.error());
   }
@@ -183,8 +171,7 @@ Async<std::string> ScriptRun::call_elsewhere() {
       !can_read_keyspace(engine_, *call.spec) && transaction_->has_uncommitted_effects();
   if (call.spec->may_write() || may_commit_round) note(Effects::irrevocable);
   LockedCommands commands(engine_, {.transaction = transaction_, .any_keys = true}, nullptr);
-  Async<std::string> calling = commands.run(call);
-  co_return co_await calling;
+  co_return co_await commands.run(call);
 }
 
 Async<std::string> ScriptRun::deferred_reply() {

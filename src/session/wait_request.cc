@@ -118,8 +118,7 @@ runtime::Async<void> WaitRequest::count_copies(Part& part,
     if (!is_connected() || (all_responded() && (are_enough(copies()) || is_unblocked_))) break;
     if (are_enough(part.copies)) co_return;
     if (has_advanced) continue;
-    runtime::Async<void> pause = runtime::delay(engine_.loop(), kUnreachableUs);
-    co_await pause;
+    co_await runtime::delay(engine_.loop(), kUnreachableUs);
     if (is_unblocked_) break;
     if (version == engine_.cluster().view().version()) continue;
     has_new_view.setter()(true);
@@ -141,8 +140,7 @@ void WaitRequest::send_request(const Part& part, Counts::Sender respond) {
 // If nothing was written, WAIT waits until enough replicas are healthy.
 runtime::Async<void> WaitRequest::poll_healthy_replicas() {
   while (is_connected() && !are_enough(copies())) {
-    runtime::Async<void> pause = runtime::delay(engine_.loop(), CopyWaits::kRequestTimeoutUs / 10);
-    co_await pause;
+    co_await runtime::delay(engine_.loop(), CopyWaits::kRequestTimeoutUs / 10);
   }
   end(Ending::with_count);
 }

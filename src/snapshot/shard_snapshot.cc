@@ -190,8 +190,7 @@ runtime::Async<SnapshotResponse> ShardSnapshot::read() {
     co_return SnapshotResponse{Kind::failed, "an earlier read of the snapshot has not ended"};
   }
   flushed_keys_ = 0;
-  runtime::Async<SnapshotResponse> reading = next_part();
-  SnapshotResponse response = co_await reading;
+  SnapshotResponse response = co_await next_part();
   is_read_in_progress_ = false;
   co_return response;
 }
@@ -202,19 +201,16 @@ runtime::Async<SnapshotResponse> ShardSnapshot::next_part() {
     const bool is_full = page_bytes_ >= piece_bytes(engine_);
     if (reading_ == large_.end() && !is_full) reading_ = large_.begin();
     if (reading_ != large_.end()) {
-      runtime::Async<SnapshotResponse> piece = next_piece();
-      co_return co_await piece;
+      co_return co_await next_piece();
     }
     if (is_full || passed_.first == engine_.settings().databases) co_return next_page();
     if (found_.empty() && !postponed_.empty()) {
-      runtime::Async<void> waiting = capture_postponed();
-      co_await waiting;
+      co_await capture_postponed();
       // An empty page keeps the reader from timing out.
       if (!failure_) co_return SnapshotResponse{Kind::keys, {}, passed_.first};
       break;
     }
-    runtime::Async<void> advancing = found_.empty() ? scan() : capture_found();
-    co_await advancing;
+    co_await (found_.empty() ? scan() : capture_found());
   }
   co_return *failure_;
 }
@@ -239,12 +235,10 @@ runtime::Async<void> ShardSnapshot::scan() {
                  found_.push_back(
                      {static_cast<uint16_t>(passed_.first), std::string(name), slot_of(position)});
                });
-  runtime::Async<runtime::Result<Position>> walking = walk.run();
-  const runtime::Result<Position> reached = co_await walking;
+  const runtime::Result<Position> reached = co_await walk.run();
   if (!reached) fail(Kind::failed, error_text(reached.error()));
   scanned_ = {passed_.first, reached.value_or(0)};
-  runtime::Async<void> clients = runtime::yield(engine_.loop());
-  co_await clients;
+  co_await runtime::yield(engine_.loop());
 }
 
 // A loaded key may leave memory again after its callback, so it is captured within that call.
@@ -271,8 +265,7 @@ runtime::Async<void> ShardSnapshot::capture_found() {
 
 // A set that has left the memory meanwhile would do so again, so it waits no longer.
 runtime::Async<void> ShardSnapshot::capture_postponed() {
-  runtime::Async<void> building = runtime::delay(engine_.loop(), kGraphWaitUs);
-  co_await building;
+  co_await runtime::delay(engine_.loop(), kGraphWaitUs);
   const std::vector<repair::KeyName> names = std::exchange(postponed_, {});
   for (const repair::KeyName& name : names) {
     const object::Key key = name.key(engine_.hash_seed());

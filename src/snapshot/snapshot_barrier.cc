@@ -21,23 +21,20 @@ SnapshotBarrier::SnapshotBarrier(ShardEngine& engine, const SnapshotRequest& pre
 runtime::Async<SnapshotResponse> SnapshotBarrier::pass() {
   const std::optional<std::vector<Plan>> plans = plan();
   if (!plans) co_return SnapshotResponse{Kind::unavailable, "CLUSTERDOWN Hash slot not served"};
-  runtime::Async<SnapshotResponse> preparing = prepare(*plans);
-  SnapshotResponse worst = co_await preparing;
+  SnapshotResponse worst = co_await prepare(*plans);
   if (worst.is_refusal()) co_return worst;
 
   const runtime::Clock& clock = engine_.loop().clock();
   const uint64_t pause_end_us = clock.monotonic_us() + request_.pause_us;
   for (unsigned captures = 1;; ++captures) {
-    runtime::Async<SnapshotResponse> capturing = capture();
-    worst = co_await capturing;
+    worst = co_await capture();
     if (is_unchanged_ && !is_unchanged_() && !worst.is_refusal()) {
       worst = {Kind::changed, "keys keep changing while the clients are paused"};
     }
     if (worst.kind != Kind::changed) co_return worst;
     if (captures < kImmediateCaptures) continue;
     if (clock.monotonic_us() >= pause_end_us) co_return worst;
-    runtime::Async<void> pause = runtime::delay(engine_.loop(), kCaptureIntervalUs);
-    co_await pause;
+    co_await runtime::delay(engine_.loop(), kCaptureIntervalUs);
   }
 }
 

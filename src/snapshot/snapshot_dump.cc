@@ -83,8 +83,7 @@ void SnapshotDump::end_barrier() {
 }
 
 Async<void> SnapshotDump::run_and_report() {
-  Async<Status> dumping = run();
-  const Status status = co_await dumping;
+  const Status status = co_await run();
   report_ = engine_.loop().start_timer(0, 0, [this, status] {
     const auto timer = std::move(report_);
     std::exchange(ended_, nullptr)(status);
@@ -93,13 +92,11 @@ Async<void> SnapshotDump::run_and_report() {
 
 Async<Status> SnapshotDump::run() {
   for (unsigned files = 1;; ++files) {
-    Async<Status> passing = pass_barrier();
-    Status passed = co_await passing;
+    Status passed = co_await pass_barrier();
     if (!passed) co_return passed;
     if (begun_) begun_();
 
-    auto writing = write_file(barrier_.get());
-    const runtime::Result<SnapshotResponse> outcome = co_await writing;
+    const runtime::Result<SnapshotResponse> outcome = co_await write_file(barrier_.get());
     end_barrier();
     if (!outcome) co_return std::unexpected(outcome.error());
     if (!outcome->is_refusal()) co_return Status();
@@ -108,8 +105,7 @@ Async<Status> SnapshotDump::run() {
     }
 
     spdlog::warn("The snapshot starts again, because {}", outcome->bytes);
-    Async<void> pause = runtime::delay(engine_.loop(), kRefusalDelayUs);
-    co_await pause;
+    co_await runtime::delay(engine_.loop(), kRefusalDelayUs);
   }
 }
 
@@ -124,8 +120,7 @@ Async<Status> SnapshotDump::pass_barrier() {
                                   .for_replica = purpose_ == DumpFor::replica,
                                   .origin = origin_.value_or(RdbOrigin())};
     barrier_ = std::make_unique<SnapshotBarrier>(engine_, prepare);
-    Async<SnapshotResponse> passing = barrier_->pass();
-    const SnapshotResponse outcome = co_await passing;
+    const SnapshotResponse outcome = co_await barrier_->pass();
     if (!outcome.is_refusal()) co_return Status();
     end_barrier();
 
@@ -140,10 +135,9 @@ Async<Status> SnapshotDump::pass_barrier() {
     }
     const bool was_too_short = outcome.kind == Kind::changed;
     if (was_too_short) ++failed_pauses;
-    Async<void> pause =
-        runtime::delay(engine_.loop(), was_too_short ? kBarrierAttempts.at(attempt).delay_ms * 1000
-                                                     : kRefusalDelayUs);
-    co_await pause;
+    co_await runtime::delay(engine_.loop(), was_too_short
+                                                ? kBarrierAttempts.at(attempt).delay_ms * 1000
+                                                : kRefusalDelayUs);
   }
 }
 
@@ -160,8 +154,7 @@ Async<runtime::Result<SnapshotResponse>> SnapshotDump::write_file(SnapshotBarrie
   const cluster::DatabaseMap databases = engine_.databases();  // at the instant of the snapshot
   std::deque<Destination> unread(barrier->shards().begin(), barrier->shards().end());
 
-  Async<Status> beginning = on_disk(head_of_file());
-  Status status = co_await beginning;
+  Status status = co_await on_disk(head_of_file());
   std::deque<std::pair<Async<Status>, size_t>> writes;  // with their sizes
   size_t unwritten_bytes = 0;
   while (status && !(unread.empty() && writes.empty())) {
@@ -190,8 +183,7 @@ Async<runtime::Result<SnapshotResponse>> SnapshotDump::write_file(SnapshotBarrie
     writes.emplace_back(on_disk(std::move(write)), bytes).first.start();
   }
   if (status) {
-    Async<Status> finishing = on_disk(&finish_file);
-    status = co_await finishing;
+    status = co_await on_disk(&finish_file);
   }
   if (!status) co_return std::unexpected(status.error());
   co_return SnapshotResponse();

@@ -21,8 +21,7 @@ constexpr uint64_t kSnapshotReadTimeoutUs = 600'000'000;
 // The coroutine shares the snapshot, which may be ended during the read.
 runtime::Async<void> respond_with_part(std::shared_ptr<ShardSnapshot> snapshot,
                                        SnapshotParticipant::Respond respond) {
-  runtime::Async<SnapshotResponse> reading = snapshot->read();
-  SnapshotResponse response = co_await reading;
+  SnapshotResponse response = co_await snapshot->read();
   respond(std::move(response));
 }
 

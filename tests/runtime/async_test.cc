@@ -26,8 +26,7 @@ class AsyncTest : public testing::Test {
     std::vector<Async<Status>> both;
     both.push_back(record_value());
     both.push_back(record_value());
-    Async<Status> all = when_all(std::move(both));
-    result_ = co_await all;
+    result_ = co_await when_all(std::move(both));
     co_return result_;
   }
 

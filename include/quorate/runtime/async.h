@@ -234,8 +234,7 @@ class AsyncSet {
 
   template <class Job>
   static Async<void> run_job(std::unique_ptr<Job> job) {
-    auto running = job->run();
-    co_await running;
+    co_await job->run();
   }
 
   // This coroutine cannot destroy itself, so the next one that ends does that.

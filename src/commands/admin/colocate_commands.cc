@@ -16,10 +16,8 @@ namespace {
 
 runtime::Async<void> change_rules(ShardEngine& engine, RuleChanges::Edit edit, std::string event,
                                   Finish finish) {
-  runtime::Async<void> handler_returns = runtime::yield(engine.loop());
-  co_await handler_returns;
-  runtime::Async<runtime::Status> changing = engine.rule_changes().change(std::move(edit));
-  const runtime::Status status = co_await changing;
+  co_await runtime::yield(engine.loop());
+  const runtime::Status status = co_await engine.rule_changes().change(std::move(edit));
   if (status) {
     runtime::report_event(
         {runtime::EventKind::configuration, runtime::Severity::notice, std::move(event)});

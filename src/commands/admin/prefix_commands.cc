@@ -59,8 +59,7 @@ void write_prefixes(ReplyWriter& reply, PrefixSample sample) {
 
 runtime::Async<void> report_prefixes(ShardEngine& engine, PrefixQuery query,
                                      ShardEngine::Continuation<PrefixSample> done) {
-  runtime::Async<PrefixSample> sampling = sample_prefixes(engine, std::move(query));
-  PrefixSample sample = co_await sampling;
+  PrefixSample sample = co_await sample_prefixes(engine, std::move(query));
   done(std::move(sample));
 }
 

@@ -145,8 +145,7 @@ runtime::Async<PrefixSample> PrefixSampler::run() {
     const uint64_t end = fraction >= 1 ? UINT64_MAX : static_cast<uint64_t>(fraction * 0x1p64);
     for (const Place place : places_) {
       for (uint64_t from = begin; budget_ == 0 || !visit(place, from, end);) {
-        runtime::Async<void> clients = runtime::yield(engine_.loop());
-        co_await clients;
+        co_await runtime::yield(engine_.loop());
         budget_ = kKeysPerTurn;
       }
     }
@@ -160,8 +159,7 @@ runtime::Async<PrefixSample> PrefixSampler::run() {
 
 runtime::Async<PrefixSample> sample_prefixes(ShardEngine& engine, PrefixQuery query) {
   PrefixSampler sampler(engine, std::move(query));
-  runtime::Async<PrefixSample> sampling = sampler.run();
-  co_return co_await sampling;
+  co_return co_await sampler.run();
 }
 
 // ---- the result

@@ -254,8 +254,7 @@ void flush_every_shard(ShardEngine& engine, Databases databases, const object::S
 
 runtime::Async<void> flush_in_transaction(std::shared_ptr<TransactionCoordinator> transaction,
                                           Databases databases, Finish finish) {
-  runtime::Async<std::string> flushing = transaction->flush(std::move(databases));
-  const std::string error = co_await flushing;
+  const std::string error = co_await transaction->flush(std::move(databases));
   finish([&](ReplyWriter& to) { to.raw(error.empty() ? reply::kOk : error); });
 }
 

@@ -70,8 +70,7 @@ class KeyMigration {
       if (engine_.sessions().find(client_id_) == nullptr) target_->fail();
     });
     for (const std::string& name : keys_) {
-      Async<Status> moving = move_with_lock(name);
-      Status status = co_await moving;
+      Status status = co_await move_with_lock(name);
       if (!status) co_return std::unexpected(status.error());
     }
     if (!refusal_.empty()) co_return runtime::fail(refusal_);
@@ -93,8 +92,7 @@ class KeyMigration {
     KeyLock::Reply locking = lock.take();
     const std::string locked = co_await locking;
     if (!lock.is_held()) co_return status_of(locked);
-    Async<Status> moving = move(&lock);
-    Status moved = co_await moving;
+    Status moved = co_await move(&lock);
     KeyLock::Reply releasing = lock.release();
     const std::string released = co_await releasing;
     co_return is_error(released) ? status_of(released) : moved;
@@ -105,8 +103,7 @@ class KeyMigration {
     const std::string dump = co_await dumping;
     if (is_error(dump) || ReplyReader(dump).bulk().empty()) co_return status_of(dump);
 
-    Async<Status> shaking_hands = shake_hands();
-    Status connected = co_await shaking_hands;
+    Status connected = co_await shake_hands();
     if (!connected) co_return connected;
 
     KeyLock::Reply asking = run_locked(lock, "pttl");
@@ -114,8 +111,8 @@ class KeyMigration {
     if (is_error(pttl) || pttl == ":-2\r\n") co_return status_of(pttl);  // It may have expired.
     has_found_key_ = true;
 
-    auto restoring = restore(&lock->key(), ReplyReader(dump).bulk(), pttl);
-    const runtime::Result<std::string> refusal = co_await restoring;
+    const runtime::Result<std::string> refusal =
+        co_await restore(&lock->key(), ReplyReader(dump).bulk(), pttl);
     if (!refusal) co_return std::unexpected(refusal.error());
     // As in Redis, a key that the target refuses stays here, and the other keys still move.
     if (refusal_.empty()) refusal_ = *refusal;
@@ -138,8 +135,7 @@ class KeyMigration {
   // RESTORE is not pipelined behind SELECT, because it would write to database 0 if that fails.
   Async<Status> shake_hands() {
     for (; !handshake_.empty(); handshake_.pop_front()) {
-      auto calling = call_target(handshake_.front());
-      const runtime::Result<std::string> refusal = co_await calling;
+      const runtime::Result<std::string> refusal = co_await call_target(handshake_.front());
       if (!refusal) co_return std::unexpected(refusal.error());
       if (!refusal->empty()) co_return runtime::fail(*refusal);
     }
@@ -149,13 +145,13 @@ class KeyMigration {
   // Returns as call_target() does. A target that refuses the payload may be a Valkey.
   Async<runtime::Result<std::string>> restore(const object::Key* key, std::string_view payload,
                                               std::string_view pttl) {
-    auto restoring = call_target(restore_command(*key, payload, pttl));
-    runtime::Result<std::string> refusal = co_await restoring;
+    runtime::Result<std::string> refusal =
+        co_await call_target(restore_command(*key, payload, pttl));
     if (!refusal || refusal->empty()) co_return refusal;
     const std::optional<std::string> converted = payload_for_valkey(payload);
     if (!converted) co_return refusal;
-    auto repeating = call_target(restore_command(*key, *converted, pttl));
-    runtime::Result<std::string> repeated = co_await repeating;
+    runtime::Result<std::string> repeated =
+        co_await call_target(restore_command(*key, *converted, pttl));
     if (repeated && !repeated->empty()) co_return refusal;
     co_return repeated;
   }
@@ -195,8 +191,7 @@ class KeyMigration {
 };
 
 Async<void> reply_to_migration(std::unique_ptr<KeyMigration> migration, Finish finish) {
-  auto running = migration->run();
-  const runtime::Result<std::string_view> result = co_await running;
+  const runtime::Result<std::string_view> result = co_await migration->run();
   finish([&](ReplyWriter& reply) {
     if (!result) return reply.error(error_text(result.error()));
     reply.simple(*result);

@@ -50,8 +50,7 @@ Async<Attempt> Candidate::stand(uint64_t since_us) {
   const uint64_t waited_us = parts_.shard.now_us() - since_us;
   const uint64_t timeout_us = kAllVotesTimeoutUs - std::min(waited_us, kAllVotesTimeoutUs);
   const Ballot no_ballot;
-  Async<Poll> probing = poll(no_ballot, timeout_us);
-  Poll probe = co_await probing;
+  Poll probe = co_await poll(no_ballot, timeout_us);
   if (probe.granted.size() < parts_.majority()) {
     majority_since_us_.reset();
   } else if (majority_since_us_.value_or(0) < since_us) {
@@ -64,8 +63,7 @@ Async<Attempt> Candidate::stand(uint64_t since_us) {
   }
   std::optional<Inheritance::Predecessors> predecessors;
   if (inheritance_.is_due(probe.granted)) {
-    auto finding = inheritance_.find();
-    auto found = co_await finding;
+    auto found = co_await inheritance_.find();
     awaits_absent_voter_ = !found && timeout_us == 0;
     if (!found) co_return std::unexpected(found.error());
     predecessors = *std::move(found);
@@ -81,27 +79,23 @@ Async<Attempt> Candidate::stand(uint64_t since_us) {
   if (awaits_absent_voter_) reach(runtime::Probe::absent_voter_awaited);
   if (!plan) co_return std::unexpected(plan.error());
   const Ballot ballot{probe.highest_round + 1, parts_.view().self_id()};
-  Async<Attempt> electing = elect(ballot, std::move(predecessors));
-  co_return co_await electing;
+  co_return co_await elect(ballot, std::move(predecessors));
 }
 
 Async<Attempt> Candidate::elect(Ballot ballot,
                                 std::optional<Inheritance::Predecessors> predecessors) {
-  Async<Poll> voting = poll(ballot, 0);
-  Poll votes = co_await voting;
+  Poll votes = co_await poll(ballot, 0);
   if (votes.granted.empty()) co_return runtime::fail("this node cannot promise its own ballot");
   if (inheritance_.is_due(votes.granted)) {
     if (!predecessors) co_return runtime::fail("the voters have changed since the probe");
-    Async<Status> inheriting = inheritance_.take(*predecessors);
-    const Status status = co_await inheriting;
+    const Status status = co_await inheritance_.take(*predecessors);
     if (!status) co_return std::unexpected(status.error());
     inheritance_.amend(votes.granted, *predecessors);
   }
   auto plan = plan_election(votes.granted, electorate());
   if (!plan) co_return std::unexpected(plan.error());
   if (parts_.is_current()) parts_.host().on_elected(ballot.round);
-  Async<Attempt> adopting = adopt(ballot, *std::move(plan));
-  co_return co_await adopting;
+  co_return co_await adopt(ballot, *std::move(plan));
 }
 
 Electorate Candidate::electorate() const {
@@ -173,8 +167,7 @@ Async<Attempt> Candidate::adopt(Ballot ballot, ElectionPlan plan) {
   if (plan.is_unverified) {
     for (const NodeId& source : plan.sources) task.adopted.push_back({source, {}, {}});
   }
-  Async<Status> transferring = transfer(plan, std::move(task));
-  Status status = co_await transferring;
+  Status status = co_await transfer(plan, std::move(task));
   if (!status) co_return std::unexpected(status.error());
   install(ballot, plan);
   if (!parts_.view().may_discard_writes()) plan.inherited_receipts.reset();
@@ -201,24 +194,20 @@ Async<Status> Candidate::transfer(const ElectionPlan& plan, TailRepair::Task tas
   if (plan.compares_with) {
     storage::Rollback all = plan.rollback;
     if (plan.rolls_back_to) all.add({task.ballot, *plan.rolls_back_to, parts_.voters()});
-    Async<Status> dropping = divergence_.drop(parts_.slots(), *plan.compares_with, all.end);
-    status = co_await dropping;
+    status = co_await divergence_.drop(parts_.slots(), *plan.compares_with, all.end);
     if (!status) co_return status;
   }
-  Async<Status> repairing = repair_.run(task);
-  status = co_await repairing;
+  status = co_await repair_.run(task);
   if (!status || !plan.fetches_all) co_return status;
-  Async<Status> fetching = repair_.pull(parts_.slots(), task.sources);
-  status = co_await fetching;
+  status = co_await repair_.pull(parts_.slots(), task.sources);
   if (!status || !plan.rolls_back_to) co_return status;
 
   // The source may have merged a repair or an old turn since its vote, and sent a part of it.
   storage::Position position{parts_.standing().installed, parts_.history().turn};
   bool is_whole = parts_.history().is_whole;
   if (!plan.sources.empty()) {
-    Async<std::optional<Vote>> asking =
-        ask_for_standing(parts_, plan.sources.front(), kVoteTimeoutUs);
-    const std::optional<Vote> vote = co_await asking;
+    const std::optional<Vote> vote =
+        co_await ask_for_standing(parts_, plan.sources.front(), kVoteTimeoutUs);
     is_whole = vote && vote->history.is_whole;
     if (vote) position = vote->position();
   }

@@ -52,8 +52,7 @@ Async<Status> Divergence::drop(SlotSet slots, object::NodeId source, storage::Po
   for (std::vector<uint16_t>& part : parts) {
     if (!part.empty()) comparisons.push_back(compare(source, std::move(part), diverged));
   }
-  Async<Status> comparing = runtime::when_all(std::move(comparisons));
-  Status status = co_await comparing;
+  Status status = co_await runtime::when_all(std::move(comparisons));
   if (!status) co_return status;
   parts_.shard.groups.erase_records(slots);
   if (diverged.empty()) co_return status;

@@ -210,11 +210,9 @@ Async<Status> Group::campaign() {
   std::vector<NodeId> installers;
   // The journal has been written for this turn, so nothing may be promised before the next one.
   for (uint64_t delay_us = 0;;) {
-    Async<void> pause = runtime::delay(parts_.loop(), delay_us);
-    co_await pause;
+    co_await runtime::delay(parts_.loop(), delay_us);
     if (standing().torn) adopted_receipts_.clear();
-    auto attempt = candidate_.stand(role_since_us_);
-    runtime::Result<ElectionPlan> victory = co_await attempt;
+    runtime::Result<ElectionPlan> victory = co_await candidate_.stand(role_since_us_);
     if (victory) {
       installers = std::move(victory->installers);
       if (candidature_) correct_predecessor(*candidature_, parts_.view(), victory->last_winner);

@@ -61,8 +61,7 @@ Async<runtime::Result<Inheritance::Predecessors>> Inheritance::find() {
   });
   std::vector<Async<Status>> searches;
   for (Predecessor& predecessor : predecessors) searches.push_back(find_source(predecessor));
-  Async<Status> searching = runtime::when_all(std::move(searches));
-  const Status status = co_await searching;
+  const Status status = co_await runtime::when_all(std::move(searches));
   if (!status) co_return std::unexpected(status.error());
   co_return predecessors;
 }
@@ -72,8 +71,8 @@ Async<Status> Inheritance::find_source(Predecessor& predecessor) {
   std::vector<NodeId> voters = predecessor.voters;
   std::erase_if(voters, [this](const NodeId& voter) { return !parts_.responds(voter); });
   const ClosureRequest request{closed_[predecessor.group], predecessor.slots};
-  auto asking = ask_for_closure(parts_.shard, predecessor.group, request, std::move(voters));
-  std::vector<Vote> votes = co_await asking;
+  std::vector<Vote> votes =
+      co_await ask_for_closure(parts_.shard, predecessor.group, request, std::move(voters));
   size_t closed = 0;
   for (Vote& vote : votes) {
     if (vote.standing.closed == Ballot()) continue;
@@ -99,15 +98,13 @@ Async<Status> Inheritance::take(Predecessors predecessors) {
   if (recovery_.awaits_term() || !rollback.quarantined.empty())
     exclusive.emplace(recovery_, std::move(sources));
   for (const Predecessor& predecessor : predecessors) {
-    Async<Status> discarding = discard(predecessor);
-    Status status = co_await discarding;
+    Status status = co_await discard(predecessor);
     if (!status) co_return status;
   }
   parts_.tail.resolve({}, {});
   std::vector<Async<Status>> fetches;
   for (const Predecessor& predecessor : predecessors) fetches.push_back(fetch(predecessor));
-  Async<Status> fetching = runtime::when_all(std::move(fetches));
-  co_return co_await fetching;
+  co_return co_await runtime::when_all(std::move(fetches));
 }
 
 Async<Status> Inheritance::discard(const Predecessor& predecessor) {
@@ -117,8 +114,7 @@ Async<Status> Inheritance::discard(const Predecessor& predecessor) {
   const storage::Rollback& rollback = source.history.rollback;
   if (rollback.quarantines(self) ||
       parts_.shard.history().memory_of(predecessor.slots) == Memory::damaged) {
-    Async<Status> dropping = divergence_.drop(predecessor.slots, source.voter, rollback.end);
-    Status status = co_await dropping;
+    Status status = co_await divergence_.drop(predecessor.slots, source.voter, rollback.end);
     if (!status) co_return status;
   }
   TailKeys own;
@@ -126,8 +122,7 @@ Async<Status> Inheritance::discard(const Predecessor& predecessor) {
                         !(own.slots.empty() && own.outcomes.empty());
   if (!has_tail || runtime::mutant(runtime::Mutant::closed_tail_kept)) co_return Status();
   reach(runtime::Probe::closed_tail_discarded);
-  Async<Status> replacing = repair_.replace(std::move(own), source.voter, true);
-  co_return co_await replacing;
+  co_return co_await repair_.replace(std::move(own), source.voter, true);
 }
 
 Async<Status> Inheritance::fetch(const Predecessor& predecessor) {
@@ -144,13 +139,12 @@ Async<Status> Inheritance::fetch(const Predecessor& predecessor) {
   }
   const std::vector source(1, predecessor.source->voter);
   if (source.front() == self) co_return Status();
-  Async<Status> pulling = repair_.pull(predecessor.slots, source);
-  Status status = co_await pulling;
+  Status status = co_await repair_.pull(predecessor.slots, source);
   if (!status) co_return status;
   // The source may have dropped a damaged slot in the meantime.
   const ClosureRequest request{{}, predecessor.slots};
-  auto asking = ask_for_closure(parts_.shard, predecessor.group, request, source);
-  const std::vector<Vote> votes = co_await asking;
+  const std::vector<Vote> votes =
+      co_await ask_for_closure(parts_.shard, predecessor.group, request, source);
   if (votes.empty() || !votes.front().is_granted)
     co_return runtime::fail("the source of a previous group is no longer final");
   parts_.shard.store().update_intents(votes.front().records);

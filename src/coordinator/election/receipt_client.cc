@@ -131,18 +131,15 @@ runtime::Async<void> ReceiptClient::run_recovery(Claim claim, Recovered done) {
   ReceiptResponse response;
   std::vector<object::NodeId> voters;
   for (uint64_t delay_us = 0; response.state == State::undecided; delay_us = kReceiptRetryUs) {
-    runtime::Async<void> pause = runtime::delay(parts_.loop(), delay_us);
-    co_await pause;
+    co_await runtime::delay(parts_.loop(), delay_us);
     voters = voters_to_ask(claim.id.group);
     if (parts_.now_us() > deadline_us || voters.empty()) break;
-    runtime::Async<ReceiptResponse> asking = ask_for_receipt(claim, voters.front());
-    response = co_await asking;
+    response = co_await ask_for_receipt(claim, voters.front());
   }
   if (response.state == State::unknown) {
     // One of the other voters may have coordinated since the batch's term.
     for (size_t i = 1; i < voters.size() && response.state != State::known; ++i) {
-      runtime::Async<ReceiptResponse> asking = ask_for_receipt(claim, voters[i]);
-      response = co_await asking;
+      response = co_await ask_for_receipt(claim, voters[i]);
     }
   }
   close(claim);

@@ -128,8 +128,7 @@ Async<Status> ReplicaRecovery::catch_up(Ballot term) {
   if (must_pull()) {
     const uint64_t gaps = gaps_;
     std::vector<object::NodeId> coordinator{term.node};
-    Async<Status> pulling = repair_.pull(parts_.slots(), std::move(coordinator));
-    Status status = co_await pulling;
+    Status status = co_await repair_.pull(parts_.slots(), std::move(coordinator));
     if (!status) co_return status;
     storage::Standing next = parts_.standing();
     next.complete = term;

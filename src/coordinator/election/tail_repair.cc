@@ -30,8 +30,7 @@ Async<Status> TailRepair::run(Task task) {
     ShareRequest offer{task.ballot, adopted.slots, std::vector(1, parts_.view().self_id())};
     offer.slots.remove(own.slots);
     if (!task.offers_own_changes || offer.slots.empty()) continue;
-    Async<Status> offering = request_access(tail.source, std::move(offer));
-    Status status = co_await offering;
+    Status status = co_await request_access(tail.source, std::move(offer));
     if (!status) co_return status;
   }
   // The keys are named before any source shares them, because other pulls may bring them too.
@@ -40,8 +39,7 @@ Async<Status> TailRepair::run(Task task) {
   if (parts_.tail.keys().has_discards && (task.discards_from || !adopted.slots.empty()))
     parts_.tail.tear();
   for (const AdoptedTail& tail : task.adopted) {
-    Async<Status> copying = copy(task.ballot, tail);
-    Status status = co_await copying;
+    Status status = co_await copy(task.ballot, tail);
     if (!status) co_return status;
   }
   object::SlotSet slots = adopted.slots;
@@ -49,13 +47,11 @@ Async<Status> TailRepair::run(Task task) {
   slots.add(own.slots);  // The sources may have loose changes of these keys.
   if (task.discards_from && !runtime::mutant(runtime::Mutant::tail_not_discarded)) {
     reach(runtime::Probe::tail_discarded);
-    Async<Status> discarding = discard(task, std::move(own));
-    Status status = co_await discarding;
+    Status status = co_await discard(task, std::move(own));
     if (!status) co_return status;
   }
   parts_.tail.allow_repairs(task.sources);
-  Async<Status> pulling = pull(slots, task.sources);
-  co_return co_await pulling;
+  co_return co_await pull(slots, task.sources);
 }
 
 // A torn tail gets the keys when their slots are pulled.
@@ -63,8 +59,7 @@ Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
   parts_.tail.extend({});
   const uint64_t tail_version = parts_.state.tail_version();
   ShareRequest request{ballot, {}, {}};
-  Async<Status> access = request_access(tail.source, std::move(request));
-  Status status = co_await access;
+  Status status = co_await request_access(tail.source, std::move(request));
   if (!status || parts_.standing().torn) co_return status;
 
   TailKeys keys;
@@ -77,16 +72,14 @@ Async<Status> TailRepair::copy(Ballot ballot, AdoptedTail tail) {
   }
   runtime::Result<std::optional<repair::StagedKeys>> staged;
   if (may_stage && !runtime::mutant(runtime::Mutant::copy_not_staged)) {
-    auto staging = repair::stage_keys(parts_.shard.repair, std::move(names), tail.source);
-    staged = co_await staging;
+    staged = co_await repair::stage_keys(parts_.shard.repair, std::move(names), tail.source);
   }
   if (!staged) co_return std::unexpected(staged.error());
   std::optional<repair::StagedKeys> copies = *std::move(staged);
   if (!copies) {
     parts_.tail.tear();
   } else if (!copies->batch.empty()) {
-    Async<void> applying = apply_staged(std::move(tail), *std::move(copies), tail_version);
-    co_await applying;
+    co_await apply_staged(std::move(tail), *std::move(copies), tail_version);
   }
   co_return Status();
 }
@@ -114,8 +107,7 @@ Async<void> TailRepair::apply_staged(AdoptedTail tail, repair::StagedKeys keys,
       result.sender(), [&] { return keys.add_dots_to(parts_.shard.repair.store); });
   const Applied applied = co_await result;
   if (applied != Applied::yes) parts_.tail.tear();
-  Async<void> next_turn = runtime::yield(parts_.loop());
-  co_await next_turn;
+  co_await runtime::yield(parts_.loop());
 }
 
 Async<Status> TailRepair::request_access(NodeId source, ShareRequest request) {
@@ -135,12 +127,10 @@ Async<Status> TailRepair::discard(Task task, TailKeys own) {
   ShareRequest request{task.ballot, own.slots, task.sources};
   std::erase(request.sources, source);
   const bool has_one_source = request.sources.empty();
-  Async<Status> access = request_access(source, std::move(request));
-  Status status = co_await access;
+  Status status = co_await request_access(source, std::move(request));
   if (!status && (has_one_source || task.adopted.empty())) co_return status;
   if (!status) own.flushed = own.slots;
-  Async<Status> replacing = replace(std::move(own), source, task.is_established);
-  co_return co_await replacing;
+  co_return co_await replace(std::move(own), source, task.is_established);
 }
 
 Async<Status> TailRepair::replace(TailKeys own, NodeId source, bool is_final) {
@@ -158,8 +148,7 @@ Async<Status> TailRepair::replace(TailKeys own, NodeId source, bool is_final) {
   for (const TailKeys::Name& key : own.strict) {
     if (!own.flushed.contains(key.slot)) keys.push_back(key);
   }
-  Async<Status> replacing = replace_keys(std::move(keys), source, is_final);
-  Status status = co_await replacing;
+  Status status = co_await replace_keys(std::move(keys), source, is_final);
   if (discarded_ != discarded_before) {
     spdlog::info("Shard {} has replaced {} keys that had uncommitted changes", parts_.shape().shard,
                  discarded_ - discarded_before);
@@ -187,8 +176,7 @@ Async<Status> TailRepair::replace_keys(std::vector<repair::KeyName> keys, NodeId
     replaced_.insert(key);
     parts_.loop().start_once(removal_timer_, delay_us, [this] { remove_replaced(); });
   };
-  Async<Status> replacing = repair::replace_keys(parts_.shard.repair, std::move(replacement));
-  Status status = co_await replacing;
+  Status status = co_await repair::replace_keys(parts_.shard.repair, std::move(replacement));
   remove_replaced();
   co_return status;
 }

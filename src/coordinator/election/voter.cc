@@ -92,8 +92,7 @@ Async<Status> Voter::poll_voters() {
   const std::vector<object::NodeId> voters = parts_.voters();
   for (const object::NodeId& voter : voters) {
     if (voter == parts_.view().self_id() || !parts_.remains(voter)) continue;
-    Async<std::optional<Vote>> asking = ask_for_standing(parts_, voter, kPollTimeoutUs);
-    const std::optional<Vote> vote = co_await asking;
+    const std::optional<Vote> vote = co_await ask_for_standing(parts_, voter, kPollTimeoutUs);
     if (!vote) co_return runtime::fail("a voter does not respond");
     highest = std::max(highest, vote->standing.promised);
   }
@@ -206,8 +205,7 @@ bool Voter::must_drop_slots(const InstallRequest& request) const {
 Async<Status> Voter::run_installation(InstallRequest request) {
   const Ballot ballot = request.term;
   const bool catches_up = !committed_ && standing().installed != ballot;
-  Async<Status> transferring = transfer(request, catches_up);
-  Status status = co_await transferring;
+  Status status = co_await transfer(request, catches_up);
   if (!status) {
     spdlog::debug("Term {} cannot be installed yet: {}", ballot.round, status.error().message);
     respond_to_installation(Installation::failed);
@@ -238,18 +236,15 @@ Async<Status> Voter::transfer(const InstallRequest& request, bool catches_up) {
   parts_.tail.freeze();
   Status status;
   if (drops_slots) {
-    Async<Status> dropping = divergence_.drop(parts_.slots(), ballot.node, request.rollback.end);
-    status = co_await dropping;
+    status = co_await divergence_.drop(parts_.slots(), ballot.node, request.rollback.end);
     if (!status) co_return status;
   }
   const bool is_adopted = !drops_slots && !standing().torn && (is_source_ || !has_old_tail);
   if (!is_adopted && !parts_.tail.empty()) task.discards_from = ballot.node;
   if (!request.tail.empty()) task.adopted.push_back({ballot.node, request.tail, request.records});
-  Async<Status> repairing = repair_.run(task);
-  status = co_await repairing;
+  status = co_await repair_.run(task);
   if (status && catches_up && !committed_) {
-    Async<Status> pulling = catch_up(ballot.node);
-    status = co_await pulling;
+    status = co_await catch_up(ballot.node);
   }
   if (!status) co_return status;
   // With the winner's copy, this one may already make a majority. Otherwise another election may

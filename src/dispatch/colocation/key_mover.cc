@@ -32,11 +32,9 @@ Async<runtime::Result<uint64_t>> list_unmoved(ShardEngine& engine, uint64_t curs
                        finish_into(reply, request.protocol, replied.sender()));
     co_await replied;
   } else {
-    Async<void> scanning = engine.runner().run_to_end(request, reply, nullptr);
-    co_await scanning;
+    co_await engine.runner().run_to_end(request, reply, nullptr);
   }
-  Async<void> clients = runtime::yield(engine.loop());
-  co_await clients;
+  co_await runtime::yield(engine.loop());
   const auto page = ScanPage::parse(reply.view());
   if (!page) co_return runtime::fail(std::string(reason_of(reply.view())));
   for (ReplyReader keys(page->keys); !keys.finished();) names.emplace_back(keys.bulk());
@@ -118,14 +116,12 @@ Async<Status> KeyMover::prepare_names(Names names, Caller caller) {
       continue;
     }
     const uint64_t version = placement.state().version();
-    Async<Status> moving =
-        caller == Caller::script ? move(unmoved, caller) : move_with_others(unmoved);
-    Status moved = co_await moving;
+    Status moved =
+        co_await (caller == Caller::script ? move(unmoved, caller) : move_with_others(unmoved));
     if (version != placement.state().version()) continue;
     if (moved) co_return moved;
     status = std::move(moved);
-    Async<void> pause = runtime::delay(engine_.loop(), kMoveRetryUs);
-    co_await pause;
+    co_await runtime::delay(engine_.loop(), kMoveRetryUs);
   }
 }
 
@@ -146,8 +142,7 @@ Async<Status> KeyMover::move_with_others(Names names) {
 
 Async<void> KeyMover::move_wanted() {
   while (!waiters_.empty()) {
-    Async<void> other_requests = runtime::yield(engine_.loop());
-    co_await other_requests;
+    co_await runtime::yield(engine_.loop());
     const auto waiters = std::exchange(waiters_, {});
     Async<Status> moving = move({wanted_.begin(), wanted_.end()}, Caller::client);
     wanted_.clear();
@@ -159,8 +154,7 @@ Async<void> KeyMover::move_wanted() {
 
 Async<Status> KeyMover::move(Names names, Caller caller) {
   const uint64_t change = engine_.placement().state().change;
-  Async<Status> moving = move_keys(engine_, names, caller);
-  Status status = co_await moving;
+  Status status = co_await move_keys(engine_, names, caller);
   if (status) note_moved(change, names);
   co_return status;
 }
@@ -172,17 +166,14 @@ Async<Status> KeyMover::sweep() {
   const uint64_t version = engine_.placement().state().version();
   for (uint64_t cursor = 0; version == engine_.placement().state().version();) {
     Names names;
-    auto listing = list_unmoved(engine_, cursor, names);
-    const runtime::Result<uint64_t> next = co_await listing;
+    const runtime::Result<uint64_t> next = co_await list_unmoved(engine_, cursor, names);
     if (!next) co_return std::unexpected(next.error());
-    Async<Status> moving = move_keys(engine_, std::move(names), Caller::client);
-    Status status = co_await moving;
+    Status status = co_await move_keys(engine_, std::move(names), Caller::client);
     cursor = *next;
     if (!status) co_return status;
     if (cursor != 0) continue;
     // The record of a move remains if all of its keys have expired.
-    Async<Status> completing = complete_interrupted_move(engine_, Caller::client);
-    co_return co_await completing;
+    co_return co_await complete_interrupted_move(engine_, Caller::client);
   }
   co_return Status();  // Another node has completed the change.
 }

@@ -57,8 +57,7 @@ Async<bool> MemberSteps::take_everywhere(MemberStep step, Colocation state) {
   const runtime::Future<NodeResponses> responded(engine_.loop());
   call_other_nodes(engine_, MemberStepRequest::kService, wire::encode(request), kStepTimeoutUs,
                    responded.setter());
-  Async<bool> taking = take_on_node(step, std::move(state));
-  const bool is_taken_here = co_await taking;
+  const bool is_taken_here = co_await take_on_node(step, std::move(state));
   const NodeResponses responses = co_await responded;
   const auto confirmations = std::ranges::count_if(
       responses, [](const NodeResponse& of) { return of.body && *of.body == kStepConfirmed; });
@@ -103,8 +102,7 @@ Async<bool> MemberSteps::take_on_shard(MemberStep step, uint64_t version) {
   }
   const Colocation& state = engine_.placement().state();
   if (state.version() != version || state.stage != Colocation::Stage::closed) co_return false;
-  Async<bool> taking = step == MemberStep::drain ? drain_() : seal();
-  co_return co_await taking;
+  co_return co_await (step == MemberStep::drain ? drain_() : seal());
 }
 
 // The requests of connections that have closed were not drained, and may still hold locks.

@@ -35,17 +35,14 @@ class MoveTransaction {
   }
 
   Async<Status> run() {
-    Async<Status> locking = lock();
-    Status status = co_await locking;
+    Status status = co_await lock();
     if (!status) co_return status;
     for (const auto step : {&MoveTransaction::choose_keys, &MoveTransaction::copy,
                             &MoveTransaction::remove_old_copies}) {
-      Async<Status> stepping = (this->*step)();
-      status = co_await stepping;
+      status = co_await (this->*step)();
       if (!status || !has_work()) break;
     }
-    Async<Status> ending = end(std::move(status));
-    co_return co_await ending;
+    co_return co_await end(std::move(status));
   }
   // So many of the first names have moved. REQUIRES: run() has succeeded.
   size_t completed() const { return completed_; }
@@ -74,8 +71,7 @@ class MoveTransaction {
     if (engine_.clustered()) {
       locks_.transaction =
           std::make_shared<TransactionCoordinator>(engine_, locked_keys_, takes_script_lock);
-      Async<Status> locking = locks_.transaction->lock();
-      co_return co_await locking;
+      co_return co_await locks_.transaction->lock();
     }
     if (!takes_script_lock) co_return Status();
     const runtime::Future<Status> locked(engine_.loop());
@@ -87,15 +83,14 @@ class MoveTransaction {
   Async<Status> end(Status status) {
     if (locks_.slots != nullptr) locks_.slots->end(has_work());
     if (locks_.transaction != nullptr) {
-      Async<Outcome> ending = status ? locks_.transaction->end() : locks_.transaction->abort();
-      const Outcome outcome = co_await ending;
+      const Outcome outcome =
+          co_await (status ? locks_.transaction->end() : locks_.transaction->abort());
       if (status && outcome != Outcome::done) status = keys_are_moving();
     }
     if (!status || !has_work()) co_return status;
     engine_.statistics().relocated_keys += moves_.size();
     // An old copy that a power cut brought back would replace the new one.
-    Async<bool> syncing = engine_.rule_changes().sync_members();
-    const bool is_synced = co_await syncing;
+    const bool is_synced = co_await engine_.rule_changes().sync_members();
     if (!is_synced) status = keys_are_moving();
     co_return status;
   }
@@ -107,8 +102,7 @@ class MoveTransaction {
                               "a colocation rule cannot move the keys without a majority");
     }
     moves_.push_back(on_record("get"));
-    Async<Status> measuring = run_steps(moves_, &Move::from);
-    Status status = co_await measuring;
+    Status status = co_await run_steps(moves_, &Move::from);
     found_record_ = std::move(moves_.back().value);
     moves_.pop_back();
     if (status && !found_record_.empty()) {
@@ -116,8 +110,7 @@ class MoveTransaction {
       for (object::ByteReader in(found_record_); in.ok() && !in.finished();) add_move(in.sized());
       // A record of an earlier change may name a key whose two copies are now the same.
       std::erase_if(moves_, [](const Move& move) { return move.from.slot == move.to.slot; });
-      Async<Status> measuring_again = run_steps(moves_, &Move::from);
-      status = co_await measuring_again;
+      status = co_await run_steps(moves_, &Move::from);
     } else {
       limit_bytes();
     }
@@ -138,8 +131,7 @@ class MoveTransaction {
     std::vector<Move> open = moves_;
     for (std::string_view write = "replace"; !open.empty(); write = "extend") {
       for (Move& move : open) move = {move.from, move.to, "read", move.next_part};
-      Async<Status> reading = run_steps(open, &Move::from);
-      Status status = co_await reading;
+      Status status = co_await run_steps(open, &Move::from);
       if (!status) co_return status;
       for (Move& move : open) {
         move.step = write;
@@ -149,8 +141,7 @@ class MoveTransaction {
         open.push_back(on_record("set"));
         for (const Move& move : moves_) object::ByteWriter(open.back().value).sized(move.from.name);
       }
-      Async<Status> writing = run_and_commit(open, &Move::to);
-      status = co_await writing;
+      status = co_await run_and_commit(open, &Move::to);
       if (!status) co_return status;
       std::erase_if(open, [](const Move& move) { return move.next_part.empty(); });
     }
@@ -159,22 +150,18 @@ class MoveTransaction {
 
   // The commit that ends a transaction releases the script lock before all changes are applied.
   Async<Status> remove_old_copies() {
-    Async<bool> syncing = engine_.rule_changes().sync_members();
-    const bool is_synced = co_await syncing;
+    const bool is_synced = co_await engine_.rule_changes().sync_members();
     if (!is_synced) co_return keys_are_moving();
     std::vector<Move> removals = moves_;
     for (Move& move : removals) move = {move.from, move.to, "replace"};
     removals.push_back(on_record("replace"));
-    Async<Status> removing = run_and_commit(removals, &Move::from);
-    co_return co_await removing;
+    co_return co_await run_and_commit(removals, &Move::from);
   }
 
   Async<Status> run_and_commit(std::vector<Move>& moves, object::Key Move::* copy) {
-    Async<Status> running = run_steps(moves, copy);
-    Status status = co_await running;
+    Status status = co_await run_steps(moves, copy);
     if (!status || locks_.transaction == nullptr) co_return status;
-    Async<bool> committing = locks_.transaction->commit_round();
-    const bool has_committed = co_await committing;
+    const bool has_committed = co_await locks_.transaction->commit_round();
     if (!has_committed) status = keys_are_moving();
     co_return status;
   }
@@ -193,8 +180,7 @@ class MoveTransaction {
     LockedCommands locked(engine_, locks_, nullptr);
     PendingReplies replies(moves.size());
     for (size_t i = 0; i < moves.size(); ++i) locked.add(commands[i], replies.sink(i));
-    Async<void> running = locked.send_and_receive(replies);
-    co_await running;
+    co_await locked.send_and_receive(replies);
     for (size_t i = 0; i < moves.size(); ++i) {
       const std::string& reply = replies.all()[i];
       ReplyReader result(reply);
@@ -228,8 +214,7 @@ Async<Status> move_keys(ShardEngine& engine, KeyMover::Names names, KeyMover::Ca
       co_return keys_are_moving();
     }
     MoveTransaction transaction(engine, rest.first(std::min(count, rest.size())), caller);
-    Async<Status> running = transaction.run();
-    Status status = co_await running;
+    Status status = co_await transaction.run();
     if (!status) co_return status;
     rest = rest.subspan(transaction.completed());
     count = std::clamp<size_t>(2 * transaction.completed(), 1, kMovedKeysMax);
@@ -242,14 +227,12 @@ Async<Status> complete_interrupted_move(ShardEngine& engine, KeyMover::Caller ca
   const uint64_t until_us = engine.loop().clock().monotonic_us() + kIntentTimeoutUs;
   while (engine.placement().phase() == KeyPlacement::Phase::moving) {
     MoveTransaction transaction(engine, {}, caller);
-    Async<Status> running = transaction.run();
-    const Status status = co_await running;
+    const Status status = co_await transaction.run();
     if (status || status.error().code != ErrorCode::try_again ||
         engine.loop().clock().monotonic_us() > until_us) {
       co_return status;
     }
-    Async<void> pause = runtime::delay(engine.loop(), kIntentPollUs);
-    co_await pause;
+    co_await runtime::delay(engine.loop(), kIntentPollUs);
   }
   co_return Status();
 }

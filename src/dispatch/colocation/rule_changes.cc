@@ -44,11 +44,9 @@ void RuleChanges::serve(cluster::PeerCalls& calls) { steps_->serve(calls); }
 Async<bool> RuleChanges::sync_members() {
   const runtime::Clock& clock = engine_.loop().clock();
   for (const uint64_t deadline_us = clock.monotonic_us() + kMemberSyncTimeoutUs;;) {
-    Async<bool> syncing = steps_->take_everywhere(MemberStep::sync, {});
-    const bool is_synced = co_await syncing;
+    const bool is_synced = co_await steps_->take_everywhere(MemberStep::sync, {});
     if (is_synced || clock.monotonic_us() >= deadline_us) co_return is_synced;
-    Async<void> pause = runtime::delay(engine_.loop(), kMemberSyncRetryUs);
-    co_await pause;
+    co_await runtime::delay(engine_.loop(), kMemberSyncRetryUs);
   }
 }
 
@@ -67,11 +65,9 @@ Async<RuleChanges::Decision> RuleChanges::decide(Colocation from, Colocation to)
 }
 
 Async<RuleChanges::Decision> RuleChanges::decide_and_publish(Colocation from, Colocation to) {
-  Async<Decision> deciding = decide(std::move(from), std::move(to));
-  Decision decided = co_await deciding;
+  Decision decided = co_await decide(std::move(from), std::move(to));
   if (!decided) co_return decided;
-  Async<bool> publishing = steps_->take_everywhere(MemberStep::learn, *decided);
-  co_await publishing;
+  co_await steps_->take_everywhere(MemberStep::learn, *decided);
   co_return decided;
 }
 
@@ -104,19 +100,14 @@ Async<Status> RuleChanges::change(Edit edit) {
     if (!next) co_return runtime::fail("ERR " + next.error().message);
     if (*next == state.rules && !state.is_changing()) co_return Status();
     if (Status possible = may_begin(); !possible) co_return possible;
-    Async<Decision> beginning = begin(*next);
-    const Decision decided = co_await beginning;
+    const Decision decided = co_await begin(*next);
     if (!decided) co_return std::unexpected(decided.error());
     if (decided->next_rules == *next && decided->stage != Colocation::Stage::closed) {
-      Async<bool> moving =
-          await_later_than(decided->moving().version(), TurnConditions::kNoTimeout);
-      co_await moving;
-      Async<bool> publishing = steps_->take_everywhere(MemberStep::learn, state);
-      co_await publishing;
+      co_await await_later_than(decided->moving().version(), TurnConditions::kNoTimeout);
+      co_await steps_->take_everywhere(MemberStep::learn, state);
       co_return Status();
     }
-    Async<void> pause = runtime::delay(engine_.loop(), kChangeRetryUs);
-    co_await pause;
+    co_await runtime::delay(engine_.loop(), kChangeRetryUs);
   }
   co_return runtime::fail(
       ErrorCode::try_again,
@@ -126,18 +117,14 @@ Async<Status> RuleChanges::change(Edit edit) {
 // Returns the state that follows the closed stage, or that of a change which has come between.
 Async<RuleChanges::Decision> RuleChanges::begin(cluster::ColocationRules next) {
   const Colocation closed = engine_.placement().state().closed_for(next);
-  Async<Decision> closing = decide_and_publish(engine_.placement().state(), closed);
-  Decision decided = co_await closing;
+  Decision decided = co_await decide_and_publish(engine_.placement().state(), closed);
   if (!decided || *decided != closed) co_return decided;
-  Async<bool> draining = steps_->take_everywhere(MemberStep::drain, closed);
-  bool is_confirmed = co_await draining;
+  bool is_confirmed = co_await steps_->take_everywhere(MemberStep::drain, closed);
   if (is_confirmed) {
-    Async<bool> sealing = steps_->take_everywhere(MemberStep::seal, closed);
-    is_confirmed = co_await sealing;
+    is_confirmed = co_await steps_->take_everywhere(MemberStep::seal, closed);
   }
-  Async<Decision> opening =
-      decide_and_publish(closed, is_confirmed ? closed.moving() : closed.cancelled());
-  co_return co_await opening;
+  co_return co_await decide_and_publish(closed,
+                                        is_confirmed ? closed.moving() : closed.cancelled());
 }
 
 // ---- finishing a change
@@ -163,11 +150,9 @@ Async<void> RuleChanges::finish_change() {
     Decision next = state.cancelled();
     if (state.stage == Colocation::Stage::closed) {
       const uint64_t timeout_us = kClosedTimeoutUs + engine_.random().below(kClosedTimeoutUs / 4);
-      Async<bool> opening = await_later_than(state.version(), timeout_us);
-      co_await opening;
+      co_await await_later_than(state.version(), timeout_us);
     } else {
-      Async<Status> sweeping = engine_.key_mover().sweep();
-      const Status swept = co_await sweeping;
+      const Status swept = co_await engine_.key_mover().sweep();
       next = swept ? Decision(state.completed()) : std::unexpected(swept.error());
       Async<bool> syncing = sync_members();  // Another node may have failed before its own sync.
       const bool is_synced = co_await syncing;
@@ -175,14 +160,12 @@ Async<void> RuleChanges::finish_change() {
     }
     if (state != engine_.placement().state()) continue;
     if (next) {
-      Async<Decision> deciding = decide_and_publish(state, *next);
-      next = co_await deciding;
+      next = co_await decide_and_publish(state, *next);
     }
     if (!next && std::exchange(logged, next.error().message) != next.error().message) {
       spdlog::warn("The change of the colocation rules is delayed: {}", redacted(logged));
     }
-    Async<bool> pause = await_later_than(state.version(), kChangeRetryUs);
-    co_await pause;
+    co_await await_later_than(state.version(), kChangeRetryUs);
   }
   is_finishing_ = false;
 }

@@ -58,8 +58,7 @@ runtime::Async<void> ClusterScan::run() {
     co_return;
   }
   read_options(*cursor);
-  runtime::Async<runtime::Status> scanning = scan();
-  const runtime::Status status = co_await scanning;
+  const runtime::Status status = co_await scan();
   finish_([&](ReplyWriter& reply) {
     if (status) return write_page(reply);
     reply.error(error_text(status.error()));
@@ -92,8 +91,7 @@ runtime::Async<runtime::Status> ClusterScan::scan() {
     if (!next) co_return std::unexpected(next.error());
     if (*next == Next::reply) co_return runtime::Status();
     if (*next == Next::pause) {
-      runtime::Async<void> pause = runtime::delay(engine_.loop(), kSlotRetryUs);
-      co_await pause;
+      co_await runtime::delay(engine_.loop(), kSlotRetryUs);
     }
   }
   co_return runtime::fail(ErrorCode::try_again, "this node is no longer a member of the cluster");

@@ -60,8 +60,7 @@ GatheredRequest::GatheredRequest(ShardEngine& engine, const Request& request, Mi
 
 runtime::Async<void> GatheredRequest::run() {
   if (writes()) ++engine_.flushes_in_flight();
-  runtime::Async<runtime::Status> gathering = gather();
-  runtime::Status status = co_await gathering;
+  runtime::Status status = co_await gather();
   if (writes()) --engine_.flushes_in_flight();
   const bool is_partial =
       !status && writes() && some_done_ && status.error().code != ErrorCode::uncertain;
@@ -95,8 +94,7 @@ runtime::Async<runtime::Status> GatheredRequest::gather() {
       co_return std::unexpected(*refusal_);
     }
     refusal_.reset();
-    runtime::Async<void> pause = runtime::delay(engine_.loop(), kSlotRetryUs);
-    co_await pause;
+    co_await runtime::delay(engine_.loop(), kSlotRetryUs);
     if (!engine_.clustered()) {
       co_return runtime::fail(ErrorCode::cluster_down,
                               "this node is no longer a member of the cluster");
@@ -218,8 +216,7 @@ runtime::Async<void> drop_search_indexes(ShardEngine& engine, IndexDrop where) {
 namespace {
 
 runtime::Async<void> finish_flush(ShardEngine& engine, Finish finish) {
-  runtime::Async<void> dropping = drop_search_indexes(engine, IndexDrop::members_without_slots);
-  co_await dropping;
+  co_await drop_search_indexes(engine, IndexDrop::members_without_slots);
   finish([](ReplyWriter& to) { to.ok(); });
 }
 

@@ -39,8 +39,7 @@ Async<void> check_shard(ShardEngine& engine, object::SlotSet slots,
   coordinator::ShardCluster& cluster = *engine.shard_cluster();
   const cluster::Quorum quorum = quorums.in(cluster.view()->quorum());
   if (quorum.read + quorum.write > quorum.replicas) {
-    Async<bool> applying = await_intents(engine, slots, kIntentsTimeoutUs);
-    const bool are_applied = co_await applying;
+    const bool are_applied = co_await await_intents(engine, slots, kIntentsTimeoutUs);
     if (!are_applied) {
       done(runtime::fail(ErrorCode::unsettled, std::string(coordinator::Admission::kUnsettled)));
       co_return;
@@ -88,18 +87,16 @@ Async<bool> confirm_read(ShardEngine& engine, const object::SlotSet& slots, Prom
 }
 
 Async<void> run_if_settled(ShardEngine& engine, const Request& request, OutputBuffer& part) {
-  Async<runtime::Result<Promises>> checking = check_settled(engine, request, *request.slots);
-  const runtime::Result<Promises> promises = co_await checking;
+  const runtime::Result<Promises> promises =
+      co_await check_settled(engine, request, *request.slots);
   if (!promises) {
     ReplyWriter(part, request.protocol).error(error_text(promises.error()));
     co_return;
   }
   const bool must_confirm = needs_confirmation(engine, request);
-  Async<void> running = engine.runner().run_to_end(request, part, nullptr);
-  co_await running;
+  co_await engine.runner().run_to_end(request, part, nullptr);
   if (!must_confirm) co_return;
-  Async<bool> confirming = confirm_read(engine, *request.slots, *promises);
-  const bool is_confirmed = co_await confirming;
+  const bool is_confirmed = co_await confirm_read(engine, *request.slots, *promises);
   if (!is_confirmed) {
     part.clear();
     part.append(kNotCoordinator);
@@ -119,11 +116,9 @@ Async<void> run_part(ShardEngine& engine, Request request, object::SlotSet slots
   OutputBuffer part;
   // INFO must respond at once, also while the cluster is in trouble.
   const bool checks = required == Slots::settled && request.spec->gather != Gather::sums;
-  Async<void> running = checks ? run_if_settled(engine, request, part)
-                               : engine.runner().run_to_end(request, part, nullptr);
-  co_await running;
-  Async<void> committing = engine.await_commit();
-  co_await committing;
+  co_await (checks ? run_if_settled(engine, request, part)
+                   : engine.runner().run_to_end(request, part, nullptr));
+  co_await engine.await_commit();
   done(part.view());
 }
 

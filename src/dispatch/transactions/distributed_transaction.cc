@@ -74,35 +74,30 @@ Async<void> DistributedTransaction::run() {
   const bool has_links = follows_links(request());
   if (has_links && origin_.clustered() && !is_divisible()) any_keys_ = true;
   if (origin_.clustered() && !any_keys_ && !has_links && sink_->budget() == nullptr) {
-    Async<Attempt> trying = try_with_others();
-    attempt = co_await trying;
+    attempt = co_await try_with_others();
     if (attempt == Attempt::again) follow_swapdb();
   }
   const bool may_take_one_step =
       is_divisible() && request().spec->may_write() && !has_links && request().quorums.empty();
   if (attempt == Attempt::again && may_take_one_step) {
-    Async<Attempt> trying = try_in_one_step();
-    attempt = co_await trying;
+    attempt = co_await try_in_one_step();
   }
   while (attempt == Attempt::again) {
     const bool is_in_cluster = origin_.clustered() || is_divisible();
-    Async<Attempt> trying = is_in_cluster ? try_in_cluster() : try_on_lone_node();
-    attempt = co_await trying;
+    attempt = co_await (is_in_cluster ? try_in_cluster() : try_on_lone_node());
   }
 }
 
 Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_one_step() {
   TransactionCoordinator transaction(origin_, request().keys, false);
   if (!transaction.has_one_participant()) co_return Attempt::again;
-  Async<TransactionCoordinator::Ran> running = transaction.run_in_one_step(request());
-  const TransactionCoordinator::Ran ran = co_await running;
+  const TransactionCoordinator::Ran ran = co_await transaction.run_in_one_step(request());
   if (ran.outcome == TransactionCoordinator::Outcome::refused) co_return Attempt::again;
   co_return reply(TransactionCoordinator::reply_after(ran.outcome, ran.reply));
 }
 
 Async<DistributedTransaction::Attempt> DistributedTransaction::try_with_others() {
-  Async<SharedTransactions::Reply> sharing = origin_.participant().shared().run(request());
-  const SharedTransactions::Reply text = co_await sharing;
+  const SharedTransactions::Reply text = co_await origin_.participant().shared().run(request());
   co_return text ? reply(*text) : Attempt::again;
 }
 
@@ -132,8 +127,7 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_on_lone_node(
   if (status) {
     if (keeps_keys) locks.slots->keep_keys();
     LockedCommands commands(origin_, locks, sink_->budget());
-    Async<std::string> running = commands.run(request());
-    text = co_await running;
+    text = co_await commands.run(request());
   } else {
     const runtime::Error& error = status.error();
     text = "-" +
@@ -144,8 +138,7 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_on_lone_node(
   const bool has_changed = locks.slots->end(any_keys_);
   if (lacks_links(request(), text) && !std::exchange(any_keys_, true)) co_return Attempt::again;
   if (has_changed) {
-    Async<void> committing = origin_.await_commit();
-    co_await committing;
+    co_await origin_.await_commit();
   }
   co_return reply(text);
 }
@@ -153,28 +146,24 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_on_lone_node(
 Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() {
   using Outcome = TransactionCoordinator::Outcome;
   const std::shared_ptr<TransactionCoordinator> transaction = make_coordinator();
-  Async<runtime::Status> locking = transaction->lock();
-  const runtime::Status status = co_await locking;
+  const runtime::Status status = co_await transaction->lock();
   if (!status && is_divisible() && SplitRequest::must_run_per_key(origin_, request())) {
     run_per_key_(request(), sink_);
     co_return Attempt::replied;
   }
   if (!status) co_return reply(error_reply(status.error()));
   if (follow_swapdb()) {
-    Async<Outcome> ending = transaction->end();
-    co_await ending;
+    co_await transaction->end();
     co_return Attempt::again;
   }
 
   LockedCommands commands(origin_, {.transaction = transaction, .any_keys = any_keys_},
                           sink_->budget());
-  Async<std::string> running = commands.run(request());
-  const std::string text = co_await running;
+  const std::string text = co_await commands.run(request());
 
   // One shard may be out of memory, for example, while others have prepared their keys.
   const bool has_failed = is_divisible() && text.starts_with('-') && !transaction->was_refused();
-  Async<Outcome> ending = has_failed ? transaction->abort() : transaction->end();
-  const Outcome outcome = co_await ending;
+  const Outcome outcome = co_await (has_failed ? transaction->abort() : transaction->end());
   if (lacks_links(request(), text) && !std::exchange(any_keys_, true)) co_return Attempt::again;
 
   const CommandSpec& spec = *request().spec;
@@ -185,8 +174,7 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() 
   const uint64_t waited_us = now_us - first_abort_us_;
   // If a node has failed, a script may be the cause, and would crash the next coordinator too.
   if (did_nothing && !has_failed && !commands.has_sent_script() && waited_us < kRepeatTimeoutUs) {
-    Async<void> pause = runtime::delay(origin_.loop(), std::min(waited_us, kRepeatPauseUsMax));
-    co_await pause;
+    co_await runtime::delay(origin_.loop(), std::min(waited_us, kRepeatPauseUsMax));
     co_return Attempt::again;
   }
   co_return reply(TransactionCoordinator::reply_after(outcome, text));

@@ -64,8 +64,7 @@ Async<std::vector<CommitVerdict>> verdicts_of(ShardEngine& origin, const CommitR
       if (verdicts[i] == CommitVerdict::advancing)
         steps.push_back(request_to(requests[i].first, requests[i].second));
     }
-    auto calling = send_steps(origin, std::move(steps));
-    const std::vector<StepResponse> responses = co_await calling;
+    const std::vector<StepResponse> responses = co_await send_steps(origin, std::move(steps));
     auto response = responses.begin();
     for (CommitVerdict& verdict : verdicts) {
       if (verdict == CommitVerdict::advancing) verdict = verdict_in(*response++);
@@ -80,16 +79,13 @@ Async<CommitVerdict> decide(ShardEngine& origin, Destination decider, CommitRequ
     co_return CommitVerdict::aborted;
   }
   const uint64_t began_us = commit_clock_us(origin);
-  auto deciding = call_step(origin, request_to(decider, request));
-  const StepResponse response = co_await deciding;
+  const StepResponse response = co_await call_step(origin, request_to(decider, request));
   if (response.call_failed && !response.lost) co_return CommitVerdict::aborted;
   CommitVerdict verdict = verdict_in(response);
   const uint64_t deadline_us = commit_clock_us(origin) + kCommitTimeoutUs;
   while (verdict == CommitVerdict::unknown && commit_clock_us(origin) < deadline_us) {
-    Async<void> pause = runtime::delay(origin.loop(), kCommitRetryUs);
-    co_await pause;
-    auto inquiry = inquire_outcome(origin, request.commit, request.deciding_slot);
-    verdict = co_await inquiry;
+    co_await runtime::delay(origin.loop(), kCommitRetryUs);
+    verdict = co_await inquire_outcome(origin, request.commit, request.deciding_slot);
     const bool may_be_erased = commit_clock_us(origin) > began_us + kOutcomeKeptUs / 2;
     if (verdict == CommitVerdict::aborted && may_be_erased) co_return CommitVerdict::unknown;
   }
@@ -106,13 +102,11 @@ void release_readers(ShardEngine& origin, const CommitPlan& plan, CommitRequest 
 
 Async<bool> apply_until_timeout(ShardEngine& origin, CommitRequest request) {
   for (uint64_t deadline_us = 0;;) {
-    auto applying = apply_intents(origin, request);
-    request.slots = co_await applying;
+    request.slots = co_await apply_intents(origin, request);
     if (request.slots.empty()) co_return true;
     if (deadline_us == 0) deadline_us = commit_clock_us(origin) + kCommitTimeoutUs;
     if (commit_clock_us(origin) > deadline_us) co_return false;
-    Async<void> pause = runtime::delay(origin.loop(), kCommitRetryUs);
-    co_await pause;
+    co_await runtime::delay(origin.loop(), kCommitRetryUs);
   }
 }
 
@@ -123,8 +117,7 @@ void forget_outcome(ShardEngine& origin, const CommitRequest& request) {
 // A group that rolls back gets its intents again, and must still find the outcome.
 Async<void> forget_when_synced(ShardEngine& origin, CommitRequest request,
                                std::vector<uint16_t> groups) {
-  auto syncing = sync_replicas(origin, request.commit, std::move(groups), SyncedBy::all_replicas);
-  co_await syncing;
+  co_await sync_replicas(origin, request.commit, std::move(groups), SyncedBy::all_replicas);
   forget_outcome(origin, request);
 }
 
@@ -142,15 +135,14 @@ CommitVerdict verdict_in(const StepResponse& response) {
 }
 
 Async<bool> call_participants(ShardEngine& origin, CommitRequests requests) {
-  auto calling = verdicts_of(origin, requests);
-  const std::vector<CommitVerdict> verdicts = co_await calling;
+  const std::vector<CommitVerdict> verdicts = co_await verdicts_of(origin, requests);
   co_return std::ranges::count(verdicts, CommitVerdict::done) == std::ssize(verdicts);
 }
 
 Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
   if (plan.has_large_values) {
-    Async<bool> spilling = call_branches(origin, plan, nullptr, {CommitKind::spill, plan.commit});
-    const bool has_spilled = co_await spilling;
+    const bool has_spilled =
+        co_await call_branches(origin, plan, nullptr, {CommitKind::spill, plan.commit});
     if (!has_spilled) co_return CommitOutcome::refused;
   }
   const Parcel* const decider = choose_decider(plan, origin.shard());
@@ -162,8 +154,7 @@ Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
   if (changed.size() > 1 && !plan.may_skip_syncs && may_need_syncs(origin))
     groups = one_slot_per_group(origin, changed);
   request.syncs = groups.size() > 1;
-  Async<bool> preparing = call_branches(origin, plan, decider, request);
-  const bool is_prepared = co_await preparing;
+  const bool is_prepared = co_await call_branches(origin, plan, decider, request);
   if (!is_prepared) co_return CommitOutcome::refused;
   if (decider == nullptr) co_return CommitOutcome::done;
 
@@ -179,8 +170,7 @@ Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
   request.kind = CommitKind::apply;
   release_readers(origin, plan, request);
   if (verdict == CommitVerdict::done) request.slots = changed_slots(plan, decider);
-  Async<bool> applying = apply_until_timeout(origin, request);
-  const bool is_applied = co_await applying;
+  const bool is_applied = co_await apply_until_timeout(origin, request);
   if (!is_applied) co_return CommitOutcome::uncertain;
 
   request.kind = CommitKind::forget;
@@ -196,8 +186,8 @@ Async<CommitOutcome> commit_with_intents(ShardEngine& origin, CommitPlan plan) {
 Async<CommitVerdict> inquire_outcome(ShardEngine& origin, storage::CommitId commit,
                                      uint16_t deciding_slot) {
   const CommitRequest request{CommitKind::inquire, commit, deciding_slot};
-  auto inquiry = call_step(origin, request_to(coordinator_of_slot(origin, deciding_slot), request));
-  const StepResponse response = co_await inquiry;
+  const StepResponse response =
+      co_await call_step(origin, request_to(coordinator_of_slot(origin, deciding_slot), request));
   co_return verdict_in(response);
 }
 
@@ -209,8 +199,7 @@ Async<std::vector<uint16_t>> apply_intents(ShardEngine& origin, CommitRequest re
     if (part == parts.end()) part = parts.emplace(part, to, request);
     part->second.slots.push_back(slot);
   }
-  auto applying = verdicts_of(origin, parts);
-  const std::vector<CommitVerdict> verdicts = co_await applying;
+  const std::vector<CommitVerdict> verdicts = co_await verdicts_of(origin, parts);
   std::vector<uint16_t> failed;
   for (size_t i = 0; i < verdicts.size(); ++i) {
     if (verdicts[i] != CommitVerdict::done) failed.append_range(parts[i].second.slots);

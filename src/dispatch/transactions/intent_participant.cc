@@ -55,8 +55,7 @@ Async<void> IntentParticipant::serve(object::NodeId from, CommitRequest request,
         &IntentParticipant::spill,    &IntentParticipant::flush,   &IntentParticipant::sync};
     const auto handler = kHandlers.at(std::to_underlying(request.kind));
     const bool may_follow_messages = request.kind == Kind::inquire || !request.effects.empty();
-    Async<CommitVerdict> handling = (this->*handler)(std::move(request));
-    verdict = co_await handling;
+    verdict = co_await (this->*handler)(std::move(request));
     if (may_follow_messages && engine_.outbox().is_behind(from)) verdict = CommitVerdict::unknown;
   }
   const std::array<char, 2> response{0, static_cast<char>(verdict)};
@@ -105,8 +104,7 @@ Async<IntentParticipant::Copies> IntentParticipant::commit_turns(std::vector<Ter
     if (!has_committed) co_return Copies::too_few;
   }
   // Another node may send the next events of these keys.
-  Async<void> delivering = engine_.effects().await_delivery();
-  co_await delivering;
+  co_await engine_.effects().await_delivery();
   const cluster::Quorum& quorum = engine_.shard_cluster()->view()->quorum();
   const bool may_lack_copies = quorum.write > quorum.replicas / 2 + 1 &&
                                replicator.write_quorum().turns_timed_out() != timed_out;
@@ -120,8 +118,7 @@ Async<IntentParticipant::Copies> IntentParticipant::commit_records(const CommitR
   Async<void> syncing = sync_replicas(engine_, request.commit, one_slot_per_group(engine_, slots),
                                       SyncedBy::majority_with_record);
   syncing.start();
-  Async<Copies> committing = commit_turns(std::move(of));
-  const Copies copies = co_await committing;
+  const Copies copies = co_await commit_turns(std::move(of));
   if (copies != Copies::too_few) co_await syncing;
   co_return copies;
 }
@@ -141,8 +138,7 @@ Async<CommitVerdict> IntentParticipant::spill(CommitRequest request) {
   for (unsigned i = 0; i < kPiecesPerRequest && !open->is_complete(); ++i) {
     if (!open->write_piece(branch->prepared)) co_return CommitVerdict::aborted;
   }
-  Async<Copies> committing = commit_turns(branch->terms);
-  const Copies copies = co_await committing;
+  const Copies copies = co_await commit_turns(branch->terms);
   co_return copies == Copies::too_few ? CommitVerdict::aborted : CommitVerdict::advancing;
 }
 
@@ -209,8 +205,7 @@ Async<CommitVerdict> IntentParticipant::validate(CommitRequest request) {
 
 Async<CommitVerdict> IntentParticipant::prepare(CommitRequest request) {
   const BranchRef branch = engine_.participant().find_branch(request.commit.transaction);
-  Async<bool> preparing = prepare_groups(request, branch, std::nullopt);
-  const bool is_prepared = co_await preparing;
+  const bool is_prepared = co_await prepare_groups(request, branch, std::nullopt);
   if (!is_prepared) engine_.participant().end(request.commit.transaction);
   co_return is_prepared ? CommitVerdict::done : CommitVerdict::aborted;
 }
@@ -235,10 +230,9 @@ Async<bool> IntentParticipant::prepare_groups(CommitRequest request, BranchRef b
     std::ranges::copy_if(branch->intent_slots, std::back_inserter(synced),
                          [&](uint16_t slot) { return has_intent(slot, request.commit); });
   }
-  Async<Copies> committing = synced.empty()
-                                 ? commit_turns(std::move(others))
-                                 : commit_records(request, std::move(others), std::move(synced));
-  const Copies copies = co_await committing;
+  const Copies copies =
+      co_await (synced.empty() ? commit_turns(std::move(others))
+                               : commit_records(request, std::move(others), std::move(synced)));
   co_return suffices(copies, *branch);
 }
 
@@ -293,8 +287,7 @@ Async<CommitVerdict> IntentParticipant::decide(CommitRequest request) {
   bool is_prepared =
       term && holds_locks(branch) && (!branch->prepared.empty() || !request.effects.empty());
   if (is_prepared) {
-    Async<bool> preparing = prepare_groups(request, branch, term);
-    is_prepared = co_await preparing;
+    is_prepared = co_await prepare_groups(request, branch, term);
   }
   const auto decides = [&](uint16_t slot) { return terms().term_of(slot) == term; };
   if (!is_prepared || !holds_locks(branch) || !terms().serves(*term) ||
@@ -306,10 +299,10 @@ Async<CommitVerdict> IntentParticipant::decide(CommitRequest request) {
 
   const runtime::Status status = commit_decision(request, *branch);
   std::vector<TermId> deciding(1, *term);
-  Async<Copies> committing = request.syncs ? commit_records(request, std::move(deciding),
-                                                            std::vector(1, request.deciding_slot))
-                                           : commit_turns(std::move(deciding));
-  const Copies copies = co_await committing;
+  const Copies copies =
+      co_await (request.syncs ? commit_records(request, std::move(deciding),
+                                               std::vector(1, request.deciding_slot))
+                              : commit_turns(std::move(deciding)));
   if (!status || copies == Copies::too_few) {
     engine_.participant().end(request.commit.transaction);
     co_return CommitVerdict::unknown;
@@ -320,8 +313,7 @@ Async<CommitVerdict> IntentParticipant::decide(CommitRequest request) {
     return !std::ranges::binary_search(branch->intent_slots, slot);
   });
   const bool is_whole = branch->committing_round == request.commit.round;
-  Async<CommitVerdict> applying = apply(std::move(request));
-  const CommitVerdict applied = co_await applying;
+  const CommitVerdict applied = co_await apply(std::move(request));
   const bool is_done = is_whole && applied == CommitVerdict::done && copies == Copies::write_quorum;
   co_return is_done ? CommitVerdict::done : CommitVerdict::committed;
 }
@@ -359,12 +351,10 @@ Async<CommitVerdict> IntentParticipant::apply(CommitRequest request) {
   if (!applying_.insert(commit).second) {
     if (spills_.intents_of(commit, request.slots).empty()) co_return CommitVerdict::unknown;
     constexpr uint64_t kPollUs = 20'000;
-    Async<void> pause = runtime::delay(engine_.loop(), kPollUs);
-    co_await pause;
+    co_await runtime::delay(engine_.loop(), kPollUs);
     co_return CommitVerdict::advancing;
   }
-  Async<CommitVerdict> applying = apply_once(std::move(request));
-  const CommitVerdict verdict = co_await applying;
+  const CommitVerdict verdict = co_await apply_once(std::move(request));
   applying_.erase(commit);
   co_return verdict;
 }
@@ -380,22 +370,19 @@ Async<CommitVerdict> IntentParticipant::apply_once(CommitRequest request) {
       std::ranges::includes(branch->intent_slots, request.slots)) {
     status = apply_prepared(request, *branch);
   } else {
-    Async<runtime::Status> applying = apply_orphans(request);
-    status = co_await applying;
+    status = co_await apply_orphans(request);
   }
   if (!status || terms_of(request.slots) != served) co_return CommitVerdict::unknown;
   if (has_elections()) {
     for (const uint16_t slot : request.slots) terms().confirm(slot);
   }
-  Async<Copies> committing = commit_turns(*served);
-  const Copies copies = co_await committing;
+  const Copies copies = co_await commit_turns(*served);
   if (copies == Copies::too_few) co_return CommitVerdict::unknown;
   for (const uint16_t slot : request.slots) {
     if (has_intent(slot, request.commit)) terms().erase({slot, request.commit});
   }
   for (const storage::RecordId& spilled : spills_.intents_of(request.commit, request.slots)) {
-    Async<CommitVerdict> adding = spills_.apply(spilled);
-    const CommitVerdict verdict = co_await adding;
+    const CommitVerdict verdict = co_await spills_.apply(spilled);
     if (verdict != CommitVerdict::done) co_return verdict;
   }
   if (branch != nullptr && branch->committing_round == request.commit.round) {
@@ -425,11 +412,9 @@ Async<runtime::Status> IntentParticipant::apply_orphans(CommitRequest request) {
   }
   if (changes.empty()) co_return runtime::Status();
   ChangeApplier applier(engine_, std::move(changes));
-  Async<runtime::Status> decoding = applier.decode();
-  runtime::Status status = co_await decoding;
+  runtime::Status status = co_await applier.decode();
   if (status) {
-    Async<runtime::Status> loading = applier.load_flushed_keys();
-    status = co_await loading;
+    status = co_await applier.load_flushed_keys();
   }
   for (const object::Key& key : applier.keys()) {
     if (status) status = engine_.store().load_blocking(key);
@@ -457,10 +442,9 @@ Async<CommitVerdict> IntentParticipant::inquire(CommitRequest request) {
     engine_.participant().end(request.commit.transaction);
   }
   if (!served->empty() && terms().serves(served->front())) terms().confirm(request.deciding_slot);
-  Async<Copies> committing = has_committed && may_need_syncs(engine_)
-                                 ? commit_records(request, *served, slots)
-                                 : commit_turns(*served);
-  const Copies copies = co_await committing;
+  const Copies copies =
+      co_await (has_committed && may_need_syncs(engine_) ? commit_records(request, *served, slots)
+                                                         : commit_turns(*served));
   if (copies == Copies::too_few) co_return CommitVerdict::unknown;
   co_return has_committed ? CommitVerdict::committed : CommitVerdict::aborted;
 }

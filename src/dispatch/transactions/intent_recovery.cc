@@ -59,8 +59,7 @@ bool IntentRecovery::is_abandoned(const storage::RecordId& owner) const {
 
 runtime::Async<void> IntentRecovery::abandon(storage::RecordId owner) {
   abandoning_.insert(owner);
-  runtime::Async<void> abandoning = participant_.spills().abandon(owner);
-  co_await abandoning;
+  co_await participant_.spills().abandon(owner);
   abandoning_.erase(owner);
 }
 
@@ -99,14 +98,12 @@ void IntentRecovery::check() {
 // An outcome is erased only after all intents were applied. So `aborted` makes a record needless
 // even if the transaction has committed.
 runtime::Async<void> IntentRecovery::resolve(storage::CommitId commit, uint16_t deciding_slot) {
-  auto inquiry = inquire_outcome(engine_, commit, deciding_slot);
-  const CommitVerdict verdict = co_await inquiry;
+  const CommitVerdict verdict = co_await inquire_outcome(engine_, commit, deciding_slot);
   if (verdict == CommitVerdict::aborted) {
     for (const storage::RecordId& id : records_of(commit))
       engine_.shard_cluster()->terms().erase(id);
   } else if (verdict == CommitVerdict::committed) {
-    runtime::Async<void> completing = complete(commit, deciding_slot);
-    co_await completing;
+    co_await complete(commit, deciding_slot);
   }
   if (const auto at = commits_.find(commit); at != commits_.end()) at->second.is_resolving = false;
 }
@@ -122,8 +119,7 @@ runtime::Async<void> IntentRecovery::complete(storage::CommitId commit, uint16_t
     if (record != id && may_apply && is_new) request.slots.push_back(record.slot);
   }
   for (bool is_advancing = !request.slots.empty(); is_advancing;) {
-    runtime::Async<CommitVerdict> applying = participant_.apply(request);
-    const CommitVerdict verdict = co_await applying;
+    const CommitVerdict verdict = co_await participant_.apply(request);
     is_advancing = verdict == CommitVerdict::advancing;
   }
 
@@ -135,12 +131,10 @@ runtime::Async<void> IntentRecovery::complete(storage::CommitId commit, uint16_t
   }
   request.slots = outcome->slots;
   std::vector<uint16_t> groups = one_slot_per_group(engine_, request.slots);
-  auto applying = apply_intents(engine_, std::move(request));
-  const std::vector<uint16_t> failed = co_await applying;
+  const std::vector<uint16_t> failed = co_await apply_intents(engine_, std::move(request));
   if (!failed.empty()) co_return;
   if (groups.size() > 1 && may_need_syncs(engine_)) {
-    auto syncing = sync_replicas(engine_, commit, std::move(groups), SyncedBy::all_replicas);
-    co_await syncing;
+    co_await sync_replicas(engine_, commit, std::move(groups), SyncedBy::all_replicas);
   }
   cluster.terms().erase(id);
 }

@@ -40,8 +40,7 @@ KeyLock::Reply KeyLock::take() {
 
 KeyLock::Reply KeyLock::take_in_cluster() {
   const auto transaction = std::make_shared<TransactionCoordinator>(origin_, options_.keys, false);
-  runtime::Async<runtime::Status> locking = transaction->lock();
-  const runtime::Status status = co_await locking;
+  const runtime::Status status = co_await transaction->lock();
   if (!status) co_return error_reply(status.error());
   transaction_ = transaction;
   is_prepared_ = crash_ == Crash::all_or_nothing && transaction_->commits_once();
@@ -82,11 +81,9 @@ KeyLock::Reply KeyLock::run(Args args) {
   const ShardHandle shard = transaction_ != nullptr ? origin_.engine(origin_.shard()) : owner();
   const auto batch = std::make_shared<BatchRun>(shard);
   batch->add(request_of(args));
-  runtime::Async<void> running =
-      transaction_ != nullptr
-          ? transaction_->run(transaction_->participant_of(key_.slot), batch, nullptr)
-          : run_on_lone_node(batch);
-  co_await running;
+  co_await (transaction_ != nullptr
+                ? transaction_->run(transaction_->participant_of(key_.slot), batch, nullptr)
+                : run_on_lone_node(batch));
   co_return std::string(batch->reply(0));
 }
 
@@ -107,13 +104,11 @@ KeyLock::Reply KeyLock::release() {
   using Outcome = TransactionCoordinator::Outcome;
   if (transaction_ == nullptr) {
     release_on_lone_node();
-    runtime::Async<void> committing = origin_.await_commit();
-    co_await committing;
+    co_await origin_.await_commit();
     co_return std::string();
   }
   const auto transaction = std::exchange(transaction_, nullptr);
-  runtime::Async<Outcome> ending = transaction->end();
-  const Outcome outcome = co_await ending;
+  const Outcome outcome = co_await transaction->end();
   if (outcome == Outcome::refused && is_prepared_) co_return std::string(kNothingDone);
   co_return std::string(outcome == Outcome::uncertain ? kUncertainTransaction : "");
 }
@@ -121,8 +116,7 @@ KeyLock::Reply KeyLock::release() {
 runtime::Async<void> KeyLock::abort() {
   QUORATE_ASSERT(is_held() && is_prepared_);
   const auto transaction = std::exchange(transaction_, nullptr);
-  runtime::Async<TransactionCoordinator::Outcome> aborting = transaction->abort();
-  co_await aborting;
+  co_await transaction->abort();
 }
 
 void KeyLock::release_on_lone_node() {

@@ -48,8 +48,7 @@ class KeyspaceRead {
         is_flushed_(keys.has_flushed(request.db)) {}
 
   Async<std::string> run() {
-    Async<std::string> gathering = gather(request_);
-    std::string reply = co_await gathering;
+    std::string reply = co_await gather(request_);
     if (changed_.empty() || is_error(reply)) co_return reply;
     const Gather kind = request_.spec->gather;
     if (kind == Gather::sum) {
@@ -59,8 +58,7 @@ class KeyspaceRead {
     } else if (kind == Gather::pages) {
       amend_page(reply);
     } else {
-      Async<void> picking = amend_random_key(reply);
-      co_await picking;
+      co_await amend_random_key(reply);
     }
     co_return std::string(bytes_.view());
   }
@@ -169,8 +167,7 @@ class KeyspaceRead {
     Request all = request_;
     all.spec = origin_.commands().find(args);
     all.args = args;
-    Async<std::string> listing = gather(all);
-    const std::string listed = co_await listing;
+    const std::string listed = co_await gather(all);
     if (is_error(listed)) co_return reply_.raw(listed);
     const Names names = amended_listing(listed, {});
     if (names.empty()) co_return reply_.null();
@@ -195,12 +192,10 @@ bool can_read_keyspace(const ShardEngine& origin, const CommandSpec& spec) {
 
 Async<std::string> read_keyspace(ShardEngine& origin, TransactionCoordinator& transaction,
                                  const Request& request) {
-  Async<PreparedKeys*> listing = transaction.prepared_keys();
-  PreparedKeys* const changed = co_await listing;
+  PreparedKeys* const changed = co_await transaction.prepared_keys();
   if (changed == nullptr) co_return std::string(kNothingDone);
   KeyspaceRead read(origin, request, *changed);
-  Async<std::string> reading = read.run();
-  co_return co_await reading;
+  co_return co_await read.run();
 }
 
 }  // namespace quorate::redis

@@ -133,16 +133,14 @@ Async<std::string> LockedCommands::run(const Request& request) {
   QUORATE_ASSERT(commands_.empty());
   is_exec_ = request.spec->code == CommandCode::dyn_exec && plan_.parse(request, origin_);
   if (is_exec_) {
-    Async<bool> comparing = are_watched_keys_unchanged(request);
-    const bool may_run = co_await comparing;
+    const bool may_run = co_await are_watched_keys_unchanged(request);
     if (!may_run) co_return std::string(request.protocol == 3 ? reply::kNull3 : reply::kNullArray);
     commands_ = plan_.commands;
   } else {
     commands_.push_back(request);
   }
   PendingReplies replies(commands_.size());
-  Async<void> running = run_in_order(replies);
-  co_await running;
+  co_await run_in_order(replies);
   if (!is_exec_) co_return std::move(replies.all()[0]);
   std::string array = "*" + std::to_string(commands_.size()) + "\r\n";
   for (const std::string& one : replies.all()) array += one;
@@ -158,8 +156,7 @@ Async<bool> LockedCommands::are_watched_keys_unchanged(const Request& exec) {
     add(derived_request(origin_, exec, Args(args).first(version.moment ? 3 : 2), {&key, 1}),
         versions.sink(i));
   }
-  Async<void> receiving = send_and_receive(versions);
-  co_await receiving;
+  co_await send_and_receive(versions);
   for (size_t i = 0; i < plan_.watched.size(); ++i) {
     const auto now = WatchVersion::parse(ReplyReader(versions.all()[i]).bulk());
     if (!now || !plan_.watched[i].version.matches(*now)) co_return false;
@@ -174,15 +171,12 @@ Async<void> LockedCommands::run_in_order(PendingReplies& replies) {
     Request& command = commands_[i];
     const CommandSpec& spec = *command.spec;
     if (is_about_all(spec) || (any_keys_ && runs_script(spec))) {
-      Async<void> earlier = send_and_receive(replies);
-      co_await earlier;
-      Reply running = run_at_origin(command);
-      replies.all()[i] = co_await running;
+      co_await send_and_receive(replies);
+      replies.all()[i] = co_await run_at_origin(command);
       continue;
     }
     if (any_keys_ && !command.keys.empty() && follows_links(command)) {
-      Reply stepping = run_steps(command);
-      replies.all()[i] = co_await stepping;
+      replies.all()[i] = co_await run_steps(command);
       continue;
     }
     const bool has_remote_keys = spec.transfers_value || !has_one_target(command);
@@ -192,20 +186,17 @@ Async<void> LockedCommands::run_in_order(PendingReplies& replies) {
     }
     send_batches();
     if (!spec.pops_first) {
-      Async<void> running = any_keys_ && spec.transfers_value ? transfer_with_links(i, replies)
-                                                              : run_with_remote_keys(i, replies);
-      co_await running;
+      co_await (any_keys_ && spec.transfers_value ? transfer_with_links(i, replies)
+                                                  : run_with_remote_keys(i, replies));
       set_prepares(true);
     } else if (is_well_formed_pop(command)) {
-      Reply popping = pop_from_first_key(command);
-      replies.all()[i] = co_await popping;
+      replies.all()[i] = co_await pop_from_first_key(command);
     } else {
       command.keys = {};  // Its handler reports the error.
       add(command, replies.sink(i));
     }
   }
-  Async<void> rest = send_and_receive(replies);
-  co_await rest;
+  co_await send_and_receive(replies);
 }
 
 // Runs a command about all keys, or a script, which contacts the other shards and nodes itself.
@@ -214,13 +205,11 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
   const bool reads_keyspace = transaction_ != nullptr && can_read_keyspace(origin_, *command.spec);
   const bool commits_once = transaction_ != nullptr && transaction_->commits_once();
   if (transaction_ != nullptr && is_gathered(*command.spec) && !reads_keyspace) {
-    Async<bool> showing = show_changes_to(command);
-    const bool may_commit = co_await showing;
+    const bool may_commit = co_await show_changes_to(command);
     if (!may_commit) co_return std::string(kNothingDone);
   }
   if (any_keys_ && origin_.placement().is_changing() && is_gathered(*command.spec)) {
-    Async<runtime::Status> completing = origin_.placement().complete_move();
-    const runtime::Status status = co_await completing;
+    const runtime::Status status = co_await origin_.placement().complete_move();
     if (!status) co_return error_reply(status.error());
   }
   const cluster::DatabaseMap databases = origin_.databases();
@@ -237,8 +226,7 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
     co_await replied;
   } else {
     if (transaction_ != nullptr && changes_functions(*command.spec)) transaction_->note_change();
-    Async<void> running = origin_.runner().run_to_end(command, reply, command.client);
-    co_await running;
+    co_await origin_.runner().run_to_end(command, reply, command.client);
   }
   // The error would end a script between two of its writes, so it starts again instead.
   if (commits_once && !is_exec_ && transaction_->has_uncommitted_effects() &&
@@ -246,8 +234,7 @@ LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
     transaction_->refuse_commit();
   }
   // The next command must not begin within the handler of this one.
-  Async<void> handler_returns = runtime::yield(origin_.loop());
-  co_await handler_returns;
+  co_await runtime::yield(origin_.loop());
   if (databases != origin_.databases()) {
     apply_swapdb({databases, origin_.databases(), origin_.placement()});
   }
@@ -270,14 +257,11 @@ Async<bool> LockedCommands::show_changes_to(const Request& command) {
   const bool is_flush = spec.gather == Gather::ok;
   if (!transaction_->commits_once() || (has_all_writes && !is_flush)) {
     if (!transaction_->has_uncommitted_effects()) co_return true;
-    Async<bool> committing = transaction_->commit_round();
-    co_return co_await committing;
+    co_return co_await transaction_->commit_round();
   }
   if (is_flush) co_return true;
-  Async<void> dropping = transaction_->drop_flushed_indexes();
-  co_await dropping;
-  Async<PreparedKeys*> listing = transaction_->prepared_keys();
-  const PreparedKeys* const keys = co_await listing;
+  co_await transaction_->drop_flushed_indexes();
+  const PreparedKeys* const keys = co_await transaction_->prepared_keys();
   co_return keys != nullptr;
 }
 
@@ -314,8 +298,7 @@ LockedCommands::Reply LockedCommands::pop_from_first_key(const Request& command)
   const std::string& reply = popped.all()[0];
   for (size_t key = 0; key < command.keys.size() && !streams.is_complete(); ++key) {
     add(SingleKeyPop(command, key, {}, streams.budget()).request(), popped.sink(0));
-    Async<void> receiving = send_and_receive(popped);
-    co_await receiving;
+    co_await send_and_receive(popped);
     if (SingleKeyPop::reads_streams(*command.spec)) {
       streams.add(reply);
     } else if (!is_null_reply(reply)) {
@@ -341,8 +324,7 @@ Async<void> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& r
   for (std::string from;;) {
     RemoteKeys remote_keys(commands_[index], std::bind_front(&LockedCommands::target_of, this),
                            from);
-    Async<void> fetching = fetch(commands_[index], remote_keys);
-    co_await fetching;
+    co_await fetch(commands_[index], remote_keys);
     reply = remote_keys.error_reply();
     const bool is_whole = !remote_keys.is_continuation() && remote_keys.next_part().empty();
     const bool prepares = is_whole || transaction_ == nullptr || transaction_->commits_once();
@@ -354,12 +336,10 @@ Async<void> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& r
 
     if (may_abort && is_last_use_of_target(commands_[index])) remote_keys.set_last_use();
     if (!prepares) {
-      Async<void> earlier = replies.receive();
-      co_await earlier;
+      co_await replies.receive();
     }
     if (!prepares && transaction_->has_uncommitted_effects()) {
-      Async<bool> committing = transaction_->commit_round();
-      const bool has_committed = co_await committing;
+      const bool has_committed = co_await transaction_->commit_round();
       if (!has_committed) {
         reply = kNothingDone;
         co_return;
@@ -375,12 +355,10 @@ Async<void> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& r
     command.remote_keys = &remote_keys;
     command.may_exceed_memory = command.may_exceed_memory || remote_keys.is_continuation();
     add_to(remote_keys.host(), command, ran.sink(0));
-    Async<void> receiving = send_and_receive(ran);
-    co_await receiving;
+    co_await send_and_receive(ran);
     if (may_abort && is_error(ran.all()[0])) transaction_->refuse_commit();
     if (!remote_keys.wants_more() || remote_keys.next_part().empty()) {
-      Reply following = run_follow_ups(commands_[index], remote_keys, std::move(ran.all()[0]));
-      reply = co_await following;
+      reply = co_await run_follow_ups(commands_[index], remote_keys, std::move(ran.all()[0]));
       co_return;
     }
     // Other clients may use the other keys of the slots. An EXEC keeps them for its later commands.
@@ -391,18 +369,14 @@ Async<void> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& r
 }
 
 Async<void> LockedCommands::transfer_with_links(size_t index, PendingReplies& replies) {
-  Async<void> trying = run_with_remote_keys(index, replies);
-  co_await trying;
-  Async<void> receiving = send_and_receive(replies);
-  co_await receiving;
+  co_await run_with_remote_keys(index, replies);
+  co_await send_and_receive(replies);
   std::string& reply = replies.all()[index];
   if (!lacks_links(commands_[index], reply)) co_return;
   set_prepares(true);
-  Reply stepping = run_steps(commands_[index]);
-  reply = co_await stepping;
+  reply = co_await run_steps(commands_[index]);
   if (!reply.empty()) co_return;
-  Async<void> repeating = run_with_remote_keys(index, replies);
-  co_await repeating;
+  co_await run_with_remote_keys(index, replies);
 }
 
 // Runs a command that follows links. The steps that one round returns are sent together as the
@@ -417,8 +391,7 @@ LockedCommands::Reply LockedCommands::run_steps(const Request& command) {
     const std::vector<LinkStep> sent = std::exchange(steps, {});
     const bool may_fail = is_first || !writes;  // Nothing has changed yet.
     if (origin_.placement().is_changing()) {
-      Async<runtime::Status> moving = move_keys_of(sent, command.db);
-      const runtime::Status status = co_await moving;
+      const runtime::Status status = co_await move_keys_of(sent, command.db);
       if (!status && (may_fail || transaction_ != nullptr)) co_return error_reply(status.error());
       if (!status) co_return std::string(kUncertainTransaction);
     }
@@ -431,8 +404,7 @@ LockedCommands::Reply LockedCommands::run_steps(const Request& command) {
       if (!is_first || !command.spec->has(command_flag::kDenyOom)) request.may_exceed_memory = true;
       add_to(target_of(key), request, results.sink(i));
     }
-    Async<void> receiving = send_and_receive(results);
-    co_await receiving;
+    co_await send_and_receive(results);
     for (size_t i = 0; i < sent.size(); ++i) {
       const std::string& result = results.all()[i];
       std::string& reply = replies[sent[i].chain];
@@ -450,8 +422,7 @@ Async<runtime::Status> LockedCommands::move_keys_of(const std::vector<LinkStep>&
   std::vector<object::Key> keys;
   keys.reserve(steps.size());
   for (const LinkStep& step : steps) keys.push_back(origin_.placement().key(step.words[1], db));
-  Async<runtime::Status> moving = origin_.placement().move_first(keys);
-  runtime::Status status = co_await moving;
+  runtime::Status status = co_await origin_.placement().move_first(keys);
   if (!status && transaction_ != nullptr) transaction_->refuse_commit();
   co_return status;
 }
@@ -466,8 +437,7 @@ Async<void> LockedCommands::fetch(const Request& command, RemoteKeys& remote_key
     const std::vector<std::string_view> args = remote_keys.fetch_args(groups[i][0], key.name);
     add_to(target_of(key), derived_request(origin_, command, args, {&key, 1}), copies.sink(i));
   }
-  Async<void> receiving = send_and_receive(copies);
-  co_await receiving;
+  co_await send_and_receive(copies);
   size_t repeated_bytes = 0;
   for (size_t i = 0; i < groups.size(); ++i) {
     const std::string copy = std::move(copies.all()[i]);
@@ -499,8 +469,7 @@ LockedCommands::Reply LockedCommands::run_follow_ups(const Request& command,
     request.may_exceed_memory = true;  // the rest of the command has already run
     add_to(target_of(key), request, done.sink(i));
   }
-  Async<void> receiving = send_and_receive(done);
-  co_await receiving;
+  co_await send_and_receive(done);
   for (const std::string& one : done.all()) {
     if (one.starts_with('-')) co_return std::string(kUncertainTransaction);
   }
@@ -600,8 +569,7 @@ void LockedCommands::run_on_shard(ShardHandle shard, Batch batch) {
 // The last reply may end the transaction, so this coroutine does not belong to the object.
 Async<void> LockedCommands::run_at_participant(std::shared_ptr<TransactionCoordinator> transaction,
                                                size_t participant, Batch batch) {
-  Async<void> running = transaction->run(participant, batch.run, batch.remote_keys);
-  co_await running;
+  co_await transaction->run(participant, batch.run, batch.remote_keys);
   for (size_t i = 0; i < batch.sinks.size(); ++i) batch.sinks[i]->replied(batch.run->reply(i));
 }
 

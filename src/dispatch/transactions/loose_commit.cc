@@ -36,8 +36,7 @@ Async<StepOutcome> end_unchanged_branches(ShardEngine& origin, const CommitPlan&
   for (const Parcel& branch : plan.branches) {
     if (branch.changes.empty()) steps.push_back({branch.to, end_step(plan.commit.transaction)});
   }
-  auto ending = send_steps(origin, std::move(steps));
-  const std::vector<StepResponse> responses = co_await ending;
+  const std::vector<StepResponse> responses = co_await send_steps(origin, std::move(steps));
   StepOutcome worst = StepOutcome::done;
   for (const StepResponse& response : responses) worst = std::max(worst, response.outcome);
   co_return worst;
@@ -70,8 +69,7 @@ class ChangeDelivery {
       : origin_(origin), plan_(std::move(plan)), applied_(std::move(applied)) {}
 
   Async<void> run() {
-    Async<runtime::Status> delivering = deliver_all(std::move(plan_.branches));
-    std::ignore = co_await delivering;  // A failure is in `uncertain_`.
+    std::ignore = co_await deliver_all(std::move(plan_.branches));  // A failure is in `uncertain_`.
     report(uncertain_);
   }
 
@@ -90,22 +88,19 @@ class ChangeDelivery {
     const uint8_t flags = plan_.locks == Locks::release ? TransactionParticipant::kEndBranch : 0;
     for (;;) {
       StepRequest step{parcel.to, commit_step(plan_.commit.transaction, parcel.changes, flags)};
-      auto committing = call_step(origin_, std::move(step));
-      const StepResponse response = co_await committing;
+      const StepResponse response = co_await call_step(origin_, std::move(step));
       if (response.outcome == StepOutcome::uncertain) uncertain_ = true;
       if (response.outcome != StepOutcome::refused) co_return runtime::Status();
 
       if (origin_.loop().clock().monotonic_us() > deadline_us_) report(true);
       const uint64_t pause_us =
           std::min(kDeliveryPauseUs << std::min(retries_++, 6U), kDeliveryPauseMaxUs);
-      Async<void> pause = runtime::delay(origin_.loop(), pause_us);
-      co_await pause;
+      co_await runtime::delay(origin_.loop(), pause_us);
       if (response.call_failed && origin_.shard_cluster()->seems_reachable(*parcel.to.node))
         continue;
       std::vector<Parcel> parcels = route_changes(origin_, std::move(parcel.changes));
       if (parcels.size() != 1) {
-        Async<runtime::Status> delivering = deliver_all(std::move(parcels));
-        co_return co_await delivering;
+        co_return co_await deliver_all(std::move(parcels));
       }
       parcel = std::move(parcels[0]);
     }
@@ -133,8 +128,7 @@ void deliver_changes(ShardEngine& origin, uint64_t transaction_id, TransactionCh
 Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan, bool may_abort) {
   const uint64_t transaction_id = plan.commit.transaction;
   if (plan.locks == Locks::release) {
-    Async<StepOutcome> ending = end_unchanged_branches(origin, plan);
-    const StepOutcome outcome = co_await ending;
+    const StepOutcome outcome = co_await end_unchanged_branches(origin, plan);
     if (outcome == StepOutcome::uncertain) end_branches(origin, plan);
     if (outcome != StepOutcome::done) co_return outcome;
   }
@@ -147,8 +141,7 @@ Async<StepOutcome> commit_loosely(ShardEngine& origin, CommitPlan plan, bool may
     const uint8_t flags = TransactionParticipant::kEndBranch | TransactionParticipant::kOnePhase;
     const Parcel& branch = plan.branches.front();
     StepRequest step{branch.to, commit_step(transaction_id, branch.changes, flags)};
-    Async<StepResponse> committing = call_step(origin, std::move(step));
-    const StepResponse response = co_await committing;
+    const StepResponse response = co_await call_step(origin, std::move(step));
     if (response.lost) end_branches(origin, plan);
     co_return response.lost ? StepOutcome::uncertain : response.outcome;
   }

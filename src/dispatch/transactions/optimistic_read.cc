@@ -26,8 +26,7 @@ constexpr uint64_t kOptimisticRetryUs = 20'000;
 runtime::Async<void> read_for_origin(ShardEngine& shard, VersionedReads reads,
                                      runtime::Loop& origin,
                                      runtime::Channel<ReadResult>::Sender send) {
-  runtime::Async<ReadResult> reading = read_versioned(shard, std::move(reads));
-  const ReadResult result = co_await reading;
+  const ReadResult result = co_await read_versioned(shard, std::move(reads));
   origin.post(std::bind_front(std::move(send), result));
 }
 
@@ -50,8 +49,7 @@ class OptimisticRead {
     const runtime::Clock& clock = origin_.loop().clock();
     const uint64_t deadline_us = clock.monotonic_us() + kOptimisticTimeoutUs;
     for (;;) {
-      Async<ReadResult> reading = read_and_validate();
-      const ReadResult result = co_await reading;
+      const ReadResult result = co_await read_and_validate();
       const bool is_late = clock.monotonic_us() + kOptimisticRetryUs > deadline_us;
       if (result.has_replies()) {
         reply();
@@ -63,8 +61,7 @@ class OptimisticRead {
                  !SplitRequest::may_retry(origin_, request(), code_in_text(result.error))) {
         sink_->replied("-" + result.error + "\r\n");
       } else {
-        Async<void> pause = runtime::delay(origin_.loop(), kOptimisticRetryUs);
-        co_await pause;
+        co_await runtime::delay(origin_.loop(), kOptimisticRetryUs);
         continue;
       }
       co_return;

@@ -21,8 +21,7 @@ using SyncResult = std::pair<size_t, bool>;
 
 runtime::Async<void> call_replica(ShardEngine& engine, StepRequest request, size_t index,
                                   runtime::Channel<SyncResult>::Sender send) {
-  auto calling = call_step(engine, std::move(request));
-  const StepResponse response = co_await calling;
+  const StepResponse response = co_await call_step(engine, std::move(request));
   send(SyncResult(index, verdict_in(response) == CommitVerdict::done));
 }
 

@@ -158,9 +158,8 @@ void SharedTransactions::schedule(uint64_t delay_us) {
 
 Async<void> SharedTransactions::start_after(uint64_t delay_us) {
   const uint64_t starts = starts_;
-  Async<void> pause =
-      delay_us == 0 ? runtime::yield(origin_.loop()) : runtime::delay(origin_.loop(), delay_us);
-  co_await pause;
+  co_await (delay_us == 0 ? runtime::yield(origin_.loop())
+                          : runtime::delay(origin_.loop(), delay_us));
   if (starts != starts_) co_return;
   ++starts_;
   scheduled_delay_us_ = UINT64_MAX;
@@ -215,11 +214,9 @@ SharedTransactions::Shared* SharedTransactions::place_for(const Part& part, Shar
 Async<void> SharedTransactions::run_shared(std::unique_ptr<Shared> shared) {
   running_parts_ += shared->parts.size();
   shared->transaction = std::make_shared<TransactionCoordinator>(origin_, shared->keys, false);
-  Async<bool> locking = lock(*shared);
-  const bool has_locks = co_await locking;
+  const bool has_locks = co_await lock(*shared);
   if (has_locks) {
-    Async<void> committing = run_and_commit(*shared);
-    co_await committing;
+    co_await run_and_commit(*shared);
   }
   running_parts_ -= shared->parts.size();
   end(*shared);
@@ -231,12 +228,10 @@ Async<bool> SharedTransactions::lock(Shared& shared) {
   if (!origin_.shard_cluster()->view()->may_discard_writes()) co_return false;
   if (waits_for_locks) {
     shared.transaction->stop_locking_if([](runtime::ErrorCode) { return true; });
-    Async<runtime::Status> waiting = shared.transaction->lock();
-    const runtime::Status status = co_await waiting;
+    const runtime::Status status = co_await shared.transaction->lock();
     if (!status) co_return false;
   }
-  Async<TransactionCoordinator::LockStates> trying = shared.transaction->try_lock();
-  const TransactionCoordinator::LockStates states = co_await trying;
+  const TransactionCoordinator::LockStates states = co_await shared.transaction->try_lock();
   KeyIds used;  // the keys with blocked clients
   for (Part* const part : shared.parts) {
     const LockState worst = part->fit(states, used);
@@ -265,8 +260,7 @@ Async<void> SharedTransactions::run_and_commit(Shared& shared) {
   for (const Part* const part : shared.running) {
     for (const Request& command : part->commands) commands.add(command, replies.sink(next++));
   }
-  Async<void> receiving = commands.send_and_receive(replies);
-  co_await receiving;
+  co_await commands.send_and_receive(replies);
 
   bool must_abort = shared.running.empty();
   size_t bytes = 0;

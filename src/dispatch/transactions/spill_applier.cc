@@ -64,8 +64,7 @@ Async<bool> SpillApplier::load(object::Key key) {
 Async<bool> SpillApplier::commit_turn(uint16_t slot) {
   const std::optional<coordinator::TermId> term = terms().term_of(slot);
   if (!term) {
-    Async<void> committing = engine_.await_commit();
-    co_await committing;
+    co_await engine_.await_commit();
     co_return may_change(slot);
   }
   terms().confirm(slot);
@@ -79,9 +78,8 @@ Async<CommitVerdict> SpillApplier::apply(storage::RecordId intent) {
   CommitVerdict verdict = CommitVerdict::done;
   if (names) {
     engine_.store().pins().retain(intent.slot);
-    Async<CommitVerdict> adding = add_pieces(intent, key_of(intent.slot, names->db, names->spill),
-                                             key_of(intent.slot, names->db, names->target));
-    verdict = co_await adding;
+    verdict = co_await add_pieces(intent, key_of(intent.slot, names->db, names->spill),
+                                  key_of(intent.slot, names->db, names->target));
     engine_.store().pins().release(intent.slot);
   }
   if (verdict != CommitVerdict::advancing) progress_.erase(intent);
@@ -95,8 +93,7 @@ Async<CommitVerdict> SpillApplier::apply(storage::RecordId intent) {
 Async<CommitVerdict> SpillApplier::add_pieces(storage::RecordId intent, object::Key spill,
                                               object::Key target) {
   for (const object::Key& key : {spill, target}) {
-    Async<bool> loading = load(key);
-    const bool is_loaded = co_await loading;
+    const bool is_loaded = co_await load(key);
     if (!is_loaded) co_return CommitVerdict::unknown;
   }
   const runtime::Clock& clock = engine_.loop().clock();
@@ -105,8 +102,7 @@ Async<CommitVerdict> SpillApplier::add_pieces(storage::RecordId intent, object::
     if (clock.monotonic_us() > end_us) co_return CommitVerdict::advancing;
     if (!may_change(intent.slot)) co_return CommitVerdict::unknown;
     if (engine_.store().backlogged()) {
-      Async<void> pause = runtime::delay(engine_.loop(), kBacklogPauseUs);
-      co_await pause;
+      co_await runtime::delay(engine_.loop(), kBacklogPauseUs);
       if (!may_change(intent.slot)) co_return CommitVerdict::unknown;
     }
     Progress& progress = progress_[intent];
@@ -116,8 +112,7 @@ Async<CommitVerdict> SpillApplier::add_pieces(storage::RecordId intent, object::
     } catch (const storage::UnreadableSegment&) {
       co_return CommitVerdict::unknown;
     }
-    Async<bool> committing = commit_turn(intent.slot);
-    const bool has_committed = co_await committing;
+    const bool has_committed = co_await commit_turn(intent.slot);
     if (!has_committed) co_return CommitVerdict::unknown;
   }
   engine_.tracking_feed().note(target, 0);
@@ -160,13 +155,11 @@ Async<void> SpillApplier::abandon(storage::RecordId owner) {
     const object::Key spill = key_of(owner.slot, names->db, names->spill);
     const object::Key target = key_of(owner.slot, names->db, names->target);
     if (target.name != spill.name && !remove_partial_value(spill, target)) co_return;
-    Async<bool> loading = load(spill);
-    const bool is_loaded = co_await loading;
+    const bool is_loaded = co_await load(spill);
     if (!is_loaded || store.needs_load(spill)) co_return;
     if (may_change(owner.slot)) {
       if (storage::is_visible(store.find(spill))) store.remove(spill, store.find(spill));
-      Async<bool> committing = commit_turn(owner.slot);
-      const bool has_committed = co_await committing;
+      const bool has_committed = co_await commit_turn(owner.slot);
       if (!has_committed) co_return;
     } else if (storage::is_visible(store.find(spill)) || terms().has_tail()) {
       co_return;

@@ -108,8 +108,7 @@ Async<TransactionCoordinator::Ran> TransactionCoordinator::run_in_one_step(const
   is_loose_ = true;  // Its only turn is atomic, so the branch need not be bound to a term.
   StepRequest only = step(0, TransactionParticipant::kEndBranch);
   encode_request(request, only.body);
-  Async<Response> running = call_step(origin_, std::move(only));
-  const Response response = co_await running;
+  const Response response = co_await call_step(origin_, std::move(only));
   Ran ran;
   if (response.outcome == Outcome::refused) {
     release_branches();
@@ -133,8 +132,7 @@ void TransactionCoordinator::require_copies_for(const Request& request) {
 Async<runtime::Status> TransactionCoordinator::lock() {
   QUORATE_ASSERT(state_ == State::idle);
   state_ = State::locking;
-  Async<runtime::Status> locking = lock_all();
-  runtime::Status status = co_await locking;
+  runtime::Status status = co_await lock_all();
   state_ = status ? State::running : State::ended;
   co_return status;
 }
@@ -147,8 +145,7 @@ Async<TransactionCoordinator::LockStates> TransactionCoordinator::try_lock() {
     steps.back().service = cluster::PeerService::transaction_try_lock;
     steps.back().timeout = cluster::CallTimeout::while_healthy(kTryLockTimeoutUs);
   }
-  auto locking = send_steps(origin_, std::move(steps));
-  const std::vector<Response> responses = co_await locking;
+  const std::vector<Response> responses = co_await send_steps(origin_, std::move(steps));
   LockStates states;
   for (size_t i = 0; i < participants_.size(); ++i) {
     Participant& of = participants_[i];
@@ -179,15 +176,13 @@ Async<runtime::Status> TransactionCoordinator::lock_all() {
   }
   begin_attempt();
   if (!script_lock_ && participants_.size() > 1) {
-    Async<bool> locking = lock_in_parallel();
-    const bool has_all = co_await locking;
+    const bool has_all = co_await lock_in_parallel();
     if (has_all) co_return runtime::Status();
     release_branches();
     begin_attempt();
   }
   for (bool is_contended = false;; begin_attempt()) {
-    Async<runtime::Status> locking = lock_in_order(is_contended);
-    runtime::Status status = co_await locking;
+    runtime::Status status = co_await lock_in_order(is_contended);
     if (status) co_return status;
     release_branches();
     const ErrorCode why = status.error().code;
@@ -201,8 +196,7 @@ Async<runtime::Status> TransactionCoordinator::lock_all() {
     if (clock.monotonic_us() + pause_us > deadline_us || (is_final_ && is_final_(why))) {
       co_return status;
     }
-    Async<void> pause = runtime::delay(origin_.loop(), pause_us);
-    co_await pause;
+    co_await runtime::delay(origin_.loop(), pause_us);
   }
 }
 
@@ -242,8 +236,7 @@ Async<bool> TransactionCoordinator::lock_in_parallel() {
   for (size_t i = 0; i < participants_.size(); ++i) {
     steps.push_back(step(i, kFlags, participants_[i].keys));
   }
-  auto locking = send_steps(origin_, std::move(steps));
-  const std::vector<Response> responses = co_await locking;
+  const std::vector<Response> responses = co_await send_steps(origin_, std::move(steps));
   co_return std::ranges::count(responses, Outcome::done, &Response::outcome) ==
       std::ssize(responses);
 }
@@ -267,9 +260,8 @@ Async<runtime::Status> TransactionCoordinator::lock_in_order(bool is_contended) 
     uint8_t flags = is_contended ? Flags::kNoWait | Flags::kLongWait : 0;
     if (script_lock_)
       flags = participant == order.front() ? Flags::kTakeScriptLock : Flags::kLongWait;
-    Async<Response> locking = call_step(
+    const Response response = co_await call_step(
         origin_, step(participant, flags | Flags::kPrepare, participants_[participant].keys));
-    const Response response = co_await locking;
     if (response.outcome != Outcome::done) co_return std::unexpected(refusal_of_lock(response));
   }
   co_return runtime::Status();
@@ -291,8 +283,7 @@ Async<runtime::Status> TransactionCoordinator::lock_more(std::span<const object:
     for (const auto& [participant, its_keys] : keys_at) {
       steps.push_back(step(participant, flags, its_keys));
     }
-    auto locking = send_steps(origin_, std::move(steps));
-    std::vector<Response> refusals = co_await locking;
+    std::vector<Response> refusals = co_await send_steps(origin_, std::move(steps));
     std::erase_if(refusals, [](const Response& of) { return of.outcome == Outcome::done; });
     if (refusals.empty()) co_return runtime::Status();
     runtime::Error why = refusal_of_lock(refusals.front());
@@ -300,8 +291,7 @@ Async<runtime::Status> TransactionCoordinator::lock_more(std::span<const object:
       refused_ = true;
       co_return std::unexpected(std::move(why));
     }
-    Async<void> pause = runtime::delay(origin_.loop(), kLockRetryUs);
-    co_await pause;
+    co_await runtime::delay(origin_.loop(), kLockRetryUs);
   }
 }
 
@@ -344,8 +334,7 @@ Async<void> TransactionCoordinator::run(size_t participant, std::shared_ptr<Batc
                             : run->request(0).spec->code == CommandCode::dyn_restore;
   has_large_values_ = has_large_values_ || (is_piece && prepares && commits_once_);
 
-  Async<Response> running = call_step(origin_, std::move(request));
-  const Response response = co_await running;
+  const Response response = co_await call_step(origin_, std::move(request));
   if (response.outcome != Outcome::done) {
     refused_ = true;
     run->fail_all(response.body);
@@ -384,9 +373,8 @@ Async<PreparedKeys*> TransactionCoordinator::prepared_keys() {
   for (Participant& participant : participants_) {
     const size_t slots = participant.changes.size();
     if (refused_ || std::exchange(participant.listed_slots, slots) == slots) continue;
-    auto fetching =
-        prepared_keys_.fetch(origin_, participant.at, id_.transaction, participant.listed_changes);
-    const std::optional<uint64_t> listed = co_await fetching;
+    const std::optional<uint64_t> listed = co_await prepared_keys_.fetch(
+        origin_, participant.at, id_.transaction, participant.listed_changes);
     if (!listed) refused_ = true;
     participant.listed_changes = listed.value_or(0);
   }
@@ -421,10 +409,9 @@ Async<std::string> TransactionCoordinator::flush(std::vector<uint16_t> databases
                                               .slots = std::move(slots),
                                               .databases = databases});
   }
-  auto opening = send_steps(origin_, std::move(openings));
-  std::ignore = co_await opening;  // A participant without a branch refuses the flush.
-  Async<bool> flushing = call_participants(origin_, std::move(flushes));
-  const bool has_flushed = co_await flushing;
+  std::ignore = co_await send_steps(
+      origin_, std::move(openings));  // A participant without a branch refuses the flush.
+  const bool has_flushed = co_await call_participants(origin_, std::move(flushes));
   refused_ = refused_ || !has_flushed;
   forget_listed_keys();
   prepared_keys_.note_flushed(databases);
@@ -436,8 +423,7 @@ Async<std::string> TransactionCoordinator::flush(std::vector<uint16_t> databases
 Async<void> TransactionCoordinator::drop_flushed_indexes() {
   if (!std::exchange(drops_indexes_, false) || origin_.cluster().view().search_indexes()->empty())
     co_return;
-  Async<void> dropping = drop_search_indexes(origin_, IndexDrop::all_members);
-  co_await dropping;
+  co_await drop_search_indexes(origin_, IndexDrop::all_members);
 }
 
 // ---- commit and abort
@@ -448,21 +434,18 @@ bool TransactionCoordinator::has_changes() const {
 
 Async<bool> TransactionCoordinator::commit_round() {
   QUORATE_ASSERT(state_ == State::running);
-  Async<Outcome> committing = commit(Locks::keep);
-  co_await committing;
+  co_await commit(Locks::keep);
   co_return !refused_;
 }
 
 Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit(Locks locks) {
   QUORATE_ASSERT(state_ == State::running || (state_ == State::ended && refused_));
   state_ = State::committing;
-  Async<Outcome> committing = commit_branches(locks);
-  Outcome outcome = co_await committing;
+  Outcome outcome = co_await commit_branches(locks);
   if (prepared_keys_.has_flushed() && outcome != Outcome::refused) {
     origin_.tracking_feed().flushed();
     if (outcome == Outcome::done) {
-      Async<void> dropping = drop_flushed_indexes();
-      co_await dropping;
+      co_await drop_flushed_indexes();
     }
   }
   if (locks == Locks::keep) {
@@ -504,8 +487,7 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(L
     }
     outcome = co_await committing;
     if (outcome == Outcome::done && copies_ != 0) {
-      Async<bool> copying = await_copies(std::move(counted));
-      const bool has_copies = co_await copying;
+      const bool has_copies = co_await await_copies(std::move(counted));
       if (!has_copies) note(Effects::unknown);
     }
   }
@@ -518,8 +500,7 @@ Async<TransactionCoordinator::Outcome> TransactionCoordinator::commit_branches(L
   refused_ = refused_ || is_over;
   if (outcome == Outcome::refused || effects.messages.empty()) co_return outcome;
   origin_.effects().publish_captured(std::move(effects.messages));  // No turn has decided them.
-  Async<void> delivering = origin_.effects().await_delivery();
-  co_await delivering;
+  co_await origin_.effects().await_delivery();
   co_return outcome;
 }
 

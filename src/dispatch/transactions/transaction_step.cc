@@ -104,8 +104,7 @@ class TransactionStep {
   }
 
   Async<void> run() {
-    Async<runtime::Status> running = choose_handler();
-    const runtime::Status status = co_await running;
+    const runtime::Status status = co_await choose_handler();
     if (!status) refuse(error_text(status.error()));
   }
 
@@ -135,8 +134,7 @@ class TransactionStep {
   Async<runtime::Status> lock_free_keys() {
     if (!open_branch() || branch_->locking) co_return locks_lost();
     const std::vector<object::Key> keys = std::exchange(keys_, {});
-    Async<bool> arriving = lock_and_load();
-    const bool has_arrived = co_await arriving;
+    const bool has_arrived = co_await lock_and_load();
     if (!has_arrived) co_return runtime::Status();
     std::string response(1, static_cast<char>(Outcome::done));
     for (const object::Key& key : keys) {
@@ -176,11 +174,9 @@ class TransactionStep {
     if (runtime::Status ran = run_commands(); !ran) co_return ran;
     if (has(Participant::kEndBranch)) {
       participant_.end(transaction_id_);
-      Async<runtime::Status> responding = respond_when_replicated(branch_->begin);
-      co_return co_await responding;
+      co_return co_await respond_when_replicated(branch_->begin);
     }
-    Async<void> writing = await_journal_or_replicas();
-    co_await writing;
+    co_await await_journal_or_replicas();
     respond(Outcome::done);
     co_return runtime::Status();
   }
@@ -285,8 +281,7 @@ class TransactionStep {
       timeout_us /= 2;
     for (bool advances = true; advances;) {
       const size_t before = unadmitted_;
-      Async<void> pause = runtime::delay(engine_.loop(), timeout_us);
-      co_await pause;
+      co_await runtime::delay(engine_.loop(), timeout_us);
       advances = unadmitted_ != 0 && unadmitted_ < before;
     }
     if (waiting_ != Waiting::no) refuse(error_text(locked_by_others().error()));
@@ -479,8 +474,7 @@ class TransactionStep {
   // otherwise after admission, like any other write. A one-phase commit is refused in that case.
   Async<runtime::Status> commit() {
     branch_ = participant_.find_branch(transaction_id_);
-    Async<runtime::Status> decoding = applier_->decode();
-    runtime::Status status = co_await decoding;
+    runtime::Status status = co_await applier_->decode();
     if (!status) co_return runtime::fail("ERR " + status.error().message);
 
     const bool is_active = branch_ != nullptr && !branch_->ended && !branch_->locking;
@@ -507,16 +501,14 @@ class TransactionStep {
     if (!status) co_return runtime::fail("ERR " + status.error().message);
     if (branch_ != nullptr) branch_->prepared.clear();
     if (has(Participant::kEndBranch)) participant_.end(transaction_id_);
-    Async<runtime::Status> responding = respond_when_replicated(begin);
-    co_return co_await responding;
+    co_return co_await respond_when_replicated(begin);
   }
 
   // ---- responding
 
   Async<runtime::Status> respond_when_replicated(uint64_t begin) {
     const uint64_t end = engine_.store().journal().end_position();
-    Async<void> committing = engine_.await_commit();
-    co_await committing;
+    co_await engine_.await_commit();
     const auto& write_quorum = engine_.shard_cluster()->replicator().write_quorum();
     respond(write_quorum.timed_out(begin, end) ? Outcome::uncertain : Outcome::done);
     co_return runtime::Status();

@@ -98,8 +98,7 @@ class LocalReads {
     const bool awaits_commit = !admissions.empty();
     if (result_.has_replies() && (awaits_commit || engine_.coordinator().syncs_always())) {
       const uint64_t end = engine_.store().journal().end_position();
-      Async<void> committing = engine_.await_commit();
-      co_await committing;
+      co_await engine_.await_commit();
       if (awaits_commit && cluster_.replicator().write_quorum().timed_out(committed, end)) {
         fail(kReadUncommitted);
       }
@@ -261,8 +260,7 @@ Async<ReadResult> read_at(ShardEngine& engine, std::optional<object::NodeId> nod
                           VersionedReads reads) {
   if (!node) {
     LocalReads local(engine, reads);
-    Async<ReadResult> reading = local.run();
-    co_return co_await reading;
+    co_return co_await local.run();
   }
   if (!engine.shard_cluster()->seems_reachable(*node)) co_return read_failure(kReadUnreachable);
   if (!reads.validates) engine.statistics().forwarded_commands += reads.keys.size();
@@ -311,8 +309,7 @@ Async<void> serve_reads(ShardEngine& engine, object::NodeId from, PeerReads peer
   } else {
     if (!reads->validates) engine.statistics().peer_commands += reads->keys.size();
     engine.shard_cluster()->admission().on_requests_arrived();
-    Async<ReadResult> reading = read_at(engine, std::nullopt, *std::move(reads));
-    result = co_await reading;
+    result = co_await read_at(engine, std::nullopt, *std::move(reads));
   }
   reply(peer.response(result));
 }
@@ -326,8 +323,7 @@ void ReadResult::add(ReadResult other) {
 Async<ReadResult> read_versioned(ShardEngine& engine, VersionedReads reads) {
   QUORATE_ASSERT(!reads.keys.empty());
   engine.shard_cluster()->admission().on_requests_arrived();
-  Async<std::vector<ReadResult>> reading = runtime::results_of(reads_by_node(engine, reads));
-  std::vector<ReadResult> results = co_await reading;
+  std::vector<ReadResult> results = co_await runtime::results_of(reads_by_node(engine, reads));
   ReadResult all;
   if (results.size() > 1) all.outcome = ReadOutcome::read;
   for (ReadResult& result : results) all.add(std::move(result));

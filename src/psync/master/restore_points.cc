@@ -116,12 +116,10 @@ runtime::Async<void> RestorePoints::attempt_while_wanted() {
     uint64_t delay_ms = 1000 - now_ms() % 1000;
     if (now_ms() / 1000 != last_point_s_) {
       last_refusal_ = "a node does not respond";
-      runtime::Async<StreamBarrier::Outcome> passing = barrier_.pass();
-      const StreamBarrier::Outcome outcome = co_await passing;
+      const StreamBarrier::Outcome outcome = co_await barrier_.pass();
       delay_ms = end_attempt(outcome);
     }
-    runtime::Async<void> pause = runtime::delay(engine_.loop(), delay_ms * 1000);
-    co_await pause;
+    co_await runtime::delay(engine_.loop(), delay_ms * 1000);
   }
 }
 

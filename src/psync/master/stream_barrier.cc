@@ -27,8 +27,7 @@ runtime::Async<StreamBarrier::Outcome> StreamBarrier::pass() {
                                 .for_replica = true};
   barrier_ =
       std::make_unique<SnapshotBarrier>(engine_, prepare, [this] { return is_stream_unchanged(); });
-  runtime::Async<SnapshotResponse> passing = barrier_->pass();
-  SnapshotResponse response = co_await passing;
+  SnapshotResponse response = co_await barrier_->pass();
   end_barrier();
   if (!response.is_refusal()) {
     failed_pauses_ = 0;

@@ -26,16 +26,14 @@ runtime::Async<void> StreamFlush::run() {
   while (stream_.has_replicas()) {
     barrier_ = std::make_unique<SnapshotBarrier>(engine_, prepare,
                                                  [this] { return !stream_.has_pending_flushdb(); });
-    runtime::Async<SnapshotResponse> passing = barrier_->pass();
-    const SnapshotResponse outcome = co_await passing;
+    const SnapshotResponse outcome = co_await barrier_->pass();
     end_barrier();
     if (!outcome.is_refusal()) break;
     if (clock.monotonic_us() >= deadline_us) {
       status = runtime::fail(outcome.bytes);
       break;
     }
-    runtime::Async<void> pause = runtime::delay(engine_.loop(), kStreamFlushPauseUs);
-    co_await pause;
+    co_await runtime::delay(engine_.loop(), kStreamFlushPauseUs);
   }
   // A waiter may start the next flush, which destroys this coroutine.
   engine_.loop().post([waiters = std::exchange(waiters_, {}), status]() mutable {

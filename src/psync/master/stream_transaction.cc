@@ -64,14 +64,12 @@ runtime::Async<void> StreamTransaction::seek_while_wanted() {
   while (is_open() && stream_.wants_cut()) {
     const std::optional<uint64_t> awaited = begin_;
     const uint64_t now_us = clock.monotonic_us();
-    runtime::Async<void> pause =
-        runtime::delay(engine_.loop(), std::max(next_attempt_us_, now_us + kCutDelayUs) - now_us);
-    co_await pause;
+    co_await runtime::delay(engine_.loop(),
+                            std::max(next_attempt_us_, now_us + kCutDelayUs) - now_us);
     if (begin_ != awaited || !stream_.wants_cut()) continue;
 
     const uint64_t began_us = clock.monotonic_us();
-    runtime::Async<StreamBarrier::Outcome> passing = barrier_.pass();
-    const StreamBarrier::Outcome outcome = co_await passing;
+    const StreamBarrier::Outcome outcome = co_await barrier_.pass();
     const uint64_t ended_us = clock.monotonic_us();
     if (outcome.time_ms) {
       next_attempt_us_ = ended_us + std::min(kDelayPerCut * (ended_us - began_us), kCutDelayUsMax);

@@ -46,9 +46,7 @@ runtime::Async<void> TransactionTrace::await_unlocking() {
     return locked_.empty();
   };
   while (!locked_.empty()) {
-    runtime::Async<bool> waiting =
-        engine_.conditions().until(are_all_unlocked, TurnConditions::kNoTimeout);
-    co_await waiting;
+    co_await engine_.conditions().until(are_all_unlocked, TurnConditions::kNoTimeout);
   }
   is_awaiting_ = false;
 }

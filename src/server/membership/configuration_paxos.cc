@@ -108,15 +108,13 @@ runtime::Async<runtime::Result<Configuration>> ConfigurationPaxos::propose(Confi
                                                                            Acceptors acceptors) {
   highest_round_ = std::max(highest_round_, load().promised.round) + 1;
   Message request{parts_.current.version(), {highest_round_, parts_.random.next()}};
-  runtime::Async<bool> preparing = poll(request, acceptors);
-  const bool is_promised = co_await preparing;
+  const bool is_promised = co_await poll(request, acceptors);
   if (!is_promised) co_return runtime::fail(runtime::ErrorCode::no_quorum, "too few promises");
 
   const auto latest =
       std::ranges::max_element(votes_, {}, [](const auto& vote) { return vote.second.accepted; });
   request.value = latest->second.value.value_or(std::move(value));
-  runtime::Async<bool> accepting = poll(request, acceptors);
-  const bool is_accepted = co_await accepting;
+  const bool is_accepted = co_await poll(request, acceptors);
   if (!is_accepted) co_return runtime::fail(runtime::ErrorCode::uncertain, "too few votes");
   co_return *std::move(request.value);
 }

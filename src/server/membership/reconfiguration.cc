@@ -296,8 +296,8 @@ void Reconfiguration::propose(Configuration next, Acceptors acceptors) {
 runtime::Async<void> Reconfiguration::attempt(Configuration next, Acceptors acceptors) {
   const bool founds = current_.active.members.empty();
   const bool is_unanimous = acceptors.majority == SIZE_MAX;
-  auto proposing = paxos_.propose(std::move(next), std::move(acceptors));
-  const runtime::Result<Configuration> chosen = co_await proposing;
+  const runtime::Result<Configuration> chosen =
+      co_await paxos_.propose(std::move(next), std::move(acceptors));
   if (chosen) {
     failures_ = 0;
     has_founded_ = has_founded_ || founds;
@@ -308,8 +308,7 @@ runtime::Async<void> Reconfiguration::attempt(Configuration next, Acceptors acce
   for (Command& command : commands_)
     command.is_uncertain = command.is_uncertain || chosen.error().code == ErrorCode::uncertain;
   const uint64_t limit_us = kProposerBackoffUs << std::min(failures_++, kProposerDoublingsMax);
-  runtime::Async<void> backoff = runtime::delay(parts_.loop, parts_.random.below(limit_us));
-  co_await backoff;
+  co_await runtime::delay(parts_.loop, parts_.random.below(limit_us));
 }
 
 }  // namespace quorate::server

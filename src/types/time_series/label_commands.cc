@@ -109,31 +109,26 @@ class ScatteredQuery {
   Async<void> read_once() {
     ScanResult versions;
     if (scan_.query.range.wants_latest) {
-      Async<ScanResult> scanning = scatter(Round::versions, {});
-      versions = co_await scanning;
+      versions = co_await scatter(Round::versions, {});
       if (!versions) co_return fail(versions.error());
       Names names;
       versions->add_names_to(names);
-      Async<runtime::Status> moving = move_first(names);
-      const runtime::Status moved = co_await moving;
+      const runtime::Status moved = co_await move_first(names);
       if (!moved) co_return fail(moved.error());
     }
-    Async<ScanResult> reading = read_rows(versions->pairs);
-    ScanResult rows = co_await reading;
+    ScanResult rows = co_await read_rows(versions->pairs);
     reply(std::move(rows));
   }
 
   // The versions of the sources are not known, so a query with sources needs locks.
   Async<void> read_optimistically() {
-    Async<ScanResult> scanning = scatter(Round::versions, {});
-    const ScanResult versions = co_await scanning;
+    const ScanResult versions = co_await scatter(Round::versions, {});
     if (!versions) co_return fail(versions.error());
     Names names;
     versions->add_names_to(names);
     const bool needs_locks = versions->has_locked_series() || !versions->pairs.empty();
     if (!needs_locks || !can_lock(names)) {
-      Async<ScanResult> reading = read_rows(versions->pairs);
-      ScanResult rows = co_await reading;
+      ScanResult rows = co_await read_rows(versions->pairs);
       const bool is_final = !rows || rows->is_unchanged_since(*versions);
       if (is_final || !can_lock(names)) co_return reply(std::move(rows));
     }
@@ -152,12 +147,10 @@ class ScatteredQuery {
     Attempt rows;
     const unsigned attempts = transaction_ == nullptr ? 1 : kAttemptsBeforePause;
     for (unsigned attempt = 0; !rows && attempt < attempts; ++attempt) {
-      Async<Attempt> trying = try_under_locks();
-      rows = co_await trying;
+      rows = co_await try_under_locks();
     }
     if (!rows && transaction_ != nullptr) {
-      Async<Attempt> trying = try_while_writes_pause();
-      rows = co_await trying;
+      rows = co_await try_while_writes_pause();
     }
     if (!rows) co_return reply(matches_have_changed());
     reply(*std::move(rows));
@@ -171,33 +164,28 @@ class ScatteredQuery {
     pause.set_by_query(id, true, ClientPause::Reach::cluster);
     Attempt rows;
     while (!rows && clock.monotonic_us() < deadline_us) {
-      Async<Attempt> trying = try_under_locks();
-      rows = co_await trying;
+      rows = co_await try_under_locks();
     }
     pause.set_by_query(id, false, ClientPause::Reach::cluster);
     co_return rows;
   }
 
   Async<Attempt> try_under_locks() {
-    Async<ScanResult> scanning = scatter(Round::versions, {});
-    ScanResult versions = co_await scanning;
+    ScanResult versions = co_await scatter(Round::versions, {});
     if (!versions) co_return Attempt(std::move(versions));
     const size_t locked_before = locked_.size();
-    Async<runtime::Status> locking = lock(*versions);
-    const runtime::Status status = co_await locking;
+    const runtime::Status status = co_await lock(*versions);
     if (!status) co_return Attempt(std::unexpected(status.error()));
     if (transaction_ != nullptr && !transaction_->commits_once() &&
         transaction_->has_uncommitted_effects()) {
-      Async<bool> committing = transaction_->commit_round();
-      const bool has_committed = co_await committing;
+      const bool has_committed = co_await transaction_->commit_round();
       if (has_committed) co_return Attempt();
       co_return Attempt(std::unexpected(error_in_text(reason_of(kNothingDone))));
     }
     // A series may have got another source before it was locked.
     if (scan_.query.range.wants_latest && locked_.size() != locked_before) co_return Attempt();
 
-    Async<ScanResult> reading = read_rows(versions->pairs);
-    ScanResult rows = co_await reading;
+    ScanResult rows = co_await read_rows(versions->pairs);
     if (rows && !rows->has_no_series_beyond(*versions)) co_return Attempt();
     co_return Attempt(std::move(rows));
   }
@@ -209,12 +197,10 @@ class ScatteredQuery {
     std::erase_if(names, [this](const std::string& name) { return !locked_.insert(name).second; });
     if (names.empty()) co_return runtime::Status();
     if (transaction_ == nullptr) co_return matches_have_changed();
-    Async<runtime::Status> moving = move_first(names);
-    const runtime::Status moved = co_await moving;
+    const runtime::Status moved = co_await move_first(names);
     if (!moved) co_return moved;
     const std::vector<object::Key> keys = keys_named(names);
-    Async<runtime::Status> locking = transaction_->lock_more(keys);
-    co_return co_await locking;
+    co_return co_await transaction_->lock_more(keys);
   }
 
   // A series that a colocation rule has yet to move would be locked and sought in its new slot.
@@ -222,8 +208,7 @@ class ScatteredQuery {
     if (!engine_.placement().is_changing() || request().transaction == nullptr)
       co_return runtime::Status();
     const std::vector<object::Key> keys = keys_named(names);
-    Async<runtime::Status> moving = engine_.placement().move_first(keys);
-    co_return co_await moving;
+    co_return co_await engine_.placement().move_first(keys);
   }
 
   std::vector<object::Key> keys_named(const Names& names) const {
@@ -252,20 +237,17 @@ class ScatteredQuery {
     PendingReplies replies(1);
     DistributedTransaction::start(engine_, with_keys, replies.sink(0),
                                   keys.empty() && !engine_.clustered());
-    Async<void> receiving = replies.receive();
-    co_await receiving;
+    co_await replies.receive();
     co_return std::move(replies.all()[0]);
   }
 
   Async<ScanResult> read_rows(std::string pairs) {
     if (!pairs.empty()) {
-      Async<ScanResult> opening = scatter(Round::open_buckets, std::move(pairs));
-      ScanResult buckets = co_await opening;
+      ScanResult buckets = co_await scatter(Round::open_buckets, std::move(pairs));
       if (!buckets) co_return buckets;
       pairs = std::move(buckets->pairs);
     }
-    Async<ScanResult> reading = scatter(Round::rows, std::move(pairs));
-    co_return co_await reading;
+    co_return co_await scatter(Round::rows, std::move(pairs));
   }
 
   Async<ScanResult> scatter(Round round, std::string pairs) {

@@ -99,8 +99,7 @@ std::optional<series::SeriesRef> LabelIndex::open(uint16_t db, const Id& id) {
 runtime::Async<runtime::Status> LabelIndex::load(uint16_t db, Id id) {
   constexpr uint64_t kLongTurnUs = 2000;
   if (engine_.loop().turn_us() > kLongTurnUs) {
-    runtime::Async<void> others = runtime::yield(engine_.loop());
-    co_await others;
+    co_await runtime::yield(engine_.loop());
   }
   const object::Key key = key_of(db, id);
   if (!store_.needs_load(key)) co_return runtime::Status();
@@ -124,16 +123,14 @@ runtime::Async<runtime::Result<LabelIndex::Found>> LabelIndex::find(uint16_t db,
       if (type == series::SeriesRef::kType) unread.emplace(slot_of(position), name);
     };
     KeyWalk walk(engine_, {.db = db}, std::move(note));
-    runtime::Async<runtime::Result<Position>> walking = walk.run();
-    const runtime::Result<Position> reached = co_await walking;
+    const runtime::Result<Position> reached = co_await walk.run();
     if (!reached) co_return std::unexpected(reached.error());
     database->is_walked = true;
   }
   read_written();
   while (!database->unread.empty()) {
     const Id id = *database->unread.begin();
-    runtime::Async<runtime::Status> loading = load(db, id);
-    const runtime::Status status = co_await loading;
+    const runtime::Status status = co_await load(db, id);
     if (!status) co_return std::unexpected(status.error());
     refresh(db, *database, id);
   }

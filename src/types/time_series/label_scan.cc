@@ -101,9 +101,8 @@ runtime::Result<std::string> examine_key(ShardEngine& engine, const ShardTask& t
 runtime::Async<Parts> examine_shard(ShardEngine& engine, std::shared_ptr<const ShardTask> task) {
   // An intent's transaction may be visible on other shards, and the index lacks its new series.
   if (task->awaits_intents && task->round == Round::rows) {
-    runtime::Async<bool> committing =
-        await_intents(engine, task->slots.value_or(object::SlotSet::all()), kIntentTimeoutUs);
-    const bool has_committed = co_await committing;
+    const bool has_committed = co_await await_intents(
+        engine, task->slots.value_or(object::SlotSet::all()), kIntentTimeoutUs);
     if (!has_committed) {
       co_return runtime::fail(runtime::ErrorCode::no_quorum,
                               "a transaction that may change the series has not completed");
@@ -115,8 +114,8 @@ runtime::Async<Parts> examine_shard(ShardEngine& engine, std::shared_ptr<const S
   if (task->round == Round::open_buckets) {
     candidates.ids = sources_on_shard(engine, *task);
   } else {
-    auto finding = index.find(task->db, task->query.required_labels());
-    runtime::Result<LabelIndex::Found> found = co_await finding;
+    runtime::Result<LabelIndex::Found> found =
+        co_await index.find(task->db, task->query.required_labels());
     if (!found) co_return unreadable(found.error().message);
     candidates = *std::move(found);
   }
@@ -130,8 +129,7 @@ runtime::Async<Parts> examine_shard(ShardEngine& engine, std::shared_ptr<const S
   size_t values = 0;
   for (const LabelIndex::Id& id : candidates.ids) {
     if (!task->covers(id.first)) continue;
-    runtime::Async<runtime::Status> loading = index.load(task->db, id);
-    const runtime::Status status = co_await loading;
+    const runtime::Status status = co_await index.load(task->db, id);
     if (!status) co_return unreadable(status.error().message);
     runtime::Result<std::string> part;
     prepared.read(id, [&] { part = examine_key(engine, *task, id, values); });
@@ -146,8 +144,7 @@ runtime::Async<Parts> examine_shard(ShardEngine& engine, std::shared_ptr<const S
 
 runtime::Async<void> report_shard(ShardEngine& engine, std::shared_ptr<const ShardTask> task,
                                   ShardEngine::Continuation<Parts> done) {
-  runtime::Async<Parts> examining = examine_shard(engine, std::move(task));
-  Parts parts = co_await examining;
+  Parts parts = co_await examine_shard(engine, std::move(task));
   done(std::move(parts));
 }
 

@@ -4,7 +4,7 @@
 
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/listeners/tracking_feed.h"
-#include "quorate/dispatch/notifications/key_events.h"
+#include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/storage/store/election_store.h"
 
@@ -133,7 +133,7 @@ bool SpillApplier::add_piece(uint64_t number, const object::Key& spill, const ob
   if (storage::Entry* const old = store.find(target); number == 0 && storage::is_visible(old))
     store.remove(target, old);
   ValueSpill::add_piece(space, piece, target);
-  engine_.key_events().discard();
+  engine_.runner().discard_events();
   if (is_last) store.remove(spill, store.find(spill));
   return !is_last;
 }

@@ -12,8 +12,8 @@
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/messages/turn_effects.h"
-#include "quorate/dispatch/notifications/key_events.h"
 #include "quorate/dispatch/routing/batch_run.h"
+#include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/engine/arguments.h"
@@ -427,7 +427,7 @@ class TransactionStep {
       coordinator::KeySpace& space = engine_.coordinator().keys();
       coordinator::KeyRef to = space.open(key);
       add_listed_elements(space, listed, expiry_ms, to);
-      engine_.key_events().discard();
+      engine_.runner().discard_events();
     });
     if (!is_spilled) return true;
     ValueSpill& begun = spill_of(key);

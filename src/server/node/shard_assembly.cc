@@ -279,4 +279,6 @@ void ShardAssembly::publish_events(const redis::Request& request) {
   if (key_events_->pending()) key_events_->notify(*request.spec, request.args);
 }
 
+void ShardAssembly::discard_events() { key_events_->discard(); }
+
 }  // namespace quorate::server

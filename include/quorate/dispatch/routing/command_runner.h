@@ -35,6 +35,7 @@ class CommandRunner {
     virtual void run_observed(CommandContext& context) = 0;
     // Publishes the events for the keys that the command has changed, if there are any.
     virtual void publish_events(const Request& request) = 0;
+    virtual void discard_events() = 0;
   };
 
   // REQUIRES: the engine's CommandTimes, KeyWaits, Subscriptions and tracking feed exist.
@@ -42,6 +43,8 @@ class CommandRunner {
 
   // Sets whether commands run through Notifier::run_observed().
   void set_observed(bool on) { observed_ = on; }
+  // Drops the events of changes that no command has made, such as the pieces of a large value.
+  void discard_events() { notifier_.discard_events(); }
 
   // Runs the command at once and appends its reply to `out`, unless the command calls
   // `make_deferred` to reply later. `client` is null if it belongs to another shard or node.

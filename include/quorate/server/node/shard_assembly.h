@@ -43,6 +43,7 @@ class ShardAssembly final : private redis::CommandRunner::Notifier {
   // redis::CommandRunner::Notifier
   void run_observed(redis::CommandContext& context) override;
   void publish_events(const redis::Request& request) override;
+  void discard_events() override;
 
   void end_turn();
   void every_second();

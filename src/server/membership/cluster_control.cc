@@ -89,11 +89,7 @@ class ClusterControlImpl final : public ClusterControl,
   }
   const MemberList& members() const override { return gossip_->members(); }
   const std::shared_ptr<const cluster::ClusterView>& view() const override { return view_; }
-  void update_peer_credentials() override {
-    announce_all(credentials_.missing_settings(members()));
-    if (const auto key = credentials_.next_member_key(members(), parts_.random))
-      gossip_->announce_urgently(*key);
-  }
+  void update_peer_credentials() override { credentials_.announce(*gossip_, parts_.random); }
   cluster::PeerProof proof() const override { return credentials_.proof(members(), key_); }
 
   // redis::ClusterAdmin
@@ -170,12 +166,6 @@ class ClusterControlImpl final : public ClusterControl,
     links_.set_hello(hello());
     links_.set_proof(proof());
   }
-  // The hellos tell clusters apart by the cluster key, which is never rotated.
-  cluster::PeerProof proof_of_cluster_key() const {
-    cluster::PeerProof of_cluster = proof();
-    of_cluster.cluster_key = key_;
-    return of_cluster;
-  }
   const Member& own() const { return *members().find(settings_.node); }
   bool belongs(const NodeId& node) const {
     const Member* const member = members().find(node);
@@ -188,14 +178,6 @@ class ClusterControlImpl final : public ClusterControl,
   }
   const cluster::Configuration& configuration() const { return reconfiguration_.current(); }
   std::string name_of(const NodeId& node) const { return name_in(members(), node); }
-  // A node that is cut off uses no other member (Vacancies::is_cut_off()).
-  std::function<Liveness(const NodeId&)> liveness_for_shards() const {
-    const Liveness best = vacancies_.is_cut_off() ? Liveness::suspected : Liveness::alive;
-    return [this, best](const NodeId& node) {
-      return node == settings_.node ? gossip_->liveness(node)
-                                    : std::max(gossip_->liveness(node), best);
-    };
-  }
   Liveness own_liveness() const {
     if (stalls_.is_stalled()) return Liveness::impaired;
     return std::max(std::ranges::max(own_), clocks_.best_liveness());
@@ -279,7 +261,8 @@ class ClusterControlImpl final : public ClusterControl,
 
 PeerHello ClusterControlImpl::hello() {
   PeerHello hello = hello_of(settings_, own().address);
-  if (key_is_fixed()) hello.cluster_key_digest = proof_of_cluster_key().key_digest();
+  if (key_is_fixed())
+    hello.cluster_key_digest = credentials_.proof_of_cluster_key(members(), key_).key_digest();
   return hello;
 }
 
@@ -303,7 +286,8 @@ runtime::Status ClusterControlImpl::open() {
     return saved;
   own_.assign(settings_.shards, list.size() > 1 ? Liveness::returning : Liveness::alive);
   make_gossip(std::move(list));
-  view_ = cluster::ClusterView::make({members(), settings_.node, liveness_for_shards()}, nullptr);
+  view_ = cluster::ClusterView::make(
+      {members(), settings_.node, vacancies_.usable_liveness(*gossip_)}, nullptr);
   return {};
 }
 
@@ -375,7 +359,7 @@ runtime::Status ClusterControlImpl::judge(const PeerHello& peer) {
   // An empty node would join this one, and the two would serve beside the cluster.
   if (expelled_ && peer.cluster_key_digest == 0 && (holds_data() || !settings_.seeds.empty()))
     return runtime::fail("this node was removed from its cluster, and no node may join it");
-  return check_compatible(peer, hello(), proof_of_cluster_key());
+  return check_compatible(peer, hello(), credentials_.proof_of_cluster_key(members(), key_));
 }
 
 void ClusterControlImpl::on_proved(const PeerHello& peer, const std::string& local_address) {
@@ -629,13 +613,14 @@ void ClusterControlImpl::end_turn() {
     list_changed_ = liveness_changed_ = false;
     update_link_credentials();
     restores_.keep_raising(members());
-    view_ = cluster::ClusterView::make(
-        {members(), settings_.node, liveness_for_shards(), yet_to_join_, conflict_.active(),
-         clocks_.check(), std::move(notes), &configuration(), restores_.watermarks()},
-        view_.get());
+    view_ =
+        cluster::ClusterView::make({members(), settings_.node, vacancies_.usable_liveness(*gossip_),
+                                    yet_to_join_, conflict_.active(), clocks_.check(),
+                                    std::move(notes), &configuration(), restores_.watermarks()},
+                                   view_.get());
     parts_.host.view_changed(view_);
   } else if (started_ && std::exchange(liveness_changed_, false)) {
-    view_ = cluster::ClusterView::make(liveness_for_shards(), *view_);
+    view_ = cluster::ClusterView::make(vacancies_.usable_liveness(*gossip_), *view_);
     parts_.host.view_changed(view_);
   }
   if (started_ && !leaving_ && !removed) reconfiguration_.update(*view_);

@@ -31,6 +31,19 @@ PeerCredentials::PeerCredentials(const ClusterControlSettings& settings, const C
   for (const std::string& password : settings.passwords) note_password(password);
 }
 
+cluster::PeerProof PeerCredentials::proof_of_cluster_key(const cluster::MemberList& members,
+                                                         uint64_t cluster_key) const {
+  cluster::PeerProof of_cluster = proof(members, cluster_key);
+  of_cluster.cluster_key = cluster_key;
+  return of_cluster;
+}
+
+void PeerCredentials::announce(cluster::Gossip& gossip, runtime::Random& random) const {
+  for (const cluster::Setting& setting : missing_settings(gossip.members()))
+    gossip.announce(setting);
+  if (const auto key = next_member_key(gossip.members(), random)) gossip.announce_urgently(*key);
+}
+
 void PeerCredentials::note_password(std::string_view password) {
   if (password.empty()) return;
   std::string digest = redis::password_digest(password);

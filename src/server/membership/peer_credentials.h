@@ -18,6 +18,7 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/cluster/gossip.h"
 #include "quorate/cluster/member_list.h"
 #include "quorate/cluster/peer_proof.h"
 #include "quorate/server/membership/cluster_control.h"
@@ -35,6 +36,11 @@ class PeerCredentials {
   PeerCredentials(const ClusterControlSettings& settings, const ClusterHost& host);
 
   cluster::PeerProof proof(const cluster::MemberList& members, uint64_t cluster_key) const;
+  // The hellos tell clusters apart by the cluster key, which is never rotated.
+  cluster::PeerProof proof_of_cluster_key(const cluster::MemberList& members,
+                                          uint64_t cluster_key) const;
+  // Announces missing_settings() and next_member_key().
+  void announce(cluster::Gossip& gossip, runtime::Random& random) const;
   // Returns the settings that the other members need in order to authenticate nodes as this one
   // does.
   std::vector<cluster::Setting> missing_settings(const cluster::MemberList& members) const;

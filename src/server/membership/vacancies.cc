@@ -217,4 +217,12 @@ void Vacancies::start_over(std::string_view reason) {
   host_.start_over();
 }
 
+std::function<cluster::Liveness(const object::NodeId&)> Vacancies::usable_liveness(
+    const cluster::Gossip& gossip) const {
+  const auto best = is_cut_off() ? cluster::Liveness::suspected : cluster::Liveness::alive;
+  return [this, &gossip, best](const object::NodeId& node) {
+    return node == self_ ? gossip.liveness(node) : std::max(gossip.liveness(node), best);
+  };
+}
+
 }  // namespace quorate::server

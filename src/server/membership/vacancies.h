@@ -58,6 +58,9 @@ class Vacancies {
   // Whether other nodes may replace this one and the members that it reaches. It must then
   // acknowledge no write, even in a group of which these members are a majority.
   bool is_cut_off() const { return minority_since_us_.has_value(); }
+  // Returns the liveness of the members for the shards. A node that is cut off uses no other one.
+  std::function<cluster::Liveness(const object::NodeId&)> usable_liveness(
+      const cluster::Gossip& gossip) const;
 
  private:
   // A successor counts in the place of its predecessor, and other joining members do not count.

@@ -32,7 +32,7 @@ class ChangeSources::Remote {
     engine_.shard_cluster()->calls().call(
         source_.node, next_, cluster::CallTimeout::while_healthy(kPollTimeoutUs),
         [this, alive = std::weak_ptr(alive_)](cluster::CallResult<ChangesResponse> response) {
-          if (!alive.expired()) on_response(std::move(response));
+          if (!alive.expired()) on_response(response);
         });
     next_.slots.reset();
     next_.all.clear();
@@ -51,7 +51,7 @@ class ChangeSources::Remote {
   bool is_informed() const { return !requests_keys_ && next_.all.empty() && next_.keys.empty(); }
 
  private:
-  void on_response(cluster::CallResult<ChangesResponse> response) {
+  void on_response(cluster::CallResult<ChangesResponse>& response) {
     if (!response || response->lost || !response->names_only(engine_.settings().databases)) {
       ShardChanges::Batch nothing;
       nothing.lost = true;

@@ -52,7 +52,8 @@ const cluster::MemberList& members_of(const object::NodeId& node, cluster::Quoru
 void answer_as_empty_replica(std::string_view request, cluster::PeerCalls::Reply& reply) {
   const auto compare = wire::decode<repair::CompareRequest>(request);
   if (!compare || compare->who != repair::Lacking::requester) return;
-  reply(repair::encode_compared(std::vector(compare->slots.size(), repair::Compared::covered)));
+  reply(wire::encode(
+      wire::List<repair::Compared>{std::vector(compare->slots.size(), repair::Compared::covered)}));
 }
 
 }  // namespace

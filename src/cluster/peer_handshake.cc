@@ -70,7 +70,7 @@ PeerHandshake::Role other(PeerHandshake::Role role) {
 
 runtime::Result<PeerHello> PeerHello::decode(std::string_view body) {
   object::ByteReader in(body);
-  const auto hello = wire::read<PeerHello>(in);
+  auto hello = wire::read<PeerHello>(in);
   if (!in.ok()) return runtime::fail("a hello that is truncated or has a number out of range");
   if (hello.version_min > hello.version_max || hello.lane > PeerLane::bulk ||
       hello.cluster_name.size() > kClusterNameBytesMax || hello.ip.size() > kAddressBytesMax ||

@@ -259,8 +259,9 @@ class PeerCalls final : public PeerCaller, private PeerLinksOwner {
   static bool try_handler(const auto& handler, const object::NodeId& from, std::string_view body,
                           Reply reply) {
     std::optional<Request> request = wire::decode<Request>(body);
-    if (request) handler(from, *std::move(request), Responder<typename Request::Response>(reply));
-    return request.has_value();
+    if (!request) return false;
+    handler(from, *std::move(request), Responder<typename Request::Response>(reply));
+    return true;
   }
   void reject(const Reply& reply);
 

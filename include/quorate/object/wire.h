@@ -24,7 +24,6 @@
 #include <concepts>
 #include <cstdint>
 #include <functional>
-#include <iterator>
 #include <numeric>
 #include <optional>
 #include <string>
@@ -57,6 +56,8 @@ class Writer {
   static bool has_more(bool is_sent = true) { return is_sent; }
   // A Reader refuses the message unless the condition holds.
   static void require(bool /*condition*/) {}
+  // A Reader stores the value in the field.
+  static void assign(const auto& /*field*/, const auto& /*value*/) {}
   object::ByteWriter& bytes() { return out_; }
 
  private:
@@ -77,8 +78,8 @@ class Writer {
       value.encode(out_);
     }
   }
-  template <size_t kSize>
-  void write(const std::array<uint8_t, kSize>& array) {
+  template <size_t Size>
+  void write(const std::array<uint8_t, Size>& array) {
     bytes_.append(array.begin(), array.end());
   }
   template <class T>
@@ -115,6 +116,10 @@ class Reader {
     require(parsed.has_value());
     if (parsed) field = *std::move(parsed);
   }
+  template <class T>
+  static void assign(T& field, T value) {
+    field = std::move(value);
+  }
   object::ByteReader& bytes() { return in_; }
 
   template <class Container>
@@ -147,9 +152,9 @@ class Reader {
       value = T::decode(in_);
     }
   }
-  template <size_t kSize>
-  void read(std::array<uint8_t, kSize>& array) {
-    std::ranges::copy(in_.raw(kSize), array.begin());
+  template <size_t Size>
+  void read(std::array<uint8_t, Size>& array) {
+    std::ranges::copy(in_.raw(Size), array.begin());
   }
   template <class T>
   void read(std::optional<T>& value) {
@@ -243,14 +248,13 @@ auto ascending(auto& container) {
 // The same for a vector of numbers, each of which is sent as its distance from the one before.
 template <class Numbers>
 auto differences(Numbers& numbers) {
-  return Field{[&numbers]<class Io>(Io& io) {
+  return Field{[&numbers](auto& io) {
     std::remove_const_t<Numbers> steps = numbers;
     std::adjacent_difference(steps.begin(), steps.end(), steps.begin());
     io(steps);
-    if constexpr (Reads<Io>) {
-      std::partial_sum(steps.begin(), steps.end(), std::back_inserter(numbers));
-      io.require(std::ranges::adjacent_find(numbers, std::greater_equal()) == numbers.end());
-    }
+    std::partial_sum(steps.begin(), steps.end(), steps.begin());
+    io.require(std::ranges::adjacent_find(steps, std::greater_equal()) == steps.end());
+    io.assign(numbers, std::move(steps));
   }};
 }
 
@@ -309,14 +313,12 @@ struct Flag {
 // One byte with the bits of the flags, and a small number or an enumerator in its other bits.
 template <class T, class... Bools>
 auto with_flags(T& value, Flag<Bools>... flags) {
-  return Field{[&value, flags...]<class Io>(Io& io) {
+  return Field{[&value, flags...](auto& io) {
     auto byte =
         static_cast<uint8_t>((static_cast<uint8_t>(value) | ... | (flags.is_set ? flags.bit : 0)));
     io(byte);
-    if constexpr (Reads<Io>) {
-      ((flags.is_set = (byte & flags.bit) != 0), ...);
-      value = static_cast<T>(byte & ~(flags.bit | ...));
-    }
+    (io.assign(flags.is_set, (byte & flags.bit) != 0), ...);
+    io.assign(value, static_cast<std::remove_const_t<T>>(byte & ~(flags.bit | ...)));
   }};
 }
 

@@ -11,10 +11,10 @@ constexpr uint64_t kPacketRetryUs = 20'000;
 // A time travels as its age. The decoded time is never too early, even if the sender's clock runs
 // faster.
 auto as_age(auto& time_us, uint64_t now_us) {
-  return wire::Field{[&time_us, now_us]<class Io>(Io& io) {
+  return wire::Field{[&time_us, now_us](auto& io) {
     uint64_t age_us = now_us - time_us;
     io(age_us);
-    if constexpr (wire::Reads<Io>) time_us = now_us - std::min(age_us - age_us / 32, now_us);
+    io.assign(time_us, now_us - std::min(age_us - age_us / 32, now_us));
   }};
 }
 

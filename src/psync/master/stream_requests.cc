@@ -48,11 +48,11 @@ struct StreamReport {
   }
 };
 
-template <char kLetter, class Result>
+template <char Letter, class Result>
 struct StreamRequest {
   static constexpr auto kService = cluster::PeerService::replication_stream;
   using Response = Result;
-  static void fields(auto& io) { io(wire::tag(static_cast<uint8_t>(kLetter))); }
+  static void fields(auto& io) { io(wire::tag(static_cast<uint8_t>(Letter))); }
 };
 using StreamStatsRequest = StreamRequest<'s', StreamReport>;
 using StreamFlushRequest = StreamRequest<'f', wire::Bytes>;  // The response is +OK or an error.

@@ -193,7 +193,7 @@ TEST_F(ReplicatorTest, ATurnNeedsWhatItsChangesNeed) {
 // What it was not sent must not count as its by an acknowledgement of what came after.
 TEST_F(ReplicatorTest, WhoFellBehindAcknowledgesOnlyWhatItWasSent) {
   answer_with(std::nullopt);
-  auto progress = CatchUp::Response::working;
+  auto progress = CatchUp::State::working;
   other_calls_->serve(cluster::PeerService::catch_up,
                       [&progress](const NodeId&, std::string_view, PeerCalls::Reply reply) {
                         const char byte = static_cast<char>(progress);
@@ -217,7 +217,7 @@ TEST_F(ReplicatorTest, WhoFellBehindAcknowledgesOnlyWhatItWasSent) {
   rig_.world.run_for(2 * kSecond);
   EXPECT_EQ(replicator_->write_quorum().turns_timed_out(), 1U);
   EXPECT_EQ(replicator_->write_quorum().copies(slot, dropped), 0U);
-  progress = CatchUp::Response::done;
+  progress = CatchUp::State::done;
   rig_.world.run_for(2 * kSecond);
   EXPECT_FALSE(replicator_->behind(id_of(kOther)));
   EXPECT_EQ(replicator_->write_quorum().copies(slot, dropped), 1U);
@@ -227,7 +227,7 @@ TEST_F(ReplicatorTest, SendsNoFurtherQueueToAReplicaThatStillHoldsTheDroppedOne)
   answer_with(std::nullopt);
   other_calls_->serve(cluster::PeerService::catch_up,
                       [](const NodeId&, std::string_view, PeerCalls::Reply reply) {
-                        reply.with_byte(CatchUp::Response::working);
+                        reply.with_byte(CatchUp::State::working);
                       });
   rig_.world.run_for(3 * kSecond);
   for (int i = 0; i < 100; ++i) {

@@ -84,8 +84,8 @@ Async<runtime::Status> ScriptRun::run_to_end() {
   std::string reply;  // The script resumes with a view of it.
   while (state_ != State::ended) {
     if ((state_ != State::awaits_reply || !engine_.clustered()) && !has_locks()) {
-      runtime::Status locked =
-          co_await (engine_.clustered() ? lock_in_cluster() : lock_all_slots());
+      Async<runtime::Status> locking = engine_.clustered() ? lock_in_cluster() : lock_all_slots();
+      runtime::Status locked = co_await locking;
       if (!locked) co_return locked;
     }
     const bool lacks_script_lock =
@@ -99,7 +99,8 @@ Async<runtime::Status> ScriptRun::run_to_end() {
     } else if (state_ == State::awaits_slice) {
       co_await await_slice();
     } else {
-      reply = co_await (state_ == State::awaits_reply ? deferred_reply() : call_elsewhere());
+      auto replying = state_ == State::awaits_reply ? deferred_reply() : call_elsewhere();
+      reply = co_await replying;
       call_reply_ = reply;
     }
     state_ = State::runnable;

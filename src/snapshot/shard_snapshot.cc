@@ -210,7 +210,11 @@ runtime::Async<SnapshotResponse> ShardSnapshot::next_part() {
       if (!failure_) co_return SnapshotResponse{Kind::keys, {}, passed_.first};
       break;
     }
-    co_await (found_.empty() ? scan() : capture_found());
+    if (found_.empty()) {
+      co_await scan();
+    } else {
+      co_await capture_found();
+    }
   }
   co_return *failure_;
 }

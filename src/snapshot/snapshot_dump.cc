@@ -135,9 +135,9 @@ Async<Status> SnapshotDump::pass_barrier() {
     }
     const bool was_too_short = outcome.kind == Kind::changed;
     if (was_too_short) ++failed_pauses;
-    co_await runtime::delay(engine_.loop(), was_too_short
-                                                ? kBarrierAttempts.at(attempt).delay_ms * 1000
-                                                : kRefusalDelayUs);
+    const uint64_t delay_us =
+        was_too_short ? kBarrierAttempts.at(attempt).delay_ms * 1000 : kRefusalDelayUs;
+    co_await runtime::delay(engine_.loop(), delay_us);
   }
 }
 

@@ -358,6 +358,21 @@ def prefetches(tree):
             )
 
 
+# A statement, without the `if (…)` that may guard it.
+_AWAITING_STATEMENT = re.compile(r"(?:^|[;{}])\s*(?:if \((?:(?!co_await)[^;{}])*\) (?=\w))?([^;{}]*co_await[^;{}]*)")
+
+
+def conditional_awaits(tree):
+    """In an expression with co_await, GCC 16 also evaluates operands that ?:, && and || should skip."""
+    for path, text in tree.cpp():
+        code = cpp_source.code_of(text) if "co_await" in text else ""
+        for match in _AWAITING_STATEMENT.finditer(code):
+            if re.search(r"\s(\?|&&|\|\|)\s", match.group(1)):
+                yield Violation(
+                    path, _line_of(code, match.start(1)), "GCC miscompiles co_await beside ?:, && or ||: use an if"
+                )
+
+
 # --- how long things are ------------------------------------------------------
 
 
@@ -514,6 +529,7 @@ ALL = (
     includes,
     system_calls,
     prefetches,
+    conditional_awaits,
     file_length,
     function_length,
     class_size,

@@ -287,6 +287,20 @@ class SystemCalls(RuleTest):
                 self.assert_keeps(rules.system_calls, "src/object/a.cc", f"  {call}\n")
 
 
+class ConditionalAwaits(RuleTest):
+    def test_an_operand_that_may_be_skipped(self):
+        for statement in (
+            "co_await (a ? f(std::move(v)) : g(std::move(v)));",
+            "if (!a || !co_await f(v) || g(v)) co_return;",
+            "if (a) b = b && co_await f();",
+        ):
+            with self.subTest(statement):
+                self.assert_breaks(rules.conditional_awaits, "src/dispatch/a.cc", statement)
+
+    def test_a_statement_that_may_be_skipped(self):
+        self.assert_keeps(rules.conditional_awaits, "src/dispatch/a.cc", "if (a && f(b)) c = co_await g();")
+
+
 class Lengths(RuleTest):
     def test_a_file_over_the_limit(self):
         for path in (

@@ -116,8 +116,8 @@ Async<Status> KeyMover::prepare_names(Names names, Caller caller) {
       continue;
     }
     const uint64_t version = placement.state().version();
-    Status moved =
-        co_await (caller == Caller::script ? move(unmoved, caller) : move_with_others(unmoved));
+    auto moving = caller == Caller::script ? move(unmoved, caller) : move_with_others(unmoved);
+    Status moved = co_await moving;
     if (version != placement.state().version()) continue;
     if (moved) co_return moved;
     status = std::move(moved);

@@ -102,7 +102,8 @@ Async<bool> MemberSteps::take_on_shard(MemberStep step, uint64_t version) {
   }
   const Colocation& state = engine_.placement().state();
   if (state.version() != version || state.stage != Colocation::Stage::closed) co_return false;
-  co_return co_await (step == MemberStep::drain ? drain_() : seal());
+  if (step == MemberStep::drain) co_return co_await drain_();
+  co_return co_await seal();
 }
 
 // The requests of connections that have closed were not drained, and may still hold locks.

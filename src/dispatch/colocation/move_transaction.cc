@@ -83,8 +83,8 @@ class MoveTransaction {
   Async<Status> end(Status status) {
     if (locks_.slots != nullptr) locks_.slots->end(has_work());
     if (locks_.transaction != nullptr) {
-      const Outcome outcome =
-          co_await (status ? locks_.transaction->end() : locks_.transaction->abort());
+      auto ending = status ? locks_.transaction->end() : locks_.transaction->abort();
+      const Outcome outcome = co_await ending;
       if (status && outcome != Outcome::done) status = keys_are_moving();
     }
     if (!status || !has_work()) co_return status;

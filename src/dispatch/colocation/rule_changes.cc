@@ -123,8 +123,8 @@ Async<RuleChanges::Decision> RuleChanges::begin(cluster::ColocationRules next) {
   if (is_confirmed) {
     is_confirmed = co_await steps_->take_everywhere(MemberStep::seal, closed);
   }
-  co_return co_await decide_and_publish(closed,
-                                        is_confirmed ? closed.moving() : closed.cancelled());
+  const Colocation second = is_confirmed ? closed.moving() : closed.cancelled();
+  co_return co_await decide_and_publish(closed, second);
 }
 
 // ---- finishing a change

@@ -115,9 +115,11 @@ Async<void> run_part(ShardEngine& engine, Request request, object::SlotSet slots
   request.slots = &slots;
   OutputBuffer part;
   // INFO must respond at once, also while the cluster is in trouble.
-  const bool checks = required == Slots::settled && request.spec->gather != Gather::sums;
-  co_await (checks ? run_if_settled(engine, request, part)
-                   : engine.runner().run_to_end(request, part, nullptr));
+  if (required == Slots::settled && request.spec->gather != Gather::sums) {
+    co_await run_if_settled(engine, request, part);
+  } else {
+    co_await engine.runner().run_to_end(request, part, nullptr);
+  }
   co_await engine.await_commit();
   done(part.view());
 }

@@ -83,8 +83,11 @@ Async<void> DistributedTransaction::run() {
     attempt = co_await try_in_one_step();
   }
   while (attempt == Attempt::again) {
-    const bool is_in_cluster = origin_.clustered() || is_divisible();
-    attempt = co_await (is_in_cluster ? try_in_cluster() : try_on_lone_node());
+    if (origin_.clustered() || is_divisible()) {
+      attempt = co_await try_in_cluster();
+    } else {
+      attempt = co_await try_on_lone_node();
+    }
   }
 }
 
@@ -163,7 +166,8 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() 
 
   // One shard may be out of memory, for example, while others have prepared their keys.
   const bool has_failed = is_divisible() && text.starts_with('-') && !transaction->was_refused();
-  const Outcome outcome = co_await (has_failed ? transaction->abort() : transaction->end());
+  Async<Outcome> ending = has_failed ? transaction->abort() : transaction->end();
+  const Outcome outcome = co_await ending;
   if (lacks_links(request(), text) && !std::exchange(any_keys_, true)) co_return Attempt::again;
 
   const CommandSpec& spec = *request().spec;

@@ -115,6 +115,7 @@ Async<IntentParticipant::Copies> IntentParticipant::commit_turns(std::vector<Ter
 Async<IntentParticipant::Copies> IntentParticipant::commit_records(const CommitRequest& request,
                                                                    std::vector<TermId> of,
                                                                    std::vector<uint16_t> slots) {
+  if (slots.empty()) co_return co_await commit_turns(std::move(of));
   Async<void> syncing = sync_replicas(engine_, request.commit, one_slot_per_group(engine_, slots),
                                       SyncedBy::majority_with_record);
   syncing.start();
@@ -230,9 +231,7 @@ Async<bool> IntentParticipant::prepare_groups(CommitRequest request, BranchRef b
     std::ranges::copy_if(branch->intent_slots, std::back_inserter(synced),
                          [&](uint16_t slot) { return has_intent(slot, request.commit); });
   }
-  const Copies copies =
-      co_await (synced.empty() ? commit_turns(std::move(others))
-                               : commit_records(request, std::move(others), std::move(synced)));
+  const Copies copies = co_await commit_records(request, std::move(others), std::move(synced));
   co_return suffices(copies, *branch);
 }
 
@@ -298,11 +297,9 @@ Async<CommitVerdict> IntentParticipant::decide(CommitRequest request) {
   }
 
   const runtime::Status status = commit_decision(request, *branch);
-  std::vector<TermId> deciding(1, *term);
-  const Copies copies =
-      co_await (request.syncs ? commit_records(request, std::move(deciding),
-                                               std::vector(1, request.deciding_slot))
-                              : commit_turns(std::move(deciding)));
+  std::vector<uint16_t> synced;
+  if (request.syncs) synced.push_back(request.deciding_slot);
+  const Copies copies = co_await commit_records(request, {*term}, std::move(synced));
   if (!status || copies == Copies::too_few) {
     engine_.participant().end(request.commit.transaction);
     co_return CommitVerdict::unknown;
@@ -442,9 +439,9 @@ Async<CommitVerdict> IntentParticipant::inquire(CommitRequest request) {
     engine_.participant().end(request.commit.transaction);
   }
   if (!served->empty() && terms().serves(served->front())) terms().confirm(request.deciding_slot);
-  const Copies copies =
-      co_await (has_committed && may_need_syncs(engine_) ? commit_records(request, *served, slots)
-                                                         : commit_turns(*served));
+  std::vector<uint16_t> synced;
+  if (has_committed && may_need_syncs(engine_)) synced = slots;
+  const Copies copies = co_await commit_records(request, *served, std::move(synced));
   if (copies == Copies::too_few) co_return CommitVerdict::unknown;
   co_return has_committed ? CommitVerdict::committed : CommitVerdict::aborted;
 }

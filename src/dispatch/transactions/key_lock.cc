@@ -81,9 +81,11 @@ KeyLock::Reply KeyLock::run(Args args) {
   const ShardHandle shard = transaction_ != nullptr ? origin_.engine(origin_.shard()) : owner();
   const auto batch = std::make_shared<BatchRun>(shard);
   batch->add(request_of(args));
-  co_await (transaction_ != nullptr
-                ? transaction_->run(transaction_->participant_of(key_.slot), batch, nullptr)
-                : run_on_lone_node(batch));
+  if (transaction_ != nullptr) {
+    co_await transaction_->run(transaction_->participant_of(key_.slot), batch, nullptr);
+  } else {
+    co_await run_on_lone_node(batch);
+  }
   co_return std::string(batch->reply(0));
 }
 

@@ -186,8 +186,11 @@ Async<void> LockedCommands::run_in_order(PendingReplies& replies) {
     }
     send_batches();
     if (!spec.pops_first) {
-      co_await (any_keys_ && spec.transfers_value ? transfer_with_links(i, replies)
-                                                  : run_with_remote_keys(i, replies));
+      if (any_keys_ && spec.transfers_value) {
+        co_await transfer_with_links(i, replies);
+      } else {
+        co_await run_with_remote_keys(i, replies);
+      }
       set_prepares(true);
     } else if (is_well_formed_pop(command)) {
       replies.all()[i] = co_await pop_from_first_key(command);

@@ -158,8 +158,11 @@ void SharedTransactions::schedule(uint64_t delay_us) {
 
 Async<void> SharedTransactions::start_after(uint64_t delay_us) {
   const uint64_t starts = starts_;
-  co_await (delay_us == 0 ? runtime::yield(origin_.loop())
-                          : runtime::delay(origin_.loop(), delay_us));
+  if (delay_us == 0) {
+    co_await runtime::yield(origin_.loop());
+  } else {
+    co_await runtime::delay(origin_.loop(), delay_us);
+  }
   if (starts != starts_) co_return;
   ++starts_;
   scheduled_delay_us_ = UINT64_MAX;
@@ -275,8 +278,8 @@ Async<void> SharedTransactions::run_and_commit(Shared& shared) {
     }
   }
   if (std::ranges::all_of(shared.running, &Part::is_prefix)) shared.transaction->skip_syncs();
-  const auto outcome =
-      co_await (must_abort ? shared.transaction->abort() : shared.transaction->end());
+  auto ending = must_abort ? shared.transaction->abort() : shared.transaction->end();
+  const auto outcome = co_await ending;
   for (Part* const part : shared.running) part->outcome = outcome;
 }
 

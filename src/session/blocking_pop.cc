@@ -20,9 +20,8 @@
 #include "quorate/engine/stream_read.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_sink.h"
-#include "quorate/session/session_table.h"
 
-#include "session/pipeline.h"
+#include "session/destinations.h"
 #include "session/pop_parking.h"
 
 namespace quorate::redis {
@@ -54,42 +53,44 @@ std::optional<uint64_t> timeout_of(const Request& request, uint64_t now_ms) {
 
 }  // namespace
 
-Dispatch BlockingPop::dispatch(Session& session, const Request& request) {
-  ShardEngine& engine = session.engine();
+Dispatch BlockingPop::dispatch(const Parts& parts, const Request& request) {
+  Connection& connection = parts.connection;
+  ShardEngine& engine = connection.engine();
   if (!request.spec->arity_fits(SingleKeyPop(request, 0).request().args.size())) {
     // `numkeys` does not fit the arguments. The command's handler replies with the error.
     Request malformed = request;
     malformed.keys = {};
-    session.path().run_here(malformed, session.replies().tail());
+    connection.run_here(malformed);
     return Dispatch::go_on;
   }
   // Messages for a waiting client are sent at once, so no reply may be pending before them.
   const bool may_wait = timeout_of(request, engine.loop().clock().wall_ms()).has_value();
   if (!may_wait && engine.clustered() && fits_into_batch(engine, request)) {
-    return session.router().run_in_cluster(request);
+    return parts.router.run_in_cluster(request);
   }
   const bool here = !engine.clustered() && engine.coordinator().ready(request.keys);
-  if (session.replies().has_pending() && (may_wait || !here)) return Dispatch::stop;
+  if (connection.replies().has_pending() && (may_wait || !here)) return Dispatch::stop;
   if (here) {
-    OutputBuffer& out = session.replies().tail();
+    OutputBuffer& out = connection.replies().tail();
     const size_t before = out.size();
-    session.path().run_here(request, out);
+    connection.run_here(request, out);
     const bool ended = !is_null_reply(out.view().substr(before));
     if (ended || !may_wait) return Dispatch::go_on;
     out.truncate(before);
     engine.statistics().uncount_call(*request.spec);
   }
-  engine.coroutines().start(std::make_unique<BlockingPop>(session, request, here));
+  engine.coroutines().start(std::make_unique<BlockingPop>(parts, request, here));
   return Dispatch::go_on;
 }
 
-BlockingPop::BlockingPop(Session& session, const Request& request, bool tried)
-    : session_(session),
-      engine_(session.engine()),
-      finish_(session.defer()),
-      invalidations_before_(invalidations_of(session.client())),
+BlockingPop::BlockingPop(const Parts& parts, const Request& request, bool tried)
+    : parts_(parts),
+      connection_(parts.connection),
+      engine_(connection_.engine()),
+      finish_(connection_.defer()),
+      invalidations_before_(invalidations_of(connection_.client())),
       is_uncounted_(tried) {
-  session.set_blocking_pop(this);
+  parts_.current = this;
   copies_.add(request);
   copies_.seal();
   keys_.resize(request.spec->pops_first ? request.keys.size() : 1);
@@ -109,7 +110,7 @@ BlockingPop::BlockingPop(Session& session, const Request& request, bool tried)
 }
 
 BlockingPop::~BlockingPop() {
-  if (state_ != State::ended) session_.set_blocking_pop(nullptr);  // The shard is shutting down.
+  if (state_ != State::ended) parts_.current = nullptr;  // The shard is shutting down.
 }
 
 runtime::Async<void> BlockingPop::run() {
@@ -117,7 +118,7 @@ runtime::Async<void> BlockingPop::run() {
   if (state_ == State::ended) co_return;
   end_waits();
   finish_([&](ReplyWriter& writer) { writer.raw(reply); });
-  engine_.tracking().replied_late(session_.client(), request(), invalidations_before_);
+  engine_.tracking().replied_late(connection_.client(), request(), invalidations_before_);
 }
 
 // Returns the reply, which is meaningless if the pop was dropped.
@@ -174,10 +175,9 @@ runtime::Async<void> BlockingPop::follow_moving_keys() {
 runtime::Async<std::string> BlockingPop::check_groups() {
   constexpr std::string_view kAfterAll = "18446744073709551615-18446744073709551614";
   const runtime::Channel<std::vector<std::string>> replied;
-  const auto parts = std::make_shared<ReplyParts>(keys_.size(), replied.sender());
+  const auto all = std::make_shared<ReplyParts>(keys_.size(), replied.sender());
   for (size_t i = 0; i < keys_.size(); ++i)
-    session_.router().send(SingleKeyPop(request(), i, kAfterAll).request(), parts->sink(i));
-  session_.router().send_batches();
+    parts_.router.send(SingleKeyPop(request(), i, kAfterAll).request(), all->sink(i));
   const std::vector<std::string> replies = co_await replied;
   for (const std::string& reply : replies) {
     if (reply.starts_with('-')) co_return reply;
@@ -200,16 +200,15 @@ runtime::Async<std::string> BlockingPop::try_due_keys() {
   const size_t step = streams.budget().is_limited() ? 1 : keys.size();
   for (size_t first = 0; first < keys.size() && !streams.is_complete(); first += step) {
     const runtime::Channel<std::vector<std::string>> replied;
-    const auto parts = std::make_shared<ReplyParts>(is_whole ? 1 : step, replied.sender());
-    parts->limit(bytes_max, session_.limits().reply_budget());
-    if (is_whole) session_.router().send(request(), parts->sink(0));
+    const auto all = std::make_shared<ReplyParts>(is_whole ? 1 : step, replied.sender());
+    all->limit(bytes_max, connection_.limits().reply_budget());
+    if (is_whole) parts_.router.send(request(), all->sink(0));
     for (size_t at = 0; !is_whole && at < step; ++at) {
       const size_t i = keys[first + at];
       if (timeout_ms_ && reads_streams() && !keys_[i].waits_at) wait_for(i);
       const SingleKeyPop part(request(), i, keys_[i].from, streams.budget());
-      session_.router().send(part.request(), parts->sink(at));
+      parts_.router.send(part.request(), all->sink(at));
     }
-    session_.router().send_batches();
 
     const std::vector<std::string> replies = co_await replied;
     if (state_ == State::ended) co_return std::string();
@@ -264,7 +263,7 @@ runtime::Async<std::string> BlockingPop::park() {
   }
   for (const object::Key& key : request().keys) {
     if (spec().may_write())
-      session_.client().written.note(writer_for_wait(engine_, at.node, {}), key.slot);
+      connection_.client().written.note(writer_for_wait(engine_, at.node, {}), key.slot);
   }
   if (result.status == PopStatus::unknown) result.reply = kUncertainPop;
   co_return std::move(result.reply);
@@ -280,25 +279,22 @@ void BlockingPop::start_parking(const Destination& at,
     encode_request(SingleKeyPop(request(), i, keys_[i].from).request(), command.fields);
   }
   auto start = [command = std::move(command), &origin = engine_.loop(),
-                ended = std::move(ended)](ShardEngine& there) mutable {
-    there.sessions().parking().start(
-        std::move(command), [&origin, ended](PopParking::Result result) {
-          origin.post([ended, result = std::move(result)]() mutable { ended(std::move(result)); });
-        });
+                ended = std::move(ended)](PopParking& there) mutable {
+    there.start(std::move(command), [&origin, ended](PopParking::Result result) {
+      origin.post([ended, result = std::move(result)]() mutable { ended(std::move(result)); });
+    });
   };
-  if (at.shard == engine_.shard()) return start(engine_);
-  engine_.engine(at.shard).post(std::move(start));
+  parts_.parking.run_or_post(at.shard, std::move(start));
 }
 
 void BlockingPop::stop_parking(PopRequest how) {
   if (state_ != State::parked) return;
-  engine_.engine(parked_.shard).post([id = parked_.id, how](ShardEngine& there) {
-    there.sessions().parking().stop(id, how);
-  });
+  parts_.parking.post(parked_.shard,
+                      [id = parked_.id, how](PopParking& there) { there.stop(id, how); });
 }
 
 std::string BlockingPop::reply_to_timeout() {
-  if (may_wait_) session_.waited_in_vain();
+  if (may_wait_) connection_.waited_in_vain();
   if (is_uncounted_) engine_.statistics().count_call(spec());
   return std::string(request().protocol == 3 ? reply::kNull3 : reply::kNullArray);
 }
@@ -346,8 +342,8 @@ void BlockingPop::time_out() {
 }
 
 void BlockingPop::check_permissions() {
-  if (session_.client().restricted_as == 0) return;
-  const std::string denial = denial_of(engine_, session_.client(), request());
+  if (connection_.client().restricted_as == 0) return;
+  const std::string denial = denial_of(engine_, connection_.client(), request());
   if (!denial.empty()) fail("-" + denial + "\r\n");
 }
 
@@ -366,14 +362,14 @@ void BlockingPop::end_waits() {
     if (keys_[i].due) pass_on(i);
   }
   timer_ = nullptr;
-  session_.set_blocking_pop(nullptr);
+  parts_.current = nullptr;
 }
 
 bool BlockingPop::reads_streams() const { return SingleKeyPop::reads_streams(spec()); }
 
 // A push from before a CLIENT PAUSE may wake the pop during it.
 bool BlockingPop::is_paused() const {
-  return has_waited_ && spec().may_write() && engine_.sessions().pause().is_by_command();
+  return has_waited_ && spec().may_write() && parts_.pause.is_by_command();
 }
 
 // The timer starts only when all keys have been tried, so that even a request with a very short
@@ -426,7 +422,7 @@ KeyWaits::WakeResult BlockingPop::pop_here(size_t i) {
     return result;
   }
   OutputBuffer reply;
-  session_.path().run_here(part.request(), reply);
+  connection_.run_here(part.request(), reply);
   if (has_nothing(i, reply.view())) {
     engine_.statistics().uncount_call(spec());
     return KeyWaits::WakeResult::nothing;

@@ -11,9 +11,9 @@
 // they share MAXCOUNT or MAXSIZE. The wait for a stream is registered before the stream is read.
 // For the id `$`, the id of the last entry is fetched first.
 //
-// The pop keeps its session alive until it ends or is dropped. The methods through which the
+// The pop keeps its connection alive until it ends or is dropped. The methods through which the
 // session informs it may end it, which destroys the object.
-// Thread: the session's shard.
+// Thread: the connection's shard.
 #pragma once
 
 #include <cstddef>
@@ -27,8 +27,10 @@
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/routing/destination.h"
 #include "quorate/dispatch/routing/request_copies.h"
+#include "quorate/engine/sharded.h"
 #include "quorate/runtime/async.h"
-#include "quorate/session/session.h"
+#include "quorate/session/client_pause.h"
+#include "quorate/session/request_router.h"
 
 #include "session/pop_parking.h"
 
@@ -36,11 +38,19 @@ namespace quorate::redis {
 
 class BlockingPop {
  public:
-  // Runs the request at once if it can, and otherwise blocks the session with a BlockingPop.
-  static Dispatch dispatch(Session& session, const Request& request);
+  struct Parts {
+    Connection& connection;
+    RequestRouter& router;
+    const ClientPause& pause;
+    Sharded<PopParking> parking;
+    BlockingPop*& current;  // It points to the connection's pop for as long as that lasts.
+  };
+
+  // Runs the request at once if it can, and otherwise blocks the connection with a BlockingPop.
+  static Dispatch dispatch(const Parts& parts, const Request& request);
 
   // `tried` says that all keys have just been found empty.
-  BlockingPop(Session& session, const Request& request, bool tried);
+  BlockingPop(const Parts& parts, const Request& request, bool tried);
   ~BlockingPop();
   BlockingPop(const BlockingPop&) = delete;
   BlockingPop& operator=(const BlockingPop&) = delete;
@@ -70,7 +80,7 @@ class BlockingPop {
   void time_out();
   // Does what CLIENT UNBLOCK asks for.
   void unblock(bool as_error);
-  // Ends the pop without a reply, and releases the session.
+  // Ends the pop without a reply, and releases the connection.
   void drop();
 
  private:
@@ -86,7 +96,7 @@ class BlockingPop {
   const Request& request() const { return copies_.request(0); }
   const CommandSpec& spec() const { return *request().spec; }
   const object::Key& key(size_t i) const { return request().keys[i]; }
-  uint64_t id() const { return session_.client().id; }
+  uint64_t id() const { return connection_.client().id; }
   bool reads_streams() const;
   bool is_paused() const;
 
@@ -115,7 +125,8 @@ class BlockingPop {
   void stop_waiting(size_t i);
   void end_waits();
 
-  Session& session_;  // kept alive by finish_
+  const Parts parts_;
+  Connection& connection_;  // kept alive by finish_
   ShardEngine& engine_;
   RequestCopies copies_;
   Finish finish_;  // null when the pop has ended

@@ -9,7 +9,6 @@
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/engine/shard_engine.h"
-#include "quorate/session/session_table.h"
 
 namespace quorate::redis {
 namespace {
@@ -23,7 +22,7 @@ std::string_view last_command_of(const ClientState& client) {
 
 }  // namespace
 
-std::string client_flags(const ShardEngine& engine, const Session& session) {
+std::string client_flags(const Session& session) {
   const ClientState& client = session.client();
   std::string flags;
   if (client.replicates) flags += 'S';
@@ -31,7 +30,7 @@ std::string client_flags(const ShardEngine& engine, const Session& session) {
   if (client.transaction != nullptr) flags += 'x';
   if (client.close_after_reply) flags += 'c';
   if (client.local_address.starts_with('/')) flags += 'U';
-  if (session.is_reported_blocked() || engine.sessions().pause().is_waiting(session)) flags += 'b';
+  if (session.is_reported_blocked() || session.is_paused()) flags += 'b';
   if (client.tracking != nullptr) {
     flags += 't';
     if (client.tracking->broken) flags += 'R';
@@ -55,7 +54,7 @@ std::string client_line(const ShardEngine& engine, const Session& session, uint6
   fmt::format_to(to, "id={} addr={} laddr={} fd=-1 name={} age={} idle={} flags={} db={}",
                  client.id, client.peer_address, client.local_address, client.name,
                  seconds_since(client.connected_ms), seconds_since(client.last_command_ms),
-                 client_flags(engine, session), engine.databases().shown(client.db));
+                 client_flags(session), engine.databases().shown(client.db));
   for (const auto& [name, topic] : {std::pair("sub", Topic::channel),
                                     {"psub", Topic::pattern},
                                     {"ssub", Topic::shard_channel}}) {

@@ -14,9 +14,6 @@
 #include "quorate/runtime/assert.h"
 #include "quorate/scripts/function_libraries.h"
 #include "quorate/scripts/script_library.h"
-#include "quorate/session/session_table.h"
-
-#include "session/blocking_pop.h"
 
 namespace quorate::redis {
 namespace {
@@ -66,7 +63,7 @@ void ClientPause::end() {
   until_ms_ = 0;
   is_restored_ = false;
   update();
-  engine_.sessions().resume_blocking_pops();
+  ended_();
 }
 
 uint64_t ClientPause::remaining_ms() const {
@@ -101,42 +98,6 @@ bool ClientPause::exempts(const Request& request) const {
   return !spec.may_write() || runs_script_without_writes(engine_, request);
 }
 
-void ClientPause::drain(std::move_only_function<void(bool drained)> done) {
-  std::vector<Writer> writers;
-  for (const auto& [id, session] : engine_.sessions()) {
-    const ReplyQueue& replies = session->replies();
-    Writer writer{session, replies.completed_count() + replies.pending_count()};
-    if (!session->client().is_internal && !has_finished(writer)) {
-      writers.push_back(std::move(writer));
-    }
-  }
-  if (writers.empty()) return done(true);
-  const uint64_t deadline_us = engine_.loop().clock().monotonic_us() + kDrainTimeoutUs;
-  drains_.push_back({std::move(writers), deadline_us, std::move(done)});
-  engine_.run_after(kDrainTimeoutUs, [this] { check_drains(); });
-}
-
-// A write in flight has a pending reply, or blocks its session.
-bool ClientPause::has_finished(const Writer& writer) const {
-  const std::shared_ptr<Session> session = writer.session.lock();
-  if (session == nullptr || session->is_closed() || session->router().is_paused()) return true;
-  if (session->blocking_pop() != nullptr) return !session->blocking_pop()->is_trying();
-  if (session->replies().completed_count() < writer.replies_end) return false;
-  const CommandSpec* const last = session->client().last_command;
-  return !session->is_blocked() || last == nullptr || !last->may_write() || is_waiting(*session);
-}
-
-void ClientPause::complete_drains() {
-  const uint64_t now_us = engine_.loop().clock().monotonic_us();
-  drains_.remove_if([&](Drain& drain) {
-    std::erase_if(drain.writers, [this](const Writer& writer) { return has_finished(writer); });
-    const bool drained = drain.writers.empty() || !is_by_command();
-    if (!drained && now_us < drain.deadline_us) return false;
-    engine_.loop().post([done = std::move(drain.done), drained]() mutable { done(drained); });
-    return true;
-  });
-}
-
 void ClientPause::set_by_snapshot(bool paused) {
   by_snapshot_ = paused;
   update();
@@ -150,9 +111,8 @@ void ClientPause::set_by_query(int64_t query, bool paused, Reach reach) {
     run_admin_command(engine_, command, [](const NodeResponses&) {});
   }
   for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
-    engine_.engine(shard).post([query, paused](ShardEngine& each) {
-      each.sessions().pause().set_shard_by_query(query, paused);
-    });
+    all_.post(shard,
+              [query, paused](ClientPause& each) { each.set_shard_by_query(query, paused); });
   }
 }
 
@@ -174,12 +134,7 @@ void ClientPause::check_backlog(bool waits_for_sweep) {
   const unsigned own = engine_.shard();
   if (now == backlogged_[own]) return;
   for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
-    if (shard == own) {
-      set_backlogged(own, now);
-      continue;
-    }
-    engine_.engine(shard).post(
-        [own, now](ShardEngine& other) { other.sessions().pause().set_backlogged(own, now); });
+    all_.run_or_post(shard, [own, now](ClientPause& each) { each.set_backlogged(own, now); });
   }
 }
 
@@ -196,18 +151,17 @@ void ClientPause::update() {
   paused_ = std::max(by_command_, pauses_writes ? Scope::writes : Scope::nothing);
   if (by_snapshot_) paused_ = Scope::all;
   if (paused_ >= before) return;
-  for (const auto& session : std::exchange(waiting_, {})) session->unblock();
+  for (const auto& connection : std::exchange(waiting_, {})) connection->unblock();
   for (runtime::Task& task : std::exchange(tasks_, {})) engine_.loop().post(std::move(task));
 }
 
-void ClientPause::add(std::shared_ptr<Session> session) { waiting_.push_back(std::move(session)); }
-
-void ClientPause::remove(const Session& session) {
-  std::erase_if(waiting_, [&](const auto& each) { return each.get() == &session; });
+void ClientPause::hold(Connection& connection) {
+  connection.block(Connection::Blocked::by_pause);
+  waiting_.push_back(connection.shared_from_this());
 }
 
-bool ClientPause::is_waiting(const Session& session) const {
-  return std::ranges::any_of(waiting_, [&](const auto& each) { return each.get() == &session; });
+void ClientPause::remove(const Connection& connection) {
+  std::erase_if(waiting_, [&](const auto& each) { return each.get() == &connection; });
 }
 
 }  // namespace quorate::redis

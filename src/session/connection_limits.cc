@@ -1,25 +1,17 @@
 #include "quorate/session/connection_limits.h"
 
 #include <algorithm>
-#include <cstdint>
-#include <memory>
-#include <string>
 #include <utility>
 
 #include "quorate/dispatch/listeners/subscriptions.h"
-#include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/engine/shard_engine.h"
-#include "quorate/protocol/resp/reply_budget.h"
 #include "quorate/runtime/log.h"
-#include "quorate/session/session_table.h"
-
-#include "session/client_memory.h"
 
 namespace quorate::redis {
 namespace {
 
-// A client that has never authenticated may leave this many bytes of errors unread.
-constexpr size_t kUnauthenticatedBytesMax = 64 * 1024;
+// As in Redis, a limit that is set too low must not lock out the client that would correct it.
+constexpr uint64_t kClientMemoryBytesMin = uint64_t{128} * 1024;
 
 const OutputLimit& output_limit_of(const ClientState& client, const EngineSettings& settings) {
   return is_subscriber(client) ? settings.subscriber_output : settings.output;
@@ -43,71 +35,48 @@ size_t ConnectionLimits::output_bytes_max() const {
 
 size_t ConnectionLimits::memory_bytes_max() const {
   if (client_.no_evict || client_.is_internal || client_.replicates) return kUnlimitedBytes;
-  return ClientMemory::bytes_max(engine_);
+  return shard_bytes_max();
+}
+
+size_t ConnectionLimits::shard_bytes_max() const {
+  const uint64_t all = engine_.settings().client_memory_bytes_max;
+  if (all == 0) return kUnlimitedBytes;
+  return std::clamp<uint64_t>(all / engine_.shards(), kClientMemoryBytesMin, kUnlimitedBytes);
 }
 
 std::shared_ptr<ReplyBudget> ConnectionLimits::reply_budget() {
   if (!enabled_) return nullptr;
-  if (budget_ == nullptr) budget_ = engine_.sessions().client_memory().make_budget();
+  if (budget_ == nullptr) budget_ = std::make_shared<ReplyBudget>(memory_.budgeted_bytes);
   budget_->set_limits(output_bytes_max(), memory_bytes_max());
   return budget_;
 }
 
-void ConnectionLimits::run_within_limits(const Request& request, OutputBuffer& out,
-                                         std::function<Finish()> deferred) {
-  const size_t output_max = output_bytes_max(), memory_max = memory_bytes_max();
-  const size_t limit = std::min(output_max, memory_max);
-  const size_t remaining = limit - std::min(limit, session_.output_bytes());
-  const bool fits = out.write_within(out.size() + remaining, [&] {
-    engine_.runner().run(request, out, &client_, std::move(deferred));
-  });
-  if (fits || session_.replies().muted()) return enforce_hard_limits();
-  disconnect(output_max <= memory_max ? Limit::output_buffer : Limit::client_memory);
-}
-
-void ConnectionLimits::enforce_input_limit(size_t unparsed_bytes) {
-  if (client_.is_internal) return;
-  if (unparsed_bytes + session_.transaction_bytes() > engine_.settings().query_buffer_bytes_max) {
-    return disconnect(Limit::query_buffer);
-  }
-  if (enabled_) enforce_hard_limits();
-}
-
-void ConnectionLimits::enforce_hard_limits() {
-  if (session_.is_closed() || exceeded_) return;
+std::optional<ConnectionLimits::Limit> ConnectionLimits::exceeded_hard_limit(
+    size_t output_bytes) const {
   if (budget_ != nullptr && budget_->is_exceeded()) {
-    return disconnect(budget_->exceeds_shard_limit() ? Limit::client_memory : Limit::output_buffer);
+    return budget_->exceeds_shard_limit() ? Limit::client_memory : Limit::output_buffer;
   }
-  session_.replies().count_tail();
-  if (session_.output_bytes() > output_bytes_max()) return disconnect(Limit::output_buffer);
-  count_memory();
-  engine_.sessions().client_memory().evict_if_needed(engine_);
+  if (output_bytes > output_bytes_max()) return Limit::output_buffer;
+  return std::nullopt;
 }
 
-void ConnectionLimits::enforce_output_limit() {
-  enforce_hard_limits();
-  if (client_.replicates || client_.is_internal) return;
+bool ConnectionLimits::has_outlasted_soft_limit(size_t output_bytes) {
   const OutputLimit& limit = output_limit_of(client_, engine_.settings());
-  const size_t bytes = session_.output_bytes();
-  if (!client_.was_known && bytes > kUnauthenticatedBytesMax) return session_.close();
-  if (limit.soft_bytes == 0 || bytes <= limit.soft_bytes) {
+  if (limit.soft_bytes == 0 || output_bytes <= limit.soft_bytes) {
     over_soft_limit_since_us_ = 0;
-    return;
+    return false;
   }
   const uint64_t now = engine_.loop().clock().monotonic_us();
   if (over_soft_limit_since_us_ == 0) over_soft_limit_since_us_ = now;
-  if (now - over_soft_limit_since_us_ > limit.soft_s * 1'000'000) disconnect(Limit::output_buffer);
+  return now - over_soft_limit_since_us_ > limit.soft_s * 1'000'000;
 }
 
-void ConnectionLimits::count_memory() {
-  const bool evictable =
-      !session_.is_closed() && !exceeded_ && memory_bytes_max() != kUnlimitedBytes;
-  const size_t bytes = evictable ? session_.memory_bytes() : 0;
-  engine_.sessions().client_memory().replace(std::exchange(counted_bytes_, bytes), bytes);
+void ConnectionLimits::count_memory(size_t bytes) {
+  memory_.bytes += bytes - std::exchange(counted_bytes_, bytes);
 }
 
-void ConnectionLimits::disconnect(Limit limit) {
-  if (session_.is_closed() || std::exchange(exceeded_, true)) return;
+void ConnectionLimits::note_exceeded(Limit limit) {
+  exceeded_ = true;
   const char* directive = "client-output-buffer-limit";
   if (limit == Limit::query_buffer) {
     directive = "client-query-buffer-limit";
@@ -120,12 +89,6 @@ void ConnectionLimits::disconnect(Limit limit) {
   }
   spdlog::warn("Client {} at {} is disconnected because it exceeds {}", client_.id,
                client_.peer_address, directive);
-  client_.close_after_reply = true;  // no further request runs
-  count_memory();
-  // The replies are freed now, because many clients may exceed a limit before the turn ends. A
-  // running command may still write its reply; then Session::run_requests() frees them.
-  if (!session_.is_running()) session_.replies().discard();
-  session_.close();
 }
 
 }  // namespace quorate::redis

@@ -5,7 +5,7 @@
 #include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/mutants.h"
-#include "quorate/session/session.h"
+#include "quorate/session/connection.h"
 
 namespace quorate::redis {
 namespace {
@@ -31,7 +31,7 @@ void DefinitionRefresh::check() {
   if (!is_due_ || !has_quorum || !view.may_discard_writes()) return;
   if (runtime::mutant(runtime::Mutant::old_definitions_used)) return;
   is_due_ = false;
-  timeout_ = engine_.loop().start_timer(kDefinitionWaitUs, 0, [this] { release_sessions(); });
+  timeout_ = engine_.loop().start_timer(kDefinitionWaitUs, 0, [this] { release_connections(); });
   refresh_ = refresh();
   refresh_.start();
 }
@@ -45,12 +45,18 @@ runtime::Async<void> DefinitionRefresh::refresh() {
     co_await runtime::delay(engine_.loop(), kDefinitionRetryUs);
   }
   if (!has_fetched) is_due_ = true;
-  release_sessions();
+  release_connections();
 }
 
-void DefinitionRefresh::release_sessions() {
+void DefinitionRefresh::hold(Connection& connection) {
+  QUORATE_ASSERT(is_running());
+  connection.block();
+  waiting_.push_back(connection.shared_from_this());
+}
+
+void DefinitionRefresh::release_connections() {
   const auto timeout = std::move(timeout_);
-  for (const auto& session : std::exchange(waiting_, {})) session->unblock();
+  for (const auto& connection : std::exchange(waiting_, {})) connection->unblock();
 }
 
 }  // namespace quorate::redis

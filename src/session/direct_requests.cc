@@ -9,7 +9,6 @@
 #include "quorate/dispatch/routing/commit_wait.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/peer_requests.h"
-#include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/protocol/resp/error_reply.h"
 
 namespace quorate::redis {
@@ -42,8 +41,9 @@ bool DirectRequests::is_leased(const Request& request) const {
   });
 }
 
-DirectRequests::Outcome DirectRequests::run(Session& session, const Request& request,
-                                            PendingReply& place, std::function<Finish()> defer) {
+DirectRequests::Outcome DirectRequests::run(Connection& connection, const Request& request,
+                                            PendingReply& place, size_t& unanswered,
+                                            std::function<Finish()> defer) {
   const CommandSpec& spec = *request.spec;
   Commit& commit = commit_for(request.keys[0].slot);
   TurnEffects& effects = engine_.effects();
@@ -53,7 +53,7 @@ DirectRequests::Outcome DirectRequests::run(Session& session, const Request& req
   if (may_publish(spec)) effects.set_request(&request);
   engine_.runner().run(request, commit.bytes, nullptr, std::move(defer));
   effects.set_request(nullptr);
-  if (session.is_blocked()) return Outcome::deferred;
+  if (connection.is_blocked()) return Outcome::deferred;
 
   // A read moves the journal too if it removes an expired key.
   const bool has_written = spec.may_write() && engine_.store().journal().end_position() != position;
@@ -62,11 +62,12 @@ DirectRequests::Outcome DirectRequests::run(Session& session, const Request& req
     commit.bytes.truncate(begin);
     return Outcome::no_effect;
   }
-  const bool is_new_session = std::exchange(commit.last_session, &session) != &session;
-  commit.replies.push_back(
-      {is_new_session ? session.shared_from_this() : nullptr, &place, commit.bytes.size(),
-       spec.may_write(), !has_written && may_read_uncommitted(engine_, request),
-       effects.published() != published, spec.has(command_flag::kNoMandatoryKeys)});
+  const ReplyBasis basis{spec.may_write(), !has_written && may_read_uncommitted(engine_, request),
+                         spec.has(command_flag::kNoMandatoryKeys)};
+  Reply& reply = commit.replies.emplace_back(Client(), &place, commit.bytes.size(), basis,
+                                             effects.published() != published);
+  if (std::exchange(commit.last_connection, &connection) != &connection)
+    reply.client = {connection.shared_from_this(), &unanswered};
   return Outcome::ran;
 }
 
@@ -78,8 +79,7 @@ DirectRequests::Commit& DirectRequests::commit_for(uint16_t slot) {
   }
   Commit& commit = *open_.emplace_back(std::make_unique<Commit>());
   commit.sets = sets;
-  commit.resolved = resolved_position(engine_);
-  commit.begin = engine_.store().journal().end_position();
+  commit.start = CommitStart::now(engine_);
   commit.effect_failures = engine_.effects().failures();
   commit.replies.reserve(kUsualReplies);
   return commit;
@@ -97,36 +97,33 @@ void DirectRequests::end_turn() {
 }
 
 void DirectRequests::release(const Commit& commit) {
-  const auto& write_quorum = engine_.shard_cluster()->replicator().write_quorum();
-  const bool are_writes_uncertain = write_quorum.timed_out(commit.begin, commit.end, commit.sets);
-  const bool are_reads_uncertain = write_quorum.timed_out(commit.resolved, commit.end, commit.sets);
+  CommitOutcome outcome;
+  outcome.note_timeouts(engine_, commit.start, commit.end, commit.sets);
   size_t begin = 0, owner = 0;
   for (size_t i = 0; i < commit.replies.size(); ++i) {
     const Reply& reply = commit.replies[i];
-    if (reply.session != nullptr) owner = i;
-    Session& session = *commit.replies[owner].session;
+    if (reply.client.connection != nullptr) owner = i;
+    const Client& client = commit.replies[owner].client;
     std::string_view text = commit.bytes.view().substr(begin, reply.end - begin);
     begin = reply.end;
-    const bool is_uncertain = (are_writes_uncertain && reply.is_of_write) ||
-                              (are_reads_uncertain && reply.read_uncommitted);
-    if (is_uncertain && (reply.is_of_script || !is_independent_of_data(text)))
-      text = reply.is_of_write ? kUncertainWrite : kUncertainRead;
+    if (!outcome.is_certain()) text = outcome.final_reply(text, reply.basis);
     if (reply.has_published) {
-      release_after_messages(commit, session, *reply.place, text);
+      release_after_messages(commit, client, *reply.place, text);
     } else {
-      session.router().on_committed(*reply.place, text);
+      client.deliver(*reply.place, text);
     }
   }
 }
 
-// The client's next message may take another way, and must not overtake these.
-void DirectRequests::release_after_messages(const Commit& commit, Session& session,
+// The reply is held until these messages are delivered, so that the client's next PUBLISH cannot
+// overtake them on another node.
+void DirectRequests::release_after_messages(const Commit& commit, const Client& client,
                                             PendingReply& place, std::string_view reply) {
   TurnEffects& effects = engine_.effects();
-  effects.when_delivered([&effects, &place, failures = commit.effect_failures,
-                          owner = session.shared_from_this(), text = std::string(reply)] {
-    owner->router().on_committed(place, effects.failures() == failures ? text : kUncertainWrite);
-  });
+  effects.when_delivered(
+      [&effects, &place, failures = commit.effect_failures, client, text = std::string(reply)] {
+        client.deliver(place, effects.failures() == failures ? text : kUncertainWrite);
+      });
 }
 
 }  // namespace quorate::redis

@@ -8,18 +8,17 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <optional>
 #include <vector>
 
-#include "quorate/engine/shard_engine.h"
-#include "quorate/session/session.h"
+#include "quorate/dispatch/routing/commit_outcome.h"
+#include "quorate/session/connection.h"
 
 namespace quorate::redis {
 
 class DirectRequests {
  public:
   enum class Outcome : uint8_t {
-    ran,        // RequestRouter::on_committed() gets its reply.
+    ran,        // Its reply follows the commit.
     deferred,   // It is a script that has become a distributed transaction.
     no_effect,  // It must be sent in a batch, which can wait and retry.
   };
@@ -31,26 +30,36 @@ class DirectRequests {
   // Whether it is a read that may see a write which then misses its quorum. Only a batch can repeat
   // such a read.
   bool may_need_retry(const Request& request) const;
-  // REQUIRES: admits() has just returned true, and end_turn() follows in this turn.
-  Outcome run(Session& session, const Request& request, PendingReply& place,
-              std::function<Finish()> defer);
+  // REQUIRES: admits() has just returned true, and end_turn() follows in this turn. `unanswered`
+  // belongs to the connection, and is decremented with the reply.
+  Outcome run(Connection& connection, const Request& request, PendingReply& place,
+              size_t& unanswered, std::function<Finish()> defer);
   void end_turn();
 
  private:
+  struct Client {
+    std::shared_ptr<Connection> connection;
+    size_t* unanswered = nullptr;
+
+    void deliver(PendingReply& place, std::string_view reply) const {
+      --*unanswered;
+      connection->complete(place, reply);
+    }
+  };
   struct Reply {
-    std::shared_ptr<Session> session;  // null if it is that of the previous reply
+    Client client;  // It is empty if it is that of the previous reply.
     PendingReply* place = nullptr;
     size_t end = 0;  // in Commit::bytes
-    bool is_of_write = false, read_uncommitted = false, has_published = false, is_of_script = false;
+    ReplyBasis basis;
+    bool has_published = false;
   };
   // The replies that wait for the same commit.
   struct Commit {
     coordinator::ReplicaSets sets = 0;
-    // Journal positions: up to where writes were resolved before the first request, where that
-    // request began, and where the turn ended.
-    uint64_t resolved = 0, begin = 0, end = 0;
+    CommitStart start;
+    uint64_t end = 0;  // the journal position at the end of the turn
     uint64_t effect_failures = 0;
-    const Session* last_session = nullptr;
+    const Connection* last_connection = nullptr;
     std::vector<Reply> replies = {};
     OutputBuffer bytes = {};
   };
@@ -58,7 +67,7 @@ class DirectRequests {
   bool is_leased(const Request& request) const;
   Commit& commit_for(uint16_t slot);
   void release(const Commit& commit);
-  void release_after_messages(const Commit& commit, Session& session, PendingReply& place,
+  void release_after_messages(const Commit& commit, const Client& client, PendingReply& place,
                               std::string_view reply);
 
   ShardEngine& engine_;

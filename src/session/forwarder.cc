@@ -2,11 +2,13 @@
 
 #include <algorithm>
 #include <boost/container/small_vector.hpp>
+#include <expected>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "quorate/coordinator/election/terms.h"
+#include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/runtime/prefetch.h"
 
@@ -20,6 +22,18 @@ using coordinator::ReceiptClient;
 constexpr size_t kCallBytes = size_t{64} << 10;
 // A long script runs in slices, so its node is not silent meanwhile.
 constexpr uint64_t kScriptUs = cluster::CallTimeout::kBusyUsMax;
+
+using KeptResponse = std::expected<std::string, cluster::CallFailure>;
+
+KeptResponse copy_of(cluster::PeerCalls::Response response) {
+  if (!response) return std::unexpected(response.error());
+  return std::string(*response);
+}
+
+cluster::PeerCalls::Response view_of(const KeptResponse& kept) {
+  if (!kept) return std::unexpected(kept.error());
+  return *kept;
+}
 
 }  // namespace
 
@@ -48,7 +62,44 @@ ReceiptClient& Forwarder::receipts() const {
 
 // ---- requests
 
-void Forwarder::add(std::shared_ptr<RoutedBatch> batch) {
+// A shard that gets the batch keeps no reference to it, because the batch, and perhaps the
+// connection with it, must be destroyed on the origin.
+void Forwarder::send(std::shared_ptr<RoutedBatch> batch) {
+  QUORATE_ASSERT(!batch->is_sent());
+  batch->note_sent();
+  const unsigned shard = batch->destination().shard;
+  if (shard == engine_.shard()) return send_from_here(std::move(batch));
+  all_.post(shard, [batch = std::move(batch)](Forwarder& there) mutable {
+    // A batch of reads waits, too, because it must not overtake its connection's writes.
+    if (batch->destination().node || there.turn_limit_.has_room())
+      return there.send_from_here(std::move(batch));
+    there.turn_limit_.wait(
+        [&there, batch = std::move(batch)] mutable { there.send_from_here(std::move(batch)); });
+  });
+}
+
+void Forwarder::send_from_here(std::shared_ptr<RoutedBatch> batch) {
+  const std::optional<object::NodeId>& node = batch->destination().node;
+  if (batch->may_publish_messages() && engine_.outbox().is_behind(node))
+    return return_to_sender(std::move(batch), std::unexpected(CallFailure::not_sent));
+  if (node) return add_to_call(std::move(batch));
+  const std::shared_ptr<BatchRun> run = batch->take_run();
+  run->set_receiver(batch->origin());
+  run->on_ended(BatchRun::kSoleBatch, [batch = std::move(batch), run = run.get()] {
+    batch->sender().on_run_ended(*batch, *run);
+  });
+  run->start();
+}
+
+void Forwarder::return_to_sender(std::shared_ptr<RoutedBatch> batch, Response response) const {
+  runtime::Executor& origin = batch->origin();
+  if (&origin == &engine_.loop()) return batch->sender().on_response(*batch, response);
+  origin.post([batch = std::move(batch), kept = copy_of(response)] {
+    batch->sender().on_response(*batch, view_of(kept));
+  });
+}
+
+void Forwarder::add_to_call(std::shared_ptr<RoutedBatch> batch) {
   const object::NodeId node = batch->destination().node.value();
   const std::string_view message = batch->message();
   if (message.size() >= kCallBytes) {
@@ -79,15 +130,15 @@ bool Forwarder::join(Call& call, std::shared_ptr<RoutedBatch> batch) {
     if (const auto claim = receipts().open(group, call.node)) {
       call.claims.push_back({*claim});
     } else if (receipts().expects_term(group)) {
-      receipts().ask_for_term(group, call.node, [self = std::move(batch)]() mutable {
-        RoutedBatch::return_to_origin(std::move(self), std::unexpected(CallFailure::not_sent));
+      receipts().ask_for_term(group, call.node, [this, batch = std::move(batch)]() mutable {
+        return_to_sender(std::move(batch), std::unexpected(CallFailure::not_sent));
       });
       return false;
     }
   }
   const bool has_claim = index < call.claims.size();
   if (has_claim) ++call.claims[index].open;
-  call.has_writes = call.has_writes || batch->has_writes();
+  call.has_writes = call.has_writes || batch->summary.has_writes();
   call.may_wait_for_script = call.may_wait_for_script || batch->may_wait_for_script();
   call.entries.push_back({std::move(batch), has_claim ? index + 1 : 0});
   return true;
@@ -102,7 +153,7 @@ void Forwarder::flush() {
 }
 
 void Forwarder::send_together(const std::shared_ptr<Call>& call) {
-  send(call, cluster::PeerService::forward_batches, std::exchange(call->body, {}));
+  start_call(call, cluster::PeerService::forward_batches, std::exchange(call->body, {}));
 }
 
 void Forwarder::send_alone(std::shared_ptr<RoutedBatch> batch) {
@@ -111,12 +162,12 @@ void Forwarder::send_alone(std::shared_ptr<RoutedBatch> batch) {
   if (!join(*call, std::move(batch))) return;
   RoutedBatch& only = *call->entries.front().batch;
   if (!call->claims.empty()) only.append_to_message(call->claims.front().claim.id);
-  send(call, call->claims.empty() ? forward_batch : forward_with_receipt, only.message());
+  start_call(call, call->claims.empty() ? forward_batch : forward_with_receipt, only.message());
 }
 
 // A call may fail at once. That is reported in a later task, because the turn may have ended.
-void Forwarder::send(const std::shared_ptr<Call>& call, cluster::PeerService service,
-                     std::string_view body) {
+void Forwarder::start_call(const std::shared_ptr<Call>& call, cluster::PeerService service,
+                           std::string_view body) {
   using cluster::CallTimeout;
   const auto done = [this, call, service](Response response) {
     if (!response && response.error() == CallFailure::not_sent) {
@@ -134,9 +185,9 @@ void Forwarder::send(const std::shared_ptr<Call>& call, cluster::PeerService ser
     return done(std::unexpected(CallFailure::not_sent));
   }
   auto timeout = call->may_wait_for_script ? CallTimeout::while_healthy(kScriptUs)
-                                           : CallTimeout::while_working(RoutedBatch::kTimeoutUs);
+                                           : CallTimeout::while_working(RetryQueue::kTimeoutUs);
   if (!call->has_writes && !cluster.seems_healthy(call->node)) {
-    timeout = CallTimeout::while_healthy(RoutedBatch::kUnhealthyTimeoutUs);
+    timeout = CallTimeout::while_healthy(RetryQueue::kUnhealthyTimeoutUs);
   }
   cluster.calls().call_in_parts(
       call->node, service, body, timeout,
@@ -166,16 +217,20 @@ void Forwarder::end_all(Call& call, Response response) {
 void Forwarder::end_batch(Call& call, size_t index, Response response) {
   auto [batch, claim] = std::move(call.entries[index]);
   if (batch == nullptr) return;
-  if (claim == 0) return RoutedBatch::return_to_origin(std::move(batch), response);
+  if (claim == 0) return return_to_sender(std::move(batch), response);
   Call::GroupClaim& shared = call.claims[claim - 1];
   const uint8_t flags = response ? object::ByteReader(*response).byte() : 0;
   if ((flags & kBatchOfOtherTerm) != 0) receipts().distrust(shared.claim);
   const bool is_lost = !response && response.error() == CallFailure::no_response;
   if (is_lost || (flags & kBatchInDoubt) != 0) [[unlikely]] {
-    receipts().recover(receipts().split(shared.claim, index),
-                       RoutedBatch::receipt_handler(std::move(batch), response));
+    auto recovered = [this, batch = std::move(batch), kept = copy_of(response)](
+                         std::optional<coordinator::RecordedReplies> replies) mutable {
+      if (replies) batch->set_receipt(*std::move(replies));
+      return_to_sender(std::move(batch), view_of(kept));
+    };
+    receipts().recover(receipts().split(shared.claim, index), std::move(recovered));
   } else {
-    RoutedBatch::return_to_origin(std::move(batch), response);
+    return_to_sender(std::move(batch), response);
   }
   if (--shared.open == 0) receipts().close(shared.claim);
 }

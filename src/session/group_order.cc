@@ -1,4 +1,4 @@
-#include "quorate/session/group_order.h"
+#include "session/group_order.h"
 
 #include <bit>
 

@@ -23,15 +23,16 @@ bool could_miss_moving_keys(const ShardEngine& engine, const CommandSpec& spec) 
 }
 
 // If the script or transaction publishes, its reply waits like that of PUBLISH.
-void run_publishing(Session& session, const Request& request) {
-  Outbox& outbox = session.engine().outbox();
+void run_publishing(Connection& connection, const Request& request) {
+  Outbox& outbox = connection.engine().outbox();
   const uint64_t added = outbox.added_messages();
   OutputBuffer out;
-  session.path().run_here(request, out);
+  connection.run_here(request, out);
   if (out.empty()) return;  // The reply is deferred.
-  if (outbox.added_messages() == added) return session.replies().tail().append(out.view());
+  if (outbox.added_messages() == added) return connection.replies().tail().append(out.view());
   outbox.when_delivered(
-      [finish = session.defer(Session::Messages::behind_reply), text = std::string(out.view()),
+      [finish = connection.defer(Connection::Messages::behind_reply),
+       text = std::string(out.view()),
        copies = outbox.needed_copies(request.quorums)](uint64_t, unsigned nodes) mutable {
         finish([&](ReplyWriter& reply) {
           if (nodes < copies) return reply.error(Outbox::kTooFewCopies);
@@ -42,32 +43,31 @@ void run_publishing(Session& session, const Request& request) {
 
 }  // namespace
 
-Dispatch run_keyless(Session& session, const Request& request) {
+Dispatch run_keyless(Connection& connection, RequestRouter& router, const Request& request) {
   const CommandSpec& spec = *request.spec;
-  ShardEngine& engine = session.engine();
-  ClientState& client = session.client();
-  RequestRouter& router = session.router();
+  ShardEngine& engine = connection.engine();
+  ClientState& client = connection.client();
   if (router.counts_receivers(spec)) return router.publish(request);
   if (runs_script(spec) && engine.clustered() && !client.is_internal &&
       engine.shard_cluster()->view()->has_one_coordinator()) {
     return router.send_keyless_script(request);
   }
-  if (session.replies().has_pending() && !may_overtake(spec, engine.clustered())) {
+  if (connection.replies().has_pending() && !may_overtake(spec, engine.clustered())) {
     return Dispatch::stop;
   }
   const bool stops_moves = could_miss_moving_keys(engine, spec);
   if (engine.clustered() && is_gathered(spec) && !stops_moves) [[unlikely]] {
     if (spec.has(command_flag::kWrite)) client.written.note_everywhere();
-    reply_from_cluster(engine, request, &client, session.defer());
+    reply_from_cluster(engine, request, &client, connection.defer());
   } else if (spec.changes_unnamed_keys() || stops_moves) {
     Request with_client = request;
     with_client.client = &client;
     router.run_over_shards(with_client, true);
   } else if (may_publish(spec) && !client.is_internal && engine.clustered()) {
-    if (session.replies().has_pending()) return Dispatch::stop;
-    run_publishing(session, request);
+    if (connection.replies().has_pending()) return Dispatch::stop;
+    run_publishing(connection, request);
   } else {
-    session.path().run_here(request, session.replies().tail());
+    connection.run_here(request);
   }
   return Dispatch::go_on;
 }

@@ -15,8 +15,6 @@
 #include "quorate/engine/database_move.h"
 #include "quorate/engine/promotion.h"
 #include "quorate/engine/shard_engine.h"
-#include "quorate/runtime/assert.h"
-#include "quorate/session/session_table.h"
 
 namespace quorate::redis {
 namespace {
@@ -38,30 +36,20 @@ std::string reason_in(std::string_view error) {
 
 }  // namespace
 
-Dispatch MultiExec::run(const Request& request) {
-  QUORATE_ASSERT(client_.transaction != nullptr);
+void MultiExec::refuse(const Request& request, std::string_view refusal) {
+  client_.transaction->failed = true;
+  if (is_exec(request))
+    return end("EXECABORT Transaction discarded because of: " + reason_in(refusal));
+  connection_.replies().tail().append(refusal);
+}
+
+void MultiExec::queue(const Request& request) {
   Transaction& transaction = *client_.transaction;
-  const bool ends = request.spec != nullptr && request.spec->code == CommandCode::exec;
-  OutputBuffer refusal;
-  if (!session_.path().check(request, refusal)) {
-    transaction.failed = true;
-    if (ends) {
-      end("EXECABORT Transaction discarded because of: " + reason_in(refusal.view()));
-    } else {
-      session_.replies().tail().append(refusal.view());
-    }
-    return Dispatch::go_on;
-  }
-  if (ends) {
-    const Dispatch next = exec(request);
-    if (next == Dispatch::go_on) ++engine_.statistics().calls[request.spec->id];
-    return next;
-  }
-  ReplyWriter reply(session_.replies().tail(), client_.protocol);
+  ReplyWriter reply(connection_.replies().tail(), client_.protocol);
   if (request.spec->code == CommandCode::watch) {
     reply.error("ERR WATCH inside MULTI is not allowed");
   } else if (!is_queued(*request.spec)) {
-    session_.path().run_here(request, session_.replies().tail());
+    connection_.run_here(request);
   } else if (!may_be_queued(*request.spec)) {
     transaction.failed = true;
     reply.error("ERR Command not allowed inside a transaction");
@@ -80,29 +68,21 @@ Dispatch MultiExec::run(const Request& request) {
       client_.db = selected_database(engine_, client_, request.args[1]).value_or(client_.db);
     }
   }
-  return Dispatch::go_on;
 }
 
-Dispatch MultiExec::exec(const Request& request) {
+bool MultiExec::seal() {
   if (client_.transaction->failed) {
     end("EXECABORT Transaction discarded because of previous errors.");
-    return Dispatch::go_on;
+    return false;
   }
   client_.transaction->commands.seal();
   client_.db = client_.transaction->db;
-  if (const std::string denial = denial_of_queued(); !denial.empty()) {
-    end("EXECABORT Transaction discarded because of: " + denial);
-    return Dispatch::go_on;
-  }
-  const ExecRequest whole(client_, request, engine_);
-  if (!session_.path().passes_pause(request, whole.may_write())) return Dispatch::stop;
-  const bool are_keys_moving = engine_.placement().is_changing();
-  if (are_keys_moving) {
-    const auto next = engine_.sessions().gate().intercept(
-        session_, whole.request(), whole.request().has_scripts || whole.is_about_all());
-    if (next == Dispatch::go_on) end({});
-    if (next) return *next;
-  }
+  const std::string denial = denial_of_queued();
+  if (!denial.empty()) end("EXECABORT Transaction discarded because of: " + denial);
+  return denial.empty();
+}
+
+MultiExec::Locks MultiExec::locks_for(const ExecRequest& whole) const {
   // Scripts may use any keys. But in a cluster the keys of every database but the first are stored
   // together, and a script for Redis Cluster must keep to one slot. A master's scripts need not.
   const bool colocated = engine_.clustered() && !client_.is_internal &&
@@ -115,23 +95,22 @@ Dispatch MultiExec::exec(const Request& request) {
   const bool cannot_speculate =
       engine_.clustered() && whole.request().has_scripts &&
       (client_.is_internal || std::ranges::any_of(client_.watched, was_absent));
-  if (whole.is_about_all() || cannot_speculate || (uses_any_keys && !is_routed)) {
-    if (session_.replies().has_pending()) return Dispatch::stop;
-    const bool locks_any_keys =
-        uses_any_keys || whole.locks_matches() || are_keys_moving || !engine_.clustered();
-    session_.router().run_over_shards(whole.request(), locks_any_keys);
-  } else if (session_.path().run_admitted(whole.request()) == Dispatch::stop) {
-    return Dispatch::stop;
-  }
+  if (!whole.is_about_all() && !cannot_speculate && (!uses_any_keys || is_routed))
+    return Locks::none;
+  const bool locks_any_keys = uses_any_keys || whole.locks_matches() ||
+                              engine_.placement().is_changing() || !engine_.clustered();
+  return locks_any_keys ? Locks::any_keys : Locks::named_keys;
+}
+
+void MultiExec::note_started(const ExecRequest& whole, const Request& exec) {
   if (whole.may_write()) engine_.spanning_writes().note(whole.request());
   const RequestCopies& commands = client_.transaction->commands;
   for (size_t i = 0; client_.tracking != nullptr && i < commands.size(); ++i) {
     Request command = commands.request(i);
-    command.origin = request.origin;
+    command.origin = exec.origin;
     engine_.tracking().remember(client_, command);
   }
   end({});
-  return Dispatch::go_on;
 }
 
 // Returns the error for the first queued command that may no longer run, or an empty string. The
@@ -163,7 +142,7 @@ void MultiExec::swap_databases(const DatabaseMove& move) {
 
 void MultiExec::end(const std::string& error) {
   if (!error.empty()) {
-    ReplyWriter(session_.replies().tail(), client_.protocol).error(error);
+    connection_.reply_error(error);
     engine_.statistics().count_error(error);
     client_.db = client_.transaction->db;
   }

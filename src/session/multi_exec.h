@@ -1,35 +1,52 @@
-// MultiExec handles the requests that a connection sends between MULTI and EXEC: it checks and
-// queues them, and at EXEC dispatches them as one request.
+// MultiExec queues the requests that a connection sends between MULTI and EXEC, and at EXEC routes
+// them as one request. RequestPath checks and admits the requests.
 //
 // The queue itself is ClientState::transaction, which commands use too, so a MultiExec lives only
 // for one request. Thread: the shard's.
 #pragma once
 
 #include <string>
+#include <string_view>
 
-#include "quorate/session/session.h"
+#include "quorate/dispatch/routing/multi_transaction.h"
+#include "quorate/engine/database_move.h"
+#include "quorate/session/connection.h"
 
 namespace quorate::redis {
 
 class MultiExec {
  public:
-  explicit MultiExec(Session& session)
-      : session_(session), engine_(session.engine()), client_(session.client()) {}
+  // REQUIRES, of all functions but swap_databases(): the client is in a transaction.
+  explicit MultiExec(Connection& connection)
+      : connection_(connection), engine_(connection.engine()), client_(connection.client()) {}
 
-  // REQUIRES: the client is in a transaction.
-  Dispatch run(const Request& request);
+  // Fails the transaction because a request has not passed its checks.
+  void refuse(const Request& request, std::string_view refusal);
+  // Queues a request other than EXEC, or runs it if it is not to be queued.
+  void queue(const Request& request);
+  // Closes the queue for EXEC. Returns false if that has ended the transaction with an error.
+  bool seal();
+  // If the transaction must take locks and cannot go to the coordinator of its keys, this says
+  // which keys it may use.
+  enum class Locks : uint8_t { none, named_keys, any_keys };
+  Locks locks_for(const ExecRequest& whole) const;
+  // Ends the transaction, which has started as `whole` for the request `exec`.
+  void note_started(const ExecRequest& whole, const Request& exec);
+  // Ends the transaction, and replies with `error` unless it is empty.
+  void end(const std::string& error);
   // Moves the watched keys and the queued commands, if there are any, after SWAPDB.
   void swap_databases(const DatabaseMove& move);
 
  private:
-  Dispatch exec(const Request& request);
   std::string denial_of_queued();
-  // Ends the transaction, and replies with `error` unless it is empty.
-  void end(const std::string& error);
 
-  Session& session_;
+  Connection& connection_;
   ShardEngine& engine_;
   ClientState& client_;
 };
+
+inline bool is_exec(const Request& request) {
+  return request.spec != nullptr && request.spec->code == CommandCode::exec;
+}
 
 }  // namespace quorate::redis

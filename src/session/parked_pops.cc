@@ -9,7 +9,6 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
-#include "quorate/session/session_table.h"
 
 #include "session/put_back.h"
 
@@ -165,8 +164,7 @@ void ParkedPops::close() {
 
 bool ParkedPops::may_run_now(const Request& request) const {
   const bool writes = request.spec->may_write();
-  return !engine_.sessions().pause().applies_to(writes) &&
-         !(writes && engine_.role().is_read_only()) &&
+  return !pause_.applies_to(writes) && !(writes && engine_.role().is_read_only()) &&
          (engine_.clustered() || request.keys.size() == 1 ||
           engine_.coordinator().ready(request.keys));
 }

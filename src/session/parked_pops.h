@@ -21,6 +21,7 @@
 
 #include "quorate/dispatch/listeners/key_waits.h"
 #include "quorate/dispatch/routing/batch_run.h"
+#include "quorate/session/client_pause.h"
 
 namespace quorate::redis {
 
@@ -50,7 +51,8 @@ class ParkedPops {
   using Notify = std::function<void(const Sender& to, PopRequest notice, uint64_t id)>;
   using Respond = std::move_only_function<void(std::string_view response)>;
 
-  ParkedPops(ShardEngine& engine, Notify notify) : engine_(engine), notify_(std::move(notify)) {}
+  ParkedPops(ShardEngine& engine, const ClientPause& pause, Notify notify)
+      : engine_(engine), pause_(pause), notify_(std::move(notify)) {}
 
   // `fields` are the rest of the request.
   void serve(const Sender& from, PopRequest kind, uint64_t id, std::string_view fields,
@@ -97,6 +99,7 @@ class ParkedPops {
   uint64_t now_us() const;
 
   ShardEngine& engine_;
+  const ClientPause& pause_;
   const Notify notify_;
   std::map<uint64_t, PopRef> pops_;
   bool is_closed_ = false;

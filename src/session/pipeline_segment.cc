@@ -6,8 +6,9 @@
 #include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/transactions/pending_replies.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/session/restore_requests.h"
 
-#include "session/pipeline.h"
+#include "session/destinations.h"
 
 namespace quorate::redis {
 namespace {
@@ -24,18 +25,18 @@ std::span<const Request> leading_reads(std::span<const Request> requests) {
 
 bool PipelineSegment::add(const Request& request) {
   const size_t bytes = request_bytes_max(request);
-  const bool has_pieces = request.spec->restores && session_->restores().applies_to(request);
+  const bool has_pieces = RestoreRequests::applies_to(engine_, request);
   if (!may_join_prefix(request) || has_pieces || copies_.size() == kSegmentRequestsMax ||
       copies_.encoded().size() + bytes > kSegmentBytesMax) {
     return false;
   }
   copies_.add(request);
-  places_.push_back(&session_->reserve_in_flight(bytes));
+  places_.push_back(&connection_->reserve_in_flight(bytes));
   return true;
 }
 
 // The work for requests beyond the prefix is wasted, so the window follows the prefixes' lengths.
-runtime::Async<void> PipelineSegment::run() {
+runtime::Async<bool> PipelineSegment::run() {
   copies_.seal();
   std::vector<Request> requests;
   requests.reserve(copies_.size());
@@ -48,9 +49,9 @@ runtime::Async<void> PipelineSegment::run() {
         co_await run_prefix(rest.first(std::min(window, rest.size())));
     if (replies.empty()) replies = co_await send_batch(same_destination(rest), next);
     window = std::max(2 * replies.size(), window / 2);
-    for (const std::string& reply : replies) session_->router().replied(*places_[next++], reply);
+    for (const std::string& reply : replies) connection_->complete(*places_[next++], reply);
   }
-  session_->router().segment_ended(has_several_groups);
+  co_return has_several_groups;
 }
 
 PipelineSegment::Requests PipelineSegment::same_destination(Requests requests) const {
@@ -73,10 +74,10 @@ PrefixReplies PipelineSegment::run_prefix(Requests requests) {
   const bool is_stable = view.may_discard_writes() && !engine_.placement().is_changing();
   if (is_stable && writing_batches(requests) == kBatchesPerTransaction) {
     std::vector<std::string> replies =
-        co_await commit_prefix(engine_, requests, session_->limits().reply_budget());
+        co_await commit_prefix(engine_, requests, connection_->limits().reply_budget());
     for (const Request& request : requests.first(replies.size())) {
       if (request.spec->may_write())
-        session_->client().written.note(WrittenSlots::kCoordinator, request.keys[0].slot);
+        connection_->client().written.note(WrittenSlots::kCoordinator, request.keys[0].slot);
     }
     co_return replies;
   }
@@ -87,13 +88,13 @@ PrefixReplies PipelineSegment::run_prefix(Requests requests) {
 
 PrefixReplies PipelineSegment::send_batch(Requests requests, size_t first) {
   PendingReplies replies(requests.size());
-  const auto pipeline = std::make_shared<Pipeline>(session_);
-  RoutedBatch& batch = pipeline->batch_to(coordinator_of(engine_, requests.front()));
-  if (batch.destination().node) engine_.statistics().forwarded_commands += requests.size();
+  const auto pipeline = std::make_shared<Pipeline>(pipeline_, Pipeline::Receipts::wanted);
+  const Destination to = coordinator_of(engine_, requests.front());
+  if (to.node) engine_.statistics().forwarded_commands += requests.size();
   for (size_t i = 0; i < requests.size(); ++i) {
-    pipeline->add(batch, requests[i], {places_[first + i], replies.sink(i)});
+    pipeline->add(requests[i], to, {places_[first + i], replies.sink(i)});
   }
-  session_->router().send_batches();
+  pipeline->flush();
   co_await replies.receive();
   co_return std::move(replies.all());
 }

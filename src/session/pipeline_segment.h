@@ -16,18 +16,23 @@
 
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/dispatch/transactions/ordered_prefix.h"
-#include "quorate/session/session.h"
+#include "quorate/session/connection.h"
+
+#include "session/pipeline.h"
 
 namespace quorate::redis {
 
 class PipelineSegment {
  public:
-  explicit PipelineSegment(std::shared_ptr<Session> session)
-      : session_(std::move(session)), engine_(session_->engine()) {}
+  PipelineSegment(Connection& connection, Pipeline& pipeline)
+      : connection_(connection.shared_from_this()),
+        engine_(connection.engine()),
+        pipeline_(pipeline) {}
 
   // Returns false if the request must follow the segment instead.
   bool add(const Request& request);
-  runtime::Async<void> run();
+  // Returns whether the requests had several destinations.
+  runtime::Async<bool> run();
 
  private:
   using Requests = std::span<const Request>;
@@ -38,8 +43,9 @@ class PipelineSegment {
   // `first` is the index of the first request in the segment.
   PrefixReplies send_batch(Requests requests, size_t first);
 
-  const std::shared_ptr<Session> session_;
+  const std::shared_ptr<Connection> connection_;
   ShardEngine& engine_;
+  Pipeline& pipeline_;
   RequestCopies copies_;
   std::vector<PendingReply*> places_;
 };

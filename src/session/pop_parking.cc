@@ -31,8 +31,9 @@ struct PopMessage {
 
 }  // namespace
 
-PopParking::PopParking(ShardEngine& engine)
-    : engine_(engine), parked_(engine, [this](const auto& to, PopRequest notice, uint64_t id) {
+PopParking::PopParking(ShardEngine& engine, const ClientPause& pause)
+    : engine_(engine),
+      parked_(engine, pause, [this](const auto& to, PopRequest notice, uint64_t id) {
         send(to, notice, id, {}, [this, id](std::string_view response) {
           // A call can fail at once, while the command that sends the notice is still running.
           if (response != kStillWaits)

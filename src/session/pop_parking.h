@@ -37,7 +37,7 @@ class PopParking {
   };
   using Done = std::move_only_function<void(Result)>;
 
-  explicit PopParking(ShardEngine& engine);
+  PopParking(ShardEngine& engine, const ClientPause& pause);
 
   // REQUIRES: `calls` outlives this object.
   void serve(cluster::PeerCalls& calls);

@@ -1,19 +1,14 @@
 #include "quorate/session/request_path.h"
 
-#include <functional>
 #include <memory>
 #include <optional>
-#include <utility>
 
 #include "quorate/dispatch/colocation/spanning_writes.h"
 #include "quorate/dispatch/listeners/tracking.h"
-#include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/sort_script.h"
 #include "quorate/engine/shard_engine.h"
-#include "quorate/protocol/resp/error_reply.h"
-#include "quorate/session/session_table.h"
 
 #include "session/blocking_pop.h"
 #include "session/client_user.h"
@@ -22,12 +17,11 @@
 
 namespace quorate::redis {
 
-RequestPath::RequestPath(Session& session, ShardEngine& engine, ClientState& client)
-    : session_(session),
-      engine_(engine),
-      table_(engine.sessions()),
-      runner_(engine.runner()),
-      client_(client) {}
+RequestPath::RequestPath(Connection& connection, const Services& services)
+    : connection_(connection),
+      engine_(connection.engine()),
+      client_(connection.client()),
+      services_(services) {}
 
 // A transaction has one origin for all its commands. If it has a CLIENT CACHING, that may ask for
 // the reads of a later script.
@@ -47,72 +41,41 @@ uint64_t RequestPath::tracking_origin(const Request& request) const {
 }
 
 Dispatch RequestPath::run(const Request& request) {
-  if (table_.definitions().is_running() && needs_definitions(request, client_)) [[unlikely]] {
-    session_.block();
-    table_.definitions().add(session_.shared_from_this());
-    return Dispatch::stop;
-  }
-  if (client_.tracking != nullptr && !engine_.tracking().covers(request)) [[unlikely]] {
-    session_.block();
-    engine_.tracking().cover_all([self = session_.shared_from_this()] { self->unblock(); });
-    return Dispatch::stop;
-  }
+  if (!is_ready_to_check(request)) return Dispatch::stop;
   if (client_.transaction != nullptr) [[unlikely]]
-    return MultiExec(session_).run(request);
-  if (!check(request, session_.replies().tail())) return Dispatch::go_on;
+    return run_in_multi(request);
+  if (!check(request, connection_.replies().tail())) return Dispatch::go_on;
   if (!passes_pause(request, request.spec->may_write())) return Dispatch::stop;
   if (engine_.placement().is_changing()) [[unlikely]] {
-    if (const std::optional<Dispatch> next = table_.gate().intercept(session_, request))
-      return *next;
+    if (const auto next = services_.gate.intercept(connection_, request)) return *next;
   }
-  const Dispatch next = run_admitted(request);
+  const Dispatch next = start(request);
   if (request.keys.size() > 1 && next != Dispatch::stop) engine_.spanning_writes().note(request);
   return next;
 }
 
-bool RequestPath::is_exempt_from_pause(const Request& request) const {
-  if (!table_.pause().exempts(request)) return false;
-  if (client_.transaction == nullptr) return true;
-  const RequestCopies& queued = client_.transaction->commands;
-  for (size_t i = 0; i < queued.size(); ++i) {
-    if (!table_.pause().exempts(queued.request(i))) return false;
+void RequestPath::run_malformed(const Request& request) {
+  if (check(request, connection_.replies().tail())) connection_.run_here(request);
+}
+
+// ---- check
+
+// Returns false, and blocks the connection, while the node may have outdated users, or while other
+// nodes do not yet report the changes that the client's cache would need.
+bool RequestPath::is_ready_to_check(const Request& request) {
+  if (services_.definitions.is_running() && needs_definitions(request, client_)) [[unlikely]] {
+    services_.definitions.hold(connection_);
+    return false;
+  }
+  if (client_.tracking != nullptr && !engine_.tracking().covers(request)) [[unlikely]] {
+    connection_.block();
+    engine_.tracking().cover_all([self = connection_.shared_from_this()] { self->unblock(); });
+    return false;
   }
   return true;
 }
 
-bool RequestPath::passes_pause(const Request& request, bool writes) {
-  if (table_.pause().applies_to(writes) && !is_exempt_from_pause(request)) [[unlikely]] {
-    session_.block();
-    table_.pause().add(session_.shared_from_this());
-    return false;
-  }
-  if (writes && !table_.turn_limit().has_room()) [[unlikely]] {
-    session_.wait_for_turn();
-    return false;
-  }
-  return true;
-}
-
-Dispatch RequestPath::run_admitted(const Request& request) {
-  client_.last_command = request.spec;
-  if (session_.has_too_much_in_flight()) return Dispatch::stop;
-  if (request.keys.empty()) return run_keyless(session_, request);
-  if (is_sort(*request.spec)) [[unlikely]] {
-    if (const SortScript script(request, engine_); script) return run_admitted(script.request());
-  }
-  if (request.spec->pops_first ||
-      request.spec->has(command_flag::kBlocking | command_flag::kMigrates)) [[unlikely]] {
-    if (!request.spec->has(command_flag::kMigrates))
-      return BlockingPop::dispatch(session_, request);
-    Request without_keys = request;
-    without_keys.keys = {};
-    return run_keyless(session_, without_keys);
-  }
-  if (engine_.clustered()) [[unlikely]]
-    return session_.router().run_in_cluster(request);
-  return session_.router().run_on_lone_node(request);
-}
-
+// Returns false, and writes the error to `out`, if the client may not run the request.
 bool RequestPath::check(const Request& request, OutputBuffer& out) {
   if (request.spec != nullptr && request.spec->arity_fits(request.args.size()) &&
       client_.restricted_as == 0 && !request.spec->has(command_flag::kProtected) &&
@@ -122,40 +85,92 @@ bool RequestPath::check(const Request& request, OutputBuffer& out) {
   return passes_checks(engine_, client_, request, out);
 }
 
-void RequestPath::run_here(const Request& request, OutputBuffer& out) {
-  std::function<Finish()> deferred;
-  if (request.keys.empty() || request.spec->has(command_flag::kNoMandatoryKeys)) {
-    deferred = [this, reads = client_.tracking != nullptr && runs_script(*request.spec)] {
-      return counting_errors(
-          session_.defer(reads ? Session::Messages::behind_reply : Session::Messages::at_once));
-    };
+// ---- admit
+
+// Returns false, and blocks the connection, during a pause or while the turn's journal batch is
+// full.
+bool RequestPath::passes_pause(const Request& request, bool writes) {
+  if (services_.pause.applies_to(writes) && !is_exempt_from_pause(request)) [[unlikely]] {
+    services_.pause.hold(connection_);
+    return false;
   }
-  const bool writes = request.spec->may_write();
-  if (writes) runner_.prepare_journal(request);
-  if (session_.limits().enabled()) [[unlikely]] {
-    session_.limits().run_within_limits(request, out, std::move(deferred));
-  } else {
-    runner_.run(request, out, &client_, std::move(deferred));
+  if (writes && !services_.turn_limit.has_room()) [[unlikely]] {
+    connection_.block();
+    services_.turn_limit.wait([self = connection_.shared_from_this()] { self->unblock_at_once(); });
+    return false;
   }
-  if (writes) client_.written.note_everywhere();  // This matters once the node has peers.
-  if (writes || (engine_.coordinator().syncs_always() && request.spec->uses_data())) {
-    session_.hold_replies_until(engine_.store().journal().end_position());
-  }
-  if (request.spec->has(command_flag::kNoAuth)) session_.update_limits();
+  return true;
 }
 
-// Counts the error if the deferred reply is one. CommandRunner counts those of immediate replies.
-Finish RequestPath::counting_errors(Finish finish) {
-  return [self = session_.shared_from_this(), finish = std::make_shared<Finish>(std::move(finish))](
-             const std::function<void(ReplyWriter&)>& write) {
-    (*finish)([&](ReplyWriter& reply) {
-      const size_t begin = reply.buffer().size();
-      write(reply);
-      const std::string_view text = reply.buffer().view().substr(begin);
-      if (text.starts_with('-') && !is_cluster_error(code_in_reply(text)))
-        self->engine().statistics().count_error(text.substr(1));
-    });
-  };
+bool RequestPath::is_exempt_from_pause(const Request& request) const {
+  if (!services_.pause.exempts(request)) return false;
+  if (client_.transaction == nullptr) return true;
+  const RequestCopies& queued = client_.transaction->commands;
+  for (size_t i = 0; i < queued.size(); ++i) {
+    if (!services_.pause.exempts(queued.request(i))) return false;
+  }
+  return true;
+}
+
+// ---- start
+
+Dispatch RequestPath::start(const Request& request) {
+  const CommandSpec& spec = *request.spec;
+  client_.last_command = &spec;
+  if (connection_.has_too_much_in_flight()) return Dispatch::stop;
+  if (request.keys.empty()) return run_keyless(connection_, router_, request);
+  if (is_sort(spec)) [[unlikely]] {
+    if (const SortScript script(request, engine_); script) return start(script.request());
+  }
+  if (spec.pops_first || spec.has(command_flag::kBlocking | command_flag::kMigrates)) [[unlikely]] {
+    if (!spec.has(command_flag::kMigrates)) {
+      return BlockingPop::dispatch(
+          {connection_, router_, services_.pause, services_.parking, blocking_pop_}, request);
+    }
+    Request without_keys = request;
+    without_keys.keys = {};
+    return run_keyless(connection_, router_, without_keys);
+  }
+  if (engine_.clustered()) [[unlikely]]
+    return router_.run_in_cluster(request);
+  return router_.run_on_lone_node(request);
+}
+
+// ---- MULTI
+
+Dispatch RequestPath::run_in_multi(const Request& request) {
+  OutputBuffer refusal;
+  if (!check(request, refusal)) {
+    MultiExec(connection_).refuse(request, refusal.view());
+  } else if (!is_exec(request)) {
+    MultiExec(connection_).queue(request);
+  } else {
+    if (exec(request) == Dispatch::stop) return Dispatch::stop;
+    ++engine_.statistics().calls[request.spec->id];
+  }
+  return Dispatch::go_on;
+}
+
+// The queued commands are admitted and started as one request.
+Dispatch RequestPath::exec(const Request& request) {
+  MultiExec multi(connection_);
+  if (!multi.seal()) return Dispatch::go_on;
+  const ExecRequest whole(client_, request, engine_);
+  if (!passes_pause(request, whole.may_write())) return Dispatch::stop;
+  if (engine_.placement().is_changing()) {
+    const bool uses_any_keys = whole.request().has_scripts || whole.is_about_all();
+    const auto next = services_.gate.intercept(connection_, whole.request(), uses_any_keys);
+    if (next == Dispatch::go_on) multi.end({});
+    if (next) return *next;
+  }
+  if (const MultiExec::Locks locks = multi.locks_for(whole); locks != MultiExec::Locks::none) {
+    if (connection_.replies().has_pending()) return Dispatch::stop;
+    router_.run_over_shards(whole.request(), locks == MultiExec::Locks::any_keys);
+  } else if (start(whole.request()) == Dispatch::stop) {
+    return Dispatch::stop;
+  }
+  multi.note_started(whole, request);
+  return Dispatch::go_on;
 }
 
 }  // namespace quorate::redis

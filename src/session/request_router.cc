@@ -23,28 +23,19 @@
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/assert.h"
-#include "quorate/session/session.h"
-#include "quorate/session/session_table.h"
 
-#include "session/cluster_errors.h"
-#include "session/direct_requests.h"
+#include "session/destinations.h"
 #include "session/pipeline.h"
 #include "session/pipeline_segment.h"
 
 namespace quorate::redis {
 namespace {
 
-size_t bytes_of_arguments(const Request& request) {
-  size_t bytes = 0;
-  for (const std::string_view arg : request.args) bytes += arg.size();
-  return bytes;
-}
-
 // Intercepts the internal reply to WATCH, which is an array of the keys' versions. It stores the
 // versions in the client's state and passes OK on.
 class WatchedVersions : public ReplySink {
  public:
-  // REQUIRES: `place` keeps the client's session alive.
+  // REQUIRES: `place` keeps the client's connection alive.
   WatchedVersions(ClientState& client, const Request& request, std::shared_ptr<ReplySink> place)
       : client_(client), place_(std::move(place)), db_(client_.db) {
     for (const object::Key& key : request.keys) keys_.push_back({key.db, std::string(key.name)});
@@ -69,44 +60,30 @@ class WatchedVersions : public ReplySink {
 };
 
 // Sends the request to the coordinator of its first key, in a batch of its own.
-void send_separately(Session& session, const Request& request, std::shared_ptr<ReplySink> sink,
-                     Pipeline::Receipts receipts) {
-  const auto pipeline = std::make_shared<Pipeline>(session.shared_from_this(), receipts);
-  pipeline->add(pipeline->batch_to(coordinator_of(session.engine(), request)), request,
-                {nullptr, std::move(sink)});
+void send_separately(ShardEngine& engine, Pipeline& root, const Request& request,
+                     std::shared_ptr<ReplySink> sink, Pipeline::Receipts receipts) {
+  const auto pipeline = std::make_shared<Pipeline>(root, receipts);
+  pipeline->add(request, coordinator_of(engine, request), {nullptr, std::move(sink)});
+  pipeline->flush();
 }
 
 }  // namespace
 
-// Receives the reply to a request for which the session is blocked.
-class RequestRouter::BlockingSink : public ReplySink {
- public:
-  explicit BlockingSink(std::shared_ptr<Session> session)
-      : session_(std::move(session)), reply_(session_->reserve_in_flight(0)) {
-    session_->block();
-  }
-  void replied(std::string_view reply) override {
-    reply_.bytes.append(reply);
-    session_->reply_done(reply_);
-    session_->unblock();
-  }
-  std::shared_ptr<ReplyBudget> budget() override { return session_->limits().reply_budget(); }
-
- private:
-  std::shared_ptr<Session> session_;
-  PendingReply& reply_;
-};
-
-RequestRouter::RequestRouter(Session& session, ShardEngine& engine, ClientState& client,
-                             ReplyQueue& replies)
-    : session_(session), engine_(engine), client_(client), replies_(replies) {}
+RequestRouter::RequestRouter(Connection& connection, const RoutingServices& services)
+    : connection_(connection),
+      engine_(connection.engine()),
+      client_(connection.client()),
+      replies_(connection.replies()),
+      pipeline_(std::make_shared<Pipeline>(
+          connection, services,
+          [this](const Request& request, auto sink) { run_alone(request, std::move(sink)); })) {}
 
 RequestRouter::~RequestRouter() = default;
 
 void RequestRouter::run_over_shards(const Request& request, bool any_keys) {
   QUORATE_ASSERT(!replies_.has_pending());
   if (request.spec->has(command_flag::kWrite)) client_.written.note_everywhere();
-  std::shared_ptr<ReplySink> place = std::make_shared<BlockingSink>(session_.shared_from_this());
+  std::shared_ptr<ReplySink> place = connection_.defer_to_sink();
   if (request.spec->on_connection_shard) {
     place = std::make_shared<WatchedVersions>(client_, request, std::move(place));
   }
@@ -115,23 +92,26 @@ void RequestRouter::run_over_shards(const Request& request, bool any_keys) {
 
 Dispatch RequestRouter::run_on_lone_node(const Request& request) {
   const CommandSpec& spec = *request.spec;
-  if (replies_.has_pending() && must_wait(request)) return Dispatch::stop;
-  if (spec.restores && session_.restores().applies_to(request)) [[unlikely]]
-    return session_.restores().run(request);
+  if (replies_.has_pending() && (has_segment_ || pipeline_->is_retrying() ||
+                                 pipeline_->order().must_wait_on_lone_node(request))) {
+    return Dispatch::stop;
+  }
+  if (RestoreRequests::applies_to(engine_, request)) [[unlikely]]
+    return restores_.run(request);
   if (spec.has(command_flag::kNoMandatoryKeys)) [[unlikely]] {
     // A script moves to the owner of its keys by itself (script_commands.cc).
     if (replies_.has_pending()) return Dispatch::stop;
-    session_.path().run_here(request, replies_.tail());
+    connection_.run_here(request);
     return Dispatch::go_on;
   }
   if (spec.transfers_value || follows_links(request)) [[unlikely]]
     return run_with_links(request);
   if (engine_.coordinator().ready(request.keys)) [[likely]] {
-    session_.path().run_here(request, replies_.tail());
+    connection_.run_here(request);
     return Dispatch::go_on;
   }
   if (request.keys.size() == 1 && !spec.on_connection_shard) {
-    send_to_shard(request, engine_.coordinator().shard_of(request.keys[0].slot));
+    pipeline_->start_on_shard(request);
     return Dispatch::go_on;
   }
   if (replies_.has_pending()) return Dispatch::stop;
@@ -147,51 +127,13 @@ Dispatch RequestRouter::run_with_links(const Request& request) {
       !(request.spec->transfers_value && transfers_large_value(engine_, request))) {
     OutputBuffer& out = replies_.tail();
     const size_t begin = out.size();
-    session_.path().run_here(request, out);
+    connection_.run_here(request, out);
     if (out.size() < begin || !lacks_links(request, out.view().substr(begin))) [[likely]]
       return Dispatch::go_on;
     out.truncate(begin);
   }
   run_over_shards(request);
   return Dispatch::go_on;
-}
-
-// The receiving shard keeps the order of requests. A request that waits for this shard's own disk
-// is sent at once, so that no later one can overtake it.
-void RequestRouter::send_to_shard(const Request& request, unsigned shard) {
-  if (request.spec->may_write()) client_.written.note_everywhere();
-  const std::shared_ptr<Pipeline> owner = open_pipeline();
-  const Destination to{{}, shard};
-  PendingReply& place = session_.reserve_in_flight(bytes_of_arguments(request));
-  if (shard == engine_.shard()) {
-    auto batch = pipeline_->make_batch(to);
-    pipeline_->add(*batch, request, {&place});
-    return RoutedBatch::send(std::move(batch));
-  }
-  pipeline_->add(pipeline_->batch_to(to), request, {&place});
-  ++engine_.statistics().forwarded_commands;
-}
-
-std::shared_ptr<Pipeline> RequestRouter::open_pipeline() {
-  if (pipeline_ != nullptr) return nullptr;
-  auto pipeline = std::make_shared<Pipeline>(session_.shared_from_this());
-  pipeline_ = pipeline.get();
-  return pipeline;
-}
-
-bool RequestRouter::is_paused() const {
-  return pipeline_ != nullptr && pipeline_->is_paused() && uncommitted_.requests == 0;
-}
-
-bool RequestRouter::must_wait(const Request& request) const {
-  return has_segment_ || (pipeline_ != nullptr && (pipeline_->has_requests_of_cluster() ||
-                                                   pipeline_->has_writes_before(request)));
-}
-
-BatchId RequestRouter::next_batch_id() {
-  while (last_batch_.connection == 0) last_batch_.connection = engine_.random().next();
-  ++last_batch_.sequence;
-  return last_batch_;
 }
 
 bool RequestRouter::counts_receivers(const CommandSpec& spec) const {
@@ -201,27 +143,25 @@ bool RequestRouter::counts_receivers(const CommandSpec& spec) const {
 
 Dispatch RequestRouter::publish(const Request& request) {
   // Only direct requests and those in batches begin while an earlier PUBLISH waits for its reply.
-  const bool has_such_requests = pipeline_ != nullptr || uncommitted_.requests != 0;
+  const bool has_such_requests = pipeline_->is_retrying() || !pipeline_->order().empty();
   if (publishes_ == 0 ? replies_.has_pending() : has_such_requests) return Dispatch::stop;
-  ++publishes_;
+  size_t bytes = 0;
+  for (const std::string_view arg : request.args) bytes += arg.size();
   // The client's own messages follow its reply.
-  PendingReply& place = session_.reserve_in_flight(bytes_of_arguments(request));
-  publish_through_outbox(request, place);
-  return Dispatch::go_on;
-}
-
-void RequestRouter::publish_through_outbox(const Request& request, PendingReply& place) {
+  PendingReply& place = connection_.reserve_in_flight(bytes);
   const cluster::ClusterView& view = engine_.cluster().view();
   const unsigned copies = engine_.outbox().needed_copies(request.quorums);
   if (view.healthy_members() < copies &&
       std::ranges::count_if(view.members(), &cluster::ClusterView::Node::responds) < copies) {
-    --publishes_;
-    return replied(place, "-NOQUORUM too few nodes can be reached to publish the message\r\n");
+    connection_.complete(place,
+                         "-NOQUORUM too few nodes can be reached to publish the message\r\n");
+    return Dispatch::go_on;
   }
-  session_.path().run_here(request, place.bytes);
+  ++publishes_;
+  connection_.run_here(request, place.bytes);
   place.bytes.clear();
-  engine_.outbox().when_delivered([this, session = session_.shared_from_this(), &place, copies](
-                                      uint64_t receivers, unsigned nodes) {
+  engine_.outbox().when_delivered([this, connection = connection_.shared_from_this(), &place,
+                                   copies](uint64_t receivers, unsigned nodes) {
     --publishes_;
     ReplyWriter reply(place.bytes, 2);
     if (nodes < copies) {
@@ -229,22 +169,26 @@ void RequestRouter::publish_through_outbox(const Request& request, PendingReply&
     } else {
       reply.integer(static_cast<int64_t>(receivers));
     }
-    session->reply_done(place);
+    connection->complete(place);
   });
+  return Dispatch::go_on;
 }
 
-void RequestRouter::drop_batches() {
-  batches_.clear();
+void RequestRouter::flush() {
+  if (segment_ != nullptr) [[unlikely]]
+    engine_.coroutines().start(run_segment(std::move(segment_)));
+  pipeline_->flush();
+}
+
+void RequestRouter::drop() {
+  restores_.abort();
+  pipeline_->drop();
   segment_ = nullptr;
 }
 
-void RequestRouter::send_filled_batches() {
-  if (segment_ != nullptr) engine_.coroutines().start(std::exchange(segment_, nullptr));
-  auto filled = std::exchange(batches_, {});
-  for (auto& batch : filled) RoutedBatch::send(std::move(batch));
-  filled.clear();
-  if (batches_.empty()) batches_ = std::move(filled);  // This reuses the allocation.
-}
+bool RequestRouter::is_paused() const { return pipeline_->is_paused(); }
+
+bool RequestRouter::is_stalled() const { return has_segment_ || pipeline_->is_stalled(); }
 
 // A read runs as on a lone node if this shard coordinates its keys or holds read leases on them,
 // none of them has a write in flight, and it overtakes no earlier request of its connection.
@@ -254,8 +198,7 @@ bool RequestRouter::can_read_locally(const Request& request) const {
       spec.has(command_flag::kNoMandatoryKeys) || spec.on_coordinator || follows_links(request)) {
     return false;
   }
-  if (pipeline_ != nullptr && pipeline_->must_precede(request)) return false;
-  if (would_overtake_uncommitted(request)) return false;
+  if (!pipeline_->order().may_read_here(request)) return false;
   const coordinator::Admission& admission = engine_.shard_cluster()->admission();
   const auto is_here = [&](const object::Key& key) {
     return admission.is_current(key, coordinator::Admission::Certainty::to_reply);
@@ -265,7 +208,7 @@ bool RequestRouter::can_read_locally(const Request& request) const {
 
 Dispatch RequestRouter::run_in_cluster(const Request& request) {
   QUORATE_ASSERT(engine_.clustered());
-  group_order_.update(engine_, client_, request);
+  pipeline_->group_order().update(engine_, client_, request);
   if (is_stalled()) {
     return segment_ != nullptr && segment_->add(request) ? Dispatch::go_on : Dispatch::stop;
   }
@@ -274,18 +217,25 @@ Dispatch RequestRouter::run_in_cluster(const Request& request) {
     if (const auto moved = moved_reply(*engine_.shard_cluster(), client_, request,
                                        engine_.settings().endpoint_type);
         moved && !asking) {
-      ReplyWriter(replies_.tail(), client_.protocol).error(*moved);
+      connection_.reply_error(*moved);
       return Dispatch::go_on;
     }
   }
-  if (request.spec->on_connection_shard) return watch_in_cluster(request);
-  if (request.spec->restores && session_.restores().applies_to(request)) [[unlikely]]
-    return session_.restores().run(request);
-  if (can_read_locally(request)) {
-    session_.path().run_here(request, replies_.tail());
+  if (request.spec->on_connection_shard) [[unlikely]] {
+    // This is WATCH. EXEC needs the versions, so the connection waits for them.
+    if (replies_.has_pending()) return Dispatch::stop;
+    send_parts(request,
+               std::make_shared<WatchedVersions>(client_, request, connection_.defer_to_sink()));
     return Dispatch::go_on;
   }
-  if (group_order_.expects_several_groups() && begins_segment(request)) return Dispatch::go_on;
+  if (RestoreRequests::applies_to(engine_, request)) [[unlikely]]
+    return restores_.run(request);
+  if (can_read_locally(request)) {
+    connection_.run_here(request);
+    return Dispatch::go_on;
+  }
+  if (pipeline_->group_order().expects_several_groups() && begins_segment(request))
+    return Dispatch::go_on;
   if (request.spec->quorums == nullptr) [[likely]]
     return send_to_owners(request);
   Request own = request;
@@ -295,25 +245,17 @@ Dispatch RequestRouter::run_in_cluster(const Request& request) {
 
 bool RequestRouter::begins_segment(const Request& request) {
   if (request.successors == Successors::none || replies_.has_pending()) return false;
-  auto segment = std::make_unique<PipelineSegment>(session_.shared_from_this());
+  auto segment = std::make_unique<PipelineSegment>(connection_, *pipeline_);
   has_segment_ = segment->add(request);
   if (has_segment_) segment_ = std::move(segment);
   return has_segment_;
 }
 
-void RequestRouter::segment_ended(bool had_several_groups) {
+// The segment keeps the connection alive, and with it this router.
+runtime::Async<void> RequestRouter::run_segment(std::unique_ptr<PipelineSegment> segment) {
+  const bool had_several_groups = co_await segment->run();
   has_segment_ = false;
-  group_order_.set_had_several_groups(had_several_groups);
-}
-
-Dispatch RequestRouter::wait_for_other_group() {
-  group_order_.set_had_several_groups(true);
-  return Dispatch::stop;
-}
-
-bool RequestRouter::follows_all_groups(const Request& request) const {
-  return group_order_.is_kept() || leaves_its_group(engine_, request) ||
-         request.spec->group.subject == Subject::transaction;
+  pipeline_->group_order().set_had_several_groups(had_several_groups);
 }
 
 Dispatch RequestRouter::send_keyless_script(const Request& request) {
@@ -329,27 +271,22 @@ Dispatch RequestRouter::send_to_owners(const Request& request) {
   if (!fits_into_batch(engine_, request)) [[unlikely]] {
     if (replies_.has_pending()) return Dispatch::stop;
     if (!request.spec->per_key.empty() && !SplitRequest::divides(request)) {
-      ReplyWriter(replies_.tail(), client_.protocol).error(wrong_arity_text(*request.spec));
+      connection_.reply_error(wrong_arity_text(*request.spec));
     } else {
-      run_alone(request, std::make_shared<BlockingSink>(session_.shared_from_this()));
+      run_alone(request, connection_.defer_to_sink());
     }
     return Dispatch::go_on;
   }
   if (publishes_ != 0 && may_publish(*request.spec)) return Dispatch::stop;
-  if (run_directly(request)) return Dispatch::go_on;
-  if (would_overtake_uncommitted(request)) return wait_for_other_group();
-  const std::shared_ptr<Pipeline> owner = open_pipeline();
-  RoutedBatch* const batch = pipeline_->batch_for(request);
-  if (batch == nullptr) return wait_for_other_group();
-  PendingReply& place = session_.reserve_in_flight(bytes_of_arguments(request));
-  if (batch->destination().node) ++engine_.statistics().forwarded_commands;
-  pipeline_->add(*batch, request, {&place});
-  return Dispatch::go_on;
+  if (pipeline_->start(request)) return Dispatch::go_on;
+  pipeline_->group_order().set_had_several_groups(true);
+  return Dispatch::stop;
 }
 
 void RequestRouter::send(const Request& request, std::shared_ptr<ReplySink> sink) {
   if (engine_.clustered() && fits_into_batch(engine_, request)) {
-    return send_separately(session_, request, std::move(sink), Pipeline::Receipts::wanted);
+    return send_separately(engine_, *pipeline_, request, std::move(sink),
+                           Pipeline::Receipts::wanted);
   }
   run_alone(request, std::move(sink));
 }
@@ -359,7 +296,8 @@ void RequestRouter::run_alone(const Request& request, std::shared_ptr<ReplySink>
   if (runs_script(*request.spec)) {
     using enum Pipeline::Receipts;
     const bool has_receipt = engine_.cluster().view().may_discard_writes();
-    return send_separately(session_, request, std::move(sink), has_receipt ? wanted : none);
+    return send_separately(engine_, *pipeline_, request, std::move(sink),
+                           has_receipt ? wanted : none);
   }
   const bool is_linked_part = request.keys.size() == 1 && follows_links(request);
   if (engine_.clustered() && SplitRequest::divides(request) && !is_linked_part) {
@@ -370,8 +308,8 @@ void RequestRouter::run_alone(const Request& request, std::shared_ptr<ReplySink>
 }
 
 void RequestRouter::run_divisible(const Request& request, std::shared_ptr<ReplySink> sink) {
-  RunPerKey run_per_key = [this, session = session_.shared_from_this()](const Request& all,
-                                                                        auto whole) {
+  RunPerKey run_per_key = [this, connection = connection_.shared_from_this()](const Request& all,
+                                                                              auto whole) {
     send_parts(all, std::move(whole));
   };
   if (SplitRequest::must_run_per_key(engine_, request)) return send_parts(request, std::move(sink));
@@ -379,7 +317,7 @@ void RequestRouter::run_divisible(const Request& request, std::shared_ptr<ReplyS
     return start_optimistic_read(engine_, request, std::move(sink), std::move(run_per_key));
   }
   // WAIT must ask the nodes that coordinate the slots when the write has ended, after any failover.
-  // `sink` keeps the session alive, and with it this router.
+  // `sink` keeps the connection alive, and with it this router.
   auto note_slots = [this, keys = std::vector(request.keys.begin(), request.keys.end()),
                      sink = std::move(sink)](const auto& replies) {
     const coordinator::ShardCluster& cluster = *engine_.shard_cluster();
@@ -398,124 +336,16 @@ void RequestRouter::run_divisible(const Request& request, std::shared_ptr<ReplyS
 }
 
 void RequestRouter::send_parts(const Request& request, std::shared_ptr<ReplySink> whole) {
-  const auto pipeline = std::make_shared<Pipeline>(session_.shared_from_this());
+  const auto pipeline = std::make_shared<Pipeline>(*pipeline_, Pipeline::Receipts::wanted);
   SplitRequest split(engine_, request, std::move(whole));
   for (size_t i = 0; i < split.size(); ++i) {
     Request part = split.part(i);
     part.successors = split.size() == 1 ? Successors::none : Successors::reads;
-    RoutedBatch& batch = pipeline->batch_for_part(part);
-    if (batch.destination().node) ++engine_.statistics().forwarded_commands;
-    pipeline->add(batch, part, {nullptr, split.sink(i)});
+    const Destination to = destination_of(engine_, part, coordinator_of(engine_, part));
+    if (to.node) ++engine_.statistics().forwarded_commands;
+    pipeline->add(part, to, {nullptr, split.sink(i)});
   }
-  send_batches();
-}
-
-// EXEC needs the versions, so the session waits for them.
-Dispatch RequestRouter::watch_in_cluster(const Request& request) {
-  if (replies_.has_pending()) return Dispatch::stop;
-  send_parts(request,
-             std::make_shared<WatchedVersions>(
-                 client_, request, std::make_shared<BlockingSink>(session_.shared_from_this())));
-  return Dispatch::go_on;
-}
-
-void RequestRouter::replied(PendingReply& place, std::string_view reply) {
-  count_cluster_error(engine_, reply);
-  replies_.fill(place, reply);
-  session_.reply_done(place);
-}
-
-// ---- direct requests
-
-// Under another view, a key of an unanswered request may have another coordinator.
-bool RequestRouter::is_stalled() const {
-  return has_segment_ || (pipeline_ != nullptr && pipeline_->is_stalled()) ||
-         (uncommitted_.requests != 0 &&
-          uncommitted_.view_version != engine_.shard_cluster()->view()->version());
-}
-
-bool RequestRouter::is_coordinated_here(const object::Key& key) const {
-  return engine_.shard_cluster()->view()->self_coordinates(key.slot) &&
-         (engine_.shards() == 1 || engine_.store().shape().owns(key.slot));
-}
-
-// Whether the request must wait for the uncommitted ones if they are in another group.
-bool RequestRouter::waits_for_other_group(const Request& request) const {
-  return uncommitted_.may_leave_group || uncommitted_.writes.must_precede(*request.spec) ||
-         follows_all_groups(request);
-}
-
-// Whether the request must wait for the uncommitted ones unless it runs directly, too.
-bool RequestRouter::would_overtake_uncommitted(const Request& request) const {
-  return uncommitted_.requests != 0 &&
-         (request.keys.size() > 1 || is_coordinated_here(request.keys[0]) ||
-          waits_for_other_group(request));
-}
-
-// REQUIRES: fits_into_batch().
-bool RequestRouter::run_directly(const Request& request) {
-  const object::Key& key = request.keys[0];
-  if (!is_coordinated_here(key) || session_.limits().enabled()) return false;
-  if (pipeline_ != nullptr && !pipeline_->may_be_overtaken_by(request)) return false;
-  if (uncommitted_.requests != 0 && waits_for_other_group(request) &&
-      uncommitted_.only_group != engine_.shard_cluster()->view()->group_of(key.slot)) {
-    return false;
-  }
-  DirectRequests& direct = engine_.sessions().direct_requests();
-  if (!direct.admits(request)) return false;
-  const bool has_only_reads =
-      uncommitted_.requests == 0 && request.successors != Successors::writes;
-  if (has_only_reads && direct.may_need_retry(request)) return false;
-  std::function<Finish()> defer;
-  if (runs_script(*request.spec)) {
-    defer = [this, &request] { return defer_script(request); };
-    if (request.spec->may_write()) client_.written.note_everywhere();
-  }
-  // The client's own messages follow its reply. The send window limits what the request writes.
-  PendingReply& place = session_.reserve_in_flight(0);
-  const DirectRequests::Outcome outcome = direct.run(session_, request, place, std::move(defer));
-  if (outcome == DirectRequests::Outcome::ran) {
-    note_uncommitted(request);
-  } else {
-    session_.reply_done(place);
-  }
-  return outcome != DirectRequests::Outcome::no_effect;
-}
-
-void RequestRouter::note_uncommitted(const Request& request) {
-  const cluster::ClusterView& view = *engine_.shard_cluster()->view();
-  const uint64_t group = view.group_of(request.keys[0].slot);
-  if (uncommitted_.requests == 0) uncommitted_ = {0, view.version(), group};
-  ++uncommitted_.requests;
-  if (uncommitted_.only_group != group) uncommitted_.only_group.reset();
-  if (leaves_its_group(engine_, request)) uncommitted_.may_leave_group = true;
-  if (!request.spec->may_write()) return;
-  uncommitted_.writes.add(*request.spec);
-  if (client_.written.everywhere()) return;
-  const std::optional<object::NodeId> writer = writer_for_wait(engine_, std::nullopt, {});
-  for (const object::Key& key : request.keys) client_.written.note(writer, key.slot);
-}
-
-void RequestRouter::on_committed(PendingReply& place, std::string_view reply) {
-  --uncommitted_.requests;
-  replied(place, reply);
-}
-
-// A transaction that is refused has had no effect, so the script is routed again.
-Finish RequestRouter::defer_script(const Request& request) {
-  const auto copy = std::make_shared<RequestCopies>();
-  copy->add(request);
-  copy->seal();
-  return [this, copy, sink = std::make_shared<BlockingSink>(session_.shared_from_this())](
-             const std::function<void(ReplyWriter&)>& write) {
-    OutputBuffer reply;
-    ReplyWriter writer(reply, copy->request(0).protocol);
-    write(writer);
-    if (!asks_for_retry(code_in_reply(reply.view())) || !engine_.clustered())
-      return sink->replied(reply.view());
-    run_alone(copy->request(0), sink);
-    send_batches();
-  };
+  pipeline->flush();
 }
 
 }  // namespace quorate::redis

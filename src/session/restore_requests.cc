@@ -10,7 +10,6 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/assert.h"
 #include "quorate/session/piece_restore.h"
-#include "quorate/session/session_table.h"
 
 namespace quorate::redis {
 
@@ -29,21 +28,20 @@ struct RestoreRequests::OpenRestore {
   std::optional<runtime::Future<std::optional<Piece>>> next;
 };
 
-RestoreRequests::RestoreRequests(Session& session) : session_(session) {}
+RestoreRequests::RestoreRequests(Connection& connection) : connection_(connection) {}
 
 RestoreRequests::~RestoreRequests() = default;
 
-bool RestoreRequests::applies_to(const Request& request) const {
-  QUORATE_ASSERT(request.spec->restores);
+bool RestoreRequests::has_pieces(ShardEngine& engine, const Request& request) {
   return request.spec->code == CommandCode::dyn_restore ||
-         is_large_payload(session_.engine(), request.args[3]);
+         is_large_payload(engine, request.args[3]);
 }
 
 Dispatch RestoreRequests::run(const Request& request) {
-  if (session_.replies().has_pending()) return Dispatch::stop;
-  session_.client().written.note_everywhere();
+  if (connection_.replies().has_pending()) return Dispatch::stop;
+  connection_.client().written.note_everywhere();
   if (request.spec->code != CommandCode::dyn_restore) {
-    restore_large_payload(session_.engine(), request, session_.defer());
+    restore_large_payload(connection_.engine(), request, connection_.defer());
     return Dispatch::go_on;
   }
   const object::Key& key = request.keys[0];
@@ -51,15 +49,15 @@ Dispatch RestoreRequests::run(const Request& request) {
   const bool continues = open_ != nullptr && open_->restore.lock().key().db == key.db &&
                          open_->restore.lock().key().name == key.name;
   if (first ? open_ != nullptr : !continues) {
-    ReplyWriter(session_.replies().tail(), session_.client().protocol)
-        .error(first ? "ERR this connection has not finished its previous DYN.RESTORE"
-                     : "ERR this connection has sent no FIRST piece of the key");
+    connection_.reply_error(first ? "ERR this connection has not finished its previous DYN.RESTORE"
+                                  : "ERR this connection has sent no FIRST piece of the key");
     return Dispatch::go_on;
   }
-  if (first) open_ = std::make_unique<OpenRestore>(session_.engine(), request);
-  QUORATE_ASSERT(open_->next.has_value());  // The session is blocked while a piece is written.
-  open_->next->setter()(Piece{{request.args.begin(), request.args.end()}, last, session_.defer()});
-  if (first) session_.engine().coroutines().start(write_pieces(session_.shared_from_this()));
+  if (first) open_ = std::make_unique<OpenRestore>(connection_.engine(), request);
+  QUORATE_ASSERT(open_->next.has_value());  // The connection is blocked while a piece is written.
+  open_->next->setter()(
+      Piece{{request.args.begin(), request.args.end()}, last, connection_.defer()});
+  if (first) connection_.engine().coroutines().start(write_pieces(connection_.shared_from_this()));
   return Dispatch::go_on;
 }
 
@@ -67,15 +65,15 @@ void RestoreRequests::abort() {
   if (open_ != nullptr && open_->next) open_->next->setter()(std::nullopt);
 }
 
-runtime::Async<void> RestoreRequests::write_pieces(std::shared_ptr<Session> session) {
+runtime::Async<void> RestoreRequests::write_pieces(std::shared_ptr<Connection> connection) {
   PieceRestore& restore = open_->restore;
   while (!restore.has_ended()) {
     std::optional<Piece> piece = co_await next_piece();
     KeyLock::Reply writing =
         piece ? restore.write(std::move(piece->words), piece->is_last) : restore.abort({});
     const std::string reply = co_await writing;
-    open_->next.emplace(session->engine().loop());
-    if (session->is_closed()) abort();
+    open_->next.emplace(connection->engine().loop());
+    if (connection->is_closed()) abort();
     if (piece) piece->finish([&](ReplyWriter& writer) { writer.raw(reply); });
   }
   open_ = nullptr;
@@ -83,9 +81,9 @@ runtime::Async<void> RestoreRequests::write_pieces(std::shared_ptr<Session> sess
 
 // A client that sends no piece is disconnected, unless its piece waits for a CLIENT PAUSE.
 runtime::Async<std::optional<RestoreRequests::Piece>> RestoreRequests::next_piece() {
-  ShardEngine& engine = session_.engine();
+  ShardEngine& engine = connection_.engine();
   const auto idle = engine.loop().start_timer(PieceRestore::kIdleUs, PieceRestore::kIdleUs, [&] {
-    if (!engine.sessions().pause().is_waiting(session_)) session_.close();
+    if (!connection_.is_paused()) connection_.close();
   });
   QUORATE_ASSERT(open_->next.has_value());
   const auto& next = *open_->next;

@@ -1,11 +1,8 @@
 #include "session/routed_batch.h"
 
 #include <algorithm>
-#include <expected>
-#include <string>
 #include <utility>
 
-#include "quorate/dispatch/messages/outbox.h"
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/dispatch/routing/peer_requests.h"
 #include "quorate/dispatch/routing/request_codec.h"
@@ -15,10 +12,8 @@
 #include "quorate/runtime/assert.h"
 #include "quorate/runtime/prefetch.h"
 #include "quorate/scripts/command_times.h"
-#include "quorate/session/session_table.h"
 
-#include "session/forwarder.h"
-#include "session/pipeline.h"
+#include "session/destinations.h"
 
 namespace quorate::redis {
 namespace {
@@ -27,18 +22,7 @@ constexpr std::string_view kNoResponse =
     "-UNCERTAIN the coordinator of the key does not answer; the write may take effect\r\n";
 constexpr std::string_view kNoResponseToScript =
     "-UNCERTAIN the coordinator of the key does not answer; the script is not sent again\r\n";
-
-using KeptResponse = std::expected<std::string, cluster::CallFailure>;
-
-KeptResponse copy_of(cluster::PeerCalls::Response response) {
-  if (!response) return std::unexpected(response.error());
-  return std::string(*response);
-}
-
-cluster::PeerCalls::Response view_of(const KeptResponse& kept) {
-  if (!kept) return std::unexpected(kept.error());
-  return *kept;
-}
+constexpr std::string_view kUnreachable = RetryQueue::kUnreachable;
 
 // No election discards such a write, so it may take effect although no receipt says so.
 bool may_be_loose(ShardEngine& engine, const Request& request, bool runs_scripts) {
@@ -50,14 +34,23 @@ bool may_be_loose(ShardEngine& engine, const Request& request, bool runs_scripts
 
 }  // namespace
 
-RoutedBatch::RoutedBatch(std::shared_ptr<Pipeline> pipeline, const Destination& to,
-                         const BatchId& id)
-    : pipeline_(std::move(pipeline)),
-      origin_(pipeline_->session().engine()),
+RoutedBatch::RoutedBatch(std::shared_ptr<Connection> connection,
+                         std::shared_ptr<BatchSender> sender, CompletedScripts& completed,
+                         const Destination& to, const BatchId& id)
+    : connection_(std::move(connection)),
+      sender_(std::move(sender)),
+      origin_(connection_->engine()),
+      origin_loop_(origin_.loop()),
+      completed_(completed),
       to_(to),
       id_(id),
-      began_us_(origin_.loop().clock().monotonic_us()) {
-  if (!to_.node) return;
+      began_us_(origin_loop_.clock().monotonic_us()) {
+  if (!to_.node) {
+    run_ = std::make_shared<BatchRun>(origin_.engine(to_.shard));
+    run_->set_budget(connection_->limits().reply_budget());
+    run_->set_id(BatchRun::kSoleBatch, id_);
+    return;
+  }
   QUORATE_ASSERT(id_.connection != 0);
   message_.resize(3 * object::PlaceWriter::kVarintBytesMax);
   object::PlaceWriter out(message_.data());
@@ -80,10 +73,10 @@ void RoutedBatch::add(const Request& request, Recipient recipient) {
   item.slot = request.keys[0].slot;
   item.changes = access_of(request) == coordinator::Access::change;
   if (item.changes) {
-    if (writes_.empty() || (request.quorums.write != 0 && writer_ != to_.node)) {
+    if (!summary.has_writes() || (request.quorums.write != 0 && writer_ != to_.node)) {
       writer_ = writer_for_wait(origin_, to_.node, request.quorums);
     }
-    writes_.add(*request.spec);
+    summary.add_write(*request.spec);
   }
   item.has_several_keys = request.keys.size() > 1;
   item.runs_scripts = runs_script(*request.spec) || request.has_scripts;
@@ -101,16 +94,9 @@ void RoutedBatch::add(const Request& request, Recipient recipient) {
     encode_request(request, out);
     return message_.resize(static_cast<size_t>(out.end() - message_.data()));
   }
-  if (run_ == nullptr) open_run();
   item.position = run_->size();
   if (has_sink) return run_->add_part(request);
   run_->add(request);
-}
-
-void RoutedBatch::open_run() {
-  run_ = std::make_shared<BatchRun>(origin_.engine(to_.shard));
-  run_->set_budget(pipeline_->session().limits().reply_budget());
-  run_->set_id(BatchRun::kSoleBatch, id_);
 }
 
 void RoutedBatch::collect_changed_keys(const RoutedBatch& reader, ChangedKeys& keys) const {
@@ -121,43 +107,6 @@ void RoutedBatch::collect_changed_keys(const RoutedBatch& reader, ChangedKeys& k
   }
 }
 
-// ---- sending
-
-// Each shard has its own link to the same shard of another node. A shard that gets the batch keeps
-// no reference to it, because the batch, and perhaps the session with it, must be destroyed on the
-// origin shard.
-void RoutedBatch::send(std::shared_ptr<RoutedBatch> batch) {
-  QUORATE_ASSERT(!batch->sent_);
-  batch->sent_ = true;
-  ShardEngine& origin = batch->origin_;
-  const unsigned shard = batch->to_.shard;
-  if (shard == origin.shard()) return send_from(origin, std::move(batch));
-  origin.engine(shard).post([batch = std::move(batch)](ShardEngine& there) mutable {
-    // A batch of reads waits, too, because it must not overtake its connection's writes.
-    TurnLimit& limit = there.sessions().turn_limit();
-    if (batch->to_.node || limit.has_room()) return send_from(there, std::move(batch));
-    limit.wait([&there, batch = std::move(batch)] mutable { send_from(there, std::move(batch)); });
-  });
-}
-
-void RoutedBatch::send_from(ShardEngine& engine, std::shared_ptr<RoutedBatch> batch) {
-  if (batch->may_publish_ && engine.outbox().is_behind(batch->to_.node)) {
-    return_to_origin(std::move(batch), std::unexpected(cluster::CallFailure::not_sent));
-  } else if (batch->to_.node) {
-    engine.sessions().forwarder().add(std::move(batch));
-  } else {
-    start_run(std::move(batch));
-  }
-}
-
-void RoutedBatch::start_run(std::shared_ptr<RoutedBatch> batch) {
-  const std::shared_ptr<BatchRun> run = std::move(batch->run_);
-  run->set_receiver(batch->origin_.loop());
-  run->on_ended(BatchRun::kSoleBatch,
-                [self = std::move(batch), run = run.get()] { self->on_run_ended(*run); });
-  run->start();
-}
-
 void RoutedBatch::append_to_message(const coordinator::ReceiptId& id) {
   const size_t end = message_.size();
   message_.resize(end + coordinator::ReceiptId::kBytes, boost::container::default_init);
@@ -165,27 +114,9 @@ void RoutedBatch::append_to_message(const coordinator::ReceiptId& id) {
   id.encode(trailer);
 }
 
-coordinator::ReceiptClient::Recovered RoutedBatch::receipt_handler(
-    std::shared_ptr<RoutedBatch> batch, cluster::PeerCalls::Response response) {
-  using coordinator::RecordedReplies;
-  return [self = std::move(batch),
-          kept = copy_of(response)](std::optional<RecordedReplies> replies) mutable {
-    if (replies) self->receipt_ = std::make_unique<RecordedReplies>(*std::move(replies));
-    return_to_origin(std::move(self), view_of(kept));
-  };
-}
-
-void RoutedBatch::return_to_origin(std::shared_ptr<RoutedBatch> batch,
-                                   cluster::PeerCalls::Response response) {
-  if (batch->to_.shard == batch->origin_.shard()) return batch->on_response(response);
-  runtime::Loop& origin = batch->origin_.loop();
-  origin.post(
-      [self = std::move(batch), kept = copy_of(response)] { self->on_response(view_of(kept)); });
-}
-
 // ---- responses
 
-void RoutedBatch::on_run_ended(const BatchRun& run) {
+void RoutedBatch::deliver(const BatchRun& run) {
   prefetch_places();
   const size_t replies = run.replies(BatchRun::kSoleBatch);
   for (size_t i = 0; i < replies; ++i) {
@@ -193,22 +124,21 @@ void RoutedBatch::on_run_ended(const BatchRun& run) {
             i + 1 == replies ? run.ending(BatchRun::kSoleBatch) : BatchEnding::complete);
   }
   skip_from(replies);
-  end(&run);
 }
 
-void RoutedBatch::on_response(cluster::PeerCalls::Response response) {
+void RoutedBatch::deliver(cluster::PeerCalls::Response response,
+                          const std::function<ChangedKeys()>& changed_behind) {
   if (receipt_ != nullptr) [[unlikely]] {
     on_receipt(*receipt_, response.has_value());
   } else if (response) {
     on_replies(*response);
   } else if (response.error() == cluster::CallFailure::no_response) {
-    on_no_response();
+    on_no_response(std::ranges::all_of(items_, &Item::changes) ? ChangedKeys() : changed_behind());
   } else {
     for (size_t i = 0; i < items_.size(); ++i) {
       unfinished_.push_back({i, BatchEnding::refused, kUnreachable});
     }
   }
-  end(nullptr);
 }
 
 void RoutedBatch::on_replies(std::string_view response) {
@@ -237,7 +167,6 @@ void RoutedBatch::on_receipt(const coordinator::RecordedReplies& replies, bool h
   for (size_t i = ran; !has_successor_ && i > 0 && !items_[i - 1].changes; --i) {
     if (replies[i - 1].empty()) ran = i - 1;
   }
-  const CompletedScripts& completed = origin_.sessions().completed_scripts();
   for (size_t i = 0; i < items_.size(); ++i) {
     Item& item = items_[i];
     if (i < ran && !replies[i].empty()) {
@@ -246,7 +175,7 @@ void RoutedBatch::on_receipt(const coordinator::RecordedReplies& replies, bool h
       on_reply_lost(i, true);
     } else if (item.runs_scripts && !has_response &&
                (std::exchange(item.recipient.is_repeated_script, true) ||
-                !completed.contains(item.scripts))) {
+                !completed_.contains(item.scripts))) {
       finish(i, kNoResponseToScript);
     } else {
       unfinished_.push_back({i, BatchEnding::refused, kUnreachable});
@@ -255,9 +184,7 @@ void RoutedBatch::on_receipt(const coordinator::RecordedReplies& replies, bool h
 }
 
 // A request counts as overtaken if a later one of its connection may have changed its keys.
-void RoutedBatch::on_no_response() {
-  ChangedKeys later;
-  if (!std::ranges::all_of(items_, &Item::changes)) later = pipeline_->keys_changed_behind(*this);
+void RoutedBatch::on_no_response(ChangedKeys later) {
   later.any = later.any || is_overtaken_;
   std::vector<bool> is_overtaken(items_.size());
   for (size_t i = items_.size(); i-- > 0;) {
@@ -288,8 +215,7 @@ void RoutedBatch::log_large_reply(const Item& item, size_t bytes) {
   RequestCopies copy;
   if (!copy_request(item, nullptr, copy)) return;
   copy.seal();
-  origin_.times().keep(CommandLog::large_reply, copy.request(0), &pipeline_->session().client(),
-                       bytes);
+  origin_.times().keep(CommandLog::large_reply, copy.request(0), &connection_->client(), bytes);
 }
 
 // The PendingReplies were allocated a round trip ago, and have left the cache since.
@@ -329,7 +255,7 @@ void RoutedBatch::finish(size_t i, std::string_view reply) {
   // A script that fails keeps what it has written.
   const bool refused =
       reply.starts_with('-') && !item.runs_scripts && code_in_reply(reply) != ErrorCode::uncertain;
-  WrittenSlots& written = pipeline_->session().client().written;
+  WrittenSlots& written = connection_->client().written;
   if (item.changes && !refused && !written.everywhere()) {
     written.note(writer_, item.slot);
     const size_t first = i == 0 ? 0 : items_[i - 1].other_slots_end;
@@ -337,37 +263,29 @@ void RoutedBatch::finish(size_t i, std::string_view reply) {
       written.note(writer_, other_slots_[at]);
     if (item.runs_scripts) written.note_everywhere();
   }
-  if (item.scripts != 0 && !reply.starts_with('-')) {
-    origin_.sessions().completed_scripts().add(item.scripts);
-  }
-  pipeline_->deliver(item.recipient, reply);
+  if (item.scripts != 0 && !reply.starts_with('-')) completed_.add(item.scripts);
+  item.recipient.deliver(*connection_, reply);
 }
 
 void RoutedBatch::skip_from(size_t first) {
   for (size_t i = first; i < items_.size(); ++i) unfinished_.push_back({i, BatchEnding::skipped});
 }
 
-void RoutedBatch::end(const BatchRun* run) {
-  const bool has_run = unfinished_.size() < items_.size();
-  if (to_.node && has_run && has_writes() && id_.previous != 0) {
-    pipeline_->note_writes_of(*this);
-  }
-  unlink();
-  pipeline_->note_replies(items_.size() - unfinished_.size());
-  if (!unfinished_.empty()) [[unlikely]] {
-    const auto copies = std::make_shared<RequestCopies>();
-    for (const auto& [i, why, reply] : unfinished_) {
-      const Item& item = items_[i];
-      const size_t index = copies->size();
-      if (pipeline_->may_retry(why, began_us_) && copy_request(item, run, *copies)) {
-        pipeline_->retry({item.recipient, copies, index, why == BatchEnding::needs_transaction});
-      } else {
-        finish(i, reply.empty() ? kUnreachable : reply);
-      }
+void RoutedBatch::hand_back(const BatchRun* run, RetryQueue& retries) {
+  retries.note_replies(items_.size() - unfinished_.size());
+  if (unfinished_.empty()) [[likely]]
+    return;
+  const auto copies = std::make_shared<RequestCopies>();
+  for (const auto& [i, why, reply] : unfinished_) {
+    const Item& item = items_[i];
+    const size_t index = copies->size();
+    if (retries.may_retry(why, began_us_) && copy_request(item, run, *copies)) {
+      retries.add({item.recipient, copies, index, why == BatchEnding::needs_transaction});
+    } else {
+      finish(i, reply.empty() ? kUnreachable : reply);
     }
-    copies->seal();
   }
-  pipeline_->batch_ended();
+  copies->seal();
 }
 
 // Returns false if no other node could have read the request either.

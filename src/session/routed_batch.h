@@ -4,7 +4,7 @@
 // The replies return together when the last request has run and the journal and the replicas allow
 // it. Requests for another node are kept only as the message that the Forwarder sends.
 //
-// A request that has not run, or that was certainly not delivered, goes back to the Pipeline. If a
+// A request that has not run, or that was certainly not delivered, goes into the RetryQueue. If a
 // batch for an elected coordinator gets no response, its receipt says which requests those are, and
 // has the replies of the others. Without a receipt, a write that may have arrived is never sent
 // twice: its reply is -UNCERTAIN. The same holds for a script that may have crashed the coordinator
@@ -18,6 +18,7 @@
 #include <boost/intrusive/list.hpp>
 #include <boost/unordered/unordered_flat_set.hpp>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string_view>
@@ -27,33 +28,28 @@
 #include "quorate/coordinator/election/receipt_client.h"
 #include "quorate/dispatch/routing/batch_run.h"
 #include "quorate/dispatch/routing/destination.h"
-#include "quorate/engine/shard_engine.h"
-#include "quorate/protocol/resp/reply_sink.h"
-#include "quorate/session/earlier_writes.h"
-#include "quorate/session/reply_queue.h"
+#include "quorate/session/completed_scripts.h"
+#include "quorate/session/connection.h"
+
+#include "session/earlier_requests.h"
+#include "session/retry_queue.h"
 
 namespace quorate::redis {
 
-class Pipeline;
+class RoutedBatch;
 
-// Where the reply to a request goes: to a place in the session's ReplyQueue, or else to a sink.
-struct Recipient {
-  PendingReply* place = nullptr;
-  std::shared_ptr<ReplySink> sink = nullptr;
-  uint64_t number = 0;              // the position of the request in its Pipeline
-  bool is_repeated_script = false;  // A coordinator has failed while it had the request.
+// Learns how a batch has ended, on the origin. One of the two functions is called once.
+class BatchSender {
+ public:
+  virtual ~BatchSender() = default;
+  virtual void on_run_ended(RoutedBatch& batch, const BatchRun& run) = 0;
+  virtual void on_response(RoutedBatch& batch, cluster::PeerCalls::Response response) = 0;
 };
 
-// A batch is in its Pipeline's list until it has its response.
+// A batch is in the list of a RequestOrder until it has its response.
 class RoutedBatch : public boost::intrusive::list_base_hook<
                         boost::intrusive::link_mode<boost::intrusive::auto_unlink>> {
  public:
-  static constexpr uint64_t kTimeoutUs = 5'000'000;
-  // The timeout of a read at a node that seems unhealthy.
-  static constexpr uint64_t kUnhealthyTimeoutUs = 1'000'000;
-  static constexpr std::string_view kUnreachable =
-      "-TRYAGAIN the coordinator of the key cannot be reached\r\n";
-
   // The keys that some requests may have changed, by key_number().
   struct ChangedKeys {
     boost::unordered_flat_set<uint64_t> numbers;
@@ -61,17 +57,16 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   };
 
   // A batch whose id has no connection keeps only the order of each key. That is so on a lone node.
-  RoutedBatch(std::shared_ptr<Pipeline> pipeline, const Destination& to, const BatchId& id);
+  RoutedBatch(std::shared_ptr<Connection> connection, std::shared_ptr<BatchSender> sender,
+              CompletedScripts& completed, const Destination& to, const BatchId& id);
 
   const Destination& destination() const { return to_; }
   const BatchId& id() const { return id_; }
   bool is_sent() const { return sent_; }
   // Whether a request names the key. It may also be true if none does.
   bool may_name(const object::Key& key) const { return keys_[key_number(key) % keys_.size()]; }
-  bool must_precede(const CommandSpec& later) const { return writes_.must_precede(later); }
-  // The Pipeline sets these for a script that may use the keys of other destinations, and for a
-  // read whose coordinator is not the destination.
-  bool leaves_its_group = false;
+  EarlierRequests summary;
+  // The Pipeline sets this for a read whose coordinator is not the destination.
   bool has_replica_reads = false;
   // The Pipeline clears this for a script that must run as a distributed transaction.
   bool may_have_receipt = true;
@@ -79,8 +74,6 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   // Writes that were applied, or may have been, are recorded in the session's WrittenSlots.
   // REQUIRES: !is_sent().
   void add(const Request& request, Recipient recipient);
-  // REQUIRES: something was added, in this turn.
-  static void send(std::shared_ptr<RoutedBatch> batch);
   // Adds the keys that this batch changes, as far as `reader` may name them.
   void collect_changed_keys(const RoutedBatch& reader, ChangedKeys& keys) const;
   // Notes that a later batch with writes has ended before this one.
@@ -88,17 +81,36 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   // Notes that a later batch has the same destination.
   void note_successor() { has_successor_ = true; }
 
-  // ---- for the Forwarder, on its shard
+  // ---- for the Forwarder. All but the first may be called on the destination's shard.
+
+  void note_sent() { sent_ = true; }
+  BatchSender& sender() const { return *sender_; }
+  runtime::Executor& origin() const { return origin_loop_; }
+  // REQUIRES: the destination is a shard of this node.
+  std::shared_ptr<BatchRun> take_run() { return std::move(run_); }
   std::string_view message() const { return {message_.data(), message_.size()}; }
   void append_to_message(const coordinator::ReceiptId& id);
-  bool has_writes() const { return !writes_.empty(); }
+  bool may_publish_messages() const { return may_publish_; }
   // A batch also waits for those before it, which may have scripts.
   bool may_wait_for_script() const { return has_scripts_ || id_.previous != 0; }
-  static void return_to_origin(std::shared_ptr<RoutedBatch> batch,
-                               cluster::PeerCalls::Response response);
-  // Returns a callback that ends the batch with its receipt, or with `response` if there is none.
-  static coordinator::ReceiptClient::Recovered receipt_handler(
-      std::shared_ptr<RoutedBatch> batch, cluster::PeerCalls::Response response);
+  // The receipt then takes the place of the response.
+  void set_receipt(coordinator::RecordedReplies replies) {
+    receipt_ = std::make_unique<coordinator::RecordedReplies>(std::move(replies));
+  }
+
+  // ---- for the sender, in this order
+
+  // Both deliver the replies that are final. `changed_behind` is called if the response was lost,
+  // and returns the keys that the connection's later batches may have changed.
+  void deliver(const BatchRun& run);
+  void deliver(cluster::PeerCalls::Response response,
+               const std::function<ChangedKeys()>& changed_behind);
+  bool may_have_written() const {
+    return summary.has_writes() && unfinished_.size() < items_.size();
+  }
+  // Passes the other requests to `retries`, and delivers the refusals of those that it does not
+  // accept. `run` is null if the requests went to another node.
+  void hand_back(const BatchRun* run, RetryQueue& retries);
 
  private:
   // What is needed of a request when its reply comes.
@@ -113,7 +125,7 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
     bool has_several_keys = false;
     bool runs_scripts = false;
   };
-  // A request that goes back to the Pipeline. `reply` is the client's if it is not retried.
+  // A request that has not run. `reply` is the client's if it is not retried.
   struct Unfinished {
     size_t item = 0;
     BatchEnding why = BatchEnding::skipped;
@@ -126,14 +138,8 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   static constexpr size_t kUsualItems = 16, kUsualBytes = 2560;
   static constexpr size_t kKeyFilterBits = 512;
 
-  void open_run();
-  static void send_from(ShardEngine& engine, std::shared_ptr<RoutedBatch> batch);
-  static void start_run(std::shared_ptr<RoutedBatch> batch);
-
-  void on_run_ended(const BatchRun& run);
-  void on_response(cluster::PeerCalls::Response response);
   void on_replies(std::string_view response);
-  void on_no_response();
+  void on_no_response(ChangedKeys later);
   void on_receipt(const coordinator::RecordedReplies& replies, bool has_response);
   void on_reply_lost(size_t i, bool is_overtaken);
   void log_large_reply(const Item& item, size_t bytes);
@@ -142,12 +148,13 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   bool may_repeat_from(size_t first) const;
   void finish(size_t i, std::string_view reply);
   void skip_from(size_t first);
-  // `run` is null if the requests went to another node.
-  void end(const BatchRun* run);
   bool copy_request(const Item& item, const BatchRun* run, RequestCopies& copies);
 
-  const std::shared_ptr<Pipeline> pipeline_;
+  const std::shared_ptr<Connection> connection_;
+  const std::shared_ptr<BatchSender> sender_;
   ShardEngine& origin_;
+  runtime::Loop& origin_loop_;
+  CompletedScripts& completed_;
   const Destination to_;
   const BatchId id_;
   const uint64_t began_us_;
@@ -156,7 +163,6 @@ class RoutedBatch : public boost::intrusive::list_base_hook<
   bool is_overtaken_ = false, has_successor_ = false;
   std::shared_ptr<BatchRun> run_;  // for a shard of this node, until it is sent
   std::unique_ptr<coordinator::RecordedReplies> receipt_;
-  EarlierWrites writes_;
   std::optional<object::NodeId> writer_;  // for WrittenSlots
   std::bitset<kKeyFilterBits> keys_;
   std::vector<uint16_t> other_slots_;   // the slots of each request's further keys

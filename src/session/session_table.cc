@@ -10,11 +10,9 @@
 #include "quorate/session/client_line.h"
 
 #include "session/blocking_pop.h"
-#include "session/client_memory.h"
 #include "session/direct_requests.h"
 #include "session/forwarder.h"
 #include "session/pop_parking.h"
-#include "session/turn_input.h"
 
 namespace quorate::redis {
 namespace {
@@ -32,18 +30,32 @@ SessionTable::SessionTable(ShardEngine& engine,
                            std::function<void(uint64_t client_id)> replica_left)
     : engine_(engine),
       replica_left_(std::move(replica_left)),
-      flight_budget_(engine.store().settings()),
+      connections_{FlightBudget(engine.store().settings())},
       turn_limit_(engine.loop(), engine.store().log()),
-      turn_input_(std::make_unique<TurnInput>(engine.store())),
-      client_memory_(std::make_unique<ClientMemory>()),
+      turn_input_(engine.store()),
+      pause_(engine, {engine, [](ShardEngine& of) -> auto& { return of.sessions().pause_; }},
+             [this] { for_each_blocking_pop(&BlockingPop::end_pause); }),
       turn_batches_(std::make_unique<TurnBatches>()),
-      parking_(std::make_unique<PopParking>(engine)),
+      parking_(std::make_unique<PopParking>(engine, pause_)),
       direct_requests_(std::make_unique<DirectRequests>(engine)),
-      forwarder_(std::make_unique<Forwarder>(engine)),
+      forwarder_(std::make_unique<Forwarder>(
+          engine,
+          Sharded<Forwarder>(engine,
+                             [](ShardEngine& of) -> auto& { return *of.sessions().forwarder_; }),
+          turn_limit_)),
       peer_requests_(std::make_unique<PeerRequests>(engine, *turn_batches_)),
-      pause_(engine) {}
+      services_{connections_,
+                turn_input_,
+                {definitions_,
+                 pause_,
+                 turn_limit_,
+                 gate_,
+                 {engine, [](ShardEngine& of) -> auto& { return *of.sessions().parking_; }},
+                 {pause_, completed_scripts_, *direct_requests_, *forwarder_}},
+                [this](uint64_t client_id) { remove(client_id); }} {}
 
-SessionTable::~SessionTable() = default;
+// The last reference to a connection may be in a task of another thread.
+SessionTable::~SessionTable() { connections_.open.clear(); }
 
 template <class Predicate>
 std::vector<std::shared_ptr<Session>> SessionTable::sessions_where(Predicate matches) const {
@@ -56,7 +68,8 @@ std::vector<std::shared_ptr<Session>> SessionTable::sessions_where(Predicate mat
 
 void SessionTable::open(std::unique_ptr<runtime::Stream> stream, uint64_t client_id,
                         InternalClient internal_client) {
-  auto session = std::make_shared<Session>(engine_, std::move(stream), client_id, internal_client);
+  auto session =
+      std::make_shared<Session>(engine_, services_, std::move(stream), client_id, internal_client);
   sessions_.emplace(client_id, session);
   session->start();
 }
@@ -161,11 +174,11 @@ void SessionTable::serve_peers(cluster::PeerCalls& calls) {
   parking_->serve(calls);
 }
 
-void SessionTable::run_parsed_requests() { turn_input_->run(); }
+void SessionTable::run_parsed_requests() { turn_input_.run(); }
 
 void SessionTable::run_turn() {
   if (engine_.clustered()) definitions_.check();
-  turn_input_->run();
+  turn_input_.run();
   direct_requests_->end_turn();
   turn_batches_->start();
   forwarder_->flush();  // A node that has become a lone one no longer flushes its links.
@@ -173,9 +186,9 @@ void SessionTable::run_turn() {
 
 void SessionTable::flush() {
   turn_limit_.end_turn();
-  if (to_flush_.empty()) return;
-  std::swap(to_flush_, flushing_);
-  for (const auto& session : flushing_) session->end_turn();
+  if (connections_.to_flush.empty()) return;
+  std::swap(connections_.to_flush, flushing_);
+  for (const auto& connection : flushing_) connection->end_turn();
   flushing_.clear();
 }
 
@@ -185,7 +198,7 @@ void SessionTable::check_timeouts() {
   const uint64_t timeout_s = engine_.settings().idle_timeout_s;
   std::vector<std::shared_ptr<Session>> idle;
   for (const auto& [id, session] : sessions_) {
-    session->limits().enforce_output_limit();
+    session->enforce_output_limit();
     const ClientState& client = session->client();
     const uint64_t last = std::max(client.last_command_ms, client.last_active_ms);
     if (now > last + kIdleBufferMs) session->replies().ready().release_idle();
@@ -207,17 +220,21 @@ void SessionTable::fail_blocking_pops() {
   for (const auto& session : sessions_where(has_blocking_pop)) session->unblock_client(true);
 }
 
-void SessionTable::resume_blocking_pops() {
+void SessionTable::for_each_blocking_pop(void (BlockingPop::*tell)()) {
   for (const auto& session : sessions_where(has_blocking_pop)) {
-    if (BlockingPop* const pop = session->blocking_pop()) pop->end_pause();
+    if (BlockingPop* const pop = session->blocking_pop()) (pop->*tell)();
   }
 }
 
 void SessionTable::reroute_blocking_pops() {
   parking_->follow_view();
-  for (const auto& session : sessions_where(has_blocking_pop)) {
-    if (BlockingPop* const pop = session->blocking_pop()) pop->reroute();
-  }
+  for_each_blocking_pop(&BlockingPop::reroute);
+}
+
+void SessionTable::follow_rules(const cluster::Colocation& state, bool has_served) {
+  if (state == engine_.placement().state()) return;
+  run_parsed_requests();  // Their slots were computed with the old rules.
+  gate_.follow(state, has_served);
 }
 
 }  // namespace quorate::redis

@@ -1,9 +1,8 @@
-#include "session/turn_input.h"
+#include "quorate/session/turn_input.h"
 
 #include <algorithm>
 
 #include "quorate/runtime/assert.h"
-#include "quorate/session/session.h"
 
 namespace quorate::redis {
 namespace {
@@ -22,13 +21,13 @@ std::span<char> TurnInput::read_space() {
   return std::span(space_).subspan(used_, kReadBytes);
 }
 
-void TurnInput::add(Session& session, size_t bytes) {
+void TurnInput::add(Reader& reader, size_t bytes) {
   QUORATE_ASSERT(!running_);
   const std::string_view input(space_.data() + used_, bytes);
   used_ += bytes;
   const size_t first = batch_.size();
-  const size_t parsed = session.parse_requests(input, batch_);
-  parts_.push_back({&session, input, first, batch_.size(), parsed, 0});
+  const size_t parsed = reader.parse_requests(input, batch_);
+  parts_.push_back({&reader, input, first, batch_.size(), parsed, 0});
   if (batch_.full()) run();
 }
 
@@ -37,10 +36,10 @@ void TurnInput::run() {
   running_ = true;
   prefetch_entries();
   for (Part& part : parts_) {
-    part.done = part.session->run_requests(batch_, part.first_item, part.end_item, part.parsed);
+    part.done = part.reader->run_requests(batch_, part.first_item, part.end_item, part.parsed);
   }
   batch_.clear();
-  for (const Part& part : parts_) part.session->finish_read(part.input.substr(part.done));
+  for (const Part& part : parts_) part.reader->finish_read(part.input.substr(part.done));
   parts_.clear();
   used_ = 0;
   running_ = false;

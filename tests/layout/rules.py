@@ -6,6 +6,7 @@ repository and rules_test.py shows each of them a small tree that breaks it.
 
 import ast
 import contextlib
+import graphlib
 import os
 import re
 from dataclasses import dataclass
@@ -294,6 +295,29 @@ def _direction_fault(path, target):
     return None
 
 
+# In these modules, no two classes call each other, directly or through others.
+ACYCLIC_MODULES = ("session",)
+
+
+def _component(path):
+    """A header and its source file are one component."""
+    return os.path.splitext(path.replace("include/quorate/", "src/"))[0]
+
+
+def cycles(tree):
+    for module in ACYCLIC_MODULES:
+        uses = {}
+        for path, text in tree.cpp():
+            if module_of(path) == module:
+                targets = (_resolve(tree, path, include.name) for include in cpp_source.includes_of(text))
+                uses.setdefault(_component(path), set()).update(map(_component, filter(None, targets)))
+        try:
+            graphlib.TopologicalSorter({user: used - {user} for user, used in uses.items()}).prepare()
+        except graphlib.CycleError as error:
+            cycle = error.args[1][::-1]
+            yield Violation(f"src/{module}", 1, "these include each other: " + " > ".join(cycle))
+
+
 # --- what no module may call ----------------------------------------------------
 
 _SYSTEM_CALLS = (
@@ -527,6 +551,7 @@ ALL = (
     places,
     names,
     includes,
+    cycles,
     system_calls,
     prefetches,
     conditional_awaits,

@@ -287,6 +287,21 @@ class SystemCalls(RuleTest):
                 self.assert_keeps(rules.system_calls, "src/object/a.cc", f"  {call}\n")
 
 
+class Cycles(RuleTest):
+    TREE = {
+        "include/quorate/session/a.h": HEADER,
+        "src/session/a.cc": '#include "quorate/session/a.h"\n#include "session/b.h"\n',
+        "src/session/b.h": HEADER,
+    }
+
+    def test_two_classes_that_include_each_other(self):
+        files = {**self.TREE, "src/session/b.cc": '#include "quorate/session/a.h"\n'}
+        self.assertEqual(self.found(rules.cycles, files), [("src/session", 1)])
+
+    def test_one_direction(self):
+        self.assert_keeps(rules.cycles, "src/session/b.cc", '#include "session/b.h"\n', self.TREE)
+
+
 class ConditionalAwaits(RuleTest):
     def test_an_operand_that_may_be_skipped(self):
         for statement in (

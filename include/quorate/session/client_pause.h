@@ -12,8 +12,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
-#include <list>
 #include <memory>
 #include <set>
 #include <string>
@@ -23,12 +21,11 @@
 
 #include "quorate/cluster/cluster_view.h"
 #include "quorate/engine/request.h"
+#include "quorate/engine/sharded.h"
 #include "quorate/runtime/loop.h"
+#include "quorate/session/connection.h"
 
 namespace quorate::redis {
-
-class Session;
-class ShardEngine;
 
 // A CLIENT PAUSE as a text of TextKind::directive. No directive has its name.
 struct StoredPause {
@@ -44,23 +41,21 @@ struct StoredPause {
 
 class ClientPause {
  public:
-  static constexpr uint64_t kDrainTimeoutUs = 5'000'000;
-  // The last argument of a CLIENT PAUSE from another node that does not wait for drain().
+  // The last argument of a CLIENT PAUSE from another node that does not wait for writes.
   static constexpr std::string_view kWithoutDrain = "NOWAIT";
   // Nodes send `CLIENT PAUSE QUERY <id> <1 or 0>` for set_by_query().
   static constexpr std::string_view kByQuery = "QUERY";
   static constexpr uint64_t kQueryPauseUs = 2'000'000;
 
-  explicit ClientPause(ShardEngine& engine) : engine_(engine) {}
+  // `ended` is called at the end of each CLIENT PAUSE.
+  ClientPause(ShardEngine& engine, Sharded<ClientPause> all, runtime::Task ended)
+      : engine_(engine), all_(all), ended_(std::move(ended)) {}
 
   // CLIENT PAUSE. A second pause can only make the current one longer and stricter.
   void begin(uint64_t until_ms, bool only_writes);
   void end();
   bool is_by_command() const { return by_command_ != Scope::nothing; }
   uint64_t remaining_ms() const;  // REQUIRES: is_by_command().
-  // Calls `done` with true when the writes that began before the CLIENT PAUSE have their replies,
-  // or when the pause ends. After kDrainTimeoutUs it calls it with false. It may be called at once.
-  void drain(std::move_only_function<void(bool drained)> done);
   // Begins or ends the pause if the cluster's StoredPause has changed. Call it with each new view.
   void follow(const cluster::ClusterView& view);
   // Whether the last view has a StoredPause, even if that has ended.
@@ -73,11 +68,6 @@ class ClientPause {
   void set_by_query(int64_t query, bool paused, Reach reach);
   // Notifies all shards if this shard's backlog has begun or ended. It is called in every turn.
   void check_backlog(bool waits_for_sweep);
-  // Completes the drains that have nothing left to wait for. It is called in every turn.
-  void check_drains() {
-    if (!drains_.empty()) [[unlikely]]
-      complete_drains();
-  }
 
   // Whether a command must wait now.
   bool applies_to(bool writes) const {
@@ -85,38 +75,23 @@ class ClientPause {
   }
   // Whether the command may run although applies_to() is true for it.
   bool exempts(const Request& request) const;
-  // Keeps the session until the pause is relaxed, and then calls its unblock().
-  void add(std::shared_ptr<Session> session);
+  // Blocks the connection until the pause is relaxed.
+  void hold(Connection& connection);
   // Posts `task` when the pause is relaxed.
   void when_relaxed(runtime::Task task) { tasks_.push_back(std::move(task)); }
-  void remove(const Session& session);
-  bool is_waiting(const Session& session) const;
+  void remove(const Connection& connection);
   size_t waiting_sessions() const { return waiting_.size(); }
-  // Whether the session waits during a CLIENT PAUSE, which may last much longer than backpressure.
-  bool waits_for_client_pause(const Session& session) const {
-    return by_command_ != Scope::nothing && is_waiting(session);
-  }
 
  private:
   enum class Scope : uint8_t { nothing, writes, all };
 
-  struct Writer {
-    std::weak_ptr<Session> session;
-    uint64_t replies_end = 0;  // ReplyQueue::completed_count() once its pending replies have left
-  };
-  struct Drain {
-    std::vector<Writer> writers;
-    uint64_t deadline_us = 0;
-    std::move_only_function<void(bool drained)> done;
-  };
-
-  bool has_finished(const Writer& writer) const;
-  void complete_drains();
   void set_shard_by_query(int64_t query, bool paused);
   void set_backlogged(unsigned shard, bool on);
   void update();
 
   ShardEngine& engine_;
+  const Sharded<ClientPause> all_;
+  runtime::Task ended_;
   Scope paused_ = Scope::nothing;      // for any reason
   Scope by_command_ = Scope::nothing;  // by CLIENT PAUSE
   bool by_snapshot_ = false;
@@ -126,9 +101,8 @@ class ClientPause {
   uint64_t until_ms_ = 0;
   std::unique_ptr<runtime::Timer> end_timer_;
   std::vector<bool> backlogged_;  // by shard
-  std::vector<std::shared_ptr<Session>> waiting_;
+  std::vector<std::shared_ptr<Connection>> waiting_;
   std::vector<runtime::Task> tasks_;
-  std::list<Drain> drains_;
 };
 
 }  // namespace quorate::redis

@@ -1,65 +1,64 @@
-// ConnectionLimits disconnects a session that exceeds client-query-buffer-limit,
-// client-output-buffer-limit or maxmemory-clients.
+// ConnectionLimits says whether a connection exceeds client-output-buffer-limit or
+// maxmemory-clients, and counts the connection's memory. The Connection acts on the answers.
 //
 // Internal clients have no limits, and the output of Redis replicas is limited by
-// ConnectedReplicas. Ownership: a member of its Session. Thread: the shard's.
+// ConnectedReplicas. Clients with CLIENT NO-EVICT do not count towards maxmemory-clients either.
+// Thread: the shard's. Source: Redis 7.2 client eviction.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
+#include <optional>
 
 #include "quorate/engine/client_state.h"
-#include "quorate/engine/command_context.h"
-#include "quorate/engine/request.h"
-#include "quorate/protocol/resp/output_buffer.h"
+#include "quorate/protocol/resp/reply_budget.h"
 
 namespace quorate::redis {
 
-class ReplyBudget;
-class Session;
+class ShardEngine;
+
+// The memory of a shard's connections. Each shard gets an equal share of maxmemory-clients.
+struct ClientMemory {
+  size_t bytes = 0;
+  ReplyBudget::SharedBytes budgeted_bytes = std::make_shared<std::atomic<size_t>>(0);
+};
 
 class ConnectionLimits {
  public:
   enum class Limit : uint8_t { query_buffer, output_buffer, client_memory };
 
-  ConnectionLimits(Session& session, ShardEngine& engine, ClientState& client)
-      : session_(session), engine_(engine), client_(client) {}
+  ConnectionLimits(ShardEngine& engine, const ClientState& client, ClientMemory& memory)
+      : engine_(engine), client_(client), memory_(memory) {}
 
   // Reads the engine's settings.
   void update();
-  // Whether a hard limit is configured, so that enforce_hard_limits() must follow every reply.
+  // Whether a hard limit is configured, so that it must be checked after every reply.
   bool enabled() const { return enabled_; }
-  // Whether the connection is being closed because it has exceeded a limit.
-  bool exceeded() const { return exceeded_; }
   // Returns the budget for replies that are built on other shards; null if there are no limits.
   std::shared_ptr<ReplyBudget> reply_budget();
-
-  // Runs the command like CommandRunner::run(), and cuts its reply short at the limits.
-  void run_within_limits(const Request& request, OutputBuffer& out,
-                         std::function<Finish()> deferred);
-  // `unparsed_bytes` is the input that has not been run yet.
-  void enforce_input_limit(size_t unparsed_bytes);
-  // Enforces the hard output limit and maxmemory-clients, which may close other sessions as well.
-  void enforce_hard_limits();
-  // Enforces the hard limits and the soft output limit.
-  void enforce_output_limit();
-  void disconnect(Limit limit);
-
-  // Reports the session's current memory to the shard's ClientMemory.
-  void count_memory();
-  // Returns what was last reported; 0 if the session cannot be evicted.
-  size_t counted_bytes() const { return counted_bytes_; }
-
- private:
   // Both return kUnlimitedBytes if the limit does not apply to this client.
   size_t output_bytes_max() const;
   size_t memory_bytes_max() const;
 
-  Session& session_;
+  std::optional<Limit> exceeded_hard_limit(size_t output_bytes) const;
+  bool has_outlasted_soft_limit(size_t output_bytes);
+  // Counts and logs the disconnection.
+  void note_exceeded(Limit limit);
+  bool exceeded() const { return exceeded_; }
+
+  void count_memory(size_t bytes);
+  size_t counted_bytes() const { return counted_bytes_; }
+  // Whether the shard's connections together exceed its share of maxmemory-clients.
+  bool is_shard_full() const { return memory_.bytes > shard_bytes_max(); }
+
+ private:
+  size_t shard_bytes_max() const;
+
   ShardEngine& engine_;
-  ClientState& client_;
+  const ClientState& client_;
+  ClientMemory& memory_;
   bool enabled_ = false;
   bool exceeded_ = false;
   size_t counted_bytes_ = 0;

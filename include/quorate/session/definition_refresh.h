@@ -15,7 +15,7 @@
 
 namespace quorate::redis {
 
-class Session;
+class Connection;
 class ShardEngine;
 
 class DefinitionRefresh {
@@ -26,19 +26,19 @@ class DefinitionRefresh {
   // cluster.
   void check();
   bool is_running() const { return timeout_ != nullptr; }
-  // Calls the session's unblock() when the refresh has ended. REQUIRES: is_running().
-  void add(std::shared_ptr<Session> session) { waiting_.push_back(std::move(session)); }
+  // Blocks the connection until the refresh has ended. REQUIRES: is_running().
+  void hold(Connection& connection);
 
  private:
   runtime::Async<void> refresh();
-  void release_sessions();
+  void release_connections();
 
   ShardEngine& engine_;
   bool is_due_ = true;
   uint64_t view_version_ = 0, absences_ = 0;  // as of the last check
   runtime::Async<void> refresh_;
   std::unique_ptr<runtime::Timer> timeout_;
-  std::vector<std::shared_ptr<Session>> waiting_;
+  std::vector<std::shared_ptr<Connection>> waiting_;
 };
 
 }  // namespace quorate::redis

@@ -1,52 +1,64 @@
-// RequestPath takes a session's request from its checks to the place where it runs.
+// RequestPath takes each request of a connection through the same steps: it is checked, admitted,
+// and started where its keys are. ARCHITECTURE.md lists these steps and those that follow.
 //
-// It holds the request back while the client is paused or its keys are moving, and chooses between
-// MULTI, a blocking pop, a command without keys and the RequestRouter. Thread: the shard's.
+// Ownership: a member of its Session. Thread: the shard's.
 #pragma once
 
 #include <cstdint>
 
-#include "quorate/engine/client_state.h"
-#include "quorate/engine/command_context.h"
-#include "quorate/engine/request.h"
-#include "quorate/protocol/resp/output_buffer.h"
+#include "quorate/engine/sharded.h"
+#include "quorate/session/client_pause.h"
+#include "quorate/session/connection.h"
+#include "quorate/session/definition_refresh.h"
+#include "quorate/session/placement_gate.h"
 #include "quorate/session/request_router.h"
+#include "quorate/session/turn_limit.h"
 
 namespace quorate::redis {
 
-class CommandRunner;
-class Session;
-class SessionTable;
+class BlockingPop;
+class PopParking;
 
 class RequestPath {
  public:
-  RequestPath(Session& session, ShardEngine& engine, ClientState& client);
+  struct Services {
+    DefinitionRefresh& definitions;
+    ClientPause& pause;
+    TurnLimit& turn_limit;
+    PlacementGate& gate;
+    Sharded<PopParking> parking;
+    RoutingServices routing;
+  };
+
+  // REQUIRES: `services` outlives all calls.
+  RequestPath(Connection& connection, const Services& services);
 
   // Returns the Request::origin for a request of this client. REQUIRES: it has tracking on.
   uint64_t tracking_origin(const Request& request) const;
-
-  // Takes all of the steps below.
   Dispatch run(const Request& request);
+  // Runs a request whose number of keys is wrong, so that the command's handler reports that.
+  void run_malformed(const Request& request);
 
-  // Returns false, and writes the error to `out`, if the client may not run the request.
-  bool check(const Request& request, OutputBuffer& out);
-  // Returns false, and blocks the session, if the command must wait because of ClientPause or
-  // TurnLimit.
-  bool passes_pause(const Request& request, bool writes);
-  // Runs or routes a request that has passed both.
-  Dispatch run_admitted(const Request& request);
-  // Runs the request on this shard at once. REQUIRES: its keys are ready.
-  void run_here(const Request& request, OutputBuffer& out);
+  RequestRouter& router() { return router_; }
+  const RequestRouter& router() const { return router_; }
+  // Returns null if the connection is in no blocking pop.
+  BlockingPop* blocking_pop() const { return blocking_pop_; }
 
  private:
+  bool is_ready_to_check(const Request& request);
+  bool check(const Request& request, OutputBuffer& out);
+  bool passes_pause(const Request& request, bool writes);
   bool is_exempt_from_pause(const Request& request) const;
-  Finish counting_errors(Finish finish);
+  Dispatch start(const Request& request);
+  Dispatch run_in_multi(const Request& request);
+  Dispatch exec(const Request& request);
 
-  Session& session_;
+  Connection& connection_;
   ShardEngine& engine_;
-  SessionTable& table_;
-  CommandRunner& runner_;
   ClientState& client_;
+  const Services& services_;
+  RequestRouter router_{connection_, services_.routing};
+  BlockingPop* blocking_pop_ = nullptr;
 };
 
 }  // namespace quorate::redis

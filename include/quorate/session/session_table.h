@@ -22,20 +22,17 @@
 #include "quorate/session/client_pause.h"
 #include "quorate/session/completed_scripts.h"
 #include "quorate/session/definition_refresh.h"
-#include "quorate/session/flight_budget.h"
 #include "quorate/session/placement_gate.h"
 #include "quorate/session/session.h"
 #include "quorate/session/turn_limit.h"
 
 namespace quorate::redis {
 
-class ClientMemory;
 class DirectRequests;
 class Forwarder;
 class PeerRequests;
 class PopParking;
 class TurnBatches;
-class TurnInput;
 
 class SessionTable final : public ConnectedClients {
  public:
@@ -59,8 +56,8 @@ class SessionTable final : public ConnectedClients {
 
   ClientPause& pause() { return pause_; }
   const ClientPause& pause() const { return pause_; }
-  DefinitionRefresh& definitions() { return definitions_; }
-  PlacementGate& gate() { return gate_; }
+  const PlacementGate& gate() const { return gate_; }
+  const FlightBudget& flight_budget() const { return connections_.flight_budget; }
 
   // ConnectedClients
   const ClientState* state_of(uint64_t id) const override;
@@ -99,53 +96,35 @@ class SessionTable final : public ConnectedClients {
   void refresh_users(bool reauthenticate);
   // Ends all blocking pops with -UNBLOCKED.
   void fail_blocking_pops();
-  // Lets blocked commands try the keys that were filled during a CLIENT PAUSE.
-  void resume_blocking_pops();
   // Moves the waits of all blocking pops to the current owners of their keys.
   void reroute_blocking_pops();
-
-  // ---- for sessions
-
-  TurnInput& turn_input() { return *turn_input_; }
-  FlightBudget& flight_budget() { return flight_budget_; }
-  TurnLimit& turn_limit() { return turn_limit_; }
-  // Whether requests are likely to wait, so that connections should leave them in their sockets.
-  bool is_congested() const {
-    return flight_budget_.is_tight() || !turn_limit_.has_room() || pause_.applies_to(true);
-  }
-  DirectRequests& direct_requests() { return *direct_requests_; }
-  Forwarder& forwarder() { return *forwarder_; }
-  PopParking& parking() { return *parking_; }
-  CompletedScripts& completed_scripts() { return completed_scripts_; }
-  ClientMemory& client_memory() { return *client_memory_; }
-  void flush_at_turn_end(std::shared_ptr<Session> session) {
-    to_flush_.push_back(std::move(session));
-  }
-  // Removes a session whose connection has closed.
-  void remove(uint64_t client_id);
+  void for_each_blocking_pop(void (BlockingPop::*tell)());
+  // See PlacementGate::follow().
+  void follow_rules(const cluster::Colocation& state, bool has_served);
 
  private:
+  void remove(uint64_t client_id);
   // Returns a copy of the matching sessions, for a loop that may close some of them.
   template <class Predicate>
   std::vector<std::shared_ptr<Session>> sessions_where(Predicate matches) const;
 
   ShardEngine& engine_;
   std::function<void(uint64_t client_id)> replica_left_;
-  FlightBudget flight_budget_;
+  Connection::Shared connections_;
   TurnLimit turn_limit_;
-  std::unique_ptr<TurnInput> turn_input_;
-  std::unique_ptr<ClientMemory> client_memory_;
+  TurnInput turn_input_;
+  ClientPause pause_;
+  DefinitionRefresh definitions_{engine_};
+  PlacementGate gate_{engine_, connections_};
+  CompletedScripts completed_scripts_;
   std::unique_ptr<TurnBatches> turn_batches_;
   std::unique_ptr<PopParking> parking_;
-  boost::unordered_flat_map<uint64_t, std::shared_ptr<Session>> sessions_;
-  std::vector<std::shared_ptr<Session>> to_flush_, flushing_;
   std::unique_ptr<DirectRequests> direct_requests_;
   std::unique_ptr<Forwarder> forwarder_;
   std::unique_ptr<PeerRequests> peer_requests_;
-  ClientPause pause_;
-  DefinitionRefresh definitions_{engine_};
-  PlacementGate gate_{engine_};
-  CompletedScripts completed_scripts_;
+  const Session::Services services_;
+  boost::unordered_flat_map<uint64_t, std::shared_ptr<Session>> sessions_;
+  std::vector<std::shared_ptr<Connection>> flushing_;
   runtime::Task drained_;  // null unless a drain is under way
   std::unique_ptr<runtime::Timer> drain_deadline_;
 };

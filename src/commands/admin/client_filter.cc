@@ -73,11 +73,11 @@ ParsedCondition flags_condition(std::string_view value) {
     return std::unexpected(
         fmt::format("ERR Unknown flags found in the provided filter: {}", value));
   }
-  return [wanted = std::set(value.begin(), value.end())](const ShardEngine& engine,
-                                                         const Session& session) {
-    const std::string flags = client_flags(engine, session);
-    return std::ranges::all_of(wanted, [&](char flag) { return flags.contains(flag); });
-  };
+  return
+      [wanted = std::set(value.begin(), value.end())](const ShardEngine&, const Session& session) {
+        const std::string flags = client_flags(session);
+        return std::ranges::all_of(wanted, [&](char flag) { return flags.contains(flag); });
+      };
 }
 
 // `option` is in lower case.

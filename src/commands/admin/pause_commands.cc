@@ -14,7 +14,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/psync/master/stream_requests.h"
-#include "quorate/session/session_table.h"
+#include "quorate/session/request_drain.h"
 
 namespace quorate::redis {
 namespace {
@@ -43,7 +43,7 @@ void run_pause_step(ShardEngine& engine, Args command, const PauseStep& step, Pa
     run_admin_command(
         engine, command,
         [&engine, halves](const auto& others) { halves->ended(first_failure(engine, others)); },
-        ClientPause::kDrainTimeoutUs + kNodeResponseTimeoutUs);
+        kWriteDrainUs + kNodeResponseTimeoutUs);
   }
   engine.on_every_shard_async<bool>(step, [halves](const std::vector<bool>& drained) {
     const bool all = !std::ranges::contains(drained, false);
@@ -104,6 +104,10 @@ struct PauseOrder {
   bool only_writes = false, drains = false, on_other_nodes = false;
 };
 
+runtime::Async<void> report_drain(ShardEngine& engine, ShardEngine::Continuation<bool> drained) {
+  drained(co_await drain_writes(engine, engine.sessions()));
+}
+
 // Pauses this node's shards, and with `on_other_nodes` those of the others.
 void pause_clients(ShardEngine& engine, const PauseOrder& order, PauseStepEnded done) {
   const std::string timeout = std::to_string(order.timeout_ms);
@@ -115,13 +119,9 @@ void pause_clients(ShardEngine& engine, const PauseOrder& order, PauseStepEnded 
   const uint64_t until_ms = engine.loop().clock().wall_ms() + order.timeout_ms;
   const auto pause_shard = [until_ms, order](ShardEngine& each,
                                              ShardEngine::Continuation<bool> drained) {
-    ClientPause& pause = each.sessions().pause();
-    pause.begin(until_ms, order.only_writes);
-    if (order.drains) {
-      pause.drain(std::move(drained));
-    } else {
-      drained(true);
-    }
+    each.sessions().pause().begin(until_ms, order.only_writes);
+    if (!order.drains) return drained(true);
+    each.coroutines().start(report_drain(each, std::move(drained)));
   };
   run_pause_step(engine, command, pause_shard, std::move(done));
 }

@@ -50,7 +50,6 @@ void BatchRun::start() {
   seal();
   if (receiver_ == nullptr) receiver_ = &engine_.loop();
   for (const RequestState& state : states_) ++batches_[state.batch].requests;
-  begin_ = engine_.store().journal().end_position();
   prefetch_keys(engine_.store(), *this);
   const auto has_order = [](const BatchState& batch) { return batch.id.connection != 0; };
   in_cluster_ = engine_.clustered() || std::ranges::any_of(batches_, has_order);
@@ -192,7 +191,7 @@ void BatchRun::run(size_t i, const runtime::Status& status) {
 
 void BatchRun::start_in_cluster() {
   engine_.shard_cluster()->admission().on_requests_arrived();
-  resolved_ = resolved_position(engine_);
+  commit_start_ = CommitStart::now(engine_);
   for (auto i = static_cast<uint32_t>(size()); i-- > 0;) {
     states_[i].next = std::exchange(batches_[states_[i].batch].next, i);
   }
@@ -473,7 +472,7 @@ Finish BatchRun::defer(size_t i) {
     self->write_reply(i, [&] { write(reply); });
     // The receipt may tell the outcome that the transaction has not learned.
     if (self->has_receipt(i) && code_in_reply(self->written_reply(i)) == ErrorCode::uncertain) {
-      self->batches_[self->states_[i].batch].reads_uncertain = true;
+      self->batches_[self->states_[i].batch].commit.are_reads_uncertain = true;
     }
     const BatchEnding after_reply = self->has_id(i) ? BatchEnding::skipped : BatchEnding::complete;
     self->resume(
@@ -555,10 +554,7 @@ void BatchRun::committed(Batch batch, uint64_t end) {
   if (!in_cluster_) return end_batch(batch);
   BatchState& state = batches_[batch];
   if (state.effect_failures) return await_messages(batch, end);
-  const auto& write_quorum = engine_.shard_cluster()->replicator().write_quorum();
-  state.uncertain = state.uncertain || write_quorum.timed_out(begin_, end, state.sets);
-  state.reads_uncertain =
-      state.reads_uncertain || write_quorum.timed_out(resolved_, end, state.sets);
+  state.commit.note_timeouts(engine_, commit_start_, end, state.sets);
   if (state.own != nullptr) return await_own_quorums(batch);
   if (receiver_ == &engine_.loop()) {
     end_batch(batch);
@@ -572,8 +568,7 @@ void BatchRun::await_messages(Batch batch, uint64_t end) {
   engine_.effects().when_delivered([self = shared_from_this(), batch, end] {
     BatchState& state = self->batches_[batch];
     const auto failures = std::exchange(state.effect_failures, std::nullopt);
-    if (failures != self->engine_.effects().failures())
-      state.uncertain = state.reads_uncertain = true;
+    if (failures != self->engine_.effects().failures()) state.commit = {true, true};
     self->committed(batch, end);
   });
 }
@@ -606,18 +601,15 @@ void BatchRun::end_batch(Batch batch) {
 std::string_view BatchRun::reply(size_t i) const {
   const RequestState& reply = states_[i];
   if (reply.outcome == Outcome::skipped) return kSkipped;
-  const BatchState& batch = batches_[reply.batch];
-  const std::string_view bytes = written_reply(i);
-  const bool may_be_uncertain =
-      batch.uncertain || batch.reads_uncertain || reply.outcome == Outcome::uncertain;
-  if (!may_be_uncertain || (!reply.has_run_script && is_independent_of_data(bytes))) [[likely]]
-    return bytes;
+  CommitOutcome commit = batches_[reply.batch].commit;
+  if (commit.is_certain() && reply.outcome == Outcome::replied) [[likely]]
+    return written_reply(i);
+  // A write with a W of its own depends on that, and on the cluster's only if that is not higher.
+  if (reply.has_lower_quorum) commit.are_writes_uncertain = false;
+  if (reply.outcome == Outcome::uncertain) commit.are_writes_uncertain = true;
   const bool changes = access_of(request(i)) == coordinator::Access::change;
-  const bool uncertain = (batch.uncertain && changes && !reply.has_lower_quorum) ||
-                         (batch.reads_uncertain && reply.read_uncommitted) ||
-                         reply.outcome == Outcome::uncertain;
-  if (!uncertain) return bytes;
-  return changes ? kUncertainWrite : kUncertainRead;
+  return commit.final_reply(written_reply(i),
+                            {changes, reply.read_uncommitted, reply.has_run_script});
 }
 
 }  // namespace quorate::redis

@@ -37,6 +37,7 @@
 #include "quorate/scripts/function_libraries.h"
 #include "quorate/scripts/script_library.h"
 #include "quorate/search/shard_search.h"
+#include "quorate/session/request_drain.h"
 #include "quorate/session/session_table.h"
 #include "quorate/snapshot/snapshot_participant.h"
 #include "quorate/storage/store/store_compression.h"
@@ -95,7 +96,7 @@ ShardAssembly::ShardAssembly(redis::ShardEngine::Parts parts, unsigned shard,
   make_service(search_, services.search, engine_);
   make_service(key_mover_, services.key_mover, engine_);
   make_service(rule_changes_, services.rule_changes, engine_,
-               [this] { return sessions_->gate().drain(); });
+               [this] { return redis::drain_for_new_rules(engine_, *sessions_); });
   make_service(spanning_writes_, services.spanning_writes, engine_.statistics());
   tombstones_ = std::make_unique<TombstoneBackpressure>(parts.loop, engine_.store());
 
@@ -149,8 +150,8 @@ void ShardAssembly::set_cluster(std::shared_ptr<const redis::ClusterReplies> clu
   storage::StoreCompression(engine_.store())
       .set_saves_dictionary_keys(view.data_format() >= cluster::kSharedCacheFormat);
   apply_databases(view.databases());
-  sessions_->gate().follow(cluster::Colocation::of(view.definitions()),
-                           before != nullptr && !before->view().yet_to_join());
+  sessions_->follow_rules(cluster::Colocation::of(view.definitions()),
+                          before != nullptr && !before->view().yet_to_join());
   // On a replica only the master may remove elements.
   if (engine_.role().apply_view()) engine_.loop().post([this] { sessions_->fail_blocking_pops(); });
   engine_.availability().update();
@@ -250,7 +251,6 @@ void ShardAssembly::end_turn() {
   }
   if (outbox_->flush()) engine_.shard_cluster()->calls().flush();
   sessions_->flush();
-  sessions_->pause().check_drains();
   engine_.conditions().end_turn();
   if (recovered && search_->has_work()) engine_.loop().post([] {});  // continues in another turn
   relay_->end_turn();

@@ -32,6 +32,7 @@
 #include "quorate/coordinator/election/receipt_id.h"
 #include "quorate/coordinator/replication/copy_waits.h"
 #include "quorate/dispatch/routing/batch_order.h"
+#include "quorate/dispatch/routing/commit_outcome.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/engine/command_context.h"
 #include "quorate/engine/request.h"
@@ -161,7 +162,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   BatchEnding ending(Batch batch) const { return batches_[batch].ending; }
   size_t replies(Batch batch) const { return batches_[batch].replies; }
   size_t reply_bytes(Batch batch) const { return batches_[batch].reply_bytes; }
-  bool is_uncertain(Batch batch) const { return batches_[batch].reads_uncertain; }
+  bool is_uncertain(Batch batch) const { return batches_[batch].commit.are_reads_uncertain; }
   const coordinator::ReceiptId& receipt(Batch batch) const { return batches_[batch].receipt; }
 
  private:
@@ -209,8 +210,7 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
     BatchEnding ending = BatchEnding::complete;
     bool all_have_lower_quorum = true;  // of the requests that have run
     bool ran_at_once = false;           // in start(); all such batches wait for the commit together
-    bool uncertain = false;        // the commit of a write since the start of the run has timed out
-    bool reads_uncertain = false;  // the same, also for writes that were uncommitted at the start
+    CommitOutcome commit;
   };
 
   void count_reply_bytes();
@@ -272,13 +272,11 @@ class BatchRun : public std::enable_shared_from_this<BatchRun> {
   std::vector<RequestState> states_;
   std::vector<LookAhead> ahead_;  // by request; empty until one has had to wait
   boost::container::small_vector<BatchState, 1> batches_;
-  bool in_cluster_ = false;  // whether the batches run as in a cluster
-  bool starting_ = false;    // start() has not returned
-  size_t deferred_ = kNone;  // the request that has just deferred its reply
-  bool abandoned_ = false;   // the speculation of the request that has just run was undone
-  // Journal positions at the start: the end of the journal, and the point up to which writes had
-  // committed or timed out.
-  uint64_t begin_ = 0, resolved_ = 0;
+  bool in_cluster_ = false;   // whether the batches run as in a cluster
+  bool starting_ = false;     // start() has not returned
+  size_t deferred_ = kNone;   // the request that has just deferred its reply
+  bool abandoned_ = false;    // the speculation of the request that has just run was undone
+  CommitStart commit_start_;  // in a cluster
   std::optional<object::NodeId> peer_;
   std::shared_ptr<size_t> peer_reply_bytes_;  // the shard's total of unsent replies to peers
   size_t counted_bytes_ = 0;                  // this run's share of that total

@@ -1,19 +1,14 @@
-// These rules say what the reply of a request that has run at its coordinator waits for, and what
-// replaces it if the commit times out. Thread: the shard's.
+// These rules say what the reply of a request that has run at its coordinator waits for.
+//
+// Thread: the shard's.
 #pragma once
 
 #include <algorithm>
-#include <string_view>
 
 #include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/engine/shard_engine.h"
 
 namespace quorate::redis {
-
-inline constexpr std::string_view kUncertainWrite =
-    "-UNCERTAIN the write did not reach its quorum and may take effect\r\n";
-inline constexpr std::string_view kUncertainRead =
-    "-UNCERTAIN the read saw a write of the key that may not have committed\r\n";
 
 // Only elections keep a request within the group of its first key. Keyspace events are released for
 // whole turns, and the client's next write must not overtake them.
@@ -25,13 +20,7 @@ inline coordinator::ReplicaSets awaited_replica_sets(ShardEngine& engine, uint16
   return cluster.replicator().write_quorum().set_of_slot(first_slot);
 }
 
-// Returns the journal position up to which all writes have committed or timed out.
-inline uint64_t resolved_position(ShardEngine& engine) {
-  return std::min(engine.store().journal().written_position(),
-                  engine.shard_cluster()->replicator().pending_from());
-}
-
-// Whether a request that has just run may have seen a write behind that position.
+// Whether a request that has just run may have seen a write that has not committed.
 inline bool may_read_uncommitted(ShardEngine& engine, const Request& request) {
   const coordinator::Admission& admission = engine.shard_cluster()->admission();
   const auto is_uncommitted = [&](const object::Key& key) {

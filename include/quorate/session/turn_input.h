@@ -15,33 +15,35 @@
 #include <vector>
 
 #include "quorate/engine/request_batch.h"
-#include "quorate/engine/shard_engine.h"
 #include "quorate/storage/store/element_prefetch.h"
 #include "quorate/storage/store/shard_store.h"
 
 namespace quorate::redis {
 
-class Session;
-
-// Returns whether the key can be used on this shard now, and so is worth prefetching. In a cluster
-// BatchRun prefetches the keys that are used elsewhere.
-inline bool may_run_here(ShardEngine& engine, const CommandSpec& spec, const object::Key& key) {
-  if (engine.shards() != 1 && !engine.store().shape().owns(key.slot)) return false;
-  if (!engine.clustered()) return true;
-  coordinator::ShardCluster& cluster = *engine.shard_cluster();
-  return (!spec.may_write() && cluster.replica_reads().leases().usable()) ||
-         cluster.view()->self_coordinates(key.slot);
-}
-
 class TurnInput {
  public:
+  // A connection that reads into read_space().
+  class Reader {
+   public:
+    virtual ~Reader() = default;
+    // Parses the complete requests into the batch and prefetches their keys. It stops behind a
+    // request that may change how the next ones are parsed. Returns the number of bytes parsed.
+    virtual size_t parse_requests(std::string_view input, RequestBatch& batch) = 0;
+    // Runs the items [first, end) of the batch, which were parsed from the first `parsed` bytes of
+    // an input. Returns how many of those bytes are consumed.
+    virtual size_t run_requests(const RequestBatch& batch, size_t first, size_t end,
+                                size_t parsed) = 0;
+    // Runs as much as possible of the rest of a read, and keeps the remainder.
+    virtual void finish_read(std::string_view input) = 0;
+  };
+
   explicit TurnInput(const storage::ShardStore& store);
 
   // Returns the buffer for the next read.
   std::span<char> read_space();
-  // Parses the bytes that the session has read to the start of read_space().
-  void add(Session& session, size_t bytes);
-  // Runs all collected requests, and returns the rest of each read to its session.
+  // Parses the bytes that were read to the start of read_space().
+  void add(Reader& reader, size_t bytes);
+  // Runs all collected requests, and returns the rest of each read to its reader.
   void run();
 
   // Runs the collected requests and returns the empty batch, for input that a session has buffered.
@@ -52,7 +54,7 @@ class TurnInput {
 
  private:
   struct Part {
-    Session* session;
+    Reader* reader;
     std::string_view input;
     size_t first_item, end_item;
     size_t parsed, done;  // bytes of the input

@@ -11,7 +11,6 @@
 #include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/sort_script.h"
-#include "quorate/dispatch/transactions/locked_commands.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/resp/error_reply.h"
@@ -73,7 +72,7 @@ bool ScriptRun::start(const Request& request, bool read_only) {
   }
   if (request.transaction != nullptr) {
     locked_by_caller_ = has_script_lock_ = true;
-    transaction_ = *request.transaction;
+    driver_.join(*request.transaction);
   }
   if (Speculation* const enclosing = engine_.runner().speculation()) {
     if (enclosing->is_abandoned() || !run_within(*enclosing)) {
@@ -179,7 +178,7 @@ bool ScriptRun::run() {
   const bool ended = lua_->resume(*thread_, *this);
   if (transaction_ != nullptr) transaction_->end_prepare();
   const bool may_restart = transaction_ != nullptr && !locked_by_caller_;
-  if ((ended && !may_restart) || slot_lock_ != nullptr) monitored_calls_.show(engine_);
+  if ((ended && !may_restart) || has_all_slots()) monitored_calls_.show(engine_);
   engine_.runner().end_running(request_);
   if (!ended) {
     if (script_->is_function) return false;
@@ -333,7 +332,7 @@ bool ScriptRun::is_available(const object::Key& key) {
   }
   if (lock_table.kept(key)) return false;
   if (engine_.clustered()) return is_available_without_lock(key);
-  return locked_by_caller_ || slot_lock_ != nullptr || !may_wait() || !lock_table.closed(key);
+  return has_locks() || !may_wait() || !lock_table.closed(key);
 }
 
 // The script was admitted as a whole, so a further key does not wait for the send window.
@@ -368,7 +367,7 @@ bool ScriptRun::must_lock_for(const CommandSpec& spec) const {
   // A search ends in a later task even on a single shard.
   const bool uses_all_shards =
       (engine_.shards() > 1 && is_about_all(spec)) || spec.gather == Gather::by_handler;
-  return (spec.changes_unnamed_keys() || uses_all_shards) && slot_lock_ == nullptr;
+  return (spec.changes_unnamed_keys() || uses_all_shards) && !has_all_slots();
 }
 
 // A lone node moves a large value at once, but would have to copy it in order to undo that.

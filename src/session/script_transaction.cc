@@ -56,14 +56,15 @@ Async<std::string> ScriptRun::run_and_commit() {
     if (busy_) set_busy(false);
     if (!locked && is_irrevocable()) co_return std::string(kUncertainTransaction);
     if (!locked) write_error(error_text(locked.error()));
-    if (slot_lock_ != nullptr) slot_lock_->end(is_irrevocable());
+    // A lone node unlocks at once. The wait for the journal is left to send_reply().
+    if (has_all_slots()) driver_.end(is_irrevocable()).start();
     if (uses_undeclared_ && engine_.clustered()) reach() = Script::Reach::any;
     if (locked_by_caller_ || transaction_ == nullptr) co_return std::string(reply_.view());
     if (reach() == Script::Reach::unknown) reach() = Script::Reach::declared;
 
     const bool had_asked_for_retry = locked && prevent_retry();
     if (receipt_) transaction_->decision().reply = reply_.view();
-    const Outcome outcome = co_await transaction_->end();
+    const Outcome outcome = co_await driver_.end();
     if (outcome != Outcome::refused) {
       monitored_calls_.show(engine_);
       engine_.subscriptions().deliver();
@@ -84,8 +85,7 @@ Async<runtime::Status> ScriptRun::run_to_end() {
   std::string reply;  // The script resumes with a view of it.
   while (state_ != State::ended) {
     if ((state_ != State::awaits_reply || !engine_.clustered()) && !has_locks()) {
-      Async<runtime::Status> locking = engine_.clustered() ? lock_in_cluster() : lock_all_slots();
-      runtime::Status locked = co_await locking;
+      runtime::Status locked = co_await lock();
       if (!locked) co_return locked;
     }
     const bool lacks_script_lock =
@@ -109,19 +109,6 @@ Async<runtime::Status> ScriptRun::run_to_end() {
   co_return runtime::Status();
 }
 
-Async<runtime::Status> ScriptRun::lock_in_cluster() {
-  has_script_lock_ = needs_script_lock();
-  const auto transaction =
-      std::make_shared<TransactionCoordinator>(engine_, request_.keys, has_script_lock_);
-  transaction->require_copies_for(request_);
-  runtime::Status status = co_await transaction->lock();
-  if (!status) co_return status;
-  transaction_ = transaction;
-  transaction_->decision().receipt = receipt_;
-  if (is_irrevocable()) transaction_->note_change();
-  co_return status;
-}
-
 bool ScriptRun::call_leaves_shard() const {
   if (call_.size() == 0) return false;
   const auto is_here = [&](const object::Key& key) {
@@ -131,21 +118,24 @@ bool ScriptRun::call_leaves_shard() const {
   return keys.empty() || !std::ranges::all_of(keys, is_here);
 }
 
-// A script that only met a locked key of this shard, or ran for long, need not lock all slots in
-// its next run.
-Async<runtime::Status> ScriptRun::lock_all_slots() {
-  if (engine_.shards() > 1 && call_leaves_shard()) reach() = Script::Reach::any;
+Async<runtime::Status> ScriptRun::lock() {
+  // A script that only met a locked key of this shard, or ran for long, need not lock all slots of
+  // a lone node in its next run.
+  const bool is_alone = !engine_.clustered();
+  if (is_alone && engine_.shards() > 1 && call_leaves_shard()) reach() = Script::Reach::any;
+  has_script_lock_ = is_alone || needs_script_lock();
   const uint16_t stored_db = engine_.databases().stored(db_);
-  const auto lock = std::make_shared<coordinator::SlotLock>(engine_.coordinator());
-  runtime::Future<bool> locked(engine_.loop());
-  lock->take(false, [set = locked.setter()](const auto&, const auto&) { set(true); });
   // Without a speculation nothing else held a lock, so this is still the script's first turn.
   const std::optional<uint64_t> mark = std::exchange(unlocked_since_, std::nullopt);
-  if (mark && locked.is_set()) lock->adopt_changes_since(*mark);
-  co_await locked;
+  runtime::Status status = co_await driver_.lock({.keys = request_.keys,
+                                                  .any_keys = has_script_lock_,
+                                                  .request = &request_,
+                                                  .changes_since = mark});
   db_ = engine_.databases().shown(stored_db);  // SWAPDB may have come first.
-  slot_lock_ = lock;
-  co_return runtime::Status();
+  if (transaction_ == nullptr) co_return status;
+  transaction_->decision().receipt = receipt_;
+  if (is_irrevocable()) transaction_->note_change();
+  co_return status;
 }
 
 // Aborts the transaction, to take the script lock or because a slot has changed its coordinator.
@@ -153,8 +143,8 @@ Async<void> ScriptRun::start_over() {
   drop_thread();
   state_ = State::awaits_keys;
   effects_ = Effects::none;
-  const auto transaction = std::exchange(transaction_, nullptr);
-  co_await transaction->abort();
+  driver_.refuse_commit();
+  co_await driver_.end();
 }
 
 Async<std::string> ScriptRun::call_elsewhere() {
@@ -163,15 +153,15 @@ Async<std::string> ScriptRun::call_elsewhere() {
   if (engine_.placement().is_changing()) {
     if (transaction_ == nullptr) note(Effects::irrevocable);  // The move uses the script's lock.
     const runtime::Status prepared = co_await engine_.key_mover().prepare_call(call);
-    if (!prepared && transaction_ != nullptr) transaction_->refuse_commit();
+    if (!prepared) driver_.refuse_commit();
     if (!prepared) co_return error_reply(prepared.error());
   }
   call_.follow_rules(engine_.placement());
   const bool may_commit_round =
-      engine_.clustered() && is_gathered(*call.spec) && !transaction_->commits_once() &&
+      transaction_ != nullptr && is_gathered(*call.spec) && !transaction_->commits_once() &&
       !can_read_keyspace(engine_, *call.spec) && transaction_->has_uncommitted_effects();
   if (call.spec->may_write() || may_commit_round) note(Effects::irrevocable);
-  LockedCommands commands(engine_, {.transaction = transaction_, .any_keys = true}, nullptr);
+  LockedCommands commands(engine_, driver_, true);
   co_return co_await commands.run(call);
 }
 

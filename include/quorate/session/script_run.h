@@ -29,13 +29,12 @@
 #include <tuple>
 #include <vector>
 
-#include "quorate/coordinator/locks/slot_lock.h"
 #include "quorate/dispatch/colocation/spanning_writes.h"
 #include "quorate/dispatch/listeners/monitor.h"
 #include "quorate/dispatch/messages/decision_effects.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/dispatch/routing/speculation.h"
-#include "quorate/dispatch/transactions/transaction_coordinator.h"
+#include "quorate/dispatch/transactions/transaction_driver.h"
 #include "quorate/engine/client_state.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/output_buffer.h"
@@ -108,9 +107,8 @@ class ScriptRun final : public ScriptServer {
   void write_error(std::string_view error);
   bool prevent_retry();
   bool may_wait() const { return caller_ != Caller::cannot_wait; }
-  bool has_locks() const {
-    return locked_by_caller_ || slot_lock_ != nullptr || transaction_ != nullptr;
-  }
+  bool has_locks() const { return locked_by_caller_ || driver_.is_locked(); }
+  bool has_all_slots() const { return driver_.is_locked() && transaction_ == nullptr; }
   bool is_irrevocable() const { return effects_ == Effects::irrevocable; }
   void note(Effects effects) { effects_ = std::max(effects_, effects); }
   bool has_tag() const { return !request_.keys.empty() && is_tagged(request_.keys[0]); }
@@ -125,8 +123,7 @@ class ScriptRun final : public ScriptServer {
                                          runtime::Executor* receiver, Ended ended);
   runtime::Async<std::string> run_and_commit();
   runtime::Async<runtime::Status> run_to_end();
-  runtime::Async<runtime::Status> lock_in_cluster();
-  runtime::Async<runtime::Status> lock_all_slots();
+  runtime::Async<runtime::Status> lock();
   runtime::Async<void> start_over();
   runtime::Async<std::string> call_elsewhere();
   runtime::Async<std::string> deferred_reply();
@@ -157,11 +154,11 @@ class ScriptRun final : public ScriptServer {
   RequestCopies copies_;               // made when the script waits
   std::vector<DeclaredKey> declared_;  // sorted; only in a cluster
   std::unique_ptr<LuaState::Thread> thread_;
-  int keys_ = LUA_NOREF, arguments_ = LUA_NOREF;      // KEYS and ARGV while the script waits
-  std::shared_ptr<coordinator::SlotLock> slot_lock_;  // on a lone node
+  int keys_ = LUA_NOREF, arguments_ = LUA_NOREF;  // KEYS and ARGV while the script waits
   // The ChangeLog::mark() at which it began, if it has written before it needed its locks.
   std::optional<uint64_t> unlocked_since_;
-  std::shared_ptr<TransactionCoordinator> transaction_;
+  TransactionDriver driver_{engine_};
+  const std::shared_ptr<TransactionCoordinator>& transaction_ = driver_.two_phase();
   ScriptKeys used_keys_;
   bool has_script_lock_ = false;
   bool uses_undeclared_ = false;  // It has used keys outside the slots of its declared keys.

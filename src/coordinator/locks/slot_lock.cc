@@ -12,8 +12,8 @@
 namespace quorate::coordinator {
 
 SlotLock::SlotLock(ShardCoordinator& origin, std::span<const object::Key> keys,
-                   SlotLockTable::Stay stay)
-    : origin_(origin), stay_(stay) {
+                   SlotLockTable::Stay stay, bool is_atomic)
+    : origin_(origin), stay_(stay), is_atomic_(is_atomic) {
   visits_.resize(origin.shards().size());
   for (const object::Key& key : keys) {
     Visit& visit = visits_[origin.shard_of(key.slot)];
@@ -66,7 +66,11 @@ void SlotLock::acquire_next(Visit& visit) {
   if (visit.acquired == visit.slots.size()) return load_all(visit);
   const uint16_t slot = visit.slots[visit.acquired++];
   visit.shard->lock_table().acquire(slot, visit.keys, [self = shared_from_this(), &visit, slot] {
-    visit.shard->store().pins().pin(slot);
+    if (self->is_atomic_) {
+      visit.shard->store().pins().pin(slot);
+    } else {
+      visit.shard->store().pins().retain(slot);
+    }
     self->acquire_next(visit);
   });
 }
@@ -181,7 +185,11 @@ void SlotLock::release(Visit& visit, bool changed) {
   if (unsynced_ != nullptr) shard.store().commit_records().count_when_synced(unsynced_);
   if (all_slots_) return shard.lock_table().release_all();
   for (const uint16_t slot : visit.slots) {
-    shard.store().pins().unpin(slot);
+    if (is_atomic_) {
+      shard.store().pins().unpin(slot);
+    } else {
+      shard.store().pins().release(slot);
+    }
     if (visit.kept.empty()) shard.lock_table().release(slot);
   }
   shard.lock_table().unlock(visit.kept);

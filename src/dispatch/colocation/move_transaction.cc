@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "quorate/dispatch/colocation/rule_changes.h"
-#include "quorate/dispatch/transactions/locked_commands.h"
+#include "quorate/dispatch/transactions/transaction_driver.h"
 #include "quorate/engine/own_key.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
@@ -48,7 +48,6 @@ class MoveTransaction {
   size_t completed() const { return completed_; }
 
  private:
-  using Outcome = TransactionCoordinator::Outcome;
   struct Move {
     object::Key from, to;
     // The step of DYN.RELOCATE that runs next, its argument, and afterwards its result.
@@ -68,25 +67,15 @@ class MoveTransaction {
   // The script lock keeps commands over all keys from seeing a key twice, or not at all.
   Async<Status> lock() {
     const bool takes_script_lock = caller_ == KeyMover::Caller::client;
-    if (engine_.clustered()) {
-      locks_.transaction =
-          std::make_shared<TransactionCoordinator>(engine_, locked_keys_, takes_script_lock);
-      co_return co_await locks_.transaction->lock();
-    }
-    if (!takes_script_lock) co_return Status();
-    const runtime::Future<Status> locked(engine_.loop());
-    locks_.slots = std::make_shared<coordinator::SlotLock>(engine_.coordinator());
-    locks_.slots->take(false, [set = locked.setter()](const auto&, const auto&) { set(Status()); });
-    co_return co_await locked;
+    if (!takes_script_lock && !engine_.clustered())
+      co_return Status();  // The script has all slots.
+    co_return co_await driver_.lock({.keys = locked_keys_, .any_keys = takes_script_lock});
   }
 
   Async<Status> end(Status status) {
-    if (locks_.slots != nullptr) locks_.slots->end(has_work());
-    if (locks_.transaction != nullptr) {
-      auto ending = status ? locks_.transaction->end() : locks_.transaction->abort();
-      const Outcome outcome = co_await ending;
-      if (status && outcome != Outcome::done) status = keys_are_moving();
-    }
+    if (!status) driver_.refuse_commit();
+    const auto outcome = co_await driver_.end(has_work());
+    if (status && outcome != TransactionDriver::Outcome::done) status = keys_are_moving();
     if (!status || !has_work()) co_return status;
     engine_.statistics().relocated_keys += moves_.size();
     // An old copy that a power cut brought back would replace the new one.
@@ -97,7 +86,7 @@ class MoveTransaction {
 
   // The new copy is not locked unless the old one exists, because the caller may have locked it.
   Async<Status> choose_keys() {
-    if (locks_.transaction != nullptr && locks_.transaction->is_loose()) {
+    if (driver_.two_phase() != nullptr && driver_.two_phase()->is_loose()) {
       co_return runtime::fail(ErrorCode::no_quorum,
                               "a colocation rule cannot move the keys without a majority");
     }
@@ -160,8 +149,8 @@ class MoveTransaction {
 
   Async<Status> run_and_commit(std::vector<Move>& moves, object::Key Move::* copy) {
     Status status = co_await run_steps(moves, copy);
-    if (!status || locks_.transaction == nullptr) co_return status;
-    const bool has_committed = co_await locks_.transaction->commit_round();
+    if (!status || driver_.two_phase() == nullptr) co_return status;
+    const bool has_committed = co_await driver_.two_phase()->commit_round();
     if (!has_committed) status = keys_are_moving();
     co_return status;
   }
@@ -177,10 +166,9 @@ class MoveTransaction {
                           .keys = {&(move.*copy), 1},
                           .by_internal_client = true});
     }
-    LockedCommands locked(engine_, locks_, nullptr);
     PendingReplies replies(moves.size());
-    for (size_t i = 0; i < moves.size(); ++i) locked.add(commands[i], replies.sink(i));
-    co_await locked.send_and_receive(replies);
+    for (size_t i = 0; i < moves.size(); ++i) driver_.add(commands[i], replies.sink(i));
+    co_await driver_.send_and_receive(replies);
     for (size_t i = 0; i < moves.size(); ++i) {
       const std::string& reply = replies.all()[i];
       ReplyReader result(reply);
@@ -199,7 +187,7 @@ class MoveTransaction {
   std::vector<object::Key> locked_keys_;
   std::string found_record_;
   std::vector<Move> moves_;
-  LockedCommands::HeldLocks locks_;
+  TransactionDriver driver_{engine_};
   size_t completed_ = 0;
 };
 

@@ -1,14 +1,10 @@
 #include "quorate/dispatch/transactions/distributed_transaction.h"
 
 #include <algorithm>
-#include <cerrno>
 #include <string>
 #include <utility>
 
-#include "quorate/coordinator/locks/slot_lock.h"
 #include "quorate/dispatch/routing/linked_keys.h"
-#include "quorate/dispatch/routing/request_checks.h"
-#include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/transactions/locked_commands.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
@@ -72,7 +68,8 @@ Async<void> DistributedTransaction::run() {
   Attempt attempt = Attempt::again;
   // Only a two-phase commit can undo the other parts when one lacks its links.
   const bool has_links = follows_links(request());
-  if (has_links && origin_.clustered() && !is_divisible()) any_keys_ = true;
+  if (has_links && !is_divisible() && (origin_.clustered() || request().keys.size() > 1))
+    any_keys_ = true;
   if (origin_.clustered() && !any_keys_ && !has_links && sink_->budget() == nullptr) {
     attempt = co_await try_with_others();
     if (attempt == Attempt::again) follow_swapdb();
@@ -83,11 +80,7 @@ Async<void> DistributedTransaction::run() {
     attempt = co_await try_in_one_step();
   }
   while (attempt == Attempt::again) {
-    if (origin_.clustered() || is_divisible()) {
-      attempt = co_await try_in_cluster();
-    } else {
-      attempt = co_await try_on_lone_node();
-    }
+    attempt = co_await try_with_locks();
   }
 }
 
@@ -104,96 +97,58 @@ Async<DistributedTransaction::Attempt> DistributedTransaction::try_with_others()
   co_return text ? reply(*text) : Attempt::again;
 }
 
-Async<DistributedTransaction::Attempt> DistributedTransaction::try_on_lone_node() {
-  using coordinator::SlotLock;
-  using Stay = coordinator::SlotLockTable::Stay;
+Async<DistributedTransaction::Attempt> DistributedTransaction::try_with_locks() {
+  using Outcome = TransactionDriver::Outcome;
   const CommandSpec& spec = *request().spec;
-  if (request().keys.size() > 1 && follows_links(request())) any_keys_ = true;
-  // A query takes many turns, so it keeps only its keys locked, and not their slots.
-  const bool keeps_keys = is_query(spec) && !any_keys_;
-  const Stay stay = spec.transfers_value || keeps_keys ? Stay::extended : Stay::brief;
-  LockedCommands::HeldLocks locks{.any_keys = any_keys_};
-  locks.slots = any_keys_ ? std::make_shared<SlotLock>(origin_.coordinator())
-                          : std::make_shared<SlotLock>(origin_.coordinator(), request().keys, stay);
-  const runtime::Channel<runtime::Status> locked;
-  locks.slots->take(
-      spec.has(command_flag::kWrite),
-      [send = locked.sender()](const auto& status, const auto&) { send(status); },
-      request_bytes_max(request()));
-  const runtime::Status status = co_await locked;
-  if (status && follow_swapdb()) {
-    locks.slots->end();
-    co_return Attempt::again;
-  }
-
-  std::string text;
-  if (status) {
-    if (keeps_keys) locks.slots->keep_keys();
-    LockedCommands commands(origin_, locks, sink_->budget());
-    text = co_await commands.run(request());
-  } else {
-    const runtime::Error& error = status.error();
-    text = "-" +
-           (error.errno_value == EROFS ? misconf_text(error.message) : load_error_text(error)) +
-           "\r\n";
-  }
-
-  const bool has_changed = locks.slots->end(any_keys_);
-  if (lacks_links(request(), text) && !std::exchange(any_keys_, true)) co_return Attempt::again;
-  if (has_changed) {
-    co_await origin_.await_commit();
-  }
-  co_return reply(text);
-}
-
-Async<DistributedTransaction::Attempt> DistributedTransaction::try_in_cluster() {
-  using Outcome = TransactionCoordinator::Outcome;
-  const std::shared_ptr<TransactionCoordinator> transaction = make_coordinator();
-  const runtime::Status status = co_await transaction->lock();
+  TransactionDriver driver(origin_, sink_->budget());
+  const runtime::Status status = co_await driver.lock(lock_options());
   if (!status && is_divisible() && SplitRequest::must_run_per_key(origin_, request())) {
     run_per_key_(request(), sink_);
     co_return Attempt::replied;
   }
   if (!status) co_return reply(error_reply(status.error()));
   if (follow_swapdb()) {
-    co_await transaction->end();
+    co_await driver.end();
     co_return Attempt::again;
   }
 
-  LockedCommands commands(origin_, {.transaction = transaction, .any_keys = any_keys_},
-                          sink_->budget());
+  // A query takes many turns, so it keeps only its keys locked, and not their slots.
+  if (is_query(spec) && !any_keys_) driver.keep_keys();
+  LockedCommands commands(origin_, driver, any_keys_);
   const std::string text = co_await commands.run(request());
 
   // One shard may be out of memory, for example, while others have prepared their keys.
-  const bool has_failed = is_divisible() && text.starts_with('-') && !transaction->was_refused();
-  Async<Outcome> ending = has_failed ? transaction->abort() : transaction->end();
-  const Outcome outcome = co_await ending;
+  const bool has_failed =
+      is_divisible() && text.starts_with('-') && !driver.two_phase()->was_refused();
+  if (has_failed) driver.refuse_commit();
+  const Outcome outcome = co_await driver.end(any_keys_);
   if (lacks_links(request(), text) && !std::exchange(any_keys_, true)) co_return Attempt::again;
 
-  const CommandSpec& spec = *request().spec;
   const bool only_reads = is_query(spec) || (is_divisible() && !spec.may_write());
   const bool did_nothing = only_reads ? outcome != Outcome::done : outcome == Outcome::refused;
   const uint64_t now_us = origin_.loop().clock().latest_us();
   if (first_abort_us_ == 0) first_abort_us_ = now_us;
   const uint64_t waited_us = now_us - first_abort_us_;
   // If a node has failed, a script may be the cause, and would crash the next coordinator too.
-  if (did_nothing && !has_failed && !commands.has_sent_script() && waited_us < kRepeatTimeoutUs) {
+  if (did_nothing && !has_failed && !driver.has_sent_script() && waited_us < kRepeatTimeoutUs) {
     co_await runtime::delay(origin_.loop(), std::min(waited_us, kRepeatPauseUsMax));
     co_return Attempt::again;
   }
   co_return reply(TransactionCoordinator::reply_after(outcome, text));
 }
 
-std::shared_ptr<TransactionCoordinator> DistributedTransaction::make_coordinator() {
-  auto transaction = std::make_shared<TransactionCoordinator>(origin_, request().keys, any_keys_);
-  transaction->require_copies_for(request());
-  if (is_divisible()) {
-    transaction->stop_locking_if([this](ErrorCode refusal) {
-      return !SplitRequest::may_retry(origin_, request(), refusal) ||
-             SplitRequest::must_run_per_key(origin_, request());
-    });
-  }
-  return transaction;
+TransactionDriver::Options DistributedTransaction::lock_options() {
+  const CommandSpec& spec = *request().spec;
+  TransactionDriver::Options options{.keys = request().keys,
+                                     .any_keys = any_keys_,
+                                     .is_long = spec.transfers_value || is_query(spec),
+                                     .request = &request()};
+  if (!is_divisible()) return options;
+  options.stop_locking_if = [this](ErrorCode refusal) {
+    return !SplitRequest::may_retry(origin_, request(), refusal) ||
+           SplitRequest::must_run_per_key(origin_, request());
+  };
+  return options;
 }
 
 // Returns whether a SWAPDB came before the locks. The request then has other keys than were locked.

@@ -9,7 +9,6 @@
 
 #include "quorate/cluster/data_format.h"
 #include "quorate/dispatch/listeners/tracking.h"
-#include "quorate/dispatch/messages/turn_effects.h"
 #include "quorate/dispatch/routing/command_runner.h"
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/dispatch/routing/linked_keys.h"
@@ -153,10 +152,10 @@ Async<bool> LockedCommands::are_watched_keys_unchanged(const Request& exec) {
     const auto& [key, version] = plan_.watched[i];
     const std::string text = version.text();
     const std::string_view args[] = {"dyn.version", key.name, text};
-    add(derived_request(origin_, exec, Args(args).first(version.moment ? 3 : 2), {&key, 1}),
-        versions.sink(i));
+    driver_.add(derived_request(origin_, exec, Args(args).first(version.moment ? 3 : 2), {&key, 1}),
+                versions.sink(i));
   }
-  co_await send_and_receive(versions);
+  co_await driver_.send_and_receive(versions);
   for (size_t i = 0; i < plan_.watched.size(); ++i) {
     const auto now = WatchVersion::parse(ReplyReader(versions.all()[i]).bulk());
     if (!now || !plan_.watched[i].version.matches(*now)) co_return false;
@@ -171,7 +170,7 @@ Async<void> LockedCommands::run_in_order(PendingReplies& replies) {
     Request& command = commands_[i];
     const CommandSpec& spec = *command.spec;
     if (is_about_all(spec) || (any_keys_ && runs_script(spec))) {
-      co_await send_and_receive(replies);
+      co_await driver_.send_and_receive(replies);
       replies.all()[i] = co_await run_at_origin(command);
       continue;
     }
@@ -179,34 +178,34 @@ Async<void> LockedCommands::run_in_order(PendingReplies& replies) {
       replies.all()[i] = co_await run_steps(command);
       continue;
     }
-    const bool has_remote_keys = spec.transfers_value || !has_one_target(command);
+    const bool has_remote_keys = spec.transfers_value || !driver_.has_one_target(command);
     if (!has_remote_keys || SplitRequest::divides(command)) {
-      add(command, replies.sink(i));
+      driver_.add(command, replies.sink(i));
       continue;
     }
-    send_batches();
+    driver_.send();
     if (!spec.pops_first) {
       if (any_keys_ && spec.transfers_value) {
         co_await transfer_with_links(i, replies);
       } else {
         co_await run_with_remote_keys(i, replies);
       }
-      set_prepares(true);
+      driver_.set_prepares(true);
     } else if (is_well_formed_pop(command)) {
       replies.all()[i] = co_await pop_from_first_key(command);
     } else {
       command.keys = {};  // Its handler reports the error.
-      add(command, replies.sink(i));
+      driver_.add(command, replies.sink(i));
     }
   }
-  co_await send_and_receive(replies);
+  co_await driver_.send_and_receive(replies);
 }
 
 // Runs a command about all keys, or a script, which contacts the other shards and nodes itself.
 LockedCommands::Reply LockedCommands::run_at_origin(Request& command) {
   command.transaction = &transaction_;
   const bool reads_keyspace = transaction_ != nullptr && can_read_keyspace(origin_, *command.spec);
-  const bool commits_once = transaction_ != nullptr && transaction_->commits_once();
+  const bool commits_once = driver_.commits_once();
   if (transaction_ != nullptr && is_gathered(*command.spec) && !reads_keyspace) {
     const bool may_commit = co_await show_changes_to(command);
     if (!may_commit) co_return std::string(kNothingDone);
@@ -300,8 +299,8 @@ LockedCommands::Reply LockedCommands::pop_from_first_key(const Request& command)
   PendingReplies popped(1);
   const std::string& reply = popped.all()[0];
   for (size_t key = 0; key < command.keys.size() && !streams.is_complete(); ++key) {
-    add(SingleKeyPop(command, key, {}, streams.budget()).request(), popped.sink(0));
-    co_await send_and_receive(popped);
+    driver_.add(SingleKeyPop(command, key, {}, streams.budget()).request(), popped.sink(0));
+    co_await driver_.send_and_receive(popped);
     if (SingleKeyPop::reads_streams(*command.spec)) {
       streams.add(reply);
     } else if (!is_null_reply(reply)) {
@@ -325,8 +324,8 @@ Async<void> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& r
   Request command = commands_[index];
   std::string& reply = replies.all()[index];
   for (std::string from;;) {
-    RemoteKeys remote_keys(commands_[index], std::bind_front(&LockedCommands::target_of, this),
-                           from);
+    RemoteKeys remote_keys(commands_[index],
+                           std::bind_front(&TransactionDriver::target_of, &driver_), from);
     co_await fetch(commands_[index], remote_keys);
     reply = remote_keys.error_reply();
     const bool is_whole = !remote_keys.is_continuation() && remote_keys.next_part().empty();
@@ -348,35 +347,34 @@ Async<void> LockedCommands::run_with_remote_keys(size_t index, PendingReplies& r
         co_return;
       }
     }
-    set_prepares(prepares);
-    if (is_whole && has_one_target(command)) {
-      add(commands_[index], replies.sink(index));
+    driver_.set_prepares(prepares);
+    if (is_whole && driver_.has_one_target(command)) {
+      driver_.add(commands_[index], replies.sink(index));
       co_return;
     }
 
     PendingReplies ran(1);
     command.remote_keys = &remote_keys;
     command.may_exceed_memory = command.may_exceed_memory || remote_keys.is_continuation();
-    add_to(remote_keys.host(), command, ran.sink(0));
-    co_await send_and_receive(ran);
+    driver_.add_to(remote_keys.host(), command, ran.sink(0));
+    co_await driver_.send_and_receive(ran);
     if (may_abort && is_error(ran.all()[0])) transaction_->refuse_commit();
     if (!remote_keys.wants_more() || remote_keys.next_part().empty()) {
       reply = co_await run_follow_ups(commands_[index], remote_keys, std::move(ran.all()[0]));
       co_return;
     }
     // Other clients may use the other keys of the slots. An EXEC keeps them for its later commands.
-    if (!remote_keys.is_continuation() && !is_exec_ && slot_lock_ != nullptr)
-      slot_lock_->keep_keys();
+    if (!remote_keys.is_continuation() && !is_exec_) driver_.keep_keys();
     from = remote_keys.next_part();
   }
 }
 
 Async<void> LockedCommands::transfer_with_links(size_t index, PendingReplies& replies) {
   co_await run_with_remote_keys(index, replies);
-  co_await send_and_receive(replies);
+  co_await driver_.send_and_receive(replies);
   std::string& reply = replies.all()[index];
   if (!lacks_links(commands_[index], reply)) co_return;
-  set_prepares(true);
+  driver_.set_prepares(true);
   reply = co_await run_steps(commands_[index]);
   if (!reply.empty()) co_return;
   co_await run_with_remote_keys(index, replies);
@@ -405,9 +403,9 @@ LockedCommands::Reply LockedCommands::run_steps(const Request& command) {
       const object::Key key = origin_.placement().key(args[2], command.db);
       Request request = derived_request(origin_, command, args, {&key, 1});
       if (!is_first || !command.spec->has(command_flag::kDenyOom)) request.may_exceed_memory = true;
-      add_to(target_of(key), request, results.sink(i));
+      driver_.add_to(driver_.target_of(key), request, results.sink(i));
     }
-    co_await send_and_receive(results);
+    co_await driver_.send_and_receive(results);
     for (size_t i = 0; i < sent.size(); ++i) {
       const std::string& result = results.all()[i];
       std::string& reply = replies[sent[i].chain];
@@ -426,7 +424,7 @@ Async<runtime::Status> LockedCommands::move_keys_of(const std::vector<LinkStep>&
   keys.reserve(steps.size());
   for (const LinkStep& step : steps) keys.push_back(origin_.placement().key(step.words[1], db));
   runtime::Status status = co_await origin_.placement().move_first(keys);
-  if (!status && transaction_ != nullptr) transaction_->refuse_commit();
+  if (!status) driver_.refuse_commit();
   co_return status;
 }
 
@@ -438,9 +436,10 @@ Async<void> LockedCommands::fetch(const Request& command, RemoteKeys& remote_key
   for (size_t i = 0; i < groups.size(); ++i) {
     const object::Key& key = command.keys[groups[i][0]];
     const std::vector<std::string_view> args = remote_keys.fetch_args(groups[i][0], key.name);
-    add_to(target_of(key), derived_request(origin_, command, args, {&key, 1}), copies.sink(i));
+    driver_.add_to(driver_.target_of(key), derived_request(origin_, command, args, {&key, 1}),
+                   copies.sink(i));
   }
-  co_await send_and_receive(copies);
+  co_await driver_.send_and_receive(copies);
   size_t repeated_bytes = 0;
   for (size_t i = 0; i < groups.size(); ++i) {
     const std::string copy = std::move(copies.all()[i]);
@@ -459,7 +458,7 @@ LockedCommands::Reply LockedCommands::run_follow_ups(const Request& command,
                                                      const RemoteKeys& remote_keys,
                                                      std::string reply) {
   // The source of a large value must not be removed before its last piece has committed.
-  set_prepares(true);
+  driver_.set_prepares(true);
   const std::vector<RemoteKeys::Words>& requests = remote_keys.requests();
   PendingReplies done(requests.size());
   for (size_t i = 0; i < requests.size(); ++i) {
@@ -470,110 +469,13 @@ LockedCommands::Reply LockedCommands::run_follow_ups(const Request& command,
     const std::vector<object::Key> keys(indexes.size(), key);  // JSON.MSET may repeat its key.
     Request request = derived_request(origin_, command, args, keys);
     request.may_exceed_memory = true;  // the rest of the command has already run
-    add_to(target_of(key), request, done.sink(i));
+    driver_.add_to(driver_.target_of(key), request, done.sink(i));
   }
-  co_await send_and_receive(done);
+  co_await driver_.send_and_receive(done);
   for (const std::string& one : done.all()) {
     if (one.starts_with('-')) co_return std::string(kUncertainTransaction);
   }
   co_return reply;
-}
-
-void LockedCommands::set_prepares(bool on) {
-  if (transaction_ != nullptr) transaction_->set_prepares(on);
-}
-
-// ---- batches
-
-bool LockedCommands::has_one_target(const Request& request) const {
-  return std::ranges::all_of(request.keys, [&](const object::Key& key) {
-    return target_of(key) == target_of(request.keys[0]);
-  });
-}
-
-size_t LockedCommands::target_of(const object::Key& key) const {
-  if (transaction_ != nullptr) return transaction_->participant_of(key.slot) + 1;
-  return origin_.coordinator().shard_of(key.slot);
-}
-
-void LockedCommands::add(const Request& request, const std::shared_ptr<ReplySink>& sink) {
-  const size_t here = transaction_ != nullptr ? 0 : origin_.shard();
-  const size_t target = request.keys.empty() ? here : target_of(request.keys[0]);
-  if ((has_one_target(request) && !request.spec->on_connection_shard) ||
-      !SplitRequest::divides(request)) {
-    return add_to(target, request, sink);
-  }
-  SplitRequest split(origin_, request, sink);
-  for (size_t i = 0; i < split.size(); ++i) {
-    add_to(target_of(request.keys[i]), split.part(i), split.sink(i));
-  }
-}
-
-void LockedCommands::add_to(size_t target, const Request& request,
-                            std::shared_ptr<ReplySink> sink) {
-  if (target >= batches_.size()) batches_.resize(target + 1);
-  Batch& batch = batches_[target];
-  if (batch.run == nullptr) {
-    batch.run = std::make_shared<BatchRun>(shard_of_target(target));
-    batch.run->set_budget(budget_);
-  }
-  batch.run->add(request);
-  batch.sinks.push_back(std::move(sink));
-  batch.remote_keys = request.remote_keys;
-  if (transaction_ != nullptr && target != 0 && runs_script(*request.spec)) has_sent_script_ = true;
-}
-
-// On a lone node the targets are the shards. In a cluster all runs belong to the origin.
-ShardHandle LockedCommands::shard_of_target(size_t target) const {
-  return origin_.engine(transaction_ == nullptr ? static_cast<unsigned>(target) : origin_.shard());
-}
-
-Async<void> LockedCommands::send_and_receive(PendingReplies& replies) {
-  send_batches();
-  return replies.receive();
-}
-
-// Sends every target its batch, all in parallel.
-void LockedCommands::send_batches() {
-  for (size_t target = 0; target < batches_.size(); ++target) {
-    Batch batch = std::exchange(batches_[target], {});
-    if (batch.run == nullptr) continue;
-    if (transaction_ == nullptr || target == 0) {
-      if (transaction_ != nullptr) origin_.effects().capture(&transaction_->decision().messages);
-      run_on_shard(shard_of_target(target), std::move(batch));
-      origin_.effects().capture(nullptr);
-    } else {
-      origin_.coroutines().start(run_at_participant(transaction_, target - 1, std::move(batch)));
-    }
-  }
-}
-
-void LockedCommands::run_on_shard(ShardHandle shard, Batch batch) {
-  auto work = [batch = std::move(batch), &origin = origin_.loop(),
-               lock = slot_lock_](ShardEngine& engine) mutable {
-    BatchRun* const run = batch.run.get();
-    const auto start = [&] {
-      run->start_locked(origin, [batch = std::move(batch)] {
-        for (size_t i = 0; i < batch.sinks.size(); ++i)
-          batch.sinks[i]->replied(batch.run->reply(i));
-      });
-    };
-    if (lock == nullptr) {
-      start();
-    } else if (lock->is_for_writes()) {
-      engine.runner().run_accepted([&] { lock->work_on(engine.coordinator(), start); });
-    } else {
-      lock->work_on(engine.coordinator(), start);
-    }
-  };
-  shard.run_or_post(std::move(work));
-}
-
-// The last reply may end the transaction, so this coroutine does not belong to the object.
-Async<void> LockedCommands::run_at_participant(std::shared_ptr<TransactionCoordinator> transaction,
-                                               size_t participant, Batch batch) {
-  co_await transaction->run(participant, batch.run, batch.remote_keys);
-  for (size_t i = 0; i < batch.sinks.size(); ++i) batch.sinks[i]->replied(batch.run->reply(i));
 }
 
 }  // namespace quorate::redis

@@ -8,7 +8,7 @@
 
 #include "quorate/dispatch/routing/request_codec.h"
 #include "quorate/dispatch/routing/split_request.h"
-#include "quorate/dispatch/transactions/locked_commands.h"
+#include "quorate/dispatch/transactions/transaction_driver.h"
 #include "quorate/engine/reply_limit.h"
 
 namespace quorate::redis {
@@ -258,12 +258,13 @@ Async<void> SharedTransactions::run_and_commit(Shared& shared) {
   size_t count = 0;
   for (const Part* const part : shared.running) count += part->commands.size();
   PendingReplies replies(count);
-  LockedCommands commands(origin_, {.transaction = shared.transaction}, shared.budget);
+  TransactionDriver driver(origin_, shared.budget);
+  driver.join(shared.transaction);
   size_t next = 0;
   for (const Part* const part : shared.running) {
-    for (const Request& command : part->commands) commands.add(command, replies.sink(next++));
+    for (const Request& command : part->commands) driver.add(command, replies.sink(next++));
   }
-  co_await commands.send_and_receive(replies);
+  co_await driver.send_and_receive(replies);
 
   bool must_abort = shared.running.empty();
   size_t bytes = 0;
@@ -278,8 +279,8 @@ Async<void> SharedTransactions::run_and_commit(Shared& shared) {
     }
   }
   if (std::ranges::all_of(shared.running, &Part::is_prefix)) shared.transaction->skip_syncs();
-  auto ending = must_abort ? shared.transaction->abort() : shared.transaction->end();
-  const auto outcome = co_await ending;
+  if (must_abort) driver.refuse_commit();
+  const auto outcome = co_await driver.end();
   for (Part* const part : shared.running) part->outcome = outcome;
 }
 

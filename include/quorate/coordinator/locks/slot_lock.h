@@ -30,9 +30,10 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   using Taken =
       std::move_only_function<void(const runtime::Status&, const std::shared_ptr<SlotLock>&)>;
 
+  // Without `is_atomic` each change is durable by itself, and checkpoints do not wait for the lock.
   // REQUIRES: the names that `keys` point to stay valid until all slots are locked.
   SlotLock(ShardCoordinator& origin, std::span<const object::Key> keys,
-           SlotLockTable::Stay stay = SlotLockTable::Stay::brief);
+           SlotLockTable::Stay stay = SlotLockTable::Stay::brief, bool is_atomic = true);
   // Locks all slots, and loads no keys.
   explicit SlotLock(ShardCoordinator& origin);
 
@@ -42,6 +43,7 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
   // call end() without changing anything.
   // `bytes` is an estimate of what the writes add to the journals.
   void take(bool writes, Taken taken, size_t bytes = 0);
+  bool is_waiting() const { return taken_ != nullptr; }
   bool is_for_writes() const { return writes_; }
   // Calls `work`, which may change locked keys. REQUIRES: called on the thread of `shard`.
   template <class Work>
@@ -85,9 +87,10 @@ class SlotLock : public std::enable_shared_from_this<SlotLock> {
 
   ShardCoordinator& origin_;
   const SlotLockTable::Stay stay_ = SlotLockTable::Stay::brief;
+  const bool is_atomic_ = true;
   // It is 0 in a cluster, where other nodes have the changes, too.
   const uint64_t transaction_id_ =
-      origin_.may_undo_transactions() ? origin_.next_transaction_id() : 0;
+      is_atomic_ && origin_.may_undo_transactions() ? origin_.next_transaction_id() : 0;
   bool all_slots_ = false;  // all slots are locked
   bool writes_ = false;
   size_t written_bytes_ = 0;

@@ -1,10 +1,9 @@
 // DistributedTransaction atomically runs a command, or the commands of a MULTI/EXEC, whose keys are
 // not all available at the origin, which is the shard of the client's connection.
 //
-// It locks all keys, runs the commands (LockedCommands), and commits. On a lone node it locks slots
-// (SlotLock), and after a crash all of its changes exist or none. In a cluster the keys may be on
-// any nodes, and TransactionCoordinator runs two-phase commit. An attempt that has changed nothing
-// is repeated. The reply is -UNCERTAIN if a failure leaves the outcome unknown.
+// It locks all keys (TransactionDriver), runs the commands (LockedCommands), and commits. An
+// attempt that has changed nothing is repeated. The reply is -UNCERTAIN if a failure leaves the
+// outcome unknown.
 //
 // Thread: the origin shard's.
 #pragma once
@@ -15,7 +14,7 @@
 
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/dispatch/routing/split_request.h"
-#include "quorate/dispatch/transactions/transaction_coordinator.h"
+#include "quorate/dispatch/transactions/transaction_driver.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/reply_sink.h"
 #include "quorate/runtime/async.h"
@@ -48,9 +47,8 @@ class DistributedTransaction {
   bool is_divisible() const { return run_per_key_ != nullptr; }
   runtime::Async<Attempt> try_in_one_step();
   runtime::Async<Attempt> try_with_others();
-  runtime::Async<Attempt> try_on_lone_node();
-  runtime::Async<Attempt> try_in_cluster();
-  std::shared_ptr<TransactionCoordinator> make_coordinator();
+  runtime::Async<Attempt> try_with_locks();
+  TransactionDriver::Options lock_options();
   bool follow_swapdb();
   Attempt reply(std::string_view text);
 

@@ -9,11 +9,9 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <memory>
 #include <string>
 
-#include "quorate/coordinator/locks/slot_lock.h"
-#include "quorate/dispatch/transactions/transaction_coordinator.h"
+#include "quorate/dispatch/transactions/transaction_driver.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/runtime/async.h"
 
@@ -33,7 +31,7 @@ class KeyLock {
   KeyLock& operator=(const KeyLock&) = delete;
 
   const object::Key& key() const { return key_; }
-  bool is_held() const { return slot_lock_ != nullptr || transaction_ != nullptr; }
+  bool is_held() const { return driver_.is_locked(); }
   void allow_exceeding_memory() { options_.may_exceed_memory = true; }
 
   // Locks the key. The reply is empty on success, and otherwise an error.
@@ -51,11 +49,6 @@ class KeyLock {
 
  private:
   Request request_of(Args args) const;
-  ShardHandle owner() const { return origin_.engine_of(key_.slot); }
-  Reply take_in_cluster();
-  Reply take_on_lone_node();
-  runtime::Async<void> run_on_lone_node(std::shared_ptr<BatchRun> batch);
-  void release_on_lone_node();
 
   ShardEngine& origin_;
   const std::string name_;
@@ -63,9 +56,7 @@ class KeyLock {
   Request options_;
   const Crash crash_;
   bool is_prepared_ = false;
-  uint64_t restore_id_ = 0;  // for track_partial_value() on a lone node, or 0
-  std::shared_ptr<coordinator::SlotLock> slot_lock_;  // on a lone node
-  std::shared_ptr<TransactionCoordinator> transaction_;
+  TransactionDriver driver_{origin_};
 };
 
 // The size of the pieces in which values are restored and dumped.

@@ -142,11 +142,7 @@ class TransactionCoordinator {
   runtime::Async<Outcome> end() { return commit(Locks::release); }
   // Returns the client's reply for this outcome. `reply` is the one that the commands produced.
   static std::string_view reply_after(Outcome outcome, std::string_view reply);
-  // Aborts: like end(), but the prepared changes are dropped.
-  runtime::Async<Outcome> abort() {
-    refused_ = true;
-    return end();
-  }
+  // Makes end() abort, which drops the prepared changes.
   void refuse_commit() { refused_ = true; }
   // Whether a participant has refused a step, or has not responded.
   bool was_refused() const { return refused_; }

@@ -1,0 +1,105 @@
+// TransactionDriver locks keys, runs commands on the shards that own them, and commits. It is the
+// one place that chooses the protocol of a transaction.
+//
+// In a cluster a TransactionCoordinator runs two-phase commit. A lone node locks slots (SlotLock),
+// and its commands take effect at once. It cannot abort, and its commit always succeeds. After a
+// crash it has all changes of a transaction or none.
+//
+// A successful lock() must be followed by end(), unless the shard shuts down.
+// Thread: the origin, which is the shard where the transaction began.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "quorate/coordinator/locks/slot_lock.h"
+#include "quorate/dispatch/transactions/pending_replies.h"
+#include "quorate/dispatch/transactions/transaction_coordinator.h"
+
+namespace quorate::redis {
+
+class TransactionDriver {
+ public:
+  using Outcome = TransactionCoordinator::Outcome;
+  struct Options {
+    std::span<const object::Key> keys;  // They must stay valid until lock() ends.
+    // The commands may use other keys too, so it locks all slots, or the cluster's script lock.
+    bool any_keys = false;
+    bool is_long = false;  // It will take many turns.
+    // Without `is_atomic` a crash of a lone node keeps a prefix of the commands. With `restores` it
+    // removes the only key instead, if that has just some pieces of DYN.RESTORE.
+    bool is_atomic = true, restores = false;
+    // If set, locking fails unless the disks and replicas can accept the writes of this request.
+    const Request* request = nullptr;
+    // The ChangeLog::mark() of earlier changes of this turn that belong to the transaction.
+    std::optional<uint64_t> changes_since = {};
+    // If set, it uses two-phase commit even if the node has meanwhile become a lone one.
+    TransactionCoordinator::IsFinal stop_locking_if = nullptr;
+  };
+
+  // `budget` limits the replies, and may be null.
+  explicit TransactionDriver(ShardEngine& origin, std::shared_ptr<ReplyBudget> budget = nullptr)
+      : origin_(origin), budget_(std::move(budget)) {}
+
+  // On failure nothing is locked, and the error is the text of the client's reply.
+  runtime::Async<runtime::Status> lock(Options options);
+  // Uses the locks of an enclosing transaction instead. It is null if that has locked all slots.
+  void join(std::shared_ptr<TransactionCoordinator> outer) { transaction_ = std::move(outer); }
+  bool is_locked() const { return slots_ != nullptr || transaction_ != nullptr; }
+  // It is null on a lone node.
+  const std::shared_ptr<TransactionCoordinator>& two_phase() const { return transaction_; }
+  // Lets other clients use the other keys of the slots, as they always may in a cluster.
+  void keep_keys() const;
+
+  // A target is where a batch of commands runs. On a lone node it is a shard number. In a cluster
+  // it is 1 plus the index of a participant, and 0 is the origin, for commands without keys.
+  size_t target_of(const object::Key& key) const;
+  bool has_one_target(const Request& request) const;
+  // Adds the request to the batch of its target, or splits it by key over several batches.
+  void add(const Request& request, const std::shared_ptr<ReplySink>& sink);
+  void add_to(size_t target, const Request& request, std::shared_ptr<ReplySink> sink);
+  // Sends every target its batch, all in parallel.
+  void send();
+  runtime::Async<void> send_and_receive(PendingReplies& replies);
+  // Whether a script was sent to a participant.
+  bool has_sent_script() const { return has_sent_script_; }
+
+  // Commits and unlocks, and ends when the client may get its reply
+  // (TransactionCoordinator::end()). A lone node that has locked all slots does not track changes,
+  // and needs `may_have_written`.
+  runtime::Async<Outcome> end(bool may_have_written = false);
+  // These call the TransactionCoordinator, if there is one. After refuse_commit(), end() aborts.
+  void refuse_commit() const;
+  void set_prepares(bool on) const;
+  bool commits_once() const { return transaction_ != nullptr && transaction_->commits_once(); }
+
+ private:
+  // The requests that one target runs next, and the sink for the reply of each.
+  struct Batch {
+    std::shared_ptr<BatchRun> run;
+    std::vector<std::shared_ptr<ReplySink>> sinks;
+    // The copies of other shards' keys that the request uses. Such a batch has one request.
+    RemoteKeys* remote_keys = nullptr;
+
+    void reply() const;
+  };
+
+  runtime::Async<runtime::Status> lock_slots(const Options& options);
+  ShardHandle shard_of_target(size_t target) const;
+  void run_on_shard(ShardHandle shard, Batch batch);
+  static runtime::Async<void> run_at_participant(
+      std::shared_ptr<TransactionCoordinator> transaction, size_t participant, Batch batch);
+
+  ShardEngine& origin_;
+  const std::shared_ptr<ReplyBudget> budget_;
+  std::shared_ptr<coordinator::SlotLock> slots_;
+  std::shared_ptr<TransactionCoordinator> transaction_;
+  std::vector<Batch> batches_;  // not yet sent, by target
+  uint64_t restore_id_ = 0;     // for track_partial_value() on a lone node, or 0
+  uint16_t restore_slot_ = 0;
+  bool has_sent_script_ = false;
+};
+
+}  // namespace quorate::redis

@@ -6,6 +6,7 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/join.h"
 #include "quorate/runtime/log.h"
 
 namespace quorate::cluster {
@@ -137,14 +138,9 @@ void PeerCalls::drain(std::function<void()> drained) {
   for (const auto& [node, state] : peers_) {
     if (links_.up(node)) nodes.push_back(node);
   }
-  const auto missing = std::make_shared<size_t>(nodes.size() + 1);
-  const auto one_less = [missing, drained = std::move(drained)] {
-    if (--*missing == 0) drained();
-  };
-  for (const NodeId& node : nodes) {
-    call(node, PeerService::drain, {}, kDrainUs, [one_less](const Response&) { one_less(); });
-  }
-  one_less();
+  const runtime::Join<Response> calls;
+  for (const NodeId& node : nodes) call(node, PeerService::drain, {}, kDrainUs, calls.expect());
+  calls.then(std::move(drained));
 }
 
 // The callback is copied, because it may make further calls.

@@ -1,5 +1,8 @@
 #include "regions/region_catch_up.h"
 
+#include <algorithm>
+
+#include "quorate/runtime/join.h"
 #include "quorate/runtime/log.h"
 
 namespace quorate::redis {
@@ -175,26 +178,18 @@ void RegionCatchUp::update_replicas() {
 }
 
 void RegionCatchUp::serve_pull(const LinkRequest& request, LinkDone done) {
-  struct Pulls {
-    LinkDone done;
-    size_t open = 1;
-    bool failed = false;
-  };
   object::ByteReader in(request.body);
   const auto slots = object::SlotSet::decode(in);
   if (!slots) return done(malformed_link_message());
-  const auto pulls = std::make_shared<Pulls>(Pulls{std::move(done)});
-  const auto ended = [pulls](const runtime::Status& status) {
-    pulls->failed = pulls->failed || !status;
-    if (--pulls->open != 0) return;
-    pulls->done(pulls->failed ? runtime::fail("a slot cannot be pulled") : LinkResponse());
-  };
+  const runtime::Join<runtime::Status> pulls;
   slots->for_each([&](uint16_t slot) {
     if (!parts_.store.shape().owns(slot)) return;
-    ++pulls->open;
-    context_.shard_cluster().puller().pull(slot, request.actor.node, ended);
+    context_.shard_cluster().puller().pull(slot, request.actor.node, pulls.expect());
   });
-  ended({});
+  pulls.then([done = std::move(done)](const std::vector<runtime::Status>& all) mutable {
+    const bool is_complete = std::ranges::all_of(all, &runtime::Status::has_value);
+    done(is_complete ? LinkResponse() : runtime::fail("a slot cannot be pulled"));
+  });
 }
 
 }  // namespace quorate::redis

@@ -1,9 +1,11 @@
 #include "regions/region_router.h"
 
+#include <algorithm>
 #include <memory>
 #include <utility>
 
 #include "quorate/regions/shard_regions.h"
+#include "quorate/runtime/join.h"
 
 namespace quorate::redis {
 
@@ -64,25 +66,22 @@ void RegionRouter::call(const LinkEndpoint& target, LinkService service, std::st
 }
 
 void RegionRouter::gather_stats(Gathered done) {
-  struct Gathering {
-    Gathered done;
-    size_t missing = 0;
-    RegionStats sum = {};
-    bool complete = true;
-  };
-  const size_t shards = context_.engine().shards();
-  const auto all = std::make_shared<Gathering>(
-      Gathering{std::move(done), context_.view().members().size() * shards});
+  const runtime::Join<std::optional<RegionStats>> calls;
   for (const auto& member : context_.view().members()) {
-    for (uint64_t shard = 0; shard < shards; ++shard) {
-      call({member.id, shard}, LinkService::stats, {}, [all](const LinkResponse& response) {
-        const auto stats = response ? wire::decode<RegionStats>(*response) : std::nullopt;
-        if (stats) all->sum.add(*stats);
-        all->complete = all->complete && stats;
-        if (--all->missing == 0) all->done(all->sum, all->complete);
-      });
+    for (uint64_t shard = 0; shard < context_.engine().shards(); ++shard) {
+      call({member.id, shard}, LinkService::stats, {},
+           [add = calls.expect()](const LinkResponse& response) {
+             add(response ? wire::decode<RegionStats>(*response) : std::nullopt);
+           });
     }
   }
+  calls.then([done = std::move(done)](const std::vector<std::optional<RegionStats>>& all) mutable {
+    RegionStats sum;
+    for (const auto& stats : all) {
+      if (stats) sum.add(*stats);
+    }
+    done(sum, std::ranges::all_of(all, &std::optional<RegionStats>::has_value));
+  });
 }
 
 }  // namespace quorate::redis

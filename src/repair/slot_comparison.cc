@@ -6,6 +6,7 @@
 
 #include "quorate/object/codec.h"
 #include "quorate/repair/slot_messages.h"
+#include "quorate/runtime/join.h"
 #include "quorate/runtime/log.h"
 #include "quorate/storage/store/digest_scan.h"
 
@@ -81,7 +82,6 @@ struct SlotComparison::Slot {
   object::CausalContext clock;
   std::vector<object::NodeId> replicas;  // in the order of the preference list
   std::vector<std::optional<Sum>> sums;  // one for each replica
-  size_t missing = 0;
   Report report;
 };
 
@@ -150,24 +150,23 @@ void SlotComparison::request_sums(const SlotRef& slot) {
     if (!node.healthy()) return skip(slot);
     slot->replicas.push_back(node.id);
   }
-  slot->sums.assign(slot->replicas.size(), std::nullopt);
-  slot->missing = slot->replicas.size();
+  const runtime::Join<std::optional<Sum>> sums;
   const std::string request = slot->encode_request(Message::sum, parts_.actors);
-  for (size_t i = 0; i < slot->replicas.size(); ++i) {
-    auto summed = [this, slot, i](const std::optional<Sum>& sum) {
-      slot->sums[i] = sum;
-      if (--slot->missing == 0) compare_sums(slot);
-    };
-    if (slot->replicas[i] == view_->self_id()) {
-      compute_sum(slot->number, slot->clock, std::move(summed));
+  for (const object::NodeId& replica : slot->replicas) {
+    if (replica == view_->self_id()) {
+      compute_sum(slot->number, slot->clock, sums.expect());
       continue;
     }
-    parts_.calls.call(slot->replicas[i], cluster::PeerService::compare_slot, request,
+    parts_.calls.call(replica, cluster::PeerService::compare_slot, request,
                       cluster::CallTimeout::while_healthy(kResponseTimeoutUs),
-                      [summed = std::move(summed)](const cluster::PeerCalls::Response& response) {
-                        summed(wire::decode<Sum>(response.value_or("")));
+                      [add = sums.expect()](const cluster::PeerCalls::Response& response) {
+                        add(wire::decode<Sum>(response.value_or("")));
                       });
   }
+  sums.then([this, slot](std::vector<std::optional<Sum>> all) {
+    slot->sums = std::move(all);
+    compare_sums(slot);
+  });
 }
 
 void SlotComparison::compute_sum(uint16_t slot, const object::CausalContext& clock, Summed done) {

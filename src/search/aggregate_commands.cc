@@ -5,6 +5,7 @@
 // for the rows of the reply. That request repeats the query, so that it finds no key which has
 // stopped matching.
 #include <algorithm>
+#include <ranges>
 #include <utility>
 
 #include "quorate/dispatch/routing/node_requests.h"
@@ -321,7 +322,7 @@ void run_cursor_call(ShardEngine& engine, const CursorCall& call,
   finish([&](ReplyWriter& reply) { write_page(reply, page, unlimited); });
 }
 
-void finish_with_first(Finish& finish, const std::vector<std::string>& replies) {
+void finish_with_first(Finish& finish, const auto& replies) {
   const std::string absent = "-" + std::string(kNoCursor) + "\r\n";
   auto found = std::ranges::find_if(
       replies, [](const auto& each) { return !each.empty() && !is_error(each); });
@@ -329,7 +330,9 @@ void finish_with_first(Finish& finish, const std::vector<std::string>& replies) 
     found = std::ranges::find_if(replies,
                                  [&](const auto& each) { return !each.empty() && each != absent; });
   }
-  finish([&](ReplyWriter& reply) { reply.raw(found == replies.end() ? absent : *found); });
+  finish([&](ReplyWriter& reply) {
+    reply.raw(found == replies.end() ? std::string_view(absent) : std::string_view(*found));
+  });
 }
 
 // A client behind a load balancer may continue a cursor through another node.
@@ -354,10 +357,10 @@ void ft_cursor_command(CommandContext& context) {
         if (is_from_peer || !std::ranges::all_of(replies, &std::string::empty)) {
           return finish_with_first(*finish, replies);
         }
-        run_on_other_nodes(
-            engine, copies->request(0),
-            [finish](const NodeReplies& all) { finish_with_first(*finish, all); },
-            kTimeoutDefaultMs * 1000);
+        run_on_other_nodes(engine, copies->request(0), kTimeoutDefaultMs * 1000)
+            .then([finish](const NodeResponses& all) {
+              finish_with_first(*finish, all | std::views::transform(&NodeResponse::bytes));
+            });
       });
 }
 

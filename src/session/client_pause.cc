@@ -108,7 +108,7 @@ void ClientPause::set_by_query(int64_t query, bool paused, Reach reach) {
     const std::string id = std::to_string(query);
     const std::array<std::string_view, 5> command{"client", "pause", kByQuery, id,
                                                   paused ? "1" : "0"};
-    run_admin_command(engine_, command, [](const NodeResponses&) {});
+    run_admin_command(engine_, command);
   }
   for (unsigned shard = 0; shard < engine_.shards(); ++shard) {
     all_.post(shard,

@@ -5,6 +5,8 @@
 #include <memory>
 #include <vector>
 
+#include "quorate/runtime/join.h"
+
 #include "simulator/sim_loop.h"
 
 namespace quorate::runtime {
@@ -116,6 +118,28 @@ TEST_F(AsyncTest, CancelsTheOtherCoroutinesAfterAnError) {
   world_.run_for(2 * sim::kSecond);
   EXPECT_EQ(values_, std::vector{-1});
   EXPECT_EQ(result_.error().message, "negative");
+}
+
+TEST(Join, EndsAfterThenAndTheLastCallback) {
+  const Join<int> join;
+  const auto first = join.expect(), second = join.expect();
+  join.expect()(1);
+  std::vector<int> results;
+  join.then([&](std::vector<int> all) { results = std::move(all); });
+  second(2);
+  EXPECT_TRUE(results.empty());
+  first();
+  EXPECT_EQ(results, (std::vector{1, 2}));
+}
+
+TEST(Join, IgnoresCallbacksAfterItsCoroutineIsCancelled) {
+  const Join<int> join;
+  const auto late = join.expect();
+  Async<std::vector<int>> waiting = join.all();
+  waiting.start();
+  EXPECT_TRUE(waiting.is_running());
+  waiting = {};
+  late(1);
 }
 
 }  // namespace

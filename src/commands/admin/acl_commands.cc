@@ -16,6 +16,7 @@
 #include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/hex.h"
@@ -303,16 +304,13 @@ void acl_log_command(CommandContext& context) {
     if (!count) return;
     shown = static_cast<size_t>(std::max<int64_t>(*count, 0));
   }
-  context.engine.on_every_shard<AclLog::Entries>(
-      [](ShardEngine& engine) { return engine.acl_log().entries(); },
-      [shown, now_ms = context.now_ms(),
-       finish = std::make_shared<Finish>(context.defer())](const auto& shards) {
+  reply_from_shards<AclLog::Entries>(
+      context, [](ShardEngine& engine) { return engine.acl_log().entries(); },
+      [shown, now_ms = context.now_ms()](ReplyWriter& reply, const auto& shards) {
         const AclLog::Entries& entries = shards[0];
-        (*finish)([&](ReplyWriter& reply) {
-          const size_t count = std::min(shown, entries.size());
-          reply.array(count);
-          for (size_t i = 0; i < count; ++i) write_log_entry(reply, entries[i], now_ms);
-        });
+        const size_t count = std::min(shown, entries.size());
+        reply.array(count);
+        for (size_t i = 0; i < count; ++i) write_log_entry(reply, entries[i], now_ms);
       });
 }
 

@@ -11,6 +11,7 @@
 
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/client_names.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/reply_reader.h"
@@ -69,9 +70,9 @@ std::string lines_with_ids(const std::vector<uint64_t>& ids, const ClientLines& 
 }
 
 // Runs a command for all nodes on the other nodes first, unless it comes from one.
-void run_on_others_if(bool all_nodes, CommandContext& context, NodesResponded done) {
-  if (!all_nodes || context.slots != nullptr) return done({});
-  run_admin_command(context.engine, context.args, std::move(done));
+NodeCalls run_on_others_if(bool all_nodes, CommandContext& context) {
+  if (!all_nodes || context.slots != nullptr) return {};
+  return run_admin_command(context.engine, context.args);
 }
 
 // Each line ends with the field `node`. This node's clients come first.
@@ -93,7 +94,7 @@ void list_on_all_nodes(CommandContext& context, const ClientFilter& filter) {
     };
     reply_lines(engine, std::move(finish), std::move(text), filter);
   };
-  run_on_others_if(true, context, std::move(list_here));
+  run_on_others_if(true, context).then(std::move(list_here));
 }
 
 // Returns the number of matching clients. The caller's own connection is closed after the reply.
@@ -214,6 +215,29 @@ void client_info_command(CommandContext& context) {
   context.reply.verbatim("txt", client_line(context.engine, *session, context.now_ms()));
 }
 
+// `caller` is null if the command has come from another node.
+runtime::Async<void> kill_after(NodeCalls calls, ShardEngine& engine, ClientFilter filter,
+                                bool by_address, ClientState* caller, Finish finish) {
+  const NodeResponses others = co_await calls.all();
+  const uint64_t id = caller == nullptr ? 0 : caller->id;
+  const auto session = engine.sessions().find(id);
+  const bool kills_caller =
+      caller != nullptr && session != nullptr && filter.matches(engine, *session);
+  const auto kill = [filter, id](ShardEngine& each) { return kill_clients(each, filter, id); };
+  const std::vector<int64_t> killed = co_await ask_shards<int64_t>(engine, kill);
+  int64_t all = std::reduce(killed.begin(), killed.end());
+  for (const NodeResponse& other : others)
+    all += static_cast<int32_t>(ReplyReader(other.bytes()).number(':'));
+  if (kills_caller) caller->close_after_reply = true;
+  finish([&](ReplyWriter& reply) {
+    if (const auto failure = first_failure(engine, others))
+      return reply.error("UNCERTAIN some clients may still be connected: " + *failure);
+    if (!by_address) return reply.integer(all);
+    if (all == 0) return reply.error("ERR No such client");
+    reply.ok();
+  });
+}
+
 void client_kill_command(CommandContext& context) {
   const Args args = context.args;
   const bool by_address = args.size() == 3;
@@ -221,36 +245,10 @@ void client_kill_command(CommandContext& context) {
   const auto parsed = ClientFilter::parse(
       context, by_address ? Args(address_options) : args.subspan(2), ClientFilter::Command::kill);
   if (!parsed) return context.reply.error(parsed.error());
-  auto kill_here = [&here = context.engine, filter = *parsed, by_address, caller = context.client,
-                    finish =
-                        std::make_shared<Finish>(context.defer())](const NodeResponses& others) {
-    const uint64_t id = caller == nullptr ? 0 : caller->id;  // There is none on other nodes.
-    const auto session = here.sessions().find(id);
-    const bool kills_caller = session != nullptr && filter.matches(here, *session);
-    int64_t elsewhere = 0;
-    for (const NodeResponse& other : others) {
-      if (other.body) elsewhere += static_cast<int32_t>(ReplyReader(*other.body).number(':'));
-    }
-    here.on_every_shard<int64_t>(
-        [filter, id](ShardEngine& engine) { return kill_clients(engine, filter, id); },
-        [by_address, kills_caller, caller, elsewhere, finish,
-         failure = first_failure(here, others)](const std::vector<int64_t>& killed) {
-          const int64_t all = std::accumulate(killed.begin(), killed.end(), elsewhere);
-          if (kills_caller) caller->close_after_reply = true;
-          (*finish)([&](ReplyWriter& reply) {
-            if (failure)
-              return reply.error("UNCERTAIN some clients may still be connected: " + *failure);
-            if (!by_address) return reply.integer(all);
-            if (all == 0) {
-              reply.error("ERR No such client");
-            } else {
-              reply.ok();
-            }
-          });
-        });
-  };
   const bool is_cluster_wide = !by_address && acts_as_one_server(context.engine);
-  run_on_others_if(parsed->all_nodes().value_or(is_cluster_wide), context, std::move(kill_here));
+  const NodeCalls calls = run_on_others_if(parsed->all_nodes().value_or(is_cluster_wide), context);
+  context.engine.coroutines().start(
+      kill_after(calls, context.engine, *parsed, by_address, context.client, context.defer()));
 }
 
 void client_list_command(CommandContext& context) {
@@ -335,7 +333,7 @@ void client_unblock_command(CommandContext& context) {
         if (is_here || !asks_others) return send_reply({});
         const std::string_view command[] = {"client", "unblock", id,
                                             as_error ? "ERROR" : "TIMEOUT"};
-        run_admin_command(here, command, send_reply);
+        run_admin_command(here, command).then(send_reply);
       });
 }
 

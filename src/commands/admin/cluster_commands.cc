@@ -13,6 +13,7 @@
 
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/cluster_admin.h"
 #include "quorate/engine/cluster_mode.h"
 #include "quorate/engine/cluster_replies.h"
@@ -145,15 +146,14 @@ template <class Result>
 void on_slots_shard(CommandContext& context, uint16_t slot,
                     std::function<void(ShardEngine&, ShardEngine::Continuation<Result>)> work,
                     std::function<void(ReplyWriter&, const Result&)> reply) {
-  context.engine.on_every_shard_async<Result>(
+  reply_from_shards<Result>(
+      context,
       [slot, work = std::move(work)](ShardEngine& engine, ShardEngine::Continuation<Result> done) {
         if (!engine.store().shape().owns(slot)) return done({});
         work(engine, std::move(done));
       },
-      [owner = context.engine.coordinator().shard_of(slot), reply = std::move(reply),
-       finish = std::make_shared<Finish>(context.defer())](const std::vector<Result>& results) {
-        (*finish)([&](ReplyWriter& to) { reply(to, results[owner]); });
-      });
+      [owner = context.engine.coordinator().shard_of(slot), reply = std::move(reply)](
+          ReplyWriter& to, const std::vector<Result>& results) { reply(to, results[owner]); });
 }
 
 uint64_t keys_in(ShardEngine& engine, uint16_t db, uint16_t slot) {

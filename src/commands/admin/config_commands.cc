@@ -185,8 +185,8 @@ class ConfigSet : public std::enable_shared_from_this<ConfigSet> {
     if (changes.empty()) return reply_after({});
     std::vector<std::string_view> command{"config", "set"};
     command.insert(command.end(), changes.begin(), changes.end());
-    run_admin_command(engine_, command,
-                      std::bind_front(&ConfigSet::reply_after, shared_from_this()));
+    run_admin_command(engine_, command)
+        .then(std::bind_front(&ConfigSet::reply_after, shared_from_this()));
   }
 
   // A node that is down or silent receives the cluster-wide directives later, but no local ones.

@@ -81,46 +81,31 @@ std::string describe(ShardEngine& engine, const object::Key& key, unsigned proto
   return std::string(out.view());
 }
 
-// Collects one report from each node, optionally about a key, and replies with the array of them.
-struct NodeReports {
-  NodeReports(CommandContext& context, std::string_view of)
-      : finish(context.defer()),
-        is_part(context.slots != nullptr),
-        name(of),
-        key(context.engine.placement().key(name, context.db)),
-        missing(is_part ? 1 : 2) {}
-  // Sends the command to the other nodes, unless it has come from one.
-  static std::shared_ptr<NodeReports> begin(CommandContext& context, std::string_view key = {},
-                                            uint64_t timeout_us = kNodeResponseTimeoutUs) {
-    const auto reports = std::make_shared<NodeReports>(context, key);
-    if (reports->is_part) return reports;
-    run_on_other_nodes(
-        context.engine, context.request(),
-        [reports](const NodeReplies& others) {
-          reports->others = others;
-          reports->on_report();
-        },
-        timeout_us);
-    return reports;
+runtime::Async<void> reply_with_reports(runtime::Join<std::string> own, NodeCalls calls,
+                                        bool is_part, Finish finish) {
+  std::vector<std::string> reports = co_await own.all();
+  const NodeResponses others = co_await calls.all();
+  for (const NodeResponse& other : others) {
+    if (other.body) reports.push_back(*other.body);
   }
+  finish([&](ReplyWriter& reply) {
+    if (!is_part) reply.array(reports.size());
+    for (const std::string& report : reports) reply.raw(report);
+  });
+}
 
-  void on_report() {
-    if (--missing != 0) return;
-    finish([this](ReplyWriter& reply) {
-      if (!is_part) reply.array(1 + others.size());
-      reply.raw(own);
-      for (const std::string& other : others) reply.raw(other);
-    });
-  }
-
-  Finish finish;
-  const bool is_part;  // Another node has sent the command, and assembles the reports.
-  const std::string name;
-  const object::Key key;
-  int missing;  // Counts this node's report as one, and those of all other nodes as one.
-  std::string own;
-  NodeReplies others;
-};
+// Replies with an array of one report from each node, and returns the callback for this node's.
+// If the command has come from another node, that node assembles the array.
+std::function<void(std::string)> collect_reports(CommandContext& context,
+                                                 uint64_t timeout_us = kNodeResponseTimeoutUs) {
+  const runtime::Join<std::string> own;
+  const auto report = own.expect();
+  const bool is_part = context.slots != nullptr;
+  const NodeCalls calls =
+      is_part ? NodeCalls() : run_on_other_nodes(context.engine, context.request(), timeout_us);
+  context.engine.coroutines().start(reply_with_reports(own, calls, is_part, context.defer()));
+  return report;
+}
 
 // Reports the hints that this node holds for members that are down or have not received them yet.
 std::string hints_of(ShardEngine& engine, const coordinator::ClusterStats& stats,
@@ -152,18 +137,17 @@ void dyn_hints_command(CommandContext& context) {
       [](ShardEngine& engine) {
         return engine.clustered() ? engine.shard_cluster()->stats() : Stats();
       },
-      [reports = NodeReports::begin(context), &engine = context.engine,
+      [report = collect_reports(context), &engine = context.engine,
        protocol = context.request().protocol](const std::vector<Stats>& shards) {
         Stats all;
         for (const Stats& shard : shards) all.add(shard);
-        reports->own = hints_of(engine, all, protocol);
-        reports->on_report();
+        report(hints_of(engine, all, protocol));
       });
 }
 
 void dyn_progress_command(CommandContext& context) {
-  const auto report = [reports = NodeReports::begin(context),
-                       protocol = context.request().protocol](const NodeStats& stats) {
+  const auto describe_work = [report = collect_reports(context),
+                              protocol = context.request().protocol](const NodeStats& stats) {
     const std::vector<LongWork> all = long_work(stats);
     OutputBuffer out;
     ReplyWriter reply(out, protocol);
@@ -186,10 +170,9 @@ void dyn_progress_command(CommandContext& context) {
         reply.null();
       }
     }
-    reports->own = out.view();
-    reports->on_report();
+    report(std::string(out.view()));
   };
-  gather_node_stats(context.engine, KeysOf::node, report);
+  gather_node_stats(context.engine, KeysOf::node, describe_work);
 }
 
 void dyn_repair_command(CommandContext& context) {
@@ -214,7 +197,7 @@ void dyn_repair_command(CommandContext& context) {
         }
         engine.shard_cluster()->comparison().compare(std::move(slots), std::move(done));
       },
-      [reports = NodeReports::begin(context, {}, kRepairUs), &engine = context.engine,
+      [report = collect_reports(context, kRepairUs), &engine = context.engine,
        protocol = context.request().protocol](const std::vector<Report>& shards) {
         Report all;
         for (const Report& shard : shards) all.add(shard);
@@ -226,28 +209,22 @@ void dyn_repair_command(CommandContext& context) {
         write_number(reply, "keys", all.keys);
         write_number(reply, "differing", all.differing);
         write_number(reply, "left-out", all.left_out);
-        reports->own = out.view();
-        reports->on_report();
+        report(std::string(out.view()));
       });
 }
 
 void dyn_why_command(CommandContext& context) {
   ShardEngine& origin = context.engine;
-  auto reports = NodeReports::begin(context, context.args[1]);
-  const ShardHandle owner = origin.engine_of(reports->key.slot);
-  auto inspect = [reports = std::move(reports), &origin,
-                  protocol = context.request().protocol](ShardEngine& engine) mutable {
-    const object::Key& key = reports->key;
+  const auto name = std::make_shared<const std::string>(context.args[1]);
+  const object::Key key = origin.placement().key(*name, context.db);
+  auto inspect = [report = collect_reports(context), name, key, &origin,
+                  protocol = context.request().protocol](ShardEngine& engine) {
     engine.coordinator().when_ready(
-        key, [reports = std::move(reports), &origin, &engine, protocol](const auto& read) mutable {
-          std::string own = describe(engine, reports->key, protocol, read);
-          origin.loop().post([reports = std::move(reports), own = std::move(own)]() mutable {
-            reports->own = std::move(own);
-            reports->on_report();
-          });
+        key, [report, name, key, &origin, &engine, protocol](const auto& read) {
+          origin.loop().post(std::bind_front(report, describe(engine, key, protocol, read)));
         });
   };
-  owner.post(std::move(inspect));
+  origin.engine_of(key.slot).post(std::move(inspect));
 }
 
 void dyn_members_command(CommandContext& context) {

@@ -3,13 +3,13 @@
 // If the cluster acts as one server, the client's node sends the subcommand to the other nodes. It
 // appends HotKeyOptions::started_ms to START, and they respond to GET with an encoded report.
 #include <functional>
-#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/cluster_mode.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
@@ -151,71 +151,59 @@ void write_hot_key_report(ReplyWriter& reply, const HotKeyReport& report) {
 
 // ---- shards and nodes
 
-using HotKeysChange = std::function<void(HotKeyTracker&)>;
+// Runs a subcommand on the other nodes, if it is a client's and the cluster acts as one server.
+NodeCalls on_other_nodes(ShardEngine& engine, bool by_node,
+                         const std::vector<std::string>& command) {
+  if (by_node || !acts_as_one_server(engine)) return {};
+  return run_admin_command(engine, std::vector<std::string_view>(command.begin(), command.end()));
+}
 
-// One call of a subcommand, whose reply is deferred. Copies of it share that reply.
-class HotKeysCall {
- public:
-  explicit HotKeysCall(CommandContext& context)
-      : engine_(context.engine),
-        covers_cluster_(context.slots == nullptr && acts_as_one_server(engine_)),
-        finish_(std::make_shared<Finish>(context.defer())) {}
-
-  void finish(const std::function<void(ReplyWriter&)>& write) const { (*finish_)(write); }
-  void refuse(std::string_view error) const {
-    finish([error](ReplyWriter& reply) { reply.error(error); });
+// Merges the reports of all trackers. A node that does not respond is left out.
+runtime::Async<HotKeyReport> gather_hot_keys(ShardEngine& engine, bool by_node) {
+  const NodeCalls calls = on_other_nodes(engine, by_node, {"hotkeys", "get"});
+  const NodeResponses others = co_await calls.all();
+  const auto encode = [](ShardEngine& each) { return each.times().hot_keys().report().encode(); };
+  const std::vector<std::string> shards = co_await ask_shards<std::string>(engine, encode);
+  HotKeyReport report;
+  for (const std::string& shard : shards) report.merge(shard);
+  for (const NodeResponse& other : others) {
+    if (other.body) report.merge(ReplyReader(*other.body).bulk());
   }
+  co_return report;
+}
 
-  // Merges the reports of all trackers. A node that does not respond is left out.
-  void gather(const std::function<void(const HotKeyReport&)>& done) const {
-    on_other_nodes({"hotkeys", "get"}, [&engine = engine_, done](const NodeResponses& others) {
-      engine.on_every_shard<std::string>(
-          [](ShardEngine& each) { return each.times().hot_keys().report().encode(); },
-          [others, done](const std::vector<std::string>& shards) {
-            HotKeyReport report;
-            for (const std::string& shard : shards) report.merge(shard);
-            for (const NodeResponse& other : others) {
-              if (other.body) report.merge(ReplyReader(*other.body).bulk());
-            }
-            done(report);
-          });
-    });
-  }
-
-  // Runs `command` on the other nodes and `change` on this node's trackers. The reply is OK, or
-  // null without `has_effect`.
-  void apply(const std::vector<std::string>& command, const HotKeysChange& change,
-             bool has_effect = true) const {
-    on_other_nodes(command, [call = *this, change, has_effect](const NodeResponses& others) {
-      call.engine_.on_every_shard<bool>(
-          [change](ShardEngine& each) {
-            change(each.times().hot_keys());
-            return true;
-          },
-          [call, has_effect, failure = first_failure(call.engine_, others)](const auto&) {
-            if (failure) return call.refuse("UNCERTAIN HOTKEYS has missed a node: " + *failure);
-            call.finish([&](ReplyWriter& reply) {
-              if (has_effect) {
-                reply.ok();
-              } else {
-                reply.null();
-              }
-            });
-          });
-    });
-  }
-
- private:
-  void on_other_nodes(const std::vector<std::string>& command, NodesResponded done) const {
-    if (!covers_cluster_) return done({});
-    const std::vector<std::string_view> args(command.begin(), command.end());
-    run_admin_command(engine_, args, std::move(done));
-  }
-
-  ShardEngine& engine_;
-  bool covers_cluster_;
-  std::shared_ptr<Finish> finish_;
+struct HotKeysChange {
+  std::vector<std::string> command;  // for the other nodes
+  std::function<void(HotKeyTracker&)> apply;
+  // STOP has none, and replies with null unless a session is active.
+  std::string_view error_if_active = {};
+  std::string_view syntax_error = {};
 };
+
+runtime::Async<void> change_trackers(ShardEngine& engine, bool by_node, HotKeysChange change,
+                                     Finish finish) {
+  const HotKeyReport report = co_await gather_hot_keys(engine, by_node);
+  const std::string_view error =
+      report.active && !by_node ? change.error_if_active : change.syntax_error;
+  if (!error.empty()) co_return finish([&](ReplyWriter& reply) { reply.error(error); });
+  const NodeResponses others = co_await on_other_nodes(engine, by_node, change.command).all();
+  const auto apply = [of_tracker = change.apply](ShardEngine& each) {
+    of_tracker(each.times().hot_keys());
+    return true;
+  };
+  co_await ask_shards<bool>(engine, apply);
+  finish([&](ReplyWriter& reply) {
+    if (const auto failure = first_failure(engine, others))
+      return reply.error("UNCERTAIN HOTKEYS has missed a node: " + *failure);
+    if (change.error_if_active.empty() && !report.active) return reply.null();
+    reply.ok();
+  });
+}
+
+void start_change(CommandContext& context, HotKeysChange change) {
+  context.engine.coroutines().start(change_trackers(context.engine, context.slots != nullptr,
+                                                    std::move(change), context.defer()));
+}
 
 void hotkeys_start_command(CommandContext& context) {
   const bool by_node = context.slots != nullptr;
@@ -228,51 +216,32 @@ void hotkeys_start_command(CommandContext& context) {
   while (error.empty() && !rest.empty()) {
     error = parse_hotkeys_option(rest, is_in_cluster_mode(context.engine), options);
   }
-  const HotKeysChange start = [options](HotKeyTracker& tracker) { tracker.start(options); };
-  const HotKeysCall call(context);
-  if (by_node) {
-    if (error.empty()) return call.apply({}, start);
-    return call.refuse(error);
-  }
   std::vector<std::string> command(context.args.begin(), context.args.end());
   command.push_back(std::to_string(options.started_ms));
-  call.gather([call, command, start, error](const HotKeyReport& report) {
-    if (report.active) return call.refuse("ERR hotkey tracking session already in progress");
-    if (error.empty()) {
-      call.apply(command, start);
-    } else {
-      call.refuse(error);
-    }
-  });
+  start_change(context,
+               {std::move(command), [options](HotKeyTracker& tracker) { tracker.start(options); },
+                "ERR hotkey tracking session already in progress", error});
 }
 
 void hotkeys_stop_command(CommandContext& context) {
-  const HotKeysCall call(context);
-  call.gather([call](const HotKeyReport& report) {
-    call.apply({"hotkeys", "stop"}, &HotKeyTracker::stop, report.active);
-  });
+  start_change(context, {{"hotkeys", "stop"}, &HotKeyTracker::stop});
 }
 
 void hotkeys_reset_command(CommandContext& context) {
-  const HotKeysCall call(context);
-  if (context.slots != nullptr) return call.apply({}, &HotKeyTracker::reset);
-  call.gather([call](const HotKeyReport& report) {
-    if (!report.active) return call.apply({"hotkeys", "reset"}, &HotKeyTracker::reset);
-    call.refuse("ERR hotkey tracking session in progress, stop tracking first");
-  });
+  start_change(context, {{"hotkeys", "reset"},
+                         &HotKeyTracker::reset,
+                         "ERR hotkey tracking session in progress, stop tracking first"});
+}
+
+runtime::Async<void> report_hot_keys(ShardEngine& engine, bool by_node, Finish finish) {
+  const HotKeyReport report = co_await gather_hot_keys(engine, by_node);
+  if (by_node) co_return finish([&](ReplyWriter& reply) { reply.bulk(report.encode()); });
+  finish([&](ReplyWriter& reply) { write_hot_key_report(reply, report); });
 }
 
 void hotkeys_get_command(CommandContext& context) {
-  const HotKeysCall call(context);
-  call.gather([call, by_node = context.slots != nullptr](const HotKeyReport& report) {
-    call.finish([&](ReplyWriter& reply) {
-      if (by_node) {
-        reply.bulk(report.encode());
-      } else {
-        write_hot_key_report(reply, report);
-      }
-    });
-  });
+  context.engine.coroutines().start(
+      report_hot_keys(context.engine, context.slots != nullptr, context.defer()));
 }
 
 void hotkeys_help_command(CommandContext& context) {

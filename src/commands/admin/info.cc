@@ -13,6 +13,7 @@
 #include "quorate/dispatch/listeners/subscriptions.h"
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/dispatch/routing/gathered_request.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/cluster_mode.h"
 #include "quorate/engine/container_rule.h"
 #include "quorate/engine/shard_engine.h"
@@ -290,7 +291,8 @@ using Counts = std::vector<KeyCounts>;  // indexed by database
 // A node's response (Gather::sums) has this many integers for each database.
 constexpr size_t kCountsMembers = 4;
 void reply_key_counts(CommandContext& context) {
-  context.engine.on_every_shard<Counts>(
+  reply_from_shards<Counts>(
+      context,
       [slots = context.slots](ShardEngine& engine) {
         Counts counts;
         const auto databases = static_cast<uint16_t>(engine.store().shape().databases);
@@ -299,20 +301,18 @@ void reply_key_counts(CommandContext& context) {
         }
         return counts;
       },
-      [finish = std::make_shared<Finish>(context.defer())](std::vector<Counts> shards) {
+      [](ReplyWriter& reply, std::vector<Counts>& shards) {
         Counts& all = shards[0];
         for (size_t i = 1; i < shards.size(); ++i) {
           for (size_t db = 0; db < all.size(); ++db) all[db].add(shards[i][db]);
         }
-        (*finish)([&](ReplyWriter& reply) {
-          reply.array(all.size() * kCountsMembers);
-          for (const KeyCounts& of : all) {
-            for (const uint64_t count :
-                 {of.keys, of.volatile_keys, of.sampled_ttls, of.sampled_ttl_ms}) {
-              reply.integer(static_cast<int64_t>(count));
-            }
+        reply.array(all.size() * kCountsMembers);
+        for (const KeyCounts& of : all) {
+          for (const uint64_t count :
+               {of.keys, of.volatile_keys, of.sampled_ttls, of.sampled_ttl_ms}) {
+            reply.integer(static_cast<int64_t>(count));
           }
-        });
+        }
       });
 }
 

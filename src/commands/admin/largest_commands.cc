@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/own_key.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
@@ -111,17 +112,17 @@ void dyn_largest_command(CommandContext& context) {
     return context.reply.error("ERR count must be between 1 and " + std::to_string(kLargestMax));
   }
   const auto count = static_cast<size_t>(*wanted);
-  context.engine.on_every_shard_async<LargeKeys>(
+  reply_from_shards<LargeKeys>(
+      context,
       [count](ShardEngine& engine, ShardEngine::Continuation<LargeKeys> done) {
         std::make_shared<LargestSearch>(engine, count, std::move(done))->resume();
       },
-      [count, &engine = context.engine,
-       finish = std::make_shared<Finish>(context.defer())](std::vector<LargeKeys> shards) {
+      [count, &engine = context.engine](ReplyWriter& reply, std::vector<LargeKeys>& shards) {
         LargeKeys all;
         for (LargeKeys& shard : shards) {
           for (LargeKey& key : shard) keep_largest(all, std::move(key), count);
         }
-        (*finish)([&](ReplyWriter& reply) { reply_largest(reply, all, engine); });
+        reply_largest(reply, all, engine);
       });
 }
 

@@ -4,7 +4,6 @@
 #include <array>
 #include <fmt/format.h>
 #include <iterator>
-#include <memory>
 #include <ranges>
 #include <set>
 #include <string>
@@ -13,6 +12,7 @@
 
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
@@ -40,10 +40,10 @@ constexpr std::array<std::string_view, 12> kLatencyHelp{
 // Merges the events of all shards, and lets `write_reply` reply with them.
 void with_events(CommandContext& context,
                  std::function<void(const LatencyEvents&, ReplyWriter&)> write_reply) {
-  context.engine.on_every_shard<LatencyEvents>(
-      [](ShardEngine& engine) { return engine.times().events(); },
-      [write_reply = std::move(write_reply),
-       finish = std::make_shared<Finish>(context.defer())](std::vector<LatencyEvents> shards) {
+  reply_from_shards<LatencyEvents>(
+      context, [](ShardEngine& engine) { return engine.times().events(); },
+      [write_reply = std::move(write_reply)](ReplyWriter& reply,
+                                             std::vector<LatencyEvents>& shards) {
         std::map<std::string, std::vector<LatencyEvent::Spike>> spikes;
         for (const LatencyEvents& events : shards) {
           for (const auto& [name, event] : events) {
@@ -60,7 +60,7 @@ void with_events(CommandContext& context,
             all[name].longest_ms = std::max(all[name].longest_ms, event.longest_ms);
           }
         }
-        (*finish)([&](ReplyWriter& reply) { write_reply(all, reply); });
+        write_reply(all, reply);
       });
 }
 
@@ -183,7 +183,8 @@ void latency_history_command(CommandContext& context) {
 void latency_reset_command(CommandContext& context) {
   using Names = std::set<std::string>;
   const Args args = context.args.subspan(2);
-  context.engine.on_every_shard<Names>(
+  reply_from_shards<Names>(
+      context,
       [wanted = Names(args.begin(), args.end())](ShardEngine& engine) {
         Names gone;
         std::erase_if(engine.times().events(), [&](const auto& event) {
@@ -193,10 +194,9 @@ void latency_reset_command(CommandContext& context) {
         });
         return gone;
       },
-      [finish = std::make_shared<Finish>(context.defer())](std::vector<Names> shards) {
+      [](ReplyWriter& reply, std::vector<Names>& shards) {
         for (size_t i = 1; i < shards.size(); ++i) shards[0].merge(shards[i]);
-        (*finish)(
-            [&](ReplyWriter& reply) { reply.integer(static_cast<int64_t>(shards[0].size())); });
+        reply.integer(static_cast<int64_t>(shards[0].size()));
       });
 }
 
@@ -220,23 +220,20 @@ void latency_graph_command(CommandContext& context) {
 
 void latency_histogram_command(CommandContext& context) {
   const auto wanted = commands_named(context.engine.commands(), context.args.subspan(2));
-  context.engine.on_every_shard<CommandLatencies>(
-      [](ShardEngine& engine) { return engine.times().latencies(); },
-      [wanted,
-       finish = std::make_shared<Finish>(context.defer())](std::vector<CommandLatencies> shards) {
+  reply_from_shards<CommandLatencies>(
+      context, [](ShardEngine& engine) { return engine.times().latencies(); },
+      [wanted](ReplyWriter& reply, std::vector<CommandLatencies>& shards) {
         CommandLatencies& all = shards[0];
         for (size_t i = 1; i < shards.size(); ++i) {
           for (const auto& [id, times] : shards[i]) all[id].add(times);
         }
         const auto was_called = [&](const CommandSpec* spec) { return all.contains(spec->id); };
-        (*finish)([&](ReplyWriter& reply) {
-          reply.map(static_cast<size_t>(std::ranges::count_if(wanted, was_called)));
-          for (const CommandSpec* spec : wanted) {
-            if (!was_called(spec)) continue;
-            reply.bulk(spec->full_name);
-            reply_histogram(all[spec->id], reply);
-          }
-        });
+        reply.map(static_cast<size_t>(std::ranges::count_if(wanted, was_called)));
+        for (const CommandSpec* spec : wanted) {
+          if (!was_called(spec)) continue;
+          reply.bulk(spec->full_name);
+          reply_histogram(all[spec->id], reply);
+        }
       });
 }
 

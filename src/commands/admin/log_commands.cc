@@ -4,12 +4,12 @@
 #include <array>
 #include <functional>
 #include <iterator>
-#include <memory>
 #include <optional>
 #include <vector>
 
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
@@ -73,20 +73,19 @@ void reply_log(CommandContext& context, CommandLog log, int64_t count) {
   const uint64_t kept = logged_max(context.engine.settings(), log);
   const uint64_t shown = count < 0 ? kept : std::min(kept, static_cast<uint64_t>(count));
   using Logged = std::vector<LoggedCommand>;
-  context.engine.on_every_shard<Logged>(
+  reply_from_shards<Logged>(
+      context,
       [log](ShardEngine& engine) {
         const auto& logged = engine.times().log(log);
         return Logged(logged.begin(), logged.end());
       },
-      [shown, finish = std::make_shared<Finish>(context.defer())](std::vector<Logged> shards) {
+      [shown](ReplyWriter& reply, std::vector<Logged>& shards) {
         Logged all;
         for (Logged& of : shards) std::ranges::move(of, std::back_inserter(all));
         std::ranges::sort(all, std::greater(), &LoggedCommand::id);
         all.resize(std::min<size_t>(all.size(), shown));
-        (*finish)([&](ReplyWriter& reply) {
-          reply.array(all.size());
-          for (const LoggedCommand& command : all) reply_entry(command, reply);
-        });
+        reply.array(all.size());
+        for (const LoggedCommand& command : all) reply_entry(command, reply);
       });
 }
 
@@ -99,15 +98,13 @@ std::optional<int64_t> shown_argument(CommandContext& context, size_t index) {
 }
 
 void reply_length(CommandContext& context, CommandLog log) {
-  context.engine.on_every_shard<size_t>(
-      [log](ShardEngine& engine) { return engine.times().log(log).size(); },
-      [kept = logged_max(context.engine.settings(), log),
-       finish = std::make_shared<Finish>(context.defer())](const std::vector<size_t>& sizes) {
+  reply_from_shards<size_t>(
+      context, [log](ShardEngine& engine) { return engine.times().log(log).size(); },
+      [kept = logged_max(context.engine.settings(), log)](ReplyWriter& reply,
+                                                          const std::vector<size_t>& sizes) {
         size_t all = 0;
         for (const size_t size : sizes) all += size;
-        (*finish)([&](ReplyWriter& reply) {
-          reply.integer(static_cast<int64_t>(std::min<uint64_t>(all, kept)));
-        });
+        reply.integer(static_cast<int64_t>(std::min<uint64_t>(all, kept)));
       });
 }
 

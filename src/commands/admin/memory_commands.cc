@@ -6,7 +6,6 @@
 #include <functional>
 #include <initializer_list>
 #include <iterator>
-#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
@@ -14,6 +13,7 @@
 #include "quorate/commands/admin/info.h"
 #include "quorate/commands/admin/info_section.h"
 #include "quorate/engine/ask_control.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/table/command_table.h"
@@ -51,14 +51,14 @@ struct MemoryUse {
 // Collects the memory use of the whole process, and lets `write_reply` reply with it.
 void with_memory_use(CommandContext& context,
                      std::function<void(const MemoryUse&, ReplyWriter&)> write_reply) {
-  context.engine.on_every_shard<ShardStats>(
-      shard_stats,
-      [write_reply = std::move(write_reply), &control = context.engine.control(),
-       finish = std::make_shared<Finish>(context.defer())](std::vector<ShardStats> shards) {
+  reply_from_shards<ShardStats>(
+      context, shard_stats,
+      [write_reply = std::move(write_reply), &control = context.engine.control()](
+          ReplyWriter& reply, std::vector<ShardStats>& shards) {
         for (size_t i = 1; i < shards.size(); ++i) shards[0].add(shards[i]);
         const MemoryUse use{control.memory(), control.info().startup_bytes,
                             control.connections().connected, std::move(shards[0])};
-        (*finish)([&](ReplyWriter& reply) { write_reply(use, reply); });
+        write_reply(use, reply);
       });
 }
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -11,6 +10,7 @@
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/psync/master/stream_requests.h"
@@ -19,50 +19,28 @@
 namespace quorate::redis {
 namespace {
 
+using runtime::Async;
 using PauseFailure = std::optional<std::string>;
-using PauseStepEnded = std::function<void(PauseFailure)>;
 // Does a shard's part, and reports whether its writes have drained.
 using PauseStep = std::function<void(ShardEngine&, ShardEngine::Continuation<bool>)>;
 
 // Runs `step` on all shards and, at the same time, `command` on the other nodes unless it is empty.
-void run_pause_step(ShardEngine& engine, Args command, const PauseStep& step, PauseStepEnded done) {
-  struct Halves {
-    PauseStepEnded done;
-    PauseFailure failure = {};
-    unsigned missing = 2;
-
-    void ended(PauseFailure of_half) {
-      if (!failure) failure = std::move(of_half);
-      if (--missing == 0) done(failure);
-    }
-  };
-  const auto halves = std::make_shared<Halves>(std::move(done));
-  if (command.empty()) {
-    halves->ended({});
-  } else {
-    run_admin_command(
-        engine, command,
-        [&engine, halves](const auto& others) { halves->ended(first_failure(engine, others)); },
-        kWriteDrainUs + kNodeResponseTimeoutUs);
-  }
-  engine.on_every_shard_async<bool>(step, [halves](const std::vector<bool>& drained) {
-    const bool all = !std::ranges::contains(drained, false);
-    halves->ended(all ? PauseFailure() : "a write that began before the pause has not ended");
-  });
+Async<PauseFailure> run_pause_step(ShardEngine& engine, Args command, PauseStep step) {
+  constexpr uint64_t kTimeoutUs = kWriteDrainUs + kNodeResponseTimeoutUs;
+  const NodeCalls calls =
+      command.empty() ? NodeCalls() : run_admin_command(engine, command, kTimeoutUs);
+  const std::vector<bool> drained = co_await ask_shards<bool>(engine, std::move(step));
+  const NodeResponses others = co_await calls.all();
+  if (std::ranges::contains(drained, false))
+    co_return "a write that began before the pause has not ended";
+  co_return first_failure(engine, others);
 }
 
-// Another node gets only the reason, which it puts into its own error.
-PauseStepEnded pause_reply(CommandContext& context, std::string_view error_prefix) {
-  return [prefix = std::string(context.slots == nullptr ? error_prefix : ""),
-          finish = std::make_shared<Finish>(context.defer())](const PauseFailure& failure) {
-    (*finish)([&](ReplyWriter& reply) {
-      if (failure) {
-        reply.error(prefix + *failure);
-      } else {
-        reply.ok();
-      }
-    });
-  };
+// The error for another node has no prefix, because that node puts the reason into its own error.
+Async<void> reply_after(Async<PauseFailure> steps, std::string error_prefix, Finish finish) {
+  const PauseFailure failure = co_await steps;
+  if (failure) co_return finish([&](ReplyWriter& reply) { reply.error(error_prefix + *failure); });
+  finish([](ReplyWriter& reply) { reply.ok(); });
 }
 
 bool pauses_other_nodes(const CommandContext& context) {
@@ -70,16 +48,21 @@ bool pauses_other_nodes(const CommandContext& context) {
 }
 
 // Commits a change of the cluster's StoredPause, and then takes `step`, even if the commit has
-// failed. `done` gets the first failure.
-void store_pause(ShardEngine& engine, TextChange change, std::function<void(PauseStepEnded)> step,
-                 PauseStepEnded done) {
-  commit_texts(engine, cluster::TextKind::directive, std::move(change),
-               [step = std::move(step), done = std::move(done)](const auto& changes) {
-                 if (changes) return step(done);
-                 step([done, reason = changes.error().message](const PauseFailure&) {
-                   done("it is not stored: " + reason);
-                 });
-               });
+// failed. Returns the first failure.
+Async<PauseFailure> store_pause(ShardEngine& engine, TextChange change, Async<PauseFailure> step) {
+  const runtime::Channel<runtime::Result<cluster::SharedTexts>> committed;
+  commit_texts(engine, cluster::TextKind::directive, std::move(change), committed.sender());
+  const runtime::Result<cluster::SharedTexts> changes = co_await committed;
+  const PauseFailure failure = co_await step;
+  co_return changes ? failure : "it is not stored: " + changes.error().message;
+}
+
+Async<PauseFailure> flush_streams_after(ShardEngine& engine, Async<PauseFailure> step) {
+  const PauseFailure failure = co_await step;
+  if (failure) co_return failure;
+  const runtime::Channel<PauseFailure> flushed;
+  flush_all_streams(engine, flushed.sender());
+  co_return co_await flushed;
 }
 
 // A second pause can only make the current one longer and stricter.
@@ -104,12 +87,12 @@ struct PauseOrder {
   bool only_writes = false, drains = false, on_other_nodes = false;
 };
 
-runtime::Async<void> report_drain(ShardEngine& engine, ShardEngine::Continuation<bool> drained) {
+Async<void> report_drain(ShardEngine& engine, ShardEngine::Continuation<bool> drained) {
   drained(co_await drain_writes(engine, engine.sessions()));
 }
 
 // Pauses this node's shards, and with `on_other_nodes` those of the others.
-void pause_clients(ShardEngine& engine, const PauseOrder& order, PauseStepEnded done) {
+Async<PauseFailure> pause_clients(ShardEngine& engine, PauseOrder order) {
   const std::string timeout = std::to_string(order.timeout_ms);
   std::vector<std::string_view> command;
   if (order.on_other_nodes) {
@@ -123,7 +106,7 @@ void pause_clients(ShardEngine& engine, const PauseOrder& order, PauseStepEnded 
     if (!order.drains) return drained(true);
     each.coroutines().start(report_drain(each, std::move(drained)));
   };
-  run_pause_step(engine, command, pause_shard, std::move(done));
+  co_return co_await run_pause_step(engine, command, pause_shard);
 }
 
 void pause_for_query(CommandContext& context) {
@@ -157,45 +140,36 @@ void client_pause_command(CommandContext& context) {
   ShardEngine& engine = context.engine;
   const PauseOrder order{static_cast<uint64_t>(*timeout_ms), only_writes, drains,
                          pauses_other_nodes(context)};
-  PauseStepEnded done = pause_reply(context, "UNCERTAIN the pause is incomplete: ");
-  if (drains && !by_node && !engine.settings().redirects) {
-    done = [&engine, reply = std::move(done)](const PauseFailure& failure) {
-      if (failure) {
-        reply(failure);
-      } else {
-        flush_all_streams(engine, reply);
-      }
-    };
+  Async<PauseFailure> steps = pause_clients(engine, order);
+  if (order.on_other_nodes) {
+    // The pause is stored first, so that no node can restart without it after its writes have
+    // drained.
+    const uint64_t now_ms = context.now_ms();
+    const StoredPause pause{now_ms + order.timeout_ms, only_writes};
+    steps = store_pause(engine, std::bind_back(with_pause, pause, now_ms), std::move(steps));
   }
-  if (!order.on_other_nodes) return pause_clients(engine, order, std::move(done));
-  // The pause is stored first, so that no node can restart without it after its writes have
-  // drained.
-  const uint64_t now_ms = context.now_ms();
-  const StoredPause pause{now_ms + order.timeout_ms, only_writes};
-  store_pause(
-      engine,
-      [pause, now_ms](const cluster::SharedTexts& texts) {
-        return with_pause(texts, pause, now_ms);
-      },
-      std::bind_front(pause_clients, std::ref(engine), order), std::move(done));
+  if (drains && !by_node && !engine.settings().redirects)
+    steps = flush_streams_after(engine, std::move(steps));
+  const char* const prefix = by_node ? "" : "UNCERTAIN the pause is incomplete: ";
+  engine.coroutines().start(reply_after(std::move(steps), prefix, context.defer()));
 }
 
 // A node of 0.14.0 does not delete the StoredPause, so the nodes that get its command do.
 void client_unpause_command(CommandContext& context) {
   ShardEngine& engine = context.engine;
   const bool on_other_nodes = pauses_other_nodes(context);
-  const auto unpause = [&engine, on_other_nodes](PauseStepEnded done) {
-    constexpr std::string_view kCommand[] = {"client", "unpause"};
-    const auto unpause_shard = [](ShardEngine& each, ShardEngine::Continuation<bool> ended) {
-      each.sessions().pause().end();
-      ended(true);
-    };
-    run_pause_step(engine, on_other_nodes ? Args(kCommand) : Args(), unpause_shard,
-                   std::move(done));
+  static constexpr std::string_view kCommand[] = {"client", "unpause"};
+  const auto unpause_shard = [](ShardEngine& each, ShardEngine::Continuation<bool> ended) {
+    each.sessions().pause().end();
+    ended(true);
   };
-  PauseStepEnded done = pause_reply(context, "UNCERTAIN some clients may still be paused: ");
-  if (!on_other_nodes && !engine.sessions().pause().is_stored()) return unpause(std::move(done));
-  store_pause(engine, without_pause, unpause, std::move(done));
+  Async<PauseFailure> steps =
+      run_pause_step(engine, on_other_nodes ? Args(kCommand) : Args(), unpause_shard);
+  if (on_other_nodes || engine.sessions().pause().is_stored())
+    steps = store_pause(engine, without_pause, std::move(steps));
+  const char* const prefix =
+      context.slots != nullptr ? "" : "UNCERTAIN some clients may still be paused: ";
+  engine.coroutines().start(reply_after(std::move(steps), prefix, context.defer()));
 }
 
 }  // namespace quorate::redis

@@ -2,7 +2,6 @@
 // (prefix_sample.h), so each key counts once.
 #include <algorithm>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -10,6 +9,7 @@
 
 #include "quorate/dispatch/routing/gathered_request.h"
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
@@ -68,19 +68,17 @@ void sample_this_node(CommandContext& context) {
                     &context.spec, context.request().restricted_as};
   const bool is_part = context.slots != nullptr;
   if (is_part) query.slots = *context.slots;
-  context.engine.on_every_shard_async<PrefixSample>(
+  reply_from_shards<PrefixSample>(
+      context,
       [query](ShardEngine& shard, ShardEngine::Continuation<PrefixSample> done) {
         shard.coroutines().start(report_prefixes(shard, query, std::move(done)));
       },
-      [is_part, finish = std::make_shared<Finish>(context.defer())](
-          const std::vector<PrefixSample>& shards) {
+      [is_part](ReplyWriter& reply, const std::vector<PrefixSample>& shards) {
         PrefixSample all;
         for (const PrefixSample& shard : shards) all.add(shard);
-        (*finish)([&](ReplyWriter& reply) {
-          if (!is_part) return write_prefixes(reply, std::move(all));
-          reply.array(1);
-          reply.bulk(all.encode());
-        });
+        if (!is_part) return write_prefixes(reply, std::move(all));
+        reply.array(1);
+        reply.bulk(all.encode());
       });
 }
 

@@ -156,12 +156,12 @@ void reply_channels(CommandContext& context, Topic topic) {
   if (context.slots != nullptr || !acts_as_one_server(context.engine)) {
     return write(context.reply, names);
   }
-  run_on_other_nodes(context.engine, context.request(),
-                     [names = std::move(names), write,
-                      finish = context.defer()](const NodeReplies& others) mutable {
-                       for (const std::string& reply : others) add_names(reply, names);
-                       finish([&](ReplyWriter& reply) { write(reply, names); });
-                     });
+  run_on_other_nodes(context.engine, context.request())
+      .then([names = std::move(names), write,
+             finish = context.defer()](const NodeResponses& others) mutable {
+        for (const NodeResponse& other : others) add_names(other.bytes(), names);
+        finish([&](ReplyWriter& reply) { write(reply, names); });
+      });
 }
 
 // Replies with the number of subscribers of each channel, on the same nodes as reply_channels(). A
@@ -188,17 +188,17 @@ void reply_counts(CommandContext& context, Topic topic) {
     return write(context.reply, names, std::vector<uint64_t>(names.size()));
   }
   if (!acts_as_one_server(context.engine)) return write(context.reply, names, counts);
-  run_on_other_nodes(context.engine, context.request(),
-                     [channels = std::vector<std::string>(names.begin(), names.end()), counts,
-                      write, &random = context.engine.random(),
-                      finish = context.defer()](const NodeReplies& others) mutable {
-                       for (const std::string& reply : others) {
-                         GatheredReply part(Gather::sums, random);
-                         if (!part.add(reply) || part.sums().size() != counts.size()) continue;
-                         for (size_t i = 0; i < counts.size(); ++i) counts[i] += part.sums()[i];
-                       }
-                       finish([&](ReplyWriter& reply) { write(reply, channels, counts); });
-                     });
+  run_on_other_nodes(context.engine, context.request())
+      .then([channels = std::vector<std::string>(names.begin(), names.end()), counts, write,
+             &random = context.engine.random(),
+             finish = context.defer()](const NodeResponses& others) mutable {
+        for (const NodeResponse& other : others) {
+          GatheredReply part(Gather::sums, random);
+          if (!part.add(other.bytes()) || part.sums().size() != counts.size()) continue;
+          for (size_t i = 0; i < counts.size(); ++i) counts[i] += part.sums()[i];
+        }
+        finish([&](ReplyWriter& reply) { write(reply, channels, counts); });
+      });
 }
 
 void publish_command(CommandContext& context) { publish(context, Topic::channel); }

@@ -15,6 +15,7 @@
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/promotion.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
@@ -69,37 +70,32 @@ void set_master(CommandContext& context, const std::string& host, uint16_t port)
 
 // The node that has the link learns of a promotion by gossip, and applies the master's commands
 // until then.
-void reply_when_unlinked(ShardEngine& engine, uint64_t deadline_us, Finish finish) {
-  constexpr uint64_t kPollUs = 10'000;
-  constexpr std::string_view kRole[] = {"role"};
-  run_admin_command(
-      engine, kRole,
-      [&engine, deadline_us, finish = std::move(finish)](const NodeResponses& others) mutable {
-        if (std::ranges::all_of(others,
-                                [](const NodeResponse& of) { return of.body == reply::kZero; })) {
-          return finish([](ReplyWriter& reply) { reply.ok(); });
-        }
-        if (engine.loop().clock().monotonic_us() >= deadline_us) {
-          return finish([](ReplyWriter& reply) {
-            reply.error("UNCERTAIN another node may still replicate the master");
-          });
-        }
-        engine.run_after(kPollUs, [&engine, deadline_us, finish = std::move(finish)]() mutable {
-          reply_when_unlinked(engine, deadline_us, std::move(finish));
-        });
-      });
+runtime::Async<void> reply_when_unlinked(ShardEngine& engine, Finish finish) {
+  constexpr uint64_t kPollUs = 10'000, kTimeoutUs = 5'000'000;
+  static constexpr std::string_view kRole[] = {"role"};
+  const uint64_t deadline_us = engine.loop().clock().monotonic_us() + kTimeoutUs;
+  for (;;) {
+    const NodeResponses others = co_await run_admin_command(engine, kRole).all();
+    if (std::ranges::all_of(others,
+                            [](const NodeResponse& of) { return of.body == reply::kZero; })) {
+      co_return finish([](ReplyWriter& reply) { reply.ok(); });
+    }
+    if (engine.loop().clock().monotonic_us() >= deadline_us) break;
+    co_await runtime::delay(engine.loop(), kPollUs);
+  }
+  finish([](ReplyWriter& reply) {
+    reply.error("UNCERTAIN another node may still replicate the master");
+  });
 }
 
 void promote_cluster(CommandContext& context) {
-  constexpr uint64_t kTimeoutUs = 5'000'000;
   ShardEngine& engine = context.engine;
   if (const auto is_complete = engine.cluster().view().left_out().check_none(); !is_complete) {
     return context.reply.error("ERR The promotion is refused: " + is_complete.error().message);
   }
   auto wait = [&engine, finish = context.defer()](const runtime::Status& status) mutable {
     if (!status) return finish([&](ReplyWriter& reply) { reply_status(reply, status); });
-    reply_when_unlinked(engine, engine.loop().clock().monotonic_us() + kTimeoutUs,
-                        std::move(finish));
+    engine.coroutines().start(reply_when_unlinked(engine, std::move(finish)));
   };
   change_settings(
       engine,
@@ -183,10 +179,10 @@ void reply_as_replica(ReplyWriter& reply, const ReplicatedMaster& master,
 
 // Responds to reply_when_unlinked() with the number of shards that still act as a replica.
 void reply_replicating_shards(CommandContext& context) {
-  context.engine.on_every_shard<bool>(
-      [](ShardEngine& each) { return each.role().is_replica(); },
-      [finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& shards) {
-        (*finish)([&](ReplyWriter& reply) { reply.integer(std::ranges::count(shards, true)); });
+  reply_from_shards<bool>(
+      context, [](ShardEngine& each) { return each.role().is_replica(); },
+      [](ReplyWriter& reply, const std::vector<bool>& shards) {
+        reply.integer(std::ranges::count(shards, true));
       });
 }
 

@@ -13,6 +13,7 @@
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/background_saves.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
@@ -202,18 +203,17 @@ void bgsave_command(CommandContext& context) {
 
 // Starts a checkpoint. The rows on disk correspond to the base file of Redis's AOF.
 void bgrewriteaof_command(CommandContext& context) {
-  context.engine.on_every_shard<bool>(
+  reply_from_shards<bool>(
+      context,
       [](ShardEngine& engine) {
         const bool running = engine.store().checkpoint_state().is_running;
         if (!running) engine.store().checkpoint([] {});
         return running;
       },
-      [finish = std::make_shared<Finish>(context.defer())](const std::vector<bool>& running) {
+      [](ReplyWriter& reply, const std::vector<bool>& running) {
         const bool all_ran = !std::ranges::contains(running, false);
-        (*finish)([&](ReplyWriter& reply) {
-          if (!all_ran) return reply.simple("Background append only file rewriting started");
-          reply.error("ERR Background append only file rewriting already in progress");
-        });
+        if (!all_ran) return reply.simple("Background append only file rewriting started");
+        reply.error("ERR Background append only file rewriting already in progress");
       });
 }
 

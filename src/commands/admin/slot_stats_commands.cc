@@ -1,13 +1,13 @@
 // CLUSTER SLOT-STATS, which reports the number of keys in each slot that this node coordinates.
 // Source: the documentation of Valkey 9.1, for cluster-slot-stats-enabled no.
 #include <algorithm>
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/cluster_mode.h"
 #include "quorate/engine/cluster_replies.h"
 #include "quorate/engine/shard_engine.h"
@@ -113,25 +113,23 @@ void cluster_slot_stats_command(CommandContext& context) {
   const auto query = by_range ? range_query(context) : order_query(context);
   if (!query) return;
   using Counted = std::vector<SlotCount>;
-  context.engine.on_every_shard<Counted>(
+  reply_from_shards<Counted>(
+      context,
       [db = context.db, query = *query](ShardEngine& engine) {
         return count_keys_per_slot(engine, db, query);
       },
-      [query = *query,
-       finish = std::make_shared<Finish>(context.defer())](const std::vector<Counted>& shards) {
+      [query = *query](ReplyWriter& reply, const std::vector<Counted>& shards) {
         Counted all;
         for (const Counted& of : shards) all.insert(all.end(), of.begin(), of.end());
         arrange(all, query);
-        (*finish)([&](ReplyWriter& reply) {
-          reply.array(all.size());
-          for (const SlotCount& of : all) {
-            reply.array(2);
-            reply.integer(of.slot);
-            reply.map(1);
-            reply.bulk("key-count");
-            reply.integer(static_cast<int64_t>(of.keys));
-          }
-        });
+        reply.array(all.size());
+        for (const SlotCount& of : all) {
+          reply.array(2);
+          reply.integer(of.slot);
+          reply.map(1);
+          reply.bulk("key-count");
+          reply.integer(static_cast<int64_t>(of.keys));
+        }
       });
 }
 

@@ -1,7 +1,6 @@
 // DYN.STATUS, which collects a report from every member (node_report.h) and replies with the
 // diagnosis of the cluster (diagnosis.h).
 #include <algorithm>
-#include <map>
 #include <memory>
 #include <string>
 #include <tuple>
@@ -137,80 +136,49 @@ std::string ip_in_address(std::string_view address) {
   return std::string(address);
 }
 
-// One run of DYN.STATUS on the client's node. The pending requests keep it alive.
-class StatusRun : public std::enable_shared_from_this<StatusRun> {
- public:
-  explicit StatusRun(CommandContext& context)
-      : engine_(context.engine),
-        local_ip_(context.client == nullptr ? "" : ip_in_address(context.client->local_address)),
-        finish_(context.defer()) {}
-
-  void start(const Request& request, uint64_t window_us) {
-    const auto self = shared_from_this();
-    observe_node(engine_, window_us, KeysOf::cluster,
-                 [self](const std::string& before, const std::string& after) {
-                   self->own_ = NodeReport(before, after);
-                   self->part_ended();
-                 });
-    run_on_other_nodes(
-        engine_, request,
-        [self](const NodeReplies& replies) {
-          for (const std::string& reply : replies) {
-            NodeReport report = NodeReport::parse(reply);
-            const std::string id(report.text("node_id"));
-            self->reports_[id] = std::move(report);
-          }
-          self->part_ended();
-        },
-        window_us + kStatusReportTimeoutUs);
-  }
-
- private:
-  void part_ended() {
-    if (--open_parts_ != 0) return;
-    const ClusterStatus status = assemble();
-    finish_([&](ReplyWriter& reply) { write_status(status, reply); });
-  }
-
-  ClusterStatus assemble() const {
-    const cluster::ClusterView& view = engine_.cluster().view();
-    ClusterStatus status{.members = {}, .replicas = view.configured().replicas};
-    status.is_moving = view.is_moving();
-    const cluster::Configuration& configuration = view.configuration();
-    const cluster::Placement& before =
-        view.handing_over() ? configuration.other : configuration.active;
-    if (configuration.wanted != before.quorum) status.next_quorum = configuration.wanted;
-    MemberReport own{.node = {}, .report = own_, .readiness = std::string(own_.text("readiness"))};
-    own.node.id = view.self_id();
-    own.node.status = cluster::MemberStatus::left;
-    own.node.address.port = engine_.control().info().tcp_port;
-    for (const cluster::ClusterView::Node& node : view.members()) {
-      if (node.id == view.self_id()) {
-        own.node = node;
-        continue;
-      }
-      MemberReport& member = status.members.emplace_back(MemberReport{node});
-      const std::string id = object::node_id_text(node.id);
-      if (const auto at = reports_.find(id); at != reports_.end()) member.report = at->second;
-      member.readiness = member.report.text("readiness");
+ClusterStatus assemble_status(ShardEngine& engine, const NodeReport& own_report,
+                              const NodeResponses& others, const std::string& local_ip) {
+  const cluster::ClusterView& view = engine.cluster().view();
+  ClusterStatus status{.members = {}, .replicas = view.configured().replicas};
+  status.is_moving = view.is_moving();
+  const cluster::Configuration& configuration = view.configuration();
+  const cluster::Placement& before =
+      view.handing_over() ? configuration.other : configuration.active;
+  if (configuration.wanted != before.quorum) status.next_quorum = configuration.wanted;
+  MemberReport own{
+      .node = {}, .report = own_report, .readiness = std::string(own_report.text("readiness"))};
+  own.node.id = view.self_id();
+  own.node.status = cluster::MemberStatus::left;
+  own.node.address.port = engine.control().info().tcp_port;
+  for (const cluster::ClusterView::Node& node : view.members()) {
+    if (node.id == view.self_id()) {
+      own.node = node;
+      continue;
     }
-    // A node learns its address from its first peer.
-    if (own.node.address.ip.empty()) own.node.address.ip = local_ip_;
-    status.members.push_back(std::move(own));
-    std::ranges::sort(status.members, {}, [](const MemberReport& of) {
-      return std::tie(of.node.address.ip, of.node.address.port, of.node.id);
-    });
-    while (status.own().node.id != view.self_id()) ++status.self;
-    return status;
+    MemberReport& member = status.members.emplace_back(MemberReport{node});
+    const auto other = std::ranges::find(others, node.id, &NodeResponse::node);
+    if (other != others.end() && other->body) member.report = NodeReport::parse(*other->body);
+    member.readiness = member.report.text("readiness");
   }
+  // A node learns its address from its first peer.
+  if (own.node.address.ip.empty()) own.node.address.ip = local_ip;
+  status.members.push_back(std::move(own));
+  std::ranges::sort(status.members, {}, [](const MemberReport& of) {
+    return std::tie(of.node.address.ip, of.node.address.port, of.node.id);
+  });
+  while (status.own().node.id != view.self_id()) ++status.self;
+  return status;
+}
 
-  ShardEngine& engine_;
-  const std::string local_ip_;
-  Finish finish_;
-  int open_parts_ = 2;  // this node's report, and those of all other nodes
-  NodeReport own_;
-  std::map<std::string, NodeReport> reports_;  // by node ID
-};
+runtime::Async<void> report_status(ShardEngine& engine, uint64_t window_us, NodeCalls calls,
+                                   std::string local_ip, Finish finish) {
+  const runtime::Channel<NodeReport> observed;
+  observe_node(engine, window_us, KeysOf::cluster, observed.sender());
+  const NodeReport own = co_await observed;
+  const NodeResponses others = co_await calls.all();
+  const ClusterStatus status = assemble_status(engine, own, others, local_ip);
+  finish([&](ReplyWriter& reply) { write_status(status, reply); });
+}
 
 void dyn_status_command(CommandContext& context) {
   if (context.args.size() > 2) return context.reply.error("ERR syntax error");
@@ -222,7 +190,12 @@ void dyn_status_command(CommandContext& context) {
   }
   const auto window_us = static_cast<uint64_t>(window_ms) * 1000;
   if (context.slots == nullptr) {
-    return std::make_shared<StatusRun>(context)->start(context.request(), window_us);
+    const NodeCalls calls =
+        run_on_other_nodes(context.engine, context.request(), window_us + kStatusReportTimeoutUs);
+    const std::string ip =
+        context.client == nullptr ? "" : ip_in_address(context.client->local_address);
+    return context.engine.coroutines().start(
+        report_status(context.engine, window_us, calls, ip, context.defer()));
   }
   observe_node(context.engine, window_us, KeysOf::node,
                [finish = std::make_shared<Finish>(context.defer())](const std::string& before,

@@ -1,7 +1,6 @@
 // WAIT, WAITAOF and DYN.WAIT. Source: Redis 7.2 replication.c (waitCommand, waitaofCommand) and
 // timeout.c.
 #include <algorithm>
-#include <functional>
 #include <limits>
 #include <memory>
 #include <optional>
@@ -10,6 +9,7 @@
 #include "quorate/dispatch/routing/node_requests.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/cluster_replies.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
@@ -42,48 +42,29 @@ bool may_wait(const CommandContext& context) {
          context.transaction == nullptr;
 }
 
-// Calls `synced` when everything that this node has written so far is synced to disk.
-void sync_node(ShardEngine& engine, std::function<void()> synced) {
-  engine.on_every_shard_async<bool>(
-      [](ShardEngine& each, ShardEngine::Continuation<bool> done) {
-        each.coordinator().when_synced([done = std::move(done)]() mutable { done(true); });
-      },
-      [synced = std::move(synced)](const auto&) { synced(); });
+// Ends when everything that the shard has written so far is synced to disk.
+void sync_shard(ShardEngine& shard, ShardEngine::Continuation<bool> done) {
+  shard.coordinator().when_synced([done = std::move(done)]() mutable { done(true); });
 }
 
-// A pending WAITAOF. It replies once all nodes have synced or failed to.
-struct SyncedCopies {
-  Finish finish;
-  unsigned copies = 0;
-  size_t missing = 2;  // Counts this node as one, and all other nodes as one.
-
-  void one_ended() {
-    if (--missing != 0) return;
-    finish([this](ReplyWriter& reply) {
-      reply.array(2);
-      reply.integer(1);
-      reply.integer(copies);
-    });
-  }
-};
-
-constexpr uint64_t kSyncUs = 5'000'000;
-
 // Every node syncs, so there is no need to know which nodes store the client's writes.
-void sync_all(ShardEngine& engine, const Request& request, unsigned copies, Finish finish) {
-  const auto synced = std::make_shared<SyncedCopies>(std::move(finish), copies);
-  sync_node(engine, [synced] { synced->one_ended(); });
+runtime::Async<void> sync_all(ShardEngine& engine, const Request& request, unsigned copies,
+                              Finish finish) {
+  constexpr uint64_t kSyncUs = 5'000'000;
   // The copies are those of healthy nodes, so only such a node can fail to sync one.
   const cluster::ClusterView& view = engine.cluster().view();
-  const size_t others = view.healthy_members() - (view.is_healthy(view.self_id()) ? 1 : 0);
-  run_on_other_nodes(
-      engine, request,
-      [synced, others](const NodeReplies& replies) {
-        const auto failed = static_cast<unsigned>(others - std::min(others, replies.size()));
-        synced->copies -= std::min(synced->copies, failed);
-        synced->one_ended();
-      },
-      kSyncUs);
+  auto unsynced =
+      static_cast<int64_t>(view.healthy_members() - (view.is_healthy(view.self_id()) ? 1 : 0));
+  const NodeCalls calls = run_on_other_nodes(engine, request, kSyncUs);
+  co_await ask_shards<bool>(engine, sync_shard);
+  const NodeResponses others = co_await calls.all();
+  unsynced -=
+      std::ranges::count_if(others, [](const auto& other) { return other.body.has_value(); });
+  finish([&](ReplyWriter& reply) {
+    reply.array(2);
+    reply.integer(1);
+    reply.integer(copies - std::clamp<int64_t>(unsynced, 0, copies));
+  });
 }
 
 WaitRequest::Ended reply_with_count(CommandContext& context) {
@@ -122,9 +103,8 @@ void dyn_wait_command(CommandContext& context) {
 
 void waitaof_command(CommandContext& context) {
   if (context.slots != nullptr) {  // The request comes from another node.
-    return sync_node(context.engine, [finish = std::make_shared<Finish>(context.defer())] {
-      (*finish)([](ReplyWriter& reply) { reply.integer(1); });
-    });
+    return reply_from_shards<bool>(context, sync_shard,
+                                   [](ReplyWriter& reply, const auto&) { reply.integer(1); });
   }
   const auto here = integer_argument(context, 1);
   if (!here) return;
@@ -151,8 +131,8 @@ void waitaof_command(CommandContext& context) {
   copies->seal();
   auto ended = [&engine = context.engine, copies,
                 finish = context.defer()](std::optional<unsigned> replicas) mutable {
-    if (replicas) return sync_all(engine, copies->request(0), *replicas, std::move(finish));
-    finish([](ReplyWriter& reply) { reply.error(kUnblocked); });
+    if (!replicas) return finish([](ReplyWriter& reply) { reply.error(kUnblocked); });
+    engine.coroutines().start(sync_all(engine, copies->request(0), *replicas, std::move(finish)));
   };
   if (!context.engine.clustered() && *wanted == 0) return ended(0);
   WaitRequest::start(context.engine, *context.client, *wanted, *timeout_ms, std::move(ended));

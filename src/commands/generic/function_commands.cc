@@ -13,6 +13,7 @@
 #include "quorate/dispatch/routing/shared_definitions.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
@@ -253,25 +254,23 @@ void function_list_command(CommandContext& context) {
 }
 
 void function_stats_command(CommandContext& context) {
-  context.engine.on_every_shard<std::optional<BusyScript>>(
-      busy_script_of, [libraries = context.engine.functions().all().size(),
-                       functions = context.engine.functions().functions(),
-                       finish = std::make_shared<Finish>(context.defer())](const auto& shards) {
+  reply_from_shards<std::optional<BusyScript>>(
+      context, busy_script_of,
+      [libraries = context.engine.functions().all().size(),
+       functions = context.engine.functions().functions()](ReplyWriter& reply, const auto& shards) {
         const auto found = std::ranges::find_if(shards, &std::optional<BusyScript>::has_value);
         const auto running = found == shards.end() ? std::nullopt : *found;
-        (*finish)([&](ReplyWriter& reply) {
-          if (running && !running->is_function) return reply.error(busy_text("SCRIPT KILL"));
-          reply.map(2);
-          write_busy_script(reply, running);
-          reply.bulk("engines");
-          reply.map(1);
-          reply.bulk("LUA");
-          reply.map(2);
-          reply.bulk("libraries_count");
-          reply.integer(static_cast<int64_t>(libraries));
-          reply.bulk("functions_count");
-          reply.integer(static_cast<int64_t>(functions));
-        });
+        if (running && !running->is_function) return reply.error(busy_text("SCRIPT KILL"));
+        reply.map(2);
+        write_busy_script(reply, running);
+        reply.bulk("engines");
+        reply.map(1);
+        reply.bulk("LUA");
+        reply.map(2);
+        reply.bulk("libraries_count");
+        reply.integer(static_cast<int64_t>(libraries));
+        reply.bulk("functions_count");
+        reply.integer(static_cast<int64_t>(functions));
       });
 }
 

@@ -19,6 +19,7 @@
 #include "quorate/dispatch/transactions/transaction_coordinator.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_control.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/key_counts.h"
 #include "quorate/engine/key_walk.h"
 #include "quorate/engine/own_key.h"
@@ -282,36 +283,37 @@ void flush(CommandContext& context, Databases databases) {
 }
 
 void dbsize_command(CommandContext& context) {
-  context.engine.on_every_shard<uint64_t>(
+  reply_from_shards<uint64_t>(
+      context,
       [db = context.db, slots = context.slots](ShardEngine& engine) {
         return count_keys(engine.store(), db, slots).keys;
       },
-      [finish = std::make_shared<Finish>(context.defer())](const std::vector<uint64_t>& keys) {
+      [](ReplyWriter& reply, const std::vector<uint64_t>& keys) {
         const uint64_t all = std::accumulate(keys.begin(), keys.end(), uint64_t{0});
-        (*finish)([&](ReplyWriter& reply) { reply.integer(static_cast<int64_t>(all)); });
+        reply.integer(static_cast<int64_t>(all));
       });
 }
 
 void keys_command(CommandContext& context) {
-  context.engine.on_every_shard_async<Matches>(
+  reply_from_shards<Matches>(
+      context,
       [scope = Scope{context.db, context.slots}, pattern = std::string(context.args[1])](
           ShardEngine& engine, ShardEngine::Continuation<Matches> finish) {
         match_keys(engine, scope, pattern, std::move(finish));
       },
-      [finish = std::make_shared<Finish>(context.defer())](const std::vector<Matches>& shards) {
-        (*finish)([&](ReplyWriter& reply) { reply_keys(reply, shards); });
-      });
+      [](ReplyWriter& reply, const std::vector<Matches>& shards) { reply_keys(reply, shards); });
 }
 
 void randomkey_command(CommandContext& context) {
-  context.engine.on_every_shard_async<Pick>(
+  reply_from_shards<Pick>(
+      context,
       [scope = Scope{context.db, context.slots}](ShardEngine& engine,
                                                  ShardEngine::Continuation<Pick> finish) {
         pick_key(engine, scope, std::move(finish));
       },
-      [&random = context.engine.random(), part = context.slots != nullptr,
-       finish = std::make_shared<Finish>(context.defer())](const std::vector<Pick>& picks) {
-        (*finish)([&](ReplyWriter& reply) { reply_random_key(reply, picks, part, random); });
+      [&random = context.engine.random(), part = context.slots != nullptr](
+          ReplyWriter& reply, const std::vector<Pick>& picks) {
+        reply_random_key(reply, picks, part, random);
       });
 }
 

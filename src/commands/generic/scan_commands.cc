@@ -13,6 +13,7 @@
 
 #include "quorate/dispatch/routing/cluster_scan.h"
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/key_walk.h"
 #include "quorate/engine/read_key.h"
 #include "quorate/engine/scan_pass.h"
@@ -168,14 +169,13 @@ void scan_command(CommandContext& context) {
     if (context.slots != nullptr) request.own_slots->keep(*context.slots);
     request.slots = request.own_slots.get();
   }
-  context.engine.on_every_shard_async<ShardScan>(
+  reply_from_shards<ShardScan>(
+      context,
       [request](ShardEngine& engine, ShardEngine::Continuation<ShardScan> finish) {
         scan_shard(engine, request, std::move(finish));
       },
-      [request, hash_seed,
-       finish = std::make_shared<Finish>(context.defer())](std::vector<ShardScan> shards) {
-        (*finish)(
-            [&](ReplyWriter& reply) { reply_scan(reply, request, hash_seed, std::move(shards)); });
+      [request, hash_seed](ReplyWriter& reply, std::vector<ShardScan>& shards) {
+        reply_scan(reply, request, hash_seed, std::move(shards));
       });
 }
 

@@ -11,6 +11,7 @@
 #include "quorate/dispatch/routing/request_checks.h"
 #include "quorate/dispatch/routing/request_copies.h"
 #include "quorate/engine/arguments.h"
+#include "quorate/engine/ask_shards.h"
 #include "quorate/engine/cluster_mode.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
@@ -61,7 +62,7 @@ void note_script_call(ShardEngine& engine, Script& script) {
   request.spec = engine.commands().find(load);
   request.args = load;
   request.no_touch = true;
-  run_on_other_nodes(engine, request, nullptr);
+  run_on_other_nodes(engine, request);
 }
 
 bool checks_key_count(CommandContext& context, std::string_view error = kNotAnInteger) {
@@ -157,13 +158,12 @@ void fetch_and_run_script(CommandContext& context) {
   const auto copies = std::make_shared<RequestCopies>();
   copies->add(context.request());
   copies->seal();
-  run_on_other_nodes(
-      engine, fetch,
-      [&engine, copies, read_only = context.spec.has(command_flag::kReadonly),
-       finish = context.defer()](const NodeReplies& replies) mutable {
+  run_on_other_nodes(engine, fetch)
+      .then([&engine, copies, read_only = context.spec.has(command_flag::kReadonly),
+             finish = context.defer()](const NodeResponses& others) mutable {
         std::shared_ptr<Script> script;
-        for (const std::string_view reply : replies) {
-          ReplyReader reader(reply);
+        for (const NodeResponse& other : others) {
+          ReplyReader reader(other.bytes());
           const std::string_view text = reader.bulk();
           if (reader.ok())
             script = engine.scripts().add(text, Keep::until_evicted).value_or(nullptr);
@@ -192,7 +192,7 @@ void fetch_and_run_script(CommandContext& context) {
 void do_everywhere(CommandContext& context, std::function<void(ShardEngine&)> work,
                    std::string reply) {
   auto here = [&engine = context.engine, work = std::move(work), reply = std::move(reply),
-               finish = std::make_shared<Finish>(context.defer())](const NodeReplies&) {
+               finish = std::make_shared<Finish>(context.defer())] {
     engine.on_every_shard<bool>(
         [work](ShardEngine& each) {
           work(each);
@@ -202,10 +202,10 @@ void do_everywhere(CommandContext& context, std::function<void(ShardEngine&)> wo
           (*finish)([&](ReplyWriter& writer) { writer.raw(reply); });
         });
   };
-  if (context.slots != nullptr) return here({});
+  if (context.slots != nullptr) return here();
   Request request = context.request();
   request.no_touch = false;  // This overrides CLIENT NO-TOUCH; see note_script_call().
-  run_on_other_nodes(context.engine, request, std::move(here));
+  run_on_other_nodes(context.engine, request).then(std::move(here));
 }
 
 void eval_command(CommandContext& context) {  // and EVAL_RO
@@ -294,32 +294,32 @@ void reply_kill_outcome(ReplyWriter& reply, KillOutcome outcome, bool functions)
       "hard way using the SHUTDOWN NOSAVE command.");
 }
 
+runtime::Async<void> kill_script_after(NodeCalls calls, ShardEngine& engine, bool functions,
+                                       bool by_node, Finish finish) {
+  const NodeResponses others = co_await calls.all();
+  const auto kill = [functions](ShardEngine& each) { return kill_busy_script(each, functions); };
+  std::vector<KillOutcome> all = co_await ask_shards<KillOutcome>(engine, kill);
+  for (const NodeResponse& other : others) {
+    if (other.body) all.push_back(static_cast<KillOutcome>(ReplyReader(*other.body).number(':')));
+  }
+  const KillOutcome outcome = std::ranges::max(all);
+  const auto failure = first_failure(engine, others);
+  finish([&](ReplyWriter& reply) {
+    if (by_node) return reply.integer(std::to_underlying(outcome));
+    if (failure && outcome == KillOutcome::none) {
+      return reply.error("UNCERTAIN a script may still be running: " + *failure);
+    }
+    reply_kill_outcome(reply, outcome, functions);
+  });
+}
+
 void script_kill_command(CommandContext& context) {  // and FUNCTION KILL
+  ShardEngine& engine = context.engine;
   const bool functions = context.spec.code == CommandCode::function_kill;
   const bool by_node = context.slots != nullptr;
-  auto kill_here = [&here = context.engine, functions, by_node,
-                    finish =
-                        std::make_shared<Finish>(context.defer())](const NodeResponses& others) {
-    here.on_every_shard<KillOutcome>(
-        [functions](ShardEngine& engine) { return kill_busy_script(engine, functions); },
-        [&here, functions, by_node, finish, others](std::vector<KillOutcome> all) {
-          for (const NodeResponse& other : others) {
-            if (!other.body) continue;
-            all.push_back(static_cast<KillOutcome>(ReplyReader(*other.body).number(':')));
-          }
-          const KillOutcome outcome = std::ranges::max(all);
-          const auto failure = first_failure(here, others);
-          (*finish)([&](ReplyWriter& reply) {
-            if (by_node) return reply.integer(std::to_underlying(outcome));
-            if (failure && outcome == KillOutcome::none) {
-              return reply.error("UNCERTAIN a script may still be running: " + *failure);
-            }
-            reply_kill_outcome(reply, outcome, functions);
-          });
-        });
-  };
-  if (by_node || !acts_as_one_server(context.engine)) return kill_here({});
-  run_admin_command(context.engine, context.args, std::move(kill_here));
+  NodeCalls calls;
+  if (!by_node && acts_as_one_server(engine)) calls = run_admin_command(engine, context.args);
+  engine.coroutines().start(kill_script_after(calls, engine, functions, by_node, context.defer()));
 }
 
 void script_show_command(CommandContext& context) {

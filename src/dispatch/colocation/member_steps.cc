@@ -54,13 +54,11 @@ void MemberSteps::serve(cluster::PeerCalls& calls) {
 
 Async<bool> MemberSteps::take_everywhere(MemberStep step, Colocation state) {
   const MemberStepRequest request{step, engine_.cluster().view().members().size(), state.encode()};
-  const runtime::Future<NodeResponses> responded(engine_.loop());
-  call_other_nodes(engine_, MemberStepRequest::kService, wire::encode(request), kStepTimeoutUs,
-                   responded.setter());
+  const NodeCalls calls =
+      call_other_nodes(engine_, MemberStepRequest::kService, wire::encode(request), kStepTimeoutUs);
   const bool is_taken_here = co_await take_on_node(step, std::move(state));
-  const NodeResponses responses = co_await responded;
-  const auto confirmations = std::ranges::count_if(
-      responses, [](const NodeResponse& of) { return of.body && *of.body == kStepConfirmed; });
+  const NodeResponses responses = co_await calls.all();
+  const auto confirmations = std::ranges::count(responses, kStepConfirmed, &NodeResponse::bytes);
   const cluster::ClusterView& view = engine_.cluster().view();
   const auto missing = std::ssize(view.members()) - confirmations - (is_taken_here ? 1 : 0);
   if (step != MemberStep::sync) co_return missing == 0;

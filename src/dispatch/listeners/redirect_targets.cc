@@ -8,6 +8,7 @@
 
 #include "quorate/dispatch/listeners/tracking.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/runtime/join.h"
 
 namespace quorate::redis {
 namespace {
@@ -66,28 +67,23 @@ void RedirectTargets::find_here(uint64_t client, Found found) {
 }
 
 void RedirectTargets::find_elsewhere(uint64_t client, Found found) {
-  struct Search {
-    Found found;  // null once it has been called
-    size_t missing = 1;
-  };
-  const auto search = std::make_shared<Search>(std::move(found));
-  const auto one_ended = [search](std::optional<RedirectTarget> target) {
-    const bool is_last = --search->missing == 0;
-    if ((target || is_last) && search->found) std::exchange(search->found, nullptr)(target);
-  };
+  const auto report_once =
+      [once = std::make_shared<Found>(std::move(found))](std::optional<RedirectTarget> target) {
+        if (*once) std::exchange(*once, nullptr)(target);
+      };
+  const runtime::Join lookups;
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   const auto view = cluster.view();
   for (const auto& member : view->members()) {
     if (member.id == view->self_id() || !member.responds()) continue;
-    ++search->missing;
     cluster.calls().call(
         member.id, RedirectLookup{client}, cluster::CallTimeout::while_healthy(kRedirectTimeoutUs),
-        [one_ended, client, node = member.id](cluster::CallResult<unsigned> shard) {
-          if (shard.value_or(0) == 0) return one_ended(std::nullopt);
-          one_ended(RedirectTarget{client, node, *shard - 1});
+        [=, node = member.id, ended = lookups.expect()](cluster::CallResult<unsigned> shard) {
+          if (shard.value_or(0) != 0) report_once(RedirectTarget{client, node, *shard - 1});
+          ended();
         });
   }
-  one_ended(std::nullopt);
+  lookups.then([report_once] { report_once(std::nullopt); });
 }
 
 // ---- invalidations

@@ -9,6 +9,7 @@
 #include "quorate/engine/remote_keys.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/codec.h"
+#include "quorate/runtime/join.h"
 
 namespace quorate::redis {
 namespace {
@@ -36,16 +37,6 @@ bool is_death_disputed(const cluster::ClusterView& view, std::string_view silent
            !silent.contains(std::string(node.id.begin(), node.id.end()));
   });
 }
-
-// One round of subscription requests to all other nodes.
-struct Round {
-  TrackingFeed::Done done;
-  size_t missing = 1;
-
-  void one_ended() {
-    if (--missing == 0 && done) done();
-  }
-};
 
 }  // namespace
 
@@ -251,26 +242,26 @@ void TrackingFeed::send_to_node(const object::NodeId& id, uint64_t number,
 
 // `anew` means that no local client has tracked a key yet, so none can have missed a change.
 void TrackingFeed::subscribe_to_nodes(bool anew, Done done) {
-  const auto round = std::make_shared<Round>(std::move(done));
-  if (!engine_.clustered()) return round->one_ended();
+  if (!done) done = [] {};
+  if (!engine_.clustered()) return done();
+  const runtime::Join calls;
   coordinator::ShardCluster& cluster = *engine_.shard_cluster();
   const auto view = cluster.view();
   const Subscription request{slots_};
   for (const auto& node : view->members()) {
     if (node.id == view->self_id()) continue;
-    ++round->missing;
     cluster.calls().call(
         node.id, request, cluster::CallTimeout::while_healthy(kFeedTimeoutUs),
-        [this, round, id = node.id, anew](const auto& response) {
+        [this, ended = calls.expect(), id = node.id, anew](const auto& response) {
           if (response && !is_death_disputed(engine_.cluster().view(), response->silent_members)) {
             on_subscribed(id, response->number, anew);
           } else {
             on_unreachable(id);
           }
-          round->one_ended();
+          ended();
         });
   }
-  round->one_ended();
+  calls.then(std::move(done));
 }
 
 void TrackingFeed::follow_view(const cluster::ClusterView& view) {

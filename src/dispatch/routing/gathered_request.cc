@@ -17,6 +17,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/join.h"
 
 namespace quorate::redis {
 namespace {
@@ -200,17 +201,15 @@ runtime::Async<void> drop_search_indexes(ShardEngine& engine, IndexDrop where) {
                       .keys = {},
                       .db = engine.databases().stored(uint16_t{0}),
                       .by_internal_client = true};
-  const runtime::Channel<cluster::PeerCalls::Response> responses;
-  size_t pending = 0;
+  const runtime::Join<cluster::PeerCalls::Response> responses;
   for (size_t place = 0; place < view->coordinated_slots().size(); ++place) {
     const ClusterView::Node& member = view->members()[place];
     const bool has_slots = !view->coordinated_slots()[place].empty();
     if (!member.healthy() || (has_slots && where == IndexDrop::members_without_slots)) continue;
-    ++pending;
     const auto node = place == view->self() ? std::nullopt : std::optional(member.id);
-    request_for_slots(engine, node, flush, {}, kEmptyPartTimeoutUs, responses.sender());
+    request_for_slots(engine, node, flush, {}, kEmptyPartTimeoutUs, responses.expect());
   }
-  for (; pending > 0; --pending) (void)co_await responses;
+  co_await responses.all();
 }
 
 namespace {

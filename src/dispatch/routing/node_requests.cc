@@ -1,7 +1,6 @@
 #include "quorate/dispatch/routing/node_requests.h"
 
 #include <fmt/format.h>
-#include <memory>
 #include <utility>
 
 #include "quorate/dispatch/routing/request_codec.h"
@@ -11,16 +10,6 @@
 
 namespace quorate::redis {
 namespace {
-
-struct OpenNodeCalls {
-  NodesResponded done;
-  NodeResponses responses = {};
-  size_t missing = 1;  // The extra one ends when all calls have been made.
-
-  void one_ended() {
-    if (--missing == 0) done(responses);
-  }
-};
 
 std::string node_name_in(const cluster::ClusterView& view, const object::NodeId& node) {
   const auto place = view.find(node);
@@ -35,10 +24,10 @@ bool acts_as_one_server(const ShardEngine& engine) {
   return engine.clustered() && !engine.settings().redirects;
 }
 
-void call_other_nodes(ShardEngine& engine, cluster::PeerService service, std::string_view body,
-                      uint64_t timeout_us, NodesResponded done) {
-  if (!engine.clustered()) return done({});
-  const auto open = std::make_shared<OpenNodeCalls>(std::move(done));
+NodeCalls call_other_nodes(ShardEngine& engine, cluster::PeerService service, std::string_view body,
+                           uint64_t timeout_us) {
+  NodeCalls calls;
+  if (!engine.clustered()) return calls;
   coordinator::ShardCluster& cluster = *engine.shard_cluster();
   const auto timeout = cluster::CallTimeout::while_healthy(timeout_us);
   for (const auto& member : cluster.view()->members()) {
@@ -47,27 +36,29 @@ void call_other_nodes(ShardEngine& engine, cluster::PeerService service, std::st
       cluster.calls().call(member.id, service, body, timeout, [](const auto&) {});
       continue;
     }
-    ++open->missing;
-    cluster.calls().call(member.id, service, body, timeout,
-                         [&cluster, open, node = member.id](cluster::PeerCalls::Response response) {
-                           if (response) {
-                             open->responses.push_back({node, std::string(*response)});
-                           } else if (cluster.seems_reachable(node)) {
-                             open->responses.push_back({node, std::unexpected(response.error())});
-                           }
-                           open->one_ended();
-                         });
+    auto add = [&cluster, ended = calls.expect(),
+                node = member.id](cluster::PeerCalls::Response response) {
+      if (response) return ended(NodeResponse{node, std::string(*response)});
+      if (!cluster.seems_reachable(node)) return ended();
+      ended(NodeResponse{node, std::unexpected(response.error())});
+    };
+    cluster.calls().call(member.id, service, body, timeout, std::move(add));
   }
-  open->one_ended();
+  return calls;
 }
 
-void run_admin_command(ShardEngine& engine, Args args, NodesResponded done, uint64_t timeout_us) {
+NodeCalls run_on_other_nodes(ShardEngine& engine, const Request& request, uint64_t timeout_us) {
+  std::string encoded;
+  if (engine.clustered()) encode_request(request, encoded);
+  return call_other_nodes(engine, cluster::PeerService::node_command, encoded, timeout_us);
+}
+
+NodeCalls run_admin_command(ShardEngine& engine, Args args, uint64_t timeout_us) {
   Request request;
   request.args = args;
   std::string encoded;
   encode_request(request, encoded);
-  call_other_nodes(engine, cluster::PeerService::admin_command, encoded, timeout_us,
-                   std::move(done));
+  return call_other_nodes(engine, cluster::PeerService::admin_command, encoded, timeout_us);
 }
 
 std::optional<std::string> first_failure(const ShardEngine& engine,
@@ -80,22 +71,6 @@ std::optional<std::string> first_failure(const ShardEngine& engine,
     return name + (is_old ? " runs an older release" : " does not respond");
   }
   return std::nullopt;
-}
-
-void run_on_other_nodes(ShardEngine& engine, const Request& request,
-                        std::move_only_function<void(const NodeReplies&)> done,
-                        uint64_t timeout_us) {
-  std::string encoded;
-  if (engine.clustered()) encode_request(request, encoded);
-  call_other_nodes(engine, cluster::PeerService::node_command, encoded, timeout_us,
-                   [done = std::move(done)](const NodeResponses& responses) mutable {
-                     if (!done) return;
-                     NodeReplies replies;
-                     for (const NodeResponse& response : responses) {
-                       if (response.body) replies.push_back(*response.body);
-                     }
-                     done(replies);
-                   });
 }
 
 void serve_node_requests(ShardEngine& engine, cluster::PeerCalls& calls) {

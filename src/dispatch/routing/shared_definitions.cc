@@ -189,8 +189,8 @@ class Proposal : public std::enable_shared_from_this<Proposal> {
     if (is_accept && (!changes_ || written_.empty())) return changed_(changes_);
     ProposalRequest request{phase, kind_, digest_, {ballot_}};
     if (is_accept) request.records.append_range(written_);
-    call_other_nodes(engine_, ProposalRequest::kService, wire::encode(request), kAcceptorTimeoutUs,
-                     std::bind_front(&Proposal::count_responses, shared_from_this(), phase));
+    call_other_nodes(engine_, ProposalRequest::kService, wire::encode(request), kAcceptorTimeoutUs)
+        .then(std::bind_front(&Proposal::count_responses, shared_from_this(), phase));
   }
 
   void count_responses(ProposalPhase phase, const NodeResponses& responses) {

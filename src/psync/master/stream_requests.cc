@@ -81,25 +81,25 @@ void flush_all_streams(ShardEngine& engine,
                        std::function<void(std::optional<std::string> failure)> done) {
   flush_own_stream(engine, [&engine, done = std::move(done)](const runtime::Status& own) {
     if (!own) return done(error_text(own.error()));
-    call_other_nodes(
-        engine, StreamFlushRequest::kService, wire::encode(StreamFlushRequest()),
-        StreamFlush::kTimeoutUs + kNodeResponseTimeoutUs,
-        [&engine, done](const NodeResponses& others) { done(first_failure(engine, others)); });
+    call_other_nodes(engine, StreamFlushRequest::kService, wire::encode(StreamFlushRequest()),
+                     StreamFlush::kTimeoutUs + kNodeResponseTimeoutUs)
+        .then(
+            [&engine, done](const NodeResponses& others) { done(first_failure(engine, others)); });
   });
 }
 
 void fetch_other_streams(ShardEngine& engine, std::move_only_function<void(OtherStreams)> done) {
   if (!acts_as_one_server(engine)) return done({});
   call_other_nodes(engine, StreamStatsRequest::kService, wire::encode(StreamStatsRequest()),
-                   kNodeResponseTimeoutUs,
-                   [done = std::move(done)](const NodeResponses& responses) mutable {
-                     OtherStreams streams;
-                     for (const NodeResponse& response : responses) {
-                       auto report = wire::decode<StreamReport>(response.body.value_or(""));
-                       if (report) add_stream_stats(*std::move(report), streams);
-                     }
-                     done(std::move(streams));
-                   });
+                   kNodeResponseTimeoutUs)
+      .then([done = std::move(done)](const NodeResponses& responses) mutable {
+        OtherStreams streams;
+        for (const NodeResponse& response : responses) {
+          auto report = wire::decode<StreamReport>(response.bytes());
+          if (report) add_stream_stats(*std::move(report), streams);
+        }
+        done(std::move(streams));
+      });
 }
 
 ReplicationStreamStats joined_streams(ReplicationStreamStats own,

@@ -9,6 +9,8 @@
 #include "quorate/cluster/shared_texts.h"
 #include "quorate/object/key.h"
 
+#include "server/node/each_shard.h"
+
 namespace quorate::server {
 namespace {
 
@@ -61,13 +63,9 @@ runtime::Async<uint64_t> collect_data_state(runtime::Loop& control, const ShardT
                                             const cluster::MemberList& members) {
   if (members.size() > 1) co_return 0;
   uint64_t state = state_of_definitions(members);
-  const runtime::Channel<uint64_t> of_shards;
-  for (const auto& shard : shards) {
-    shard->loop().post([&control, &store = shard->store(), send = of_shards.sender()] {
-      control.post([send, of_keys = state_of_keys(store)] { send(of_keys); });
-    });
-  }
-  for (size_t missing = shards.size(); missing != 0; --missing) state += co_await of_shards;
+  const auto compute = [](ShardThread& shard, auto done) { done(state_of_keys(shard.store())); };
+  const auto of_shards = co_await on_each_shard<uint64_t>(control, shards, compute).all();
+  for (const uint64_t of_keys : of_shards) state += of_keys;
   co_return state;
 }
 

@@ -1,10 +1,13 @@
 #include "server/node/drain.h"
 
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
 #include "quorate/engine/shard_engine.h"
 #include "quorate/session/session_table.h"
+
+#include "server/node/each_shard.h"
 
 namespace quorate::server {
 namespace {
@@ -17,23 +20,20 @@ constexpr uint64_t kSeconds = 5;
 void Drain::start(const std::vector<std::unique_ptr<ShardThread>>& shards,
                   std::function<void()> ended) {
   ended_ = std::move(ended);
-  shards_missing_ = shards.size();
   timer_ = loop_.start_timer(kSeconds * 1'000'000, 0, [this] { all_gone(); });
-  for (const auto& shard : shards) {
-    shard->loop().post([this, &engine = shard->engine()] {
-      loop_.post([this, clients = engine.sessions().send_clients_away(kSeconds)] {
-        shard_notified(clients);
-      });
-    });
-  }
+  const auto notify = [](ShardThread& shard, auto done) {
+    done(shard.engine().sessions().send_clients_away(kSeconds));
+  };
+  on_each_shard<size_t>(loop_, shards, notify).then([this](const std::vector<size_t>& clients) {
+    on_notified(std::reduce(clients.begin(), clients.end()));
+  });
 }
 
-void Drain::shard_notified(size_t clients) {
-  notified_ += clients;
-  if (--shards_missing_ != 0 || !ended_) return;
-  const auto others = static_cast<int64_t>(connected_.load()) - static_cast<int64_t>(notified_);
+void Drain::on_notified(size_t clients) {
+  if (!ended_) return;
+  const auto others = static_cast<int64_t>(connected_.load()) - static_cast<int64_t>(clients);
   staying_ = std::max<int64_t>(0, others);
-  if (notified_ == 0 || static_cast<int64_t>(connected_.load()) <= staying_) all_gone();
+  if (clients == 0 || static_cast<int64_t>(connected_.load()) <= staying_) all_gone();
 }
 
 void Drain::all_gone() {
@@ -50,15 +50,8 @@ void Drain::end() {
 // replies.
 void Drain::finish(const std::vector<std::unique_ptr<ShardThread>>& shards,
                    std::function<void()> ended) {
-  const auto missing = std::make_shared<size_t>(shards.size());
-  const auto finished = [missing, ended = std::move(ended)] {
-    if (--*missing == 0) ended();
-  };
-  for (const auto& shard : shards) {
-    shard->loop().post([this, finished, &engine = shard->engine()] {
-      engine.sessions().drain([this, finished] { loop_.post(finished); });
-    });
-  }
+  const auto drain = [](ShardThread& shard, auto done) { shard.engine().sessions().drain(done); };
+  on_each_shard(loop_, shards, drain).then(std::move(ended));
 }
 
 }  // namespace quorate::server

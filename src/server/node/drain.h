@@ -38,13 +38,12 @@ class Drain {
   }
 
  private:
-  void shard_notified(size_t clients);
+  void on_notified(size_t clients);
   void all_gone();
 
   runtime::Loop& loop_;
   const std::atomic<uint64_t>& connected_;
   std::atomic<int64_t> staying_{-1};  // the clients without MOVING; -1 if none are awaited
-  size_t shards_missing_ = 0, notified_ = 0;
   std::function<void()> ended_;
   std::unique_ptr<runtime::Timer> timer_;
 };

@@ -13,6 +13,8 @@
 #include "quorate/runtime/log.h"
 #include "quorate/session/session_table.h"
 
+#include "server/node/each_shard.h"
+
 namespace quorate::server {
 
 runtime::Result<bool> DumpLoad::find_files() {
@@ -171,9 +173,14 @@ void DumpLoad::loaded(const runtime::Result<redis::LoadedFiles>& result) {
 // client changes a key.
 runtime::Async<void> DumpLoad::commit(redis::LoadedFiles loaded) {
   const uint64_t state = co_await collect_data_state(control_, shards_, cluster_.members());
-  const runtime::Signal synced;
-  sync(synced);
-  for (size_t missing = shards_.size(); missing != 0; --missing) co_await synced;
+  const auto sync = [](ShardThread& shard, auto done) {
+    storage::ShardStore& store = shard.store();
+    store.syncs().when_synced(store.journal().end_position(), [done, &store] {
+      if (store.write_refusal().empty()) return done();
+      store.checkpoint(done);  // A journal that has failed needs a checkpoint.
+    });
+  };
+  co_await on_each_shard(control_, shards_, sync).all();
   runtime::Status status = takeover_.end_load(loaded, state);
   if (status) {
     const runtime::Future<runtime::Status> lowered(control_);
@@ -181,22 +188,6 @@ runtime::Async<void> DumpLoad::commit(redis::LoadedFiles loaded) {
     status = co_await lowered;
   }
   finish(status ? forget_begun() : status);
-}
-
-void DumpLoad::sync(const runtime::Signal& synced) {
-  const auto done = [this, send = synced.sender()] { control_.post(send); };
-  for (const auto& shard : shards_) {
-    shard->loop().post([done, &store = shard->store()] {
-      store.syncs().when_synced(store.journal().end_position(), [done, &store] {
-        // A journal that has failed needs a checkpoint.
-        if (store.write_refusal().empty()) {
-          done();
-        } else {
-          store.checkpoint(done);
-        }
-      });
-    });
-  }
 }
 
 void DumpLoad::finish(const runtime::Status& status) {

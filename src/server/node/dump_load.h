@@ -79,7 +79,6 @@ class DumpLoad {
   void run(uint64_t client_id, redis::SourceFiles files);
   void loaded(const runtime::Result<redis::LoadedFiles>& result);
   runtime::Async<void> commit(redis::LoadedFiles loaded);
-  void sync(const runtime::Signal& synced);
   void finish(const runtime::Status& status);
 
   runtime::Loop& control_;

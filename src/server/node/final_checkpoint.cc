@@ -4,6 +4,8 @@
 
 #include "quorate/runtime/log.h"
 
+#include "server/node/each_shard.h"
+
 namespace quorate::server {
 namespace {
 
@@ -22,21 +24,15 @@ bool needs_final_checkpoint(storage::ShardStore& store) {
 void FinalCheckpoint::start(const std::vector<std::unique_ptr<ShardThread>>& shards,
                             std::function<void()> ended) {
   ended_ = std::move(ended);
-  shards_missing_ = shards.size();
   timeout_ = loop_.start_timer(kFinalCheckpointUs, 0, [this] { end(); });
-  const auto done = [this] {
-    loop_.post([this] {
-      if (--shards_missing_ == 0) end();
-    });
+  const auto checkpoint = [](ShardThread& shard, auto done) {
+    storage::ShardStore& store = shard.store();
+    if (!needs_final_checkpoint(store)) return done();
+    spdlog::info("Shard {} takes a checkpoint, so that the next start is quick",
+                 store.shape().shard);
+    store.checkpoint(done);
   };
-  for (const auto& shard : shards) {
-    shard->loop().post([done, &store = shard->store()] {
-      if (!needs_final_checkpoint(store)) return done();
-      spdlog::info("Shard {} takes a checkpoint, so that the next start is quick",
-                   store.shape().shard);
-      store.checkpoint(done);
-    });
-  }
+  on_each_shard(loop_, shards, checkpoint).then([this] { end(); });
 }
 
 void FinalCheckpoint::end() {

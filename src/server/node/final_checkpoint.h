@@ -27,7 +27,6 @@ class FinalCheckpoint {
   void end();
 
   runtime::Loop& loop_;
-  size_t shards_missing_ = 0;
   std::function<void()> ended_;
   std::unique_ptr<runtime::Timer> timeout_;
 };

@@ -15,6 +15,7 @@
 
 #include "server/config/access.h"
 #include "server/node/banner.h"
+#include "server/node/each_shard.h"
 #include "server/node/lost_writes.h"
 #include "server/node/node_impl.h"
 #include "server/node/older_members.h"
@@ -406,19 +407,17 @@ bool NodeImpl::anything_written() const {
 
 // The journals of earlier incarnations are needed until every shard has checkpointed their content.
 void NodeImpl::watch_first_checkpoints() {
-  first_checkpoints_missing_ = shards_.size();
+  const runtime::Join checkpoints;
   for (auto& shard : shards_) {
-    shard->store().checkpoint([this] {
-      loop_->post([this] {
-        if (--first_checkpoints_missing_ != 0) return;
-        workers_.sync_thread().post([files = files_.get(), directory = data_.path(),
-                                     incarnation = data_.identity().starts] {
+    shard->store().checkpoint([this, ended = checkpoints.expect()] { loop_->post(ended); });
+  }
+  checkpoints.then([this] {
+    workers_.sync_thread().post(
+        [files = files_.get(), directory = data_.path(), incarnation = data_.identity().starts] {
           auto removed = storage::remove_journals(*files, directory, 0, incarnation);
           if (!removed) spdlog::warn("Old journals cannot be removed: {}", removed.error().message);
         });
-      });
-    });
-  }
+  });
 }
 
 runtime::Status NodeImpl::listen_for_nodes() {
@@ -501,15 +500,10 @@ void NodeImpl::shard_checked(uint64_t id, bool written) {
 }
 
 void NodeImpl::note_restore(runtime::Task synced) {
-  const auto missing = std::make_shared<size_t>(shards_.size());
-  const auto count = [missing, all = std::make_shared<runtime::Task>(std::move(synced))] {
-    if (--*missing == 0) (*all)();
+  const auto note = [](ShardThread& shard, auto done) {
+    shard.engine().shard_cluster()->note_restore(done);
   };
-  for (auto& shard : shards_) {
-    shard->loop().post([this, count, &engine = shard->engine()] {
-      engine.shard_cluster()->note_restore([this, count] { loop_->post(count); });
-    });
-  }
+  on_each_shard(*loop_, shards_, note).then(std::move(synced));
 }
 
 // Writes between the check for data and this call are merged like writes during a partition.

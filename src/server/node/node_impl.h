@@ -241,7 +241,7 @@ class NodeImpl final : public Node,
                         takeover_, data_.path(), [this] { return keys_are_missing(); }}};
   std::unique_ptr<runtime::Timer> step_down_timer_;  // delays the end of the loop
   storage::RecoveryReport recovery_;
-  size_t shards_running_ = 0, first_checkpoints_missing_ = 0;
+  size_t shards_running_ = 0;
   bool running_ = false, signalled_ = false, leaving_ = false, stopping_ = false, clean_ = true;
   FinalCheckpoint final_checkpoint_{*loop_};
   Drain drain_{*loop_, clients_.connected()};

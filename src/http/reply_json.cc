@@ -5,7 +5,7 @@
 #include <iterator>
 #include <span>
 
-#include "quorate/object/counter.h"
+#include "quorate/protocol/resp/reply_reader.h"
 
 namespace quorate::redis {
 namespace {
@@ -26,25 +26,18 @@ void append_json_string(std::string& json, std::string_view text) {
 
 // Converts the first reply in `rest` and removes it from there. Returns false if it is malformed.
 bool append_json(std::string& json, std::string_view& rest, unsigned depth) {
-  const size_t end = rest.find("\r\n");
-  if (end == std::string_view::npos || end == 0 || depth > kJsonDepthMax) return false;
-  const char type = rest.front();
-  const std::string_view line = rest.substr(1, end - 1);
-  rest.remove_prefix(end + 2);
-  const auto number = object::parse_integer(line);
-  const auto size = static_cast<uint64_t>(number.value_or(-1));
-  if (type == '_') {
+  const std::optional<ReplyToken> token = take_token(rest);
+  if (!token || depth > kJsonDepthMax) return false;
+  const auto [type, text, number] = *token;
+  if (type == ':') {
+    json += std::to_string(number);
+  } else if (type == '_' || (type == '$' && number < 0)) {
     json += "null";
-  } else if (type == ':' && number) {
-    json += line;
-  } else if (type == '$' || type == '=') {
-    if (size > rest.size() || rest.size() - size < 2) return false;
-    const size_t format_bytes = type == '=' ? std::min<size_t>(size, 4) : 0;  // "txt:"
-    append_json_string(json, rest.substr(format_bytes, size - format_bytes));
-    rest.remove_prefix(size + 2);
+  } else if (type == '=') {
+    append_json_string(json, text.substr(std::min<size_t>(text.size(), 4)));  // without "txt:"
   } else if (type == '*' || type == '~' || type == '%') {
     json += type == '%' ? '{' : '[';
-    for (uint64_t i = 0; i < size; ++i) {
+    for (int64_t i = 0; i < number; ++i) {
       if (i != 0) json += ',';
       if (type == '%') {
         if (!rest.starts_with('$') || !append_json(json, rest, depth + 1)) return false;
@@ -54,7 +47,7 @@ bool append_json(std::string& json, std::string_view& rest, unsigned depth) {
     }
     json += type == '%' ? '}' : ']';
   } else {
-    append_json_string(json, line);
+    append_json_string(json, text);
   }
   return true;
 }

@@ -6,6 +6,7 @@
 #include <limits>
 #include <string>
 
+#include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/runtime/assert.h"
 
 #include "scripts/lua_libraries.h"
@@ -17,24 +18,6 @@ namespace {
 constexpr int kPlaces = 8;
 
 // ---- replies as values
-
-std::string_view take_line(std::string_view& bytes) {
-  const std::string_view line = bytes.substr(0, bytes.find('\r'));
-  bytes.remove_prefix(line.size() + 2);
-  return line;
-}
-
-int64_t number_in(std::string_view line) {
-  int64_t number = 0;
-  std::from_chars(line.data(), line.data() + line.size(), number);
-  return number;
-}
-
-std::string_view take_bulk(std::string_view& bytes, int64_t size) {
-  const std::string_view text = bytes.substr(0, static_cast<size_t>(size));
-  bytes.remove_prefix(text.size() + 2);
-  return text;
-}
 
 void push_array(lua_State* lua, std::string_view& bytes, int64_t elements) {
   lua_createtable(lua, static_cast<int>(elements), 0);
@@ -229,33 +212,30 @@ void write_value(lua_State* lua, LuaReply& out) {
 
 void push_reply(lua_State* lua, std::string_view& bytes) {
   luaL_checkstack(lua, kPlaces, "the reply is nested too deeply");
-  const char type = bytes.empty() ? '_' : bytes.front();
-  if (!bytes.empty()) bytes.remove_prefix(1);
-  const std::string_view line = take_line(bytes);
+  const auto [type, text, number] = take_token(bytes).value_or(ReplyToken());
   switch (type) {
     case ':':
-      return lua_pushnumber(lua, static_cast<double>(number_in(line)));
+      return lua_pushnumber(lua, static_cast<double>(number));
     case '+':
-      return push_field(lua, "ok", line);
+      return push_field(lua, "ok", text);
     case '-':
-      return push_field(lua, "err", line);
+      return push_field(lua, "err", text);
     case '#':
-      return lua_pushboolean(lua, line == "t" ? 1 : 0);
+      return lua_pushboolean(lua, text == "t" ? 1 : 0);
     case ',':
-      return push_double(lua, line);
+      return push_double(lua, text);
     case '(':
-      return push_field(lua, "big_number", line);
+      return push_field(lua, "big_number", text);
     case '_':
       return lua_pushnil(lua);
     default:
       break;
   }
-  const int64_t size = number_in(line);
-  if (size < 0) return lua_pushboolean(lua, 0);
-  if (type == '$') return push_text(lua, take_bulk(bytes, size));
-  if (type == '=') return push_verbatim(lua, take_bulk(bytes, size));
-  if (type == '%' || type == '~') return push_wrapped(lua, bytes, size, type == '%');
-  push_array(lua, bytes, size);
+  if (number < 0) return lua_pushboolean(lua, 0);
+  if (type == '$') return push_text(lua, text);
+  if (type == '=') return push_verbatim(lua, text);
+  if (type == '%' || type == '~') return push_wrapped(lua, bytes, number, type == '%');
+  push_array(lua, bytes, number);
 }
 
 // A large reply is measured before it is stored, so that rejecting it takes little memory.

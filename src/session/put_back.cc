@@ -10,16 +10,8 @@ namespace {
 // Returns the strings and the doubles of nested arrays.
 std::vector<std::string_view> leaves_of_reply(std::string_view reply) {
   std::vector<std::string_view> leaves;
-  while (!reply.empty()) {
-    if (reply.starts_with('$')) {
-      ReplyReader in(reply);
-      leaves.push_back(in.bulk());
-      reply = in.rest();
-      continue;
-    }
-    const size_t end = reply.find('\r');
-    if (reply.starts_with(',')) leaves.push_back(reply.substr(1, end - 1));
-    reply.remove_prefix(end + 2);
+  while (const auto token = take_token(reply)) {
+    if (token->type == '$' || token->type == ',') leaves.push_back(token->text);
   }
   return leaves;
 }

@@ -29,5 +29,14 @@ TEST(ReplyBytes, DoesNotOverflowOnTheLargestLengths) {
   }
 }
 
+TEST(TakeToken, ReturnsHeadersAndScalarsAndLeavesAnIncompleteOne) {
+  std::string_view bytes = "*3\r\n:-7\r\n$4\r\na\r\nb\r\n$2\r\nc";
+  EXPECT_EQ(take_token(bytes).value().number, 3);
+  EXPECT_EQ(take_token(bytes).value().number, -7);
+  EXPECT_EQ(take_token(bytes).value().text, "a\r\nb");
+  EXPECT_FALSE(take_token(bytes));
+  EXPECT_EQ(bytes, "$2\r\nc");
+}
+
 }  // namespace
 }  // namespace quorate::redis

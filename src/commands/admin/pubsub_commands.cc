@@ -1,7 +1,6 @@
 // The Pub/Sub commands. Source: Redis 7.2 pubsub.c.
 #include <algorithm>
 #include <array>
-#include <cstdlib>
 #include <memory>
 #include <set>
 #include <string>
@@ -16,6 +15,7 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/help.h"
 #include "quorate/engine/shard_engine.h"
+#include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/glob.h"
 #include "quorate/protocol/table/spec_parts.h"
@@ -128,17 +128,8 @@ bool leaves_counting_to_master(const CommandContext& context) {
 
 // Adds the names in another node's response, which is an array of bulk strings.
 void add_names(std::string_view reply, std::set<std::string, std::less<>>& names) {
-  const auto line = [&reply] {
-    const std::string_view text = reply.substr(0, reply.find('\r'));
-    reply.remove_prefix(std::min(reply.size(), text.size() + 2));
-    return text;
-  };
-  if (!line().starts_with('*')) return;
-  while (reply.starts_with('$')) {
-    const size_t size = std::strtoull(std::string(line().substr(1)).c_str(), nullptr, 10);
-    if (reply.size() < size) return;
-    names.emplace(reply.substr(0, size));
-    reply.remove_prefix(std::min(reply.size(), size + 2));
+  while (const auto token = take_token(reply)) {
+    if (token->type == '$') names.emplace(token->text);
   }
 }
 

@@ -1,26 +1,17 @@
 #include "quorate/dispatch/routing/split_request.h"
 
 #include <algorithm>
-#include <charconv>
 #include <string>
 #include <utility>
 
 #include "quorate/engine/reply_limit.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
+#include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/assert.h"
 
 namespace quorate::redis {
-namespace {
-
-int64_t integer_of(std::string_view reply) {
-  int64_t value = 0;
-  if (reply.starts_with(':')) std::from_chars(reply.data() + 1, reply.data() + reply.size(), value);
-  return value;
-}
-
-}  // namespace
 
 CombinedReply::CombinedReply(Combine how, size_t keys) : how_(how) {
   if (how == Combine::array) text_ = "*" + std::to_string(keys) + "\r\n";
@@ -33,8 +24,8 @@ void CombinedReply::add(std::string_view reply) {
   } else if (how_ == Combine::array) {
     // An array with one element contributes that element.
     text_ += reply.starts_with('*') ? reply.substr(reply.find('\n') + 1) : reply;
-  } else {
-    sum_ += integer_of(reply);
+  } else if (reply.starts_with(':')) {
+    sum_ += take_token(reply).value_or(ReplyToken()).number;
   }
 }
 

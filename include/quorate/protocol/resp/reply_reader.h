@@ -1,5 +1,4 @@
-// These helpers find the end of a RESP reply and decode the simple reply types. The input may come
-// from another server, and may be malformed.
+// These functions parse RESP replies. The input may come from another server, and may be malformed.
 //
 // Thread: any; there is no shared state.
 #pragma once
@@ -7,9 +6,20 @@
 #include <charconv>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string_view>
 
 namespace quorate::redis {
+
+// A scalar reply, or the header of an aggregate.
+struct ReplyToken {
+  char type = '_';
+  std::string_view text = {};  // the bytes of a bulk string, or else the line after the type
+  int64_t number = 0;          // an integer, or a length; that of a RESP2 null is negative
+};
+
+// Removes the first token from `bytes`. Returns nothing if it is incomplete.
+std::optional<ReplyToken> take_token(std::string_view& bytes);
 
 // Returns the size of the first reply in `bytes`, or 0 if it is incomplete. If aggregates are
 // nested too deeply for a valid reply, the rest of the input counts as part of that reply.

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "quorate/protocol/table/glob.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -173,10 +174,7 @@ void AclSelector::set_command(const CommandSpec& spec, bool allowed) {
 
 // Records a rule for commands_text(). Rules keep their order, and overridden ones are dropped.
 void AclSelector::note_rule(std::string_view name, bool allows) {
-  std::string lower(name);
-  for (char& c : lower) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
+  std::string lower = runtime::lower_case(name);
   std::erase_if(command_rules_, [&](const CommandRule& rule) {
     return rule.name == lower || rule.name.starts_with(lower + '|');
   });

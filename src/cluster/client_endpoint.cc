@@ -1,10 +1,10 @@
 #include "quorate/cluster/client_endpoint.h"
 
 #include <algorithm>
-#include <charconv>
 #include <string>
 
 #include "quorate/cluster/node_id.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::cluster {
 namespace {
@@ -31,9 +31,7 @@ ClientEndpoint client_endpoint_of(const MemberList& members, const object::NodeI
   ClientEndpoint endpoint{.hostname = value_of_node(members, kHostnamePrefix, node)};
   if (!is_host_name(endpoint.hostname)) endpoint.hostname.clear();
   const std::string text = value_of_node(members, kTlsPortPrefix, node);
-  const char* const last = text.data() + text.size();
-  const auto [end, error] = std::from_chars(text.data(), last, endpoint.tls_port);
-  if (error != std::errc{} || end != last) endpoint.tls_port = 0;
+  endpoint.tls_port = runtime::number_in<uint16_t>(text).value_or(0);
   return endpoint;
 }
 

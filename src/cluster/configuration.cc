@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <functional>
 #include <utility>
 
 #include "quorate/cluster/node_id.h"
 #include "quorate/object/key.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::cluster {
 namespace {
@@ -28,10 +28,8 @@ Quorum quorum_of(const MemberList& members) {
   Quorum quorum;
   for (const auto& [name, field] : kQuorumFields) {
     if (const Setting* const setting = members.setting(name)) {
-      const std::string& text = setting->value;
-      unsigned value = 0;
-      const auto parsed = std::from_chars(text.data(), text.data() + text.size(), value);
-      if (parsed.ptr == text.data() + text.size() && is_copy_count(value)) quorum.*field = value;
+      const unsigned value = runtime::number_in<unsigned>(setting->value).value_or(0);
+      if (is_copy_count(value)) quorum.*field = value;
     }
     quorum.*field = std::min(quorum.*field, quorum.replicas);
   }

@@ -4,47 +4,22 @@
 #include <boost/beast/core/detail/base64.hpp>
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/string_body.hpp>
-#include <charconv>
 
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
 
-// Returns the text before the first `separator`, and leaves the text after it in `rest`.
-std::string_view split_off(std::string_view& rest, char separator) {
-  const size_t end = std::min(rest.find(separator), rest.size());
-  const std::string_view first = rest.substr(0, end);
-  rest.remove_prefix(std::min(end + 1, rest.size()));
-  return first;
-}
-
-std::optional<std::string> percent_decode(std::string_view text) {
-  std::string decoded;
-  for (size_t i = 0; i < text.size(); ++i) {
-    if (text[i] != '%') {
-      decoded += text[i] == '+' ? ' ' : text[i];
-      continue;
-    }
-    const std::string_view digits = text.substr(i + 1, 2);
-    uint8_t byte = 0;
-    const char* const end = std::from_chars(digits.begin(), digits.end(), byte, 16).ptr;
-    if (digits.size() != 2 || end != digits.end()) return std::nullopt;
-    decoded += static_cast<char>(byte);
-    i += 2;
-  }
-  return decoded;
-}
-
 std::optional<HttpRequest::Credentials> parse_credentials(std::string_view authorization) {
   namespace base64 = boost::beast::detail::base64;
-  const std::string_view scheme = split_off(authorization, ' ');
+  const std::string_view scheme = runtime::next_word(authorization, ' ');
   if (same_name(scheme, "Bearer")) return {{"", std::string(authorization)}};
   if (!same_name(scheme, "Basic")) return std::nullopt;
   std::string pair(authorization.size(), '\0');
   pair.resize(base64::decode(pair.data(), authorization.data(), authorization.size()).first);
   std::string_view password = pair;
-  const std::string_view user = split_off(password, ':');
+  const std::string_view user = runtime::next_word(password, ':');
   return {{std::string(user), std::string(password)}};
 }
 
@@ -73,11 +48,11 @@ std::expected<HttpRequest, HttpFault> parse_http_request(std::string_view bytes)
   request.host = without_port(head[http::field::host]);
   request.credentials = parse_credentials(head[http::field::authorization]);
   std::string_view query = head.target();
-  request.path = split_off(query, '?');
+  request.path = runtime::next_word(query, '?');
   while (!query.empty()) {
-    std::string_view pair = split_off(query, '&');
-    const auto name = percent_decode(split_off(pair, '='));
-    const auto value = percent_decode(pair);
+    std::string_view pair = runtime::next_word(query, '&');
+    const auto name = runtime::percent_decoded(runtime::next_word(pair, '='), true);
+    const auto value = runtime::percent_decoded(pair, true);
     if (!name || !value) return std::unexpected(HttpFault::malformed);
     request.query[*name] = *value;
   }

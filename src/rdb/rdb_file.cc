@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <fmt/format.h>
 
 #include "quorate/object/counter.h"
@@ -11,6 +10,7 @@
 #include "quorate/protocol/table/index_texts.h"
 #include "quorate/rdb/rdb_module.h"
 #include "quorate/rdb/rdb_reader.h"
+#include "quorate/runtime/words.h"
 
 #include "rdb/saved_indexes.h"
 
@@ -197,11 +197,9 @@ void RdbFileReader::read_aux_field() {
   }
   if (name == "valkey-ver") writer_ = ServerKind::valkey;
   if (name == "redis-ver" && writer_ != ServerKind::valkey) writer_ = redis_of_version(value);
-  uint64_t number = 0;
-  const char* const end = value.data() + value.size();
-  if (value.empty() || std::from_chars(value.data(), end, number).ptr != end) return;
-  if (name == "ctime") moment_s_ = number;
-  if (name == "repl-stream-db") stream_db_ = number;
+  const auto number = runtime::number_in(value);
+  if (number && name == "ctime") moment_s_ = *number;
+  if (number && name == "repl-stream-db") stream_db_ = *number;
 }
 
 void RdbFileReader::read_module_data() {

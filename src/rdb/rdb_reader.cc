@@ -1,6 +1,5 @@
 #include "quorate/rdb/rdb_reader.h"
 
-#include <charconv>
 #include <cmath>
 #include <limits>
 #include <string>
@@ -10,6 +9,7 @@
 #include "quorate/rdb/rdb_module.h"
 #include "quorate/rdb/rdb_packed.h"
 #include "quorate/rdb/rdb_stream.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -19,11 +19,8 @@ constexpr uint64_t kTextBytes = 1, kDoubleBytes = 8;
 
 // Returns nothing if the text is not a number.
 std::optional<double> parse_score(std::string_view text) {
-  double score = 0;
-  const char* const end = text.data() + text.size();
-  const auto [stop, error] = std::from_chars(text.data(), end, score);
-  if (stop != end || error != std::errc{} || std::isnan(score)) return std::nullopt;
-  return score;
+  const auto score = runtime::number_in<double>(text);
+  return score && !std::isnan(*score) ? score : std::nullopt;
 }
 
 class ValueReader {

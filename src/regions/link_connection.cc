@@ -8,8 +8,8 @@
 #include "quorate/cluster/peer_frame.h"
 #include "quorate/protocol/resp/credentials.h"
 #include "quorate/psync/remote/reply_parts.h"
-#include "quorate/psync/remote/reply_words.h"
 #include "quorate/runtime/assert.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -24,7 +24,7 @@ runtime::Error link_error_in(std::string_view line) {
     return {.message = "it is not Quorate 0.12.1 or later"};
   }
   runtime::Error error{.message = printable_error(line.substr(1))};
-  const std::string_view word = next_word(line);
+  const std::string_view word = runtime::next_word(line);
   if (word == "-WRONGPASS" || word == "-NOAUTH" || word == "-NOPERM") {
     error.code = runtime::ErrorCode::access_denied;
   }

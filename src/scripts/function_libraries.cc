@@ -8,20 +8,13 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/rdb/rdb_file.h"
 #include "quorate/runtime/log.h"
+#include "quorate/runtime/words.h"
 #include "quorate/scripts/command_times.h"
 
 namespace quorate::redis {
 namespace {
 
 constexpr uint64_t kLoadUs = 500'000;
-
-std::string in_lower_case(std::string_view name) {
-  std::string lower(name);
-  for (char& c : lower) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
-  return lower;
-}
 
 bool is_name(std::string_view name) {
   return !name.empty() && std::ranges::all_of(name, [](char c) {
@@ -149,13 +142,13 @@ void FunctionLibraries::take(const std::shared_ptr<const cluster::SharedTexts>& 
                        : std::make_shared<FunctionLibrary>(FunctionLibrary{name, code, {}});
     }
     for (const auto& function : library->functions) {
-      functions_.emplace(in_lower_case(function.script->name), function.script);
+      functions_.emplace(runtime::lower_case(function.script->name), function.script);
     }
   }
 }
 
 std::shared_ptr<Script> FunctionLibraries::find(std::string_view function) const {
-  const auto at = functions_.find(in_lower_case(function));
+  const auto at = functions_.find(runtime::lower_case(function));
   return at == functions_.end() ? nullptr : at->second;
 }
 

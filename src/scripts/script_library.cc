@@ -5,6 +5,7 @@
 #include "quorate/object/hex.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/runtime/digest.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -61,11 +62,7 @@ std::string ScriptLibrary::digest_of(std::string_view text) {
 }
 
 std::shared_ptr<Script> ScriptLibrary::find(std::string_view digest) const {
-  std::string lower(digest);
-  for (char& c : lower) {
-    if (c >= 'A' && c <= 'F') c = static_cast<char>(c - 'A' + 'a');
-  }
-  const auto at = scripts_.find(lower);
+  const auto at = scripts_.find(runtime::lower_case(digest));
   return at == scripts_.end() ? nullptr : at->second;
 }
 

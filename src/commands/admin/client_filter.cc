@@ -1,7 +1,6 @@
 #include "commands/admin/client_filter.h"
 
 #include <algorithm>
-#include <cctype>
 #include <fmt/format.h>
 #include <optional>
 #include <set>
@@ -12,6 +11,7 @@
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/runtime/words.h"
 #include "quorate/session/client_line.h"
 
 namespace quorate::redis {
@@ -134,9 +134,7 @@ std::expected<ClientFilter, std::string> ClientFilter::parse(const CommandContex
   bool skips_caller = command == Command::kill;
   for (size_t at = 0; at < options.size(); at += 2) {
     if (at + 1 == options.size()) return std::unexpected(std::string(kSyntaxError));
-    std::string option(options[at]);
-    for (char& letter : option)
-      letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
+    const std::string option = runtime::lower_case(options[at]);
     const std::string_view value = options[at + 1];
     if (option == "skipme" && (same_name(value, "YES") || same_name(value, "NO"))) {
       skips_caller = same_name(value, "YES");

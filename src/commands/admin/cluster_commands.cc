@@ -23,6 +23,7 @@
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 #include "quorate/runtime/connector.h"
+#include "quorate/runtime/words.h"
 
 #include "commands/admin/reconfiguration_commands.h"
 
@@ -340,8 +341,7 @@ void cluster_saveconfig_command(CommandContext& context) { context.reply.ok(); }
 void cluster_refused_command(CommandContext& context) {
   const std::string_view name = context.spec.name;
   const auto* const refused = std::ranges::find(kRefused, name, &Refused::subcommand);
-  std::string upper(name);
-  for (char& c : upper) c = c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
+  const std::string upper = runtime::upper_case(name);
   context.reply.error(
       fmt::format("ERR CLUSTER {} has no meaning here: {}", upper, refused->reason));
 }

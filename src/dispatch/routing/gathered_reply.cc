@@ -1,8 +1,7 @@
 #include "quorate/dispatch/routing/gathered_reply.h"
 
-#include <charconv>
-
 #include "quorate/protocol/resp/reply_reader.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -106,11 +105,10 @@ void GatheredReply::write(ReplyWriter& reply) const {
 std::optional<ScanPage> ScanPage::parse(std::string_view reply) {
   ReplyReader in(reply);
   if (in.number('*') != 2) return std::nullopt;
-  const std::string_view cursor = in.bulk();
+  const auto cursor = runtime::number_in(in.bulk());
+  if (!cursor) return std::nullopt;
   ScanPage page;
-  const auto [at, error] =
-      std::from_chars(cursor.data(), cursor.data() + cursor.size(), page.cursor);
-  if (!in.ok() || error != std::errc() || at != cursor.data() + cursor.size()) return std::nullopt;
+  page.cursor = *cursor;
   const auto count = parse_bulk_array(in.rest(), &page.keys);
   if (!count) return std::nullopt;
   page.count = *count;

@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <boost/container/small_vector.hpp>
-#include <charconv>
 #include <iterator>
 
 #include "quorate/dispatch/routing/linked_keys.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/object/counter.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -22,12 +22,10 @@ class ExecArgs {
   bool finished() const { return ok_ && rest_.empty(); }
   uint64_t number() {
     const Args text = take(1);
-    uint64_t value = 0;
     if (!ok_) return 0;
-    const char* const end = text[0].data() + text[0].size();
-    const auto [stop, problem] = std::from_chars(text[0].data(), end, value);
-    ok_ = problem == std::errc() && stop == end;
-    return ok_ ? value : 0;
+    const auto value = runtime::number_in(text[0]);
+    ok_ = value.has_value();
+    return value.value_or(0);
   }
   Args take(uint64_t count) {
     ok_ = ok_ && count <= rest_.size();

@@ -9,6 +9,7 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/shard_engine.h"
 #include "quorate/protocol/resp/error_reply.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -31,20 +32,12 @@ std::string unknown_command(Args args) {
   return text + shown;
 }
 
-std::string upper(std::string_view name) {
-  std::string text(name);
-  for (char& c : text) {
-    if (c >= 'a' && c <= 'z') c = static_cast<char>(c - 'a' + 'A');
-  }
-  return text;
-}
-
 std::string unknown(const CommandTable& commands, Args args) {
   std::string_view name = args[0];
   const CommandSpec* container = commands.find_for_client(args.first(1), name);
   if (container == nullptr) return unknown_command(args);
   return "ERR unknown subcommand '" + shown_part(args[1], kShownBytesMax) + "'. Try " +
-         upper(container->name) + " HELP.";
+         runtime::upper_case(container->name) + " HELP.";
 }
 
 // The commands that a RESP2 subscriber may send. It could not tell other replies from messages.

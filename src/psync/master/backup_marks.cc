@@ -1,7 +1,7 @@
 #include "quorate/psync/master/backup_marks.h"
 
 #include "quorate/object/codec.h"
-#include "quorate/psync/remote/reply_words.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -20,11 +20,11 @@ std::string BackupSource::text() const {
 std::optional<BackupSource> BackupSource::parse(std::string_view text) {
   if (!text.starts_with(kBackupSourceMark)) return std::nullopt;
   text.remove_prefix(kBackupSourceMark.size());
-  BackupSource source{.data_id = std::string(next_word(text))};
-  const auto time_ms = number_in(next_word(text));
+  BackupSource source{.data_id = std::string(runtime::next_word(text))};
+  const auto time_ms = runtime::number_in(runtime::next_word(text));
   if (!time_ms) return std::nullopt;
   source.flush_ms = *time_ms;
-  while (!text.empty()) source.rules.emplace_back(next_word(text));
+  while (!text.empty()) source.rules.emplace_back(runtime::next_word(text));
   return source;
 }
 

@@ -5,13 +5,13 @@
 
 #include "quorate/cluster/followed_master.h"
 #include "quorate/engine/ask_control.h"
-#include "quorate/psync/remote/reply_words.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 
 uint64_t LastRestorePoint::time_in(const cluster::MemberList& members) {
   const cluster::Setting* const setting = members.setting(kSetting);
-  return setting == nullptr ? 0 : number_in(setting->value).value_or(0);
+  return setting == nullptr ? 0 : runtime::number_in(setting->value).value_or(0);
 }
 
 // A time in the future would hide the death of the backup, so both times are limited to now.

@@ -1,38 +1,12 @@
 #include "quorate/psync/remote/server_url.h"
 
-#include <charconv>
 #include <utility>
 
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
-
-template <class Number>
-bool read_number(std::string_view text, Number& number) {
-  const char* const end = text.data() + text.size();
-  const auto [at, error] = std::from_chars(text.data(), end, number);
-  return error == std::errc{} && at == end && !text.empty();
-}
-
-// Decodes percent escapes, such as %40 for @. Returns nothing if an escape is malformed.
-std::optional<std::string> percent_decoded(std::string_view text) {
-  std::string result;
-  for (size_t i = 0; i < text.size(); ++i) {
-    if (text[i] != '%') {
-      result += text[i];
-      continue;
-    }
-    uint8_t byte = 0;
-    const char* const digits = text.data() + i + 1;
-    if (i + 2 >= text.size()) return std::nullopt;
-    const auto [at, error] = std::from_chars(digits, digits + 2, byte, 16);
-    if (error != std::errc{} || at != digits + 2) return std::nullopt;
-    result += static_cast<char>(byte);
-    i += 2;
-  }
-  return result;
-}
 
 std::string_view cut(std::string_view& rest, size_t end) {
   const std::string_view before = rest.substr(0, end);
@@ -45,8 +19,8 @@ bool read_user(std::string_view text, Credentials& credentials) {
   const bool has_colon = text.contains(':');
   const bool names_user = has_colon || credentials.has_password();
   const auto first =
-      percent_decoded(has_colon ? cut(text, text.find(':')) : std::exchange(text, {}));
-  const auto second = percent_decoded(text);
+      runtime::percent_decoded(has_colon ? cut(text, text.find(':')) : std::exchange(text, {}));
+  const auto second = runtime::percent_decoded(text);
   if (!first || !second) return false;
   const std::string user = names_user ? *first : std::string();
   const std::string& password = names_user ? *second : *first;
@@ -64,7 +38,8 @@ bool read_address(std::string_view text, ServerUrl& url) {
   if (bracketed) rest.remove_prefix(1);
   if (url.host.empty()) url.host = "127.0.0.1";
   if (rest.empty()) return true;
-  return rest.front() == ':' && read_number(rest.substr(1), url.port) && url.port != 0;
+  url.port = runtime::number_in<uint16_t>(rest.substr(1)).value_or(0);
+  return rest.front() == ':' && url.port != 0;
 }
 
 }  // namespace
@@ -94,7 +69,8 @@ runtime::Result<ServerUrl> parse_server_url(std::string_view text, std::string_v
   }
   if (const size_t slash = rest.find('/'); slash != rest.npos) {
     const std::string_view address = cut(rest, slash);
-    if (!rest.empty() && !read_number(rest, url.db.emplace())) return bad();
+    url.db = runtime::number_in<unsigned>(rest);
+    if (!rest.empty() && !url.db) return bad();
     rest = address;
   }
   if (!read_address(rest, url)) return bad();

@@ -7,8 +7,8 @@
 #include "quorate/protocol/resp/command_text.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
-#include "quorate/psync/remote/reply_words.h"
 #include "quorate/psync/remote/server_connection.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -60,7 +60,7 @@ class ClusterSurvey::Probe final : private ServerConnection::Owner {
       if (!is_error(connection_.reply(i))) continue;
       // The error for AUTH may contain the password, so only its code is reported.
       std::string_view reason = reason_of(connection_.reply(i));
-      return end(runtime::fail(quoted(logs_in_ && i == 0 ? next_word(reason) : reason)));
+      return end(runtime::fail(quoted(logs_in_ && i == 0 ? runtime::next_word(reason) : reason)));
     }
     if (count < expected) return;
     const std::string_view nodes = ReplyReader(connection_.reply(count - 2)).bulk();

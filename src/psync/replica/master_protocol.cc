@@ -9,7 +9,7 @@
 #include "quorate/protocol/resp/error_reply.h"
 #include "quorate/protocol/resp/quoted_text.h"
 #include "quorate/protocol/resp/reply_reader.h"
-#include "quorate/psync/remote/reply_words.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -137,7 +137,8 @@ runtime::Status MasterProtocol::on_handshake_reply(std::string_view line) {
                        line.starts_with("-NOPERM");
   // The error for AUTH may contain the password, so only its code is reported.
   if (refused && kind == HandshakeStep::Kind::auth) {
-    return runtime::fail(code, "AUTH is answered with " + escaped(next_word(line)).substr(1));
+    return runtime::fail(code,
+                         "AUTH is answered with " + escaped(runtime::next_word(line)).substr(1));
   }
   if (refused && serious) return runtime::fail(code, escaped(line.substr(1)));
   if (!refused && !line.starts_with('+')) {
@@ -180,17 +181,18 @@ runtime::Status MasterProtocol::read_mode(std::string_view& bytes) {
 
 runtime::Status MasterProtocol::on_psync_reply(std::string_view line) {
   const ErrorCode code = code_in_reply(line);
-  const std::string_view reply = next_word(line);
+  const std::string_view reply = runtime::next_word(line);
   if (reply == "+CONTINUE" && from_) {
-    const std::string id(line.empty() ? std::string_view(from_->replication_id) : next_word(line));
+    const std::string id(line.empty() ? std::string_view(from_->replication_id)
+                                      : runtime::next_word(line));
     stage_ = Stage::stream;
     listener_.on_partial_resync(id);
     return {};
   }
   if (reply == "+FULLRESYNC") {
     after_rdb_ = {};
-    after_rdb_.replication_id = next_word(line);
-    const auto offset = number_in(next_word(line));
+    after_rdb_.replication_id = runtime::next_word(line);
+    const auto offset = runtime::number_in(runtime::next_word(line));
     if (offset && !after_rdb_.replication_id.empty()) {
       after_rdb_.offset = *offset;
       stage_ = Stage::rdb_header;
@@ -209,7 +211,7 @@ runtime::Status MasterProtocol::on_rdb_header(std::string_view line) {
     listener_.on_rdb_begin(after_rdb_, std::nullopt);
     return {};
   }
-  const auto bytes = line.starts_with('$') ? number_in(line.substr(1)) : std::nullopt;
+  const auto bytes = line.starts_with('$') ? runtime::number_in(line.substr(1)) : std::nullopt;
   if (!bytes || *bytes == 0) {
     return runtime::fail("the master sends no keys, but " + quoted(line));
   }

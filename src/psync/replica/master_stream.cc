@@ -7,7 +7,7 @@
 #include "quorate/dispatch/routing/multi_transaction.h"
 #include "quorate/engine/arguments.h"
 #include "quorate/protocol/table/command_table.h"
-#include "quorate/psync/remote/reply_words.h"
+#include "quorate/runtime/words.h"
 #include "quorate/session/piece_restore.h"
 #include "quorate/session/propagated_command.h"
 
@@ -108,7 +108,7 @@ runtime::Result<MasterStream::Command> MasterStream::classify(Args arguments,
     if (code == CommandCode::multi) return Command{.kind = Kind::multi};
     if (code == CommandCode::exec) return Command{.kind = Kind::exec};
     if (code == CommandCode::select && known) {
-      const auto db = number_in<uint16_t>(arguments[1]);
+      const auto db = runtime::number_in<uint16_t>(arguments[1]);
       if (db && *db < engine_.settings().databases) return Command{.kind = Kind::select, .db = *db};
       return runtime::fail(std::string(kTooFewDatabases));
     }

@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "quorate/psync/remote/cluster_nodes.h"
-#include "quorate/psync/remote/reply_words.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -14,7 +14,7 @@ std::optional<MasterAddress> address_in(const ClusterNodeLine& node, const Maste
                                         bool by_name) {
   const size_t colon = node.address.rfind(':');
   if (colon == std::string_view::npos) return std::nullopt;
-  const auto port = number_in<uint16_t>(node.address.substr(colon + 1));
+  const auto port = runtime::number_in<uint16_t>(node.address.substr(colon + 1));
   const std::string_view host =
       by_name && !node.hostname.empty() ? node.hostname : node.address.substr(0, colon);
   const bool printable = std::ranges::all_of(host, [](char c) { return c > ' ' && c <= '~'; });
@@ -35,11 +35,12 @@ bool read_own_slots(const ClusterNodeLine& node, RedisNodeReport& report) {
 bool read_replication(std::string_view info, RedisNodeReport& report) {
   std::optional<uint64_t> offset;
   while (!info.empty()) {
-    std::string_view line = next_word(info, '\n');
-    const std::string_view name = next_word(line, ':'), value = next_word(line, '\r');
+    std::string_view line = runtime::next_word(info, '\n');
+    const std::string_view name = runtime::next_word(line, ':'),
+                           value = runtime::next_word(line, '\r');
     if (name == "master_replid") report.replication_id = value;
     if (name == "master_replid2") report.previous_replication_id = value;
-    if (name == "master_repl_offset") offset = number_in(value);
+    if (name == "master_repl_offset") offset = runtime::number_in(value);
   }
   report.offset = offset.value_or(0);
   return offset && !report.replication_id.empty();

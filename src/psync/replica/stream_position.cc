@@ -4,7 +4,7 @@
 #include <iterator>
 #include <utility>
 
-#include "quorate/psync/remote/reply_words.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -12,14 +12,14 @@ namespace {
 constexpr std::string_view kClusterWord = "cluster";
 
 std::optional<SourcePosition::Master> decode_master(std::string_view line, bool is_cluster) {
-  const auto db = number_in<uint16_t>(next_word(line));
-  const auto offset = number_in(next_word(line));
-  const std::string_view id = next_word(line);
+  const auto db = runtime::number_in<uint16_t>(runtime::next_word(line));
+  const auto offset = runtime::number_in(runtime::next_word(line));
+  const std::string_view id = runtime::next_word(line);
   if (!db || !offset || id.empty()) return std::nullopt;
   SourcePosition::Master master{.stream = {std::string(id), *offset, *db}};
   if (!is_cluster) return master;
-  master.address.port = number_in<uint16_t>(next_word(line)).value_or(0);
-  master.address.host = next_word(line);
+  master.address.port = runtime::number_in<uint16_t>(runtime::next_word(line)).value_or(0);
+  master.address.host = runtime::next_word(line);
   master.slots = line;
   if (master.address.port == 0 || !parse_slots(master.slots)) return std::nullopt;
   return master;
@@ -39,11 +39,11 @@ std::string encode_position(const SourcePosition& position, uint64_t order) {
 }
 
 std::optional<SourcePosition> decode_position(std::string_view text, uint64_t order) {
-  if (number_in(next_word(text)) != order) return std::nullopt;
+  if (runtime::number_in(runtime::next_word(text)) != order) return std::nullopt;
   SourcePosition position{.is_cluster = text.starts_with(kClusterWord)};
-  if (position.is_cluster) next_word(text, '\n');
+  if (position.is_cluster) runtime::next_word(text, '\n');
   do {
-    auto master = decode_master(next_word(text, '\n'), position.is_cluster);
+    auto master = decode_master(runtime::next_word(text, '\n'), position.is_cluster);
     if (!master) return std::nullopt;
     position.masters.push_back(*std::move(master));
   } while (position.is_cluster && !text.empty());
@@ -65,9 +65,9 @@ std::optional<object::SlotSet> parse_slots(std::string_view text) {
   object::SlotSet slots;
   size_t listed = 0;
   while (!text.empty()) {
-    std::string_view range = next_word(text);
-    const auto first = number_in<uint16_t>(next_word(range, '-'));
-    const auto last = range.empty() ? first : number_in<uint16_t>(range);
+    std::string_view range = runtime::next_word(text);
+    const auto first = runtime::number_in<uint16_t>(runtime::next_word(range, '-'));
+    const auto last = range.empty() ? first : runtime::number_in<uint16_t>(range);
     if (!first || !last || *last < *first || *last >= object::kSlots) return std::nullopt;
     listed += *last - *first + 1U;
     if (listed > object::kSlots) return std::nullopt;

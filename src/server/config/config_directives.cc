@@ -8,6 +8,7 @@
 
 #include "quorate/acl/acl_text.h"
 #include "quorate/rdb/rdb_value.h"
+#include "quorate/runtime/words.h"
 
 #include "server/config/access.h"
 #include "server/config/config_types.h"
@@ -38,7 +39,7 @@ const Directive* find_directive(std::string_view name) {
     }
     return by_name;
   }();
-  const auto found = index.find(lower_case(name));
+  const auto found = index.find(runtime::lower_case(name));
   return found == index.end() ? nullptr : found->second;
 }
 
@@ -48,9 +49,8 @@ std::vector<std::string_view> split_at_spaces(Words values) {
   std::vector<std::string_view> words;
   for (std::string_view value : values) {
     while (!value.empty()) {
-      const size_t end = std::min(value.find(' '), value.size());
-      if (end > 0) words.push_back(value.substr(0, end));
-      value.remove_prefix(std::min(end + 1, value.size()));
+      const std::string_view word = runtime::next_word(value);
+      if (!word.empty()) words.push_back(word);
     }
   }
   return words;

@@ -10,6 +10,7 @@
 #include <optional>
 #include <utility>
 
+#include "quorate/runtime/words.h"
 #include "quorate/server/config/config.h"
 
 #include "server/config/config_directives.h"
@@ -107,9 +108,7 @@ class Loader {
 
   runtime::Status load_text(std::string_view text, const std::string& source, int depth) {
     for (size_t number = 1; !text.empty(); ++number) {
-      const size_t end = std::min(text.find('\n'), text.size());
-      const std::string_view line = trimmed(text.substr(0, end));
-      text.remove_prefix(std::min(end + 1, text.size()));
+      const std::string_view line = trimmed(runtime::next_word(text, '\n'));
       if (line.empty() || line.front() == '#') continue;
       const std::string place = fmt::format("{}, at line {}", source, number);
       const auto words = split_line(line);

@@ -2,6 +2,7 @@
 #include <set>
 #include <string>
 
+#include "quorate/runtime/words.h"
 #include "quorate/server/config/config.h"
 
 #include "server/config/config_directives.h"
@@ -58,9 +59,7 @@ std::string rewritten(std::string_view text, const Config& config) {
   std::string result;
   std::set<std::string_view> seen;
   while (!text.empty()) {
-    const size_t end = std::min(text.find('\n'), text.size());
-    const std::string_view line = text.substr(0, end);
-    text.remove_prefix(std::min(end + 1, text.size()));
+    const std::string_view line = runtime::next_word(text, '\n');
     const auto words = split_line(trimmed(line));
     const bool comment = trimmed(line).starts_with('#') || !words || words->empty();
     const Directive* const directive = comment ? nullptr : find_directive(words->front());

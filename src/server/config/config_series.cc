@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "quorate/runtime/words.h"
 #include "quorate/types/time_series/compaction_policy.h"
 
 #include "server/config/config_directives.h"
@@ -37,10 +38,8 @@ runtime::Status set_chunk_size(Config& config, Words words) {
 }
 
 runtime::Status set_ignored_difference(Config& config, Words words) {
-  double value = 0;
-  const char* const end = words[0].data() + words[0].size();
-  const auto [at, error] = std::from_chars(words[0].data(), end, value);
-  if (error != std::errc() || at != end || !std::isfinite(value) || value < 0)
+  const double value = runtime::number_in<double>(words[0]).value_or(-1);
+  if (!std::isfinite(value) || value < 0)
     return runtime::fail("argument must be a number that is not negative");
   config.ts_ignored_difference = value;
   return {};

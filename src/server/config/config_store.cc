@@ -10,6 +10,7 @@
 #include "quorate/protocol/table/glob.h"
 #include "quorate/runtime/events.h"
 #include "quorate/runtime/log.h"
+#include "quorate/runtime/words.h"
 #include "quorate/server/config/config.h"
 
 #include "server/config/access.h"
@@ -20,7 +21,7 @@ namespace {
 
 struct NameOrder {
   bool operator()(const std::string& a, const std::string& b) const {
-    return lower_case(a) < lower_case(b);
+    return runtime::lower_case(a) < runtime::lower_case(b);
   }
 };
 

@@ -2,10 +2,11 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cmath>
 #include <fmt/format.h>
 #include <limits>
+
+#include "quorate/runtime/words.h"
 
 namespace quorate::server {
 namespace {
@@ -14,10 +15,8 @@ char lower(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + '
 
 template <class T>
 runtime::Result<T> parse_number(std::string_view text, int base, const char* reason) {
-  T value{};
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value, base);
-  if (error != std::errc{} || end != text.data() + text.size()) return runtime::fail(reason);
-  return value;
+  if (const auto value = runtime::number_in<T>(text, base)) return *value;
+  return runtime::fail(reason);
 }
 
 constexpr const char* kNoMemory = "argument must be a memory value";
@@ -27,12 +26,6 @@ constexpr const char* kNoMemory = "argument must be a memory value";
 bool equal_nocase(std::string_view a, std::string_view b) {
   return std::equal(a.begin(), a.end(), b.begin(), b.end(),
                     [](char x, char y) { return lower(x) == lower(y); });
-}
-
-std::string lower_case(std::string_view text) {
-  std::string result(text);
-  std::transform(result.begin(), result.end(), result.begin(), lower);
-  return result;
 }
 
 runtime::Result<bool> parse_yes_no(std::string_view text) {
@@ -99,13 +92,9 @@ runtime::Result<size_t> parse_choice(std::string_view text, Words words) {
 }
 
 runtime::Result<double> parse_decimal(std::string_view text) {
-  constexpr const char* kNoDecimal = "argument couldn't be parsed into a decimal number";
-  double value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc{} || end != text.data() + text.size() || !std::isfinite(value)) {
-    return runtime::fail(kNoDecimal);
-  }
-  return value;
+  const auto value = runtime::number_in<double>(text);
+  if (value && std::isfinite(*value)) return *value;
+  return runtime::fail("argument couldn't be parsed into a decimal number");
 }
 
 std::string format_octal(uint32_t value) { return fmt::format("{:o}", value); }

@@ -17,7 +17,6 @@ namespace quorate::server {
 using Words = std::span<const std::string_view>;
 
 [[nodiscard]] bool equal_nocase(std::string_view a, std::string_view b);
-[[nodiscard]] std::string lower_case(std::string_view text);
 
 [[nodiscard]] runtime::Result<bool> parse_yes_no(std::string_view text);
 // Accepts only canonical decimals. As in Redis, "07" and "+7" are rejected.

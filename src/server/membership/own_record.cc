@@ -1,7 +1,6 @@
 #include "server/membership/own_record.h"
 
 #include <algorithm>
-#include <charconv>
 #include <fmt/format.h>
 #include <set>
 #include <string>
@@ -15,6 +14,7 @@
 #include "quorate/psync/master/last_restore_point.h"
 #include "quorate/runtime/connector.h"
 #include "quorate/runtime/log.h"
+#include "quorate/runtime/words.h"
 
 #include "server/config/config_directives.h"
 #include "server/config/configured_directives.h"
@@ -129,11 +129,7 @@ std::optional<uint64_t> cluster_key_of(const MemberList& members) {
   if (const auto chosen = cluster::Configuration::chosen(members)) return chosen->cluster_key;
   const cluster::Setting* const setting = members.setting(kClusterKeySetting);
   if (setting == nullptr) return std::nullopt;
-  const std::string& text = setting->value;
-  uint64_t key = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), key, kKeyBase);
-  if (error != std::errc{} || end != text.data() + text.size()) return std::nullopt;
-  return key;
+  return runtime::number_in(setting->value, kKeyBase);
 }
 
 Member configured_record(const ClusterControlSettings& settings, const MemberList& members) {

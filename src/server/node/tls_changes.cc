@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "quorate/runtime/log.h"
+#include "quorate/runtime/words.h"
 
 #include "server/config/config_values.h"
 
@@ -25,8 +26,9 @@ runtime::Status check_replication_tls(const Config& config) {
 }  // namespace
 
 bool changes_tls(std::span<const redis::Settings::Change> changes) {
-  return std::ranges::any_of(
-      changes, [](const auto& change) { return lower_case(change.first).starts_with("tls-"); });
+  return std::ranges::any_of(changes, [](const auto& change) {
+    return runtime::lower_case(change.first).starts_with("tls-");
+  });
 }
 
 runtime::Status refuse_tls_change(const runtime::Error& reason) {

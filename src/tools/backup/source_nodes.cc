@@ -6,7 +6,7 @@
 #include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/psync/remote/cluster_nodes.h"
 #include "quorate/psync/remote/reply_parts.h"
-#include "quorate/psync/remote/reply_words.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis {
 namespace {
@@ -23,10 +23,10 @@ bool is_ready_for_backup(std::string_view readiness) {
 SourceNodes::SourceNodes(const BackupJob& job) : job_(job), path_(job.folder.path() + "/nodes") {
   const std::string saved = runtime::read_file(job.folder.files(), path_).value_or("");
   std::string_view lines = saved;
-  if (next_word(lines, '\n') != job.source.url.address()) return;
+  if (runtime::next_word(lines, '\n') != job.source.url.address()) return;
   while (!lines.empty()) {
-    std::string_view line = next_word(lines, '\n');
-    const std::string_view id = next_word(line, ' ');
+    std::string_view line = runtime::next_word(lines, '\n');
+    const std::string_view id = runtime::next_word(line, ' ');
     members_.push_back({std::string(id), std::string(line)});
   }
 }

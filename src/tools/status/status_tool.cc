@@ -11,6 +11,7 @@
 #include "quorate/psync/remote/reply_parts.h"
 #include "quorate/runtime/readable_numbers.h"
 #include "quorate/runtime/utc_time.h"
+#include "quorate/runtime/words.h"
 
 #include "tools/import/remote_server.h"
 
@@ -44,10 +45,7 @@ void append_paragraph(std::string& screen, std::string_view label, std::string_v
 }
 
 void append_problem(std::string& screen, std::string_view problem) {
-  std::string severity = screen_field(problem, "severity");
-  for (char& letter : severity) {
-    if (letter >= 'a' && letter <= 'z') letter = static_cast<char>(letter - 'a' + 'A');
-  }
+  const std::string severity = runtime::upper_case(screen_field(problem, "severity"));
   append_paragraph(screen, severity, screen_field(problem, "problem"));
   append_paragraph(screen, "", screen_field(problem, "advice"));
   const std::string command = screen_field(problem, "command");

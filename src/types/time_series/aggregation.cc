@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "quorate/protocol/table/command_table.h"
+#include "quorate/runtime/words.h"
 
 namespace quorate::redis::series {
 namespace {
@@ -46,11 +47,7 @@ std::string_view name_of(Aggregator aggregator) {
 }
 
 std::string upper_name_of(Aggregator aggregator) {
-  std::string name(name_of(aggregator));
-  for (char& letter : name) {
-    if (letter != '.') letter = static_cast<char>(letter - 'a' + 'A');
-  }
-  return name;
+  return runtime::upper_case(name_of(aggregator));
 }
 
 Bucket Buckets::at(uint64_t time) const {

@@ -12,7 +12,6 @@
 #include "quorate/dispatch/routing/slot_requests.h"
 #include "quorate/dispatch/transactions/transaction_coordinator.h"
 #include "quorate/protocol/resp/error_reply.h"
-#include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/search/shard_search.h"
 
 #include "search/isolation_check.h"
@@ -263,12 +262,7 @@ class IndexRequest : public std::enable_shared_from_this<IndexRequest> {
     GatheredRequest::start(engine_, request, GatheredRequest::Missing::fail,
                            [self](const runtime::Status& status, const GatheredReply& reply) {
                              if (!status) return self->gathered(std::unexpected(status.error()));
-                             std::vector<std::string> parts;
-                             for (const std::string& elements : reply.elements()) {
-                               for (ReplyReader in(elements); !in.rest().empty();)
-                                 parts.emplace_back(in.bulk());
-                             }
-                             self->gathered(std::move(parts));
+                             self->gathered(reply.elements());
                            });
   }
 

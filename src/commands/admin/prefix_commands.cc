@@ -11,7 +11,6 @@
 #include "quorate/engine/arguments.h"
 #include "quorate/engine/ask_shards.h"
 #include "quorate/protocol/resp/error_reply.h"
-#include "quorate/protocol/resp/reply_reader.h"
 #include "quorate/protocol/table/command_table.h"
 #include "quorate/protocol/table/spec_parts.h"
 
@@ -84,12 +83,10 @@ void sample_this_node(CommandContext& context) {
 
 void write_gathered_prefixes(ReplyWriter& reply, const GatheredReply& gathered) {
   PrefixSample all;
-  for (const std::string& elements : gathered.elements()) {
-    for (ReplyReader in(elements); !in.rest().empty();) {
-      const std::optional<PrefixSample> part = PrefixSample::decode(in.bulk());
-      if (!part) return reply.error("ERR invalid response from another node");
-      all.add(*part);
-    }
+  for (const std::string& element : gathered.elements()) {
+    const std::optional<PrefixSample> part = PrefixSample::decode(element);
+    if (!part) return reply.error("ERR invalid response from another node");
+    all.add(*part);
   }
   write_prefixes(reply, std::move(all));
 }

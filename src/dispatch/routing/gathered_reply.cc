@@ -102,6 +102,14 @@ void GatheredReply::write(ReplyWriter& reply) const {
   }
 }
 
+std::vector<std::string> GatheredReply::elements() const {
+  std::vector<std::string> all;
+  for (const std::string& of_part : elements_) {
+    for (ReplyReader in(of_part); !in.rest().empty();) all.emplace_back(in.bulk());
+  }
+  return all;
+}
+
 std::optional<ScanPage> ScanPage::parse(std::string_view reply) {
   ReplyReader in(reply);
   if (in.number('*') != 2) return std::nullopt;

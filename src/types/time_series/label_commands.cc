@@ -71,15 +71,6 @@ std::unexpected<runtime::Error> matches_have_changed() {
   return runtime::fail(ErrorCode::try_again, "the set of matching series has changed");
 }
 
-Parts parts_of(const runtime::Status& status, const GatheredReply& reply) {
-  if (!status) return std::unexpected(status.error());
-  std::vector<std::string> parts;
-  for (const std::string& elements : reply.elements()) {
-    for (ReplyReader in(elements); !in.rest().empty();) parts.emplace_back(in.bulk());
-  }
-  return parts;
-}
-
 // The command of a client, on its shard.
 class ScatteredQuery {
  public:
@@ -262,7 +253,8 @@ class ScatteredQuery {
       with_task.args = args;
       GatheredRequest::start(engine_, with_task, GatheredRequest::Missing::fail,
                              [send = gathered.sender()](const auto& status, const auto& replies) {
-                               send(parts_of(status, replies));
+                               if (!status) return send(std::unexpected(status.error()));
+                               send(replies.elements());
                              });
     } else {
       scan_labels(engine_, scan_, task, gathered.sender());

@@ -31,8 +31,8 @@ class GatheredReply {
   // Writes the merged reply.
   void write(ReplyWriter& reply) const;
   const std::vector<uint64_t>& sums() const { return sums_; }
-  // The encoded elements of each part.
-  const std::vector<std::string>& elements() const { return elements_; }
+  // The bulk strings of all parts.
+  std::vector<std::string> elements() const;
 
  private:
   bool add_sum(std::string_view part);
